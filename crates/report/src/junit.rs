@@ -4,7 +4,10 @@
 //! scenario waives is skipped, with the waiver as its reason. Where no check and no objective explains why a run is no pass,
 //! the test case of the run itself does, so that such a run never looks like a pass.
 
+use std::fmt;
+
 use askama::Template;
+use askama::filters::Escaper;
 use ticketcd_base::terminal::Screen;
 use ticketcd_judge::core::verdict::{Finding, Verdict};
 
@@ -103,6 +106,24 @@ impl Problem {
     }
 }
 
+/// Escapes with XML's named entities: some readers of JUnit files refuse numeric ones, which the pages have.
+#[derive(Clone, Copy)]
+pub(crate) struct Xml;
+
+impl Escaper for Xml {
+    fn write_escaped_str<W: fmt::Write>(&self, mut out: W, text: &str) -> fmt::Result {
+        text.chars().try_for_each(|letter| match letter {
+            '<' => out.write_str("&lt;"),
+            '>' => out.write_str("&gt;"),
+            '&' => out.write_str("&amp;"),
+            '"' => out.write_str("&quot;"),
+            // XML has no way to write these.
+            '\u{fffe}' | '\u{ffff}' => write!(out, "{}", letter.escape_unicode()),
+            _ => out.write_char(letter),
+        })
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
@@ -131,7 +152,7 @@ mod tests {
     fn every_verdict_has_its_status_and_the_counts_add_up() {
         let shown = |verdict, checks: &[(&str, Verdict)]| {
             let checks = checks.iter().map(|(name, verdict)| finding(name, *verdict)).collect();
-            let (scenario, reasons) = ("flash-sale".to_owned(), vec!["not one operation was made <&>".to_owned()]);
+            let (scenario, reasons) = ("flash-sale".to_owned(), vec!["not one operation was made <&>\"\u{ffff}".to_owned()]);
             let result = for_people(&RunResult { checks, verdict, reasons, scenario, ..describe(RunInfo::default()) });
             let text = JUnit::of(&result).to_string();
             // The schema that CI systems validate against (JUnit 10) has the number of skipped test cases on each suite only.
@@ -150,7 +171,7 @@ mod tests {
         // Nothing else reports that the run is invalid.
         let (names, tests, failures, errors, text) = shown(RunVerdict::Invalid, &[("oversell", Verdict::Pass)]);
         assert_eq!((names.as_str(), tests, failures, errors), ("oversell flash-sale", 2, 0, 1), "{text}");
-        assert!(text.contains("not one operation was made &lt;&amp;&gt;"), "{text}");
+        assert!(text.contains("not one operation was made &lt;&amp;&gt;&quot;\\u{ffff}"), "{text}");
         let (names, _, failures, errors, text) = shown(RunVerdict::Pass, &[("oversell", Verdict::Pass)]);
         assert_eq!((names.as_str(), failures, errors), ("oversell flash-sale", 0, 0), "{text}");
     }
