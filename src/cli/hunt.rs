@@ -1,34 +1,36 @@
 //! `ticketcd hunt`: run random scenarios, drawn from one seed.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use clap::ValueHint;
 use ticketcd_judge::known_defects::{KNOWN_DEFECTS, KnownDefect};
+use tokio_util::sync::CancellationToken;
 
 use crate::hunt::draw::{draw, fit, waive};
 use crate::hunt::record::Record;
 use crate::hunt::render::{self, Place};
+use crate::hunt::shrink::{Tried, occurrences};
 use crate::hunt::{Hunt, HuntError, HuntOptions, Limit, Outcome, Summary};
 use crate::printable;
 use crate::release::{self, EtcdBinary};
 use crate::report::numbers::counted;
 use crate::run::{self, RunOptions, directory};
+use crate::scenario::types::Cluster;
 use crate::scenario::units::Span;
 use crate::terminal::{Screen, note};
+use crate::testbed::{Capability, local};
 
 use super::output::{Judged, conclude};
 use super::run::new_seed;
-use super::shrink::Looking;
 use super::{Exit, Failure, interruptible, offered, print, print_json, shown, shrink};
 
 /// The default total time of a hunt.
 const FOR_DEFAULT: Span = Span::seconds(20 * 60);
 
 /// Each needs up to a gigabyte of memory and the ports of a cluster.
-const JOBS_MAX: i64 = 16;
+pub(super) const JOBS_MAX: i64 = 16;
 
-/// Runs with the same finding that are tried, at most, until it recurs in one.
+/// Runs with the same finding that are tried, at most, until one shows it again reliably.
 const RUNS_SHRUNK_MAX: usize = 3;
 
 #[derive(Debug, clap::Args)]
@@ -60,7 +62,7 @@ pub(super) struct Args {
     /// Keep all invalid and unknown runs, not only the first three
     #[arg(long)]
     keep_inconclusive: bool,
-    /// Repeat the first run of each finding afterwards, and shorten its scenario as `ticketcd shrink` does
+    /// Repeat a run of each finding afterwards, and shorten its scenario as `ticketcd shrink` does
     #[arg(long, conflicts_with = "json")]
     shrink: bool,
     /// Print the summary as JSON on standard output, and the line of each run on standard error
@@ -76,6 +78,9 @@ pub(super) fn known_defect(name: &str) -> Result<KnownDefect, String> {
 
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let seed = args.seed.unwrap_or_else(new_seed);
+    if let Err(missing) = local::capabilities(&Cluster::default()).require(&[Capability::StorageFaults]) {
+        note(Screen::of_stderr().message(&format!("left out: faults of disks, because {missing}")));
+    }
     if let Some(only) = args.only {
         return run_only(seed, only, args).await;
     }
@@ -100,7 +105,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
 }
 
 /// A run waits for its cluster most of the time.
-fn default_jobs() -> u8 {
+pub(super) fn default_jobs() -> u8 {
     std::thread::available_parallelism().map_or(1, |processors| u8::try_from(processors.get()).unwrap_or(4).min(4))
 }
 
@@ -112,6 +117,7 @@ async fn hunt(options: HuntOptions, is_json: bool, shrinks: bool) -> Result<Exit
     let (seed, etcd_name, shown_directory) = (options.seed, options.etcd_name.clone(), options.directory.display().to_string());
     let place = Place { seed, etcd: &etcd_name, directory: &shown_directory };
     let (interrupted, watching) = interruptible("healing faults, checking the runs in progress and printing the summary")?;
+    let jobs = options.jobs;
     let mut hunt = Hunt::open(options, &interrupted)?;
     note(format_args!("hunt: seed {seed} · etcd {etcd_name} · {shown_directory}", shown_directory = printable::text(&shown_directory)));
     if !hunt.records().is_empty() {
@@ -136,39 +142,27 @@ async fn hunt(options: HuntOptions, is_json: bool, shrinks: bool) -> Result<Exit
             Err(error) => break Err(error),
         }
     };
-    watching.abort();
     let summary = hunt.summary();
     if is_json {
         print_json(&summary)?;
     } else {
         print(&format!("\n{}", render::summary(&shown(&summary)?, screen)))?;
     }
-    let is_interrupted = interrupted.is_cancelled();
-    if shrinks && !is_interrupted {
-        shrink_findings(&summary).await?;
+    if shrinks {
+        shrink_findings(&summary, jobs, &interrupted).await?;
     }
-    exit(&summary, ended, is_interrupted)
+    watching.abort();
+    exit(&summary, ended, interrupted.is_cancelled())
 }
 
-/// Shortens the scenario in which each finding was first made, one after the other. Where it does not recur, the next one that made it is tried.
-/// One finding is enough for a known defect.
-async fn shrink_findings(summary: &Summary) -> Result<(), Failure> {
-    let mut shortened = BTreeSet::new();
-    for group in summary.findings.iter().chain(&summary.known_defects) {
-        let defect = group.issue.as_ref().or(group.resembles.as_ref());
-        if defect.is_some_and(|defect| shortened.contains(defect)) {
-            continue;
-        }
-        let has_it = |record: &&Record| record.findings.iter().any(|found| (&found.check, &found.kind) == (&group.check, &group.kind));
-        for kept in summary.runs.iter().filter(has_it).filter_map(|record| record.kept.as_ref()).take(RUNS_SHRUNK_MAX) {
-            let looking = Looking { check: Some(group.check.clone()), kind: Some(group.kind.clone()) };
-            match shrink::shorten(&Path::new(&summary.directory).join(kept), &looking, shrink::FOR_DEFAULT).await? {
-                Exit::INTERRUPTED => return Ok(()),
-                Exit::UNKNOWN => {}
-                _ => {
-                    shortened.extend(defect.cloned());
-                    break;
-                }
+/// Shortens a scenario for each finding, one after the other. Where few of its runs show it again, another one is tried.
+async fn shrink_findings(summary: &Summary, jobs: u8, interrupted: &CancellationToken) -> Result<(), Failure> {
+    for runs in occurrences(&summary.runs) {
+        for (kept, found) in runs.into_iter().take(RUNS_SHRUNK_MAX).take_while(|_| !interrupted.is_cancelled()) {
+            let directory = Path::new(&summary.directory).join(kept);
+            let shortest = shrink::shorten(&directory, Some(&found.kind), shrink::FOR_DEFAULT, jobs, interrupted).await?;
+            if shortest.as_ref().is_some_and(Tried::is_reliable) {
+                break;
             }
         }
     }

@@ -242,7 +242,7 @@ impl RunFlags {
     /// A run of a scenario with these flags.
     pub(super) fn options(&self, scenario: Scenario, seed: u64) -> RunOptions {
         let (skip_unavailable_faults, fail_fast) = (self.skip_unavailable_faults, self.fail_fast);
-        RunOptions { scenario, seed, directory: self.out.clone(), skip_unavailable_faults, fail_fast, only_check: None, page: None }
+        RunOptions { scenario, seed, directory: self.out.clone(), skip_unavailable_faults, fail_fast, only_checks: None, page: None }
     }
 
     /// Makes a scenario fit the budget, of which each of so many runs has an equal part. Returns how long it will take and what was

@@ -1,22 +1,23 @@
 //! `ticketcd shrink`: the shortest scenario that still shows a violation.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use clap::ValueHint;
-use ticketcd_judge::core::verdict::Verdict;
 use ticketcd_judge::history::run_dir::RunDir;
 use ticketcd_judge::known_defects::KnownDefect;
+use tokio_util::sync::CancellationToken;
 
-use crate::hunt::nearest::Likeness;
-use crate::hunt::record::{Found, found};
-use crate::hunt::shrink::{RUNS, Shrinking, Wanted};
+use crate::hunt::record::{Found, findings};
+use crate::hunt::shrink::{RUNS, Shrinking, Tried};
 use crate::printable;
-use crate::report::{RunResult, index};
+use crate::report::index;
 use crate::scenario::types::Scenario;
 use crate::scenario::units::Span;
 use crate::terminal::note;
 
+use super::hunt::{JOBS_MAX, default_jobs};
 use super::{Exit, Failure, cannot_write, interruptible, print};
 
 /// The default total time.
@@ -35,92 +36,75 @@ pub(super) struct Args {
     /// Try nothing further after this total time
     #[arg(long = "for", value_name = "TIME", default_value_t = FOR_DEFAULT)]
     time: Span,
+    /// Number of runs at the same time; as many as in the hunt work best [default: one for each processor, at most 4]
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=JOBS_MAX))]
+    jobs: Option<u8>,
 }
 
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
-    shorten(&args.run_dir, &Looking { check: None, kind: args.anomaly }, args.time).await
+    let (interrupted, watching) = interruptible("healing faults and writing the shortest scenario so far")?;
+    let shortest = shorten(&args.run_dir, args.anomaly.as_deref(), args.time, args.jobs.unwrap_or_else(default_jobs), &interrupted).await;
+    watching.abort();
+    Ok(match shortest? {
+        _ if interrupted.is_cancelled() => Exit::INTERRUPTED,
+        Some(_) => Exit::PASS,
+        None => Exit::UNKNOWN,
+    })
 }
 
-/// Which violation of a run is to be shown again; the most frequent one that fits.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Looking {
-    pub check: Option<String>,
-    /// The kind of anomaly.
-    pub kind: Option<String>,
-}
-
-impl Looking {
-    fn fits(&self, found: &Found) -> bool {
-        self.check.as_ref().is_none_or(|check| *check == found.check) && self.kind.as_ref().is_none_or(|kind| *kind == found.kind)
-    }
-}
-
-/// Shortens the scenario of a run as far as it shows a violation.
-pub(super) async fn shorten(directory: &Path, looking: &Looking, time: Span) -> Result<Exit, Failure> {
-    let (until, name) = (Instant::now() + time.0, directory.display());
+/// Shortens the scenario of a run as far as it shows its most frequent violation, which comes back soonest, or the one of this kind.
+/// `None` when no run showed it again.
+pub(super) async fn shorten(
+    directory: &Path,
+    kind: Option<&str>,
+    time: Span,
+    jobs: u8,
+    interrupted: &CancellationToken,
+) -> Result<Option<Tried>, Failure> {
+    let (until, name) = (Instant::now() + time.0, directory.display().to_string());
     let refused = |reason: String| Failure::Usage(format!("cannot shrink {name}: {reason}"));
-    let info = RunDir::new(directory).read_info().map_err(|error| refused(error.to_string()))?;
+    let seed = RunDir::new(directory).read_info().map_err(|error| refused(error.to_string()))?.seed;
     let result = index::read_result(directory).ok_or_else(|| refused("it has no result.json; `ticketcd report` writes it".to_owned()))?;
-    let Found { check, kind, .. } = most_frequent_violation(&result, looking).ok_or_else(|| {
-        refused(match &looking.kind {
+    let scenario = crate::scenario::load(&RunDir::new(directory).scenario().display().to_string(), &[])?;
+    let fitting = findings(&result, &scenario).into_iter().filter(|found| !found.is_waived && kind.is_none_or(|kind| kind == found.kind));
+    let wanted = fitting.max_by_key(|found| found.count).ok_or_else(|| {
+        refused(match kind {
             Some(kind) => format!("the run has no violation of the kind {kind}"),
             None => "the run violated no promise".to_owned(),
         })
     })?;
-    let path = RunDir::new(directory).scenario();
-    let scenario = crate::scenario::load(&path.display().to_string(), &[])?;
-    let defect = defect_of(&check, &kind, &scenario, info.seed, &result.etcd.version);
-    let wanted = Wanted { check, kind, defect, etcd_version: result.etcd.version };
-    let (interrupted, watching) = interruptible("healing faults and writing the shortest scenario so far")?;
-    // Two may be looked for at the same time.
-    let directory_of_runs = directory.join(format!("shrinking-{}", wanted.kind));
-    let shrinking = Shrinking { wanted, seed: info.seed, directory: directory_of_runs, until, interrupted: interrupted.clone() };
-    let ended = shrink(&shrinking, scenario, directory).await;
-    watching.abort();
-    match ended {
-        Ok(_) if interrupted.is_cancelled() => Ok(Exit::INTERRUPTED),
-        ended => ended,
+    let (what, path) = (name_of(&wanted), directory.join(format!("shrunk-{}.toml", wanted.kind)));
+    let runs = tempfile::TempDir::with_prefix_in("shrinking-", directory).map_err(cannot_write(directory))?;
+    let shrinking = Shrinking { wanted, seed, jobs, directory: runs.path().to_owned(), until, interrupted: interrupted.clone() };
+
+    note(format_args!("repeating {} for {what}", printable::text(&name)));
+    let first = shrinking.begin(scenario).await?;
+    if interrupted.is_cancelled() {
+        return Ok(None);
     }
-}
-
-/// The kind of anomaly of which there is most, among those that are wrong by themselves: it comes back soonest.
-fn most_frequent_violation(result: &RunResult, looking: &Looking) -> Option<Found> {
-    let is_violated = |name: &str| result.checks.iter().any(|finding| finding.name == name && finding.verdict == Verdict::Violation);
-    let counting = found(&result.checks, &result.known).into_iter().filter(|found| !found.is_waived && is_violated(&found.check));
-    counting.filter(|found| looking.fits(found)).max_by_key(|found| found.count)
-}
-
-/// The known defect that is recognised by this kind of anomaly, or whose canary is most like the scenario.
-fn defect_of(check: &str, kind: &str, scenario: &Scenario, seed: u64, version: &str) -> Option<&'static KnownDefect> {
-    let recognised = KnownDefect::of(check, kind).filter(|defect| defect.is_in(version));
-    recognised.or_else(|| Likeness::new(scenario, seed, version).nearest(check, kind))
-}
-
-async fn shrink(shrinking: &Shrinking, scenario: Scenario, directory: &Path) -> Result<Exit, Failure> {
-    let Wanted { check, kind, etcd_version, .. } = &shrinking.wanted;
-    let what = format!("{check}: {kind}");
-    let Some((scenario, before)) = shrinking.begin(scenario).await? else { return Ok(Exit::INTERRUPTED) };
-    note(format_args!("{what} is shown in {before} of {RUNS} runs by {}", size(&scenario)));
-    if before == 0 {
+    if first.shown.is_empty() {
         print(&format!("{what} did not recur in {RUNS} runs, nor in {RUNS} longer ones: there is nothing to shorten.\n"))?;
-        return Ok(Exit::UNKNOWN);
+        return Ok(None);
     }
-    let found_shorter = |shorter: &Scenario| note(format_args!("still shown by {}", size(shorter)));
-    let (shortest, after) = shrinking.shrink(scenario, before, found_shorter).await?;
-    let shown = after.map_or_else(|| "was still shown".to_owned(), |after| format!("is shown in {after} of {RUNS} runs"));
-    let path = directory.join(format!("shrunk-{kind}.toml"));
-    std::fs::write(&path, shortest.to_toml()).map_err(cannot_write(&path))?;
-    let known = match defect_of(check, kind, &shortest, shrinking.seed, etcd_version) {
+    note(how_often(&first));
+    let shortest = shrinking.shrink(first, |shorter| note(format_args!("still shown by {}", size(shorter)))).await?;
+    std::fs::write(&path, shortest.scenario.to_short_toml()).map_err(cannot_write(&path))?;
+    let known = match shortest.shown.iter().filter_map(Found::defect).find_map(KnownDefect::named) {
         Some(defect) => format!("It resembles {}: {}.", defect.name, defect.title),
-        None => format!("It resembles no defect that etcd {etcd_version} is known to have."),
+        None => format!("It resembles no defect that etcd {} is known to have.", printable::text(&result.etcd.version)),
     };
-    print(&format!(
-        "{what} {shown} by {}.\n{known}\nrun it: ticketcd run {} --seed {}\n",
-        size(&shortest),
-        printable::text(&path.display().to_string()),
-        shrinking.seed
-    ))?;
-    Ok(Exit::PASS)
+    let path = path.display().to_string();
+    print(&format!("{}.\n{known}\nrun it: ticketcd run {} --seed {seed}\n", how_often(&shortest), printable::text(&path)))?;
+    Ok(Some(shortest))
+}
+
+fn name_of(found: &Found) -> String {
+    printable::text(&format!("{}: {}", found.check, found.kind)).into_owned()
+}
+
+fn how_often(Tried { scenario, runs, shown }: &Tried) -> String {
+    let names: BTreeSet<String> = shown.iter().map(name_of).collect();
+    format!("{} is shown in {} of {runs} runs by {}", Vec::from_iter(names).join(" or "), shown.len(), size(scenario))
 }
 
 /// What is left of a scenario, in a few words.

@@ -11,6 +11,7 @@ use std::ops::{Deref, DerefMut};
 
 use ticketcd_judge::known_defects::KnownDefect;
 
+use super::features::can_meet;
 use super::focus::Focus;
 use crate::fault::Draws as FaultDraws;
 use crate::release::Version;
@@ -23,10 +24,11 @@ use crate::scenario::units::{Rate, Span};
 use crate::scenario::{self, ScenarioError};
 use crate::settings::draws::Draws;
 use crate::shop::purchase::StrategyDraws;
+use crate::testbed::local;
 
 /// Changes whenever the same seed and index draw another scenario than before, so that a hunt is not resumed with other draws.
 /// A further fault or strategy is drawn too, and changes it.
-pub const DRAW_VERSION: u32 = 2_600 + Inject::NAMES.len() as u32 + 100 * Strategy::NAMES.len() as u32;
+pub const DRAW_VERSION: u32 = 2_700 + Inject::NAMES.len() as u32 + 100 * Strategy::NAMES.len() as u32;
 
 /// Every fault that is drawn.
 pub fn faults() -> Vec<&'static str> {
@@ -88,8 +90,9 @@ fn catch_up(hunt_seed: u64, index: u32) -> Option<String> {
     draws.percent(50).then(|| format!("{CATCH_UP}={entries}"))
 }
 
-/// Adapts a drawn scenario to the release that it runs on: releases before 3.6 keep their own catch-up.
+/// Adapts a drawn scenario to where it runs: a machine without FUSE has no faults of disks, and releases before 3.6 keep their own catch-up.
 pub fn fit(scenario: &mut Scenario, release: &Version) {
+    scenario.leave_out_unavailable(&local::capabilities(&scenario.cluster));
     if *release < Version::new(3, 6, 0) {
         scenario.cluster.flags.retain(|flag| !flag.starts_with(CATCH_UP));
     }
@@ -414,11 +417,10 @@ fn waiver(issue: &str, check: &str) -> Known {
     Known { issue: issue.to_owned(), check: check.to_owned(), until: FOREVER.to_owned() }
 }
 
-/// Waives these defects of etcd in a scenario.
+/// Waives those of these defects of etcd that a scenario can meet.
 pub fn waive(scenario: &mut Scenario, defects: &[KnownDefect]) {
-    // Where the load cannot meet a defect, a violation has another cause.
-    let met = defects.iter().filter(|defect| defect.is_met_by(scenario.load.strategy.name()));
-    let all = met.flat_map(|defect| defect.checks.iter().map(|check| waiver(defect.name, check)));
+    let met = defects.iter().filter(|defect| can_meet(scenario, defect));
+    let all: Vec<Known> = met.flat_map(|defect| defect.checks.iter().map(|check| waiver(defect.name, check))).collect();
     scenario.known.extend(all);
 }
 
@@ -446,6 +448,15 @@ mod tests {
             let last = plan.faults.iter().map(|fault| fault.heal_due()).max().unwrap_or_default();
             let load = &drawn.scenario.load;
             assert!(load.warm_up.0 + load.duration.0.max(last) <= Duration::from_secs(16), "{}", drawn.scenario.name);
+        }
+    }
+
+    #[test]
+    fn a_scenario_without_its_defaults_is_the_same_scenario() {
+        for Drawn { scenario, .. } in many().take(40) {
+            let short = scenario.to_short_toml();
+            assert_eq!(scenario::parse("a test", &short).unwrap(), scenario);
+            assert!(scenario.to_toml().contains("backend =") && !short.contains("backend ="), "{short}");
         }
     }
 

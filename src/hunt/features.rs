@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use ticketcd_judge::known_defects::{Condition, KnownDefect};
+
 use crate::fault::{Plan, PlannedFault};
-use crate::scenario::types::{Arrivals, KubernetesSettings, KvSettings, Load, Mix, Pinning, ReadMode, Retry, Scenario, Workload};
+use crate::scenario::types::{Arrivals, KubernetesSettings, KvSettings, Load, Mix, Pinning, ReadMode, Retry, Scenario, Strategy, Workload};
 
 /// What is known only after a run: some orders were refused because nothing was left.
 pub const SOLD_OUT: &str = "sold out";
@@ -32,7 +34,7 @@ pub const ALL: [Feature; 24] = [
     ("compaction", |scenario, _| compacts(scenario)),
     ("compaction every 100 ms", |scenario, _| compacts(scenario) && scenario.load.housekeeping.compact_every.0.as_millis() <= 100),
     ("one revision kept", |scenario, _| compacts(scenario) && scenario.load.housekeeping.keep_revisions == 1),
-    ("defragmentation", |scenario, _| !scenario.load.housekeeping.defragment_every.0.is_zero()),
+    ("defragmentation", |scenario, _| defragments(scenario)),
     ("snapshot-count 20", |scenario, _| scenario.cluster.flags.iter().any(|flag| flag == "--snapshot-count=20")),
     ("no fault", |_, plan| plan.faults.is_empty()),
     ("overlapping faults", |_, plan| overlap(&plan.faults)),
@@ -42,6 +44,21 @@ pub const ALL: [Feature; 24] = [
 /// What a scenario and its plan exercise.
 pub fn of(scenario: &Scenario, plan: &Plan) -> BTreeSet<String> {
     ALL.iter().filter(|(_, is_exercised)| is_exercised(scenario, plan)).map(|(name, _)| (*name).to_owned()).collect()
+}
+
+/// Whether a run of this scenario can meet a defect. Where it cannot, a violation has another cause.
+pub fn can_meet(scenario: &Scenario, defect: &KnownDefect) -> bool {
+    defect.needs.iter().all(|condition| match condition {
+        Condition::OneMember => scenario.cluster.members == 1,
+        Condition::SeveralMembers => scenario.cluster.members > 1,
+        Condition::Compaction => compacts(scenario),
+        Condition::Defragmentation => defragments(scenario),
+        Condition::EarlierReads => matches!(scenario.load.strategy, Strategy::Quoted(_)),
+    })
+}
+
+fn defragments(scenario: &Scenario) -> bool {
+    !scenario.load.housekeeping.defragment_every.0.is_zero()
 }
 
 fn compacts(scenario: &Scenario) -> bool {

@@ -8,7 +8,7 @@ pub mod draw;
 pub mod features;
 mod focus;
 pub mod ledger;
-pub mod nearest;
+mod nearest;
 pub mod record;
 pub mod render;
 pub mod shrink;
@@ -24,6 +24,7 @@ use ticketcd_judge::history::run_dir::RunDir;
 use ticketcd_judge::known_defects::KnownDefect;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
+use tracing::Instrument;
 
 use crate::release::EtcdBinary;
 use crate::run::{self, Finished, RunError, RunOptions};
@@ -167,10 +168,10 @@ impl Hunt {
         let directory = self.directory_of(run);
         let planned = Record::planned(run, &drawn);
         let mut record = match finished {
-            Ok(finished) => planned.ended(Ok(&finished.result), took).compared(&drawn, &finished.result.etcd.version),
+            Ok(finished) => planned.ended(&drawn.scenario, Ok(&finished.result), took),
             Err(RunError::Internal(reason)) => {
                 keep_scenario(&directory, &drawn).await?;
-                planned.ended(Err(reason), took)
+                planned.ended(&drawn.scenario, Err(reason), took)
             }
             Err(error) => return Err(HuntError::Run { run, error }),
         };
@@ -191,21 +192,23 @@ impl Hunt {
         let known: BTreeSet<u32> = self.records.iter().map(|record| record.run).chain(self.started.iter().copied()).collect();
         let run = (1..).find(|run| !known.contains(run)).unwrap_or(u32::MAX);
         let HuntOptions { seed, etcd, waived, .. } = &self.options;
-        let drawn = draw::draw(*seed, run).map_err(|error| HuntError::Draw { seed: *seed, run, error: Box::new(error) })?;
+        let mut drawn = draw::draw(*seed, run).map_err(|error| HuntError::Draw { seed: *seed, run, error: Box::new(error) })?;
+        draw::fit(&mut drawn.scenario, &etcd.version);
         let directory = self.directory_of(run);
         // Left by a hunt that was killed in the middle of this run.
         remove(&directory).await?;
         let mut scenario = drawn.scenario.clone();
         draw::waive(&mut scenario, waived);
-        draw::fit(&mut scenario, &etcd.version);
         scenario.cluster.etcd = Some(etcd.path.display().to_string().into());
         let options = RunOptions::new(scenario, drawn.seed, Some(directory));
         let stopped = self.stopped.clone();
         self.started.insert(run);
         self.running.spawn(async move {
             let began = Instant::now();
+            // Warnings name their run, because several are in progress.
+            let named = tracing::warn_span!("hunt", run);
             // A task of its own, so that a panic is a finding instead of the end of the hunt.
-            let running = tokio::spawn(async move { run::run_one_of_many(options, &stopped).await });
+            let running = tokio::spawn(async move { run::run_one_of_many(options, &stopped).instrument(named).await });
             let finished = running.await.unwrap_or_else(|error| Err(RunError::Internal(format!("the run panicked: {error}"))));
             Ended { run, drawn, finished, took: began.elapsed() }
         });

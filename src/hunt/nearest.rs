@@ -1,8 +1,11 @@
-//! The known defect that a finding resembles: the canary of a defect shows the same kind of anomaly, and the scenario that has most in common
-//! with the one that found it decides between several.
+//! The known defect that a finding resembles.
+//!
+//! Only defects count that the release has, that the scenario can meet, and whose canary shows the same kind of anomaly. Of several it is the one
+//! whose canary has most in common with the scenario.
 
 use std::collections::BTreeSet;
 
+use ticketcd_judge::core::verdict::Finding;
 use ticketcd_judge::known_defects::KnownDefect;
 
 use super::features;
@@ -10,7 +13,7 @@ use crate::report::canary::is_shown_by;
 use crate::scenario::types::{Canary, Scenario};
 use crate::scenario::{self, canaries};
 
-/// What a run exercised, to be compared with the canaries of the defects that its etcd has.
+/// What a run exercised, to be compared with the canaries of the defects that it can have met.
 pub struct Likeness {
     canaries: Vec<(&'static KnownDefect, Canary, BTreeSet<String>)>,
     exercised: BTreeSet<String>,
@@ -19,18 +22,19 @@ pub struct Likeness {
 impl Likeness {
     /// Of a run of this scenario on this version of etcd.
     pub fn new(scenario: &Scenario, seed: u64, version: &str) -> Self {
-        let with_defect = |mut scenario: Scenario| {
-            let canary = scenario.canary.take()?;
-            let defect = KnownDefect::named(&canary.defect).filter(|defect| defect.is_in(version))?;
-            Some((defect, canary, exercised(&scenario, seed)))
+        let with_defect = |mut other: Scenario| {
+            let canary = other.canary.take()?;
+            let defect =
+                KnownDefect::named(&canary.defect).filter(|defect| defect.is_in(version) && features::can_meet(scenario, defect))?;
+            Some((defect, canary, exercised(&other, seed)))
         };
         let parsed = canaries().filter_map(|embedded| scenario::parse(embedded.name, embedded.text).ok());
         Self { canaries: parsed.filter_map(with_defect).collect(), exercised: exercised(scenario, seed) }
     }
 
-    /// The defect that what a check found resembles most, if it resembles any.
-    pub fn nearest(&self, check: &str, kind: &str) -> Option<&'static KnownDefect> {
-        let alike = self.canaries.iter().filter(|(defect, canary, _)| is_shown_by(canary, defect, check, kind));
+    /// The defect that what a check found resembles most, if it resembles any. `all` are the findings of the run.
+    pub fn nearest(&self, check: &str, kind: &str, all: &[Finding]) -> Option<&'static KnownDefect> {
+        let alike = self.canaries.iter().filter(|(defect, canary, _)| is_shown_by(canary, defect, check, kind, all));
         let in_common = |other: &BTreeSet<String>| {
             let shared = self.exercised.intersection(other).count() as f64;
             shared / self.exercised.union(other).count().max(1) as f64
@@ -55,7 +59,7 @@ mod tests {
 
     fn nearest(change: &str, version: &str, check: &str, kind: &str) -> Option<&'static str> {
         let scenario = scenario::parse("a test", &format!("name = \"a\"\n{change}")).unwrap();
-        Likeness::new(&scenario, 1, version).nearest(check, kind).map(|defect| defect.name)
+        Likeness::new(&scenario, 1, version).nearest(check, kind, &[]).map(|defect| defect.name)
     }
 
     #[test]
@@ -63,6 +67,22 @@ mod tests {
         assert_eq!(nearest("", "3.5.1", "watch", "bookmark_broken"), Some("etcd#15220"));
         assert_eq!(nearest("", "3.6.4", "watch", "bookmark_broken"), None, "that release is without it");
         assert_eq!(nearest("", "3.5.1", "ledger", "bookmark_broken"), None);
+    }
+
+    #[test]
+    fn a_defect_that_the_scenario_cannot_meet_is_not_named() {
+        assert_eq!(nearest("load.housekeeping.compact_every = \"1s\"", "3.5.1", "watch", "missed_event"), Some("etcd#18089"));
+        assert_eq!(nearest("", "3.5.1", "watch", "missed_event"), None);
+        assert_eq!(nearest("", "3.6.4", "replicas", "members_disagree"), None);
+    }
+
+    #[test]
+    fn every_canary_can_meet_its_defect() {
+        for embedded in canaries() {
+            let scenario = scenario::parse(embedded.name, embedded.text).unwrap();
+            let defect = KnownDefect::named(&scenario.canary.as_ref().unwrap().defect).unwrap();
+            assert!(features::can_meet(&scenario, defect), "{}", defect.name);
+        }
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! What is kept of a finished run: what it exercised, how it ended and what was found.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ use super::nearest::Likeness;
 use crate::report::result::causes;
 use crate::report::waivers::{self, WaiverResult, WaiverState};
 use crate::report::{RunResult, RunVerdict};
+use crate::scenario::Scenario;
 
 /// A finished run of a hunt: one line of its ledger.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -105,6 +107,19 @@ pub struct Found {
     pub resembles: Option<String>,
 }
 
+impl Found {
+    /// The issue that it is known as, or else the defect that it resembles.
+    pub fn defect(&self) -> Option<&str> {
+        self.issue.as_deref().or(self.resembles.as_deref())
+    }
+
+    /// Whether both are the same kind of anomaly, or faces of one defect: where a member went back to old data, one run has members that
+    /// differ, and the next one a member that panics.
+    pub fn is_like(&self, other: &Self) -> bool {
+        (&self.check, &self.kind) == (&other.check, &other.kind) || self.defect().is_some() && self.defect() == other.defect()
+    }
+}
+
 impl Record {
     /// What a run was meant to exercise, before it has ended.
     pub fn planned(run: u32, drawn: &Drawn) -> Self {
@@ -129,29 +144,19 @@ impl Record {
     }
 
     /// The same with what came of it: a result, or an internal error.
-    pub fn ended(mut self, ended: Result<&RunResult, String>, took: Duration) -> Self {
+    pub fn ended(mut self, scenario: &Scenario, ended: Result<&RunResult, String>, took: Duration) -> Self {
         self.seconds = took.as_secs_f64();
         match ended {
             Ok(result) => {
                 if result.load.sold_out > 0 {
                     self.features.insert(features::SOLD_OUT.to_owned());
                 }
-                self.findings = found(&result.checks, &result.known);
+                self.findings = findings(result, scenario);
                 self.outcome = outcome(result);
                 self.reasons.clone_from(&result.reasons);
                 self.sold = result.load.sold;
             }
             Err(reason) => self.reasons = vec![reason],
-        }
-        self
-    }
-
-    /// The same with the known defects that its findings resemble.
-    pub fn compared(mut self, drawn: &Drawn, version: &str) -> Self {
-        let mut unknown = self.findings.iter_mut().filter(|found| found.issue.is_none()).peekable();
-        if unknown.peek().is_some() {
-            let likeness = Likeness::new(&drawn.scenario, drawn.seed, version);
-            unknown.for_each(|found| found.resembles = likeness.nearest(&found.check, &found.kind).map(|defect| defect.name.to_owned()));
         }
         self
     }
@@ -172,8 +177,18 @@ fn outcome(result: &RunResult) -> Outcome {
     }
 }
 
+/// What a run of this scenario found, with the known defects that it resembles.
+pub fn findings(result: &RunResult, scenario: &Scenario) -> Vec<Found> {
+    let likeness = LazyCell::new(|| Likeness::new(scenario, result.seed, &result.etcd.version));
+    let mut findings = found(&result.checks, &result.known);
+    for found in findings.iter_mut().filter(|found| found.issue.is_none()) {
+        found.resembles = likeness.nearest(&found.check, &found.kind, &result.checks).map(|defect| defect.name.to_owned());
+    }
+    findings
+}
+
 /// What is wrong, by check and anomaly kind, without what is only a consequence of something else.
-pub fn found(checks: &[Finding], known: &[WaiverResult]) -> Vec<Found> {
+fn found(checks: &[Finding], known: &[WaiverResult]) -> Vec<Found> {
     let violated = checks.iter().filter(|finding| finding.verdict == Verdict::Violation);
     let groups = violated.flat_map(|finding| {
         let waivers = known.iter().filter(|waiver| waiver.check == finding.name && waiver.state == WaiverState::Waived);
@@ -239,12 +254,29 @@ mod tests {
 
     #[test]
     fn a_record_names_what_counts_and_what_is_waived() {
-        let planned = Record::planned(3, &draw(1, 3).unwrap());
-        let record = planned.ended(Ok(&result(RunVerdict::Violation, &["ledger"])), Duration::from_millis(1500));
+        let drawn = draw(1, 3).unwrap();
+        let record =
+            Record::planned(3, &drawn).ended(&drawn.scenario, Ok(&result(RunVerdict::Violation, &["ledger"])), Duration::from_millis(1500));
         assert_eq!((record.run, record.outcome, record.seconds), (3, Outcome::Violation, 1.5));
         let named: Vec<_> =
             record.findings.iter().map(|found| (found.check.as_str(), found.kind.as_str(), found.issue.as_deref())).collect();
         assert_eq!(named, [("ledger", "lost_order", Some("unsafe by design")), ("replicas", "differs", None)]);
+    }
+
+    #[test]
+    fn a_member_that_ended_is_judged_by_its_panic_whatever_the_scenario_is_like() {
+        let scenario = crate::scenario::load("canary-20271", &[]).unwrap();
+        for (line, defect) in [
+            (r#""msg":"unexpected error during txn","error":"context canceled""#, Some("etcd#14110")),
+            (r#""msg":"failed to recover v3 backend from snapshot""#, Some("etcd#20271")),
+            ("panic: runtime error: index out of range", None),
+        ] {
+            let mut result = result(RunVerdict::Violation, &[]);
+            result.etcd.version = "3.5.1".to_owned();
+            result.checks = vec![finding("logs", &[("panic", None)]), finding("recovery", &[("crashed", None), ("not_recovered", None)])];
+            result.checks[0].anomalies[0].first.explanation = vec![line.to_owned()];
+            assert_eq!(findings(&result, &scenario).iter().map(Found::defect).collect::<Vec<_>>(), [defect; 3], "{line}");
+        }
     }
 
     #[test]

@@ -1,28 +1,30 @@
 //! Shortens a scenario that violated a promise: leaves out whatever it shows the same violation without.
 
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use ticketcd_judge::known_defects::KnownDefect;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
+use tracing::instrument::WithSubscriber;
+use tracing::subscriber::NoSubscriber;
 
-use super::nearest::Likeness;
-use super::record::{Found, found};
+use super::record::{Found, Record, findings};
 use crate::fault::settings::ScheduledFault;
 use crate::run::{self, RunError, RunOptions};
 use crate::scenario;
-use crate::scenario::types::{Dataset, Housekeeping, Load, Mix, Scenario};
+use crate::scenario::types::{Dataset, Load, Scenario};
 use crate::scenario::units::Span;
 
 /// How often a scenario runs to learn how often it shows the violation.
-pub const RUNS: u32 = 5;
+pub const RUNS: usize = 5;
 
-/// A shorter scenario is accepted when so many of its runs show the violation. Otherwise each step could make the violation rarer.
-const SHOWN_MIN: u32 = 3;
-/// How often a shorter scenario runs.
-const TRIES: u32 = 4;
+/// A scenario is reliable when so many of its runs show the violation.
+const SHOWN_MIN: usize = 3;
+
+/// How often a shorter scenario runs, at most. Fewer than [`RUNS`], because otherwise each step could make the violation rarer.
+const TRIES: usize = 4;
 
 /// How many of the scenarios that were accepted last are counted, at most: a lucky one is less reliable than those before it.
 const COUNTED_MAX: usize = 4;
@@ -36,151 +38,195 @@ const LOAD_MIN: Duration = Duration::from_secs(2);
 /// How long a load goes on after its last fault, at least.
 const AFTERMATH: Duration = Duration::from_secs(1);
 
-/// A violation to be shown again: what a check found, whatever else did.
-#[derive(Clone, Debug)]
-pub struct Wanted {
-    pub check: String,
-    /// The kind of anomaly.
-    pub kind: String,
-    /// The known defect that it resembles. One defect has many faces: where a member went back to old data, one run has members that
-    /// differ, and the next one a member that panics.
-    pub defect: Option<&'static KnownDefect>,
-    pub etcd_version: String,
-}
-
-impl Wanted {
-    /// Whether a run of this scenario that has found this shows the violation.
-    fn is_shown_by(&self, scenario: &Scenario, seed: u64, found: &[Found]) -> bool {
-        let is_same = |found: &Found| found.check == self.check && found.kind == self.kind;
-        let of_same_defect = |defect: &KnownDefect| {
-            let likeness = Likeness::new(scenario, seed, &self.etcd_version);
-            found.iter().any(|found| likeness.nearest(&found.check, &found.kind).is_some_and(|near| near.name == defect.name))
-        };
-        found.iter().any(is_same) || self.defect.is_some_and(of_same_defect)
+/// For each known defect of a hunt, and each kind of anomaly that resembles none, the directories of the runs that showed it. Those with
+/// most anomalies come first: they are the likeliest to show it again.
+pub fn occurrences(records: &[Record]) -> Vec<Vec<(&str, &Found)>> {
+    let kept = records.iter().filter_map(|record| Some((record.kept.as_deref()?, &record.findings)));
+    let mut all: Vec<_> = kept.flat_map(|(run, findings)| findings.iter().map(move |found| (run, found))).collect();
+    all.sort_by_key(|(_, found)| Reverse(found.count));
+    let mut groups: Vec<Vec<(&str, &Found)>> = Vec::new();
+    for (run, found) in all.into_iter().filter(|(_, found)| !found.is_waived) {
+        match groups.iter_mut().find(|group| group.iter().any(|(_, other)| other.defect() == found.defect() && other.is_like(found))) {
+            Some(group) if group.iter().any(|(other, _)| *other == run) => {}
+            Some(group) => group.push((run, found)),
+            None => groups.push(vec![(run, found)]),
+        }
     }
+    groups
 }
 
 /// Runs scenarios to see whether they show a violation.
 #[derive(Debug)]
 pub struct Shrinking {
-    pub wanted: Wanted,
-    /// The seed of the first run of each scenario; the next one has the next seed.
+    pub wanted: Found,
+    /// The seed of every run: another one would aim the faults at other members.
     pub seed: u64,
-    /// What the directories of the runs in progress begin with. They are removed.
+    /// How many runs are in progress at the same time. Some violations need a busy machine, and others an idle one.
+    pub jobs: u8,
+    /// Where the runs in progress are recorded.
     pub directory: PathBuf,
     /// No further scenario is tried then.
     pub until: Instant,
     pub interrupted: CancellationToken,
 }
 
-impl Shrinking {
-    /// The scenario to begin with, and in how many of [`RUNS`] runs it shows the violation; `None` when they were interrupted. Where few
-    /// runs show it, each run repeats the scenario: too few runs would show whether a shorter one still has it.
-    ///
-    /// # Errors
-    /// When a run could not be carried out.
-    pub async fn begin(&self, scenario: Scenario) -> Result<Option<(Scenario, u32)>, RunError> {
-        let scenario = with_timetable(scenario, self.seed);
-        let Some(shown) = self.count(&scenario).await? else { return Ok(None) };
-        if shown > RUNS / 2 {
-            return Ok(Some((scenario, shown)));
-        }
-        let longer = repeated(&scenario);
-        let Some(shown_longer) = self.count(&longer).await? else { return Ok(None) };
-        Ok(Some(if shown_longer > shown { (longer, shown_longer) } else { (scenario, shown) }))
+/// A scenario, and what its runs showed.
+#[derive(Clone, Debug)]
+pub struct Tried {
+    pub scenario: Scenario,
+    /// Without those that were interrupted.
+    pub runs: usize,
+    /// The violation, once for each run that showed it.
+    pub shown: Vec<Found>,
+}
+
+impl Tried {
+    pub fn is_reliable(&self) -> bool {
+        self.shown.len() >= SHOWN_MIN
     }
 
-    /// In how many of [`RUNS`] runs a scenario shows the violation; `None` when they were interrupted.
-    async fn count(&self, scenario: &Scenario) -> Result<Option<u32>, RunError> {
-        let shown = self.shown_by(scenario, RUNS).await?;
-        Ok((!self.interrupted.is_cancelled()).then_some(shown))
-    }
-
-    /// The shortest scenario that is found in time and shows the violation in most runs, with in how many of [`RUNS`] it does; `None` for that
-    /// when they were interrupted. `before` is how often the scenario itself shows it.
-    ///
-    /// # Errors
-    /// As for [`Self::begin`].
-    pub async fn shrink(&self, scenario: Scenario, before: u32, note: impl FnMut(&Scenario)) -> Result<(Scenario, Option<u32>), RunError> {
-        let accepted = self.accepted(scenario.clone(), note).await?;
-        let mut best = (scenario, before);
-        for shorter in accepted.into_iter().rev().take(COUNTED_MAX) {
-            let Some(shown) = self.count(&shorter).await? else { return Ok((shorter, None)) };
-            if shown > RUNS / 2 {
-                return Ok((shorter, Some(shown)));
-            }
-            if shown > best.1 {
-                best = (shorter, shown);
-            }
-        }
-        Ok((best.0, Some(best.1)))
-    }
-
-    /// Scenarios that still showed the violation, each shorter than the one before.
-    async fn accepted(&self, scenario: Scenario, mut note: impl FnMut(&Scenario)) -> Result<Vec<Scenario>, RunError> {
-        let mut shortest = scenario;
-        let mut accepted = Vec::new();
-        let mut tried = BTreeSet::new();
-        'shorter: loop {
-            for candidate in shorter(&shortest) {
-                let text = candidate.to_toml();
-                // Some combinations make no scenario.
-                let Ok(candidate) = scenario::parse("a shorter scenario", &text) else { continue };
-                if candidate == shortest || !tried.insert(text) {
-                    continue;
-                }
-                if self.is_over() {
-                    return Ok(accepted);
-                }
-                if self.still_shows(&candidate).await? {
-                    note(&candidate);
-                    accepted.push(candidate.clone());
-                    shortest = candidate;
-                    continue 'shorter;
-                }
-            }
-            return Ok(accepted);
-        }
-    }
-
-    fn is_over(&self) -> bool {
-        self.interrupted.is_cancelled() || Instant::now() >= self.until
-    }
-
-    async fn still_shows(&self, scenario: &Scenario) -> Result<bool, RunError> {
-        Ok(self.shown_by(scenario, TRIES).await? >= SHOWN_MIN)
-    }
-
-    /// How many of some runs show it. They run at the same time, as in the hunt: some violations need a busy machine.
-    async fn shown_by(&self, scenario: &Scenario, runs: u32) -> Result<u32, RunError> {
-        if self.interrupted.is_cancelled() {
-            return Ok(0);
-        }
-        let mut running = JoinSet::new();
-        for run in 0..runs {
-            let mut directory = self.directory.clone().into_os_string();
-            directory.push(format!("-{run}"));
-            // Members that differ would keep the end of the run waiting until they agree.
-            let options = RunOptions {
-                fail_fast: true,
-                only_check: self.wanted.defect.is_none().then(|| self.wanted.check.clone()),
-                ..RunOptions::new(scenario.clone(), self.seed + u64::from(run), Some(directory.into()))
-            };
-            running.spawn(shows(options, self.wanted.clone(), self.interrupted.clone()));
-        }
-        // All of them end, whatever came of one.
-        let ended = running.join_all().await;
-        ended.into_iter().map(|shown| shown.map(u32::from)).sum()
+    /// How many further runs may be enough to accept it; none when it is accepted, or cannot be any more.
+    fn lacking(&self) -> usize {
+        let lacking = SHOWN_MIN.saturating_sub(self.shown.len());
+        if self.runs + lacking > TRIES { 0 } else { lacking }
     }
 }
 
-async fn shows(options: RunOptions, wanted: Wanted, interrupted: CancellationToken) -> Result<bool, RunError> {
-    let (directory, scenario, seed) = (options.directory.clone().unwrap_or_default(), options.scenario.clone(), options.seed);
-    let finished = run::run_one_of_many(options, &interrupted).await;
-    // It is gone with the runs of the hunt.
-    let _ = tokio::fs::remove_dir_all(&directory).await;
-    let result = finished?.result;
-    Ok(wanted.is_shown_by(&scenario, seed, &found(&result.checks, &result.known)))
+impl Shrinking {
+    /// The scenario to begin with. Where few runs show the violation, each run repeats the scenario: too few runs would show whether a shorter
+    /// one still has it.
+    ///
+    /// # Errors
+    /// When a run could not be carried out.
+    pub async fn begin(&self, scenario: Scenario) -> Result<Tried, RunError> {
+        let once = self.count(with_timetable(scenario, self.seed)).await?;
+        if once.is_reliable() {
+            return Ok(once);
+        }
+        let longer = self.count(repeated(&once.scenario)).await?;
+        Ok(if longer.shown.len() > once.shown.len() { longer } else { once })
+    }
+
+    /// The shortest scenario that is found in time and shows the violation in most runs, or else the one that shows it most often.
+    ///
+    /// # Errors
+    /// As for [`Self::begin`].
+    pub async fn shrink(&self, first: Tried, mut note: impl FnMut(&Scenario)) -> Result<Tried, RunError> {
+        let mut accepted = Vec::new();
+        let mut search = Search::new(first.scenario.clone());
+        while !self.interrupted.is_cancelled()
+            && Instant::now() < self.until
+            && let Some(candidate) = search.candidate()
+        {
+            let tried = self.repeat(candidate, Tried::lacking).await?;
+            if tried.is_reliable() {
+                note(&tried.scenario);
+                search.shortest = tried.scenario.clone();
+                accepted.push(tried);
+            } else {
+                search.reject();
+            }
+        }
+        // The runs that chose a scenario do not count for it: they were the lucky ones.
+        let mut best = first;
+        for shorter in accepted.into_iter().rev().take(COUNTED_MAX) {
+            let counted = self.count(shorter.scenario.clone()).await?;
+            if self.interrupted.is_cancelled() {
+                return Ok(shorter);
+            }
+            if counted.is_reliable() {
+                return Ok(counted);
+            }
+            if counted.shown.len() > best.shown.len() {
+                best = counted;
+            }
+        }
+        Ok(best)
+    }
+
+    async fn count(&self, scenario: Scenario) -> Result<Tried, RunError> {
+        self.repeat(scenario, |tried| RUNS - tried.runs).await
+    }
+
+    /// Runs a scenario until no further runs are `wanted`.
+    async fn repeat(&self, scenario: Scenario, wanted: fn(&Tried) -> usize) -> Result<Tried, RunError> {
+        let mut tried = Tried { scenario, runs: 0, shown: Vec::new() };
+        let mut running = JoinSet::new();
+        let over = self.interrupted.child_token();
+        let mut outcome = Ok(());
+        while outcome.is_ok() && wanted(&tried) > 0 && !over.is_cancelled() {
+            while running.len() < wanted(&tried).min(self.jobs.into()) {
+                running.spawn(self.run(&tried.scenario, tried.runs + running.len(), over.clone()));
+            }
+            let Some(ended) = running.join_next().await.filter(|_| !over.is_cancelled()) else { break };
+            let shown = ended.unwrap_or_else(|error| Err(RunError::Internal(format!("the run panicked: {error}"))));
+            outcome = shown.map(|shown| tried.shown.extend(shown));
+            tried.runs += 1;
+        }
+        over.cancel();
+        while running.join_next().await.is_some() {}
+        outcome.map(|()| tried)
+    }
+
+    /// One run, and the violation if it shows it.
+    fn run(
+        &self,
+        scenario: &Scenario,
+        number: usize,
+        over: CancellationToken,
+    ) -> impl Future<Output = Result<Option<Found>, RunError>> + use<> {
+        let (wanted, scenario, directory) = (self.wanted.clone(), scenario.clone(), self.directory.join(number.to_string()));
+        let checks = match wanted.defect().and_then(KnownDefect::named) {
+            Some(defect) => defect.checks.iter().map(ToString::to_string).collect(),
+            None => vec![wanted.check.clone()],
+        };
+        // Members that differ would keep the end of the run waiting until they agree.
+        let options = RunOptions {
+            fail_fast: true,
+            only_checks: Some(checks),
+            ..RunOptions::new(scenario.clone(), self.seed, Some(directory.clone()))
+        };
+        async move {
+            // Members that do not come back are expected here, and worth no warning.
+            let finished = run::run_one_of_many(options, &over).with_subscriber(NoSubscriber::new()).await;
+            // What stays is removed with the directory around it.
+            let _ = tokio::fs::remove_dir_all(&directory).await;
+            Ok(findings(&finished?.result, &scenario).into_iter().find(|found| !found.is_waived && found.is_like(&wanted)))
+        }
+    }
+}
+
+/// Takes each way to shorten a scenario as long as that is accepted, and never comes back to one: a try costs several runs.
+struct Search {
+    shortest: Scenario,
+    /// Which of [`shorter`] is next, and which of its candidates.
+    way: usize,
+    position: usize,
+}
+
+impl Search {
+    fn new(scenario: Scenario) -> Self {
+        Self { shortest: scenario, way: 0, position: 0 }
+    }
+
+    fn candidate(&mut self) -> Option<Scenario> {
+        let ways = shorter(&self.shortest);
+        loop {
+            let Some(candidate) = ways.get(self.way)?.get(self.position) else {
+                (self.way, self.position) = (self.way + 1, 0);
+                continue;
+            };
+            // Some combinations make no scenario.
+            match scenario::parse("a shorter scenario", &candidate.to_toml()) {
+                Ok(candidate) if candidate != self.shortest => return Some(candidate),
+                _ => self.reject(),
+            }
+        }
+    }
+
+    fn reject(&mut self) {
+        self.position += 1;
+    }
 }
 
 /// The same scenario with its random faults written down, so that they can be left out one by one.
@@ -209,43 +255,34 @@ fn repeated(scenario: &Scenario) -> Scenario {
     longer
 }
 
-/// Shorter scenarios, those that leave out the most first.
-fn shorter(scenario: &Scenario) -> Vec<Scenario> {
-    let mut all: Vec<Scenario> = Vec::new();
-    let mut with = |change: &dyn Fn(&mut Scenario)| {
+/// Shorter scenarios, by what they leave out. What makes the later runs cheaper comes first.
+fn shorter(scenario: &Scenario) -> [Vec<Scenario>; 5] {
+    let with = |change: &dyn Fn(&mut Scenario)| {
         let mut shorter = scenario.clone();
         change(&mut shorter);
-        all.push(shorter);
+        shorter
     };
-    let faults = scenario.faults.len();
-    with(&|shorter| shorter.faults.clear());
-    if faults > 2 {
-        with(&|shorter| shorter.faults.truncate(faults / 2));
-        with(&|shorter| drop(shorter.faults.drain(..faults / 2)));
-    }
-    with(&|shorter| {
-        let duration = &mut shorter.load.duration.0;
-        *duration = (*duration).min(needed(scenario).max(*duration / 2));
-    });
-    with(&|shorter| shorter.load.housekeeping = Housekeeping::default());
-    with(&|shorter| {
-        let load = &mut shorter.load;
-        (load.mix, load.queries, load.cancellations, load.boards) = (Mix::default(), <_>::default(), <_>::default(), <_>::default());
-    });
-    with(&|shorter| shorter.load.strategy = Load::default().strategy);
-    with(&|shorter| shorter.dataset = Dataset { users: shorter.dataset.users, ..Dataset::default() });
-    with(&|shorter| shorter.cluster.members = 1);
-    with(&|shorter| shorter.cluster.members = shorter.cluster.members.min(3));
-    with(&|shorter| shorter.load.buyers = shorter.load.buyers.div_ceil(4));
-    for flag in 0..scenario.cluster.flags.len() {
-        with(&|shorter| drop(shorter.cluster.flags.remove(flag)));
-    }
-    if faults > 1 {
-        for fault in 0..faults {
-            with(&|shorter| drop(shorter.faults.remove(fault)));
-        }
-    }
-    all
+    let (faults, duration) = (scenario.faults.len(), scenario.load.duration.0);
+    let less_time = with(&|shorter| shorter.load.duration.0 = duration.min(needed(scenario).max(duration / 2)));
+    let halves = vec![
+        with(&|shorter| shorter.faults.clear()),
+        with(&|shorter| shorter.faults.truncate(faults.div_ceil(2))),
+        with(&|shorter| drop(shorter.faults.drain(..faults / 2))),
+        less_time.clone(),
+    ];
+    let settings = vec![
+        with(&|shorter| shorter.cluster.members = 1),
+        with(&|shorter| shorter.cluster.members = shorter.cluster.members.min(3)),
+        with(&|shorter| shorter.load.housekeeping.defragment_every = Span::default()),
+        with(&|shorter| shorter.load.housekeeping.compact_every = Span::default()),
+        with(&|shorter| shorter.load.buyers = shorter.load.buyers.div_ceil(4)),
+        with(&|Scenario { load, .. }| (load.mix, load.queries, load.cancellations, load.boards) = Default::default()),
+        with(&|shorter| shorter.load.strategy = Load::default().strategy),
+        with(&|shorter| shorter.dataset = Dataset { users: shorter.dataset.users, ..Dataset::default() }),
+    ];
+    let flags = (0..scenario.cluster.flags.len()).map(|flag| with(&|shorter| drop(shorter.cluster.flags.remove(flag))));
+    let single_faults = (0..faults).filter(|_| faults > 1).map(|fault| with(&|shorter| drop(shorter.faults.remove(fault))));
+    [halves, settings, single_faults.collect(), flags.collect(), vec![less_time]]
 }
 
 /// How long the load of a scenario must last for its faults.
@@ -259,6 +296,22 @@ mod tests {
     use super::super::draw::draw;
     use super::*;
 
+    fn found(kind: &str, count: u64, resembles: Option<&str>) -> Found {
+        Found { check: String::new(), kind: kind.to_owned(), count, issue: None, is_waived: false, resembles: resembles.map(str::to_owned) }
+    }
+
+    #[test]
+    fn each_defect_is_looked_for_in_its_own_runs() {
+        let record = |kept: &str, findings| Record { kept: Some(kept.to_owned()), findings, ..Record::planned(1, &draw(1, 1).unwrap()) };
+        let records = [
+            record("a", vec![found("panic", 5, Some("one")), found("crashed", 4, Some("one"))]),
+            record("b", vec![found("panic", 3, Some("other")), Found { is_waived: true, ..found("oversold", 99, None) }]),
+            record("c", vec![found("crashed", 9, Some("one")), found("panic", 2, None), found("stale_read", 1, None)]),
+        ];
+        let runs: Vec<String> = occurrences(&records).iter().map(|group| group.iter().map(|(run, _)| *run).collect()).collect();
+        assert_eq!(runs, ["ca", "b", "c", "c"]);
+    }
+
     #[test]
     fn a_rare_violation_has_more_occasions() {
         let text = "name = \"a\"\nload.duration = \"5s\"\n[[fault]]\nat = \"1s\"\ninject.kill = { target = \"any\" }";
@@ -268,23 +321,44 @@ mod tests {
         assert!(scenario::parse("a test", &longer.to_toml()).is_ok());
     }
 
+    /// What is left of a scenario whose violation needs something, and after how many tries.
+    fn shrunk(scenario: Scenario, shows: impl Fn(&Scenario) -> bool) -> (Scenario, usize) {
+        let mut search = Search::new(scenario);
+        for tries in 0..100 {
+            match search.candidate() {
+                Some(candidate) if shows(&candidate) => search.shortest = candidate,
+                Some(_) => search.reject(),
+                None => return (search.shortest, tries),
+            }
+        }
+        panic!("it goes round in a circle: {:?}", search.shortest);
+    }
+
     #[test]
     fn every_drawn_scenario_has_shorter_ones_until_little_is_left() {
         for index in 1..40 {
             let drawn = draw(3, index).unwrap();
-            let mut scenario = with_timetable(drawn.scenario, drawn.seed);
+            let (scenario, _) = shrunk(with_timetable(drawn.scenario, drawn.seed), |_| true);
             assert!(scenario.random_faults.is_none());
-            let mut steps = 0;
-            // Whatever is shorter is taken.
-            while let Some(next) = shorter(&scenario)
-                .into_iter()
-                .find_map(|next| scenario::parse("a shorter scenario", &next.to_toml()).ok().filter(|next| *next != scenario))
-            {
-                scenario = next;
-                steps += 1;
-                assert!(steps < 100, "run {index} goes round in a circle: {scenario:?}");
-            }
             assert!(scenario.faults.is_empty() && scenario.load.buyers == 1 && scenario.cluster.members == 1, "{}", scenario.to_toml());
         }
+    }
+
+    #[test]
+    fn what_a_violation_needs_stays_and_is_not_tried_again_after_each_step() {
+        let names = |scenario: &Scenario| scenario.faults.iter().map(|fault| fault.inject.name()).collect::<Vec<_>>();
+        let (scenario, tries) = shrunk(scenario::load("canary-20271", &[]).unwrap(), |scenario| {
+            let has_faults = ["partition", "slow_cpu"].iter().all(|name| names(scenario).contains(name));
+            has_faults && scenario.load.buyers > 10 && !scenario.load.housekeeping.defragment_every.0.is_zero()
+        });
+        assert_eq!((names(&scenario), scenario.load.buyers), (vec!["partition", "slow_cpu"], 15));
+        assert_eq!(scenario.load.duration, Span::milliseconds(5_500));
+        assert!(tries <= 20, "{tries}");
+    }
+
+    #[test]
+    fn a_shorter_scenario_runs_until_three_runs_have_shown_the_violation_or_two_have_not() {
+        let lacking = |(shown, runs)| Tried { scenario: Scenario::new("a"), runs, shown: vec![found("panic", 1, None); shown] }.lacking();
+        assert_eq!([(0, 0), (0, 1), (2, 3), (3, 3), (0, 2), (2, 4)].map(lacking), [3, 3, 1, 0, 0, 0]);
     }
 }

@@ -49,8 +49,8 @@ pub struct RunOptions {
     pub skip_unavailable_faults: bool,
     /// Whether the load stops as soon as a check that runs meanwhile finds a violation.
     pub fail_fast: bool,
-    /// The only check that runs meanwhile, if not all of them do.
-    pub only_check: Option<String>,
+    /// The only checks that run meanwhile, if not all of them do.
+    pub only_checks: Option<Vec<String>>,
     /// Where the run is shown while it happens.
     pub page: Option<Page>,
 }
@@ -58,7 +58,7 @@ pub struct RunOptions {
 impl RunOptions {
     /// A run of a whole scenario to its end.
     pub fn new(scenario: Scenario, seed: u64, directory: Option<PathBuf>) -> Self {
-        Self { scenario, seed, directory, skip_unavailable_faults: false, fail_fast: false, only_check: None, page: None }
+        Self { scenario, seed, directory, skip_unavailable_faults: false, fail_fast: false, only_checks: None, page: None }
     }
 }
 

@@ -93,10 +93,10 @@ impl OnlineJudge {
         let info = setup.info(Vec::new());
         let is_waived =
             |name: &str| setup.scenario.known.iter().any(|known| known.check == name && is_in_force(&known.until, &info.started));
-        let is_wanted = |name: &str| setup.only_check.as_ref().is_none_or(|only| only == name);
+        let is_wanted = |name: &str| setup.only_checks.as_ref().is_none_or(|only| only.iter().any(|check| check == name));
         let is_run = |name: &str| is_wanted(name) && !is_waived(name);
         let checks = online_checks(&info).into_iter().filter(|check| is_run(check.info().name)).collect();
-        Some(Self { judge: Some(Judge::new(&info, checks)), stop, is_news: setup.only_check.is_none(), page: setup.page.clone() })
+        Some(Self { judge: Some(Judge::new(&info, checks)), stop, is_news: setup.only_checks.is_none(), page: setup.page.clone() })
     }
 }
 

@@ -59,7 +59,7 @@ pub(super) struct Setup {
     /// What breaks and when, drawn from the seed.
     pub(super) plan: Plan,
     pub(super) fail_fast: bool,
-    pub(super) only_check: Option<String>,
+    pub(super) only_checks: Option<Vec<String>>,
     /// Where the run is shown while it happens.
     pub(super) page: Option<Page>,
     /// The run directory, absolute.
@@ -95,7 +95,7 @@ impl Setup {
             scenario,
             seed: options.seed,
             fail_fast: options.fail_fast,
-            only_check: options.only_check,
+            only_checks: options.only_checks,
             page: options.page,
             directory,
             supervisor,

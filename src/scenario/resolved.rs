@@ -1,4 +1,4 @@
-//! A scenario with every key that it may have: defaults are written out, and what is not set stands in a comment.
+//! A scenario for people to read: with every key that it may have, or with none that it can do without.
 
 use toml::{Table, Value};
 
@@ -16,6 +16,31 @@ impl Scenario {
         printer.table(&table, "", "");
         printer.text
     }
+
+    /// The scenario without the keys that have their default. Reading it gives the same scenario.
+    pub fn to_short_toml(&self) -> String {
+        let text = |table: &Table| {
+            let mut printer = Printer { sections: Vec::new(), text: String::new() };
+            printer.table(table, "", "");
+            printer.text
+        };
+        text(&pruned(self.to_table(), &|table| super::parse(&self.name, &text(table)).is_ok_and(|read| read == *self)))
+    }
+}
+
+/// A table without the keys, at any depth, that it means the same without.
+fn pruned(mut table: Table, is_same: &dyn Fn(&Table) -> bool) -> Table {
+    for (name, value) in table.clone() {
+        table.remove(&name);
+        let with = |inner: &Table| table.clone().into_iter().chain([(name.clone(), inner.clone().into())]).collect();
+        let needed = match value {
+            _ if is_same(&table) => continue,
+            Value::Table(inner) => pruned(inner, &|inner| is_same(&with(inner))).into(),
+            value => value,
+        };
+        table.insert(name, needed);
+    }
+    table
 }
 
 struct Printer {

@@ -1,6 +1,7 @@
 //! A hunt on real etcd: a good release shows no violation, and the same command resumes where it ended.
 
 use std::fs;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
@@ -72,6 +73,31 @@ async fn interrupted_runs_are_judged_and_run_again() {
     let ledger = fs::read_to_string(directory.path().join("h/hunt.jsonl")).unwrap();
     assert_eq!(ledger.lines().count(), 1, "only what is hunted: {ledger}");
     assert!(!runs.iter().any(|run| run.exists()));
+}
+
+#[test]
+fn a_machine_without_fuse_hunts_without_faults_of_disks() {
+    // In a mount namespace of its own, where the device cannot be opened.
+    let without_fuse = || {
+        let mut command = Command::new("unshare");
+        command.args(["--mount", "sh", "-c", "mount -o bind,nodev /dev/null /dev/fuse && exec \"$@\"", "sh"]);
+        command
+    };
+    if !without_fuse().arg("true").output().is_ok_and(|output| output.status.success()) {
+        std::io::stderr().write_all(b"\nSKIPPED a hunt without FUSE: the device cannot be hidden here.\n").unwrap();
+        return;
+    }
+    let loses_only_power = |seed: &u64| {
+        let faults = ticketcd::hunt::draw::draw(*seed, 1).unwrap().scenario.faults;
+        faults.iter().map(|fault| fault.inject.name()).eq(["power_loss"])
+    };
+    let seed = (1..10_000).find(loses_only_power).unwrap().to_string();
+    let directory = tempfile::tempdir().unwrap();
+    let arguments = [env!("CARGO_BIN_EXE_ticketcd"), "hunt", "--seed", &seed, "--runs", "1", "--json"];
+    let output = without_fuse().args(arguments).current_dir(directory.path()).output().unwrap();
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(said.contains("left out: faults of disks"), "{said}");
+    assert_eq!(summary(&output)["runs"][0]["faults"], Value::Array(Vec::new()), "{said}");
 }
 
 #[test]

@@ -4,6 +4,8 @@
 //! say of their release, and waivers. The releases are those of etcd's changelogs. A finding that a defect explains is a violation like any
 //! other: it names the defect, so that a scenario can waive exactly that defect.
 
+use Condition::{Compaction, Defragmentation, EarlierReads, OneMember, SeveralMembers};
+
 /// A defect of etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KnownDefect {
@@ -19,12 +21,25 @@ pub struct KnownDefect {
     pub kind: Option<&'static str>,
     /// Why no scenario of `ticketcd canary` shows it, if none does.
     pub no_canary: Option<&'static str>,
-    /// The only purchase strategy whose transactions meet it; none where other requests do, too.
-    strategy: Option<&'static str>,
+    /// What a run must have to meet it.
+    pub needs: &'static [Condition],
+    /// What a member logs when this defect makes it panic.
+    pub panic: Option<&'static str>,
     /// The first release that has it: (minor, patch).
     since: (u64, u64),
     /// The first release of each line in which it is fixed: (minor, patch). Later lines never had it; other lines have it.
     fixed_in: &'static [(u64, u64)],
+}
+
+/// Something without which a run cannot meet a defect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Condition {
+    OneMember,
+    SeveralMembers,
+    Compaction,
+    Defragmentation,
+    /// Transactions that write and also read an earlier revision.
+    EarlierReads,
 }
 
 /// How bad a defect is for somebody who uses etcd as most do.
@@ -55,7 +70,18 @@ impl Severity {
 }
 
 const fn defect(name: &'static str, title: &'static str, checks: &'static [&'static str], fixed_in: &'static [(u64, u64)]) -> KnownDefect {
-    KnownDefect { name, title, severity: Severity::Other, checks, kind: None, no_canary: None, strategy: None, since: (0, 0), fixed_in }
+    KnownDefect {
+        name,
+        title,
+        severity: Severity::Other,
+        checks,
+        kind: None,
+        no_canary: None,
+        needs: &[],
+        panic: None,
+        since: (0, 0),
+        fixed_in,
+    }
 }
 
 impl KnownDefect {
@@ -71,8 +97,12 @@ impl KnownDefect {
         Self { no_canary: Some(reason), ..self }
     }
 
-    const fn only_met_by(self, strategy: &'static str) -> Self {
-        Self { strategy: Some(strategy), ..self }
+    const fn needing(self, needs: &'static [Condition]) -> Self {
+        Self { needs, ..self }
+    }
+
+    const fn panicking_with(self, message: &'static str) -> Self {
+        Self { panic: Some(message), ..self }
     }
 
     const fn recognised_by(self, kind: &'static str) -> Self {
@@ -95,11 +125,13 @@ pub const KNOWN_DEFECTS: [KnownDefect; 27] = [
         &["ledger", "recovery", "replicas", "authorship", "real_time"],
         &[(4, 21), (5, 5), (6, 0)],
     )
+    .needing(&[OneMember])
     .serious(Severity::LosesData),
     defect("etcd#14571", "authentication makes members differ", REPLICAS, &[(4, 22), (5, 6), (6, 0)])
         .serious(Severity::LosesData)
         .without_canary("no load has users with limited rights"),
     defect("etcd#14685", "a crash during a defragmentation makes members differ", REAPPLIED, &[(5, 6), (6, 0)])
+        .needing(&[Defragmentation])
         .since(5, 0)
         .serious(Severity::LosesData),
     defect("etcd#18799", "part of a transaction is applied", &["authorship", "divergence", "replicas"], &[(5, 17), (6, 0)])
@@ -112,8 +144,11 @@ pub const KNOWN_DEFECTS: [KnownDefect; 27] = [
         &["authorship", "divergence", "ledger", "logs", "real_time", "recovery", "replicas"],
         &[(4, 38), (5, 23), (6, 5)],
     )
+    .needing(&[SeveralMembers, Defragmentation])
+    .panicking_with("failed to recover v3 backend from snapshot")
     .serious(Severity::LosesData),
     defect("etcd#20418", "linearizable reads are stale after a member was paused", READS, &[(4, 42), (5, 28), (6, 9)])
+        .needing(&[SeveralMembers])
         .since(4, 20)
         .serious(Severity::StaleReads),
     // Members differ for good, but only where a client reads an explicit revision inside a transaction. No release before 3.7 is without it.
@@ -124,8 +159,9 @@ pub const KNOWN_DEFECTS: [KnownDefect; 27] = [
         &["authorship", "branch", "conservation", "divergence", "ledger", "reads", "replicas", "revenue", "watch"],
         &[(7, 0)],
     )
-    .only_met_by("quoted"),
+    .needing(&[EarlierReads]),
     defect("etcd#14110", "a member panics when a client gives up a transaction that only reads", &["logs", "recovery"], &[(5, 5), (6, 0)])
+        .panicking_with(r#""unexpected error during txn","error":"context "#)
         .since(5, 0),
     defect("etcd#15220", "a watch receives a progress notification before the events", WATCH, &[(4, 25), (5, 8), (6, 0)]),
     defect(
@@ -133,23 +169,27 @@ pub const KNOWN_DEFECTS: [KnownDefect; 27] = [
         "a watch goes back in time after its member received a snapshot",
         &["watch", "collectors"],
         &[(4, 25), (5, 8), (6, 0)],
-    ),
+    )
+    .needing(&[SeveralMembers]),
     // `ensureLeadership` of etcdserver/server.go asks nobody when the member has ticked just before, as it has once it was resumed.
     defect("etcd#15247", "an old leader revokes leases that are alive", LEASES, &[(4, 31), (5, 13), (6, 0)])
         .without_canary("releases with the fix still do it after a pause"),
     defect("etcd/idle-watch-progress", "an idle watch receives no progress notification", WATCH, &[(4, 31), (5, 13), (6, 0)])
         .without_canary("no check expects that notification"),
-    defect("etcd#17529", "a watch from a compacted revision goes on without the lost events", WATCH, &[(4, 31), (5, 13), (6, 0)]),
+    defect("etcd#17529", "a watch from a compacted revision goes on without the lost events", WATCH, &[(4, 31), (5, 13), (6, 0)])
+        .needing(&[Compaction]),
     defect(
         "etcd#17780",
         "the revision decreases after a crash during a compaction",
         &["real_time", "recovery", "replicas"],
         &[(4, 32), (5, 14), (6, 0)],
-    ),
-    defect("etcd#18089", "a compaction at a deletion drops its event", WATCH, &[(4, 34), (5, 16), (6, 0)]),
+    )
+    .needing(&[Compaction]),
+    defect("etcd#18089", "a compaction at a deletion drops its event", WATCH, &[(4, 34), (5, 16), (6, 0)]).needing(&[Compaction]),
     defect("etcd#19179", "a watch from the compacted revision lacks the deletion of that revision", WATCH, &[(4, 36), (5, 18), (6, 0)])
         .without_canary("a kill hardly ever hits that moment"),
-    defect("etcd#20221", "a watch from a future revision receives older events", WATCH, &[(4, 38), (5, 22), (6, 2)]),
+    defect("etcd#20221", "a watch from a future revision receives older events", WATCH, &[(4, 38), (5, 22), (6, 2)])
+        .needing(&[SeveralMembers]),
     defect("etcd/revoked-lease-renewed", "renewing a revoked lease succeeds", LEASES, &[(4, 38), (5, 23), (6, 5)])
         .without_canary("no load renews a revoked lease"),
     defect("etcd/watch-at-minus-one", "a watch from revision -1 resumes wrongly", WATCH, &[(4, 38), (5, 24), (6, 6)])
@@ -197,11 +237,6 @@ impl KnownDefect {
     /// The defect with this name.
     pub fn named(name: &str) -> Option<&'static Self> {
         KNOWN_DEFECTS.iter().find(|defect| defect.name == name)
-    }
-
-    /// Whether purchases with this strategy can meet it.
-    pub fn is_met_by(&self, strategy: &str) -> bool {
-        self.strategy.is_none_or(|only| only == strategy)
     }
 
     /// Whether a release has it. A version that cannot be read has every defect.

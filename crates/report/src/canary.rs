@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::types::Canary;
 use ticketcd_base::terminal::{Screen, Table};
 use ticketcd_judge::core::verdict::{Finding, Verdict};
+use ticketcd_judge::etcd::{logs, recovery};
 use ticketcd_judge::known_defects::KnownDefect;
 
 use crate::numbers::counted;
@@ -83,16 +84,25 @@ pub enum Outcome {
     NoCanary,
 }
 
-/// Whether anomalies of this kind, found by this check, are how a canary shows its defect.
-pub fn is_shown_by(canary: &Canary, defect: &KnownDefect, check: &str, kind: &str) -> bool {
-    defect.checks.contains(&check) && canary.anomalies.iter().any(|shown| shown == kind)
+/// Whether anomalies of this kind, found by this check, are how a canary shows its defect. `all` are the findings of the run.
+pub fn is_shown_by(canary: &Canary, defect: &KnownDefect, check: &str, kind: &str, all: &[Finding]) -> bool {
+    // Members that end look alike, whatever the defect. Only the message of the panic differs.
+    let is_about_an_end = [logs::CHECK.name, recovery::CHECK.name].contains(&check);
+    let is_logged = |message: &str| {
+        let logged = all.iter().filter(|finding| finding.name == logs::CHECK.name).flat_map(|finding| &finding.anomalies);
+        logged.flat_map(|group| [&group.first, &group.last]).flat_map(|panic| &panic.explanation).any(|line| line.contains(message))
+    };
+    defect.checks.contains(&check)
+        && canary.anomalies.iter().any(|shown| shown == kind)
+        && (!is_about_an_end || defect.panic.is_none_or(is_logged))
 }
 
 impl Outcome {
     /// What a run of the canary of a defect showed.
     pub fn of(result: &RunResult, canary: &Canary, defect: &KnownDefect) -> Self {
         let violations = result.checks.iter().filter(|finding| finding.verdict == Verdict::Violation);
-        let shows = |finding: &Finding| causes(finding).any(|group| is_shown_by(canary, defect, &finding.name, &group.kind));
+        let shows =
+            |finding: &Finding| causes(finding).any(|group| is_shown_by(canary, defect, &finding.name, &group.kind, &result.checks));
         if violations.clone().any(shows) {
             return if defect.is_in(&result.etcd.version) { Self::Shown } else { Self::Back };
         }

@@ -49,7 +49,7 @@ pub const CAPABILITIES: Capabilities = Capabilities {
 .with(Capability::StorageFaults, false);
 
 /// What may be done on a local testbed with these settings. Where members begin with a snapshot, its keys belong to somebody else.
-pub(super) fn capabilities(cluster: &Cluster) -> Capabilities {
+pub fn capabilities(cluster: &Cluster) -> Capabilities {
     let is_unsynced = |flag: &String| matches!(flag.as_str(), "--unsafe-no-fsync" | "--unsafe-no-fsync=true");
     let is_new = cluster.snapshot.is_none();
     Capabilities {
