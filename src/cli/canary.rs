@@ -14,6 +14,7 @@ use crate::run::directory::DEFAULT_PARENT;
 use crate::run::{self, RunOptions};
 use crate::scenario::{self, Scenario};
 use crate::terminal::{Screen, note};
+use crate::testbed::local;
 
 use super::hunt::{known_defect, resolve};
 use super::report::refresh_index;
@@ -72,6 +73,11 @@ async fn look_for(
     interrupted: &CancellationToken,
 ) -> Result<(), Failure> {
     let Some(expected) = &canary.canary else { return Ok(()) };
+    let testbed = local::capabilities(&canary.cluster);
+    if let Err(missing) = canary.faults.iter().try_for_each(|fault| fault.inject.available(&testbed)) {
+        note(Screen::of_stderr().message(&format!("{}: not run, because {missing}", defect.name)));
+        return Ok(());
+    }
     for seed in 1..=TRIES {
         let is_open = result.outcome == Outcome::NoEvidence || result.outcome == Outcome::NotShown && result.is_affected;
         if interrupted.is_cancelled() || seed > 1 && !is_open {

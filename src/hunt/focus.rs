@@ -3,9 +3,10 @@
 //! Many defects need several rare things at once: a member that receives a snapshot while it is defragmented, and is killed soon after. Such things
 //! belong to one part of etcd. A scenario that draws all settings independently hardly ever has them together, so most runs concentrate on one part.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use crate::fault::{Draws as FaultDraws, Inject, Kill, Partition, Pause, SlowCpu};
+use crate::fault::{Disk, DiskTrouble, Draws as FaultDraws, Inject, Kill, Partition, Pause, SlowCpu};
 use crate::scenario::types::{Arrivals, Boards, Closed, Load, Mix, Popularity, RandomFaults, Scenario, ScheduledFault, Stock, Workload};
 use crate::scenario::units::{Span, Target};
 use crate::settings::draws::Draws;
@@ -16,8 +17,8 @@ const MEMBERS: u8 = 3;
 /// What a cluster gets to itself after a member came back.
 const AFTERMATH: Duration = Duration::from_secs(1);
 
-/// When a member falls behind for the first time.
-const FIRST_ROUND: Duration = Duration::from_millis(500);
+/// About how many syncs a member needs to receive and apply a snapshot. It is killed around the end of that.
+const SNAPSHOT_SYNCS: RangeInclusive<u32> = 10..=13;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Focus {
@@ -54,16 +55,14 @@ impl Focus {
                 scenario.cluster.members = MEMBERS;
                 scenario.cluster.flags.retain(|flag| !flag.starts_with("--snapshot"));
                 scenario.cluster.flags.extend(["--snapshot-count=10", "--snapshot-catchup-entries=1"].map(str::to_owned));
-                // A large database takes a member longer to receive. Buyers only write, so that it is soon too far behind for the log.
+                // Buyers only write, so that a member is soon too far behind for the log.
                 let Load { timeout, members, .. } = scenario.load;
                 scenario.load = Load { timeout, members, warm_up: Span::default(), ..Load::default() };
                 write_much(scenario, draws);
                 scenario.load.housekeeping.defragment_every = draws.milliseconds(&[1, 10]);
-                scenario.dataset.users = 20_000;
                 scenario.dataset.stock = Stock { min: 1_000, max: 4_000 };
-                scenario.load.duration = Span::seconds(14);
                 scenario.random_faults = None;
-                scenario.faults = fall_behind(draws, scenario.load.duration);
+                fall_behind(scenario, draws);
             }
             Self::Watches => {
                 let open_max = draws.magnitude(100, 2_000);
@@ -97,29 +96,38 @@ fn write_much(scenario: &mut Scenario, draws: &mut Draws<'_>) {
     }
 }
 
-/// The faults of a member that is away, is sent a snapshot and is killed, again and again in the same way: what happens once may happen in most runs.
-fn fall_behind(draws: &mut Draws<'_>, duration: Span) -> Vec<ScheduledFault> {
+/// A member is away, is sent a snapshot while its disk or its processor is slow, and is killed.
+fn fall_behind(scenario: &mut Scenario, draws: &mut Draws<'_>) {
     let victim = draws.number(0..MEMBERS);
     let target = Target::Member(victim);
-    let lasts = Span::milliseconds(1_500);
+    let lasts = Span::seconds(2);
+    // A leader that is away must be replaced meanwhile, or it misses nothing.
+    (scenario.cluster.election_timeout, scenario.cluster.heartbeat_interval) = (Span::milliseconds(500), Span::milliseconds(50));
     let away = match draws.percent(70) {
         true => Inject::Partition(Partition { isolate: Some(target), split: None, one_way: None, lasts }),
         false => Inject::Pause(Pause { target, lasts }),
     };
     let kill = |member| Inject::Kill(Kill { target: Target::Member(member), restart_after: Span::milliseconds(100) });
-    let killed_after = draws.milliseconds(&[2_500, 3_500]);
-    // The others forget the log in their memory when they are restarted. Otherwise they keep it for half a minute after each snapshot that they send.
-    let others = (0..MEMBERS).filter(|member| *member != victim);
     let mut round = vec![(Span::default(), away)];
-    round.extend(others.map(|member| (Span(lasts.0 / 2), kill(member))));
-    if draws.percent(75) {
-        let slow = SlowCpu { target, share_percent: draws.one_of(&[10, 15, 30], 15), lasts: killed_after };
-        round.push((lasts, Inject::SlowCpu(slow)));
-    }
-    round.push((Span(lasts.0 + killed_after.0), kill(victim)));
-    let takes = lasts.0 + killed_after.0 + AFTERMATH;
-    let begins = (0..).map(|number| FIRST_ROUND + takes * number).take_while(|begin| *begin + takes <= duration.0);
-    begins.flat_map(|begin| round.iter().map(move |(at, inject)| ScheduledFault::at(Span(begin + at.0), inject.clone()))).collect()
+    let (slow, rounds) = if draws.percent(50) {
+        // The disk sets the pace then, and not the machine, so that what happens once happens in most runs.
+        let sync = draws.milliseconds(&[300, 400, 500]);
+        (Inject::Disk(Disk { target, trouble: DiskTrouble::SlowSync(sync), lasts: Span(sync.0 * draws.number(SNAPSHOT_SYNCS)) }), 1)
+    } else {
+        // A large database takes a member longer to receive.
+        scenario.dataset.users = 20_000;
+        // The others forget the log in their memory when they are restarted. Otherwise they keep 5,000 entries before etcd 3.6, and all
+        // for half a minute after each snapshot that they send.
+        round.extend((0..MEMBERS).filter(|member| *member != victim).map(|member| (Span(lasts.0 / 2), kill(member))));
+        let share_percent = draws.one_of(&[10, 15, 30], 15);
+        (Inject::SlowCpu(SlowCpu { target, share_percent, lasts: draws.milliseconds(&[2_500, 3_500]) }), 2)
+    };
+    let killed = lasts.0 + slow.lasts();
+    round.extend([(lasts, slow), (Span(killed), kill(victim))]);
+    let begin = |number: u32| (killed + AFTERMATH) * number;
+    let faults = |number| round.iter().map(move |(at, inject)| ScheduledFault::at(Span(begin(number) + at.0), inject.clone()));
+    scenario.faults = (0..rounds).flat_map(faults).collect();
+    scenario.load.duration = Span(begin(rounds));
 }
 
 /// One fault after the other, of these kinds.

@@ -347,12 +347,12 @@ mod tests {
     #[test]
     fn what_a_violation_needs_stays_and_is_not_tried_again_after_each_step() {
         let names = |scenario: &Scenario| scenario.faults.iter().map(|fault| fault.inject.name()).collect::<Vec<_>>();
-        let (scenario, tries) = shrunk(scenario::load("canary-20271", &[]).unwrap(), |scenario| {
-            let has_faults = ["partition", "slow_cpu"].iter().all(|name| names(scenario).contains(name));
-            has_faults && scenario.load.buyers > 10 && !scenario.load.housekeeping.defragment_every.0.is_zero()
+        let (scenario, tries) = shrunk(scenario::load("canary-20418", &[]).unwrap(), |scenario| {
+            let has_faults = ["hold_messages", "pause"].iter().all(|name| names(scenario).contains(name));
+            has_faults && scenario.load.buyers > 10
         });
-        assert_eq!((names(&scenario), scenario.load.buyers), (vec!["partition", "slow_cpu"], 15));
-        assert_eq!(scenario.load.duration, Span::milliseconds(5_500));
+        assert_eq!((names(&scenario), scenario.load.buyers), (vec!["hold_messages", "pause"], 15));
+        assert_eq!(scenario.load.duration, Span::milliseconds(6_600));
         assert!(tries <= 20, "{tries}");
     }
 

@@ -78,7 +78,7 @@ pub enum Outcome {
     NotShown,
     /// The run was invalid, or lacked the evidence that the checks need.
     NoEvidence,
-    /// It was interrupted before.
+    /// It was interrupted before, or this machine cannot inject its faults.
     NotRun,
     /// No scenario shows this defect.
     NoCanary,
@@ -200,6 +200,10 @@ impl CanaryResult {
         if sentences.is_empty() {
             sentences.push(format!("{release} shows none of {}.", defects(self.names(Outcome::NotShown).len())));
         }
+        let not_run = self.names(Outcome::NotRun);
+        if !not_run.is_empty() {
+            sentences.push(format!("Not looked for: {}.", not_run.join(", ")));
+        }
         sentences.join(" ")
     }
 }
@@ -273,6 +277,8 @@ mod tests {
         let text = render(&result("3.7.4", &[("etcd#13766", Outcome::NotShown), ("etcd#18667", Outcome::NotShown)]), Screen::none());
         assert!(text.contains("no        3.6.0     not shown") && text.contains("no        3.7.0     not shown"), "{text}");
         assert!(text.ends_with("\netcd 3.7.4 shows none of 2 known defects.\n"), "{text}");
+        let text = render(&result("3.7.4", &[("etcd#13766", Outcome::NotShown), ("etcd#20271", Outcome::NotRun)]), Screen::none());
+        assert!(text.ends_with("none of 1 known defect. Not looked for: etcd#20271.\n"), "{text}");
         let text = render(&result("3.7.4", &[("etcd#18667", Outcome::NotShown), ("etcd#13766", Outcome::Back)]), Screen::none());
         assert!(text.lines().nth(1).is_some_and(|line| line.starts_with("etcd#13766") && line.contains("BACK")), "{text}");
         assert!(text.ends_with("\netcd 3.7.4 shows etcd#13766 again, which it is known to be without.\n"), "{text}");
