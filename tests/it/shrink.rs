@@ -37,7 +37,7 @@ fn what_an_oversold_event_does_not_need_is_left_out() {
     };
     let (code, _, said) = ticketcd(&["run", "crowded.toml", "--seed", "1", "--out", "run"]);
     assert_eq!(code, Some(1), "{said}");
-    let (code, printed, said) = ticketcd(&["shrink", "run", "--for", "60s"]);
+    let (code, printed, said) = ticketcd(&["shrink", "run", "--for", "60s", "--jobs", "5"]);
     assert_eq!(code, Some(0), "{printed}{said}");
     assert!(printed.contains("of 5 runs by") && printed.contains("run it: ticketcd run "), "{printed}");
     let shortest = fs::read_dir(&run).unwrap().map(|entry| entry.unwrap().path()).find(|path| path.to_string_lossy().contains("shrunk-"));
