@@ -21,7 +21,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::support::{etcd_binary, eventually, local_options};
+use crate::support::{etcd_binary, eventually, is_stopped, local_options};
 
 /// How long a command may take at the very most: a child that hangs fails the test.
 const PATIENCE: Duration = Duration::from_secs(240);
@@ -281,8 +281,8 @@ async fn the_next_command_names_what_a_killed_run_has_left_and_how_to_remove_it(
     let endpoints = (0..3).map(|member| cluster.url(member)).collect::<Vec<_>>().join(",");
     let mut run = cluster.command(&["run", "killed.toml", "--seed", "1", "--out", "killed"], &endpoints);
     let mut run = run.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-    let heal = cluster.directory.path().join("killed/heal.json");
-    eventually("the member is broken", async || heal.exists()).await;
+    // Not `heal.json`: it is written before the hook runs.
+    eventually("the member is paused", async || is_stopped(pid)).await;
     // SIGKILL.
     run.kill().await.unwrap();
 

@@ -94,6 +94,11 @@ pub fn is_alive(pid: u32) -> bool {
     stat.rsplit_once(')').is_some_and(|(_, rest)| !rest.trim_start().starts_with(['Z', 'X']))
 }
 
+/// Whether a signal has stopped a process.
+pub fn is_stopped(pid: u32) -> bool {
+    std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap().contains("State:\tT")
+}
+
 /// What a shop sells that has pink tickets for a concert, `e1`, and these users.
 pub fn catalogue(users: impl Iterator<Item = String>) -> Catalogue {
     let kinds = vec![CatalogueTicket { kind: "pink".to_owned(), total: 0, price: Cents(4990) }];

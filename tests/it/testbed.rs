@@ -15,7 +15,7 @@ use ticketcd_judge::history::MemberIndex;
 use ticketcd_judge::history::event::{Event, MemberChange};
 use ticketcd_judge::history::member::ProcessExit;
 
-use crate::support::{etcd_binary, eventually, is_alive, start_testbed, ticketcd_binary};
+use crate::support::{etcd_binary, eventually, is_alive, is_stopped, start_testbed, ticketcd_binary};
 
 const MEMBERS: [MemberIndex; 3] = [MemberIndex(0), MemberIndex(1), MemberIndex(2)];
 const LOST: LinkState = LinkState::of(Flow::Lost);
@@ -248,11 +248,10 @@ async fn another_terminal_breaks_and_heals_a_cluster() {
     assert_eq!((code, text.contains("no member m7")), (Some(6), true), "{text}");
     assert_eq!(fault(&["pause", "two"]).0, Some(64));
     assert_eq!(fault(&["pause", "m1"]).0, Some(0));
-    let state = |pid: u32| std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap().contains("State:\tT");
-    assert!(state(pid(0)));
+    assert!(is_stopped(pid(0)));
     assert_eq!(fault(&["partition", "m3"]).0, Some(0));
     assert_eq!(fault(&["heal"]).0, Some(0));
-    assert!(!state(pid(0)));
+    assert!(!is_stopped(pid(0)));
     // It runs again: a second start is refused.
     assert_eq!(fault(&["start", "m2"]).0, Some(6));
 
