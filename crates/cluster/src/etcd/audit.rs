@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ticketcd_judge::history::audit::{AuditClosed, AuditFacts, AuditFailure, AuditPage, AuditStage, AuditStatus};
 use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::request::{KeyValue, Range, RangeAnswer};
+use ticketcd_judge::history::request::{KeyValue, Range};
 use ticketcd_judge::history::snapshot::{KeyState, SnapshotPage, SnapshotStage};
 use ticketcd_judge::history::{Blob, MemberIndex, Nanos, Revision};
 use tokio::time::Instant;
@@ -53,8 +53,7 @@ pub async fn audit_under_prefix(prefix: &str, clients: &[Client], sink: &Sink) {
     let readings = loop {
         let statuses = ask_all(clients, |_, client| async move { client.status(ANSWER_TIMEOUT).await });
         let newest = statuses.await.into_iter().filter_map(|(_, status)| Some(status.ok()?.revision)).max().unwrap_or(0);
-        let range = range_of(prefix);
-        let readings = ask_all(clients, |_, client| facts_at(client, range.clone(), newest)).await;
+        let readings = ask_all(clients, |_, client| facts_at(client, range_of(prefix), newest)).await;
         // When the revision was compacted meanwhile, every member must be read at a newer one.
         if attempts >= ATTEMPTS || !readings.iter().any(|(_, read)| read.as_ref().is_err_and(is_compacted)) {
             break readings;
@@ -77,24 +76,19 @@ fn is_compacted(error: &ClientError) -> bool {
 /// Records what was read from the members. They take turns with their pages, because equal pages next to each other take the space of
 /// one in the history.
 async fn record(stage: AuditStage, readings: Vec<Reading>, sink: &Sink) {
-    let (mut audits, mut contents) = (Vec::new(), Vec::new());
+    let mut audits = Vec::new();
+    let mut turns = Vec::new();
     for (member, (at, outcome)) in readings {
         let outcome = outcome.map(|(facts, pages)| {
-            contents.push((member, facts.content_revision(), pages.into_iter()));
+            let revision = facts.content_revision();
+            turns.extend(pages.into_iter().map(|kvs| AuditPage { stage, member, revision, kvs }).enumerate());
             facts
         });
-        audits.push(AuditClosed { stage, member, at, outcome });
+        audits.push(Event::AuditClosed(AuditClosed { stage, member, at, outcome }));
     }
-    while !contents.is_empty() {
-        for (member, revision, pages) in &mut contents {
-            if let Some(kvs) = pages.next() {
-                sink.record(Event::AuditPage(AuditPage { stage, member: *member, revision: *revision, kvs })).await;
-            }
-        }
-        contents.retain(|(_, _, pages)| pages.len() > 0);
-    }
-    for closed in audits {
-        sink.record(Event::AuditClosed(closed)).await;
+    turns.sort_by_key(|(turn, _)| *turn);
+    for event in turns.into_iter().map(|(_, page)| Event::AuditPage(page)).chain(audits) {
+        sink.record(event).await;
     }
 }
 
@@ -138,7 +132,7 @@ async fn position(client: &Client) -> Result<AuditStatus, ClientError> {
 
 /// What a member has in a range at a revision. It is read again until nothing fails: what is between it and this machine may cut a
 /// connection at any time.
-async fn facts_at(client: Client, range: (Blob, Blob), revision: Revision) -> Result<(AuditFacts, Pages), ClientError> {
+async fn facts_at(client: Client, range: Range, revision: Revision) -> Result<(AuditFacts, Pages), ClientError> {
     let deadline = Instant::now() + READING_TIMEOUT;
     loop {
         match attempt_facts_at(&client, range.clone(), revision).await {
@@ -148,7 +142,7 @@ async fn facts_at(client: Client, range: (Blob, Blob), revision: Revision) -> Re
     }
 }
 
-async fn attempt_facts_at(client: &Client, range: (Blob, Blob), revision: Revision) -> Result<(AuditFacts, Pages), ClientError> {
+async fn attempt_facts_at(client: &Client, range: Range, revision: Revision) -> Result<(AuditFacts, Pages), ClientError> {
     let before = position(client).await?;
     if before.revision < revision {
         return Err(ClientError::Timeout { endpoint: client.endpoint().clone(), after: READING_TIMEOUT });
@@ -172,7 +166,7 @@ pub async fn read_snapshot(stage: SnapshotStage, prefix: &str, clients: &[Client
         while let Some(kvs) = pages.next().await? {
             let others = kvs.into_iter().filter(|kv| !kv.key.as_bytes().starts_with(prefix.as_bytes()));
             let keys = others.map(KeyState::from).collect();
-            let (member, at, is_last) = (super::member_at(index), sink.now(), pages.key.is_none());
+            let (member, at, is_last) = (super::member_at(index), sink.now(), pages.next.is_none());
             sink.record(Event::SnapshotPage(SnapshotPage { stage, member, at, keys, is_last })).await;
         }
     }
@@ -180,7 +174,7 @@ pub async fn read_snapshot(stage: SnapshotStage, prefix: &str, clients: &[Client
 }
 
 /// The member's own content in a range at a revision, in pages.
-async fn pages(client: &Client, range: (Blob, Blob), revision: Revision) -> Result<Pages, ClientError> {
+async fn pages(client: &Client, range: Range, revision: Revision) -> Result<Pages, ClientError> {
     let mut reader = PageReader::new(client, range, revision);
     let mut pages = Vec::new();
     while let Some(page) = reader.next().await? {
@@ -192,34 +186,27 @@ async fn pages(client: &Client, range: (Blob, Blob), revision: Revision) -> Resu
 /// Reads a member's own content page by page: serializable reads are answered from what it has, without asking others.
 struct PageReader<'client> {
     client: &'client Client,
-    /// Where the next page begins; none behind the last.
-    key: Option<Blob>,
-    range_end: Blob,
-    revision: Revision,
+    /// The request for the next page; none behind the last.
+    next: Option<Range>,
     guard: fit::Pages,
 }
 
 impl<'client> PageReader<'client> {
-    fn new(client: &'client Client, (key, range_end): (Blob, Blob), revision: Revision) -> Self {
-        Self { client, key: Some(key), range_end, revision, guard: fit::Pages::default() }
+    fn new(client: &'client Client, range: Range, revision: Revision) -> Self {
+        let first = Range { revision, limit: PAGE_KEYS, serializable: true, ..range };
+        Self { client, next: Some(first), guard: fit::Pages::default() }
     }
 
     async fn next(&mut self) -> Result<Option<Vec<KeyValue>>, ClientError> {
-        let Some(key) = self.key.take() else { return Ok(None) };
-        let (range_end, revision) = (self.range_end.clone(), self.revision);
-        let range = Range { key, range_end, revision, limit: PAGE_KEYS, serializable: true, ..Range::default() };
-        let answer = self.client.range(&range, ANSWER_TIMEOUT).await?;
-        let fits = |page| self.guard.take(&page).map(|()| page);
-        let page = fit::range_answer(&range, answer.revision, answer.body).and_then(fits);
-        let RangeAnswer { kvs, more, .. } = page.map_err(|misfit| self.client.misfit(misfit))?;
-        self.key = kvs.last().filter(|_| more).map(|kv| successor(&kv.key));
-        Ok(Some(kvs))
+        let Some(range) = self.next.take() else { return Ok(None) };
+        let (_, page) = self.client.fitting_range(&range, ANSWER_TIMEOUT).await?;
+        self.guard.take(&page).map_err(|misfit| self.client.misfit(misfit))?;
+        self.next = page.kvs.last().filter(|_| page.more).map(|kv| Range { key: successor(&kv.key), ..range });
+        Ok(Some(page.kvs))
     }
 }
 
 /// The first key behind a key.
 pub fn successor(key: &Blob) -> Blob {
-    let mut bytes = key.as_bytes().to_vec();
-    bytes.push(0);
-    bytes.into()
+    [key.as_bytes(), &[0]].concat().into()
 }

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use itertools::Itertools as _;
 use ticketcd_judge::history::annotation::Purpose;
 use ticketcd_judge::history::request::{Put, Request};
 use ticketcd_judge::history::{Blob, MemberIndex, Revision};
@@ -22,26 +23,12 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(8);
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// The barrier did not hold for all.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{}", self.describe())]
+#[derive(Debug, thiserror::Error)]
+#[error("{text}")]
 pub struct BarrierError {
     /// Members through which nothing could be written in time.
     pub not_written: Vec<MemberIndex>,
-    /// Whether the database has reached its quota, so that waiting would not have helped.
-    pub is_full: bool,
-    /// Members that have not applied in time what was written.
-    pub not_applied: Vec<MemberIndex>,
-}
-
-impl BarrierError {
-    fn describe(&self) -> String {
-        let names = |members: &[MemberIndex]| members.iter().map(|member| member.name()).collect::<Vec<_>>().join(", ");
-        let why = if self.is_full { ": the database has reached its quota" } else { "" };
-        match (self.not_written.is_empty(), self.not_applied.is_empty()) {
-            (false, _) => format!("no barrier could be written through {}{why}", names(&self.not_written)),
-            (true, _) => format!("the barrier was not applied by {}", names(&self.not_applied)),
-        }
-    }
+    text: String,
 }
 
 /// Writes a barrier through each member and waits until all have applied the last one. Returns its revision. `clients`
@@ -63,7 +50,14 @@ pub async fn barrier(clients: &[Client], sink: &Sink, keys: &Keyspace, name: &st
     let is_full = written.iter().any(|(_, revision)| *revision == Err(Some(Cause::NoSpace)));
     let not_written: Vec<_> = written.iter().filter(|(_, revision)| revision.is_err()).map(|(member, _)| *member).collect();
     let not_applied: Vec<_> = applied.iter().filter(|(_, applied)| !applied).map(|(member, _)| *member).collect();
-    if not_written.is_empty() && not_applied.is_empty() { Ok(highest) } else { Err(BarrierError { not_written, is_full, not_applied }) }
+    let names = |members: &[MemberIndex]| members.iter().map(|member| member.name()).join(", ");
+    let why = if is_full { ": the database has reached its quota" } else { "" };
+    let text = match (&not_written[..], &not_applied[..]) {
+        ([], []) => return Ok(highest),
+        ([], members) => format!("the barrier was not applied by {}", names(members)),
+        (members, _) => format!("no barrier could be written through {}{why}", names(members)),
+    };
+    Err(BarrierError { not_written, text })
 }
 
 /// Writes through one member until it is acknowledged, or the database has reached its quota: it takes writes again only once someone has

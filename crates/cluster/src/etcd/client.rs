@@ -1,25 +1,27 @@
 //! The client of one member. It neither retries nor fails over: what it returns is that member's response.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use etcd_client::{DowngradeOptions, KvClient, LeaseGrantOptions, LockOptions, MemberAddOptions, ResponseHeader};
+use etcd_client::{
+    CompactionOptions, DowngradeOptions, KvClient, LeaseGrantOptions, LeaseTimeToLiveOptions, LockOptions, MemberAddOptions, ResponseHeader,
+};
+use itertools::Itertools as _;
 use ticketcd_judge::history::Revision;
 use ticketcd_judge::history::call::CallOutcome;
 use ticketcd_judge::history::event::{MemberStatus, MemberVersions};
 use ticketcd_judge::history::maintenance::{MaintenanceAnswer, MaintenanceRequest};
-use ticketcd_judge::history::request::{Answer, AnswerBody, Range, Request};
+use ticketcd_judge::history::request::{Answer, AnswerBody, Range, RangeAnswer, Request};
 
 use super::cluster_version;
 use super::connect_failure::ConnectFailure;
 use super::connection::{self, Remote};
 use super::endpoint::{Endpoint, Security};
 use super::errors::{self, Cause};
-use super::fit::Misfit;
-use super::public_status::PublicStatus;
+use super::fit::{self, Misfit};
 use super::tls::CredentialError;
-use super::wire::{self, Malformed};
+use super::wire::{self, Malformed, WithIf as _};
 use crate::printable;
 use crate::settings::units::ReleaseLine;
 
@@ -30,19 +32,13 @@ pub(super) const MESSAGE_BYTES_MAX: usize = 512 << 20;
 const ATTEMPTS_MAX: u32 = 5;
 
 /// A client of one member. Cloning shares its connections. Connecting is lazy: the first call fails when the member is down.
+///
+/// Every method with a timeout fails when the member does not answer in time, or answers with an error.
 #[derive(Clone)]
 pub struct Client {
-    shared: Arc<Shared>,
-}
-
-struct Shared {
     remote: Arc<Remote>,
-    /// Connections.
-    channels: Vec<etcd_client::Client>,
-    turn: AtomicUsize,
-    /// The id of its cluster; 0 until it is known.
-    cluster: AtomicU64,
-    public_status: PublicStatus,
+    /// Connections, at least one.
+    channels: Arc<[etcd_client::Client]>,
 }
 
 /// The hash of a member's content at a revision.
@@ -84,42 +80,20 @@ pub struct ListedMember {
 /// A client could not be made, or a call that is not part of the record failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
-    /// There is no member to send a request to.
     #[error("the cluster has no endpoint")]
     NoEndpoint,
     /// A certificate or key cannot be used.
     #[error(transparent)]
     Credentials(#[from] CredentialError),
-    /// There is no connection to the member.
     #[error("cannot connect to {endpoint}: {failure}. {}", failure.next_step())]
-    NotConnected {
-        /// Where.
-        endpoint: Endpoint,
-        /// Why not.
-        failure: ConnectFailure,
-    },
-    /// The member answered with an error, or the connection broke.
+    NotConnected { endpoint: Endpoint, failure: ConnectFailure },
+    /// The member answered with an error, or the connection broke. `code` is the name of the gRPC code.
     #[error("{endpoint} returned {}: {}", printable::cell(code), printable::cell(message))]
-    Call {
-        endpoint: Endpoint,
-        /// Name of the gRPC code.
-        code: String,
-        message: String,
-    },
-    /// The answer does not fit the request.
+    Call { endpoint: Endpoint, code: String, message: String },
     #[error("the answer of {endpoint} does not fit the request: {misfit}")]
-    Misfit {
-        endpoint: Endpoint,
-        /// How it does not fit.
-        misfit: Misfit,
-    },
-    /// The member did not answer in time.
+    Misfit { endpoint: Endpoint, misfit: Misfit },
     #[error("{endpoint} did not respond within {} ms", after.as_millis())]
-    Timeout {
-        endpoint: Endpoint,
-        /// The time limit.
-        after: Duration,
-    },
+    Timeout { endpoint: Endpoint, after: Duration },
 }
 
 impl ClientError {
@@ -151,44 +125,40 @@ pub async fn open(endpoint: &Endpoint, security: &Security) -> Result<etcd_clien
 }
 
 impl Client {
-    /// A client of the member at `endpoint`, over `channels` connections (at least one) that calls take in turn. With a
+    /// A client of the member at `endpoint`, over so many connections (at least one) that calls take in turn. With a
     /// user it authenticates at once, so that the member must be there.
     ///
     /// # Errors
     /// When a certificate cannot be read, the endpoint is malformed, or the user is refused.
-    pub async fn connect(endpoint: &Endpoint, security: &Security, channels: u8) -> Result<Self, ClientError> {
-        let count = channels.max(1);
-        let mut channels = Vec::with_capacity(usize::from(count));
+    pub async fn connect(endpoint: &Endpoint, security: &Security, connections: u8) -> Result<Self, ClientError> {
         let remote = Remote::new(endpoint, security);
-        for _ in 0..count {
+        let mut channels = Vec::new();
+        for _ in 0..connections.max(1) {
             channels.push(connection::open(&remote).await?);
         }
         // The first ones are new.
         remote.tokens.store(0, Ordering::Relaxed);
-        let (turn, cluster, public_status) = (AtomicUsize::new(0), AtomicU64::new(0), PublicStatus::default());
-        Ok(Self { shared: Arc::new(Shared { remote, channels, turn, cluster, public_status }) })
+        Ok(Self { remote, channels: channels.into() })
     }
 
-    /// Where it goes.
     pub fn endpoint(&self) -> &Endpoint {
-        &self.shared.remote.endpoint
+        &self.remote.endpoint
     }
 
     /// How many tokens the member no longer accepted, so that they were renewed, since this was asked last.
     pub(super) fn take_renewed_tokens(&self) -> u32 {
-        let renewed = &self.shared.remote.tokens;
+        let renewed = &self.remote.tokens;
         // Nearly always there is none, and a read is cheaper.
         if renewed.load(Ordering::Relaxed) == 0 { 0 } else { renewed.swap(0, Ordering::Relaxed) }
     }
 
     pub(super) fn security(&self) -> &Security {
-        &self.shared.remote.security
+        &self.remote.security
     }
 
     fn channel(&self) -> &etcd_client::Client {
-        let turn = self.shared.turn.fetch_add(1, Ordering::Relaxed);
-        // There is at least one channel: see `connect`.
-        &self.shared.channels[turn % self.shared.channels.len()]
+        let turn = self.remote.turn.fetch_add(1, Ordering::Relaxed);
+        &self.channels[turn % self.channels.len()]
     }
 
     fn kv(&self) -> KvClient {
@@ -197,32 +167,23 @@ impl Client {
 
     /// Sends a request and returns the outcome. Errors are classified by the one table of errors.
     pub async fn call(&self, request: &Request, timeout: Duration) -> CallOutcome {
-        match tokio::time::timeout(timeout, self.send_authorised(request)).await {
-            Ok(Ok(answer)) => CallOutcome::Ok(answer),
-            Ok(Err(SendError::Etcd(error))) => errors::classify(request, &error),
-            Ok(Err(SendError::NotSent)) => {
-                CallOutcome::Refused { code: "Unimplemented".to_owned(), message: SendError::NotSent.to_string() }
-            }
-            Ok(Err(SendError::Malformed(error))) => CallOutcome::Unknown { code: "Malformed".to_owned(), message: error.to_string() },
-            Err(_) => {
-                let message = format!("no answer within {} ms", timeout.as_millis());
-                CallOutcome::Unknown { code: errors::TIMEOUT.to_owned(), message }
-            }
-        }
+        let timed_out =
+            |_| CallOutcome::Unknown { code: errors::TIMEOUT.to_owned(), message: format!("no answer within {} ms", timeout.as_millis()) };
+        tokio::time::timeout(timeout, self.send_authorised(request)).await.unwrap_or_else(timed_out)
     }
 
     /// Sends a request, and again while the member does not accept its token, which `etcd-client` renews: nothing was written then.
-    async fn send_authorised(&self, request: &Request) -> Result<Answer, SendError> {
-        for _ in 1..ATTEMPTS_MAX {
+    async fn send_authorised(&self, request: &Request) -> CallOutcome {
+        let mut attempts = 1;
+        loop {
             match self.send(request).await {
-                Err(SendError::Etcd(error)) if errors::is_token_refused(request, &error) => {}
-                sent => return sent,
+                Err(error) if attempts < ATTEMPTS_MAX && errors::is_token_refused(request, &error) => attempts += 1,
+                sent => return sent.unwrap_or_else(|error| errors::classify(request, &error)),
             }
         }
-        self.send(request).await
     }
 
-    async fn send(&self, request: &Request) -> Result<Answer, SendError> {
+    async fn send(&self, request: &Request) -> Result<CallOutcome, etcd_client::Error> {
         let answer = match request {
             Request::Range(range) => self.get(range).await?,
             Request::Put(put) => {
@@ -240,7 +201,8 @@ impl Client {
                 wire::txn_answer(&response.0).and_then(|body| self.answer(response.header(), body))
             }
             Request::Compact(compact) => {
-                let response = self.kv().compact(compact.revision, Some(wire::compaction_options(compact))).await?;
+                let options = CompactionOptions::new().with_if(compact.physical, CompactionOptions::with_physical);
+                let response = self.kv().compact(compact.revision, Some(options)).await?;
                 self.answer(response.header(), AnswerBody::Compact)
             }
             Request::LeaseGrant { id, ttl } => {
@@ -248,7 +210,13 @@ impl Client {
                 let response = self.channel().lease_client().grant(*ttl, options).await?;
                 self.answer(response.header(), AnswerBody::Lease { id: response.id(), ttl: response.ttl() })
             }
-            Request::LeaseKeepAlive { id } => return self.keep_alive(*id).await,
+            Request::LeaseKeepAlive { id } => {
+                // A lease is kept alive by its stream's second message: `etcd-client` keeps the first answer, and its header, to itself.
+                let (mut keeper, mut answers) = self.channel().lease_client().keep_alive(*id).await?;
+                keeper.keep_alive().await?;
+                let response = answers.message().await?.ok_or(Malformed::NO_HEADER);
+                response.and_then(|lease| self.answer(lease.header(), AnswerBody::Lease { id: lease.id(), ttl: lease.ttl() }))
+            }
             Request::LeaseRevoke { id } => {
                 let response = self.channel().lease_client().revoke(*id).await?;
                 self.answer(response.header(), AnswerBody::Lease { id: *id, ttl: 0 })
@@ -263,7 +231,8 @@ impl Client {
                 self.answer(response.header(), AnswerBody::Unlock)
             }
             Request::LeaseTimeToLive { id, keys } => {
-                let response = self.channel().lease_client().time_to_live(*id, Some(wire::time_to_live_options(*keys))).await?;
+                let options = LeaseTimeToLiveOptions::new().with_if(*keys, LeaseTimeToLiveOptions::with_keys);
+                let response = self.channel().lease_client().time_to_live(*id, Some(options)).await?;
                 let keys = response.keys().iter().map(|key| key.as_slice().into()).collect();
                 let (ttl, granted) = (response.ttl(), response.granted_ttl());
                 self.answer(response.header(), AnswerBody::LeaseTimeToLive { id: response.id(), ttl, granted, keys })
@@ -276,19 +245,27 @@ impl Client {
                 self.channel().maintenance_client().defragment().await?;
                 // The one answer of etcd without a header.
                 let body = AnswerBody::Maintenance(MaintenanceAnswer::Defragmented);
-                return Ok(Answer { member_id: 0, revision: 0, raft_term: 0, body });
+                Ok(Answer { member_id: 0, revision: 0, raft_term: 0, body })
             }
-            Request::Maintenance(_) | Request::Membership(_) | Request::Auth(_) => return Err(SendError::NotSent),
+            Request::Maintenance(_) | Request::Membership(_) | Request::Auth(_) => {
+                // Only other clients send these; a history may hold them.
+                let message = "this client sends no such request".to_owned();
+                return Ok(CallOutcome::Refused { code: "Unimplemented".to_owned(), message });
+            }
         };
-        Ok(answer?)
+        let unknown = |error: Malformed| CallOutcome::Unknown { code: Malformed::CODE.to_owned(), message: error.to_string() };
+        Ok(answer.map_or_else(unknown, CallOutcome::Ok))
     }
 
     /// Reads a range without a record of it, as the harness does for itself.
-    ///
-    /// # Errors
-    /// When the member does not answer in time, or with an error.
     pub async fn range(&self, range: &Range, timeout: Duration) -> Result<Answer, ClientError> {
-        self.ask(timeout, self.get(range)).await?.map_err(|error| self.malformed(error))
+        self.remote.ask(timeout, self.get(range)).await?.map_err(|error| self.malformed(error))
+    }
+
+    /// The same with an answer that fits the range: the revision in its header, and its keys.
+    pub(super) async fn fitting_range(&self, range: &Range, timeout: Duration) -> Result<(Revision, RangeAnswer), ClientError> {
+        let Answer { revision, body, .. } = self.range(range, timeout).await?;
+        Ok((revision, fit::range_answer(range, revision, body).map_err(|misfit| self.misfit(misfit))?))
     }
 
     async fn get(&self, range: &Range) -> Result<Result<Answer, Malformed>, etcd_client::Error> {
@@ -297,11 +274,8 @@ impl Client {
     }
 
     /// The member's status. Where the user has no right to it, it is what the member shows to everybody.
-    ///
-    /// # Errors
-    /// When it does not answer in time, or with an error.
     pub async fn status(&self, timeout: Duration) -> Result<MemberStatus, ClientError> {
-        let public = &self.shared.public_status;
+        let public = &self.remote.public_status;
         if public.is_needed.load(Ordering::Relaxed)
             && let Some(status) = public.read(self, timeout).await
         {
@@ -317,8 +291,8 @@ impl Client {
     }
 
     async fn full_status(&self, timeout: Duration) -> Result<MemberStatus, ClientError> {
-        let response = self.ask(timeout, async { self.channel().maintenance_client().status().await }).await?;
-        let header = self.header(response.header())?;
+        let response = self.remote.ask(timeout, self.channel().maintenance_client().status()).await?;
+        let header = self.header(response.header()).map_err(|error| self.malformed(error))?;
         let downgrade = response.downgrade_info().filter(|info| info.enabled());
         Ok(MemberStatus {
             member_id: header.member_id(),
@@ -337,11 +311,8 @@ impl Client {
     }
 
     /// What the member's etcd is.
-    ///
-    /// # Errors
-    /// As for [`Client::status`].
     pub async fn server(&self, timeout: Duration) -> Result<ServerInfo, ClientError> {
-        let response = match self.ask(timeout, async { self.channel().maintenance_client().status().await }).await {
+        let response = match self.remote.ask(timeout, self.channel().maintenance_client().status()).await {
             // A learner lets no user in, so that who was let in is at none.
             Err(error) if error.cause() == Some(Cause::NotPermitted) => {
                 let versions = cluster_version::read(self.endpoint(), self.security(), timeout).await;
@@ -351,53 +322,43 @@ impl Client {
             response => response?,
         };
         // etcd disables the quota for a negative one.
-        let quota_bytes = match response.db_size_quota() {
-            0 => None,
-            quota => Some(u64::try_from(quota).unwrap_or(u64::MAX)),
-        };
+        let quota = u64::try_from(response.db_size_quota()).unwrap_or(u64::MAX);
+        let quota_bytes = (quota > 0).then_some(quota);
         Ok(ServerInfo { version: response.version().to_owned(), is_learner: response.is_learner(), quota_bytes })
     }
 
     /// Has the cluster prepare for members of an older release line: checks that it can, and begins.
     ///
     /// # Errors
-    /// As for [`Client::status`]; also when etcd refuses, because it is no line below, or because another downgrade is not over.
+    /// Also when etcd refuses, because it is no line below, or because another downgrade is not over.
     pub async fn downgrade(&self, to: ReleaseLine, timeout: Duration) -> Result<(), ClientError> {
         let downgrade = async {
             let mut maintenance = self.channel().maintenance_client();
             maintenance.downgrade(DowngradeOptions::Validate(to.to_string())).await?;
             maintenance.downgrade(DowngradeOptions::Enable(to.to_string())).await
         };
-        self.ask(timeout, downgrade).await.map(drop)
+        self.remote.ask(timeout, downgrade).await.map(drop)
     }
 
     /// The hash of the member's content at `revision`; 0 for the newest.
     ///
     /// # Errors
-    /// As for [`Client::status`]; also when the revision is compacted or not there yet.
+    /// Also when the revision is compacted or not there yet.
     pub async fn hash_kv(&self, revision: Revision, timeout: Duration) -> Result<KeyspaceHash, ClientError> {
-        let response = self.ask(timeout, async { self.channel().maintenance_client().hash_kv(revision).await }).await?;
-        let newest = self.header(response.header())?.revision();
+        let response = self.remote.ask(timeout, self.channel().maintenance_client().hash_kv(revision)).await?;
+        let newest = self.header(response.header()).map_err(|error| self.malformed(error))?.revision();
         Ok(KeyspaceHash { hash: response.hash(), compact_revision: response.compact_version(), revision: newest })
     }
 
     /// The ids of the leases the member knows, in order.
-    ///
-    /// # Errors
-    /// As for [`Client::status`].
     pub async fn leases(&self, timeout: Duration) -> Result<Vec<i64>, ClientError> {
-        let response = self.ask(timeout, async { self.channel().lease_client().leases().await }).await?;
-        let mut leases: Vec<i64> = response.leases().iter().map(etcd_client::LeaseStatus::id).collect();
-        leases.sort_unstable();
-        Ok(leases)
+        let response = self.remote.ask(timeout, self.channel().lease_client().leases()).await?;
+        Ok(response.leases().iter().map(etcd_client::LeaseStatus::id).sorted().collect())
     }
 
     /// The members of the cluster, as this one knows them.
-    ///
-    /// # Errors
-    /// As for [`Client::status`].
     pub async fn member_list(&self, timeout: Duration) -> Result<Vec<ListedMember>, ClientError> {
-        let response = self.ask(timeout, async { self.channel().cluster_client().member_list().await }).await?;
+        let response = self.remote.ask(timeout, self.channel().cluster_client().member_list()).await?;
         let listed = |member: &etcd_client::Member| ListedMember {
             id: member.id(),
             name: member.name().to_owned(),
@@ -411,49 +372,37 @@ impl Client {
     /// Removes a member from the cluster.
     ///
     /// # Errors
-    /// As for [`Client::status`]; also when the others would have no majority.
+    /// Also when the others would have no majority.
     pub async fn remove_member(&self, id: u64, timeout: Duration) -> Result<(), ClientError> {
-        self.ask(timeout, async { self.channel().cluster_client().member_remove(id).await }).await.map(drop)
+        self.remote.ask(timeout, self.channel().cluster_client().member_remove(id)).await.map(drop)
     }
 
     /// Adds a member without a vote, and returns its id.
-    ///
-    /// # Errors
-    /// As for [`Client::status`].
     pub async fn add_learner(&self, peer_urls: Vec<String>, timeout: Duration) -> Result<u64, ClientError> {
         let options = Some(MemberAddOptions::new().with_is_learner());
-        let response = self.ask(timeout, async { self.channel().cluster_client().member_add(peer_urls, options).await }).await?;
+        let response = self.remote.ask(timeout, self.channel().cluster_client().member_add(peer_urls, options)).await?;
         Ok(response.member().map_or(0, etcd_client::Member::id))
     }
 
     /// Updates the addresses at which the other members reach one.
-    ///
-    /// # Errors
-    /// As for [`Client::status`].
     pub async fn readdress(&self, id: u64, peer_urls: Vec<String>, timeout: Duration) -> Result<(), ClientError> {
-        self.ask(timeout, async { self.channel().cluster_client().member_update(id, peer_urls).await }).await.map(drop)
+        self.remote.ask(timeout, self.channel().cluster_client().member_update(id, peer_urls)).await.map(drop)
     }
 
     /// Gives a learner its vote.
     ///
     /// # Errors
-    /// As for [`Client::status`]; also while it is behind the leader.
+    /// Also while it is behind the leader.
     pub async fn promote(&self, id: u64, timeout: Duration) -> Result<(), ClientError> {
-        self.ask(timeout, async { self.channel().cluster_client().member_promote(id).await }).await.map(drop)
+        self.remote.ask(timeout, self.channel().cluster_client().member_promote(id)).await.map(drop)
     }
 
     /// Makes another member the leader. Only the leader can do that.
-    ///
-    /// # Errors
-    /// As for [`Client::status`].
     pub async fn move_leader(&self, target: u64, timeout: Duration) -> Result<(), ClientError> {
-        self.ask(timeout, async { self.channel().maintenance_client().move_leader(target).await }).await.map(drop)
+        self.remote.ask(timeout, self.channel().maintenance_client().move_leader(target)).await.map(drop)
     }
 
     /// Creates a user who may do everything, and demands authentication of every client from then on.
-    ///
-    /// # Errors
-    /// As for [`Client::status`].
     pub async fn enable_authentication(&self, root: &str, password: &str, timeout: Duration) -> Result<(), ClientError> {
         let enable = async {
             let mut auth = self.channel().auth_client();
@@ -462,49 +411,27 @@ impl Client {
             auth.user_grant_role(root, root).await?;
             auth.auth_enable().await
         };
-        self.ask(timeout, enable).await.map(drop)
-    }
-
-    async fn ask<T>(&self, timeout: Duration, question: impl Future<Output = Result<T, etcd_client::Error>>) -> Result<T, ClientError> {
-        match tokio::time::timeout(timeout, question).await {
-            Ok(Ok(answer)) => Ok(answer),
-            Ok(Err(error)) => Err(connection::explain(&self.shared.remote, &error).await),
-            Err(_) => Err(ClientError::Timeout { endpoint: self.endpoint().clone(), after: timeout }),
-        }
+        self.remote.ask(timeout, enable).await.map(drop)
     }
 
     /// The id of the cluster that the endpoint belongs to; 0 before its first answer.
     pub fn cluster_id(&self) -> u64 {
-        self.shared.cluster.load(Ordering::Relaxed)
+        self.remote.cluster.load(Ordering::Relaxed)
     }
 
     fn answer(&self, header: Option<&ResponseHeader>, body: AnswerBody) -> Result<Answer, Malformed> {
-        self.check_cluster(header)?;
-        wire::answer(header, body)
+        let header = self.header(header)?;
+        Ok(Answer { member_id: header.member_id(), revision: header.revision(), raft_term: header.raft_term(), body })
     }
 
     /// The first answer tells which cluster it is. An answer of another one is no answer to what was asked.
-    fn check_cluster(&self, header: Option<&ResponseHeader>) -> Result<(), Malformed> {
-        let id = header.map_or(0, ResponseHeader::cluster_id);
-        if id == 0 {
-            return Ok(());
+    fn header<'response>(&self, header: Option<&'response ResponseHeader>) -> Result<&'response ResponseHeader, Malformed> {
+        let header = header.ok_or(Malformed::NO_HEADER)?;
+        let id = header.cluster_id();
+        match self.remote.cluster.compare_exchange(0, id, Ordering::Relaxed, Ordering::Relaxed) {
+            Err(known) if id != 0 && id != known => Err(Malformed::OTHER_CLUSTER),
+            _ => Ok(header),
         }
-        match self.shared.cluster.compare_exchange(0, id, Ordering::Relaxed, Ordering::Relaxed) {
-            Err(known) if known != id => Err(Malformed::OTHER_CLUSTER),
-            _ => Ok(()),
-        }
-    }
-
-    /// A lease is kept alive by its stream's second message: `etcd-client` keeps the first answer, and its header, to itself.
-    async fn keep_alive(&self, id: i64) -> Result<Answer, SendError> {
-        let (mut keeper, mut answers) = self.channel().lease_client().keep_alive(id).await?;
-        keeper.keep_alive().await?;
-        let response = answers.message().await?.ok_or(Malformed::NO_HEADER)?;
-        Ok(self.answer(response.header(), AnswerBody::Lease { id: response.id(), ttl: response.ttl() })?)
-    }
-
-    fn header<'response>(&self, header: Option<&'response ResponseHeader>) -> Result<&'response ResponseHeader, ClientError> {
-        self.check_cluster(header).and_then(|()| header.ok_or(Malformed::NO_HEADER)).map_err(|error| self.malformed(error))
     }
 
     /// The error for an answer that does not fit its request.
@@ -513,18 +440,6 @@ impl Client {
     }
 
     fn malformed(&self, error: Malformed) -> ClientError {
-        ClientError::Call { endpoint: self.endpoint().clone(), code: "Malformed".to_owned(), message: error.to_string() }
+        ClientError::Call { endpoint: self.endpoint().clone(), code: Malformed::CODE.to_owned(), message: error.to_string() }
     }
-}
-
-/// Why a request has no answer.
-#[derive(Debug, thiserror::Error)]
-enum SendError {
-    /// A request of a kind that only others send: a history may hold it, and this client has no use for it.
-    #[error("this client sends no such request")]
-    NotSent,
-    #[error(transparent)]
-    Etcd(#[from] etcd_client::Error),
-    #[error(transparent)]
-    Malformed(#[from] Malformed),
 }

@@ -12,14 +12,13 @@ use std::time::Duration;
 use ticketcd_judge::history::event::Event;
 use ticketcd_judge::history::request::{Range, prefix_end};
 use ticketcd_judge::history::watch::{WatchBatch, WatchBody, WatchClosed, WatchEnd, WatchOpened};
-use ticketcd_judge::history::{Blob, MemberIndex, Nanos, Revision};
+use ticketcd_judge::history::{MemberIndex, Nanos, Revision};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::client::{Client, ClientError};
-use super::fit;
 use super::watch::{Watch, WatchRange, failed};
 use crate::record::Sink;
 
@@ -36,9 +35,7 @@ const BACK_OFF_MAX: Duration = Duration::from_millis(500);
 /// The keys that every collector watches, from the same revision on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CollectedRange {
-    key: Blob,
-    range_end: Blob,
-    start_revision: Revision,
+    watched: WatchRange,
     /// How many keys it had before, where that was counted.
     pub keys_before: Option<u64>,
 }
@@ -46,8 +43,8 @@ pub struct CollectedRange {
 /// The whole key space, from this revision on.
 impl From<Revision> for CollectedRange {
     fn from(start_revision: Revision) -> Self {
-        let (key, range_end) = range_of("");
-        Self { key, range_end, start_revision, keys_before: None }
+        let Range { key, range_end, .. } = range_of("");
+        Self { watched: WatchRange { key, range_end, start_revision }, keys_before: None }
     }
 }
 
@@ -58,43 +55,33 @@ impl CollectedRange {
     /// # Errors
     /// The error of the last client, when none answers.
     pub async fn under_prefix(prefix: &str, clients: &[Client], timeout: Duration) -> Result<Self, ClientError> {
-        let (key, range_end) = range_of(prefix);
-        let count = Range { key: key.clone(), range_end: range_end.clone(), count_only: true, ..Range::default() };
+        let count = Range { count_only: true, ..range_of(prefix) };
         let mut failure = ClientError::NoEndpoint;
         for client in clients {
-            match keys(client, &count, timeout).await {
-                Ok((newest, keys)) => return Ok(Self { key, range_end, start_revision: newest + 1, keys_before: Some(keys) }),
+            match client.fitting_range(&count, timeout).await {
+                Ok((newest, found)) => {
+                    let watched = WatchRange { key: count.key, range_end: count.range_end, start_revision: newest + 1 };
+                    return Ok(Self { watched, keys_before: Some(found.count.unsigned_abs()) });
+                }
                 Err(error) => failure = error,
             }
         }
         Err(failure)
     }
 
-    /// The watch that continues from a revision.
-    fn watch_from(&self, start_revision: Revision) -> WatchRange {
-        WatchRange { key: self.key.clone(), range_end: self.range_end.clone(), start_revision }
-    }
-
-    /// That watch as it is recorded.
-    fn opened(&self, subscription: u32, member: MemberIndex, start_revision: Revision, at: Nanos) -> WatchOpened {
-        let (key, range_end, keys_before) = (self.key.clone(), self.range_end.clone(), self.keys_before);
+    /// Its watch as it is recorded.
+    fn opened(&self, subscription: u32, member: MemberIndex, at: Nanos) -> WatchOpened {
+        let Self { watched: WatchRange { key, range_end, start_revision }, keys_before } = self.clone();
         WatchOpened { key, range_end, keys_before, ..WatchOpened::collector(subscription, member, start_revision, at) }
     }
 }
 
 /// The range of the keys with a prefix. An empty prefix is the whole key space, which etcd writes as the byte 0.
-pub(super) fn range_of(prefix: &str) -> (Blob, Blob) {
-    match prefix.as_bytes() {
-        [] => (Blob::from(&[0][..]), Blob::from(&[0][..])),
-        bytes => (Blob::from(bytes), prefix_end(bytes)),
+pub(super) fn range_of(prefix: &str) -> Range {
+    match prefix {
+        "" => Range { key: [0].into(), range_end: [0].into(), ..Range::default() },
+        _ => Range { key: prefix.into(), range_end: prefix_end(prefix.as_bytes()), ..Range::default() },
     }
-}
-
-/// The newest revision, and the number of keys at it.
-async fn keys(client: &Client, count: &Range, timeout: Duration) -> Result<(Revision, u64), ClientError> {
-    let answer = client.range(count, timeout).await?;
-    let found = fit::range_answer(count, answer.revision, answer.body).map_err(|misfit| client.misfit(misfit))?;
-    Ok((answer.revision, found.count.unsigned_abs()))
 }
 
 /// The revision of the last event that each member's collector has delivered, and of the last compaction. Cloning shares it.
@@ -138,22 +125,13 @@ impl Collectors {
     pub fn start(clients: &[Client], sink: &Sink, collected: impl Into<CollectedRange>) -> Self {
         let collected = collected.into();
         let stop = CancellationToken::new();
-        let collector = |(index, client): (usize, &Client)| {
-            let (sender, progress) = watch::channel(0);
-            let worker = Worker {
-                client: client.clone(),
-                member: super::member_at(index),
-                sink: sink.clone(),
-                next_revision: collected.start_revision,
-                collected: collected.clone(),
-                last_event: 0,
-                answers_progress: false,
-                progress: sender,
-                stop: stop.clone(),
-            };
-            (progress, tokio::spawn(worker.collect()))
-        };
-        let (collectors, tasks) = clients.iter().enumerate().map(collector).unzip();
+        let (mut collectors, mut tasks) = (Vec::new(), Vec::new());
+        for (member, client) in (0..).map(MemberIndex).zip(clients.iter().cloned()) {
+            let progress = watch::Sender::new(0);
+            collectors.push(progress.subscribe());
+            let worker = Worker { client, sink: sink.clone(), remaining: collected.clone(), answers_progress: false, progress };
+            tasks.push(tokio::spawn(worker.collect(member, stop.clone())));
+        }
         Self { progress: CollectorProgress { collectors, compacted: Arc::default() }, tasks, stop: stop.drop_guard() }
     }
 
@@ -169,8 +147,7 @@ impl Collectors {
     pub async fn await_revision(&self, revision: Revision, timeout: Duration) -> Result<(), Vec<MemberIndex>> {
         let deadline = Instant::now() + timeout;
         let mut lagging = Vec::new();
-        for (index, progress) in self.progress.collectors.iter().enumerate() {
-            let mut progress = progress.clone();
+        for (index, mut progress) in self.progress.collectors.iter().cloned().enumerate() {
             let reached = tokio::time::timeout_at(deadline, progress.wait_for(|&seen| seen >= revision)).await;
             if !matches!(reached, Ok(Ok(_))) {
                 lagging.push(super::member_at(index));
@@ -191,48 +168,42 @@ impl Collectors {
 
 struct Worker {
     client: Client,
-    member: MemberIndex,
     sink: Sink,
-    collected: CollectedRange,
-    next_revision: Revision,
-    last_event: Revision,
+    /// It starts after the last event so far.
+    remaining: CollectedRange,
     /// Whether a bookmark was ever answered: etcd's `grpc-proxy` answers none, so that its silence means nothing. A dead connection is
     /// then noticed by its keep-alive.
     answers_progress: bool,
     progress: watch::Sender<Revision>,
-    stop: CancellationToken,
 }
 
 impl Worker {
-    async fn collect(mut self) {
-        let stop = self.stop.clone();
+    async fn collect(mut self, member: MemberIndex, stop: CancellationToken) {
         let mut back_off = BACK_OFF_MIN;
         loop {
             let subscription = self.sink.next_subscription();
-            let range = self.collected.watch_from(self.next_revision);
-            let opened = self.collected.opened(subscription, self.member, self.next_revision, self.sink.now());
+            let opened = self.remaining.opened(subscription, member, self.sink.now());
             self.sink.record(Event::WatchOpened(opened)).await;
-            let mut delivered = false;
-            let ended = tokio::select! {
+            back_off = (back_off * 2).min(BACK_OFF_MAX);
+            let end = tokio::select! {
                 biased;
-                () = stop.cancelled() => None,
-                ended = self.follow(subscription, &range, &mut delivered) => ended.err(),
+                () = stop.cancelled() => WatchEnd::Closed,
+                Err(end) = self.follow(subscription, &mut back_off) => end,
             };
             let at = self.sink.now();
-            let end = ended.clone().unwrap_or(WatchEnd::Closed);
+            let is_stopped = end == WatchEnd::Closed;
             self.sink.record(Event::WatchClosed(WatchClosed { subscription, at, read_until: at, end })).await;
-            if ended.is_none() {
+            if is_stopped {
                 return;
             }
-            back_off = if delivered { BACK_OFF_MIN } else { (back_off * 2).min(BACK_OFF_MAX) };
             // A stop ends the pause; the next iteration sees it.
             let _ = tokio::time::timeout(back_off, stop.cancelled()).await;
         }
     }
 
-    /// Reads one subscription until it ends; the error is why.
-    async fn follow(&mut self, subscription: u32, range: &WatchRange, delivered: &mut bool) -> Result<Infallible, WatchEnd> {
-        let opened = tokio::time::timeout(OPEN_TIMEOUT, Watch::open(&self.client, range)).await;
+    /// Reads one subscription until it ends; the error is why. A message resets the pause before the next one.
+    async fn follow(&mut self, subscription: u32, back_off: &mut Duration) -> Result<Infallible, WatchEnd> {
+        let opened = tokio::time::timeout(OPEN_TIMEOUT, Watch::open(&self.client, &self.remaining.watched)).await;
         let mut watch = opened.map_err(|_| WatchEnd::NotOpened)?.map_err(failed)?;
         let mut ticks = tokio::time::interval_at(Instant::now() + PROGRESS_INTERVAL, PROGRESS_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -247,41 +218,27 @@ impl Worker {
                 }
             };
             let at = self.sink.now();
-            let ended = self.note(&body);
-            *delivered |= ended.is_none();
+            let is_cancelled = matches!(body, WatchBody::Cancelled { .. });
+            let next_revision = &mut self.remaining.watched.start_revision;
+            let mut last_event = 0;
+            match &body {
+                WatchBody::Created => {}
+                WatchBody::Progress => self.answers_progress = true,
+                WatchBody::Events(events) => {
+                    last_event = super::last_revision(events);
+                    *next_revision = (last_event + 1).max(*next_revision);
+                }
+                // Revisions below the compaction are no longer available; the record shows the gap.
+                WatchBody::Cancelled { compact_revision, .. } => *next_revision = (*compact_revision).max(*next_revision),
+            }
             self.sink.record(Event::WatchBatch(WatchBatch { subscription, at, revision, body })).await;
             // Published after recording, so that a revision that was waited for is in the record.
-            self.progress.send_if_modified(|progress| {
-                let further = self.last_event > *progress;
-                *progress = self.last_event.max(*progress);
-                further
-            });
-            if let Some(end) = ended {
-                return Err(end);
+            self.progress.send_modify(|progress| *progress = last_event.max(*progress));
+            if is_cancelled {
+                return Err(WatchEnd::Cancelled);
             }
+            *back_off = BACK_OFF_MIN;
             deadline = Instant::now() + SILENCE_MAX;
-        }
-    }
-
-    /// Notes how far a message brings us, and why the watch has ended if it has.
-    fn note(&mut self, body: &WatchBody) -> Option<WatchEnd> {
-        match body {
-            WatchBody::Created => None,
-            WatchBody::Progress => {
-                self.answers_progress = true;
-                None
-            }
-            WatchBody::Events(events) => {
-                let last = super::last_revision(events);
-                self.last_event = self.last_event.max(last);
-                self.next_revision = self.next_revision.max(last + 1);
-                None
-            }
-            WatchBody::Cancelled { compact_revision, .. } => {
-                // Revisions below the compaction are no longer available; the record shows the gap.
-                self.next_revision = self.next_revision.max(*compact_revision);
-                Some(WatchEnd::Cancelled)
-            }
         }
     }
 }

@@ -14,48 +14,33 @@ use crate::printable;
 /// There is no connection to an endpoint, or none that is of use.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConnectFailure {
-    /// Nothing accepts connections there.
     #[error("tcp connect error: {0}")]
     Tcp(String),
     /// Nothing accepts connections at a Unix socket; its path identifies the member.
     #[error("unix connect error: {}: {reason}", path.display())]
-    Unix {
-        /// The socket.
-        path: PathBuf,
-        /// The operating system's reason.
-        reason: String,
-    },
-    /// Nothing answered in time.
+    Unix { path: PathBuf, reason: String },
     #[error("tcp connect error: no answer within {} s", .0.as_secs())]
     Silent(Duration),
-    /// The host has no address.
     #[error("the host name cannot be resolved: {0}")]
     Host(String),
     /// A file that TLS needs cannot be used.
     #[error("{0}")]
     Credentials(String),
-    /// This client does not trust the server.
     #[error("its certificate {0}")]
     ServerCertificate(CertificateFault),
-    /// The server demands a certificate, and there is none.
     #[error("it requires a client certificate")]
     ClientCertificateMissing,
-    /// The server does not trust this client.
     #[error("it refused the client certificate{0}")]
     ClientCertificateRefused(&'static str),
-    /// The server expects TLS.
     #[error("it serves with TLS, which http:// does without")]
     ServesWithTls,
-    /// The server knows no TLS.
     #[error("it serves without TLS, which https:// demands")]
     ServesWithoutTls,
-    /// Something else than etcd answers.
     #[error("what answers there does not speak gRPC")]
     OtherProtocol,
     /// The two sides found nothing in common, or one of them gave up.
     #[error("the TLS handshake failed: {0}")]
     Handshake(String),
-    /// The server ended the connection before it answered anything.
     #[error("it closed the connection without an answer")]
     Closed,
 }
@@ -63,27 +48,15 @@ pub enum ConnectFailure {
 /// Why a server's certificate is not accepted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CertificateFault {
-    /// Its time is over.
     #[error("expired on {}", date(*.0))]
     Expired(u64),
-    /// Its time has not begun.
     #[error("is not valid before {}", date(*.0))]
     NotYetValid(u64),
-    /// It is for other names.
     #[error("is for {}, not for {wanted}", names(presented))]
-    OtherName {
-        /// The name that it should have.
-        wanted: String,
-        /// Those that it has.
-        presented: Vec<String>,
-    },
-    /// Its issuer is not trusted.
+    OtherName { wanted: String, presented: Vec<String> },
+    /// `ca` is the file with the trusted issuers; without one they are those of this machine.
     #[error("was not issued by {}", issuer(ca.as_ref()))]
-    UnknownIssuer {
-        /// The file with the trusted ones; those of this machine without one.
-        ca: Option<PathBuf>,
-    },
-    /// Something else.
+    UnknownIssuer { ca: Option<PathBuf> },
     #[error("cannot be accepted: {0}")]
     Other(String),
 }
@@ -101,10 +74,7 @@ fn names(names: &[String]) -> String {
 }
 
 fn issuer(ca: Option<&PathBuf>) -> String {
-    match ca {
-        Some(path) => format!("the CA in {}", path.display()),
-        None => "a CA that this machine trusts".to_owned(),
-    }
+    ca.map_or_else(|| "a CA that this machine trusts".to_owned(), |path| format!("the CA in {}", path.display()))
 }
 
 impl ConnectFailure {
@@ -115,7 +85,13 @@ impl ConnectFailure {
             Self::Silent(_) => "Is etcd running there, and does a firewall let this machine through?",
             Self::Host(_) => "Check the name in --endpoints",
             Self::Credentials(_) => "Check --cacert, --cert and --key",
-            Self::ServerCertificate(fault) => fault.next_step(),
+            Self::ServerCertificate(fault) => match fault {
+                CertificateFault::Expired(_) => "Renew the member's certificate, or check this machine's clock",
+                CertificateFault::NotYetValid(_) => "Check the clocks of this machine and of the one that issued it",
+                CertificateFault::OtherName { .. } => "Use a name that it has in --endpoints, or pass that name with --server-name",
+                CertificateFault::UnknownIssuer { .. } => "Pass the certificate of the CA that issued it with --cacert",
+                CertificateFault::Other(_) => "Compare with `openssl s_client -connect HOST:PORT`",
+            },
             Self::ClientCertificateMissing => "Pass one with --cert and --key",
             Self::ClientCertificateRefused(_) => {
                 "Pass one with --cert and --key that was issued for clients, by the CA that the members trust (their --trusted-ca-file)"
@@ -131,18 +107,6 @@ impl ConnectFailure {
     /// Whether the server may expect the other one of TLS and plain text.
     pub(super) fn may_be_other_scheme(&self) -> bool {
         matches!(self, Self::Handshake(_) | Self::Closed | Self::OtherProtocol)
-    }
-}
-
-impl CertificateFault {
-    fn next_step(&self) -> &'static str {
-        match self {
-            Self::Expired(_) => "Renew the member's certificate, or check this machine's clock",
-            Self::NotYetValid(_) => "Check the clocks of this machine and of the one that issued it",
-            Self::OtherName { .. } => "Use a name that it has in --endpoints, or pass that name with --server-name",
-            Self::UnknownIssuer { .. } => "Pass the certificate of the CA that issued it with --cacert",
-            Self::Other(_) => "Compare with `openssl s_client -connect HOST:PORT`",
-        }
     }
 }
 
@@ -174,13 +138,10 @@ fn library_error(error: &io::Error) -> Option<&Error> {
 /// What the server complains about.
 fn refusal(alert: AlertDescription, tls: &Tls) -> ConnectFailure {
     use AlertDescription as Alert;
+    let is_missing = tls.is_certificate_requested() && !tls.has_certificate();
     match alert {
         Alert::CertificateRequired => ConnectFailure::ClientCertificateMissing,
-        Alert::BadCertificate | Alert::NoCertificate | Alert::HandshakeFailure
-            if tls.is_certificate_requested() && !tls.has_certificate() =>
-        {
-            ConnectFailure::ClientCertificateMissing
-        }
+        Alert::BadCertificate | Alert::NoCertificate | Alert::HandshakeFailure if is_missing => ConnectFailure::ClientCertificateMissing,
         Alert::BadCertificate | Alert::CertificateUnknown | Alert::AccessDenied => ConnectFailure::ClientCertificateRefused(""),
         Alert::UnknownCA => ConnectFailure::ClientCertificateRefused(": it does not trust the CA that issued it"),
         Alert::CertificateExpired => ConnectFailure::ClientCertificateRefused(": it has expired"),

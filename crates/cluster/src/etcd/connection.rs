@@ -4,18 +4,17 @@
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use etcd_client::{Channel, ConnectOptions};
+use etcd_client::{Channel, ConnectOptions, Error};
 use hyper_util::rt::TokioIo;
 use ticketcd_judge::history::io_reason;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::{TcpStream, UnixStream, lookup_host};
 use tokio::time::timeout;
-use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Uri};
@@ -26,6 +25,7 @@ use super::client::ClientError;
 use super::connect_failure::{self, ConnectFailure};
 use super::endpoint::{Endpoint, Security};
 use super::errors::{self, Cause};
+use super::public_status::PublicStatus;
 use super::tls::Tls;
 
 /// Longest time to connect, to agree on TLS, and to authenticate.
@@ -54,12 +54,16 @@ const AUTHENTICATE: &str = "/etcdserverpb.Auth/Authenticate";
 const LOCAL_HOST: &str = "localhost";
 
 /// An endpoint, and what its connections know of it: they share it.
-#[derive(Debug)]
 pub(super) struct Remote {
     pub(super) endpoint: Endpoint,
     pub(super) security: Security,
     /// Tokens that were requested: `etcd-client` renews one that the member no longer accepts, and does not report that.
     pub(super) tokens: AtomicU32,
+    /// Counts calls, which take the connections in turn.
+    pub(super) turn: AtomicUsize,
+    /// The id of its cluster; 0 until it is known.
+    pub(super) cluster: AtomicU64,
+    pub(super) public_status: PublicStatus,
     /// Whether it has ever answered.
     has_answered: AtomicBool,
     /// Why the last connection ended without an answer, if it did.
@@ -69,7 +73,17 @@ pub(super) struct Remote {
 impl Remote {
     pub(super) fn new(endpoint: &Endpoint, security: &Security) -> Arc<Self> {
         let (endpoint, security) = (endpoint.clone(), security.clone());
-        Arc::new(Self { endpoint, security, tokens: AtomicU32::new(0), has_answered: AtomicBool::new(false), failure: Mutex::new(None) })
+        let (tokens, turn, cluster, public_status, has_answered, failure) = Default::default();
+        Arc::new(Self { endpoint, security, tokens, turn, cluster, public_status, has_answered, failure })
+    }
+
+    /// Waits for the answer to a call that is not part of the record.
+    pub(super) async fn ask<T>(&self, limit: Duration, call: impl Future<Output = Result<T, Error>>) -> Result<T, ClientError> {
+        match timeout(limit, call).await {
+            Ok(Ok(answer)) => Ok(answer),
+            Ok(Err(error)) => Err(explain(self, &error).await),
+            Err(_) => Err(ClientError::Timeout { endpoint: self.endpoint.clone(), after: limit }),
+        }
     }
 
     fn failure(&self) -> MutexGuard<'_, Option<ConnectFailure>> {
@@ -103,11 +117,7 @@ async fn open_as(remote: &Arc<Remote>, user: Option<&(String, String)>) -> Resul
             (counting, Some(ConnectOptions::new().with_user(name, password).with_auto_token_refresh(true)))
         }
     };
-    match timeout(AUTHENTICATE_TIMEOUT, etcd_client::Client::from_channel(connected, options)).await {
-        Ok(Ok(client)) => Ok(client),
-        Ok(Err(error)) => Err(explain(remote, &error).await),
-        Err(_) => Err(ClientError::Timeout { endpoint: remote.endpoint.clone(), after: AUTHENTICATE_TIMEOUT }),
-    }
+    remote.ask(AUTHENTICATE_TIMEOUT, etcd_client::Client::from_channel(connected, options)).await
 }
 
 fn channel(remote: &Arc<Remote>) -> Result<tonic::transport::Channel, ClientError> {
@@ -120,10 +130,6 @@ fn channel(remote: &Arc<Remote>) -> Result<tonic::transport::Channel, ClientErro
     // The scheme of an endpoint would make `tonic` use its own TLS; that of the origin is what the server sees.
     let origin: Uri = origin(endpoint, with_tls);
     let remote = Arc::clone(remote);
-    let connector = service_fn(move |_| {
-        let connecting = connect(Arc::clone(&remote));
-        async move { connecting.await.map(TokioIo::new) }
-    });
     let builder = tonic::transport::Endpoint::from_static("http://localhost")
         .origin(origin)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
@@ -131,7 +137,7 @@ fn channel(remote: &Arc<Remote>) -> Result<tonic::transport::Channel, ClientErro
         .http2_keep_alive_interval(KEEP_ALIVE_INTERVAL)
         .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
         .keep_alive_while_idle(false);
-    Ok(builder.connect_with_connector_lazy(connector))
+    Ok(builder.connect_with_connector_lazy(service_fn(move |_| connect(Arc::clone(&remote)))))
 }
 
 /// Whether an endpoint is reached with TLS.
@@ -157,18 +163,18 @@ pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
 /// Connects once.
-async fn connect(remote: Arc<Remote>) -> Result<FirstAnswer, ConnectFailure> {
+async fn connect(remote: Arc<Remote>) -> Result<TokioIo<FirstAnswer>, ConnectFailure> {
     let Remote { endpoint, security, .. } = &*remote;
     let stream = reach(endpoint).await?;
     if !uses_tls(endpoint, security) {
-        return Ok(FirstAnswer { stream, waiting: Some((remote, None)) });
+        return Ok(TokioIo::new(FirstAnswer { stream, waiting: Some(remote), tls: None }));
     }
     let tls = Tls::of(security, endpoint).map_err(|error| ConnectFailure::Credentials(error.to_string()))?;
-    let connecting = TlsConnector::from(Arc::clone(&tls.grpc)).connect(server_name(endpoint, security)?, stream);
+    let connecting = tls.grpc.connect(server_name(endpoint, security)?, stream);
     let silent = || ConnectFailure::Handshake(format!("no answer within {} s", HANDSHAKE_TIMEOUT.as_secs()));
     let stream = timeout(HANDSHAKE_TIMEOUT, connecting).await.map_err(|_| silent())?;
     let stream = stream.map_err(|error| connect_failure::of_tls(&error, &tls, security))?;
-    Ok(FirstAnswer { stream: Box::new(stream), waiting: Some((remote, Some(tls))) })
+    Ok(TokioIo::new(FirstAnswer { stream: Box::new(stream), waiting: Some(remote), tls: Some(tls) }))
 }
 
 /// The host of an endpoint.
@@ -217,47 +223,31 @@ async fn tcp(host: &str, port: u16) -> Result<Box<dyn Stream>, ConnectFailure> {
 }
 
 /// What an error means: the member's answer, or why there is no connection to it.
-pub(super) async fn explain(remote: &Remote, error: &etcd_client::Error) -> ClientError {
+async fn explain(remote: &Remote, error: &Error) -> ClientError {
     let Remote { endpoint, security, .. } = remote;
     let failure = errors::connect_failure(error).cloned().or_else(|| remote.failure().take());
     let Some(mut failure) = failure else { return ClientError::from_etcd(endpoint, error) };
     // A member that has served before does so still: it has ended, or something between it and this machine has cut the connection.
     if failure.may_be_other_scheme() && !remote.has_answered.load(Ordering::Relaxed) {
-        failure = match (uses_tls(endpoint, security), endpoint) {
-            (true, _) if serves_without_tls(endpoint).await => ConnectFailure::ServesWithoutTls,
-            (false, _) if serves_with_tls(endpoint, security).await => ConnectFailure::ServesWithTls,
-            _ => failure,
-        };
+        failure = timeout(PROBE_TIMEOUT, other_scheme(endpoint, security)).await.ok().flatten().unwrap_or(failure);
     }
     ClientError::NotConnected { endpoint: endpoint.clone(), failure }
 }
 
-/// Whether HTTP/2 without TLS is answered there.
-async fn serves_without_tls(endpoint: &Endpoint) -> bool {
-    let asked = async {
-        let mut stream = reach(endpoint).await.ok()?;
+/// Tries the endpoint without TLS if it is reached with TLS, and the other way round. Returns the failure to report if that is answered.
+async fn other_scheme(endpoint: &Endpoint, security: &Security) -> Option<ConnectFailure> {
+    let mut stream = reach(endpoint).await.ok()?;
+    if uses_tls(endpoint, security) {
         stream.write_all(HTTP_2_PREFACE).await.ok()?;
         // The kind of a frame follows its length; a server begins with its settings.
         let mut frame = [0; 4];
         stream.read_exact(&mut frame).await.ok()?;
-        (frame[3] == 4).then_some(())
-    };
-    matches!(timeout(PROBE_TIMEOUT, asked).await, Ok(Some(())))
-}
-
-/// Whether TLS is answered there, with whatever certificate.
-async fn serves_with_tls(endpoint: &Endpoint, security: &Security) -> bool {
-    let asked = async {
-        let anyone = Security { skip_verification: true, ..Security::default() };
-        let tls = Tls::of(&anyone, endpoint).ok()?;
-        let name = server_name(endpoint, security).ok()?;
-        match TlsConnector::from(Arc::clone(&tls.grpc)).connect(name, reach(endpoint).await.ok()?).await {
-            Ok(_) => Some(()),
-            // Who refuses with an alert speaks TLS, too.
-            Err(error) => connect_failure::is_alert(&error).then_some(()),
-        }
-    };
-    matches!(timeout(PROBE_TIMEOUT, asked).await, Ok(Some(())))
+        return (frame[3] == 4).then_some(ConnectFailure::ServesWithoutTls);
+    }
+    let anyone = Security { skip_verification: true, ..Security::default() };
+    let handshake = Tls::of(&anyone, endpoint).ok()?.grpc.connect(server_name(endpoint, security).ok()?, stream).await;
+    // Who refuses with an alert speaks TLS, too.
+    handshake.err().is_none_or(|error| connect_failure::is_alert(&error)).then_some(ConnectFailure::ServesWithTls)
 }
 
 /// What an HTTP/1 server begins its answers with.
@@ -266,61 +256,46 @@ const HTTP_1: &[u8] = b"HTTP/1";
 /// A connection, with what it takes to say why it ends until it answers.
 struct FirstAnswer {
     stream: Box<dyn Stream>,
-    waiting: Option<(Arc<Remote>, Option<Arc<Tls>>)>,
+    waiting: Option<Arc<Remote>>,
+    tls: Option<Arc<Tls>>,
 }
 
 impl FirstAnswer {
-    fn note(&mut self, error: &io::Error) {
-        if let Some((remote, tls)) = &self.waiting {
-            let of_tls = |tls: &Arc<Tls>| connect_failure::of_tls(error, tls, &remote.security);
-            let failure = tls.as_ref().map_or(ConnectFailure::Closed, of_tls);
-            let mut known = remote.failure();
-            // Reading may find a reason after writing has failed without one.
-            if known.is_none() || failure != ConnectFailure::Closed {
-                *known = Some(failure);
-            }
+    /// Notes an error that comes before the first answer, and passes it on.
+    fn noted(&self, error: io::Error) -> io::Error {
+        let Some(remote) = &self.waiting else { return error };
+        let failure = self.tls.as_ref().map_or(ConnectFailure::Closed, |tls| connect_failure::of_tls(&error, tls, &remote.security));
+        let mut known = remote.failure();
+        // Reading may find a reason after writing has failed without one.
+        if known.is_none() || failure != ConnectFailure::Closed {
+            *known = Some(failure);
         }
-    }
-
-    fn noted<T>(&mut self, polled: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
-        if let Poll::Ready(Err(error)) = &polled {
-            self.note(error);
-        }
-        polled
+        error
     }
 }
 
 impl AsyncRead for FirstAnswer {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        if self.waiting.is_none() {
-            return Pin::new(&mut self.stream).poll_read(context, buffer);
-        }
         let before = buffer.filled().len();
-        let read = ready!(Pin::new(&mut self.stream).poll_read(context, buffer));
-        match &read {
-            Ok(()) if buffer.filled().len() == before => self.note(&io::ErrorKind::UnexpectedEof.into()),
-            Ok(()) => {
-                if let Some((remote, _)) = self.waiting.take() {
-                    let is_http_1 = buffer.filled()[before..].starts_with(HTTP_1);
-                    *remote.failure() = is_http_1.then_some(ConnectFailure::OtherProtocol);
-                    remote.has_answered.fetch_or(!is_http_1, Ordering::Relaxed);
-                }
-            }
-            Err(error) => self.note(error),
+        ready!(Pin::new(&mut self.stream).poll_read(context, buffer)).map_err(|error| self.noted(error))?;
+        if buffer.filled().len() == before {
+            self.noted(io::ErrorKind::UnexpectedEof.into());
+        } else if let Some(remote) = self.waiting.take() {
+            let is_http_1 = buffer.filled()[before..].starts_with(HTTP_1);
+            *remote.failure() = is_http_1.then_some(ConnectFailure::OtherProtocol);
+            remote.has_answered.fetch_or(!is_http_1, Ordering::Relaxed);
         }
-        Poll::Ready(read)
+        Poll::Ready(Ok(()))
     }
 }
 
 impl AsyncWrite for FirstAnswer {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.stream).poll_write(context, bytes);
-        self.noted(written)
+        Pin::new(&mut self.stream).poll_write(context, bytes).map_err(|error| self.noted(error))
     }
 
     fn poll_write_vectored(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.stream).poll_write_vectored(context, bytes);
-        self.noted(written)
+        Pin::new(&mut self.stream).poll_write_vectored(context, bytes).map_err(|error| self.noted(error))
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -328,8 +303,7 @@ impl AsyncWrite for FirstAnswer {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let flushed = Pin::new(&mut self.stream).poll_flush(context);
-        self.noted(flushed)
+        Pin::new(&mut self.stream).poll_flush(context).map_err(|error| self.noted(error))
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {

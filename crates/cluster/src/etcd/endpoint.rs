@@ -15,17 +15,11 @@ pub enum Endpoint {
 /// A text that names no endpoint.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EndpointError {
-    /// There is none.
     #[error("there is no endpoint: write host:port")]
     Empty,
-    /// It cannot be read.
+    /// The reason includes what to write.
     #[error("cannot read the endpoint {text:?}: {reason}")]
-    Unreadable {
-        /// As it was written.
-        text: String,
-        /// Why not, and what to write.
-        reason: &'static str,
-    },
+    Unreadable { text: String, reason: &'static str },
 }
 
 impl Endpoint {
@@ -54,10 +48,8 @@ impl Endpoint {
             return Err(unreadable("separate endpoints by commas, without anything else"));
         }
         let lower = bare.to_ascii_lowercase();
-        for scheme in ["unixs://", "unix://", "unixs:", "unix:"] {
-            if lower.starts_with(scheme) {
-                return Ok(Self::Unix(bare[scheme.len()..].into()));
-            }
+        if let Some(scheme) = ["unixs://", "unix://", "unixs:", "unix:"].into_iter().find(|scheme| lower.starts_with(scheme)) {
+            return Ok(Self::Unix(bare[scheme.len()..].into()));
         }
         let (scheme, rest) = match lower.split_once("://") {
             Some((scheme @ ("http" | "https"), _)) => (scheme, &bare[scheme.len() + 3..]),
@@ -92,11 +84,7 @@ impl Endpoint {
         let authority = rest.split('/').next().unwrap_or(rest);
         let (host, port) = split_port(authority);
         let with_tls = scheme == "https";
-        let port = match port {
-            Some(port) => port.parse().ok()?,
-            None if with_tls => 443,
-            None => 80,
-        };
+        let port = port.unwrap_or(if with_tls { "443" } else { "80" }).parse().ok()?;
         Some(UrlParts { with_tls, host: host.trim_start_matches('[').trim_end_matches(']'), port })
     }
 }

@@ -12,16 +12,13 @@ pub enum Misfit {
     /// It is the answer to a request of another kind, or has another number of parts.
     #[error("it answers another kind of request")]
     Kind,
-    /// It has a key that was not asked for.
     #[error("it has a key outside the requested range")]
     OutsideRange,
     /// Its keys are not in ascending order, so that a next page would not advance.
     #[error("its keys are not in ascending order")]
     Order,
-    /// It has more keys than the limit of the request.
     #[error("it has more keys than the limit of the request")]
     Limit,
-    /// It announces more keys and has none.
     #[error("it announces more keys and contains none")]
     EmptyPage,
     /// Its keys and the number of keys that it states contradict each other, or the page before.
@@ -30,7 +27,6 @@ pub enum Misfit {
     /// Its revision lies below the one that was asked for, or a key is newer than the answer.
     #[error("its revision contradicts the request or the keys")]
     Revision,
-    /// A key that was deleted is still there, unchanged.
     #[error("it still has a key whose deletion was acknowledged")]
     NotDeleted,
 }
@@ -84,7 +80,7 @@ fn contains(asked: &Range, key: &[u8]) -> bool {
 /// # Errors
 /// How it does not.
 pub fn txn(asked: &Txn, revision: Revision, succeeded: bool, responses: &[TxnAnswer]) -> Result<(), Misfit> {
-    let branch = if succeeded { &asked.success } else { &asked.failure };
+    let branch = asked.branch(succeeded);
     if branch.len() != responses.len() {
         return Err(Misfit::Kind);
     }

@@ -1,10 +1,8 @@
 //! The pages that a member serves to anybody who asks by HTTP, or by HTTPS with a certificate, such as `/health` and `/metrics`.
 
 use std::io;
-use std::sync::Arc;
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio_rustls::TlsConnector;
 
 use super::connection;
 use super::endpoint::{Endpoint, Security};
@@ -22,7 +20,7 @@ pub async fn get(endpoint: &Endpoint, security: &Security, path: &str, bytes_max
     }
     let tls = Tls::of(security, endpoint).map_err(io::Error::other)?;
     let name = connection::server_name(endpoint, security).map_err(io::Error::other)?;
-    ask(TlsConnector::from(Arc::clone(&tls.pages)).connect(name, stream).await?, host, path, bytes_max).await
+    ask(tls.pages.connect(name, stream).await?, host, path, bytes_max).await
 }
 
 /// Version 1.0 of HTTP, for then an answer comes in one piece and ends with the connection.

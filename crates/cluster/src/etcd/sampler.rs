@@ -5,7 +5,6 @@
 //! whom it follows.
 
 use std::fmt;
-use std::sync::Arc;
 use std::time::Duration;
 
 use ticketcd_judge::explain::all_missing;
@@ -40,10 +39,9 @@ impl Sampler {
     /// Starts sampling. `clients` are in the order of the members.
     pub fn start(clients: Vec<Client>, sink: Sink) -> Self {
         let (publisher, view) = watch::channel(View::new(clients.len()));
-        let publisher = Arc::new(publisher);
         let (hurry, hurried) = watch::channel(());
         let polls = (0..).map(MemberIndex).zip(clients);
-        let polls = polls.map(|(member, client)| poll(member, client, sink.clone(), Arc::clone(&publisher), hurried.clone()));
+        let polls = polls.map(|(member, client)| poll(member, client, sink.clone(), publisher.clone(), hurried.clone()));
         let tasks = polls.collect();
         Self { view, sink, hurry, tasks }
     }
@@ -70,7 +68,7 @@ impl Sampler {
 }
 
 /// Samples one member for ever.
-async fn poll(member: MemberIndex, client: Client, sink: Sink, publisher: Arc<watch::Sender<View>>, mut hurried: watch::Receiver<()>) {
+async fn poll(member: MemberIndex, client: Client, sink: Sink, publisher: watch::Sender<View>, mut hurried: watch::Receiver<()>) {
     let mut ticks = interval(PERIOD);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -125,11 +123,7 @@ impl View {
     /// Takes in the outcome of one request.
     pub fn note(&mut self, member: MemberIndex, asked: Nanos, status: Option<MemberStatus>) {
         let Some(entry) = self.members.get_mut(member.index()) else { return };
-        entry.asked_at = Some(asked);
-        entry.answering = status.is_some();
-        if status.is_some() {
-            entry.status = status;
-        }
+        *entry = MemberView { asked_at: Some(asked), answering: status.is_some(), status: status.or(entry.status.take()) };
     }
 
     /// The state of a member; `None` for one that does not exist.
@@ -258,8 +252,7 @@ pub async fn await_view<T, M>(
     mut condition: impl FnMut(&View) -> Result<T, M>,
 ) -> Result<T, NotInTime<M>> {
     let began = tokio::time::Instant::now();
-    let deadline = tokio::time::sleep(timeout);
-    tokio::pin!(deadline);
+    let mut deadline = std::pin::pin!(tokio::time::sleep(timeout));
     loop {
         let missing = match condition(&view.borrow_and_update()) {
             Ok(met) => return Ok(met),

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use etcd_client::proto::PbEvent;
-use etcd_client::{EventType, WatchOptions, WatchRequestSender, WatchResponse, WatchResponseStream};
+use etcd_client::{EventType, WatchOptions, WatchResponse, WatchStream};
 use ticketcd_judge::history::request::KeyValue;
 use ticketcd_judge::history::watch::{WatchBody, WatchEnd, WatchEvent};
 use ticketcd_judge::history::{Blob, Revision};
@@ -22,10 +22,7 @@ pub struct WatchRange {
 }
 
 /// An open watch.
-pub struct Watch {
-    sender: WatchRequestSender,
-    responses: WatchResponseStream,
-}
+pub struct Watch(WatchStream);
 
 impl Watch {
     /// Asks the client's member for a watch. A message is never cut in pieces, so that a revision arrives whole.
@@ -34,8 +31,7 @@ impl Watch {
     /// When the member cannot be reached or refuses. It may take for ever: the caller sets the bound.
     pub async fn open(client: &Client, range: &WatchRange) -> Result<Self, ClientError> {
         let options = WatchOptions::new().with_range(range.range_end.as_bytes()).with_start_revision(range.start_revision);
-        let (sender, responses) = open_stream(client, &range.key, options).await?;
-        Ok(Self { sender, responses })
+        open_stream(client, &range.key, options).await.map(Self)
     }
 
     /// Asks for a bookmark, which comes as a message. A member that has not caught up may not answer.
@@ -43,7 +39,7 @@ impl Watch {
     /// # Errors
     /// When the stream is broken.
     pub async fn request_progress(&mut self) -> Result<(), WatchEnd> {
-        self.sender.request_progress().await.map_err(failed)
+        self.0.request_progress().await.map_err(failed)
     }
 
     /// The next message: the revision in its header, and its content. Cancel safe.
@@ -51,28 +47,23 @@ impl Watch {
     /// # Errors
     /// When the stream is broken or has ended.
     pub async fn message(&mut self) -> Result<(Revision, WatchBody), WatchEnd> {
-        contents(&self.responses.message().await.map_err(failed)?.ok_or(WatchEnd::EndedByMember)?)
+        contents(&self.0.message().await.map_err(failed)?.ok_or(WatchEnd::EndedByMember)?)
     }
 }
 
 /// Opens a stream with its first watch, on a connection of its own.
-pub(super) async fn open_stream(
-    client: &Client,
-    key: &Blob,
-    options: WatchOptions,
-) -> Result<(WatchRequestSender, WatchResponseStream), ClientError> {
+pub(super) async fn open_stream(client: &Client, key: &Blob, options: WatchOptions) -> Result<WatchStream, ClientError> {
     let connection = open(client.endpoint(), client.security()).await?;
     let mut watches = connection.watch_client().max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let stream = watches.watch(key.as_bytes(), Some(options)).await;
-    Ok(stream.map_err(|error| ClientError::from_etcd(client.endpoint(), &error))?.split())
+    watches.watch(key.as_bytes(), Some(options)).await.map_err(|error| ClientError::from_etcd(client.endpoint(), &error))
 }
 
 /// Whether who answers uses the id that a watch is requested with. A member does, and etcd's `grpc-proxy` does not. `None` when the
 /// watch is refused or not answered. It may take for ever: the caller sets the bound.
 pub async fn uses_requested_watch_id(client: &Client, key: &str) -> Option<bool> {
     const ID: i64 = 1_000;
-    let (_sender, mut responses) = open_stream(client, &key.into(), WatchOptions::new().with_watch_id(ID)).await.ok()?;
-    let response = responses.message().await.ok()??;
+    let mut stream = open_stream(client, &key.into(), WatchOptions::new().with_watch_id(ID)).await.ok()?;
+    let response = stream.message().await.ok()??;
     (response.created() && !response.canceled()).then(|| response.watch_id() == ID)
 }
 
@@ -93,8 +84,7 @@ pub(super) fn contents(response: &WatchResponse) -> Result<(Revision, WatchBody)
 fn body(response: &WatchResponse) -> Result<WatchBody, Malformed> {
     // A watch that starts below the compaction receives one response that is both "created" and "cancelled".
     Ok(if response.canceled() {
-        let reason = response.cancel_reason().to_owned();
-        WatchBody::Cancelled { compact_revision: response.compact_revision(), reason }
+        WatchBody::Cancelled { compact_revision: response.compact_revision(), reason: response.cancel_reason().to_owned() }
     } else if response.created() {
         WatchBody::Created
     } else if response.events().is_empty() {
@@ -107,14 +97,9 @@ fn body(response: &WatchResponse) -> Result<WatchBody, Malformed> {
 fn event(event: &PbEvent) -> Result<WatchEvent, Malformed> {
     let kv = wire::key_value(event.kv.as_ref().ok_or(Malformed::NO_KEY)?);
     let previous = event.prev_kv.as_ref().map(|kv| Box::new(wire::key_value(kv)));
-    Ok(match EventType::try_from(event.r#type) {
-        Ok(EventType::Put) => WatchEvent { deleted: false, kv, previous },
-        Ok(EventType::Delete) => {
-            let kv = KeyValue { key: kv.key, mod_revision: kv.mod_revision, ..KeyValue::default() };
-            WatchEvent { deleted: true, kv, previous }
-        }
-        Err(_) => return Err(Malformed::UNKNOWN_EVENT),
-    })
+    let deleted = EventType::try_from(event.r#type).map_err(|_| Malformed::UNKNOWN_EVENT)? == EventType::Delete;
+    let kv = if deleted { KeyValue { key: kv.key, mod_revision: kv.mod_revision, ..KeyValue::default() } } else { kv };
+    Ok(WatchEvent { deleted, kv, previous })
 }
 
 #[cfg(test)]

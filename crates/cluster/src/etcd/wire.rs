@@ -4,11 +4,10 @@
 //! field is missing that etcd always sets.
 
 use etcd_client::proto::{PbKeyValue, PbPutResponse, PbRangeResponse, PbResponseOp, PbTxnOpResponse, PbTxnResponse};
-use etcd_client::{CompactionOptions, Compare, CompareOp, DeleteOptions, GetOptions, LeaseTimeToLiveOptions, PutOptions, ResponseHeader};
-use ticketcd_judge::history::Blob;
+use etcd_client::{Compare, CompareOp, DeleteOptions, GetOptions, PutOptions};
 use ticketcd_judge::history::request::{
-    Answer, AnswerBody, Compact, Delete, Guard, GuardTarget, KeyValue, Put, Range, RangeAnswer, Relation, RevisionFilter, Sort, SortOrder,
-    SortTarget, Txn, TxnAnswer, TxnAnswerBody, TxnOp,
+    AnswerBody, Delete, Guard, GuardTarget, KeyValue, Put, Range, RangeAnswer, Relation, RevisionFilter, SortOrder, SortTarget, Txn,
+    TxnAnswer, TxnAnswerBody, TxnOp,
 };
 
 /// An answer of etcd that the protocol does not allow: it has no header, or does not fit the request.
@@ -17,6 +16,8 @@ use ticketcd_judge::history::request::{
 pub(super) struct Malformed(&'static str);
 
 impl Malformed {
+    /// In place of a gRPC code.
+    pub(super) const CODE: &str = "Malformed";
     pub(super) const NO_HEADER: Self = Self("has no header");
     pub(super) const OTHER_CLUSTER: Self = Self("is of another cluster");
     pub(super) const NO_KEY: Self = Self("has an event without a key");
@@ -24,26 +25,25 @@ impl Malformed {
     const NO_RESPONSE: Self = Self("has an operation without a response");
 }
 
-fn bytes(blob: &Blob) -> Vec<u8> {
-    blob.as_bytes().to_vec()
+/// The options of `etcd-client` have a method without an argument for each flag.
+pub(super) trait WithIf: Sized {
+    fn with_if(self, is_set: bool, with_flag: fn(Self) -> Self) -> Self {
+        if is_set { with_flag(self) } else { self }
+    }
 }
 
+impl<Options> WithIf for Options {}
+
 pub(super) fn get_options(range: &Range) -> GetOptions {
-    let mut options = GetOptions::new().with_range(bytes(&range.range_end)).with_revision(range.revision).with_limit(range.limit);
-    if range.serializable {
-        options = options.with_serializable();
-    }
-    if range.keys_only {
-        options = options.with_keys_only();
-    }
-    if range.count_only {
-        options = options.with_count_only();
-    }
-    if range.sort != Sort::default() {
-        options = options.with_sort(sort_target(range.sort.target), sort_order(range.sort.order));
-    }
     let RevisionFilter { min_mod, max_mod, min_create, max_create } = range.revision_filter();
-    options
+    GetOptions::new()
+        .with_range(range.range_end.as_bytes())
+        .with_revision(range.revision)
+        .with_limit(range.limit)
+        .with_if(range.serializable, GetOptions::with_serializable)
+        .with_if(range.keys_only, GetOptions::with_keys_only)
+        .with_if(range.count_only, GetOptions::with_count_only)
+        .with_sort(sort_target(range.sort.target), sort_order(range.sort.order))
         .with_min_mod_revision(min_mod)
         .with_max_mod_revision(max_mod)
         .with_min_create_revision(min_create)
@@ -69,32 +69,15 @@ fn sort_order(order: SortOrder) -> etcd_client::SortOrder {
 }
 
 pub(super) fn put_options(put: &Put) -> PutOptions {
-    let mut options = PutOptions::new().with_lease(put.lease);
-    if put.prev_kv {
-        options = options.with_prev_key();
-    }
-    if put.ignore_value {
-        options = options.with_ignore_value();
-    }
-    if put.ignore_lease {
-        options = options.with_ignore_lease();
-    }
-    options
+    PutOptions::new()
+        .with_lease(put.lease)
+        .with_if(put.prev_kv, PutOptions::with_prev_key)
+        .with_if(put.ignore_value, PutOptions::with_ignore_value)
+        .with_if(put.ignore_lease, PutOptions::with_ignore_lease)
 }
 
 pub(super) fn delete_options(delete: &Delete) -> DeleteOptions {
-    let options = DeleteOptions::new().with_range(bytes(&delete.range_end));
-    if delete.prev_kv { options.with_prev_key() } else { options }
-}
-
-pub(super) fn compaction_options(compact: &Compact) -> CompactionOptions {
-    let options = CompactionOptions::new();
-    if compact.physical { options.with_physical() } else { options }
-}
-
-pub(super) fn time_to_live_options(keys: bool) -> LeaseTimeToLiveOptions {
-    let options = LeaseTimeToLiveOptions::new();
-    if keys { options.with_keys() } else { options }
+    DeleteOptions::new().with_range(delete.range_end.as_bytes()).with_if(delete.prev_kv, DeleteOptions::with_prev_key)
 }
 
 pub(super) fn txn(txn: &Txn) -> etcd_client::Txn {
@@ -106,15 +89,15 @@ pub(super) fn txn(txn: &Txn) -> etcd_client::Txn {
 
 fn operation(operation: &TxnOp) -> etcd_client::TxnOp {
     match operation {
-        TxnOp::Range(range) => etcd_client::TxnOp::get(bytes(&range.key), Some(get_options(range))),
-        TxnOp::Put(put) => etcd_client::TxnOp::put(bytes(&put.key), bytes(&put.value), Some(put_options(put))),
-        TxnOp::Delete(delete) => etcd_client::TxnOp::delete(bytes(&delete.key), Some(delete_options(delete))),
+        TxnOp::Range(range) => etcd_client::TxnOp::get(range.key.as_bytes(), Some(get_options(range))),
+        TxnOp::Put(put) => etcd_client::TxnOp::put(put.key.as_bytes(), put.value.as_bytes(), Some(put_options(put))),
+        TxnOp::Delete(delete) => etcd_client::TxnOp::delete(delete.key.as_bytes(), Some(delete_options(delete))),
         TxnOp::Txn(nested) => etcd_client::TxnOp::txn(txn(nested)),
     }
 }
 
 fn compare(guard: &Guard) -> Compare {
-    let key = bytes(&guard.key);
+    let key = guard.key.as_bytes();
     let relation = match guard.relation {
         Relation::Equal => CompareOp::Equal,
         Relation::NotEqual => CompareOp::NotEqual,
@@ -125,15 +108,10 @@ fn compare(guard: &Guard) -> Compare {
         GuardTarget::Version(version) => Compare::version(key, relation, *version),
         GuardTarget::CreateRevision(revision) => Compare::create_revision(key, relation, *revision),
         GuardTarget::ModRevision(revision) => Compare::mod_revision(key, relation, *revision),
-        GuardTarget::Value(value) => Compare::value(key, relation, bytes(value)),
+        GuardTarget::Value(value) => Compare::value(key, relation, value.as_bytes()),
         GuardTarget::Lease(lease) => Compare::lease(key, relation, *lease),
     };
-    compare.with_range(bytes(&guard.range_end))
-}
-
-pub(super) fn answer(header: Option<&ResponseHeader>, body: AnswerBody) -> Result<Answer, Malformed> {
-    let header = header.ok_or(Malformed::NO_HEADER)?;
-    Ok(Answer { member_id: header.member_id(), revision: header.revision(), raft_term: header.raft_term(), body })
+    compare.with_range(guard.range_end.as_bytes())
 }
 
 pub(super) fn range_answer(response: &PbRangeResponse) -> RangeAnswer {

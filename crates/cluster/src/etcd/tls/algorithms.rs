@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::{Arc, LazyLock};
 
 use sha2::{Digest, Sha256, Sha384, Sha512};
-use tokio_rustls::rustls::crypto::{CryptoProvider, KeyProvider, WebPkiSupportedAlgorithms, ring};
+use tokio_rustls::rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, ring};
 use tokio_rustls::rustls::pki_types::{
     AlgorithmIdentifier, InvalidSignature, PrivateKeyDer, SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer, alg_id,
 };
@@ -16,7 +16,7 @@ use super::certificate::{Elements, INTEGER, OCTET_STRING, SEQUENCE};
 
 /// `ring`, and what it lacks.
 pub(super) fn provider() -> CryptoProvider {
-    CryptoProvider { signature_verification_algorithms: *ALGORITHMS, key_provider: &Keys, ..ring::default_provider() }
+    CryptoProvider { signature_verification_algorithms: *ALGORITHMS, ..ring::default_provider() }
 }
 
 /// Verifies the signature of a hash with a public key.
@@ -32,7 +32,7 @@ static ADDED: [(SignatureScheme, &[Algorithm]); 3] = [
     (SignatureScheme::ECDSA_NISTP256_SHA256, &[&P521_SHA256]),
 ];
 
-static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
+pub(super) static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
     let ring = ring::default_provider().signature_verification_algorithms;
     let added = |scheme| ADDED.iter().filter(move |added| added.0 == scheme).flat_map(|added| added.1.iter().copied());
     let mut mapping: Vec<(SignatureScheme, &'static [Algorithm])> = Vec::new();
@@ -121,17 +121,9 @@ curve!(P521, p521, ECDSA_P521, 66, ECDSA_NISTP521_SHA512);
 
 static CURVES: [&Curve; 3] = [&P256, &P384, &P521];
 
-/// Reads the keys of clients.
-#[derive(Debug)]
-struct Keys;
-
-impl KeyProvider for Keys {
-    fn load_private_key(&self, key: PrivateKeyDer<'static>) -> Result<Arc<dyn SigningKey>, Error> {
-        ring::sign::any_supported_type(&key).or_else(|error| match EcdsaKey::read(&key) {
-            Some(key) => Ok(Arc::new(key)),
-            None => Err(error),
-        })
-    }
+/// Reads the key of a client; `None` when it is of no supported kind.
+pub(super) fn signing_key(key: &PrivateKeyDer<'_>) -> Option<Arc<dyn SigningKey>> {
+    ring::sign::any_supported_type(key).ok().or_else(|| Some(Arc::new(EcdsaKey::read(key)?)))
 }
 
 type Sign = dyn Fn(&[u8]) -> Vec<u8> + Send + Sync;

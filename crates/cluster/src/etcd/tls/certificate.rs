@@ -2,7 +2,6 @@
 
 use tokio_rustls::rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Element<'der> {
     pub(super) tag: u8,
     /// With its tag and length.
@@ -20,7 +19,6 @@ pub(super) const VERSION: u8 = 0xa0;
 pub(super) const EXTENSIONS: u8 = 0xa3;
 
 /// The elements that follow each other in some bytes. It ends where the bytes end, or are no DER.
-#[derive(Clone, Debug)]
 pub(super) struct Elements<'der>(pub(super) &'der [u8]);
 
 impl<'der> Iterator for Elements<'der> {
@@ -48,6 +46,11 @@ impl<'der> Elements<'der> {
     pub(super) fn content(&mut self, tag: u8) -> Option<&'der [u8]> {
         self.next().filter(|element| element.tag == tag).map(|element| element.content)
     }
+
+    /// The bytes of the next element, if it is a bit string without unused bits.
+    fn bits(&mut self) -> Option<&'der [u8]> {
+        self.content(BIT_STRING)?.strip_prefix(&[0])
+    }
 }
 
 /// Object identifiers with their tag and length.
@@ -59,7 +62,6 @@ const SERVER_AUTHENTICATION: &[u8] = &[6, 8, 0x2b, 6, 1, 5, 5, 7, 3, 1];
 const TRUE: &[u8] = &[1, 1, 0xff];
 
 /// A certificate, read as far as that is needed.
-#[derive(Clone, Copy, Debug)]
 pub(super) struct Certificate<'der> {
     /// What its issuer signed.
     signed: &'der [u8],
@@ -78,11 +80,10 @@ impl<'der> Certificate<'der> {
         let mut certificate = Elements(Elements(der).content(SEQUENCE)?);
         let signed = certificate.next()?;
         let signature_algorithm = certificate.content(SEQUENCE)?;
-        let signature = bits(certificate.content(BIT_STRING)?)?;
+        let signature = certificate.bits()?;
         let mut fields = Elements(signed.content);
-        let first = fields.next()?;
         // The first version is not named.
-        if first.tag == VERSION {
+        if fields.next()?.tag == VERSION {
             fields.content(INTEGER)?;
         }
         fields.content(SEQUENCE)?;
@@ -91,15 +92,8 @@ impl<'der> Certificate<'der> {
         let subject = fields.content(SEQUENCE)?;
         let key = fields.next()?.whole;
         let extensions = fields.find(|field| field.tag == EXTENSIONS).and_then(|field| Elements(field.content).content(SEQUENCE));
-        Some(Self {
-            signed: signed.whole,
-            signature_algorithm,
-            signature,
-            issuer,
-            subject,
-            key,
-            extensions: extensions.unwrap_or_default(),
-        })
+        let extensions = extensions.unwrap_or_default();
+        Some(Self { signed: signed.whole, signature_algorithm, signature, issuer, subject, key, extensions })
     }
 
     /// The value of an extension.
@@ -125,7 +119,7 @@ impl<'der> Certificate<'der> {
     pub(super) fn is_signed_by(&self, issuer: &Certificate<'_>, algorithms: &[&dyn SignatureVerificationAlgorithm]) -> bool {
         let key = || {
             let mut key = Elements(Elements(issuer.key).content(SEQUENCE)?);
-            Some((key.content(SEQUENCE)?, bits(key.content(BIT_STRING)?)?))
+            Some((key.content(SEQUENCE)?, key.bits()?))
         };
         let Some((key_algorithm, key)) = key().filter(|_| self.issuer == issuer.subject) else { return false };
         algorithms.iter().any(|algorithm| {
@@ -134,11 +128,6 @@ impl<'der> Certificate<'der> {
                 && algorithm.verify_signature(key, self.signed, self.signature).is_ok()
         })
     }
-}
-
-/// The bytes of a bit string that consists of whole ones.
-fn bits(content: &[u8]) -> Option<&[u8]> {
-    content.split_first().filter(|(unused, _)| **unused == 0).map(|(_, bytes)| bytes)
 }
 
 #[cfg(test)]

@@ -11,8 +11,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;
 
 use ticketcd_judge::history::io_reason;
+use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::client::ResolvesClientCert;
-use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::sign::CertifiedKey;
@@ -51,12 +51,11 @@ impl Security {
 }
 
 /// TLS with one set of files, for one server: whether that asks for a certificate says nothing about others.
-#[derive(Debug)]
 pub(super) struct Tls {
     /// For the connections of gRPC. Sharing it lets later connections resume the session of earlier ones.
-    pub(super) grpc: Arc<ClientConfig>,
+    pub(super) grpc: TlsConnector,
     /// For the pages that a member serves.
-    pub(super) pages: Arc<ClientConfig>,
+    pub(super) pages: TlsConnector,
     identity: Arc<ClientIdentity>,
 }
 
@@ -84,23 +83,21 @@ impl Tls {
     }
 
     fn read(security: &Security) -> Result<Self, CredentialError> {
-        let provider = algorithms::provider();
-        let identity = Arc::new(ClientIdentity { key: identity(security, &provider)?, is_requested: AtomicBool::new(false) });
-        let algorithms = provider.signature_verification_algorithms;
+        let identity = Arc::new(ClientIdentity { key: identity(security)?, is_requested: AtomicBool::new(false) });
         let trusted = match (security.skip_verification, &security.ca_certificate) {
             (true, _) => Vec::new(),
             (false, Some(path)) => certificates(path)?,
             // A machine without any is reported by the handshake: nobody is trusted.
             (false, None) => rustls_native_certs::load_native_certs().certs,
         };
-        let verifier = Arc::new(Verifier::new(trusted, security.skip_verification, algorithms));
-        let config = ClientConfig::builder_with_provider(Arc::new(provider)).with_safe_default_protocol_versions();
+        let verifier = Arc::new(Verifier::new(trusted, security.skip_verification));
+        let config = ClientConfig::builder_with_provider(Arc::new(algorithms::provider())).with_safe_default_protocol_versions();
         // The provider has algorithms for both versions.
         let config = config.expect("TLS 1.2 and 1.3 are supported").dangerous().with_custom_certificate_verifier(verifier);
         let pages = config.with_client_cert_resolver(Arc::clone(&identity) as Arc<dyn ResolvesClientCert>);
         let mut grpc = pages.clone();
         grpc.alpn_protocols = vec![HTTP_2.to_vec()];
-        Ok(Self { grpc: Arc::new(grpc), pages: Arc::new(pages), identity })
+        Ok(Self { grpc: Arc::new(grpc).into(), pages: Arc::new(pages).into(), identity })
     }
 
     /// Whether the server has ever asked for a client certificate.
@@ -142,7 +139,7 @@ impl ResolvesClientCert for ClientIdentity {
     }
 }
 
-fn identity(security: &Security, provider: &CryptoProvider) -> Result<Option<Arc<CertifiedKey>>, CredentialError> {
+fn identity(security: &Security) -> Result<Option<Arc<CertifiedKey>>, CredentialError> {
     let (certificate, key) = match (&security.certificate, &security.key) {
         (Some(certificate), Some(key)) => (certificate, key),
         (None, None) => return Ok(None),
@@ -150,9 +147,9 @@ fn identity(security: &Security, provider: &CryptoProvider) -> Result<Option<Arc
         (None, Some(_)) => return Err(CredentialError("a key needs its client certificate: pass --cert, too".to_owned())),
     };
     let chain = certificates(certificate)?;
-    let loaded = provider.key_provider.load_private_key(private_key(key)?);
+    let loaded = algorithms::signing_key(&private_key(key)?);
     let unsupported = "is of no supported kind: use RSA from 2048 bits, ECDSA (P-256, P-384, P-521) or Ed25519";
-    let loaded = loaded.map_err(|_| CredentialError(format!("the key in {} {unsupported}", key.display())))?;
+    let loaded = loaded.ok_or_else(|| CredentialError(format!("the key in {} {unsupported}", key.display())))?;
     let public_key = chain.first().and_then(Certificate::read).map(|certificate| certificate.key);
     if loaded.public_key().is_some_and(|public| public_key.is_some_and(|key| key != &*public)) {
         let text = format!("the key in {} does not belong to the certificate in {}", key.display(), certificate.display());

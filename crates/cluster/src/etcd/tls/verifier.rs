@@ -5,11 +5,12 @@
 
 use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use tokio_rustls::rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use tokio_rustls::rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
+use tokio_rustls::rustls::crypto::{verify_tls12_signature, verify_tls13_signature};
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
+use super::algorithms::ALGORITHMS;
 use super::certificate::Certificate;
 
 /// The longest chain of issuers that is followed.
@@ -23,55 +24,43 @@ pub(super) struct Verifier {
     trusts_all: bool,
     trusted: Vec<CertificateDer<'static>>,
     roots: RootCertStore,
-    algorithms: WebPkiSupportedAlgorithms,
 }
 
 impl Verifier {
-    pub(super) fn new(trusted: Vec<CertificateDer<'static>>, trusts_all: bool, algorithms: WebPkiSupportedAlgorithms) -> Self {
+    pub(super) fn new(trusted: Vec<CertificateDer<'static>>, trusts_all: bool) -> Self {
         let mut roots = RootCertStore::empty();
         // Among the many of a machine there may be some that nothing reads.
         roots.add_parsable_certificates(trusted.iter().cloned());
-        Self { trusts_all, trusted, roots, algorithms }
+        Self { trusts_all, trusted, roots }
+    }
+
+    /// What `webpki` decides.
+    fn check_chain(&self, issued: &CertificateDer<'_>, sent: &[CertificateDer<'_>], now: UnixTime) -> Result<(), Error> {
+        verify_server_cert_signed_by_trust_anchor(&ParsedCertificate::try_from(issued)?, &self.roots, sent, now, ALGORITHMS.all)
     }
 
     fn check_trust(&self, server: &CertificateDer<'_>, sent: &[CertificateDer<'_>], now: UnixTime) -> Result<(), Error> {
-        let parsed = ParsedCertificate::try_from(server)?;
-        let checked = verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, sent, now, self.algorithms.all);
-        let Err(error) = checked else { return Ok(()) };
+        let Err(error) = self.check_chain(server, sent, now) else { return Ok(()) };
         // `webpki` looks at the dates before anything else.
         if is_about_dates(&error) || !Certificate::read(server).is_some_and(|certificate| certificate.may_serve()) {
             return Err(error);
         }
-        let is_stricter = matches!(
-            error,
-            Error::InvalidCertificate(
-                CertificateError::Other(_) | CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. }
-            )
-        );
-        match self.trusted.contains(server) || is_stricter && self.has_trusted_issuer(server, sent, now, ISSUERS_MAX) {
-            true => Ok(()),
-            false => Err(error),
-        }
+        use CertificateError::{InvalidPurpose, InvalidPurposeContext, Other};
+        let is_stricter = matches!(error, Error::InvalidCertificate(Other(_) | InvalidPurpose | InvalidPurposeContext { .. }));
+        let is_trusted = self.trusted.contains(server) || is_stricter && self.has_trusted_issuer(server, sent, now, ISSUERS_MAX);
+        if is_trusted { Ok(()) } else { Err(error) }
     }
 
     /// Whether a trusted certificate issued this one, directly or by those that the server sent.
     fn has_trusted_issuer(&self, issued: &CertificateDer<'_>, sent: &[CertificateDer<'_>], now: UnixTime, issuers_max: u8) -> bool {
         let Some(certificate) = Certificate::read(issued) else { return false };
         let is_issuer = |issuer: &&CertificateDer<'_>| {
-            Certificate::read(issuer).is_some_and(|issuer| issuer.may_issue() && certificate.is_signed_by(&issuer, self.algorithms.all))
+            Certificate::read(issuer).is_some_and(|issuer| issuer.may_issue() && certificate.is_signed_by(&issuer, ALGORITHMS.all))
         };
-        let is_current = |issuer: &CertificateDer<'_>| {
-            let parsed = ParsedCertificate::try_from(issuer);
-            let checked =
-                parsed.and_then(|parsed| verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, sent, now, self.algorithms.all));
-            checked.err().is_none_or(|error| !is_about_dates(&error))
-        };
+        let is_current = |issuer: &&CertificateDer<'_>| !self.check_chain(issuer, sent, now).is_err_and(|error| is_about_dates(&error));
+        let mut sent_issuers = sent.iter().filter(is_issuer).filter(is_current);
         self.trusted.iter().any(|issuer| is_issuer(&issuer))
-            || issuers_max > 0
-                && sent
-                    .iter()
-                    .filter(is_issuer)
-                    .any(|issuer| is_current(issuer) && self.has_trusted_issuer(issuer, sent, now, issuers_max - 1))
+            || issuers_max > 0 && sent_issuers.any(|issuer| self.has_trusted_issuer(issuer, sent, now, issuers_max - 1))
     }
 }
 
@@ -90,8 +79,9 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         if !self.trusts_all {
+            let parsed = ParsedCertificate::try_from(server)?;
             self.check_trust(server, sent, now)?;
-            verify_server_name(&ParsedCertificate::try_from(server)?, name)?;
+            verify_server_name(&parsed, name)?;
         }
         Ok(ServerCertVerified::assertion())
     }
@@ -105,7 +95,7 @@ impl ServerCertVerifier for Verifier {
         if self.trusts_all {
             return Ok(HandshakeSignatureValid::assertion());
         }
-        verify_tls12_signature(message, certificate, signed, &self.algorithms)
+        verify_tls12_signature(message, certificate, signed, &ALGORITHMS)
     }
 
     fn verify_tls13_signature(
@@ -117,10 +107,10 @@ impl ServerCertVerifier for Verifier {
         if self.trusts_all {
             return Ok(HandshakeSignatureValid::assertion());
         }
-        verify_tls13_signature(message, certificate, signed, &self.algorithms)
+        verify_tls13_signature(message, certificate, signed, &ALGORITHMS)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
+        ALGORITHMS.supported_schemes()
     }
 }

@@ -1,7 +1,6 @@
 //! The task that owns every watch and every stream, and records their events.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
 use std::time::Duration;
 
 use ticketcd_judge::history::event::Event;
@@ -11,10 +10,9 @@ use ticketcd_judge::history::watch::{
 use ticketcd_judge::history::{MemberIndex, Nanos, Revision};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, MissedTickBehavior};
-use tokio_util::task::AbortOnDropHandle;
 
 use super::numbers::{ALL_WATCHES, Numbers};
-use super::stream::{Reading, StreamCommand, StreamEvent, forward};
+use super::stream::{Forwarder, StreamCommand, StreamEvent};
 use super::{Command, Start, WatchRequest};
 use crate::etcd::client::Client;
 use crate::etcd::collector::CollectorProgress;
@@ -36,18 +34,12 @@ const EVENTS_MAX: usize = 1024;
 
 pub(super) struct WatchManager {
     clients: Vec<Client>,
-    /// Streams to each member.
-    channels: u8,
-    watchers_max: usize,
-    progress_every: Duration,
+    settings: types::Boards,
     collector_progress: CollectorProgress,
     sink: Sink,
-    /// By their subscription.
-    watchers: BTreeMap<u32, Watcher>,
     /// Watches whose stream broke, while no member is available.
     unassigned: Vec<Watcher>,
-    /// By their number.
-    streams: BTreeMap<u32, Stream>,
+    streams: Vec<Stream>,
     /// Until when no stream to each member is opened.
     down_until: Vec<Instant>,
     next_watcher: u64,
@@ -57,12 +49,13 @@ pub(super) struct WatchManager {
 }
 
 struct Stream {
+    number: u32,
     member: MemberIndex,
-    channel: u8,
-    commands: mpsc::UnboundedSender<StreamCommand>,
-    reading: Arc<Reading>,
-    /// Messages of it that were processed here.
-    taken: u64,
+    /// Its index among the streams to that member.
+    channel: u64,
+    /// By their subscription.
+    watchers: BTreeMap<u32, Watcher>,
+    forwarder: Forwarder,
     /// Everything that had arrived on it by then was read and processed.
     read_until: Nanos,
     /// Which watch each message is about.
@@ -73,23 +66,82 @@ struct Stream {
     progress_requested: Instant,
     /// When the unanswered progress requests were sent. etcd never answers some.
     unanswered: VecDeque<Instant>,
-    _task: AbortOnDropHandle<()>,
 }
 
 impl Stream {
-    /// Advances `read_until` to now if everything that arrived was read. Returns it.
-    fn note_read(&mut self, now: Nanos) -> Nanos {
-        if self.reading.is_waiting_after(self.taken) {
-            self.read_until = now;
-        }
-        self.read_until
+    /// Opens a watch. It starts after the last revision that it received.
+    async fn subscribe(&mut self, watcher: Watcher, sink: &Sink) {
+        let subscription = sink.next_subscription();
+        let overtaken = self.unanswered.iter().filter(|asked| asked.elapsed() < ANSWER_MAX).count();
+        let WatchRequest { key, range_end, previous, progress, .. } = watcher.request.clone();
+        let opened = WatchOpened {
+            stream: self.number,
+            role: WatchRole::Client,
+            key,
+            range_end,
+            resumes: watcher.resumes,
+            options: WatchOptions { previous, progress, ..WatchOptions::default() },
+            ..WatchOpened::collector(subscription, self.member, watcher.received.map_or(0, |received| received + 1), sink.now())
+        };
+        sink.record(Event::WatchOpened(opened.clone())).await;
+        self.watchers.insert(subscription, Watcher { id: None, overtaken, ..watcher });
+        self.numbers.request(opened);
+        self.create_next();
     }
 
     /// Requests the watches that may be requested now.
     fn create_next(&mut self) {
-        while let Some(create) = self.numbers.next() {
-            // A stream that has ended reports that itself.
-            let _ = self.commands.send(create);
+        while let Some(opened) = self.numbers.next() {
+            self.forwarder.send(StreamCommand::Create(opened));
+        }
+    }
+
+    /// Processes a message and returns the event to record. Messages for a closed watch are discarded.
+    fn receive(&mut self, id: i64, at: Nanos, revision: Revision, body: WatchBody) -> Option<Event> {
+        self.last_message = Instant::now();
+        self.forwarder.note_processed();
+        if id == ALL_WATCHES && matches!(body, WatchBody::Progress) {
+            self.unanswered.pop_front();
+            for watcher in self.watchers.values_mut() {
+                if watcher.overtaken > 0 {
+                    watcher.overtaken -= 1;
+                } else if watcher.id.is_some() {
+                    watcher.note_received(revision);
+                }
+            }
+            return Some(Event::StreamProgress(StreamProgress { stream: self.number, at, revision }));
+        }
+        let addressee = self.numbers.addressee(id, &body);
+        self.create_next();
+        let subscription = addressee?;
+        if matches!(body, WatchBody::Created) && !self.watchers.contains_key(&subscription) {
+            // It was closed before it had an id.
+            self.forwarder.send(StreamCommand::Cancel(id));
+        }
+        self.watchers.get_mut(&subscription)?.note(id, revision, &body);
+        if matches!(body, WatchBody::Cancelled { .. }) {
+            self.watchers.remove(&subscription);
+        }
+        Some(Event::WatchBatch(WatchBatch { subscription, at, revision, body }))
+    }
+
+    /// Advances `read_until` to now if everything that arrived was read.
+    fn note_read(&mut self, now: Nanos) {
+        if self.forwarder.is_idle() {
+            self.read_until = now;
+        }
+    }
+
+    async fn close_watches(&mut self, sink: &Sink, is_chosen: impl Fn(&Watcher) -> bool) {
+        let chosen: Vec<_> = self.watchers.extract_if(.., |_, watcher| is_chosen(watcher)).collect();
+        for (subscription, watcher) in chosen {
+            match watcher.id {
+                Some(id) => self.forwarder.send(StreamCommand::Cancel(id)),
+                None => self.numbers.withdraw(subscription),
+            }
+            let at = sink.now();
+            self.note_read(at);
+            sink.record(Event::WatchClosed(WatchClosed { subscription, at, read_until: self.read_until, end: WatchEnd::Closed })).await;
         }
     }
 }
@@ -110,8 +162,7 @@ struct Watcher {
     answered: Option<oneshot::Sender<()>>,
     /// Its subscription before this one, if its stream broke.
     resumes: Option<u32>,
-    stream: u32,
-    /// The id that the server has registered it under on that stream; none before.
+    /// The id that the server has registered it under on its stream; none before.
     id: Option<i64>,
     /// Outstanding progress answers of its stream that were requested before the watch was. etcd may send the `created` message
     /// before such an answer, which does not cover the watch.
@@ -119,24 +170,11 @@ struct Watcher {
 }
 
 impl Watcher {
-    /// Its opening on a stream, as it is recorded. It starts after the last revision that it received.
-    fn opened(&self, subscription: u32, member: MemberIndex, at: Nanos) -> WatchOpened {
-        let WatchRequest { key, range_end, previous, progress, .. } = self.request.clone();
-        WatchOpened {
-            stream: self.stream,
-            role: WatchRole::Client,
-            key,
-            range_end,
-            resumes: self.resumes,
-            options: WatchOptions { previous, progress, ..WatchOptions::default() },
-            ..WatchOpened::collector(subscription, member, self.received.map_or(0, |received| received + 1), at)
-        }
-    }
-
     /// Notes a message, with its header's revision.
-    fn note(&mut self, revision: Revision, body: &WatchBody) {
+    fn note(&mut self, id: i64, revision: Revision, body: &WatchBody) {
         match body {
             WatchBody::Created => {
+                self.id = Some(id);
                 if self.received.is_none() {
                     (self.received, self.is_start_unknown) = (Some(revision), true);
                 }
@@ -184,14 +222,11 @@ impl WatchManager {
         Self {
             down_until: vec![Instant::now(); clients.len()],
             clients,
-            channels: settings.streams.max(1),
-            watchers_max: settings.open_max.max(1) as usize,
-            progress_every: settings.progress_every.0,
+            settings: settings.clone(),
             collector_progress,
             sink,
-            watchers: BTreeMap::new(),
             unassigned: Vec::new(),
-            streams: BTreeMap::new(),
+            streams: Vec::new(),
             next_watcher: 0,
             events,
             incoming,
@@ -217,8 +252,8 @@ impl WatchManager {
                 _ = ticks.tick() => self.tick().await,
             }
         }
-        for subscription in self.watchers.keys().copied().collect::<Vec<_>>() {
-            self.close(subscription).await;
+        for stream in &mut self.streams {
+            stream.close_watches(&self.sink, |_| true).await;
         }
         if let Some(closing) = self.closing {
             // The receiver may have stopped waiting.
@@ -228,12 +263,16 @@ impl WatchManager {
 
     /// Whether closing was requested, and every watch has received what it must or the deadline has passed.
     fn is_done(&self) -> bool {
-        let all_closed = self.watchers.is_empty() && self.unassigned.is_empty();
-        self.closing.as_ref().is_some_and(|closing| all_closed || Instant::now() >= closing.deadline)
+        self.closing.as_ref().is_some_and(|closing| self.count() == 0 || Instant::now() >= closing.deadline)
+    }
+
+    /// How many watches there are, on a stream or not.
+    fn count(&self) -> usize {
+        self.unassigned.len() + self.streams.iter().map(|stream| stream.watchers.len()).sum::<usize>()
     }
 
     async fn open(&mut self, request: WatchRequest, member: MemberIndex, answered: oneshot::Sender<()>) {
-        while self.watchers.len() + self.unassigned.len() >= self.watchers_max {
+        while self.count() >= self.settings.open_max.max(1) as usize {
             self.close_oldest().await;
         }
         let newest = self.collector_progress.newest();
@@ -252,7 +291,6 @@ impl WatchManager {
             member,
             answered: Some(answered),
             resumes: None,
-            stream: 0,
             id: None,
             overtaken: 0,
         };
@@ -261,126 +299,52 @@ impl WatchManager {
     }
 
     /// Opens a watch on a stream to its preferred member, or to the next available one.
-    async fn assign(&mut self, mut watcher: Watcher) {
+    async fn assign(&mut self, watcher: Watcher) {
         let now = Instant::now();
-        let members = self.down_until.len();
+        let members = self.clients.len();
         let mut candidates = (0..members).map(|step| (watcher.member.index() + step) % members);
-        let Some(member) = candidates.find(|index| self.down_until.get(*index).is_some_and(|until| *until <= now)) else {
-            self.unassigned.push(watcher);
-            return;
+        let Some(member) = candidates.find(|index| self.down_until[*index] <= now).map(crate::etcd::member_at) else {
+            return self.unassigned.push(watcher);
         };
-        let member = crate::etcd::member_at(member);
-        // A remainder of a `u8` is one.
-        let channel = u8::try_from(watcher.number % u64::from(self.channels)).unwrap_or(0);
-        let Some(number) = self.stream_to(member, channel) else { return };
-        let subscription = self.sink.next_subscription();
-        (watcher.stream, watcher.id) = (number, None);
-        let unanswered = self.streams.get(&number).into_iter().flat_map(|stream| &stream.unanswered);
-        watcher.overtaken = unanswered.filter(|asked| asked.elapsed() < ANSWER_MAX).count();
-        let opened = watcher.opened(subscription, member, self.sink.now());
-        self.sink.record(Event::WatchOpened(opened.clone())).await;
-        self.watchers.insert(subscription, watcher);
-        if let Some(stream) = self.streams.get_mut(&number) {
-            stream.numbers.request(opened);
-            stream.create_next();
+        let channel = watcher.number % u64::from(self.settings.streams.max(1));
+        if let Some(stream) = self.streams.iter_mut().find(|stream| stream.member == member && stream.channel == channel) {
+            return stream.subscribe(watcher, &self.sink).await;
         }
-    }
-
-    /// The number of the stream to a member on a channel; it is opened if there is none.
-    fn stream_to(&mut self, member: MemberIndex, channel: u8) -> Option<u32> {
-        let there = self.streams.iter().find(|(_, stream)| stream.member == member && stream.channel == channel);
-        if let Some((number, _)) = there {
-            return Some(*number);
-        }
-        let client = self.clients.get(member.index())?.clone();
         // Streams and subscriptions share one counter, as a collector's stream has the number of its subscription.
         let number = self.sink.next_subscription();
-        let (commands, received) = mpsc::unbounded_channel();
-        let reading = Arc::new(Reading::default());
-        let task = tokio::spawn(forward(number, client, received, self.events.clone(), reading.clone(), self.sink.clone()));
-        let now = Instant::now();
-        let stream = Stream {
+        let mut stream = Stream {
+            number,
             member,
             channel,
-            commands,
-            reading,
-            taken: 0,
+            watchers: BTreeMap::new(),
+            forwarder: Forwarder::start(number, self.clients[member.index()].clone(), self.events.clone(), self.sink.clock()),
             read_until: self.sink.now(),
             numbers: Numbers::default(),
             last_message: now,
             progress_requested: now,
             unanswered: VecDeque::new(),
-            _task: AbortOnDropHandle::new(task),
         };
-        self.streams.insert(number, stream);
-        Some(number)
-    }
-
-    /// Sends a command to a stream. A stream that has ended reports that itself.
-    fn command(&self, stream: u32, command: StreamCommand) {
-        if let Some(stream) = self.streams.get(&stream) {
-            let _ = stream.commands.send(command);
-        }
+        stream.subscribe(watcher, &self.sink).await;
+        self.streams.push(stream);
     }
 
     async fn process(&mut self, StreamEvent { stream, at, message }: StreamEvent) {
         // Messages of a stream that was closed meanwhile are discarded.
-        let Some(from) = self.streams.get_mut(&stream) else { return };
-        from.last_message = Instant::now();
-        from.taken += 1;
-        match message {
-            Err(end) => self.close_stream(stream, at, end).await,
-            Ok((ALL_WATCHES, revision, WatchBody::Progress)) => {
-                from.unanswered.pop_front();
-                self.sink.record(Event::StreamProgress(StreamProgress { stream, at, revision })).await;
-                for watcher in self.watchers.values_mut().filter(|watcher| watcher.stream == stream) {
-                    if watcher.overtaken > 0 {
-                        watcher.overtaken -= 1;
-                    } else if watcher.id.is_some() {
-                        watcher.note_received(revision);
-                    }
-                }
-            }
-            Ok((id, revision, body)) => {
-                let addressee = from.numbers.addressee(id, &body);
-                from.create_next();
-                let Some(subscription) = addressee else { return };
-                if matches!(body, WatchBody::Created) {
-                    match self.watchers.get_mut(&subscription) {
-                        Some(watcher) => watcher.id = Some(id),
-                        // It was closed before it had an id.
-                        None => self.command(stream, StreamCommand::Cancel(id)),
-                    }
-                }
-                self.deliver(subscription, at, revision, body).await;
-            }
+        let Some(index) = self.streams.iter().position(|open| open.number == stream) else { return };
+        match message.map(|(id, revision, body)| self.streams[index].receive(id, at, revision, body)) {
+            Ok(Some(event)) => self.sink.record(event).await,
+            Ok(None) => {}
+            Err(end) => self.close_stream(index, at, end).await,
         }
-    }
-
-    /// Processes a message for one watch. Messages for a closed watch are discarded.
-    async fn deliver(&mut self, subscription: u32, at: Nanos, revision: Revision, body: WatchBody) {
-        let Some(watcher) = self.watchers.get_mut(&subscription) else { return };
-        watcher.note(revision, &body);
-        if matches!(body, WatchBody::Cancelled { .. }) {
-            self.watchers.remove(&subscription);
-        }
-        self.sink.record(Event::WatchBatch(WatchBatch { subscription, at, revision, body })).await;
     }
 
     /// Closes a stream and reopens its watches elsewhere.
-    async fn close_stream(&mut self, number: u32, at: Nanos, end: WatchEnd) {
-        let Some(stream) = self.streams.remove(&number) else { return };
-        if let Some(until) = self.down_until.get_mut(stream.member.index()) {
-            *until = Instant::now() + DOWN;
-        }
-        let with: Vec<u32> =
-            self.watchers.iter().filter(|(_, watcher)| watcher.stream == number).map(|(subscription, _)| *subscription).collect();
-        for subscription in with {
-            let Some(mut watcher) = self.watchers.remove(&subscription) else { continue };
-            let closed = WatchClosed { subscription, at, read_until: stream.read_until, end: end.clone() };
-            self.sink.record(Event::WatchClosed(closed)).await;
-            watcher.resumes = Some(subscription);
-            self.assign(watcher).await;
+    async fn close_stream(&mut self, index: usize, at: Nanos, end: WatchEnd) {
+        let Stream { member, watchers, read_until, .. } = self.streams.remove(index);
+        self.down_until[member.index()] = Instant::now() + DOWN;
+        for (subscription, watcher) in watchers {
+            self.sink.record(Event::WatchClosed(WatchClosed { subscription, at, read_until, end: end.clone() })).await;
+            self.assign(Watcher { resumes: Some(subscription), ..watcher }).await;
         }
     }
 
@@ -388,77 +352,51 @@ impl WatchManager {
         for watcher in std::mem::take(&mut self.unassigned) {
             self.assign(watcher).await;
         }
-        if let Some(revision) = self.closing.as_ref().map(|closing| closing.revision) {
-            // Without progress notifications it is unknown what a quiet watch has received: the collectors have everything by now.
-            let is_silent = |stream: &u32| self.streams.get(stream).is_some_and(|stream| !stream.numbers.answers_progress());
-            let is_done = |watcher: &Watcher| watcher.received.is_some_and(|received| received >= revision) || is_silent(&watcher.stream);
-            let done = self.watchers.iter().filter(|(_, watcher)| is_done(watcher));
-            for subscription in done.map(|(subscription, _)| *subscription).collect::<Vec<_>>() {
-                self.close(subscription).await;
+        for stream in &mut self.streams {
+            if let Some(Closing { revision, .. }) = self.closing {
+                // Without progress notifications it is unknown what a quiet watch has received: the collectors have everything by now.
+                let is_silent = !stream.numbers.answers_progress();
+                stream.close_watches(&self.sink, |watcher| is_silent || watcher.received >= Some(revision)).await;
             }
-        }
-        for stream in self.streams.values_mut() {
             stream.note_read(self.sink.now());
         }
-        let now = Instant::now();
-        self.streams.retain(|number, _| self.watchers.values().any(|watcher| watcher.stream == *number));
-        let every = match (&self.closing, self.progress_every) {
+        self.streams.retain(|stream| !stream.watchers.is_empty());
+        let every = match (&self.closing, self.settings.progress_every.0) {
             (Some(_), Duration::ZERO) => CLOSING_PROGRESS,
             (Some(_), every) => every.min(CLOSING_PROGRESS),
+            (None, Duration::ZERO) => return,
             (None, every) => every,
         };
-        if every.is_zero() {
-            return;
-        }
-        let silence_max = SILENCE_MAX.max(every * 3);
+        let now = Instant::now();
         let newest = self.collector_progress.newest();
-        for (number, stream) in &mut self.streams {
+        for stream in &mut self.streams {
             // etcd answers no progress request while a watch of the stream waits for a future revision.
-            let is_waiting = |watcher: &Watcher| watcher.stream == *number && watcher.received.is_some_and(|received| received > newest);
-            if !stream.numbers.answers_progress() || self.watchers.values().any(is_waiting) {
+            if !stream.numbers.answers_progress() || stream.watchers.values().any(|watcher| watcher.received > Some(newest)) {
                 // Silence counts from when an answer is due.
                 stream.last_message = now;
             }
         }
-        let silent = self.streams.iter().filter(|(_, stream)| now - stream.last_message > silence_max).map(|(number, _)| *number);
-        for number in silent.collect::<Vec<_>>() {
-            self.close_stream(number, self.sink.now(), WatchEnd::Silent).await;
+        while let Some(silent) = self.streams.iter().position(|stream| now - stream.last_message > SILENCE_MAX.max(every * 3)) {
+            self.close_stream(silent, self.sink.now(), WatchEnd::Silent).await;
         }
-        for (number, stream) in &mut self.streams {
-            let created = || self.watchers.values().any(|watcher| watcher.stream == *number && watcher.id.is_some());
-            if now - stream.progress_requested >= every && stream.numbers.answers_progress() && created() {
+        for stream in &mut self.streams {
+            let is_created = stream.watchers.values().any(|watcher| watcher.id.is_some());
+            if now - stream.progress_requested >= every && stream.numbers.answers_progress() && is_created {
                 stream.progress_requested = now;
                 stream.unanswered.push_back(now);
-                self.sink.record(Event::ProgressRequested(ProgressRequested { stream: *number, at: self.sink.now() })).await;
-                // A stream that has ended reports that itself.
-                let _ = stream.commands.send(StreamCommand::Progress);
+                self.sink.record(Event::ProgressRequested(ProgressRequested { stream: stream.number, at: self.sink.now() })).await;
+                stream.forwarder.send(StreamCommand::Progress);
             }
         }
     }
 
     async fn close_oldest(&mut self) {
-        let open = self.watchers.iter().map(|(subscription, watcher)| (watcher.number, Some(*subscription)));
-        match open.chain(self.unassigned.iter().map(|watcher| (watcher.number, None))).min() {
-            Some((_, Some(subscription))) => self.close(subscription).await,
-            // Its closing is already recorded.
-            Some((number, None)) => self.unassigned.retain(|watcher| watcher.number != number),
-            None => {}
+        let watchers = self.streams.iter().flat_map(|stream| stream.watchers.values()).chain(&self.unassigned);
+        let Some(oldest) = watchers.map(|watcher| watcher.number).min() else { return };
+        // Without a stream its closing is already recorded.
+        self.unassigned.retain(|watcher| watcher.number != oldest);
+        for stream in &mut self.streams {
+            stream.close_watches(&self.sink, |watcher| watcher.number == oldest).await;
         }
-    }
-
-    async fn close(&mut self, subscription: u32) {
-        let Some(watcher) = self.watchers.remove(&subscription) else { return };
-        match watcher.id {
-            Some(id) => self.command(watcher.stream, StreamCommand::Cancel(id)),
-            None => {
-                if let Some(stream) = self.streams.get_mut(&watcher.stream) {
-                    stream.numbers.withdraw(subscription);
-                }
-            }
-        }
-        let at = self.sink.now();
-        let read_until = self.streams.get_mut(&watcher.stream).map_or(at, |stream| stream.note_read(at));
-        let closed = WatchClosed { subscription, at, read_until, end: WatchEnd::Closed };
-        self.sink.record(Event::WatchClosed(closed)).await;
     }
 }

@@ -109,9 +109,8 @@ impl WatchHandle {
     /// refused it in time.
     pub async fn open(&self, request: WatchRequest, member: MemberIndex) -> bool {
         let (answered, answer) = oneshot::channel();
-        if self.commands.send(Command::Open { request, member, answered }).is_err() {
-            return false;
-        }
+        // A manager that has ended drops the command, which ends the wait.
+        let _ = self.commands.send(Command::Open { request, member, answered });
         matches!(tokio::time::timeout(self.timeout, answer).await, Ok(Ok(())))
     }
 }

@@ -8,8 +8,6 @@ use std::collections::{HashMap, VecDeque};
 
 use ticketcd_judge::history::watch::{WatchBody, WatchOpened};
 
-use super::stream::StreamCommand;
-
 /// The watch id of a message for all watches of a stream, and of a refusal.
 pub(super) const ALL_WATCHES: i64 = -1;
 
@@ -44,13 +42,13 @@ impl Numbers {
     }
 
     /// The next request that may be sent.
-    pub(super) fn next(&mut self) -> Option<StreamCommand> {
+    pub(super) fn next(&mut self) -> Option<WatchOpened> {
         if self.server != Server::Member && !self.requested.is_empty() {
             return None;
         }
         let opened = self.waiting.pop_front()?;
         self.requested.push_back(opened.subscription);
-        Some(StreamCommand::Create(opened))
+        Some(opened)
     }
 
     /// A subscription without an id was closed. If it was requested already, its id is in the answer.
@@ -62,18 +60,13 @@ impl Numbers {
     pub(super) fn addressee(&mut self, id: i64, body: &WatchBody) -> Option<u32> {
         let is_end = matches!(body, WatchBody::Cancelled { .. });
         if let Some(subscription) = self.given.get(&id).copied() {
-            if is_end {
-                self.given.remove(&id);
-            }
-            return Some(subscription);
+            return if is_end { self.given.remove(&id) } else { Some(subscription) };
         }
         let is_created = matches!(body, WatchBody::Created);
-        if !is_created && !is_end {
-            return None;
-        }
         let as_requested = self.requested.iter().position(|subscription| watch_id(*subscription) == id);
-        if is_end && as_requested.is_none() && id != ALL_WATCHES {
-            // A member that has cancelled a watch over a compaction confirms once more when the client cancels it, too.
+        // A member that has cancelled a watch over a compaction confirms once more when the client cancels it, too. That is no refusal.
+        let is_refused = is_end && (as_requested.is_some() || id == ALL_WATCHES);
+        if !is_created && !is_refused {
             return None;
         }
         if is_created && self.server == Server::Unknown {

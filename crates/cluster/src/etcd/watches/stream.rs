@@ -1,21 +1,23 @@
 //! One stream to one member, on a connection of its own. It forwards commands and responses, and knows no watch.
 
 use std::convert::Infallible;
-use std::future::{Future as _, poll_fn};
+use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use etcd_client::{WatchOptions, WatchRequestSender, WatchResponse, WatchResponseStream};
+use etcd_client::{WatchOptions, WatchRequestSender, WatchResponseStream};
 use ticketcd_judge::history::watch::{WatchBody, WatchEnd, WatchOpened};
 use ticketcd_judge::history::{Nanos, Revision};
 use tokio::sync::mpsc;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::numbers::watch_id;
 use crate::etcd::client::Client;
 use crate::etcd::watch::{contents, failed, open_stream};
-use crate::record::Sink;
+use crate::etcd::wire::WithIf as _;
+use crate::record::Clock;
 
 /// Longest time for a stream to be set up.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -38,118 +40,101 @@ pub(super) struct StreamEvent {
     pub(super) message: Result<(i64, Revision, WatchBody), WatchEnd>,
 }
 
-/// How far a stream's task has read, for other tasks.
-#[derive(Debug, Default)]
-pub(super) struct Reading {
-    /// Messages forwarded so far; each is counted before it is sent.
-    forwarded: AtomicU64,
+/// The task of a stream. It forwards until the stream breaks or this is dropped.
+pub(super) struct Forwarder {
+    commands: mpsc::UnboundedSender<StreamCommand>,
+    reader: Arc<Reader>,
+    _task: AbortOnDropHandle<()>,
+}
+
+struct Reader {
+    stream: u32,
+    events: mpsc::Sender<StreamEvent>,
+    clock: Clock,
+    /// Messages that the manager has not processed yet; each is counted before it is sent.
+    unprocessed: AtomicU64,
     /// Whether nothing more had arrived when it last looked.
     is_waiting: AtomicBool,
 }
 
-impl Reading {
-    /// Whether the stream has nothing left to read, and exactly `taken` messages were forwarded.
-    pub(super) fn is_waiting_after(&self, taken: u64) -> bool {
-        self.is_waiting.load(Ordering::Acquire) && self.forwarded.load(Ordering::Acquire) == taken
+impl Forwarder {
+    /// Starts the task. Its first command must create a watch.
+    pub(super) fn start(stream: u32, client: Client, events: mpsc::Sender<StreamEvent>, clock: Clock) -> Self {
+        let (commands, received) = mpsc::unbounded_channel();
+        let reader = Arc::new(Reader { stream, events, clock, unprocessed: AtomicU64::new(0), is_waiting: AtomicBool::new(false) });
+        let of_task = Arc::clone(&reader);
+        let task = tokio::spawn(async move {
+            let Err(end) = of_task.forward(&client, received).await;
+            of_task.report(Err(end)).await;
+        });
+        Self { commands, reader, _task: AbortOnDropHandle::new(task) }
+    }
+
+    pub(super) fn send(&self, command: StreamCommand) {
+        // A stream that has ended reports that itself.
+        let _ = self.commands.send(command);
+    }
+
+    pub(super) fn note_processed(&self) {
+        self.reader.unprocessed.fetch_sub(1, Ordering::AcqRel);
+    }
+
+    /// Whether the stream has nothing left to read, and every message was processed.
+    pub(super) fn is_idle(&self) -> bool {
+        self.reader.is_waiting.load(Ordering::Acquire) && self.reader.unprocessed.load(Ordering::Acquire) == 0
     }
 }
 
-/// Forwards until the stream breaks or the manager is gone.
-pub(super) async fn forward(
-    number: u32,
-    client: Client,
-    mut commands: mpsc::UnboundedReceiver<StreamCommand>,
-    events: mpsc::Sender<StreamEvent>,
-    reading: Arc<Reading>,
-    sink: Sink,
-) {
-    let reason = match tokio::time::timeout(OPEN_TIMEOUT, open(&client, &mut commands)).await {
-        Ok(Ok(Some((sender, responses)))) => {
-            // Concurrently: a member that does not read must not block our reading.
-            tokio::select! {
-                reason = send(sender, commands) => reason,
-                ended = receive(number, responses, &events, &reading, &sink) => ended.err(),
-            }
+impl Reader {
+    /// Opens the stream with its first watch, and forwards until it ends; the error is why.
+    async fn forward(&self, client: &Client, mut commands: mpsc::UnboundedReceiver<StreamCommand>) -> Result<Infallible, WatchEnd> {
+        let Some(StreamCommand::Create(first)) = commands.recv().await else { return Err(WatchEnd::NotOpened) };
+        let opened = tokio::time::timeout(OPEN_TIMEOUT, open_stream(client, &first.key, create_options(&first))).await;
+        let (sender, responses) = opened.map_err(|_| WatchEnd::NotOpened)?.map_err(failed)?.split();
+        // Concurrently: a member that does not read must not block our reading.
+        tokio::select! {
+            ended = send(sender, commands) => ended,
+            ended = self.receive(responses) => ended,
         }
-        Ok(Ok(None)) => None,
-        Ok(Err(reason)) => Some(reason),
-        Err(_) => Some(WatchEnd::NotOpened),
-    };
-    if let Some(reason) = reason {
-        // Without a manager the event has no receiver.
-        let _ = events.send(StreamEvent { stream: number, at: sink.now(), message: Err(reason) }).await;
     }
-}
 
-/// Opens a stream with its first watch; `None` when none is requested.
-async fn open(
-    client: &Client,
-    commands: &mut mpsc::UnboundedReceiver<StreamCommand>,
-) -> Result<Option<(WatchRequestSender, WatchResponseStream)>, WatchEnd> {
-    let opened = loop {
-        match commands.recv().await {
-            Some(StreamCommand::Create(opened)) => break opened,
-            Some(StreamCommand::Cancel(_) | StreamCommand::Progress) => {}
-            None => return Ok(None),
+    async fn receive(&self, mut responses: WatchResponseStream) -> Result<Infallible, WatchEnd> {
+        loop {
+            let mut message = pin!(responses.message());
+            let arrived = poll_fn(|context| {
+                let polled = message.as_mut().poll(context);
+                self.is_waiting.store(polled.is_pending(), Ordering::Release);
+                polled
+            });
+            let response = arrived.await.map_err(failed)?.ok_or(WatchEnd::EndedByMember)?;
+            let (revision, body) = contents(&response)?;
+            self.unprocessed.fetch_add(1, Ordering::AcqRel);
+            self.report(Ok((response.watch_id(), revision, body))).await;
         }
-    };
-    open_stream(client, &opened.key, create_options(&opened)).await.map(Some).map_err(failed)
+    }
+
+    async fn report(&self, message: Result<(i64, Revision, WatchBody), WatchEnd>) {
+        // A manager that is gone has aborted this task, too.
+        let _ = self.events.send(StreamEvent { stream: self.stream, at: self.clock.now(), message }).await;
+    }
 }
 
 fn create_options(opened: &WatchOpened) -> WatchOptions {
-    let options = WatchOptions::new().with_watch_id(watch_id(opened.subscription)).with_range(opened.range_end.as_bytes());
-    let mut options = options.with_start_revision(opened.start_revision);
-    if opened.options.previous {
-        options = options.with_prev_key();
-    }
-    if opened.options.progress {
-        options = options.with_progress_notify();
-    }
-    options
+    WatchOptions::new()
+        .with_watch_id(watch_id(opened.subscription))
+        .with_range(opened.range_end.as_bytes())
+        .with_start_revision(opened.start_revision)
+        .with_if(opened.options.previous, WatchOptions::with_prev_key)
+        .with_if(opened.options.progress, WatchOptions::with_progress_notify)
 }
 
-/// Sends commands. Returns why it cannot, or `None` when the manager is gone.
-async fn send(mut sender: WatchRequestSender, mut commands: mpsc::UnboundedReceiver<StreamCommand>) -> Option<WatchEnd> {
-    while let Some(command) = commands.recv().await {
-        let sent = match command {
+async fn send(mut sender: WatchRequestSender, mut commands: mpsc::UnboundedReceiver<StreamCommand>) -> Result<Infallible, WatchEnd> {
+    loop {
+        let sent = match commands.recv().await.ok_or(WatchEnd::Closed)? {
             StreamCommand::Create(opened) => sender.watch(opened.key.as_bytes(), Some(create_options(&opened))).await,
             StreamCommand::Cancel(id) => sender.cancel(id).await,
             StreamCommand::Progress => sender.request_progress().await,
         };
-        if let Err(error) = sent {
-            return Some(failed(error));
-        }
+        sent.map_err(failed)?;
     }
-    None
-}
-
-/// Forwards responses until the stream ends; the error is why.
-async fn receive(
-    number: u32,
-    mut responses: WatchResponseStream,
-    events: &mpsc::Sender<StreamEvent>,
-    reading: &Reading,
-    sink: &Sink,
-) -> Result<Infallible, WatchEnd> {
-    loop {
-        let response = next(&mut responses, reading).await.map_err(failed)?.ok_or(WatchEnd::EndedByMember)?;
-        let (revision, body) = contents(&response)?;
-        let message = Ok((response.watch_id(), revision, body));
-        reading.forwarded.fetch_add(1, Ordering::AcqRel);
-        if events.send(StreamEvent { stream: number, at: sink.now(), message }).await.is_err() {
-            // The watches are closed already.
-            return Err(WatchEnd::Closed);
-        }
-    }
-}
-
-/// The next response; while none has arrived the stream counts as waiting.
-async fn next(responses: &mut WatchResponseStream, reading: &Reading) -> Result<Option<WatchResponse>, etcd_client::Error> {
-    let mut message = pin!(responses.message());
-    let arrived = poll_fn(|context| {
-        let polled = message.as_mut().poll(context);
-        reading.is_waiting.store(polled.is_pending(), Ordering::Release);
-        polled
-    });
-    arrived.await
 }
