@@ -110,10 +110,6 @@ impl Connection {
     pub(super) fn has_lost(&self, direction: Direction) -> bool {
         self.lost[direction as usize].load(Ordering::Relaxed)
     }
-
-    pub(super) fn cut(&self) {
-        self.cut.cancel();
-    }
 }
 
 /// The state of every link. Cloning shares it.
@@ -128,15 +124,9 @@ impl Connection {
 /// all others.
 #[derive(Clone, Debug, Default)]
 pub struct LinkTable {
-    shared: Arc<Shared>,
-}
-
-#[derive(Debug, Default)]
-struct Shared {
-    table: Mutex<Table>,
-    connections: Mutex<Vec<Weak<Connection>>>,
-    /// Counts changes of the table, so that every waiter looks again.
-    changes: watch::Sender<u64>,
+    table: Arc<Mutex<Table>>,
+    /// Announces changes of the table, so that every waiter looks again.
+    changes: watch::Sender<()>,
 }
 
 #[derive(Debug, Default)]
@@ -144,6 +134,7 @@ struct Table {
     links: HashMap<Link, Port>,
     members_by_authority: HashMap<String, MemberIndex>,
     members_by_id: HashMap<u64, MemberIndex>,
+    connections: Vec<Weak<Connection>>,
 }
 
 /// Bytes on a link so far.
@@ -169,23 +160,20 @@ impl Table {
 
     fn link(&self, connection: &Connection, direction: Direction) -> Option<Link> {
         let listener = connection.listener;
-        let dialer = match connection.dialer {
-            Dialer::Client => {
-                return Some(match direction {
-                    Direction::Forward => Link::ToMember(listener),
-                    Direction::Backward => Link::FromMember(listener),
-                });
-            }
-            Dialer::Member(member) => member,
-            Dialer::Id(id) => *self.members_by_id.get(&id)?,
+        Some(match connection.dialer {
+            Dialer::Client if direction == Direction::Forward => Link::ToMember(listener),
+            Dialer::Client => Link::FromMember(listener),
+            Dialer::Member(member) => peer_link(member, listener, direction),
+            Dialer::Id(id) => peer_link(*self.members_by_id.get(&id)?, listener, direction),
             Dialer::Unidentified => return None,
-        };
-        Some(peer_link(dialer, listener, direction))
+        })
     }
 
-    /// The links that carry a connection, as far as its dialer is known.
-    fn links_of(&self, connection: &Connection) -> [Option<Link>; 2] {
-        Direction::BOTH.map(|direction| self.link(connection, direction))
+    /// The open connections of which at least one direction is chosen.
+    fn connections_where(&mut self, is_chosen: impl Fn(&mut Self, &Connection, Direction) -> bool) -> Vec<Arc<Connection>> {
+        let mut open: Vec<_> = self.connections.iter().filter_map(Weak::upgrade).collect();
+        open.retain(|connection| Direction::BOTH.into_iter().any(|direction| is_chosen(self, connection, direction)));
+        open
     }
 
     /// What one direction of a connection obeys.
@@ -234,7 +222,7 @@ impl LinkTable {
 
     /// Cuts every connection that carries one of these links, both ways; returns how many.
     pub fn reset(&self, links: &[Link]) -> usize {
-        self.cut_where(|table, connection| table.links_of(connection).iter().flatten().any(|link| links.contains(link)))
+        self.cut_where(|table, connection, direction| table.link(connection, direction).is_some_and(|link| links.contains(&link)))
     }
 
     /// Opens every link and cuts every connection that lost bytes; returns how many.
@@ -267,9 +255,7 @@ impl LinkTable {
 
     /// How many connections carry this link now, either way.
     pub fn connections(&self, link: Link) -> usize {
-        let connections = self.open_connections();
-        let table = self.table();
-        connections.iter().filter(|connection| table.links_of(connection).contains(&Some(link))).count()
+        self.table().connections_where(|table, connection, direction| table.link(connection, direction) == Some(link)).len()
     }
 
     /// A member advertises a peer URL with this `host:port`.
@@ -301,14 +287,14 @@ impl LinkTable {
     }
 
     /// Changes at every change of the table.
-    pub(super) fn changes(&self) -> watch::Receiver<u64> {
-        self.shared.changes.subscribe()
+    pub(super) fn changes(&self) -> watch::Receiver<()> {
+        self.changes.subscribe()
     }
 
     /// Registers a connection until it is dropped.
     pub(super) fn register(&self, connection: Connection) -> Arc<Connection> {
         let connection = Arc::new(connection);
-        let mut connections = self.connection_list();
+        let connections = &mut self.table().connections;
         connections.retain(|other| other.strong_count() > 0);
         connections.push(Arc::downgrade(&connection));
         connection
@@ -320,32 +306,20 @@ impl LinkTable {
 
     /// Pumps look at the table only after an announcement, so that a count of connections cut before it is exact.
     fn announce(&self) {
-        self.shared.changes.send_modify(|count| *count += 1);
+        self.changes.send_replace(());
     }
 
     fn cut_what_lost(&self) -> usize {
-        self.cut_where(|table, connection| {
-            let mut is_open = |direction| table.port(connection, direction).state.flow == Flow::Open;
-            Direction::BOTH.into_iter().any(|direction| connection.has_lost(direction) && is_open(direction))
+        self.cut_where(|table, connection, direction| {
+            connection.has_lost(direction) && table.port(connection, direction).state.flow == Flow::Open
         })
     }
 
-    fn cut_where(&self, chosen: impl Fn(&mut Table, &Connection) -> bool) -> usize {
-        let connections = self.open_connections();
-        let mut table = self.table();
-        let chosen = connections.iter().filter(|connection| chosen(&mut table, connection));
-        chosen.inspect(|connection| connection.cut()).count()
+    fn cut_where(&self, is_chosen: impl Fn(&mut Table, &Connection, Direction) -> bool) -> usize {
+        self.table().connections_where(is_chosen).iter().inspect(|connection| connection.cut.cancel()).count()
     }
 
     fn table(&self) -> MutexGuard<'_, Table> {
-        self.shared.table.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn connection_list(&self) -> MutexGuard<'_, Vec<Weak<Connection>>> {
-        self.shared.connections.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn open_connections(&self) -> Vec<Arc<Connection>> {
-        self.connection_list().iter().filter_map(Weak::upgrade).collect()
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,12 +1,13 @@
 //! A link proxy: listens on the TCP port that others know a member by, and forwards to the member's own address.
 
-use std::io::{self, ErrorKind};
+use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ticketcd_judge::history::MemberIndex;
+use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream, UnixStream};
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -79,11 +80,7 @@ impl Proxy {
     /// Forwards new connections to another address: a member may be reached elsewhere after a restart. Connections to the old one are cut,
     /// since nothing will come from there any more.
     pub fn redirect(&self, address: Endpoint) {
-        self.route.upstream.send_if_modified(|upstream| {
-            let is_elsewhere = *upstream != address;
-            *upstream = address;
-            is_elsewhere
-        });
+        self.route.upstream.send_if_modified(|upstream| std::mem::replace(upstream, address) != *upstream);
     }
 }
 
@@ -109,18 +106,18 @@ async fn accept(listener: TcpListener, route: Arc<Route>, running: CancellationT
 }
 
 /// One connection, from its first byte to its last. One that another user of the machine made is refused.
-async fn serve(dialer: TcpStream, from: SocketAddr, route: Arc<Route>, cut: CancellationToken) {
+async fn serve(mut dialer: TcpStream, from: SocketAddr, route: Arc<Route>, cut: CancellationToken) {
     let Ok(own) = dialer.local_addr() else { return };
     // It reads a file of the kernel's, as long as the machine has connections.
     let is_foreign = tokio::task::spawn_blocking(move || peer_owner::is_foreign(from, own)).await.unwrap_or(false);
-    let carried = if is_foreign { None } else { cut.run_until_cancelled(carry(&dialer, &route, &cut)).await };
+    let carried = if is_foreign { None } else { cut.run_until_cancelled(carry(&mut dialer, &route, &cut)).await };
     if !matches!(carried, Some(Ok(()))) {
         // The dialer sees a cut connection as a reset. Where that is not possible, a close serves.
         let _ = dialer.set_zero_linger();
     }
 }
 
-async fn carry(dialer: &TcpStream, route: &Route, cut: &CancellationToken) -> Result<(), Cut> {
+async fn carry(dialer: &mut TcpStream, route: &Route, cut: &CancellationToken) -> Result<(), Cut> {
     // Small messages must not wait for each other; without it they are only slower.
     let _ = dialer.set_nodelay(true);
     let (mut first, mut who) = (Vec::new(), Dialer::Client);
@@ -164,15 +161,11 @@ async fn pump_both_ways<S: Stream>(
 }
 
 /// Reads until the header of the first request is complete, or nothing more comes.
-async fn read_header(dialer: &TcpStream) -> io::Result<Vec<u8>> {
+async fn read_header(dialer: &mut TcpStream) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::with_capacity(1024);
     while bytes.len() < HEADER_BYTES_MAX && !peer_header::is_complete(&bytes) {
-        dialer.readable().await?;
-        match dialer.try_read_buf(&mut bytes) {
-            Ok(0) => break,
-            Ok(_) => {}
-            Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => {}
-            Err(error) => return Err(error),
+        if dialer.read_buf(&mut bytes).await? == 0 {
+            break;
         }
     }
     Ok(bytes)
@@ -182,9 +175,8 @@ async fn read_header(dialer: &TcpStream) -> io::Result<Vec<u8>> {
 ///
 /// # Errors
 /// When one of them dropped traffic meanwhile: the dialer waited in vain.
-async fn await_handshake(links: &LinkTable, connection: &Connection, first_bytes: usize) -> Result<(), Cut> {
+async fn await_handshake(links: &LinkTable, connection: &Connection, mut uncounted_bytes: usize) -> Result<(), Cut> {
     let mut changes = links.changes();
-    let mut is_counted = false;
     loop {
         let ports = Direction::BOTH.map(|direction| links.port(connection, direction));
         for (port, direction) in ports.iter().zip(Direction::BOTH) {
@@ -197,10 +189,8 @@ async fn await_handshake(links: &LinkTable, connection: &Connection, first_bytes
         if ports.iter().all(|port| port.state.flow == Flow::Open) {
             return Ok(());
         }
-        if !std::mem::replace(&mut is_counted, true) {
-            let [forward, _] = &ports;
-            forward.counters.stopped_bytes.fetch_add(first_bytes as u64, Ordering::Relaxed);
-        }
+        let [forward, _] = &ports;
+        forward.counters.stopped_bytes.fetch_add(std::mem::take(&mut uncounted_bytes) as u64, Ordering::Relaxed);
         // The link table is borrowed here, so its channel cannot close.
         let _ = changes.changed().await;
     }

@@ -97,8 +97,8 @@ pub(super) struct Pump<'a, R, W> {
     connection: &'a Connection,
     direction: Direction,
     port: Port,
-    /// Counts changes of the table since `port` was looked up.
-    changes: watch::Receiver<u64>,
+    /// Changes of the table since `port` was looked up.
+    changes: watch::Receiver<()>,
     queue: Queue,
     /// Splits the stream into Raft messages; `None` on other connections.
     messages: Option<RaftStream>,
@@ -192,7 +192,7 @@ impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
             Flow::Open if self.connection.has_lost(self.direction) => return Err(End::Cut),
             Flow::Open => return self.deliver(),
             Flow::Lost if !self.queue.is_empty() => {
-                self.queue.clear();
+                self.queue = Queue::default();
                 self.connection.lose(self.direction);
             }
             Flow::Held | Flow::Lost => {}
@@ -341,11 +341,7 @@ impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
         for message in self.held.extract_if(.., |message| message.due.is_some_and(|due| due <= now)) {
             self.queue.push(&message.bytes, now);
         }
-        loop {
-            let due = self.queue.due(now);
-            if due.is_empty() {
-                break;
-            }
+        while let due @ [_, ..] = self.queue.due(now) {
             match self.write(due)? {
                 0 => return Ok(true),
                 count => self.queue.consume(count),

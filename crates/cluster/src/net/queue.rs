@@ -28,17 +28,12 @@ impl Queue {
     /// Appends bytes. They are due then, or when those before them are.
     pub(super) fn push(&mut self, bytes: &[u8], due: Instant) {
         self.bytes.extend(bytes);
-        let due = self.not_before_last(due);
         self.parcels.push_back(Parcel { due, length: bytes.len() });
     }
 
-    /// Appends the end of the stream.
+    /// Appends the end of the stream, which is due in the same way.
     pub(super) fn push_end(&mut self, due: Instant) {
-        self.end = Some(self.not_before_last(due));
-    }
-
-    fn not_before_last(&self, due: Instant) -> Instant {
-        self.parcels.back().map_or(due, |last| last.due.max(due))
+        self.end = Some(due);
     }
 
     /// Whether nothing is in flight, not even the end.
@@ -75,9 +70,8 @@ impl Queue {
 
     /// Removes the first `count` bytes.
     pub(super) fn consume(&mut self, count: usize) {
-        let count = count.min(self.bytes.len());
-        self.bytes.drain(..count);
-        let mut left = count;
+        let mut left = count.min(self.bytes.len());
+        self.bytes.drain(..left);
         while let Some(first) = self.parcels.front_mut() {
             if first.length > left {
                 first.length -= left;
@@ -98,11 +92,6 @@ impl Queue {
             parcel.due = parcel.due.min(latest);
         }
         self.end = self.end.map(|due| due.min(latest));
-    }
-
-    /// Forgets everything.
-    pub(super) fn clear(&mut self) {
-        *self = Self::default();
     }
 }
 

@@ -123,9 +123,7 @@ impl Body {
                 self.message.extend(content);
                 self.chunk_left -= content.len();
                 bytes = rest;
-                while let Some(message) = self.next_message() {
-                    parcels.push(message);
-                }
+                parcels.extend(std::iter::from_fn(|| self.next_message()));
                 continue;
             }
             // The end of a chunk, or a line with the length of the next one.
@@ -156,9 +154,7 @@ impl Body {
         }
         let rest = self.message.split_off(length);
         let message = std::mem::replace(&mut self.message, rest);
-        let mut bytes = format!("{length:x}\r\n").into_bytes();
-        bytes.extend(&message);
-        bytes.extend(b"\r\n");
+        let bytes = [format!("{length:x}\r\n").as_bytes(), &message, b"\r\n"].concat();
         Some(Parcel { bytes, message: type_of(message.split_at(LENGTH_BYTES).1) })
     }
 }
@@ -168,10 +164,7 @@ impl Body {
 fn type_of(message: &[u8]) -> Option<RaftMessage> {
     const TYPE: u8 = 1 << 3;
     const RECEIVER: u8 = 2 << 3;
-    let [TYPE, kind, RECEIVER, receiver, ..] = message else { return None };
-    if *receiver == 0 {
-        return None;
-    }
+    let [TYPE, kind, RECEIVER, 1..=u8::MAX, ..] = message else { return None };
     Some(match kind {
         2 => RaftMessage::Proposal,
         3 => RaftMessage::Append,

@@ -65,10 +65,7 @@ impl Sink {
     /// ends the run.
     pub async fn record(&self, event: Event) {
         let Some(queue) = &self.queue else { return };
-        let event = match queue.try_send(event) {
-            Ok(()) | Err(mpsc::error::TrySendError::Closed(_)) => return,
-            Err(mpsc::error::TrySendError::Full(event)) => event,
-        };
+        let Err(mpsc::error::TrySendError::Full(event)) = queue.try_send(event) else { return };
         let since = Instant::now();
         // A closed queue means that the recorder failed, which `Recorder::finish` reports.
         let _ = queue.send(event).await;

@@ -21,26 +21,17 @@ const EMPTY_PAUSE: Duration = Duration::from_millis(2);
 /// How often readers get their moment to flush. The history ends a frame that is 200 ms old, so that it has every event after 250 ms.
 const IDLE_INTERVAL: Duration = Duration::from_millis(40);
 
-/// Something that reads every event: the history's writer, statistics, a view, a check.
+/// Something that reads every event: the history's writer, statistics, a view, a check. An error means that an event cannot be kept:
+/// the run cannot go on.
 pub trait Reader: Send {
-    /// Takes in an event.
-    ///
-    /// # Errors
-    /// When the event cannot be kept: the run cannot go on.
     fn observe(&mut self, event: &Event) -> std::io::Result<()>;
 
     /// Called about every 40 ms, whether events come or not: a moment to flush.
-    ///
-    /// # Errors
-    /// As for [`Reader::observe`].
     fn idle(&mut self) -> std::io::Result<()> {
         Ok(())
     }
 
     /// Called once, after the last event.
-    ///
-    /// # Errors
-    /// As for [`Reader::observe`].
     fn finish(self: Box<Self>) -> std::io::Result<()> {
         Ok(())
     }
@@ -107,18 +98,13 @@ fn hand_out(mut receiver: mpsc::Receiver<Event>, mut readers: Vec<Box<dyn Reader
     loop {
         // Looked at between batches too: under load the queue may never be empty.
         if Instant::now() >= idle_due {
-            for reader in &mut readers {
-                reader.idle()?;
-            }
+            readers.iter_mut().try_for_each(|reader| reader.idle())?;
             idle_due = Instant::now() + IDLE_INTERVAL;
         }
         match receiver.poll_recv_many(&mut never_woken, &mut batch, BATCH_LENGTH) {
-            Poll::Ready(0) => break,
+            Poll::Ready(0) => return Ok(readers.into_iter().try_for_each(Reader::finish)?),
             Poll::Ready(_) => {}
-            Poll::Pending => {
-                std::thread::sleep(EMPTY_PAUSE);
-                continue;
-            }
+            Poll::Pending => std::thread::sleep(EMPTY_PAUSE),
         }
         for event in batch.drain(..) {
             // A watch message can be larger than a frame of the record.
@@ -132,10 +118,6 @@ fn hand_out(mut receiver: mpsc::Receiver<Event>, mut readers: Vec<Box<dyn Reader
             }
         }
     }
-    for reader in readers {
-        reader.finish()?;
-    }
-    Ok(())
 }
 
 #[cfg(test)]

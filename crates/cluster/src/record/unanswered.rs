@@ -45,13 +45,11 @@ impl Unanswered {
             _ => None,
         };
         let mut given_up = self.lock();
-        match condition {
-            Some((key, revision)) => {
-                let last = given_up.while_unchanged.entry(LastWrite { key: key.clone(), revision }).or_default();
-                *last = at.max(*last);
-            }
-            None => given_up.unconditional = at.max(given_up.unconditional),
-        }
+        let last = match condition {
+            Some((key, revision)) => given_up.while_unchanged.entry(LastWrite { key: key.clone(), revision }).or_default(),
+            None => &mut given_up.unconditional,
+        };
+        *last = at.max(*last);
     }
 
     /// Those so far.
@@ -67,12 +65,8 @@ impl Unanswered {
 /// The write that a guard requires to be the last one of its key. That a key does not exist is no such requirement: it can be deleted
 /// again.
 fn last_write(guard: &Guard) -> Option<(&Blob, Revision)> {
-    match guard.target {
-        GuardTarget::ModRevision(revision) if revision > 0 && guard.relation == Relation::Equal && guard.range_end.is_empty() => {
-            Some((&guard.key, revision))
-        }
-        _ => None,
-    }
+    let GuardTarget::ModRevision(revision @ 1..) = guard.target else { return None };
+    (guard.relation == Relation::Equal && guard.range_end.is_empty()).then_some((&guard.key, revision))
 }
 
 #[cfg(test)]
