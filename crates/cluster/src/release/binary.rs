@@ -8,7 +8,6 @@ use std::time::Duration;
 use ticketcd_judge::history::run_info::EtcdInfo;
 use ticketcd_judge::history::{integrity, io_reason};
 
-use super::error::FetchError;
 use super::process::{ProcessError, run_checked};
 use super::{ReleaseError, Version, known_bad};
 
@@ -34,14 +33,8 @@ pub struct EtcdBinary {
 impl EtcdBinary {
     /// Its description in a run directory.
     pub fn info(&self) -> EtcdInfo {
-        EtcdInfo {
-            version: self.version.to_string(),
-            git_sha: self.git_sha.clone(),
-            go_version: self.go_version.clone(),
-            sha256: self.sha256.clone(),
-            path: self.path.display().to_string(),
-            known_bad: self.known_bad.clone(),
-        }
+        let Self { path, version, git_sha, go_version, sha256, known_bad } = self.clone();
+        EtcdInfo { version: version.to_string(), git_sha, go_version, sha256, path: path.display().to_string(), known_bad }
     }
 
     /// Runs the file at `path` to find its version.
@@ -51,23 +44,18 @@ impl EtcdBinary {
     pub fn at(path: &Path) -> Result<Self, ReleaseError> {
         let not_etcd = |reason: String| ReleaseError::NotEtcd { path: path.to_owned(), reason };
         let no_file = |reason: &str| ReleaseError::NoFile { path: path.to_owned(), reason: reason.to_owned() };
-        let metadata = std::fs::metadata(path).map_err(|error| match error.kind() {
-            std::io::ErrorKind::NotFound => no_file("no such file"),
-            _ => not_etcd(error.to_string()),
-        })?;
-        if !metadata.is_file() {
-            return Err(no_file("it is not a file"));
+        match std::fs::metadata(path) {
+            Ok(metadata) if metadata.is_file() => {}
+            Ok(_) => return Err(no_file("it is not a file")),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Err(no_file("no such file")),
+            Err(error) => return Err(not_etcd(error.to_string())),
         }
         let path = std::path::absolute(path).map_err(|error| not_etcd(io_reason(&error)))?;
-        let mut command = Command::new(&path);
         // Settings meant for a server in the environment are not for this.
-        command.arg("--version").env_clear();
-        let output = run_checked(command, VERSION_TIMEOUT).map_err(|error| {
-            not_etcd(match error {
-                // The file is there: it is what should load it that is not.
-                ProcessError::NotInstalled(_) => "the interpreter or loader that it names does not exist here".to_owned(),
-                error => error.to_string(),
-            })
+        let output = run_checked(Command::new(&path).arg("--version").env_clear(), VERSION_TIMEOUT).map_err(|error| match error {
+            // The file is there: it is what should load it that is not.
+            ProcessError::NotInstalled(_) => not_etcd("the interpreter or loader that it names does not exist here".to_owned()),
+            error => not_etcd(error.to_string()),
         })?;
         let reported = Reported::parse(&output).ok_or_else(|| not_etcd("its --version output is not etcd's".to_owned()))?;
         let Reported { version, git_sha, go_version } = reported;
@@ -101,12 +89,6 @@ impl Reported {
 /// SHA-256 of a file, in hexadecimal.
 pub(super) fn sha256(path: &Path) -> std::io::Result<String> {
     Ok(integrity::sha256(File::open(path)?)?.iter().map(|byte| format!("{byte:02x}")).collect())
-}
-
-/// Verifies a downloaded file by the SHA-256 that it should have.
-pub(super) fn verify_sha256(path: &Path, name: &str, expected: &str) -> Result<(), FetchError> {
-    let found = sha256(path)?;
-    if found == expected { Ok(()) } else { Err(format!("rejected {name}: its SHA-256 is {found}, expected {expected}").into()) }
 }
 
 #[cfg(test)]

@@ -59,8 +59,8 @@ pub(super) fn official_sha256(version: &Version) -> Option<&'static str> {
 }
 
 /// What the cache notes when it takes a binary, beside it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Note {
+#[derive(Serialize, Deserialize)]
+struct Note {
     source: Source,
     sha256: String,
 }
@@ -68,16 +68,10 @@ pub(super) struct Note {
 /// The file of a note, in the directory of a version.
 const NOTE: &str = "installed.json";
 
-impl Note {
-    /// Writes what is true of the binary in a directory that enters the cache.
-    pub(super) fn write(directory: &Path, source: Source) -> io::Result<()> {
-        let note = Self { source, sha256: sha256(&directory.join("etcd"))? };
-        fs::write(directory.join(NOTE), serde_json::to_vec(&note).map_err(io::Error::other)?)
-    }
-
-    fn read(directory: &Path) -> Option<Self> {
-        serde_json::from_slice(&fs::read(directory.join(NOTE)).ok()?).ok()
-    }
+/// Writes the note on the binary in a directory that enters the cache.
+pub(super) fn write_note(directory: &Path, source: Source) -> io::Result<()> {
+    let note = Note { source, sha256: sha256(&directory.join("etcd"))? };
+    fs::write(directory.join(NOTE), serde_json::to_vec(&note)?)
 }
 
 /// What is known of a binary in the cache.
@@ -98,13 +92,9 @@ pub enum BuildState {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct VerifiedBuild {
     /// The version under which it is kept. The binary was not started to ask it.
-    #[serde(serialize_with = "super::find::as_text")]
     pub version: Version,
-    /// The file.
     pub path: PathBuf,
-    /// Its SHA-256.
     pub sha256: String,
-    /// What is known of it.
     #[serde(flatten)]
     pub state: BuildState,
 }
@@ -118,11 +108,10 @@ pub fn verify(version: Option<&str>) -> Result<Vec<VerifiedBuild>, ReleaseError>
 }
 
 pub(super) fn verify_in(environment: &Environment, version: Option<&str>) -> Result<Vec<VerifiedBuild>, ReleaseError> {
-    let mut versions = match version {
+    let versions = match version {
         Some(text) => vec![text.parse()?],
         None => cache::versions(environment),
     };
-    versions.sort_unstable_by(|left, right| right.cmp(left));
     versions.into_iter().map(|version| verify_one(environment, version)).collect()
 }
 
@@ -133,7 +122,7 @@ fn verify_one(environment: &Environment, version: Version) -> Result<VerifiedBui
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(ReleaseError::NotInstalled { version, path }),
         Err(error) => return Err(ReleaseError::Cache { path, reason: io_reason(&error) }),
     };
-    let note = path.parent().and_then(Note::read);
+    let note = fs::read(path.with_file_name(NOTE)).ok().and_then(|text| serde_json::from_slice::<Note>(&text).ok());
     let known = BUILDS.iter().find(|(known, _, known_sha256)| *known_sha256 == sha256 && *known == version);
     let state = match (known, note) {
         (Some((_, source, _)), _) => BuildState::Known { source: *source },

@@ -5,12 +5,12 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use itertools::Itertools as _;
 use tempfile::TempDir;
-
 use ticketcd_judge::history::io_reason;
 
-use super::builds::{Note, Source};
-use super::versions::{NEWEST_KNOWN_GOOD, may_be_default};
+use super::builds::{Source, write_note};
+use super::versions::{NEWEST_KNOWN_GOOD, is_wanted, may_be_default};
 use super::{Environment, EtcdBinary, ReleaseError, Version};
 use crate::terminal::note;
 
@@ -30,10 +30,10 @@ pub(super) fn path_of(environment: &Environment, version: &Version) -> PathBuf {
     environment.cache.join("etcd").join(version.to_string()).join("etcd")
 }
 
-/// The versions that have a directory, in no order.
+/// The versions that have a directory, the newest first.
 pub(super) fn versions(environment: &Environment) -> Vec<Version> {
     let Ok(entries) = std::fs::read_dir(environment.cache.join("etcd")) else { return Vec::new() };
-    entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect()
+    entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok()).sorted().rev().collect()
 }
 
 /// The version, if it is there; nothing when there is no such file.
@@ -49,15 +49,13 @@ pub(super) fn find(environment: &Environment, version: &Version) -> Result<Optio
     }
 }
 
-/// The newest installed release that may be a default and is wanted.
+/// The newest installed release that may be a default and is chosen.
 ///
 /// # Errors
 /// When it is there and cannot be used.
-pub(super) fn newest_good(environment: &Environment, is_wanted: impl Fn(&Version) -> bool) -> Result<Option<EtcdBinary>, ReleaseError> {
-    let mut versions = versions(environment);
-    versions.retain(|version| may_be_default(version) && is_wanted(version));
-    versions.sort_unstable_by(|left, right| right.cmp(left));
-    versions.iter().find_map(|version| find(environment, version).transpose()).transpose()
+pub(super) fn newest_good(environment: &Environment, is_chosen: impl Fn(&Version) -> bool) -> Result<Option<EtcdBinary>, ReleaseError> {
+    let mut wanted = versions(environment).into_iter().filter(|version| may_be_default(version) && is_chosen(version));
+    wanted.find_map(|version| find(environment, &version).transpose()).transpose()
 }
 
 /// Whether sources were asked for the newest release within a day.
@@ -76,15 +74,9 @@ pub(super) fn asked_now(environment: &Environment) {
 /// A directory to work in, which is removed with everything in it. It is on the same file system as the cache, so that a rename is all
 /// that is left to do.
 pub(super) struct Workshop {
-    directory: TempDir,
+    pub(super) directory: TempDir,
     /// Whoever finds the directory without this lock may remove it: its process was killed.
     _lock: File,
-}
-
-impl Workshop {
-    pub(super) fn path(&self) -> &Path {
-        self.directory.path()
-    }
 }
 
 /// Makes a directory to work in, and removes those that killed processes left.
@@ -147,15 +139,15 @@ pub(super) fn put(environment: &Environment, file: &Path, source: Source, wanted
     let failed = |error: std::io::Error| ReleaseError::Cache { path: environment.cache.clone(), reason: io_reason(&error) };
     std::fs::set_permissions(file, std::fs::Permissions::from_mode(0o755)).map_err(failed)?;
     let version = EtcdBinary::at(file)?.version;
-    if !wanted.map_or_else(|| may_be_default(&version), |wanted| *wanted == version) {
+    if !is_wanted(&version, wanted) {
         let wanted = wanted.cloned().unwrap_or(NEWEST_KNOWN_GOOD);
         return Err(ReleaseError::OtherVersion { path: file.to_owned(), wanted, found: version });
     }
     let workshop = workshop(environment)?;
-    let (ready, aside) = (workshop.path().join("ready"), workshop.path().join("aside"));
+    let (ready, aside) = (workshop.directory.path().join("ready"), workshop.directory.path().join("aside"));
     std::fs::create_dir(&ready).map_err(failed)?;
     std::fs::rename(file, ready.join("etcd")).map_err(failed)?;
-    Note::write(&ready, source).map_err(failed)?;
+    write_note(&ready, source).map_err(failed)?;
     let destination = environment.cache.join("etcd").join(version.to_string());
     if std::fs::rename(&ready, &destination).is_err() {
         if let Ok(Some(binary)) = find(environment, &version) {

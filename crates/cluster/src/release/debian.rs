@@ -9,7 +9,7 @@ use super::Version;
 use super::archive::{RESOLVER_OPTIONS, downloaded};
 use super::error::FetchError;
 use super::process::run_checked;
-use super::versions::may_be_default;
+use super::versions::is_wanted;
 
 /// Debian's package.
 const PACKAGE: &str = "etcd-server";
@@ -27,17 +27,16 @@ pub(super) fn fetch(wanted: Option<&Version>, suites: &[&str], directory: &Path)
         KEYRINGS.into_iter().find(|path| Path::new(path).is_file()).ok_or("the keyring of the Debian archive is not installed")?;
     let mut missing = Vec::new();
     for suite in suites {
-        let apt = Apt { directory: directory.join(suite) };
-        apt.prepare(&format!("deb [signed-by={keyring}] {mirror} {suite} main\n"))?;
-        apt.run("apt-get", &["-q", "update"], DOWNLOAD_TIMEOUT)?;
-        let offered = apt.run("apt-cache", &["madison", PACKAGE], LOCAL_TIMEOUT)?;
+        let state = directory.join(suite);
+        std::fs::create_dir_all(state.join("lists/partial"))?;
+        std::fs::create_dir_all(state.join("cache/archives/partial"))?;
+        std::fs::write(state.join("sources.list"), format!("deb [signed-by={keyring}] {mirror} {suite} main\n"))?;
+        run_checked(apt("apt-get", &state).args(["-q", "update"]), DOWNLOAD_TIMEOUT)?;
+        let offered = run_checked(apt("apt-cache", &state).args(["madison", PACKAGE]), LOCAL_TIMEOUT)?;
         let offered: Vec<_> = offered.lines().filter_map(|line| Some(line.split('|').nth(1)?.trim().to_owned())).collect();
-        let found = offered.iter().filter_map(|text| Some((upstream(text)?, text))).filter(|(version, _)| match wanted {
-            Some(wanted) => version == wanted,
-            None => may_be_default(version),
-        });
+        let found = offered.iter().filter_map(|text| Some((upstream(text)?, text))).filter(|(version, _)| is_wanted(version, wanted));
         match found.max() {
-            Some((_, package_version)) => return apt.fetch(package_version),
+            Some((_, package_version)) => return download(package_version, &state),
             None if offered.is_empty() => missing.push(format!("{suite} has no version")),
             None => missing.push(format!("{suite} has {}", offered.join(", "))),
         }
@@ -49,7 +48,7 @@ pub(super) fn fetch(wanted: Option<&Version>, suites: &[&str], directory: &Path)
 fn mirror() -> Result<String, FetchError> {
     let mut command = Command::new("apt-get");
     command.args(["indextargets", "--format", "$(REPO_URI)", "Created-By: Packages"]);
-    let output = run_checked(command, LOCAL_TIMEOUT)?;
+    let output = run_checked(&mut command, LOCAL_TIMEOUT)?;
     let mirror =
         output.lines().map(str::trim).find(|uri| !uri.is_empty() && !uri.contains("security") && !uri.contains(char::is_whitespace));
     mirror.map(str::to_owned).ok_or_else(|| "apt-get has no mirror configured".into())
@@ -63,54 +62,39 @@ fn upstream(package_version: &str) -> Option<Version> {
     if without_epoch.contains('~') { None } else { numbers.parse().ok() }
 }
 
-/// `apt-get` with separate state.
-struct Apt {
-    directory: PathBuf,
+/// A program of apt that keeps its state in a directory of its own.
+fn apt(program: &str, state: &Path) -> Command {
+    let mut command = Command::new(program);
+    command.current_dir(state).env("RES_OPTIONS", RESOLVER_OPTIONS);
+    let directory = state.display();
+    for option in [
+        format!("Dir::Etc::sourcelist={directory}/sources.list"),
+        "Dir::Etc::sourceparts=/dev/null".to_owned(),
+        format!("Dir::State::lists={directory}/lists"),
+        format!("Dir::Cache={directory}/cache"),
+        "Acquire::Languages=none".to_owned(),
+        "Acquire::IndexTargets::deb::DEP-11::DefaultEnabled=false".to_owned(),
+        "Acquire::IndexTargets::deb::CNF::DefaultEnabled=false".to_owned(),
+        "Acquire::Retries=0".to_owned(),
+        // Seconds until the mirror responds.
+        "Acquire::http::Timeout=8".to_owned(),
+        "Acquire::https::Timeout=8".to_owned(),
+        "APT::Update::Error-Mode=any".to_owned(),
+        // Root would hand the download to another user, who may not enter this directory.
+        "APT::Sandbox::User=root".to_owned(),
+    ] {
+        command.args(["-o", &option]);
+    }
+    command
 }
 
-impl Apt {
-    fn prepare(&self, sources: &str) -> std::io::Result<()> {
-        std::fs::create_dir_all(self.directory.join("lists/partial"))?;
-        std::fs::create_dir_all(self.directory.join("cache/archives/partial"))?;
-        std::fs::write(self.directory.join("sources.list"), sources)
-    }
-
-    fn run(&self, program: &str, arguments: &[&str], limit: Duration) -> Result<String, FetchError> {
-        let mut command = Command::new(program);
-        command.current_dir(&self.directory).env("RES_OPTIONS", RESOLVER_OPTIONS);
-        let directory = self.directory.display();
-        for option in [
-            format!("Dir::Etc::sourcelist={directory}/sources.list"),
-            "Dir::Etc::sourceparts=/dev/null".to_owned(),
-            format!("Dir::State::lists={directory}/lists"),
-            format!("Dir::Cache={directory}/cache"),
-            "Acquire::Languages=none".to_owned(),
-            "Acquire::IndexTargets::deb::DEP-11::DefaultEnabled=false".to_owned(),
-            "Acquire::IndexTargets::deb::CNF::DefaultEnabled=false".to_owned(),
-            "Acquire::Retries=0".to_owned(),
-            // Seconds until the mirror responds.
-            "Acquire::http::Timeout=8".to_owned(),
-            "Acquire::https::Timeout=8".to_owned(),
-            "APT::Update::Error-Mode=any".to_owned(),
-            // Root would hand the download to another user, who may not enter this directory.
-            "APT::Sandbox::User=root".to_owned(),
-        ] {
-            command.args(["-o", &option]);
-        }
-        command.args(arguments);
-        Ok(run_checked(command, limit)?)
-    }
-
-    fn fetch(&self, package_version: &str) -> Result<PathBuf, FetchError> {
-        self.run("apt-get", &["-q", "download", &format!("{PACKAGE}={package_version}")], DOWNLOAD_TIMEOUT)?;
-        let package = downloaded(&self.directory, "deb", "apt-get")?;
-        let unpacked = self.directory.join("unpacked");
-        let mut command = Command::new("dpkg-deb");
-        command.arg("-x").arg(package).arg(&unpacked);
-        run_checked(command, LOCAL_TIMEOUT)?;
-        let binary = unpacked.join("usr/bin/etcd");
-        if binary.is_file() { Ok(binary) } else { Err("the package contains no etcd binary".into()) }
-    }
+fn download(package_version: &str, state: &Path) -> Result<PathBuf, FetchError> {
+    run_checked(apt("apt-get", state).args(["-q", "download", &format!("{PACKAGE}={package_version}")]), DOWNLOAD_TIMEOUT)?;
+    let package = downloaded(state, "deb", "apt-get")?;
+    let unpacked = state.join("unpacked");
+    run_checked(Command::new("dpkg-deb").arg("-x").arg(package).arg(&unpacked), LOCAL_TIMEOUT)?;
+    let binary = unpacked.join("usr/bin/etcd");
+    if binary.is_file() { Ok(binary) } else { Err("the package contains no etcd binary".into()) }
 }
 
 #[cfg(test)]

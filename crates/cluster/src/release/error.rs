@@ -12,46 +12,30 @@ use crate::settings::units::ReleaseLine;
 /// Why there is no etcd to run.
 #[derive(Debug, thiserror::Error)]
 pub enum ReleaseError {
-    /// The request is neither a version nor the path of a file.
     #[error("{0:?} is neither an etcd release, such as 3.5.30 or 3.6, nor a branch or commit of etcd, nor the path of a binary")]
     Malformed(String),
-    /// No release of this line is known.
     #[error("there is no good release of etcd {0} that this program knows: name a release, such as {0}.0")]
     Unsupported(ReleaseLine),
-    /// The requested path is not a file.
-    #[error("no etcd at {path}: {reason}", path = .path.display())]
+    #[error("no etcd at {path}: {reason}")]
     NoFile { path: PathBuf, reason: String },
-    /// The file is not a working etcd binary.
-    #[error("{path} is not a working etcd binary: {reason}", path = .path.display())]
+    #[error("{path} is not a working etcd binary: {reason}")]
     NotEtcd { path: PathBuf, reason: String },
-    /// No source has it.
     #[error(
         "{wanted} is not available:\n{}\nPut the binary at {destination}, pass a binary with --etcd PATH, or set TICKETCD_ETCD.",
-        listed(.tried),
-        destination = .destination.display()
+        listed(.tried)
     )]
     NotAvailable { wanted: String, tried: Vec<String>, destination: PathBuf },
-    /// The tool that restores a snapshot is nowhere.
-    #[error(
-        "a snapshot is restored by etcdutl {version}, which is not available:\n{}\nPut it at {destination}.",
-        listed(.tried),
-        destination = .destination.display()
-    )]
+    #[error("a snapshot is restored by etcdutl {version}, which is not available:\n{}\nPut it at {destination}.", listed(.tried))]
     NoEtcdutl { version: Version, tried: Vec<String>, destination: PathBuf },
-    /// A snapshot cannot be restored.
-    #[error("cannot restore the snapshot {path}: {reason}", path = .path.display())]
+    #[error("cannot restore the snapshot {path}: {reason}")]
     Snapshot { path: PathBuf, reason: String },
-    /// The cache does not have it.
-    #[error("etcd {version} is not in the cache ({path}); install it with `ticketcd etcd install {version}`", path = .path.display())]
+    #[error("etcd {version} is not in the cache ({path}); install it with `ticketcd etcd install {version}`")]
     NotInstalled { version: Version, path: PathBuf },
-    /// The cache cannot be used.
-    #[error("cannot use the cache {path}: {reason}", path = .path.display())]
+    #[error("cannot use the cache {path}: {reason}")]
     Cache { path: PathBuf, reason: String },
-    /// A release does not accept the flags of the cluster.
     #[error("etcd {version} refuses the flags of the cluster: {reason}; change cluster.flags, or choose another release")]
     Flags { version: Version, reason: String },
-    /// The file reports another version than expected.
-    #[error("{path} reports version {found}, expected {wanted}", path = .path.display())]
+    #[error("{path} reports version {found}, expected {wanted}")]
     OtherVersion { path: PathBuf, wanted: Version, found: Version },
 }
 

@@ -46,8 +46,7 @@ impl Etcdutl {
     pub fn of(etcd: &EtcdBinary) -> Result<Self, ReleaseError> {
         let environment = Environment::of_process()?;
         let cached = cache::path_of(&environment, &etcd.version).with_file_name(NAME);
-        let on_path = std::env::split_paths(&environment.path).filter(|directory| directory.is_absolute());
-        let there = [etcd.path.with_file_name(NAME), cached.clone()].into_iter().chain(on_path.map(|directory| directory.join(NAME)));
+        let there = [etcd.path.with_file_name(NAME), cached.clone()].into_iter().chain(environment.on_path(NAME));
         if let Some(path) = there.filter(|path| path.is_file()).find(|path| is_of_line(path, &etcd.version)) {
             return Ok(Self { path });
         }
@@ -70,16 +69,13 @@ impl Etcdutl {
             // A copy of a member's database has no hash at its end.
             command.arg("--skip-hash-check");
         }
-        run_checked(command, RESTORE_TIMEOUT).map_err(|error| failed(error.to_string()))?;
-        Ok(())
+        run_checked(&mut command, RESTORE_TIMEOUT).map(drop).map_err(|error| failed(error.to_string()))
     }
 }
 
 /// Whether a tool is of the same line as a release: another line may write a database that this one cannot read.
 fn is_of_line(path: &Path, version: &Version) -> bool {
-    let mut command = Command::new(path);
-    command.arg("version");
-    let output = run_checked(command, VERSION_TIMEOUT).unwrap_or_default();
+    let output = run_checked(Command::new(path).arg("version"), VERSION_TIMEOUT).unwrap_or_default();
     let reported = output.lines().find_map(|line| line.strip_prefix("etcdutl version:")?.trim().parse::<Version>().ok());
     reported.is_some_and(|reported| reported.line() == version.line())
 }
@@ -89,11 +85,11 @@ fn install(environment: &Environment, version: &Version, destination: &Path) -> 
     let workshop = cache::workshop(environment)?;
     let mut tried = Vec::new();
     let source = &environment.base_url;
-    let fetched = archive::fetch(source, version, NAME, workshop.path()).or_else(|error| {
+    let fetched = archive::fetch(source, version, NAME, workshop.directory.path()).or_else(|error| {
         tried.push(format!("{source}: {error}"));
-        let go = Go::find(environment)?;
+        let go = Go::prepare(environment, workshop.directory.path())?;
         note(format_args!("building {NAME} with Go, which restores the snapshot …"));
-        go.build_etcdutl(version, workshop.path())
+        go.build_etcdutl(version)
     });
     let put = fetched.and_then(|file| {
         use std::os::unix::fs::PermissionsExt;

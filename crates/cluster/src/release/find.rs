@@ -2,7 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use serde::{Serialize, Serializer};
+use itertools::Itertools as _;
+use serde::Serialize;
 use ticketcd_judge::known_defects::{KNOWN_DEFECTS, KnownDefect};
 
 use super::install::{Request, install};
@@ -24,13 +25,11 @@ pub enum Origin {
 /// An etcd that is there.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Installed {
-    #[serde(serialize_with = "as_text")]
     pub version: Version,
     /// The commit it was built from.
     pub git_sha: String,
     /// The Go version it was built with.
     pub go_version: String,
-    /// The file.
     pub path: PathBuf,
     /// Where it was found.
     pub source: Origin,
@@ -50,25 +49,19 @@ pub struct Defect {
     /// `loses_data`, `stale_reads` or `other`.
     pub severity: &'static str,
     /// The first release without it that a cluster can move to; none while it is open.
-    pub fixed_in: Option<String>,
+    pub fixed_in: Option<Version>,
 }
 
-impl Defect {
-    fn all_of(version: &Version) -> Vec<Self> {
-        let text = version.to_string();
-        let of_release = KNOWN_DEFECTS.iter().filter(|defect| defect.is_in(&text));
-        let describe = |defect: &KnownDefect| Self {
-            issue: defect.name,
-            title: defect.title,
-            severity: defect.severity.as_str(),
-            fixed_in: fixed_by(defect, version).map(|fixed| fixed.to_string()),
+impl Installed {
+    fn new(source: Origin, binary: EtcdBinary) -> Self {
+        let EtcdBinary { path, version, git_sha, go_version, known_bad, .. } = binary;
+        let describe = |defect: &KnownDefect| {
+            let fixed_in = fixed_by(defect, &version);
+            Defect { issue: defect.name, title: defect.title, severity: defect.severity.as_str(), fixed_in }
         };
-        of_release.map(describe).collect()
+        let known_defects = KNOWN_DEFECTS.iter().filter(|defect| defect.is_in(&version.to_string())).map(describe).collect();
+        Self { version, git_sha, go_version, path, source, known_bad, known_defects }
     }
-}
-
-pub(super) fn as_text<S: Serializer>(version: &Version, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_str(version)
 }
 
 /// Every etcd that is there and runs, the newest first.
@@ -76,20 +69,8 @@ pub(super) fn as_text<S: Serializer>(version: &Version, serializer: S) -> Result
 /// # Errors
 /// When it cannot be known where the cache is.
 pub fn installed() -> Result<Vec<Installed>, ReleaseError> {
-    let mut all: Vec<_> = present(&Environment::of_process()?)
-        .into_iter()
-        .map(|(source, binary)| Installed {
-            known_defects: Defect::all_of(&binary.version),
-            version: binary.version,
-            git_sha: binary.git_sha,
-            go_version: binary.go_version,
-            path: binary.path,
-            source,
-            known_bad: binary.known_bad,
-        })
-        .collect();
-    all.sort_by(|left, right| right.version.cmp(&left.version).then(left.source.cmp(&right.source)));
-    Ok(all)
+    let all = present(&Environment::of_process()?).into_iter().map(|(source, binary)| Installed::new(source, binary));
+    Ok(all.sorted_by(|left, right| right.version.cmp(&left.version).then(left.source.cmp(&right.source))).collect())
 }
 
 /// The etcd to use. Nothing requested: `$TICKETCD_ETCD`, or else the newest known-good one on `$PATH` and in the cache, or
@@ -104,13 +85,17 @@ pub fn resolve(request: Option<&str>) -> Result<EtcdBinary, ReleaseError> {
 
 fn resolve_in(environment: &Environment, request: Option<&str>) -> Result<EtcdBinary, ReleaseError> {
     let Some(text) = request else { return by_default(environment) };
-    match text.parse::<Request>() {
-        Ok(Request::Latest) => install(environment, &Request::Latest),
-        Ok(request @ Request::Exactly(_)) => by_name(environment, &request),
-        _ if text.contains('/') || Path::new(text).is_file() => EtcdBinary::at(Path::new(text)),
-        Ok(request) => by_name(environment, &request),
-        Err(error) => Err(error),
-    }
+    let request = text.parse();
+    let there = match &request {
+        Ok(Request::Latest) => None,
+        Ok(Request::Exactly(version)) => {
+            cache::find(environment, version)?.or_else(|| newest_present(environment, |other| other == version))
+        }
+        _ if text.contains('/') || Path::new(text).is_file() => return EtcdBinary::at(Path::new(text)),
+        Ok(Request::Newest(line)) => newest_present(environment, |version| version.line() == *line && may_be_default(version)),
+        Ok(Request::Revision(_)) | Err(_) => None,
+    };
+    there.map_or_else(|| install(environment, &request?), Ok)
 }
 
 fn by_default(environment: &Environment) -> Result<EtcdBinary, ReleaseError> {
@@ -128,19 +113,6 @@ fn by_default(environment: &Environment) -> Result<EtcdBinary, ReleaseError> {
     }
 }
 
-/// What is there, or else is installed.
-fn by_name(environment: &Environment, request: &Request) -> Result<EtcdBinary, ReleaseError> {
-    let there = match request {
-        Request::Exactly(version) => match cache::find(environment, version)? {
-            None => newest_present(environment, |other| other == version),
-            found => found,
-        },
-        Request::Newest(line) => newest_present(environment, |version| version.line() == *line && may_be_default(version)),
-        Request::Latest | Request::Revision(_) => None,
-    };
-    there.map_or_else(|| install(environment, request), Ok)
-}
-
 fn newest_present(environment: &Environment, is_wanted: impl Fn(&Version) -> bool) -> Option<EtcdBinary> {
     let wanted = present(environment).into_iter().map(|(_, binary)| binary).filter(|binary| is_wanted(&binary.version));
     wanted.max_by(|left, right| left.version.cmp(&right.version))
@@ -149,24 +121,15 @@ fn newest_present(environment: &Environment, is_wanted: impl Fn(&Version) -> boo
 /// The files that are looked for, whether they are there or not.
 fn candidates(environment: &Environment) -> Vec<(Origin, PathBuf)> {
     let named = environment.etcd.iter().cloned().map(|path| (Origin::Environment, path));
-    let on_path = std::env::split_paths(&environment.path).map(|directory| (Origin::Path, directory.join("etcd")));
-    // An empty entry of PATH means the working directory, from which nothing is run unasked.
-    let on_path = on_path.filter(|(_, path)| path.is_absolute());
+    let on_path = environment.on_path("etcd").map(|path| (Origin::Path, path));
     let cached = cache::versions(environment).into_iter().map(|version| (Origin::Cache, cache::path_of(environment, &version)));
     named.chain(on_path).chain(cached).collect()
 }
 
 /// Every etcd that is there and runs, each file once.
 fn present(environment: &Environment) -> Vec<(Origin, EtcdBinary)> {
-    let mut found: Vec<(Origin, EtcdBinary)> = Vec::new();
-    for (source, path) in candidates(environment) {
-        if let Ok(binary) = EtcdBinary::at(&path)
-            && !found.iter().any(|(_, other)| other.path == binary.path)
-        {
-            found.push((source, binary));
-        }
-    }
-    found
+    let found = candidates(environment).into_iter().filter_map(|(source, path)| Some((source, EtcdBinary::at(&path).ok()?)));
+    found.unique_by(|(_, binary)| binary.path.clone()).collect()
 }
 
 #[cfg(test)]

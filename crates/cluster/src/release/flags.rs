@@ -50,21 +50,19 @@ const BECAME_GATES: [(&str, &str); 6] = [
 /// The same flags as a release calls them. A flag that has no other name stays as it is, whether the release has it or not.
 pub fn translate(flags: &[String], release: &Version) -> Vec<String> {
     let is_new = *release >= RENAMED_IN;
+    let prefix = if is_new { "" } else { PREFIX };
     let mut translated = Vec::with_capacity(flags.len());
     let mut gates = Vec::new();
     for flag in flags {
-        let (name, value) =
-            flag.trim_start_matches('-').split_once('=').map_or((flag.trim_start_matches('-'), None), |(name, value)| (name, Some(value)));
+        let bare = flag.trim_start_matches('-');
+        let (name, value) = bare.split_once('=').map_or((bare, None), |(name, value)| (name, Some(value)));
         let plain = name.strip_prefix(PREFIX).unwrap_or(name);
         let became = BECAME_GATES.iter().find(|(old, _)| name.strip_prefix(PREFIX) == Some(*old));
         match became {
             Some((_, gate)) if is_new => gates.push(format!("{gate}={}", value.unwrap_or("true"))),
             // Several of these flags do not add up in every release, so that they become one.
             _ if name == GATES => gates.extend(value.unwrap_or_default().split(',').map(|gate| with_value(gate.trim()))),
-            _ if RENAMED.contains(&plain) => {
-                let prefix = if is_new { "" } else { PREFIX };
-                translated.push(format!("--{prefix}{plain}{}", value.map(|value| format!("={value}")).unwrap_or_default()));
-            }
+            _ if RENAMED.contains(&plain) => translated.push(format!("--{prefix}{}", bare.strip_prefix(PREFIX).unwrap_or(bare))),
             _ => translated.push(flag.clone()),
         }
     }
@@ -100,7 +98,7 @@ impl EtcdBinary {
         // After the flags were read, this one ends it.
         command.args(translate(flags, &self.version)).arg("--version").env_clear();
         let refused = |reason: String| ReleaseError::Flags { version: self.version.clone(), reason };
-        let output = run(command, TIMEOUT).map_err(|error| refused(error.to_string()))?;
+        let output = run(&mut command, TIMEOUT, &mut |_| true).map_err(|error| refused(error.to_string()))?;
         if output.status.success() { Ok(()) } else { Err(refused(reason(&output.stderr))) }
     }
 }

@@ -6,14 +6,14 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use itertools::Itertools as _;
 use tokio_util::sync::CancellationToken;
 
 use super::error::FetchError;
-use super::process::{Output, Running, run_observed};
+use super::process::{Output, count_lines, run};
 use super::{Environment, Version};
-use crate::settings::units::ReleaseLine;
 use crate::terminal::note;
 
 /// The module of the server. Its first release is 3.5.0.
@@ -22,7 +22,7 @@ const SERVER: &str = "go.etcd.io/etcd/server/v3";
 const API: &str = "go.etcd.io/etcd/api/v3";
 /// What the modules that are in etcd's repository begin with.
 const OF_REPOSITORY: &str = "go.etcd.io/etcd/";
-const OLDEST: Version = Version::new(3, 5, 0);
+pub(super) const OLDEST: Version = Version::new(3, 5, 0);
 const MAIN: &str = r#"package main
 
 import (
@@ -63,184 +63,121 @@ const REPORT_EVERY: Duration = Duration::from_secs(15);
 /// How many packages are compiled for etcd, about, when Go has none of them yet.
 const PACKAGES: usize = 540;
 
-/// The Go toolchain of this machine.
-#[derive(Clone, Debug)]
+/// The Go toolchain of this machine, in a module whose `main` is etcd's.
 pub(super) struct Go {
     program: PathBuf,
+    directory: PathBuf,
     interrupted: CancellationToken,
 }
 
-/// A state of etcd's repository that is no release.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// A state of etcd's repository.
 pub(super) struct Commit {
-    /// The version that the source names, with the commit.
+    /// The version that the source names, with the commit unless it is a release.
     pub(super) version: Version,
-    /// The first digits of its hash.
-    hash: String,
+    /// The first digits of its hash; none for a release.
+    pub(super) hash: Option<String>,
 }
 
-impl Commit {
-    /// Whether it was released.
-    pub(super) fn is_release(&self) -> bool {
-        self.hash.is_empty()
-    }
+/// The first `go` on the search path.
+pub(super) fn find_go(environment: &Environment) -> Option<PathBuf> {
+    environment.on_path("go").find(|program| program.is_file())
 }
 
 impl Go {
-    /// The first `go` on the search path.
-    pub(super) fn find(environment: &Environment) -> Result<Self, FetchError> {
-        let directories = std::env::split_paths(&environment.path).filter(|directory| directory.is_absolute());
-        let program = directories.map(|directory| directory.join("go")).find(|program| program.is_file());
-        let program = program.ok_or("go is not on the PATH; with it, etcd 3.5 and later are built here")?;
-        Ok(Self { program, interrupted: environment.interrupted.clone() })
+    /// Creates the module in a directory.
+    pub(super) fn prepare(environment: &Environment, directory: &Path) -> Result<Self, FetchError> {
+        let program = find_go(environment).ok_or("go is not on the PATH; with it, etcd 3.5 and later are built here")?;
+        fs::write(directory.join("go.mod"), "module ticketcd.local/etcd\n\ngo 1.21\n")?;
+        fs::write(directory.join("main.go"), MAIN)?;
+        Ok(Self { program, directory: directory.to_owned(), interrupted: environment.interrupted.clone() })
     }
 
-    /// The same for building a version, of which there must be a module.
-    pub(super) fn find_for(version: &Version, environment: &Environment) -> Result<Self, FetchError> {
-        if *version < OLDEST {
-            return Err("Go can build etcd 3.5.0 and later only".into());
-        }
-        Self::find(environment)
+    /// The versions that can be built.
+    pub(super) fn versions(&self) -> Result<Vec<Version>, FetchError> {
+        let listed = self.ask(&["list", "-m", "-versions", SERVER])?;
+        Ok(listed.split_whitespace().filter_map(|version| version.parse().ok()).collect())
     }
 
-    /// The releases of a line that can be built, the newest first.
-    pub(super) fn releases(&self, line: ReleaseLine, directory: &Path) -> Result<Vec<Version>, FetchError> {
-        let module = Module::create(self, directory)?;
-        let listed = module.ask(&["list", "-m", "-versions", SERVER])?;
-        let versions = listed.split_whitespace().filter_map(|version| version.parse::<Version>().ok());
-        let mut versions: Vec<_> = versions.filter(|version| version.pre_release.is_none() && version.line() == line).collect();
-        versions.sort_unstable_by(|left, right| right.cmp(left));
-        Ok(versions)
-    }
-
-    /// Builds a release in `directory` and returns the binary.
-    pub(super) fn build(&self, version: &Version, directory: &Path) -> Result<PathBuf, FetchError> {
-        let module = Module::create(self, directory)?;
-        let tag = format!("v{version}");
+    /// Builds a release and returns the binary.
+    pub(super) fn build(&self, version: &Version) -> Result<PathBuf, FetchError> {
+        let server = format!("{SERVER}@v{version}");
         // A small question first: a place that does not have the version, or does not answer, is noticed at once.
-        module.ask(&["list", "-m", &format!("{SERVER}@{tag}")])?;
+        self.ask(&["list", "-m", &server])?;
         note(format_args!("no ready binary of etcd {version}: building it with Go, which takes some minutes …"));
-        module.download(&[format!("{SERVER}@{tag}")])?;
-        module.compile(&version.to_string(), "")
+        self.download(&[server])?;
+        self.compile("")
     }
 
-    /// Builds the tool for snapshots in `directory` and returns it: the newest of the release's line, which all of that line can read.
-    pub(super) fn build_etcdutl(&self, version: &Version, directory: &Path) -> Result<PathBuf, FetchError> {
-        let module = Module::create(self, directory)?;
-        fs::write(directory.join("main.go"), ETCDUTL_MAIN)?;
-        module.download(&[format!("{ETCDUTL}@v{}", version.line())])?;
-        module.compile(&version.to_string(), "")
+    /// Builds the tool for snapshots and returns it: the newest of the release's line, which all of that line can read.
+    pub(super) fn build_etcdutl(&self, version: &Version) -> Result<PathBuf, FetchError> {
+        fs::write(self.directory.join("main.go"), ETCDUTL_MAIN)?;
+        self.download(&[format!("{ETCDUTL}@v{}", version.line())])?;
+        self.compile("")
     }
 
     /// Which commit a branch or the beginning of a hash names now, and what version it is.
-    pub(super) fn commit(&self, revision: &str, directory: &Path) -> Result<Commit, FetchError> {
-        let module = Module::create(self, directory)?;
-        let found = module.ask(&["list", "-m", "-f", "{{.Version}}", &format!("{SERVER}@{revision}")])?;
+    pub(super) fn commit(&self, revision: &str) -> Result<Commit, FetchError> {
+        let found = self.ask(&["list", "-m", "-f", "{{.Version}}", &format!("{SERVER}@{revision}")])?;
         let found = found.trim();
         // A commit that was released is called by its release.
-        if let Ok(version) = found.parse::<Version>()
-            && version.pre_release.is_none()
-        {
-            return Ok(Commit { version, hash: String::new() });
+        if let Ok(version @ Version { pre_release: None, .. }) = found.parse() {
+            return Ok(Commit { version, hash: None });
         }
         let no_commit = || format!("{found:?} is no commit of etcd with a version");
         let hash = found.rsplit('-').next().filter(|hash| is_hash(hash)).ok_or_else(no_commit)?;
-        let source = module.ask(&["mod", "download", "-json", &format!("{API}@{hash}")])?;
-        let source: Downloaded = serde_json::from_str(&source).map_err(|_| no_commit())?;
-        let source = fs::read_to_string(source.directory.join("version/version.go"))?;
+        let source = self.ask(&["mod", "download", "-json", &format!("{API}@{hash}")])?;
+        let source: serde_json::Value = serde_json::from_str(&source).map_err(|_| no_commit())?;
+        let directory = Path::new(source["Dir"].as_str().ok_or_else(no_commit)?);
+        let source = fs::read_to_string(directory.join("version/version.go"))?;
         let version = version_in(&source).ok_or_else(no_commit)?;
-        Ok(Commit { version: version.of_commit(hash), hash: hash.to_owned() })
+        Ok(Commit { version: version.of_commit(hash), hash: Some(hash.to_owned()) })
     }
 
-    /// Builds a commit in `directory` and returns the binary.
-    pub(super) fn build_commit(&self, commit: &Commit, directory: &Path) -> Result<PathBuf, FetchError> {
-        let Commit { version, hash } = commit;
-        let module = Module::create(self, directory)?;
+    /// Builds a commit that is no release and returns the binary.
+    pub(super) fn build_commit(&self, version: &Version, hash: &str) -> Result<PathBuf, FetchError> {
         note(format_args!("building etcd {version} with Go, which takes some minutes …"));
-        module.download(&[format!("{SERVER}@{hash}")])?;
+        self.download(&[format!("{SERVER}@{hash}")])?;
         // The modules of the repository replace each other there, and name versions that are older than the commit.
-        let modules = module.ask(&["list", "-m", "-f", "{{.Path}}", "all"])?;
+        let modules = self.ask(&["list", "-m", "-f", "{{.Path}}", "all"])?;
         let of_repository = modules.lines().filter(|path| path.starts_with(OF_REPOSITORY)).map(|path| format!("{path}@{hash}"));
-        module.download(&of_repository.collect::<Vec<_>>())?;
-        module.compile(&version.to_string(), hash)
-    }
-}
-
-/// What `go mod download -json` reports.
-#[derive(serde::Deserialize)]
-struct Downloaded {
-    #[serde(rename = "Dir")]
-    directory: PathBuf,
-}
-
-/// The module whose `main` is etcd's.
-struct Module<'go> {
-    go: &'go Go,
-    directory: &'go Path,
-}
-
-impl<'go> Module<'go> {
-    fn create(go: &'go Go, directory: &'go Path) -> Result<Self, FetchError> {
-        fs::write(directory.join("go.mod"), "module ticketcd.local/etcd\n\ngo 1.21\n")?;
-        fs::write(directory.join("main.go"), MAIN)?;
-        Ok(Self { go, directory })
+        self.download(&of_repository.collect::<Vec<_>>())?;
+        // A release knows its version, but nobody tells a commit's build which commit it is.
+        self.compile(&format!(" -X {API}/version.Version={version} -X {API}/version.GitSHA={hash}"))
     }
 
-    fn run(&self, arguments: &[&str], limit: Duration, observe: &mut dyn FnMut(&Running<'_>)) -> Result<Output, FetchError> {
-        let mut command = Command::new(&self.go.program);
-        command.current_dir(self.directory).args(arguments);
+    /// Runs `go` and returns its output. Now and then it reports the `progress`, by the number of lines on Go's standard error.
+    fn run(&self, arguments: &[&str], limit: Duration, progress: Option<fn(usize) -> String>) -> Result<String, FetchError> {
+        let mut command = Command::new(&self.program);
+        command.current_dir(&self.directory).args(arguments);
         // Independent of the workspace that this directory may be in.
-        command.env("GO111MODULE", "on").env("GOWORK", "off").env("CGO_ENABLED", "0").env("GOTMPDIR", self.directory);
-        let output = run_observed(command, limit, |running| {
-            observe(running);
-            !self.go.interrupted.is_cancelled()
+        command.env("GO111MODULE", "on").env("GOWORK", "off").env("CGO_ENABLED", "0").env("GOTMPDIR", &self.directory);
+        let started = Instant::now();
+        let mut reported = started;
+        let output = run(&mut command, limit, &mut |stderr| {
+            if let Some(progress) = progress.filter(|_| reported.elapsed() >= REPORT_EVERY) {
+                reported = Instant::now();
+                note(format_args!("  {} · {} s", progress(count_lines(stderr)), started.elapsed().as_secs()));
+            }
+            !self.interrupted.is_cancelled()
         })?;
-        if output.status.success() { Ok(output) } else { Err(reason(&output).into()) }
+        if output.status.success() { Ok(output.stdout) } else { Err(reason(&output).into()) }
     }
 
     fn ask(&self, arguments: &[&str]) -> Result<String, FetchError> {
-        Ok(self.run(arguments, ANSWER_TIMEOUT, &mut |_| {})?.stdout)
+        self.run(arguments, ANSWER_TIMEOUT, None)
     }
 
     fn download(&self, modules: &[String]) -> Result<(), FetchError> {
-        let modules = modules.iter().map(String::as_str);
-        let mut report = Reporter::default();
-        self.run(&["get"].into_iter().chain(modules).collect::<Vec<_>>(), DOWNLOAD_TIMEOUT, &mut |running| {
-            report.observe(running, |_| "downloading its modules".to_owned());
-        })?;
-        Ok(())
+        let arguments: Vec<_> = ["get"].into_iter().chain(modules.iter().map(String::as_str)).collect();
+        self.run(&arguments, DOWNLOAD_TIMEOUT, Some(|_| "downloading its modules".to_owned())).map(drop)
     }
 
-    fn compile(&self, version: &str, hash: &str) -> Result<PathBuf, FetchError> {
-        // A release knows its version, but nobody tells a commit's build which commit it is.
-        let about = match hash {
-            "" => String::new(),
-            hash => format!(" -X {API}/version.Version={version} -X {API}/version.GitSHA={hash}"),
-        };
-        let flags = format!("-s -w{about}");
-        let mut report = Reporter::default();
+    fn compile(&self, linker_flags: &str) -> Result<PathBuf, FetchError> {
+        let flags = format!("-s -w{linker_flags}");
         let arguments = ["build", "-v", "-mod=mod", "-trimpath", "-buildvcs=false", "-ldflags", &flags, "-o", "built", "."];
-        self.run(&arguments, BUILD_TIMEOUT, &mut |running| {
-            report.observe(running, |lines| format!("compiled {lines} of at most {} packages", PACKAGES.max(lines)));
-        })?;
+        self.run(&arguments, BUILD_TIMEOUT, Some(|lines| format!("compiled {lines} of at most {} packages", PACKAGES.max(lines))))?;
         let binary = self.directory.join("built");
         if binary.is_file() { Ok(binary) } else { Err("go reported success but built nothing".into()) }
-    }
-}
-
-/// Reports now and then how far Go is.
-#[derive(Default)]
-struct Reporter {
-    reported: Duration,
-}
-
-impl Reporter {
-    fn observe(&mut self, running: &Running<'_>, what: impl FnOnce(usize) -> String) {
-        let elapsed = running.elapsed();
-        if elapsed >= self.reported + REPORT_EVERY {
-            self.reported = elapsed;
-            note(format_args!("  {} · {} s", what(running.error_lines()), elapsed.as_secs()));
-        }
     }
 }
 
@@ -248,14 +185,12 @@ impl Reporter {
 fn reason(output: &Output) -> String {
     const WORK: [&str; 4] = ["go: downloading", "go: finding", "go: added", "go: upgraded"];
     let is_work = |line: &&str| WORK.iter().any(|work| line.starts_with(work)) || line.is_empty();
-    let lines: Vec<_> = output.stderr.lines().map(str::trim).filter(|line| !is_work(line)).collect();
     // The compiler lists packages first, and errors after them.
-    let last = lines.len().saturating_sub(3);
-    let text = lines.get(last..).unwrap_or_default().join("; ");
+    let text = output.stderr.lines().map(str::trim).filter(|line| !is_work(line)).tail(3).join("; ");
     if text.is_empty() { output.status.to_string() } else { text.trim_start_matches("go: ").to_owned() }
 }
 
-fn is_hash(text: &str) -> bool {
+pub(super) fn is_hash(text: &str) -> bool {
     text.len() >= 7 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 

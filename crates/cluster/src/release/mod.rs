@@ -72,6 +72,12 @@ impl Environment {
             interrupted: CancellationToken::new(),
         })
     }
+
+    /// The files of this name on `$PATH`, whether they are there or not. An empty entry means the working directory, from which nothing is
+    /// run unasked.
+    fn on_path(&self, name: &str) -> impl Iterator<Item = PathBuf> {
+        std::env::split_paths(&self.path).filter(|directory| directory.is_absolute()).map(move |directory| directory.join(name))
+    }
 }
 
 /// The user's cache directory of this program.

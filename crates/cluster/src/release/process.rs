@@ -24,19 +24,15 @@ pub(super) struct Output {
 /// Why a program gave no usable output.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ProcessError {
-    /// There is no such program.
     #[error("{0} is not installed")]
     NotInstalled(String),
-    /// It could not be run.
     #[error("cannot run {program}: {}", io_reason(.error))]
     Io { program: String, error: std::io::Error },
-    /// It was killed when its time limit was exceeded.
     #[error("{program} did not respond within {:.0} s", .after.as_secs_f64().ceil())]
     TimedOut { program: String, after: Duration },
     /// It was killed because its observer had enough.
     #[error("{0} was interrupted")]
     Interrupted(String),
-    /// It exited with an error.
     #[error("{program} failed: {reason}")]
     Failed { program: String, reason: String },
 }
@@ -48,41 +44,21 @@ const BUSY_RETRIES_MAX: usize = 50;
 /// How much of a program's output is kept.
 const KEPT_BYTES: u64 = 1024 * 1024;
 
-/// A program that is running.
-pub(super) struct Running<'run> {
-    started: Instant,
-    stderr: &'run File,
-}
-
-impl Running<'_> {
-    pub(super) fn elapsed(&self) -> Duration {
-        self.started.elapsed()
+/// How many lines a running program has written to a file.
+pub(super) fn count_lines(file: &File) -> usize {
+    // Read by position: the program writes where the shared cursor is.
+    let (mut buffer, mut position, mut lines) = ([0; 16 * 1024], 0, 0);
+    while let Ok(read @ 1..) = file.read_at(&mut buffer, position) {
+        lines += buffer.iter().take(read).filter(|byte| **byte == b'\n').count();
+        position += read as u64;
     }
-
-    /// How many lines it has written to its standard error.
-    pub(super) fn error_lines(&self) -> usize {
-        // Read by position: the program writes where the shared cursor is.
-        let (mut buffer, mut position, mut lines) = ([0; 16 * 1024], 0, 0);
-        while let Ok(read @ 1..) = self.stderr.read_at(&mut buffer, position) {
-            lines += buffer.iter().take(read).filter(|byte| **byte == b'\n').count();
-            position += read as u64;
-        }
-        lines
-    }
+    lines
 }
 
-/// Runs a program to its end, or kills it and its children when the time limit is exceeded.
-pub(super) fn run(command: Command, limit: Duration) -> Result<Output, ProcessError> {
-    run_observed(command, limit, |_| true)
-}
-
-/// Like [`run`], and asks `is_wanted` many times a second whether the program may go on.
-pub(super) fn run_observed(
-    mut command: Command,
-    limit: Duration,
-    mut is_wanted: impl FnMut(&Running<'_>) -> bool,
-) -> Result<Output, ProcessError> {
-    let program = program_name(&command);
+/// Runs a program to its end, or kills it and its children when the time limit is exceeded. `may_go_on` is called many times a
+/// second, with the file of its standard error.
+pub(super) fn run(command: &mut Command, limit: Duration, may_go_on: &mut dyn FnMut(&File) -> bool) -> Result<Output, ProcessError> {
+    let program = program_name(command);
     let failed = |error: std::io::Error| match error.kind() {
         std::io::ErrorKind::NotFound => ProcessError::NotInstalled(program.clone()),
         _ => ProcessError::Io { program: program.clone(), error },
@@ -91,13 +67,13 @@ pub(super) fn run_observed(
     let (mut stdout, mut stderr) = (tempfile::tempfile().map_err(failed)?, tempfile::tempfile().map_err(failed)?);
     command.stdin(Stdio::null()).process_group(0).env("LC_ALL", "C");
     command.stdout(stdout.try_clone().map_err(failed)?).stderr(stderr.try_clone().map_err(failed)?);
-    let mut child = spawn(&mut command).map_err(failed)?;
+    let mut child = spawn(command).map_err(failed)?;
     let started = Instant::now();
     let status = loop {
         if let Some(status) = child.try_wait().map_err(failed)? {
             break status;
         }
-        let is_interrupted = !is_wanted(&Running { started, stderr: &stderr });
+        let is_interrupted = !may_go_on(&stderr);
         if is_interrupted || started.elapsed() >= limit {
             if let Ok(group) = i32::try_from(child.id()) {
                 // It may have ended just now.
@@ -126,9 +102,9 @@ fn spawn(command: &mut Command) -> std::io::Result<Child> {
 }
 
 /// Like [`run`], but an exit code other than 0 is an error.
-pub(super) fn run_checked(command: Command, limit: Duration) -> Result<String, ProcessError> {
-    let program = program_name(&command);
-    let output = run(command, limit)?;
+pub(super) fn run_checked(command: &mut Command, limit: Duration) -> Result<String, ProcessError> {
+    let program = program_name(command);
+    let output = run(command, limit, &mut |_| true)?;
     if output.status.success() {
         return Ok(output.stdout);
     }
@@ -154,13 +130,13 @@ mod tests {
     use std::process::Command;
     use std::time::Duration;
 
-    use super::{ProcessError, run, run_checked, run_observed};
+    use super::{ProcessError, count_lines, run, run_checked};
 
     #[test]
     fn the_output_of_a_program_is_returned() {
         let mut command = Command::new("sh");
         command.args(["-c", "echo out; echo err >&2; exit 3"]);
-        let output = run(command, Duration::from_secs(30)).unwrap();
+        let output = run(&mut command, Duration::from_secs(30), &mut |_| true).unwrap();
         assert_eq!((output.status.code(), output.stdout.as_str(), output.stderr.as_str()), (Some(3), "out\n", "err\n"));
     }
 
@@ -168,8 +144,8 @@ mod tests {
     fn a_failure_names_the_last_line() {
         let mut command = Command::new("sh");
         command.args(["-c", "echo first >&2; echo last >&2; exit 1"]);
-        assert_eq!(run_checked(command, Duration::from_secs(30)).unwrap_err().to_string(), "sh failed: last");
-        let none = run_checked(Command::new("no-such-program-here"), Duration::from_secs(30)).unwrap_err();
+        assert_eq!(run_checked(&mut command, Duration::from_secs(30)).unwrap_err().to_string(), "sh failed: last");
+        let none = run_checked(&mut Command::new("no-such-program-here"), Duration::from_secs(30)).unwrap_err();
         assert_eq!(none.to_string(), "no-such-program-here is not installed");
     }
 
@@ -177,14 +153,16 @@ mod tests {
     fn the_time_limit_ends_children_too() {
         let mut command = Command::new("sh");
         command.args(["-c", "sleep 600 & wait"]);
-        assert!(run(command, Duration::from_millis(50)).is_err_and(|error| matches!(error, ProcessError::TimedOut { .. })));
+        assert!(
+            run(&mut command, Duration::from_millis(50), &mut |_| true).is_err_and(|error| matches!(error, ProcessError::TimedOut { .. }))
+        );
     }
 
     #[test]
     fn an_observer_sees_what_is_written_and_may_end_it() {
         let mut command = Command::new("sh");
         command.args(["-c", "echo one >&2; echo two >&2; sleep 600"]);
-        let ended = run_observed(command, Duration::from_secs(600), |running| running.error_lines() < 2);
+        let ended = run(&mut command, Duration::from_secs(600), &mut |stderr| count_lines(stderr) < 2);
         assert!(matches!(ended, Err(ProcessError::Interrupted(_))), "{ended:?}");
     }
 }

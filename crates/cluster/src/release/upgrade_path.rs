@@ -6,20 +6,22 @@ use super::versions::{DOWNGRADES_FROM, may_be_default};
 use super::{EtcdBinary, ReleaseError, Version, install_until, installed, resolve};
 use crate::settings::units::ReleaseLine;
 
-/// A release line on the way.
-struct Line {
-    minor: u16,
-    /// The oldest patch release from which the next line may be entered, and what goes wrong with an older one.
-    leave_from: (u16, &'static str),
+/// The minor versions of the lines that a way may lead through.
+const MINORS: std::ops::RangeInclusive<u16> = 4..=7;
+
+fn line(minor: u16) -> ReleaseLine {
+    ReleaseLine { major: 3, minor }
 }
 
-/// The lines that a way may lead through, the oldest first. The limits are those of etcd's upgrade guides and changelogs.
-const LINES: [Line; 4] = [
-    Line { minor: 4, leave_from: (0, "") },
-    Line { minor: 5, leave_from: (26, "earlier ones can leave members in the store that are not in the cluster") },
-    Line { minor: 6, leave_from: (11, "etcd's guide for 3.7 demands it") },
-    Line { minor: 7, leave_from: (0, "") },
-];
+/// The oldest patch release of a line from which the next line may be entered, and what goes wrong with an older one. The limits are those
+/// of etcd's upgrade guides and changelogs.
+fn leave_from(minor: u16) -> (u16, &'static str) {
+    match minor {
+        5 => (26, "earlier ones can leave members in the store that are not in the cluster"),
+        6 => (11, "etcd's guide for 3.7 demands it"),
+        _ => (0, ""),
+    }
+}
 
 /// The releases that a cluster runs one after the other.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,16 +35,12 @@ pub struct UpgradePath {
 /// There is no supported way.
 #[derive(Debug, thiserror::Error)]
 pub enum UpgradePathError {
-    /// A release is not available.
     #[error("{0}")]
     Release(Box<ReleaseError>),
-    /// A release of a line that is needed is neither installed nor available.
     #[error("the way from {from} to {to} leads through etcd {line}, because etcd skips no release line, and none is available: {error}")]
     NoneOfLine { from: Version, to: Version, line: ReleaseLine, error: Box<ReleaseError> },
-    /// Both are the same.
     #[error("both --from and --to are etcd {0}: name two releases")]
     Same(Version),
-    /// The way begins with the newer one.
     #[error(
         "{from} is newer than {to}: etcd takes an older release only after an upgrade was prepared to be undone. To rehearse the way back, \
          name the older release first: --from {to} --to {from} --back"
@@ -79,21 +77,17 @@ impl UpgradePathError {
 /// When etcd does not support the way, or a release is not available.
 pub fn upgrade_path(from: &str, to: &str, back: bool) -> Result<UpgradePath, UpgradePathError> {
     let (from, to) = (resolve(Some(from))?, resolve(Some(to))?);
-    let between = check(&from.version, &to.version, back)?;
-    let of_line = |line: &Line| {
-        newest_of(line).map_err(|error| {
-            let (from, to) = (from.version.clone(), to.version.clone());
-            UpgradePathError::NoneOfLine { from, to, line: ReleaseLine { major: 3, minor: line.minor }, error: Box::new(error) }
-        })
-    };
-    let between: Vec<EtcdBinary> = between.into_iter().map(of_line).collect::<Result<_, _>>()?;
+    let mut releases = vec![from.clone()];
+    for line in check(&from.version, &to.version, back)? {
+        match newest_of(line) {
+            Ok(binary) => releases.push(binary),
+            Err(error) => return Err(UpgradePathError::NoneOfLine { from: from.version, to: to.version, line, error: Box::new(error) }),
+        }
+    }
     let warnings = warning(&from.version, &to.version).into_iter().collect();
-    let mut releases = vec![from];
-    releases.extend(between);
     releases.push(to);
     if back {
-        let way_back: Vec<_> = releases.iter().rev().skip(1).cloned().collect();
-        releases.extend(way_back);
+        releases.extend(releases.clone().into_iter().rev().skip(1));
     }
     Ok(UpgradePath { releases, warnings })
 }
@@ -102,11 +96,9 @@ pub fn upgrade_path(from: &str, to: &str, back: bool) -> Result<UpgradePath, Upg
 ///
 /// # Errors
 /// When etcd does not support the way.
-fn check(from: &Version, to: &Version, back: bool) -> Result<Vec<&'static Line>, UpgradePathError> {
-    for version in [from, to] {
-        if version.major != 3 || !LINES.iter().any(|line| line.minor == version.minor) {
-            return Err(UpgradePathError::Unsupported(version.clone()));
-        }
+fn check(from: &Version, to: &Version, back: bool) -> Result<Vec<ReleaseLine>, UpgradePathError> {
+    if let Some(unknown) = [from, to].into_iter().find(|version| version.major != 3 || !MINORS.contains(&version.minor)) {
+        return Err(UpgradePathError::Unsupported(unknown.clone()));
     }
     if from == to {
         return Err(UpgradePathError::Same(from.clone()));
@@ -115,29 +107,27 @@ fn check(from: &Version, to: &Version, back: bool) -> Result<Vec<&'static Line>,
         return Err(UpgradePathError::Older { from: from.clone(), to: to.clone() });
     }
     if back && from.minor < to.minor && from.minor + 1 < DOWNGRADES_FROM.minor {
-        let line = |minor| ReleaseLine { major: 3, minor };
         return Err(UpgradePathError::NoWayBack { newer: line(from.minor + 1), older: line(from.minor) });
     }
-    Ok(LINES.iter().filter(|line| from.minor < line.minor && line.minor < to.minor).collect())
+    Ok((from.minor + 1..to.minor).map(line).collect())
 }
 
 /// What speaks against leaving the first release for the next line. The user has named it, so it is used.
 fn warning(from: &Version, to: &Version) -> Option<String> {
-    let line = LINES.iter().find(|line| line.minor == from.minor)?;
-    let (oldest, why) = line.leave_from;
-    (from.minor < to.minor && from.patch < oldest).then(|| {
-        format!("etcd {from} is too old for an upgrade to 3.{}: take 3.{}.{oldest} first, because {why}", line.minor + 1, line.minor)
-    })
+    let (oldest, why) = leave_from(from.minor);
+    let (own, next) = (from.line(), line(from.minor + 1));
+    let is_too_old = from.minor < to.minor && from.patch < oldest;
+    is_too_old.then(|| format!("etcd {from} is too old for an upgrade to {next}: take {own}.{oldest} first, because {why}"))
 }
 
 /// The newest good release of a line that is installed and new enough to go on from; else the newest that can be had, installed now.
-fn newest_of(line: &Line) -> Result<EtcdBinary, ReleaseError> {
-    let name = ReleaseLine { major: 3, minor: line.minor };
-    let is_good = |version: &Version| version.line() == name && version.patch >= line.leave_from.0 && may_be_default(version);
+fn newest_of(line: ReleaseLine) -> Result<EtcdBinary, ReleaseError> {
+    let (oldest, _) = leave_from(line.minor);
+    let is_good = |version: &Version| version.line() == line && version.patch >= oldest && may_be_default(version);
     // The newest come first.
     match installed()?.into_iter().find(|etcd| is_good(&etcd.version)) {
         Some(etcd) => EtcdBinary::at(&etcd.path),
-        None => install_until(&name.to_string(), &CancellationToken::new()),
+        None => install_until(&line.to_string(), &CancellationToken::new()),
     }
 }
 
@@ -186,9 +176,9 @@ mod tests {
 
     #[test]
     fn every_intermediate_release_is_new_enough_and_good() {
-        for line in &LINES {
-            let newest = versions::newest_of(ReleaseLine { major: 3, minor: line.minor }).unwrap();
-            assert!(newest.patch >= line.leave_from.0 && may_be_default(&newest), "{newest}");
+        for minor in MINORS {
+            let newest = versions::newest_of(line(minor)).unwrap();
+            assert!(newest.patch >= leave_from(minor).0 && may_be_default(&newest), "{newest}");
         }
     }
 }

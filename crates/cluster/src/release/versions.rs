@@ -1,5 +1,6 @@
 //! What differs between releases of etcd: which are good, which is the newest, where each can be had.
 
+use itertools::Itertools as _;
 use ticketcd_judge::known_defects::{KnownDefect, Severity, serious_defects};
 
 use super::Version;
@@ -9,15 +10,13 @@ use crate::settings::units::ReleaseLine;
 /// and the first release that does not.
 pub fn known_bad(version: &Version) -> Option<String> {
     let serious = serious_defects(&version.to_string());
-    let names =
-        |severity| serious.iter().filter(|defect| defect.severity == severity).map(|defect| defect.name).collect::<Vec<_>>().join(", ");
+    let names = |severity| serious.iter().filter(|defect| defect.severity == severity).map(|defect| defect.name).join(", ");
     let effects = [(Severity::LosesData, "can lose data or let members differ"), (Severity::StaleReads, "can serve stale reads")];
     let effects = effects.map(|(severity, effect)| (names(severity), effect));
-    let effects: Vec<_> =
-        effects.iter().filter(|(names, _)| !names.is_empty()).map(|(names, effect)| format!("{effect} ({names})")).collect();
+    let effects = effects.iter().filter(|(names, _)| !names.is_empty()).map(|(names, effect)| format!("{effect} ({names})")).join(" and ");
     let fixed = serious.iter().filter_map(|defect| fixed_by(defect, version)).max();
     let fixed = fixed.map(|fixed| format!("; {fixed} is the first release without that")).unwrap_or_default();
-    (!serious.is_empty()).then(|| format!("{}{fixed}", effects.join(" and ")))
+    (!serious.is_empty()).then(|| format!("{effects}{fixed}"))
 }
 
 /// The first release without a defect that a cluster of this release can move to.
@@ -43,6 +42,11 @@ pub(super) fn newest_of(line: ReleaseLine) -> Option<Version> {
 /// Whether a version may be chosen when none was asked for: a release of a line that is supported, without a serious known defect.
 pub fn may_be_default(version: &Version) -> bool {
     version.pre_release.is_none() && NEWEST.iter().any(|newest| newest.line() == version.line()) && known_bad(version).is_none()
+}
+
+/// Whether a version is the wanted one or, when none is given, may be a default.
+pub(super) fn is_wanted(version: &Version, wanted: Option<&Version>) -> bool {
+    wanted.map_or_else(|| may_be_default(version), |wanted| wanted == version)
 }
 
 /// The suites of Debian that may have a version, the likeliest first. Testing moves on: it is asked what it has.
