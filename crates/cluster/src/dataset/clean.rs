@@ -3,7 +3,7 @@
 use ticketcd_judge::history::request::{AnswerBody, Delete, Range, Request};
 use ticketcd_judge::model::Keyspace;
 
-use super::{DatasetError, Progress, READ, Seeder, Target, count};
+use super::{DatasetError, Progress, READ, Seeder, Target};
 use crate::etcd::Misfit;
 use crate::etcd::audit::successor;
 
@@ -19,6 +19,7 @@ pub async fn clean(keys: &Keyspace, target: &Target, mut progress: impl FnMut(Pr
     if keys.prefix().is_empty() {
         return Err(DatasetError::NoPrefix);
     }
+    let count = |what, keys: i64| usize::try_from(keys).map_err(|_| DatasetError::Malformed { what, misfit: Misfit::Count });
     let mut seeder = Seeder::new(target, 0);
     let removing = async {
         let page = Range { limit: PAGE_KEYS, keys_only: true, ..keys.everything() };

@@ -2,7 +2,7 @@
 //!
 //! Every user and every event has a random stream of its own, so that a larger shop begins with the smaller one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use rand::{Rng, RngExt};
@@ -200,19 +200,15 @@ fn date(random: &mut ChaCha8Rng) -> String {
 }
 
 /// The words an event is found by: those of its name and its description, each once, in lower case.
-fn words(event: &EventRecord) -> Vec<String> {
+fn words(event: &EventRecord) -> BTreeSet<String> {
     let text = format!("{} {}", event.name, event.description).to_lowercase();
     let long_enough = |word: &&str| word.chars().count() >= WORD_LETTERS_MIN;
-    let mut words: Vec<String> = text.split(|letter: char| !letter.is_alphanumeric()).filter(long_enough).map(str::to_owned).collect();
-    words.sort_unstable();
-    words.dedup();
-    words
+    text.split(|letter: char| !letter.is_alphanumeric()).filter(long_enough).map(str::to_owned).collect()
 }
 
 /// One of a list. The range is of a fixed width, so that every machine draws alike.
-fn pick<'word, const COUNT: usize>(random: &mut ChaCha8Rng, list: &[&'word str; COUNT]) -> &'word str {
-    let index = random.random_range(0..u32::try_from(COUNT).unwrap_or(u32::MAX));
-    list.get(index as usize).copied().unwrap_or_default()
+fn pick(random: &mut ChaCha8Rng, list: &[&'static str]) -> &'static str {
+    list[random.random_range(0..list.len() as u32) as usize]
 }
 
 #[cfg(test)]

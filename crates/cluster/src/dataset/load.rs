@@ -62,8 +62,8 @@ pub async fn load(
         // Removing the dataset removes the marker, and no batch is written without it.
         let (_, created) = Marker::read(&mut seeder, &dataset.keys).await?.ok_or(DatasetError::Removed)?;
         let loaded = write_all(dataset, target, created, options.workers.max(1), progress).await?;
-        Marker::of(dataset, true).write(&mut seeder, &dataset.keys, created).await?;
-        Ok::<_, DatasetError>(loaded)
+        let is_marked = Marker::of(dataset, true).put(&mut seeder, &dataset.keys, created).await?;
+        if is_marked { Ok(loaded) } else { Err(DatasetError::Removed) }
     };
     let loaded = loaded.await;
     seeder.close().await;
@@ -72,18 +72,17 @@ pub async fn load(
 
 /// Checks that the prefix is empty or holds this dataset, and writes the marker.
 async fn prepare(seeder: &mut Seeder, dataset: &Dataset, target: &Target, force: bool) -> Result<(), DatasetError> {
-    let marker = Marker::of(dataset, false);
     let everything = request::Range { count_only: true, ..dataset.keys.everything() };
-    let (_, mut found) = seeder.range(everything.clone()).await?;
-    if force && dataset.keys.prefix().is_empty() {
-        found.count = 0;
-    } else if force && found.count > 0 {
+    let (_, found) = seeder.range(everything.clone()).await?;
+    if force && found.count > 0 && !dataset.keys.prefix().is_empty() {
         clean(&dataset.keys, target, |_| ()).await?;
-        found.count = 0;
     }
-    let there = if found.count == 0 { marker.claim(seeder, &dataset.keys).await? } else { Marker::read(seeder, &dataset.keys).await? };
-    let what = match there {
-        Some((there, _)) if there.is_of_same(&marker) => return Ok(()),
+    if force || found.count == 0 {
+        // When two load at the same time, the marker of the first stays.
+        Marker::of(dataset, false).put(seeder, &dataset.keys, 0).await?;
+    }
+    let what = match Marker::read(seeder, &dataset.keys).await? {
+        Some((there, _)) if there == Marker::of(dataset, there.complete) => return Ok(()),
         Some((there, _)) => there.describe(),
         None => "not written by this program".to_owned(),
     };
@@ -194,20 +193,19 @@ fn absent<'entry>(entries: &[&'entry Entry], responses: &[TxnAnswer]) -> Result<
 
 /// Cuts entries into batches that etcd takes.
 fn batches(entries: &[Entry]) -> Vec<Range<usize>> {
-    let mut batches = Vec::new();
-    let (mut start, mut bytes) = (0, 0);
+    let mut batches: Vec<Range<usize>> = Vec::new();
+    let mut bytes = 0;
     for (index, entry) in entries.iter().enumerate() {
         // The key is sent three times: in the guard and in both branches.
         let size = 3 * entry.key.len() + entry.value.len();
-        let full = index - start == BATCH_OPERATIONS_MAX || bytes + size > BATCH_BYTES_MAX;
-        if full && index > start {
-            batches.push(start..index);
-            (start, bytes) = (index, 0);
-        }
         bytes += size;
-    }
-    if start < entries.len() {
-        batches.push(start..entries.len());
+        match batches.last_mut() {
+            Some(batch) if batch.len() < BATCH_OPERATIONS_MAX && bytes <= BATCH_BYTES_MAX => batch.end += 1,
+            _ => {
+                batches.push(index..index + 1);
+                bytes = size;
+            }
+        }
     }
     batches
 }

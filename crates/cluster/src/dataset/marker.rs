@@ -8,12 +8,13 @@ use ticketcd_judge::model::Keyspace;
 
 use super::{Dataset, DatasetError, Seeder};
 use crate::etcd::{CallError, RecordingClient};
+use crate::settings::types;
 use crate::shop::{self, get, json, put};
 
 const FORMAT: u32 = 1;
 
 /// The value of `meta:dataset`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(PartialEq, Serialize, Deserialize)]
 pub struct Marker {
     format: u32,
     seed: u64,
@@ -22,28 +23,14 @@ pub struct Marker {
     ticket_types: u8,
     stock_min: u32,
     stock_max: u32,
-    complete: bool,
+    pub complete: bool,
 }
 
 impl Marker {
     /// The marker of a dataset that is complete, or is being written.
     pub fn of(dataset: &Dataset, complete: bool) -> Self {
-        let spec = &dataset.spec;
-        Self {
-            format: FORMAT,
-            seed: dataset.seed,
-            users: spec.users,
-            events: spec.events,
-            ticket_types: spec.ticket_types,
-            stock_min: spec.stock.min,
-            stock_max: spec.stock.max,
-            complete,
-        }
-    }
-
-    /// Whether both are of the same dataset, complete or not.
-    pub fn is_of_same(&self, other: &Self) -> bool {
-        Self { complete: other.complete, ..self.clone() } == *other
+        let types::Dataset { users, events, ticket_types, stock, .. } = dataset.spec;
+        Self { format: FORMAT, seed: dataset.seed, users, events, ticket_types, stock_min: stock.min, stock_max: stock.max, complete }
     }
 
     /// Its content, for people.
@@ -52,35 +39,15 @@ impl Marker {
         format!("{state} of {} users and {} events, seed {}", self.users, self.events, self.seed)
     }
 
-    /// A marker as it is kept. None when this is none that can be read.
-    pub fn parse(value: &[u8]) -> Option<Self> {
-        serde_json::from_slice(value).ok()
-    }
-
     /// Reads the marker under a prefix, and the revision at which it was created: a marker that was removed and written again has another.
     /// `None` when there is none, or none that can be read.
     pub async fn read(seeder: &mut Seeder, keys: &Keyspace) -> Result<Option<(Self, Revision)>, DatasetError> {
         let (_, found) = seeder.range(get(key(keys))).await?;
-        Ok(found.kvs.first().and_then(|kv| Some((Self::parse(kv.value.as_bytes())?, kv.create_revision))))
-    }
-
-    /// Writes the first marker, unless there is one. Returns the current one: another loader's, when two load at
-    /// the same time.
-    pub async fn claim(&self, seeder: &mut Seeder, keys: &Keyspace) -> Result<Option<(Self, Revision)>, DatasetError> {
-        self.put(seeder, keys, 0).await?;
-        Self::read(seeder, keys).await
-    }
-
-    /// Writes the marker over the one that was created at a revision.
-    ///
-    /// # Errors
-    /// When that one is not there any more: the dataset was removed meanwhile.
-    pub async fn write(&self, seeder: &mut Seeder, keys: &Keyspace, created: Revision) -> Result<(), DatasetError> {
-        if self.put(seeder, keys, created).await? { Ok(()) } else { Err(DatasetError::Removed) }
+        Ok(found.kvs.first().and_then(|kv| Some((serde_json::from_slice(kv.value.as_bytes()).ok()?, kv.create_revision))))
     }
 
     /// Writes the marker if the one that is there was created at this revision; 0: if there is none. Returns whether it did.
-    async fn put(&self, seeder: &mut Seeder, keys: &Keyspace, created: Revision) -> Result<bool, DatasetError> {
+    pub async fn put(&self, seeder: &mut Seeder, keys: &Keyspace, created: Revision) -> Result<bool, DatasetError> {
         let put = put(key(keys), json(self));
         let txn = Txn { guards: vec![shop::created(key(keys), created)], success: vec![TxnOp::Put(put)], failure: Vec::new() };
         let answer = seeder.request("write the dataset's marker", &Request::Txn(txn)).await?;
@@ -98,7 +65,8 @@ pub fn key(keys: &Keyspace) -> Blob {
 pub async fn unfinished(keys: &Keyspace, caller: &mut RecordingClient) -> Option<String> {
     let answer = CallError::answer(caller.call(Purpose::Seed, &[], Request::Range(get(key(keys)))).await).ok()?;
     let AnswerBody::Range(found) = answer.body else { return None };
-    let marker = found.kvs.first().and_then(|kv| Marker::parse(kv.value.as_bytes())).filter(|marker| !marker.complete)?;
+    let marker =
+        found.kvs.first().and_then(|kv| serde_json::from_slice::<Marker>(kv.value.as_bytes()).ok()).filter(|marker| !marker.complete)?;
     let Marker { seed, users, events, ticket_types, stock_min, stock_max, .. } = marker;
     Some(format!(
         "under the prefix {prefix:?} there is only {}: its load was cut off, or is still under way. This command writes the rest, with the \

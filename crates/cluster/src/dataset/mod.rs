@@ -192,11 +192,3 @@ impl Seeder {
         self.caller.close().await;
     }
 }
-
-/// A number of keys in an answer.
-///
-/// # Errors
-/// When it is negative.
-fn count(what: &'static str, keys: i64) -> Result<usize, DatasetError> {
-    usize::try_from(keys).map_err(|_| DatasetError::Malformed { what, misfit: Misfit::Count })
-}

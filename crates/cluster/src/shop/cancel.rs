@@ -15,13 +15,13 @@
 //! **Cost.** Two round trips: the prices that were paid are in the array and nowhere else. A conflict costs one more, for
 //! the failure branch reads the same keys. A cancellation without an answer is never tried again.
 
-use ticketcd_judge::history::annotation::{CancelPlaced, OrderOutcome, Purpose};
-use ticketcd_judge::history::{Nanos, OrderKey};
+use ticketcd_judge::history::annotation::{CancelPlaced, OrderOutcome, Purpose, RejectionCause};
+use ticketcd_judge::history::{Blob, Nanos, OrderKey};
 use ticketcd_judge::model::Cents;
-use ticketcd_judge::model::records::{Purchase, PurchasedTicket, Shard, parse_purchases};
+use ticketcd_judge::model::records::{Purchase, PurchasedTicket, parse_purchases};
 
-use super::purchase::refusal::Refusal;
-use super::purchase::stock::{Part, ReadError, Stock, fetch, reads_with_parts};
+use super::purchase::refusal::rejected;
+use super::purchase::stock::{ReadError, Stock, fetch, reads_with_parts};
 use super::purchase::write::{Change, append, change, guarded, price_of};
 use super::purchase::{Answered, PurchaseResult, RetryPolicy, Sale, StockCache, send};
 use super::{Order, Shop, json, put};
@@ -60,33 +60,24 @@ pub struct Cancelling(pub RetryPolicy);
 impl Cancelling {
     /// Cancels the order. `Sold` means that the cancellation was applied; the amount paid is then negative.
     pub async fn cancel(&self, shop: &Shop, caller: &mut RecordingClient, cache: &mut StockCache, cancel: &Cancel) -> PurchaseResult {
-        let mut attempts = 0;
-        let cancelled = self.attempt(shop, caller, cache, cancel, &mut attempts).await;
-        PurchaseResult::new(cancelled, attempts)
-    }
-
-    async fn attempt(
-        &self,
-        shop: &Shop,
-        caller: &mut RecordingClient,
-        cache: &mut StockCache,
-        cancel: &Cancel,
-        attempts: &mut u32,
-    ) -> Result<Sale, OrderOutcome> {
         cache.forget_cancelled(&cancel.order.event);
         let reads = || reads_with_parts(&shop.keys, &cancel.order.event, &cancel.order.user);
-        let mut answers = fetch(caller, Purpose::Cancel, reads(), true).await?;
-        while *attempts < self.0.attempts_max {
-            self.0.back_off(*attempts, cache).await;
-            let (changes, paid) = work_out(shop, &Stock::parse(&shop.keys, &answers)?, cancel)?;
-            *attempts += 1;
-            // The failure branch reads what the next attempt needs.
-            match send(caller, Purpose::Cancel, cancel.key, guarded(changes, reads())).await? {
-                Answered::Applied(revision) => return Ok(Sale { revision, paid }),
-                Answered::Conflict(now) => answers = now,
+        let mut attempts = 0;
+        let cancelling = async {
+            let mut answers = fetch(caller, Purpose::Cancel, reads(), true).await?;
+            while attempts < self.0.attempts_max {
+                self.0.back_off(attempts, cache).await;
+                let (changes, paid) = work_out(shop, &Stock::parse(&shop.keys, &answers)?, cancel)?;
+                attempts += 1;
+                // The failure branch reads what the next attempt needs.
+                match send(caller, Purpose::Cancel, cancel.key, guarded(changes, reads())).await? {
+                    Answered::Applied(revision) => return Ok(Sale { revision, paid }),
+                    Answered::Conflict(now) => answers = now,
+                }
             }
-        }
-        Err(OrderOutcome::Conflict)
+            Err(OrderOutcome::Conflict)
+        };
+        PurchaseResult::new(cancelling.await, attempts)
     }
 }
 
@@ -94,22 +85,25 @@ impl Cancelling {
 fn work_out(shop: &Shop, stock: &Stock, cancel: &Cancel) -> Result<(Vec<Change>, Cents), OrderOutcome> {
     let order = &cancel.order;
     let bought = tickets_of(shop, stock, cancel)?;
+    let missing = |key: &Blob| rejected(RejectionCause::NotFound, format!("{} does not exist", key.to_text()));
+    let overflow = || rejected(RejectionCause::Overflow, "a count or an amount overflows");
     let event_key = shop.keys.event(&order.event);
-    let mut event = stock.event.clone().ok_or_else(|| Refusal::NoStock(event_key.to_text()))?;
+    let mut event = stock.event.clone().ok_or_else(|| missing(&event_key))?;
     let left = event.value.current_quantity;
     let (mut changes, mut lines) = (Vec::new(), Vec::new());
     for line in bought {
-        line.price.ok_or(Refusal::NoPrice)?;
-        let more = |quantity: i64| quantity.checked_add(line.quantity).ok_or(Refusal::Overflow);
-        let parts: Vec<&Part> = stock.parts.iter().filter(|part| part.kind == line.kind).collect();
+        // Data of the original project has none.
+        line.price.ok_or_else(|| rejected(RejectionCause::UnreadableValue, "the price paid for the order is not recorded"))?;
+        let more = |quantity: i64| quantity.checked_add(line.quantity).ok_or_else(overflow);
+        let parts: Vec<_> = stock.parts_of(&line.kind).collect();
         // Any part is correct. Cancellations are spread over the parts to avoid conflicts.
         let turn = (cancel.key.buyer.wrapping_add(cancel.key.sequence) as usize).checked_rem(parts.len());
-        if let Some(part) = turn.map(|turn| parts[turn]) {
-            let key = shop.keys.shard(&order.event, &part.kind, part.number);
-            changes.push((put(key, json(&Shard { current_quantity: more(part.left)? })), part.mod_revision));
+        if let Some(mut part) = turn.map(|turn| parts[turn].clone()) {
+            part.left = more(part.left)?;
+            changes.push(part.change(&shop.keys, &order.event));
         } else {
             let key = shop.keys.ticket(&order.event, &line.kind);
-            let mut ticket = stock.ticket(&line.kind).ok_or_else(|| Refusal::NoStock(key.to_text()))?.clone();
+            let mut ticket = stock.tickets.get(&line.kind).ok_or_else(|| missing(&key))?.clone();
             ticket.value.current_quantity = more(ticket.value.current_quantity)?;
             event.value.current_quantity = more(event.value.current_quantity)?;
             changes.push(change(key, &mut ticket));
@@ -119,25 +113,26 @@ fn work_out(shop: &Shop, stock: &Stock, cancel: &Cancel) -> Result<(Vec<Change>,
     if event.value.current_quantity != left {
         changes.push(change(event_key, &mut event));
     }
-    let paid = price_of(&lines).ok_or(Refusal::Overflow)?;
+    let paid = price_of(&lines).map_err(|_| overflow())?;
     let (id, cancels) = (Some(shop.order_id(cancel.key)), Some(shop.order_id(order.key)));
     let element = Purchase { id, date: shop.date.to_string(), tickets: lines, cancels };
-    let purchases = append(stock.purchases.value.as_bytes(), json(&element).as_bytes()).ok_or(Refusal::NoArray)?;
+    let purchases = append(stock.purchases.value.as_bytes(), json(&element).as_bytes())?;
     changes.push((put(shop.keys.purchase(&order.user, &order.event), purchases), stock.purchases.mod_revision));
     Ok((changes, paid))
 }
 
 /// The tickets of the order, if it is entered and not cancelled.
 fn tickets_of(shop: &Shop, stock: &Stock, cancel: &Cancel) -> Result<Vec<PurchasedTicket>, OrderOutcome> {
+    let no_order = || rejected(RejectionCause::NotFound, "there is no such order");
     if stock.purchases.mod_revision == 0 {
-        return Err(Refusal::NoOrder.into());
+        return Err(no_order());
     }
     let key = || shop.keys.purchase(&cancel.order.user, &cancel.order.event).to_text();
     let purchases = parse_purchases(stock.purchases.value.as_bytes()).map_err(|source| ReadError::Json { key: key(), source })?;
     let id = shop.order_id(cancel.order.key);
     if purchases.iter().any(|purchase| purchase.cancels.as_ref() == Some(&id)) {
-        return Err(Refusal::AlreadyCancelled.into());
+        return Err(rejected(RejectionCause::Cancelled, "it is already cancelled"));
     }
     let bought = purchases.into_iter().find(|purchase| purchase.id.as_ref() == Some(&id));
-    Ok(bought.ok_or(Refusal::NoOrder)?.tickets)
+    Ok(bought.ok_or_else(no_order)?.tickets)
 }

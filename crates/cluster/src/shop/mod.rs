@@ -9,10 +9,11 @@ mod requests;
 
 pub use cancel::{Cancel, Cancelling};
 pub use purchase::{ActiveStrategy, Checkout, PurchaseResult, RetryPolicy, StockCache, StrategyContext, StrategyError, Supervision};
-pub use requests::{created, get, json, put, scan, unchanged};
+pub use requests::{created, delete, get, json, put, scan, unchanged};
 
 use std::sync::Arc;
 
+use itertools::Itertools;
 use ticketcd_judge::history::annotation::OrderPlaced;
 use ticketcd_judge::history::{Nanos, OrderId, OrderKey};
 use ticketcd_judge::model::Keyspace;
@@ -99,12 +100,11 @@ impl Order {
 
     /// What is wrong with the order itself, independently of the stock.
     pub fn fault(&self) -> Option<&'static str> {
-        let repeated = || self.items.iter().enumerate().any(|(at, (kind, _))| self.items.iter().take(at).any(|(other, _)| other == kind));
         if self.items.is_empty() {
             Some("it asks for nothing")
         } else if self.items.iter().any(|(_, quantity)| *quantity <= 0) {
             Some("it asks for a quantity below one")
-        } else if repeated() {
+        } else if self.items.iter().tuple_combinations().any(|((kind, _), (other, _))| kind == other) {
             Some("it names a ticket type twice")
         } else {
             None

@@ -1,6 +1,6 @@
 //! The reads, writes, guards and values that most requests consist of.
 
-use ticketcd_judge::history::request::{Guard, GuardTarget, Put, Range, Relation, prefix_end};
+use ticketcd_judge::history::request::{Delete, Guard, GuardTarget, Put, Range, Relation, prefix_end};
 use ticketcd_judge::history::{Blob, Revision};
 
 /// The read of one key.
@@ -16,6 +16,11 @@ pub fn scan(prefix: Blob) -> Range {
 /// A write without a lease.
 pub fn put(key: Blob, value: Blob) -> Put {
     Put { key, value, ..Put::default() }
+}
+
+/// The deletion of what a read would find.
+pub fn delete(Range { key, range_end, .. }: Range) -> Delete {
+    Delete { key, range_end, ..Delete::default() }
 }
 
 /// The key's last write is still the one of this revision; with 0, the key does not exist.

@@ -7,13 +7,13 @@ use rand_chacha::ChaCha8Rng;
 use rustc_hash::FxHashMap;
 use ticketcd_judge::history::annotation::{OrderOutcome, Purpose};
 use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::request::{Answer, AnswerBody, Request, Txn, TxnAnswer, TxnOp};
+use ticketcd_judge::history::request::{Answer, AnswerBody, Request, Txn, TxnAnswer};
 use ticketcd_judge::history::{OrderKey, Revision};
 use ticketcd_judge::model::Cents;
 
-use super::refusal::Refusal;
+use super::refusal::refused;
 use super::session::Session;
-use super::stock::{Stock, fetch, reads};
+use super::stock::{Stock, fetch, reads, reads_with_parts};
 use crate::etcd::{CallError, RecordingClient};
 use crate::settings::units::Span;
 use crate::shop::{Order, Shop};
@@ -29,7 +29,7 @@ pub struct PurchaseResult {
 }
 
 /// An order that was carried out.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 pub struct Sale {
     /// The revision of the transaction that entered the purchase.
     pub revision: Revision,
@@ -45,6 +45,9 @@ impl PurchaseResult {
     }
 }
 
+/// What an order writes, or the outcome that it ends with.
+type Decision<T> = Result<T, OrderOutcome>;
+
 /// An order that is being bought.
 pub struct Checkout<'a> {
     pub shop: &'a Shop,
@@ -54,6 +57,8 @@ pub struct Checkout<'a> {
     pub order: &'a Order,
     /// Writing transactions sent for the order.
     pub attempts: u32,
+    /// Whether the stock is read with the parts that it may be split into.
+    pub reads_parts: bool,
     /// Whether the remembered stock was read for this order, as it was at that moment.
     is_current: bool,
     /// Whether the next read must show the stock as it is then.
@@ -72,18 +77,7 @@ pub enum Answered {
 impl<'a> Checkout<'a> {
     pub fn new(shop: &'a Shop, caller: &'a mut RecordingClient, cache: &'a mut StockCache, order: &'a Order) -> Self {
         let reads_latest = !caller.reads_may_be_stale();
-        Self { shop, caller, cache, order, attempts: 0, is_current: false, reads_latest }
-    }
-
-    /// The stock as the buyer remembers it, or else as it is read.
-    ///
-    /// # Errors
-    /// When it cannot be read.
-    pub async fn stock(&mut self) -> Result<Stock, OrderOutcome> {
-        match self.cache.take(&self.order.event) {
-            Some(stock) => Ok(stock),
-            None => self.read().await,
-        }
+        Self { shop, caller, cache, order, attempts: 0, reads_parts: false, is_current: false, reads_latest }
     }
 
     /// Reads the stock: one round trip.
@@ -91,14 +85,8 @@ impl<'a> Checkout<'a> {
     /// # Errors
     /// When it cannot be read.
     pub async fn read(&mut self) -> Result<Stock, OrderOutcome> {
-        self.read_with(reads(&self.shop.keys, &self.order.event, &[&self.order.user])).await
-    }
-
-    /// The same by other reads.
-    ///
-    /// # Errors
-    /// When it cannot be read.
-    pub async fn read_with(&mut self, reads: Vec<TxnOp>) -> Result<Stock, OrderOutcome> {
+        let (keys, Order { event, user, .. }) = (&self.shop.keys, self.order);
+        let reads = if self.reads_parts { reads_with_parts(keys, event, user) } else { reads(keys, event, &[user]) };
         let answers = fetch(self.caller, Purpose::Purchase, reads, self.reads_latest).await?;
         self.is_current = self.reads_latest;
         Ok(Stock::parse(&self.shop.keys, &answers)?)
@@ -120,23 +108,27 @@ impl<'a> Checkout<'a> {
         Sale { revision, paid }
     }
 
-    /// Takes a decision that was made on this stock. A guard detects a stale stock, but a refusal has no guard: unless the stock is current
-    /// there is no decision yet, and the order must be decided again on another read.
+    /// Works out the next attempt from the stock as the buyer remembers it, or else as it is read, and pauses after a conflict. A guard
+    /// detects a stale stock, but a refusal has no guard: unless the stock is current, the order is decided again on another read.
     ///
     /// # Errors
-    /// The refusal, if it is final.
-    pub fn accept<T>(&mut self, decision: Result<T, OrderOutcome>, stock: Stock) -> Result<Option<T>, OrderOutcome> {
-        match decision {
-            Ok(write) => Ok(Some(write)),
-            Err(outcome) if self.is_current => {
-                self.cache.put(&self.order.event, stock);
-                Err(outcome)
-            }
-            Err(_) => {
-                self.reads_latest = true;
-                Ok(None)
+    /// The refusal, once it is final; a conflict when no attempt is left.
+    pub async fn decide<T>(&mut self, retries: RetryPolicy, mut work_out: impl FnMut(&Stock) -> Decision<T>) -> Decision<T> {
+        while self.attempts < retries.attempts_max {
+            let stock = if let Some(stock) = self.cache.take(&self.order.event) { stock } else { self.read().await? };
+            match work_out(&stock) {
+                Ok(write) => {
+                    retries.back_off(self.attempts, self.cache).await;
+                    return Ok(write);
+                }
+                Err(outcome) if self.is_current => {
+                    self.cache.put(&self.order.event, stock);
+                    return Err(outcome);
+                }
+                Err(_) => self.reads_latest = true,
             }
         }
+        Err(OrderOutcome::Conflict)
     }
 
     /// Sends a transaction that buys something for the order.
@@ -158,7 +150,7 @@ pub async fn send(caller: &mut RecordingClient, purpose: Purpose, order: OrderKe
         CallOutcome::Ok(Answer { revision, body: AnswerBody::Txn { succeeded: true, .. }, .. }) => Ok(Answered::Applied(revision)),
         CallOutcome::Ok(Answer { body: AnswerBody::Txn { responses, .. }, .. }) => Ok(Answered::Conflict(responses)),
         CallOutcome::Ok(_) | CallOutcome::Unknown { .. } => Err(OrderOutcome::Unknown),
-        CallOutcome::Refused { code, message } => Err(Refusal::from(CallError { code, message }).into()),
+        CallOutcome::Refused { code, message } => Err(refused(&CallError { code, message })),
     }
 }
 
@@ -217,11 +209,6 @@ impl StockCache {
             session.end(caller).await;
         }
     }
-
-    /// A number drawn evenly from 0 to 1.
-    pub fn jitter(&mut self) -> f64 {
-        self.random.random()
-    }
 }
 
 /// The longest pause, as a multiple of the first.
@@ -245,7 +232,7 @@ impl RetryPolicy {
     /// Pauses after this number of conflicts, for a random time.
     pub async fn back_off(&self, conflicts: u32, cache: &mut StockCache) {
         if conflicts > 0 {
-            tokio::time::sleep(self.pause(conflicts, cache.jitter())).await;
+            tokio::time::sleep(self.pause(conflicts, cache.random.random())).await;
         }
     }
 

@@ -16,14 +16,22 @@
 //! **Cost.** As `lock`: four round trips, one buyer of an event at a time. The fence costs nothing. Comparing the
 //! revisions of what is written instead would be as safe without any lock: that is `optimistic`.
 
-use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
+use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_judge::history::annotation::OrderOutcome;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::locking::{self, Locking, Stall};
-use super::strategy::{ActiveStrategy, StrategyContext, StrategyDraws, StrategyScope, StrategySettings};
-use crate::settings::problem::Checked;
+use super::checkout::Checkout;
+use super::naive::get_check_put;
+use super::session::Session;
+use super::strategy::{ActiveStrategy, Buying, StrategyContext, StrategyDraws, StrategyScope, StrategySettings};
+use crate::settings::limits;
+use crate::settings::problem::{Checked, between};
 use crate::settings::units::Span;
 
 /// Get, check, put under etcd's lock, and the transaction compares that the lock is still held: safe. It always reads through
@@ -44,6 +52,17 @@ pub struct FencedLockSettings {
     pub stall: Option<Stall>,
 }
 
+/// Lock holders that stall.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Stall {
+    /// Every Nth purchase under a lock stalls.
+    pub every: u32,
+    /// How long it stalls.
+    #[serde(rename = "for")]
+    pub lasts: Span,
+}
+
 impl Default for FencedLockSettings {
     fn default() -> Self {
         Self { ttl: Span::seconds(10), wait: Span::seconds(5), waiters: None, stall: None }
@@ -52,7 +71,14 @@ impl Default for FencedLockSettings {
 
 impl StrategySettings for FencedLockSettings {
     fn check(&self, scope: &StrategyScope<'_>) -> Checked {
-        locking::check(scope, self)
+        scope.time_to_live(self.ttl)?;
+        scope.timeout("wait", self.wait)?;
+        if let Some(waiters) = self.waiters {
+            between(&scope.at("waiters"), waiters, 1, limits::BUYERS_MAX)?;
+        }
+        let Some(stall) = &self.stall else { return Ok(()) };
+        between(&scope.at("stall.every"), stall.every, 1, limits::STALL_EVERY_MAX)?;
+        scope.timeout("stall.for", stall.lasts)
     }
 
     fn relies_on_locks(&self) -> bool {
@@ -63,10 +89,118 @@ impl StrategySettings for FencedLockSettings {
         Arc::new(Locking::new(self.clone(), true))
     }
 
-    fn draw(draws: &mut StrategyDraws<'_>) -> Option<Self> {
+    fn draw(StrategyDraws { draws, buyers, .. }: &mut StrategyDraws<'_>) -> Option<Self> {
         // Hundreds of waiters keep the cluster busier than their purchases.
-        let waiters = if draws.buyers > 30 || draws.percent(50) { Some(draws.magnitude(1, 32)) } else { None };
+        let waiters = if *buyers > 30 || draws.percent(50) { Some(draws.magnitude(1, 32)) } else { None };
         let stall = draws.percent(30).then(|| Stall { every: draws.number(3..=30), lasts: draws.milliseconds(&[500, 2_500, 4_000]) });
         Some(Self { ttl: Span::seconds(draws.number(1..=6)), wait: Span::seconds(draws.number(1..=5)), waiters, stall })
+    }
+}
+
+/// The strategy in a run. Without the fence it is `lock`.
+#[derive(Debug)]
+pub(super) struct Locking {
+    settings: FencedLockSettings,
+    is_fenced: bool,
+    /// By event, admits the buyers that hold or await its lock.
+    admission: Mutex<FxHashMap<String, Arc<Semaphore>>>,
+    /// Purchases under a lock so far, of all buyers together, so that short runs stall too.
+    purchases: AtomicU64,
+}
+
+impl ActiveStrategy for Locking {
+    fn buy<'a>(&'a self, checkout: &'a mut Checkout<'_>) -> Buying<'a> {
+        Box::pin(async move {
+            let _permit = self.admit(&checkout.order.event).await?;
+            let session = checkout.cache.session.get_or_insert_with(|| Session::new(checkout.caller, self.settings.ttl.0));
+            let held = session.lock(checkout.caller, checkout.shop.keys.lock(&checkout.order.event), self.settings.wait.0).await?;
+            let guards = if self.is_fenced { held.fence() } else { Vec::new() };
+            let sale = get_check_put(checkout, guards, || self.stall()).await;
+            if let Some(session) = &mut checkout.cache.session {
+                session.unlock(checkout.caller, held).await;
+            }
+            sale
+        })
+    }
+}
+
+impl Locking {
+    pub(super) fn new(settings: FencedLockSettings, is_fenced: bool) -> Self {
+        Self { settings, is_fenced, admission: Mutex::default(), purchases: AtomicU64::new(0) }
+    }
+
+    /// Waits for admission to the lock of an event, first come, first served; dropping the permit admits the next buyer.
+    ///
+    /// A buyer that waits for a lock in etcd has a key in its queue and a lease to keep alive. With hundreds of buyers of
+    /// one event the cluster spends more on the waiting buyers than on purchases; on a slow machine leases then expire in the
+    /// queue, and no order completes. A queue inside this program costs nothing and does not change who holds the lock: what is
+    /// safe or unsafe about locks stays the same.
+    ///
+    /// # Errors
+    /// The order ends as a conflict when it has waited for too long.
+    async fn admit(&self, event: &str) -> Result<Option<OwnedSemaphorePermit>, OrderOutcome> {
+        let Some(waiters) = self.settings.waiters else { return Ok(None) };
+        let semaphore = {
+            let mut semaphores = self.admission.lock().unwrap_or_else(PoisonError::into_inner);
+            Arc::clone(semaphores.entry(event.to_owned()).or_insert_with(|| Arc::new(Semaphore::new(waiters as usize))))
+        };
+        // The semaphore is never closed.
+        let permit = tokio::time::timeout(self.settings.wait.0, semaphore.acquire_owned()).await;
+        permit.map_err(|_| OrderOutcome::Conflict).map(Result::ok)
+    }
+
+    /// Counts a purchase. Returns how long it stalls between its check and its write.
+    fn stall(&self) -> Duration {
+        let number = self.purchases.fetch_add(1, Ordering::Relaxed) + 1;
+        let stall = self.settings.stall.as_ref().filter(|stall| number.is_multiple_of(stall.every.into()));
+        stall.map_or(Duration::ZERO, |stall| stall.lasts.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_nth_purchase_stalls_across_all_buyers() {
+        let stall = Stall { every: 3, lasts: Span::seconds(1) };
+        let locking = Locking::new(FencedLockSettings { stall: Some(stall), ..FencedLockSettings::default() }, false);
+        let stalled: Vec<_> = (0..6).map(|_| !locking.stall().is_zero()).collect();
+        assert_eq!(stalled, [false, false, true, false, false, true]);
+    }
+
+    /// Admits so many buyers of an event, and lets others wait for so long.
+    fn admitting(waiters: u32, wait: Span) -> Locking {
+        Locking::new(FencedLockSettings { waiters: Some(waiters), wait, ..FencedLockSettings::default() }, false)
+    }
+
+    #[tokio::test]
+    async fn admission_is_limited_per_event() {
+        let locking = admitting(2, Span::milliseconds(20));
+        let (first, second) = (locking.admit("e1").await, locking.admit("e1").await);
+        assert!(first.is_ok() && second.is_ok());
+        assert_eq!(locking.admit("e1").await.unwrap_err(), OrderOutcome::Conflict, "both permits are taken");
+        assert!(locking.admit("e2").await.is_ok(), "each event has its own limit");
+        drop(first);
+        assert!(locking.admit("e1").await.is_ok());
+    }
+
+    #[tokio::test]
+    async fn admission_is_first_come_first_served() {
+        let locking = Arc::new(admitting(1, Span::seconds(10)));
+        let permit = locking.admit("e1").await;
+        let (admitted, mut order) = tokio::sync::mpsc::unbounded_channel();
+        for buyer in 0..3 {
+            let (locking, admitted) = (Arc::clone(&locking), admitted.clone());
+            tokio::spawn(async move {
+                let permit = locking.admit("e1").await;
+                admitted.send((buyer, permit.is_ok())).unwrap();
+            });
+            tokio::task::yield_now().await;
+        }
+        drop(permit);
+        for buyer in 0..3 {
+            assert_eq!(order.recv().await, Some((buyer, true)));
+        }
     }
 }

@@ -21,8 +21,7 @@ use std::sync::Arc;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::fenced_lock::FencedLockSettings;
-use super::locking::{self, Locking, Stall};
+use super::fenced_lock::{FencedLockSettings, Locking, Stall};
 use super::strategy::{ActiveStrategy, StrategyContext, StrategyDraws, StrategyScope, StrategySettings};
 use crate::settings::problem::Checked;
 use crate::settings::types::ReadMode;
@@ -66,7 +65,7 @@ impl LockSettings {
 
 impl StrategySettings for LockSettings {
     fn check(&self, scope: &StrategyScope<'_>) -> Checked {
-        locking::check(scope, &self.locking())
+        self.locking().check(scope)
     }
 
     fn read(&self) -> ReadMode {
@@ -85,8 +84,8 @@ impl StrategySettings for LockSettings {
         Arc::new(Locking::new(self.locking(), false))
     }
 
-    fn draw(draws: &mut StrategyDraws<'_>) -> Option<Self> {
-        let FencedLockSettings { ttl, wait, waiters, stall } = FencedLockSettings::draw(draws)?;
-        Some(Self { ttl, wait, waiters, stall, read: draws.read })
+    fn draw(drawn: &mut StrategyDraws<'_>) -> Option<Self> {
+        let FencedLockSettings { ttl, wait, waiters, stall } = FencedLockSettings::draw(drawn)?;
+        Some(Self { ttl, wait, waiters, stall, read: drawn.read })
     }
 }

@@ -2,7 +2,6 @@
 //! it (`write`) and the [`Checkout`], which sends what most of them send. The recipe for another one is in `docs/architecture.md`.
 
 mod checkout;
-mod locking;
 pub(super) mod refusal;
 mod session;
 pub(super) mod stock;
@@ -26,6 +25,6 @@ mod two_step;
 
 pub(super) use checkout::send;
 pub use checkout::{Answered, Checkout, PurchaseResult, RetryPolicy, Sale, StockCache};
-pub use locking::Stall;
+pub use fenced_lock::Stall;
 pub use strategy::*;
 pub use table::*;

@@ -21,25 +21,19 @@ use ticketcd_judge::history::request::{Guard, Txn};
 
 use super::checkout::{Answered, Checkout, Sale};
 use super::strategy::{ActiveStrategy, Buying, StrategyContext, StrategyDraws, StrategyScope, StrategySettings};
-use super::write::{Change, decide, guarded};
+use super::write::decide;
 use crate::settings::problem::Checked;
 use crate::settings::types::ReadMode;
 use crate::settings::units::Span;
 
 /// Get, check, put: oversells under concurrency.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct NaiveSettings {
     /// Pause between the read and the write. It widens the race window, so that a lesson does not depend on luck.
     pub pause: Span,
     /// How the stock is read.
     pub read: ReadMode,
-}
-
-impl Default for NaiveSettings {
-    fn default() -> Self {
-        Self { pause: Span::milliseconds(0), read: ReadMode::Linearizable }
-    }
 }
 
 impl StrategySettings for NaiveSettings {
@@ -59,8 +53,8 @@ impl StrategySettings for NaiveSettings {
         Arc::new(self.clone())
     }
 
-    fn draw(draws: &mut StrategyDraws<'_>) -> Option<Self> {
-        Some(Self { pause: draws.milliseconds(&[0, 0, 5, 20]), read: draws.read })
+    fn draw(drawn: &mut StrategyDraws<'_>) -> Option<Self> {
+        Some(Self { pause: drawn.draws.milliseconds(&[0, 0, 5, 20]), read: drawn.read })
     }
 }
 
@@ -82,14 +76,14 @@ pub(super) async fn get_check_put(
     if !pause.is_zero() {
         tokio::time::sleep(pause).await;
     }
-    match checkout.send(transaction(write.changes, guards)).await? {
+    match checkout.send(transaction(write.txn, guards)).await? {
         Answered::Applied(revision) => Ok(Sale { revision, paid: write.paid }),
         // The lock had passed to another buyer.
         Answered::Conflict(_) => Err(OrderOutcome::Conflict),
     }
 }
 
-/// The transaction that makes all changes and compares nothing but `guards`.
-pub(super) fn transaction(changes: Vec<Change>, guards: Vec<Guard>) -> Txn {
-    Txn { guards, ..guarded(changes, Vec::new()) }
+/// The transaction that makes the writes of another and compares nothing but `guards`.
+pub(super) fn transaction(guarded: Txn, guards: Vec<Guard>) -> Txn {
+    Txn { guards, success: guarded.success, failure: Vec::new() }
 }

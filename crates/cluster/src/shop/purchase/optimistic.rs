@@ -29,10 +29,10 @@ use ticketcd_judge::history::request::{Answer, AnswerBody, Range, Request, Txn};
 use ticketcd_judge::history::{Blob, Revision};
 use ticketcd_judge::model::records::parse_purchases;
 
-use super::checkout::{Answered, Checkout, RetryPolicy, Sale};
+use super::checkout::{Answered, Checkout, RetryPolicy};
 use super::stock::{Seen, Stock, raw};
 use super::strategy::{ActiveStrategy, Buying, Retry, StrategyContext, StrategyDraws, StrategyScope, StrategySettings};
-use super::write::{decide, transaction};
+use super::write::decide;
 use crate::settings::problem::Checked;
 use crate::settings::types::{ATTEMPTS, BACK_OFF, ReadMode};
 use crate::settings::units::Span;
@@ -89,48 +89,39 @@ impl StrategySettings for OptimisticSettings {
         Arc::new(self.clone())
     }
 
-    fn draw(draws: &mut StrategyDraws<'_>) -> Option<Self> {
-        let &mut StrategyDraws { attempts, back_off, retry, read, .. } = draws;
-        Some(Self { attempts, back_off, retry, read })
+    fn draw(drawn: &mut StrategyDraws<'_>) -> Option<Self> {
+        Some(Self { attempts: drawn.attempts, back_off: drawn.back_off, retry: drawn.retry, read: drawn.read })
     }
 }
 
 impl ActiveStrategy for OptimisticSettings {
     fn buy<'a>(&'a self, checkout: &'a mut Checkout<'_>) -> Buying<'a> {
         Box::pin(async move {
+            // Set once an answer was lost and the order is retried blindly: from then on it may have been written.
             let mut is_blind = false;
-            let sale = self.purchase(checkout, &mut is_blind).await;
-            sale.map_err(|outcome| if is_blind { OrderOutcome::Unknown } else { outcome })
+            let retries = RetryPolicy::new(self.attempts, self.back_off);
+            let (shop, order) = (checkout.shop, checkout.order);
+            let buying = async {
+                loop {
+                    let write = checkout.decide(retries, |stock| decide(shop, stock, order, None)).await?;
+                    let mut answered = checkout.send(write.txn.clone()).await;
+                    if answered == Err(OrderOutcome::Unknown) && self.retry == Retry::SameGuard {
+                        answered = resend(checkout, &write.txn).await.ok_or(OrderOutcome::Unknown);
+                    }
+                    match answered {
+                        Ok(Answered::Applied(revision)) => return Ok(checkout.sold(revision, write.after, write.paid)),
+                        Ok(Answered::Conflict(answers)) => checkout.learn(&answers)?,
+                        Err(OrderOutcome::Unknown) if self.retry == Retry::Blind => is_blind = true,
+                        Err(outcome) => return Err(outcome),
+                    }
+                }
+            };
+            buying.await.map_err(|outcome| if is_blind { OrderOutcome::Unknown } else { outcome })
         })
     }
 }
 
-impl OptimisticSettings {
-    /// Buys an order. `is_blind` is set once an answer was lost and the order is retried blindly: from then on it may have been written.
-    async fn purchase(&self, checkout: &mut Checkout<'_>, is_blind: &mut bool) -> Result<Sale, OrderOutcome> {
-        let retries = RetryPolicy::new(self.attempts, self.back_off);
-        while checkout.attempts < retries.attempts_max {
-            let stock = checkout.stock().await?;
-            let decision = decide(checkout.shop, &stock, checkout.order, None);
-            let Some(write) = checkout.accept(decision, stock)? else { continue };
-            retries.back_off(checkout.attempts, checkout.cache).await;
-            let txn = transaction(checkout.shop, checkout.order, write.changes);
-            let mut answered = checkout.send(txn.clone()).await;
-            if answered == Err(OrderOutcome::Unknown) && self.retry == Retry::SameGuard {
-                answered = resend(checkout, &txn).await;
-            }
-            match answered {
-                Ok(Answered::Applied(revision)) => return Ok(checkout.sold(revision, write.after, write.paid)),
-                Ok(Answered::Conflict(answers)) => checkout.learn(&answers)?,
-                Err(OrderOutcome::Unknown) if self.retry == Retry::Blind => *is_blind = true,
-                Err(outcome) => return Err(outcome),
-            }
-        }
-        Err(OrderOutcome::Conflict)
-    }
-}
-
-/// Resends a purchase after its answer was lost (`retry = "same-guard"`), until it is answered. Safe.
+/// Resends a purchase after its answer was lost (`retry = "same-guard"`), until it is answered; `None` when it stays unknown. Safe.
 ///
 /// **Idea.** Send the *identical* transaction again. Its guards hold only as long as none of its keys has been written,
 /// the lost attempt included: of all the copies at most one can ever be written.
@@ -141,25 +132,22 @@ impl OptimisticSettings {
 /// of the copies before it unknown.
 ///
 /// **Cost.** One round trip for each copy, and the pauses between them.
-async fn resend(checkout: &mut Checkout<'_>, txn: &Txn) -> Result<Answered, OrderOutcome> {
+async fn resend(checkout: &mut Checkout<'_>, txn: &Txn) -> Option<Answered> {
     for copy in 1..=COPIES_MAX {
         tokio::time::sleep(PAUSE * copy).await;
         match checkout.send(txn.clone()).await {
             Err(OrderOutcome::Unknown) => {}
-            Err(_) => break,
             Ok(Answered::Conflict(answers)) => {
-                let Ok(stock) = Stock::parse(&checkout.shop.keys, &answers) else { break };
-                return match has(&stock.purchases.value, &checkout.shop.order_id(checkout.order.key)) {
-                    Some(true) => written_at(checkout, stock.purchases.mod_revision).await.map(Answered::Applied),
-                    Some(false) => Some(Answered::Conflict(answers)),
-                    None => None,
+                let purchases = Stock::parse(&checkout.shop.keys, &answers).ok()?.purchases;
+                if !has(&purchases.value, &checkout.shop.order_id(checkout.order.key))? {
+                    return Some(Answered::Conflict(answers));
                 }
-                .ok_or(OrderOutcome::Unknown);
+                return written_at(checkout, purchases.mod_revision).await.map(Answered::Applied);
             }
-            applied => return applied,
+            answered => return answered.ok(),
         }
     }
-    Err(OrderOutcome::Unknown)
+    None
 }
 
 /// Whether an order is among purchases; `None` when they cannot be read.
@@ -179,11 +167,8 @@ async fn written_at(checkout: &mut Checkout<'_>, newest: Revision) -> Option<Rev
     let mut first = newest;
     for _ in 0..LOOKS_MAX {
         let before = Range { revision: first - 1, ..get(shop.keys.purchase(&order.user, &order.event)) };
-        let CallOutcome::Ok(Answer { body: AnswerBody::Range(range), .. }) =
-            checkout.caller.call(Purpose::Purchase, &[], Request::Range(before)).await
-        else {
-            return None;
-        };
+        let outcome = checkout.caller.call(Purpose::Purchase, &[], Request::Range(before)).await;
+        let CallOutcome::Ok(Answer { body: AnswerBody::Range(range), .. }) = outcome else { return None };
         let Seen { value, mod_revision } = raw(&range.kvs);
         if !has(&value, &id)? {
             return Some(first);

@@ -20,13 +20,12 @@ use std::sync::Arc;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::annotation::OrderOutcome;
 use ticketcd_judge::history::request::{Range, TxnOp};
 
 use super::checkout::{Answered, Checkout, RetryPolicy};
 use super::stock::Stock;
 use super::strategy::{ActiveStrategy, Buying, StrategyContext, StrategyDraws, StrategyScope, StrategySettings};
-use super::write::{decide, transaction};
+use super::write::decide;
 use crate::settings::problem::Checked;
 use crate::settings::types::{ATTEMPTS, BACK_OFF, ReadMode};
 use crate::settings::units::Span;
@@ -64,9 +63,8 @@ impl StrategySettings for QuotedSettings {
         Arc::new(self.clone())
     }
 
-    fn draw(draws: &mut StrategyDraws<'_>) -> Option<Self> {
-        let &mut StrategyDraws { attempts, back_off, read, .. } = draws;
-        Some(Self { attempts, back_off, read })
+    fn draw(drawn: &mut StrategyDraws<'_>) -> Option<Self> {
+        Some(Self { attempts: drawn.attempts, back_off: drawn.back_off, read: drawn.read })
     }
 }
 
@@ -75,24 +73,22 @@ impl ActiveStrategy for QuotedSettings {
         Box::pin(async move {
             let retries = RetryPolicy::new(self.attempts, self.back_off);
             let mut quote = None;
-            while checkout.attempts < retries.attempts_max {
-                let stock = checkout.stock().await?;
-                let quoted = quote.get_or_insert_with(|| stock.clone());
-                let decision = decide(checkout.shop, &stock, checkout.order, Some(quoted));
-                let Some(write) = checkout.accept(decision, stock)? else {
-                    quote = None;
-                    continue;
-                };
-                retries.back_off(checkout.attempts, checkout.cache).await;
-                let mut txn = transaction(checkout.shop, checkout.order, write.changes);
-                txn.success.extend(proof(checkout.shop, checkout.order, quoted));
+            let (shop, order) = (checkout.shop, checkout.order);
+            let mut work_out = |stock: &Stock| {
+                // A refusal discards the quote.
+                let quoted = quote.take().unwrap_or_else(|| stock.clone());
+                let mut write = decide(shop, stock, order, Some(&quoted))?;
+                write.txn.success.extend(proof(shop, order, quote.insert(quoted)));
+                Ok(write)
+            };
+            loop {
+                let write = checkout.decide(retries, &mut work_out).await?;
                 // That the revision is compacted leaves the outcome unknown: see above.
-                match checkout.send(txn).await? {
+                match checkout.send(write.txn).await? {
                     Answered::Applied(revision) => return Ok(checkout.sold(revision, write.after, write.paid)),
                     Answered::Conflict(answers) => checkout.learn(&answers)?,
                 }
             }
-            Err(OrderOutcome::Conflict)
         })
     }
 }
@@ -105,18 +101,18 @@ fn proof(shop: &Shop, order: &Order, quote: &Stock) -> Vec<TxnOp> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{order, shop, stock};
+    use super::super::tests::{order, shop, stock, values};
     use super::*;
 
     #[test]
     fn the_quoted_price_is_paid_and_proved_and_the_shop_keeps_its_own() {
         let (quote, mut now, order) = (stock(None), stock(None), order(&[("pink", 2)]));
-        let pink = now.ticket_mut("pink").unwrap();
+        let pink = now.tickets.get_mut("pink").unwrap();
         (pink.value.price, pink.mod_revision) = ("60.00".parse().unwrap(), 38);
         let write = decide(&shop(), &now, &order, Some(&quote)).unwrap();
         assert_eq!(write.paid.0, 2 * 4990);
-        assert_eq!(write.changes[0].0.value.to_text(), r#"{"total_quantity":9,"current_quantity":1,"price":60.00}"#);
-        assert!(write.changes.last().unwrap().0.value.to_text().contains(r#""price":49.90"#));
+        assert_eq!(values(&write)[0], r#"{"total_quantity":9,"current_quantity":1,"price":60.00}"#);
+        assert!(values(&write).last().unwrap().contains(r#""price":49.90"#));
         let expected = Range { key: "t/ticket:e1:pink".into(), revision: 31, ..Range::default() };
         let proof = proof(&shop(), &order, &quote);
         assert_eq!(proof, [TxnOp::Range(expected)], "the newest write that the quote saw was at revision 31");

@@ -5,98 +5,28 @@ use ticketcd_judge::history::annotation::{OrderOutcome, RejectionCause};
 use super::stock::ReadError;
 use crate::etcd::{CallError, errors};
 
-/// What rejects an order, other than too few tickets.
-#[derive(Debug, thiserror::Error)]
-pub enum Refusal {
-    #[error(transparent)]
-    Read(#[from] ReadError),
-    #[error(transparent)]
-    RefusedByEtcd(#[from] CallError),
-    #[error("{0}")]
-    InvalidOrder(&'static str),
-    #[error("no such event")]
-    NoEvent,
-    #[error("no such ticket type")]
-    NoTicket,
-    #[error("the purchase key holds no array")]
-    NoArray,
-    #[error("the price is too large")]
-    Price,
-    #[error("the event's count overflows")]
-    Count,
-    #[error("no lease was granted: {0}")]
-    NoLease(CallError),
-    #[error("the answer to a lease request has no lease")]
-    AnswerWithoutLease,
-    #[error("the lock could not be acquired: {0}")]
-    Lock(CallError),
-    #[error("the answer to a lock request has no key")]
-    LockWithoutKey,
-    #[error("reserved, and never paid for")]
-    NotPaid,
-    #[error("reserved, and cancelled by the buyer")]
-    NotWanted,
-    #[error("the reservation had expired when it was paid")]
-    ReservationExpired,
-    #[error("it is unknown whether the tickets are reserved")]
-    ReservationUnknown,
-    #[error("the purchases of the user kept changing until the buyer gave up")]
-    PurchasesChanged,
-    #[error("{0}")]
-    Script(String),
-    #[error("{0}")]
-    ScriptFailed(String),
-    #[error("the script reports a sale, but none of its transactions wrote the order's id")]
-    ScriptWroteNothing,
-    #[error("the batcher of the event has ended")]
-    BatcherEnded,
-    /// Of a cancellation, as all below.
-    #[error("there is no such order")]
-    NoOrder,
-    #[error("it is already cancelled")]
-    AlreadyCancelled,
-    /// As in data of the original project.
-    #[error("the price paid for the order is not recorded")]
-    NoPrice,
-    /// The tickets have nothing to return to.
-    #[error("{0} does not exist")]
-    NoStock(String),
-    #[error("a count or an amount overflows")]
-    Overflow,
+/// The outcome of an order that is rejected for something other than too few tickets.
+pub fn rejected(cause: RejectionCause, reason: impl Into<String>) -> OrderOutcome {
+    OrderOutcome::Rejected { reason: reason.into(), cause }
 }
 
-impl Refusal {
-    fn cause(&self) -> RejectionCause {
-        match self {
-            Self::Read(ReadError::NotAnswered(error)) | Self::RefusedByEtcd(error) => match error.code.as_str() {
-                "Unavailable" => RejectionCause::Unavailable,
-                errors::TIMEOUT | "DeadlineExceeded" => RejectionCause::TimedOut,
-                _ => RejectionCause::RefusedByEtcd,
-            },
-            Self::InvalidOrder(_) => RejectionCause::InvalidOrder,
-            Self::NoEvent | Self::NoTicket | Self::NoOrder | Self::NoStock(_) => RejectionCause::NotFound,
-            Self::Read(_) | Self::NoArray | Self::NoPrice => RejectionCause::UnreadableValue,
-            Self::Price | Self::Count | Self::Overflow => RejectionCause::Overflow,
-            Self::NoLease(_) | Self::AnswerWithoutLease | Self::Lock(_) | Self::LockWithoutKey => RejectionCause::NoLock,
-            Self::NotPaid => RejectionCause::NotPaid,
-            Self::NotWanted | Self::AlreadyCancelled => RejectionCause::Cancelled,
-            Self::ReservationExpired | Self::ReservationUnknown | Self::PurchasesChanged => RejectionCause::ReservationLost,
-            Self::Script(_) => RejectionCause::Script,
-            Self::ScriptFailed(_) | Self::ScriptWroteNothing => RejectionCause::ScriptFailed,
-            Self::BatcherEnded => RejectionCause::StrategyEnded,
-        }
-    }
+/// The outcome of an order whose transaction etcd refused.
+pub fn refused(error: &CallError) -> OrderOutcome {
+    rejected(cause_of(error), error.to_string())
 }
 
-impl From<Refusal> for OrderOutcome {
-    fn from(refusal: Refusal) -> Self {
-        Self::Rejected { reason: refusal.to_string(), cause: refusal.cause() }
+fn cause_of(error: &CallError) -> RejectionCause {
+    match error.code.as_str() {
+        "Unavailable" => RejectionCause::Unavailable,
+        errors::TIMEOUT | "DeadlineExceeded" => RejectionCause::TimedOut,
+        _ => RejectionCause::RefusedByEtcd,
     }
 }
 
 impl From<ReadError> for OrderOutcome {
     fn from(error: ReadError) -> Self {
-        Refusal::from(error).into()
+        let cause = if let ReadError::NotAnswered(call) = &error { cause_of(call) } else { RejectionCause::UnreadableValue };
+        rejected(cause, error.to_string())
     }
 }
 

@@ -1,16 +1,17 @@
-//! Leases, and the lease under which a buyer takes its locks.
+//! Leases, and the locks that a buyer takes under its lease.
 
 use std::time::{Duration, Instant};
 
-use ticketcd_judge::history::Blob;
-use ticketcd_judge::history::annotation::Purpose;
+use ticketcd_judge::history::annotation::{OrderOutcome, Purpose, RejectionCause};
 use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::request::{Answer, AnswerBody, Request};
+use ticketcd_judge::history::request::{Answer, AnswerBody, Guard, Relation, Request};
+use ticketcd_judge::history::{Blob, Revision};
 use tokio_util::sync::CancellationToken;
 
-use super::refusal::Refusal;
+use super::refusal::rejected;
 use crate::etcd::errors::{self, Cause};
 use crate::etcd::{CallError, RecordingClient};
+use crate::shop::{created, delete, get};
 
 /// A lease from its owner's view: etcd counts its time from when it handles the request, which is later than when the owner
 /// sent it.
@@ -27,12 +28,13 @@ impl Lease {
     ///
     /// # Errors
     /// Why there is no lease.
-    pub(super) async fn grant(caller: &mut RecordingClient, ttl: Duration) -> Result<Self, Refusal> {
+    pub(super) async fn grant(caller: &mut RecordingClient, ttl: Duration) -> Result<Self, OrderOutcome> {
         let renewed = Instant::now();
         let request = Request::LeaseGrant { id: 0, ttl: ttl.as_secs() as i64 };
-        match CallError::answer(caller.call(Purpose::Purchase, &[], request).await).map_err(Refusal::NoLease)?.body {
-            AnswerBody::Lease { id, ttl: ttl @ 0.. } => Ok(Self { id, ttl: Duration::from_secs(ttl as u64), renewed }),
-            _ => Err(Refusal::AnswerWithoutLease),
+        match CallError::answer(caller.call(Purpose::Purchase, &[], request).await).map(|answer| answer.body) {
+            Ok(AnswerBody::Lease { id, ttl: ttl @ 0.. }) => Ok(Self { id, ttl: Duration::from_secs(ttl as u64), renewed }),
+            Ok(_) => Err(rejected(RejectionCause::NoLock, "the answer to a lease request has no lease")),
+            Err(error) => Err(rejected(RejectionCause::NoLock, format!("no lease was granted: {error}"))),
         }
     }
 
@@ -50,70 +52,96 @@ impl Lease {
             CallOutcome::Refused { .. } | CallOutcome::Unknown { .. } => self.renewed.elapsed() < self.ttl,
         }
     }
+}
 
-    /// Revokes it with every key attached to it. When the request is not answered, the lease expires by itself.
-    pub(super) async fn revoke(self, caller: &mut RecordingClient) {
-        caller.call(Purpose::Purchase, &[], Request::LeaseRevoke { id: self.id }).await;
+/// Revokes a lease, if there is one, with every key attached to it. When the request is not answered, the lease expires by itself.
+pub(super) async fn revoke(lease: Option<Lease>, caller: &mut RecordingClient) {
+    if let Some(Lease { id, .. }) = lease {
+        caller.call(Purpose::Purchase, &[], Request::LeaseRevoke { id }).await;
+    }
+}
+
+/// A lock that was acquired. Only etcd knows whether it is still held.
+pub(super) struct Held {
+    /// The key of the holder.
+    key: Blob,
+    /// A revision at which it existed.
+    since: Revision,
+}
+
+impl Held {
+    /// The fence: the key of the lock exists and was not created after the lock was acquired. Then it existed all the time, and
+    /// no other buyer held the lock.
+    pub(super) fn fence(&self) -> Vec<Guard> {
+        let created = |revision, relation| Guard { relation, ..created(self.key.clone(), revision) };
+        vec![created(0, Relation::Greater), created(self.since.saturating_add(1), Relation::Less)]
     }
 }
 
 /// A buyer's lease for its locks, and the worker that keeps it alive while the buyer waits for one.
 pub(super) struct Session {
     lease: Option<Lease>,
+    /// The time to live that is requested.
+    ttl: Duration,
     renewer: RecordingClient,
 }
 
 impl Session {
     /// A session without a lease yet.
-    pub(super) fn new(caller: &RecordingClient) -> Self {
-        Self { lease: None, renewer: caller.fork() }
+    pub(super) fn new(caller: &RecordingClient, ttl: Duration) -> Self {
+        Self { lease: None, ttl, renewer: caller.fork() }
     }
 
     /// Waits for a lock of etcd for up to `wait`. Requests a lease when there is none or the last one has expired, and keeps it
     /// alive until the lock is acquired or the wait ends.
     ///
     /// # Errors
-    /// Why there is no lease.
-    pub(super) async fn lock(
-        &mut self,
-        caller: &mut RecordingClient,
-        name: Blob,
-        ttl: Duration,
-        wait: Duration,
-    ) -> Result<CallOutcome, Refusal> {
-        let mut lease = self.alive(caller, ttl).await?;
+    /// The outcome of the order without the lock.
+    pub(super) async fn lock(&mut self, caller: &mut RecordingClient, name: Blob, wait: Duration) -> Result<Held, OrderOutcome> {
+        let mut lease = self.alive(caller).await?;
         let id = lease.id;
         let over = CancellationToken::new();
         let locking = async {
-            let outcome = caller.call_within(wait, Purpose::Purchase, &[], Request::Lock { name, lease: id }).await;
-            over.cancel();
-            outcome
+            let _ends = over.drop_guard_ref();
+            caller.call_within(wait, Purpose::Purchase, &[], Request::Lock { name, lease: id }).await
         };
         let (outcome, ()) = tokio::join!(locking, keep(&mut lease, &mut self.renewer, &over));
         self.lease = Some(lease);
-        Ok(outcome)
+        let outcome = match outcome {
+            CallOutcome::Ok(Answer { revision, body: AnswerBody::Lock { key }, .. }) => return Ok(Held { key, since: revision }),
+            CallOutcome::Ok(_) => rejected(RejectionCause::NoLock, "the answer to a lock request has no key"),
+            CallOutcome::Unknown { code, .. } if code == errors::TIMEOUT => OrderOutcome::Conflict,
+            CallOutcome::Refused { code, message } | CallOutcome::Unknown { code, message } => {
+                rejected(RejectionCause::NoLock, format!("the lock could not be acquired: {}", CallError { code, message }))
+            }
+        };
+        // Otherwise the buyer stays in the queue and blocks everyone behind it. A request in flight fails without its lease.
+        revoke(self.lease.take(), caller).await;
+        Err(outcome)
     }
 
     /// The lease, renewed when more than a third of its time has passed.
-    async fn alive(&self, caller: &mut RecordingClient, ttl: Duration) -> Result<Lease, Refusal> {
+    async fn alive(&self, caller: &mut RecordingClient) -> Result<Lease, OrderOutcome> {
         if let Some(mut lease) = self.lease
             && (lease.renewed.elapsed() <= lease.ttl / 3 || lease.keep_alive(caller).await)
         {
             return Ok(lease);
         }
-        Lease::grant(caller, ttl).await
+        Lease::grant(caller, self.ttl).await
     }
 
-    /// Revokes the lease. That removes the buyer from every queue for certain: a request in flight fails without its lease.
-    pub(super) async fn give_up(&mut self, caller: &mut RecordingClient) {
-        if let Some(lease) = self.lease.take() {
-            lease.revoke(caller).await;
+    /// Unlocks by deleting the key, as etcd's own clients do. The order has its outcome by then: a key that stays blocks other
+    /// buyers but changes nothing about the purchase.
+    pub(super) async fn unlock(&mut self, caller: &mut RecordingClient, held: Held) {
+        if !matches!(caller.call(Purpose::Purchase, &[], Request::Delete(delete(get(held.key)))).await, CallOutcome::Ok(_)) {
+            // The key would stay for as long as the buyer keeps its lease alive.
+            revoke(self.lease.take(), caller).await;
         }
     }
 
     /// Revokes the lease and closes the worker that renews it.
-    pub(super) async fn end(mut self, caller: &mut RecordingClient) {
-        self.give_up(caller).await;
+    pub(super) async fn end(self, caller: &mut RecordingClient) {
+        revoke(self.lease, caller).await;
         self.renewer.close().await;
     }
 }
@@ -127,5 +155,25 @@ async fn keep(lease: &mut Lease, renewer: &mut RecordingClient, over: &Cancellat
         if tokio::time::timeout(rest, over.cancelled()).await.is_ok() || !lease.keep_alive(renewer).await {
             return;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ticketcd_judge::history::request::GuardTarget;
+
+    use super::*;
+
+    #[test]
+    fn the_fence_rejects_a_key_that_is_gone_or_newer() {
+        let fence = Held { key: "lock:e1/6b5c".into(), since: 40 }.fence();
+        let holds = |created: Revision| {
+            fence.iter().all(|guard| match (&guard.target, guard.relation) {
+                (GuardTarget::CreateRevision(than), Relation::Greater) => created > *than,
+                (GuardTarget::CreateRevision(than), Relation::Less) => created < *than,
+                _ => panic!("{guard:?}"),
+            })
+        };
+        assert_eq!([0, 1, 40, 41].map(holds), [false, true, true, false]);
     }
 }

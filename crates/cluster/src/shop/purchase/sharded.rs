@@ -22,27 +22,27 @@
 
 use std::sync::Arc;
 
+use itertools::Itertools;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_judge::history::annotation::{OrderOutcome, Purpose};
-use ticketcd_judge::history::request::{Answer, AnswerBody, Delete, Guard, Range, Request, Txn, TxnOp};
+use ticketcd_judge::history::request::{Answer, AnswerBody, Request, Txn, TxnOp};
 use ticketcd_judge::history::run_info::StockLayout;
 use ticketcd_judge::model::Keyspace;
-use ticketcd_judge::model::records::{EventRecord, PurchasedTicket, Shard, Ticket};
+use ticketcd_judge::model::records::{EventRecord, PurchasedTicket, Ticket};
 
-use super::checkout::{Answered, Checkout, RetryPolicy, Sale};
-use super::refusal::Refusal;
+use super::checkout::{Answered, Checkout, RetryPolicy};
 use super::stock::{Part, ReadError, Stock, fetch, reads_with_parts};
 use super::strategy::{
     ActiveStrategy, Buying, MovingStock, StrategyContext, StrategyDraws, StrategyError, StrategyScope, StrategySettings,
 };
-use super::write::{Write, change, guarded, price_of};
+use super::write::{Write, change, guarded, no_ticket, price_of};
 use crate::etcd::{CallError, RecordingClient};
 use crate::settings::limits;
 use crate::settings::problem::{Checked, Problem, between};
 use crate::settings::types::{ATTEMPTS, BACK_OFF, ReadMode};
 use crate::settings::units::Span;
-use crate::shop::{Order, Shop, json, put, scan, unchanged};
+use crate::shop::{Order, Shop, delete, json, put, scan, unchanged};
 
 /// Attempts at one step of moving the stock before and after the sale, after conflicts or lost answers.
 const MOVES_MAX: u32 = 5;
@@ -97,84 +97,63 @@ impl StrategySettings for ShardedSettings {
         Arc::new(self.clone())
     }
 
-    fn draw(draws: &mut StrategyDraws<'_>) -> Option<Self> {
-        let &mut StrategyDraws { attempts, back_off, read, .. } = draws;
-        Some(Self { shards: draws.one_of(&[1, 2, 8, 16, 30], 16), attempts, back_off, read })
+    fn draw(drawn: &mut StrategyDraws<'_>) -> Option<Self> {
+        Some(Self {
+            shards: drawn.draws.one_of(&[1, 2, 8, 16, 30], 16),
+            attempts: drawn.attempts,
+            back_off: drawn.back_off,
+            read: drawn.read,
+        })
     }
 }
 
 impl ActiveStrategy for ShardedSettings {
     fn buy<'a>(&'a self, checkout: &'a mut Checkout<'_>) -> Buying<'a> {
-        Box::pin(self.purchase(checkout))
+        Box::pin(async move {
+            let (shop, order) = (checkout.shop, checkout.order);
+            let retries = RetryPolicy::new(self.attempts, self.back_off);
+            // The part that a buyer takes from: neighbours are spread, so that any few buyers have different ones.
+            let home = order.key.buyer.wrapping_mul(0x9e37_79b1).rotate_left(16) % u32::from(self.shards.max(1));
+            checkout.reads_parts = true;
+            // Other parts are taken from only after all were read for this order.
+            let mut from_home = checkout.cache.take(&order.event).and_then(|stock| work_out(shop, &stock, order, home, false).ok());
+            loop {
+                let write = match from_home.take() {
+                    Some(write) => write,
+                    None => checkout.decide(retries, |stock| work_out(shop, stock, order, home, true)).await?,
+                };
+                match checkout.send(write.txn).await? {
+                    Answered::Applied(revision) => return Ok(checkout.sold(revision, write.after, write.paid)),
+                    Answered::Conflict(answers) => checkout.learn(&answers)?,
+                }
+            }
+        })
     }
 
     fn prepare<'a>(&'a self, shop: &'a Shop, caller: &'a mut RecordingClient, events: &'a [String]) -> MovingStock<'a> {
-        Box::pin(split(&shop.keys, caller, events, self.shards.into()))
+        Box::pin(move_stock(&shop.keys, caller, events, Move::Split(self.shards.into())))
     }
 
     fn restore<'a>(&'a self, shop: &'a Shop, caller: &'a mut RecordingClient, events: &'a [String]) -> MovingStock<'a> {
-        Box::pin(fold(&shop.keys, caller, events))
+        Box::pin(move_stock(&shop.keys, caller, events, Move::Fold))
     }
 }
 
-impl ShardedSettings {
-    async fn purchase(&self, checkout: &mut Checkout<'_>) -> Result<Sale, OrderOutcome> {
-        let (shop, order) = (checkout.shop, checkout.order);
-        let reads = || reads_with_parts(&shop.keys, &order.event, &order.user);
-        let retries = RetryPolicy::new(self.attempts, self.back_off);
-        // Whether all parts were read for this order: only then may it take from parts that are not its buyer's own.
-        let mut all = false;
-        while checkout.attempts < retries.attempts_max {
-            let stock = match checkout.cache.take(&order.event) {
-                Some(stock) => stock,
-                None => {
-                    all = true;
-                    checkout.read_with(reads()).await?
-                }
-            };
-            let decision = work_out(shop, &stock, order, self.home(order), all);
-            if decision.is_err() && !all {
-                continue;
-            }
-            let Some((write, prices)) = checkout.accept(decision, stock)? else { continue };
-            retries.back_off(checkout.attempts, checkout.cache).await;
-            let mut txn = guarded(write.changes, reads());
-            txn.guards.extend(prices);
-            match checkout.send(txn).await? {
-                Answered::Applied(revision) => return Ok(checkout.sold(revision, write.after, write.paid)),
-                Answered::Conflict(answers) => {
-                    all = true;
-                    checkout.learn(&answers)?;
-                }
-            }
-        }
-        Err(OrderOutcome::Conflict)
-    }
-
-    /// The part a buyer takes from: neighbours are spread, so that any few buyers have different ones.
-    fn home(&self, order: &Order) -> u32 {
-        order.key.buyer.wrapping_mul(0x9e37_79b1).rotate_left(16) % u32::from(self.shards.max(1))
-    }
-}
-
-/// What the purchase writes, and guards of the tickets whose prices are charged. Without `all` parts it takes from that of its buyer only.
-fn work_out(shop: &Shop, stock: &Stock, order: &Order, home: u32, all: bool) -> Result<(Write, Vec<Guard>), OrderOutcome> {
-    if let Some(fault) = order.fault() {
-        return Err(Refusal::InvalidOrder(fault).into());
-    }
-    stock.event.as_ref().ok_or(Refusal::NoEvent)?;
+/// The purchase, which also compares the tickets whose prices are charged. Without `all` parts it takes from that of its buyer only.
+fn work_out(shop: &Shop, stock: &Stock, order: &Order, home: u32, all: bool) -> Result<Write, OrderOutcome> {
+    stock.left_of_event(order)?;
     let mut after = stock.clone();
     let (mut changes, mut prices, mut lines, mut changed) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     for (kind, quantity) in &order.items {
         let key = shop.keys.ticket(&order.event, kind);
-        let ticket = after.tickets.iter_mut().find(|(name, _)| name == kind).map(|(_, ticket)| ticket).ok_or(Refusal::NoTicket)?;
+        let ticket = after.tickets.get_mut(kind).ok_or_else(no_ticket)?;
         lines.push(PurchasedTicket { kind: kind.clone(), quantity: *quantity, price: Some(ticket.value.price) });
         if take(&mut after.parts, kind, home, *quantity, all, &mut changed) {
             prices.push(unchanged(key, ticket.mod_revision));
             continue;
         }
         // All parts together have too few: what was never split, or has been put back, is in the ticket itself.
-        let split: i64 = after.parts.iter().filter(|part| part.kind == *kind).map(|part| part.left).sum();
+        let split: i64 = stock.parts_of(kind).map(|part| part.left).sum();
         ticket.value.current_quantity -= quantity - split;
         if !all || ticket.value.current_quantity < 0 {
             return Err(OrderOutcome::SoldOut);
@@ -182,21 +161,18 @@ fn work_out(shop: &Shop, stock: &Stock, order: &Order, home: u32, all: bool) -> 
         take(&mut after.parts, kind, home, split, true, &mut changed);
         changes.push(change(key, ticket));
     }
-    for at in changed {
-        let part = &mut after.parts[at];
-        let key = shop.keys.shard(&order.event, &part.kind, part.number);
-        changes.push((put(key, json(&Shard { current_quantity: part.left })), std::mem::take(&mut part.mod_revision)));
-    }
-    let paid = price_of(&lines).ok_or(Refusal::Price)?;
+    changes.extend(changed.into_iter().map(|at| after.parts[at].change(&shop.keys, &order.event)));
+    let paid = price_of(&lines)?;
     changes.push(after.enter(shop, order, lines)?);
-    Ok((Write { changes, paid, after }, prices))
+    let mut txn = guarded(changes, reads_with_parts(&shop.keys, &order.event, &order.user));
+    txn.guards.extend(prices);
+    Ok(Write { txn, paid, after })
 }
 
 /// Takes `quantity` from the part `home` of a type or, where others may be looked into, from it and the fullest others,
 /// and then moves half of what the last of those has left to `home`. Whether there was enough; if not, nothing is taken.
 fn take(parts: &mut [Part], kind: &str, home: u32, quantity: i64, others: bool, changed: &mut Vec<usize>) -> bool {
-    let mut positions: Vec<usize> =
-        (0..parts.len()).filter(|at| parts[*at].kind == kind && (others || parts[*at].number == home)).collect();
+    let mut positions: Vec<usize> = parts.iter().positions(|part| part.kind == kind && (others || part.number == home)).collect();
     // The own part first, then the fullest.
     positions.sort_by_key(|at| (parts[*at].number != home, -parts[*at].left));
     if positions.iter().map(|at| parts[*at].left).sum::<i64>() < quantity {
@@ -228,55 +204,41 @@ fn take(parts: &mut [Part], kind: &str, home: u32, quantity: i64, others: bool, 
     true
 }
 
-/// Moves all stock of the events into `shards` parts for each ticket.
-///
-/// # Errors
-/// The first event whose stock could not be moved.
-async fn split(keys: &Keyspace, caller: &mut RecordingClient, events: &[String], shards: u32) -> Result<(), StrategyError> {
-    for event in events {
-        for (kind, _) in &read(keys, caller, event).await?.tickets {
-            step(keys, caller, event, |stock| split_ticket(keys, event, kind, shards, stock)).await?;
-        }
-    }
-    Ok(())
+/// Where the stock of each ticket moves.
+enum Move {
+    /// Into so many parts.
+    Split(u32),
+    /// Back into the ticket.
+    Fold,
 }
 
-/// Moves what is left in the parts back into the tickets of the events, and recounts the events.
-///
-/// # Errors
-/// The first event whose stock could not be moved.
-async fn fold(keys: &Keyspace, caller: &mut RecordingClient, events: &[String]) -> Result<(), StrategyError> {
+/// Moves the stock of the events, one ticket in each step. A step without an answer is safe to repeat: the guards of the lost one
+/// fail once the new one is written, and the new one is not needed if the lost one was written.
+async fn move_stock(keys: &Keyspace, caller: &mut RecordingClient, events: &[String], to: Move) -> Result<(), StrategyError> {
     for event in events {
         let tickets = read(keys, caller, event).await?.tickets;
-        for (position, (kind, _)) in tickets.iter().enumerate() {
-            let last = position + 1 == tickets.len();
-            step(keys, caller, event, |stock| fold_ticket(keys, event, kind, last, stock)).await?;
+        'tickets: for (position, kind) in tickets.keys().enumerate() {
+            let mut reason = format!("other clients wrote it in each of {MOVES_MAX} attempts");
+            for _ in 0..MOVES_MAX {
+                let stock = read(keys, caller, event).await?;
+                let step = match to {
+                    Move::Split(shards) => split_ticket(keys, event, kind, shards, &stock),
+                    Move::Fold => fold_ticket(keys, event, kind, position + 1 == tickets.len(), &stock),
+                };
+                let Some(txn) = step else { continue 'tickets };
+                match CallError::answer(caller.call(Purpose::Settle, &[], Request::Txn(txn)).await) {
+                    Ok(Answer { body: AnswerBody::Txn { succeeded: true, .. }, .. }) => continue 'tickets,
+                    Ok(_) => {}
+                    Err(error) => {
+                        reason = error.to_string();
+                        caller.rotate();
+                    }
+                }
+            }
+            return Err(format!("event {event}: the stock could not be moved: {reason}").into());
         }
     }
     Ok(())
-}
-
-/// Computes and sends a step, again after each conflict. A step without an answer is safe to repeat: the guards of the lost one
-/// fail once the new one is written, and the new one is not needed if the lost one was written.
-async fn step(
-    keys: &Keyspace,
-    caller: &mut RecordingClient,
-    event: &str,
-    work_out: impl Fn(&Stock) -> Option<Txn>,
-) -> Result<(), StrategyError> {
-    let mut error = StrategyError::Conflict { event: event.to_owned(), attempts: MOVES_MAX };
-    for _ in 0..MOVES_MAX {
-        let Some(txn) = work_out(&read(keys, caller, event).await?) else { return Ok(()) };
-        match CallError::answer(caller.call(Purpose::Settle, &[], Request::Txn(txn)).await) {
-            Ok(Answer { body: AnswerBody::Txn { succeeded: true, .. }, .. }) => return Ok(()),
-            Ok(_) => {}
-            Err(source) => {
-                error = StrategyError::NotMoved { event: event.to_owned(), source };
-                caller.rotate();
-            }
-        }
-    }
-    Err(error)
 }
 
 /// Everything of an event at one revision, without purchases.
@@ -289,45 +251,42 @@ async fn read(keys: &Keyspace, caller: &mut RecordingClient, event: &str) -> Res
             Ok(stock) => return Ok(stock),
             // Another member may answer.
             Err(ReadError::NotAnswered(_)) if attempts < MOVES_MAX => caller.rotate(),
-            Err(source) => return Err(StrategyError::NotRead { event: event.to_owned(), source }),
+            Err(error) => return Err(format!("event {event}: {error}").into()),
         }
     }
 }
 
 /// The ticket's stock goes into its parts, as evenly as it can. Nothing when it is split already.
 fn split_ticket(keys: &Keyspace, event: &str, kind: &str, shards: u32, stock: &Stock) -> Option<Txn> {
-    let ticket = stock.ticket(kind)?;
-    if stock.parts.iter().any(|part| part.kind == kind) {
+    let ticket = stock.tickets.get(kind)?;
+    if stock.parts_of(kind).next().is_some() {
         return None;
     }
     let (left, shards) = (ticket.value.current_quantity, shards.max(1));
     let (each, more) = (left / i64::from(shards), left % i64::from(shards));
     let empty = Ticket { current_quantity: 0, ..ticket.value.clone() };
     let mut changes = vec![(put(keys.ticket(event, kind), json(&empty)), ticket.mod_revision)];
-    changes.extend((0..shards).map(|number| {
-        let shard = Shard { current_quantity: each + i64::from(i64::from(number) < more) };
-        (put(keys.shard(event, kind, number), json(&shard)), 0)
-    }));
+    let part = |number| Part { kind: kind.to_owned(), number, left: each + i64::from(i64::from(number) < more), mod_revision: 0 };
+    changes.extend((0..shards).map(|number| part(number).change(keys, event)));
     Some(guarded(changes, Vec::new()))
 }
 
 /// The parts of a ticket go away and their stock into the ticket. With the last ticket, in the same transaction, the event
 /// gets the sum of all its tickets: it is owed from the moment there are no parts any more.
 fn fold_ticket(keys: &Keyspace, event: &str, kind: &str, last: bool, stock: &Stock) -> Option<Txn> {
-    let own: Vec<&Part> = stock.parts.iter().filter(|part| part.kind == kind).collect();
-    let (ticket, record) = (stock.ticket(kind)?, stock.event.as_ref()?);
+    let own: Vec<&Part> = stock.parts_of(kind).collect();
+    let (ticket, record) = (stock.tickets.get(kind)?, stock.event.as_ref()?);
     let left = own.iter().map(|part| part.left).sum::<i64>() + ticket.value.current_quantity;
     let mut txn = Txn::default();
     if !own.is_empty() {
-        let Range { key, range_end, .. } = scan(keys.shards_of_ticket(event, kind));
         txn.guards.extend(own.iter().map(|part| unchanged(keys.shard(event, kind, part.number), part.mod_revision)));
         txn.guards.push(unchanged(keys.ticket(event, kind), ticket.mod_revision));
         let full = Ticket { current_quantity: left, ..ticket.value.clone() };
         txn.success.push(TxnOp::Put(put(keys.ticket(event, kind), json(&full))));
-        txn.success.push(TxnOp::Delete(Delete { key, range_end, ..Delete::default() }));
+        txn.success.push(TxnOp::Delete(delete(scan(keys.shards_of_ticket(event, kind)))));
     }
     if last {
-        let others = stock.tickets.iter().filter(|(name, _)| name != kind);
+        let others = stock.tickets.iter().filter(|(name, _)| *name != kind);
         let sum = left + others.clone().map(|(_, ticket)| ticket.value.current_quantity).sum::<i64>();
         if sum != record.value.current_quantity {
             let counted = EventRecord { current_quantity: sum, ..record.value.clone() };

@@ -1,5 +1,7 @@
 //! The stock of an event as a buyer last saw it, and the reads that fetch it.
 
+use std::collections::BTreeMap;
+
 use ticketcd_judge::history::annotation::Purpose;
 use ticketcd_judge::history::request::{Answer, AnswerBody, KeyValue, Request, Txn, TxnAnswer, TxnAnswerBody, TxnOp};
 use ticketcd_judge::history::{Blob, Revision};
@@ -19,12 +21,12 @@ pub struct Seen<T> {
 }
 
 /// The stock of an event as of one revision, and what one user has bought of it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct Stock {
     /// The event; none when there is no such event.
     pub event: Option<Seen<EventRecord>>,
     /// Its tickets by type.
-    pub tickets: Vec<(String, Seen<Ticket>)>,
+    pub tickets: BTreeMap<String, Seen<Ticket>>,
     /// The value of the user's purchase key for this event, byte for byte; empty with revision 0 when there is none.
     pub purchases: Seen<Blob>,
     /// The user whose purchases these are; none when there are none.
@@ -34,7 +36,7 @@ pub struct Stock {
 }
 
 /// A part of a ticket's stock, in a key of its own.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Part {
     /// The ticket's type.
     pub kind: String,
@@ -122,32 +124,22 @@ impl Stock {
         let mut stock = Self { event: found(event)?.first().map(record).transpose()?, ..Self::default() };
         for kv in found(tickets)? {
             if let Some(ShopKey::Ticket { kind, .. }) = keys.parse(kv.key.as_bytes()) {
-                stock.tickets.push((kind.to_owned(), record(kv)?));
+                stock.tickets.entry(kind.to_owned()).or_insert(record(kv)?);
             }
         }
         Ok(stock)
     }
 
-    /// The purchases of a user. When they are those of another, it is assumed that there are none: the guard finds out.
-    pub fn purchases_of(&self, user: &str) -> Seen<Blob> {
-        if self.user.as_deref() == Some(user) { self.purchases.clone() } else { Seen::default() }
-    }
-
     /// A revision at which all of it was true: that of the newest write in it.
     pub fn revision(&self) -> Revision {
-        let tickets = self.tickets.iter().map(|(_, ticket)| ticket.mod_revision);
+        let tickets = self.tickets.values().map(|ticket| ticket.mod_revision);
         let event = self.event.as_ref().map(|event| event.mod_revision);
         tickets.chain(event).chain([self.purchases.mod_revision]).max().unwrap_or(0)
     }
 
-    /// The ticket of a type.
-    pub fn ticket(&self, kind: &str) -> Option<&Seen<Ticket>> {
-        self.tickets.iter().find(|(name, _)| name == kind).map(|(_, ticket)| ticket)
-    }
-
-    /// The same, to change it.
-    pub fn ticket_mut(&mut self, kind: &str) -> Option<&mut Seen<Ticket>> {
-        self.tickets.iter_mut().find(|(name, _)| name == kind).map(|(_, ticket)| ticket)
+    /// The parts of a ticket type.
+    pub fn parts_of(&self, kind: &str) -> impl Iterator<Item = &Part> {
+        self.parts.iter().filter(move |part| part.kind == kind)
     }
 }
 

@@ -1,21 +1,18 @@
 //! What a purchase strategy is: its settings, as a scenario contains them, and the strategy in a run.
 
 use std::fmt;
-use std::ops::{Deref, DerefMut};
 use std::path::Path;
 use std::pin::Pin;
 use std::sync::Arc;
 
 use schemars::JsonSchema;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use ticketcd_judge::history::annotation::OrderOutcome;
 use ticketcd_judge::history::run_info::StockLayout;
 use tokio_util::sync::CancellationToken;
 
 use super::checkout::{Checkout, Sale};
-use super::stock::ReadError;
-use crate::etcd::{CallError, RecordingClient};
+use crate::etcd::RecordingClient;
 use crate::settings::draws::Draws;
 use crate::settings::limits;
 use crate::settings::problem::{Checked, Problem, between, span, span_or_none};
@@ -68,20 +65,12 @@ pub trait StrategySettings: fmt::Debug + Send + Sync {
     /// The strategy in a run, ready to buy.
     fn start(&self, context: &StrategyContext<'_>) -> Arc<dyn ActiveStrategy>;
 
-    /// The settings of a scenario that names the strategy only. None when there is a setting that has no default.
-    fn defaults() -> Option<Self>
+    /// Random settings, which pass `check`. None for a strategy with a setting that has no default.
+    fn draw(_drawn: &mut StrategyDraws<'_>) -> Option<Self>
     where
-        Self: Sized + DeserializeOwned,
+        Self: Sized,
     {
-        serde_json::from_str("{}").ok()
-    }
-
-    /// Random settings, for a strategy with defaults. Every draw passes `check`.
-    fn draw(_draws: &mut StrategyDraws<'_>) -> Option<Self>
-    where
-        Self: Sized + DeserializeOwned,
-    {
-        Self::defaults()
+        None
     }
 }
 
@@ -160,31 +149,7 @@ pub trait ActiveStrategy: fmt::Debug + Send + Sync {
 
 /// Why a strategy could not prepare the stock before the load, or restore it afterwards. Every step is one transaction: no ticket is lost
 /// between two places.
-#[derive(Debug, thiserror::Error)]
-pub enum StrategyError {
-    #[error("event {event}: {source}")]
-    NotRead { event: String, source: ReadError },
-    #[error("event {event}: the stock could not be moved: {source}")]
-    NotMoved { event: String, source: CallError },
-    /// Other clients wrote the stock between each read and its write.
-    #[error("event {event}: the stock could not be moved: other clients wrote it in each of {attempts} attempts")]
-    Conflict { event: String, attempts: u32 },
-    /// The reservations or the stock could not be read.
-    #[error(transparent)]
-    ReservationsNotRead(#[from] ReadError),
-    /// The release was refused, or not answered. It may have been applied: a retry reads again.
-    #[error("the reserved tickets could not be returned: {0}")]
-    NotReleased(#[from] CallError),
-    #[error("{0} does not exist, so the tickets reserved of it cannot be returned")]
-    NoStock(String),
-    #[error("the count of {0} overflows")]
-    Overflow(String),
-    #[error("{0} reservations have not expired")]
-    NotExpired(usize),
-    /// The script cannot be started.
-    #[error("{0}")]
-    Script(String),
-}
+pub type StrategyError = Box<dyn std::error::Error + Send + Sync>;
 
 /// The settings of one strategy within a scenario, and the checks that strategies share.
 #[derive(Clone, Debug)]
@@ -208,16 +173,8 @@ impl StrategyScope<'_> {
     /// # Errors
     /// When there are none or too many, or when a pause is too long.
     pub fn retries(&self, attempts: u32, back_off: Span) -> Checked {
-        self.attempts(attempts)?;
+        between(&self.at("attempts"), attempts, 1, limits::ATTEMPTS_MAX)?;
         self.pause("back_off", back_off)
-    }
-
-    /// `attempts`: transactions for one order.
-    ///
-    /// # Errors
-    /// When there are none or too many.
-    pub fn attempts(&self, attempts: u32) -> Checked {
-        between(&self.at("attempts"), attempts, 1, limits::ATTEMPTS_MAX)
     }
 
     /// A pause, which may be zero.
@@ -265,18 +222,4 @@ pub struct StrategyDraws<'a> {
     pub retry: Retry,
     /// How the stock is read.
     pub read: ReadMode,
-}
-
-impl<'a> Deref for StrategyDraws<'a> {
-    type Target = Draws<'a>;
-
-    fn deref(&self) -> &Self::Target {
-        &self.draws
-    }
-}
-
-impl DerefMut for StrategyDraws<'_> {
-    fn deref_mut(&mut self) -> &mut Self::Target {
-        &mut self.draws
-    }
 }

@@ -31,7 +31,7 @@ macro_rules! strategies {
             /// that has no default.
             pub fn with_defaults(name: &str) -> Option<Self> {
                 match name {
-                    $($name => $settings::defaults().map(Self::$strategy),)*
+                    $($name => defaults().map(Self::$strategy),)*
                     _ => None,
                 }
             }
@@ -85,7 +85,7 @@ macro_rules! strategies {
             #[must_use]
             pub fn with_defaults_beside(&self, own: &Strategy) -> Self {
                 Self {
-                    $($module: self.$module.clone().or_else(|| if own.name() == $name { None } else { $settings::defaults() }),)*
+                    $($module: self.$module.clone().or_else(|| if own.name() == $name { None } else { defaults() }),)*
                 }
             }
         }
@@ -103,6 +103,11 @@ strategies! {
     "quoted" => quoted::QuotedSettings as Quoted,
     "two-step" => two_step::TwoStepSettings as TwoStep,
     "command" => command::CommandSettings as Command,
+}
+
+/// The settings of a scenario that names the strategy only. None when there is a setting that has no default.
+fn defaults<Settings: serde::de::DeserializeOwned>() -> Option<Settings> {
+    serde_json::from_str("{}").ok()
 }
 
 impl Strategy {

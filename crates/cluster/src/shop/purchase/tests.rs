@@ -7,7 +7,7 @@ use ticketcd_judge::model::records::parse_purchases;
 use ticketcd_judge::model::{Cents, Keyspace};
 
 use super::stock::{Seen, Stock, reads};
-use super::write::{Write, decide, transaction};
+use super::write::{Write, decide};
 use super::{OptimisticSettings, StockCache, naive};
 use crate::settings::streams::stream;
 use crate::shop::{Order, Shop};
@@ -50,6 +50,15 @@ fn write(stock: &Stock, items: &[(&str, i64)]) -> Write {
     decide(&shop(), stock, &order(items), None).unwrap()
 }
 
+/// The values that a purchase writes.
+pub(super) fn values(write: &Write) -> Vec<String> {
+    let value = |operation: &TxnOp| match operation {
+        TxnOp::Put(put) => put.value.to_text(),
+        other => panic!("{other:?}"),
+    };
+    write.txn.success.iter().map(value).collect()
+}
+
 fn refusal(stock: &Stock, items: &[(&str, i64)]) -> OrderOutcome {
     decide(&shop(), stock, &order(items), None).unwrap_err()
 }
@@ -58,7 +67,7 @@ fn refusal(stock: &Stock, items: &[(&str, i64)]) -> OrderOutcome {
 fn every_key_that_is_written_is_guarded_by_its_last_write() {
     for purchases in [None, Some((r#"[{"date":"01-05-2026 19:00","tickets":[]}]"#, 25))] {
         let write = write(&stock(purchases), &[("pink", 2), ("green", 1)]);
-        let txn = transaction(&shop(), &order(&[("pink", 2), ("green", 1)]), write.changes);
+        let txn = write.txn;
         let guarded: Vec<_> = txn
             .guards
             .iter()
@@ -89,7 +98,7 @@ fn every_key_that_is_written_is_guarded_by_its_last_write() {
 fn the_new_values_add_up() {
     let write = write(&stock(None), &[("pink", 2), ("green", 3)]);
     assert_eq!(write.paid, Cents(2 * 4990 + 3 * 7));
-    let values: Vec<_> = write.changes.iter().map(|(put, _)| put.value.to_text()).collect();
+    let values = values(&write);
     assert_eq!(values[0], r#"{"total_quantity":9,"current_quantity":1,"price":49.90}"#);
     assert_eq!(values[1], r#"{"total_quantity":5,"current_quantity":2,"price":0.07}"#);
     assert!(values[2].ends_with(r#""current_quantity":3}"#));
@@ -105,7 +114,7 @@ fn earlier_purchases_stay_byte_for_byte() {
     let single = r#"{"date":"2024-05-01","tickets":[],"note":"unknown to us"}"#;
     for value in [array, single] {
         let write = write(&stock(Some((value, 3))), &[("pink", 1)]);
-        let value = write.changes.last().unwrap().0.value.to_text();
+        let value = values(&write).pop().unwrap();
         assert!(value.starts_with(&format!("[{single},")), "{value}");
         assert_eq!(parse_purchases(value.as_bytes()).unwrap().len(), 2);
     }
@@ -116,12 +125,12 @@ fn earlier_purchases_stay_byte_for_byte() {
 #[test]
 fn after_a_purchase_its_values_and_revision_are_what_is_known() {
     let known = write(&stock(None), &[("pink", 2)]).after.sold_at(41);
-    let pink = known.ticket("pink").unwrap();
+    let pink = known.tickets.get("pink").unwrap();
     assert_eq!((pink.value.current_quantity, pink.mod_revision), (1, 41));
-    assert_eq!(known.ticket("green").unwrap().mod_revision, 12);
+    assert_eq!(known.tickets.get("green").unwrap().mod_revision, 12);
     assert_eq!((known.event.as_ref().unwrap().mod_revision, known.purchases.mod_revision), (41, 41));
     let next = write(&known, &[("pink", 1)]);
-    assert_eq!(next.changes.iter().map(|(_, revision)| *revision).collect::<Vec<_>>(), [41, 41, 41]);
+    assert_eq!(next.txn.guards.iter().map(|guard| guard.target.clone()).collect::<Vec<_>>(), [41, 41, 41].map(GuardTarget::ModRevision));
     assert_eq!(refusal(&next.after.sold_at(42), &[("pink", 1)]), OrderOutcome::SoldOut);
 }
 
@@ -140,7 +149,7 @@ fn what_cannot_be_sold_is_refused() {
 #[test]
 fn money_that_does_not_fit_is_refused_not_wrapped() {
     let mut stock = stock(None);
-    for (_, ticket) in &mut stock.tickets {
+    for ticket in stock.tickets.values_mut() {
         *ticket = Seen { value: ticket.value.clone(), mod_revision: ticket.mod_revision };
         ticket.value.price = Cents(i64::MAX);
     }
@@ -150,9 +159,9 @@ fn money_that_does_not_fit_is_refused_not_wrapped() {
 #[test]
 fn naive_writes_the_same_but_guards_nothing() {
     let write = write(&stock(None), &[("pink", 2)]);
-    let txn = naive::transaction(write.changes.clone(), Vec::new());
+    let txn = naive::transaction(write.txn.clone(), Vec::new());
     assert_eq!(txn.guards, []);
-    assert_eq!(txn.success, transaction(&shop(), &order(&[("pink", 2)]), write.changes).success);
+    assert_eq!(txn.success, write.txn.success);
 }
 
 #[test]

@@ -57,36 +57,34 @@ impl StrategySettings for TwoStepSettings {
         Arc::new(self.clone())
     }
 
-    fn draw(draws: &mut StrategyDraws<'_>) -> Option<Self> {
-        let pause = draws.milliseconds(&[0, 0, 5, 20]);
-        Some(Self { pause, attempts: draws.attempts, back_off: draws.back_off })
+    fn draw(drawn: &mut StrategyDraws<'_>) -> Option<Self> {
+        let pause = drawn.draws.milliseconds(&[0, 0, 5, 20]);
+        Some(Self { pause, attempts: drawn.attempts, back_off: drawn.back_off })
     }
 }
 
 impl ActiveStrategy for TwoStepSettings {
     fn buy<'a>(&'a self, checkout: &'a mut Checkout<'_>) -> Buying<'a> {
-        Box::pin(self.purchase(checkout))
+        Box::pin(async move {
+            let (shop, order) = (checkout.shop, checkout.order);
+            let mut stock = checkout.read().await?;
+            let take = |stock: &mut Stock| {
+                let taken = stock.take(order, None)?;
+                Ok((stock.changes(&shop.keys, order), taken))
+            };
+            let (_, (lines, paid)) = self.step(checkout, &mut stock, take).await?;
+            if !self.pause.0.is_zero() {
+                tokio::time::sleep(self.pause.0).await;
+            }
+            // Whatever else this ends with, the tickets stay taken.
+            let enter = |stock: &mut Stock| Ok((vec![stock.enter(shop, order, lines.clone())?], ()));
+            let (revision, ()) = self.step(checkout, &mut stock, enter).await?;
+            Ok(Sale { revision, paid })
+        })
     }
 }
 
 impl TwoStepSettings {
-    async fn purchase(&self, checkout: &mut Checkout<'_>) -> Result<Sale, OrderOutcome> {
-        let (shop, order) = (checkout.shop, checkout.order);
-        let mut stock = checkout.read().await?;
-        let take = |stock: &mut Stock| {
-            let taken = stock.take(order, None)?;
-            Ok((stock.changes(&shop.keys, order), taken))
-        };
-        let (_, (lines, paid)) = self.step(checkout, &mut stock, take).await?;
-        if !self.pause.0.is_zero() {
-            tokio::time::sleep(self.pause.0).await;
-        }
-        // Whatever else this ends with, the tickets stay taken.
-        let enter = |stock: &mut Stock| Ok((vec![stock.enter(shop, order, lines.clone())?], ()));
-        let (revision, ()) = self.step(checkout, &mut stock, enter).await?;
-        Ok(Sale { revision, paid })
-    }
-
     /// Writes what `work_out` changes in the stock; after a conflict it is worked out again. Returns the revision and what came out.
     async fn step<T>(
         &self,

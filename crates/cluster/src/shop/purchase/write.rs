@@ -1,13 +1,13 @@
 //! What an order changes in the stock, and the transaction that writes it. Pure, and exact.
 
-use ticketcd_judge::history::annotation::OrderOutcome;
+use ticketcd_judge::history::annotation::{OrderOutcome, RejectionCause};
 use ticketcd_judge::history::request::{Put, Txn, TxnOp};
 use ticketcd_judge::history::{Blob, Revision};
-use ticketcd_judge::model::records::{Purchase, PurchasedTicket};
+use ticketcd_judge::model::records::{Purchase, PurchasedTicket, Shard};
 use ticketcd_judge::model::{Cents, Keyspace};
 
-use super::refusal::Refusal;
-use super::stock::{Seen, Stock, reads};
+use super::refusal::rejected;
+use super::stock::{Part, Seen, Stock, reads};
 use crate::shop::{Order, Shop, json, put, unchanged};
 
 /// A write, and the revision of the key's last one, which its value was computed from: 0 for a key that did not exist.
@@ -16,7 +16,7 @@ pub type Change = (Put, Revision);
 /// A computed purchase, before it is sent.
 #[derive(Debug)]
 pub struct Write {
-    pub changes: Vec<Change>,
+    pub txn: Txn,
     /// The price of it all.
     pub paid: Cents,
     /// The stock after it, without the revisions of what changed.
@@ -32,7 +32,7 @@ pub fn decide(shop: &Shop, stock: &Stock, order: &Order, quote: Option<&Stock>) 
     let (lines, paid) = after.take(order, quote)?;
     let mut changes = after.changes(&shop.keys, order);
     changes.push(after.enter(shop, order, lines)?);
-    Ok(Write { changes, paid, after })
+    Ok(Write { txn: transaction(shop, order, changes), paid, after })
 }
 
 impl Stock {
@@ -41,24 +41,21 @@ impl Stock {
     /// # Errors
     /// As for [`decide`].
     pub fn take(&mut self, order: &Order, quote: Option<&Self>) -> Result<(Vec<PurchasedTicket>, Cents), OrderOutcome> {
-        if let Some(fault) = order.fault() {
-            return Err(Refusal::InvalidOrder(fault).into());
-        }
-        let event = self.event.as_ref().ok_or(Refusal::NoEvent)?;
-        let mut event_left = event.value.current_quantity;
+        let mut event_left = self.left_of_event(order)?;
         let mut lines = Vec::with_capacity(order.items.len());
         for (kind, quantity) in &order.items {
-            let ticket = self.ticket(kind).ok_or(Refusal::NoTicket)?;
+            let ticket = self.tickets.get(kind).ok_or_else(no_ticket)?;
             if ticket.value.current_quantity < *quantity {
                 return Err(OrderOutcome::SoldOut);
             }
-            event_left = event_left.checked_sub(*quantity).ok_or(Refusal::Count)?;
-            let price = quote.unwrap_or(&*self).ticket(kind).ok_or(Refusal::NoTicket)?.value.price;
+            event_left =
+                event_left.checked_sub(*quantity).ok_or_else(|| rejected(RejectionCause::Overflow, "the event's count overflows"))?;
+            let price = quote.unwrap_or(&*self).tickets.get(kind).ok_or_else(no_ticket)?.value.price;
             lines.push(PurchasedTicket { kind: kind.clone(), quantity: *quantity, price: Some(price) });
         }
-        let paid = price_of(&lines).ok_or(Refusal::Price)?;
+        let paid = price_of(&lines)?;
         for (kind, quantity) in &order.items {
-            if let Some(ticket) = self.ticket_mut(kind) {
+            if let Some(ticket) = self.tickets.get_mut(kind) {
                 ticket.value.current_quantity -= quantity;
             }
         }
@@ -68,11 +65,20 @@ impl Stock {
         Ok((lines, paid))
     }
 
+    /// The count of the event of an order. An order that is invalid, or whose event does not exist, is rejected.
+    pub fn left_of_event(&self, order: &Order) -> Result<i64, OrderOutcome> {
+        match (order.fault(), &self.event) {
+            (Some(fault), _) => Err(rejected(RejectionCause::InvalidOrder, fault)),
+            (None, None) => Err(rejected(RejectionCause::NotFound, "no such event")),
+            (None, Some(event)) => Ok(event.value.current_quantity),
+        }
+    }
+
     /// What [`take`](Self::take) has changed: the tickets of the order, and the event.
     pub fn changes(&mut self, keys: &Keyspace, order: &Order) -> Vec<Change> {
         let mut changes = Vec::with_capacity(order.items.len() + 2);
         for (kind, _) in &order.items {
-            changes.extend(self.ticket_mut(kind).map(|ticket| change(keys.ticket(&order.event, kind), ticket)));
+            changes.extend(self.tickets.get_mut(kind).map(|ticket| change(keys.ticket(&order.event, kind), ticket)));
         }
         changes.extend(self.event.as_mut().map(|event| change(keys.event(&order.event), event)));
         changes
@@ -84,17 +90,18 @@ impl Stock {
     /// The outcome of the order when the purchase key holds no array.
     pub fn enter(&mut self, shop: &Shop, order: &Order, lines: Vec<PurchasedTicket>) -> Result<Change, OrderOutcome> {
         let element = Purchase { id: Some(shop.order_id(order.key)), date: shop.date.to_string(), tickets: lines, cancels: None };
-        let purchases = self.purchases_of(&order.user);
-        let value = append(purchases.value.as_bytes(), json(&element).as_bytes()).ok_or(Refusal::NoArray)?;
-        self.user = Some(order.user.clone());
-        self.purchases.value = value.clone();
-        Ok((put(shop.keys.purchase(&order.user, &order.event), value), purchases.mod_revision))
+        if self.user.as_ref() != Some(&order.user) {
+            // It is assumed that there are none: the guard finds out.
+            (self.user, self.purchases) = (Some(order.user.clone()), Seen::default());
+        }
+        self.purchases.value = append(self.purchases.value.as_bytes(), json(&element).as_bytes())?;
+        Ok((put(shop.keys.purchase(&order.user, &order.event), self.purchases.value.clone()), self.purchases.mod_revision))
     }
 
     /// Notes the revision at which every [`change`] of the event, its tickets and their parts was written.
     pub fn written_at(&mut self, revision: Revision) {
         let event = self.event.as_mut().map(|event| &mut event.mod_revision);
-        let tickets = self.tickets.iter_mut().map(|(_, ticket)| &mut ticket.mod_revision);
+        let tickets = self.tickets.values_mut().map(|ticket| &mut ticket.mod_revision);
         let parts = self.parts.iter_mut().map(|part| &mut part.mod_revision);
         event.into_iter().chain(tickets).chain(parts).filter(|seen| **seen == 0).for_each(|seen| *seen = revision);
     }
@@ -107,10 +114,22 @@ impl Stock {
     }
 }
 
-/// What these lines cost together; `None` when that is no amount of money.
-pub fn price_of(lines: &[PurchasedTicket]) -> Option<Cents> {
+impl Part {
+    /// Its [`change`].
+    pub fn change(&mut self, keys: &Keyspace, event: &str) -> Change {
+        let key = keys.shard(event, &self.kind, self.number);
+        (put(key, json(&Shard { current_quantity: self.left })), std::mem::take(&mut self.mod_revision))
+    }
+}
+
+pub fn no_ticket() -> OrderOutcome {
+    rejected(RejectionCause::NotFound, "no such ticket type")
+}
+
+/// What these lines cost together, if that is an amount of money.
+pub fn price_of(lines: &[PurchasedTicket]) -> Result<Cents, OrderOutcome> {
     let price: i128 = lines.iter().map(|line| line.price.unwrap_or(Cents(0)).times(line.quantity)).sum();
-    i64::try_from(price).ok().map(Cents)
+    i64::try_from(price).map(Cents).map_err(|_| rejected(RejectionCause::Overflow, "the price is too large"))
 }
 
 /// The write of a record that was changed. The revision that it will have is known only afterwards: until then it is 0, which never
@@ -132,21 +151,19 @@ pub fn guarded(changes: Vec<Change>, failure: Vec<TxnOp>) -> Txn {
 }
 
 /// A JSON array with more elements: `elements` is one, or several with commas between them. What is there stays as it is,
-/// byte for byte; a single object, which the original sometimes wrote, becomes the first element. `None` when it is neither.
-pub fn append(array: &[u8], elements: &[u8]) -> Option<Blob> {
+/// byte for byte; a single object, which the original sometimes wrote, becomes the first element. Anything else rejects the order.
+pub fn append(array: &[u8], elements: &[u8]) -> Result<Blob, OrderOutcome> {
     let inner = inner(array)?;
     let comma: &[u8] = if inner.is_empty() { b"" } else { b"," };
     let parts: [&[u8]; 5] = [b"[", inner, comma, elements, b"]"];
-    Some(parts.concat().into())
+    Ok(parts.concat().into())
 }
 
-/// What is between the brackets of a JSON array; a single object is taken for an array of one. `None` when it is neither.
-pub fn inner(array: &[u8]) -> Option<&[u8]> {
-    let array = array.trim_ascii();
-    match (array.first(), array.last()) {
-        (None, _) => Some(&[]),
-        (Some(b'['), Some(b']')) => Some(array.get(1..array.len() - 1)?.trim_ascii()),
-        (Some(b'{'), Some(b'}')) => Some(array),
-        _ => None,
+/// What is between the brackets of a JSON array; a single object is taken for an array of one. Anything else rejects the order.
+pub fn inner(array: &[u8]) -> Result<&[u8], OrderOutcome> {
+    match array.trim_ascii() {
+        [b'[', elements @ .., b']'] => Ok(elements.trim_ascii()),
+        single @ ([] | [b'{', .., b'}']) => Ok(single),
+        _ => Err(rejected(RejectionCause::UnreadableValue, "the purchase key holds no array")),
     }
 }

@@ -60,7 +60,7 @@ pub async fn exists(keys: &Keyspace, caller: &mut RecordingClient, named: Named,
 /// # Errors
 /// When etcd does not answer.
 pub async fn is_empty(keys: &Keyspace, caller: &mut RecordingClient) -> Result<bool, QueryError> {
-    Ok(beginning_with(caller, keys.key(""), 1).await?.is_empty())
+    Ok(ask(caller, Range { limit: 1, keys_only: true, ..scan(keys.key("")) }).await?.is_empty())
 }
 
 /// The first names there are, in order, at most `limit` of them and one more.
@@ -68,9 +68,7 @@ pub async fn is_empty(keys: &Keyspace, caller: &mut RecordingClient) -> Result<b
 /// # Errors
 /// When etcd does not answer.
 pub async fn names_of(keys: &Keyspace, caller: &mut RecordingClient, named: Named, limit: u8) -> Result<Vec<String>, QueryError> {
-    let family = named.key(keys, "");
-    let found = beginning_with(caller, family.clone(), i64::from(limit) + 1).await?;
-    Ok(behind(&family, &found))
+    names(keys, caller, named, "", i64::from(limit) + 1).await
 }
 
 /// The name most like one that does not exist, when one is like it at all.
@@ -78,11 +76,9 @@ pub async fn names_of(keys: &Keyspace, caller: &mut RecordingClient, named: Name
 /// # Errors
 /// When etcd does not answer.
 pub async fn nearest_name(keys: &Keyspace, caller: &mut RecordingClient, named: Named, name: &str) -> Result<Option<String>, QueryError> {
-    let family = named.key(keys, "");
     for letters in LETTERS_RIGHT {
         let beginning: String = name.chars().take(letters).collect();
-        let found = beginning_with(caller, named.key(keys, &beginning), NAMES_MAX).await?;
-        let names = behind(&family, &found);
+        let names = names(keys, caller, named, &beginning, NAMES_MAX).await?;
         if let Some(found) = nearest(name, names.iter().map(String::as_str)) {
             return Ok(Some(found.to_owned()));
         }
@@ -90,13 +86,11 @@ pub async fn nearest_name(keys: &Keyspace, caller: &mut RecordingClient, named: 
     Ok(None)
 }
 
-/// The parts of the keys behind their family.
-fn behind(family: &Blob, found: &[KeyValue]) -> Vec<String> {
-    found.iter().filter_map(|kv| Some(kv.key.as_str()?.strip_prefix(family.as_str()?)?.to_owned())).collect()
-}
-
-async fn beginning_with(caller: &mut RecordingClient, prefix: Blob, limit: i64) -> Result<Vec<KeyValue>, QueryError> {
-    ask(caller, Range { limit, keys_only: true, ..scan(prefix) }).await
+/// The first names with a beginning.
+async fn names(keys: &Keyspace, caller: &mut RecordingClient, named: Named, start: &str, limit: i64) -> Result<Vec<String>, QueryError> {
+    let family = named.key(keys, "");
+    let found = ask(caller, Range { limit, keys_only: true, ..scan(named.key(keys, start)) }).await?;
+    Ok(found.iter().filter_map(|kv| Some(kv.key.as_str()?.strip_prefix(family.as_str()?)?.to_owned())).collect())
 }
 
 async fn ask(caller: &mut RecordingClient, range: Range) -> Result<Vec<KeyValue>, QueryError> {

@@ -37,7 +37,7 @@ pub struct AccountEvent {
 /// # Errors
 /// When etcd does not answer, or a value cannot be read.
 pub async fn orders_of(keys: &Keyspace, caller: &mut RecordingClient, user: &str) -> Result<Vec<AccountEvent>, QueryError> {
-    let mut snapshot = Snapshot::new(caller, Purpose::Orders);
+    let mut snapshot = Snapshot::new(keys, caller, Purpose::Orders);
     let found = at_one_revision!(snapshot, snapshot.all(vec![scan(keys.purchases_of(user))]))?;
     bought_by(keys, user, &found)
 }
@@ -47,23 +47,23 @@ pub async fn orders_of(keys: &Keyspace, caller: &mut RecordingClient, user: &str
 /// # Errors
 /// When etcd does not answer, or a value cannot be read.
 pub async fn account_of(keys: &Keyspace, caller: &mut RecordingClient, user: &str) -> Result<Account, QueryError> {
-    let mut snapshot = Snapshot::new(caller, Purpose::Orders);
-    at_one_revision!(snapshot, read(&mut snapshot, keys, user))
+    let mut snapshot = Snapshot::new(keys, caller, Purpose::Orders);
+    at_one_revision!(snapshot, read(&mut snapshot, user))
 }
 
-async fn read(snapshot: &mut Snapshot<'_>, keys: &Keyspace, user: &str) -> Result<Account, QueryError> {
-    let found = snapshot.all(vec![get(keys.user(user)), scan(keys.purchases_of(user))]).await?;
-    let user_key = keys.user(user);
+async fn read(snapshot: &mut Snapshot<'_>, user: &str) -> Result<Account, QueryError> {
+    let found = snapshot.all(vec![get(snapshot.keys.user(user)), scan(snapshot.keys.purchases_of(user))]).await?;
+    let user_key = snapshot.keys.user(user);
     let is_known = found.iter().any(|kv| kv.key == user_key);
-    let mut events = bought_by(keys, user, &found)?;
+    let mut events = bought_by(snapshot.keys, user, &found)?;
     let mut wanted = Vec::new();
     for event in &events {
-        wanted.push(get(keys.event(&event.id)));
+        wanted.push(get(snapshot.keys.event(&event.id)));
         let without_price = event.purchases.iter().flat_map(|purchase| &purchase.tickets).filter(|line| line.price.is_none());
-        wanted.extend(without_price.map(|line| get(keys.ticket(&event.id, &line.kind))));
+        wanted.extend(without_price.map(|line| get(snapshot.keys.ticket(&event.id, &line.kind))));
     }
     for kv in snapshot.all(wanted).await? {
-        match keys.parse(kv.key.as_bytes()) {
+        match snapshot.keys.parse(kv.key.as_bytes()) {
             Some(ShopKey::Event(id)) => {
                 if let Some(event) = events.iter_mut().find(|event| event.id == id) {
                     event.record = Some(parse(&kv)?);

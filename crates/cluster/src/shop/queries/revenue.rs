@@ -40,7 +40,7 @@ pub struct Revenues {
 /// # Errors
 /// When etcd does not answer, or a value cannot be read.
 pub async fn revenue_of(keys: &Keyspace, caller: &mut RecordingClient, kind: &str) -> Result<Revenue, QueryError> {
-    let revenues = read(keys, caller, vec![get(keys.search_type(kind))]).await?;
+    let revenues = revenue_of_all(keys, caller, &[kind.to_owned()]).await?;
     Ok(revenues.types.get(kind).copied().unwrap_or(Revenue { revision: revenues.revision, ..Revenue::default() }))
 }
 
@@ -50,24 +50,21 @@ pub async fn revenue_of(keys: &Keyspace, caller: &mut RecordingClient, kind: &st
 /// As for [`revenue_of`].
 pub async fn revenue_of_all(keys: &Keyspace, caller: &mut RecordingClient, kinds: &[String]) -> Result<Revenues, QueryError> {
     let named = kinds.iter().collect::<BTreeSet<_>>().into_iter().map(|kind| get(keys.search_type(kind)));
-    read(keys, caller, if kinds.is_empty() { vec![scan(keys.search_type(""))] } else { named.collect() }).await
+    let indexes = if kinds.is_empty() { vec![scan(keys.search_type(""))] } else { named.collect() };
+    let mut snapshot = Snapshot::new(keys, caller, Purpose::Revenue);
+    at_one_revision!(snapshot, read_at(&mut snapshot, &indexes))
 }
 
-async fn read(keys: &Keyspace, caller: &mut RecordingClient, indexes: Vec<Range>) -> Result<Revenues, QueryError> {
-    let mut snapshot = Snapshot::new(caller, Purpose::Revenue);
-    at_one_revision!(snapshot, read_at(&mut snapshot, keys, &indexes))
-}
-
-async fn read_at(snapshot: &mut Snapshot<'_>, keys: &Keyspace, indexes: &[Range]) -> Result<Revenues, QueryError> {
+async fn read_at(snapshot: &mut Snapshot<'_>, indexes: &[Range]) -> Result<Revenues, QueryError> {
     let mut events_by_type: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    let found = snapshot.all(indexes.iter().cloned().chain(elsewhere(keys)).collect()).await?;
+    let found = snapshot.all(indexes.iter().cloned().chain(elsewhere(snapshot.keys)).collect()).await?;
     for kv in &found {
-        if let Some(ShopKey::SearchType(kind)) = keys.parse(kv.key.as_bytes()) {
+        if let Some(ShopKey::SearchType(kind)) = snapshot.keys.parse(kv.key.as_bytes()) {
             events_by_type.insert(kind.to_owned(), parse::<Vec<String>>(kv)?.into_iter().collect());
         }
     }
     let events = events_by_type.values().flatten().cloned().collect();
-    let stocks = stock_of(snapshot, keys, &events, &found).await?;
+    let stocks = stock_of(snapshot, &events, &found).await?;
     let revision = snapshot.revision;
     let types = events_by_type.into_iter().map(|(kind, events)| (kind, add_up(&events, &stocks, revision))).collect();
     Ok(Revenues { revision, types })

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use itertools::Itertools;
 use ticketcd_judge::history::Revision;
 use ticketcd_judge::history::annotation::Purpose;
 use ticketcd_judge::history::request::{KeyValue, Range};
@@ -46,8 +47,8 @@ pub struct FoundEvent {
 /// # Errors
 /// When etcd does not answer, or an index cannot be read.
 pub async fn search(keys: &Keyspace, caller: &mut RecordingClient, wanted: &Search) -> Result<BTreeSet<String>, QueryError> {
-    let mut snapshot = Snapshot::new(caller, Purpose::Search);
-    at_one_revision!(snapshot, matching(&mut snapshot, keys, wanted, Vec::new())).map(|(ids, _)| ids)
+    let mut snapshot = Snapshot::new(keys, caller, Purpose::Search);
+    at_one_revision!(snapshot, matching(&mut snapshot, wanted, &[])).map(|(ids, _)| ids)
 }
 
 /// The events that match, with what they are and what is left of their tickets, all at one revision.
@@ -55,8 +56,8 @@ pub async fn search(keys: &Keyspace, caller: &mut RecordingClient, wanted: &Sear
 /// # Errors
 /// When etcd does not answer, or a value cannot be read.
 pub async fn events_of(keys: &Keyspace, caller: &mut RecordingClient, wanted: &Search) -> Result<Found, QueryError> {
-    let mut snapshot = Snapshot::new(caller, Purpose::Search);
-    at_one_revision!(snapshot, read(&mut snapshot, keys, wanted))
+    let mut snapshot = Snapshot::new(keys, caller, Purpose::Search);
+    at_one_revision!(snapshot, read(&mut snapshot, wanted))
 }
 
 /// One event, with what is left of its tickets, at one revision.
@@ -64,25 +65,25 @@ pub async fn events_of(keys: &Keyspace, caller: &mut RecordingClient, wanted: &S
 /// # Errors
 /// As for [`events_of`].
 pub async fn event_of(keys: &Keyspace, caller: &mut RecordingClient, event: &str) -> Result<Found, QueryError> {
-    let mut snapshot = Snapshot::new(caller, Purpose::Search);
-    at_one_revision!(snapshot, read_one(&mut snapshot, keys, event))
+    let mut snapshot = Snapshot::new(keys, caller, Purpose::Search);
+    at_one_revision!(snapshot, read_one(&mut snapshot, event))
 }
 
-async fn read_one(snapshot: &mut Snapshot<'_>, keys: &Keyspace, event: &str) -> Result<Found, QueryError> {
-    let key = keys.event(event);
-    let found = snapshot.all([get(key.clone())].into_iter().chain(elsewhere(keys)).collect()).await?;
+async fn read_one(snapshot: &mut Snapshot<'_>, event: &str) -> Result<Found, QueryError> {
+    let key = snapshot.keys.event(event);
+    let found = snapshot.all([get(key.clone())].into_iter().chain(elsewhere(snapshot.keys)).collect()).await?;
     let record = found.iter().find(|kv| kv.key == key).map(parse).transpose()?;
-    let mut stocks = stock_of(snapshot, keys, &BTreeSet::from([event.to_owned()]), &found).await?;
+    let mut stocks = stock_of(snapshot, &BTreeSet::from([event.to_owned()]), &found).await?;
     let event = FoundEvent { id: event.to_owned(), record, tickets: stocks.remove(event).unwrap_or_default() };
     Ok(Found { revision: snapshot.revision, events: vec![event] })
 }
 
-async fn read(snapshot: &mut Snapshot<'_>, keys: &Keyspace, wanted: &Search) -> Result<Found, QueryError> {
-    let (ids, found) = matching(snapshot, keys, wanted, elsewhere(keys).into()).await?;
-    let mut stocks = stock_of(snapshot, keys, &ids, &found).await?;
+async fn read(snapshot: &mut Snapshot<'_>, wanted: &Search) -> Result<Found, QueryError> {
+    let (ids, found) = matching(snapshot, wanted, &elsewhere(snapshot.keys)).await?;
+    let mut stocks = stock_of(snapshot, &ids, &found).await?;
     let mut records: BTreeMap<String, EventRecord> = BTreeMap::new();
-    for kv in snapshot.all(ids.iter().map(|id| get(keys.event(id))).collect()).await? {
-        if let Some(ShopKey::Event(id)) = keys.parse(kv.key.as_bytes()) {
+    for kv in snapshot.all(ids.iter().map(|id| get(snapshot.keys.event(id))).collect()).await? {
+        if let Some(ShopKey::Event(id)) = snapshot.keys.parse(kv.key.as_bytes()) {
             records.insert(id.to_owned(), parse(&kv)?);
         }
     }
@@ -91,46 +92,29 @@ async fn read(snapshot: &mut Snapshot<'_>, keys: &Keyspace, wanted: &Search) -> 
 }
 
 /// The ids that match, and all that was read, `also` included.
-async fn matching(
-    snapshot: &mut Snapshot<'_>,
-    keys: &Keyspace,
-    wanted: &Search,
-    also: Vec<Range>,
-) -> Result<(BTreeSet<String>, Vec<KeyValue>), QueryError> {
+async fn matching(snapshot: &mut Snapshot<'_>, wanted: &Search, also: &[Range]) -> Result<(BTreeSet<String>, Vec<KeyValue>), QueryError> {
+    let keys = snapshot.keys;
     let text = wanted.text.as_deref().unwrap_or_default().to_lowercase();
-    let words: BTreeSet<&str> = text.split_whitespace().collect();
-    let is_everything = wanted.kind.is_none() && wanted.location.is_none() && words.is_empty();
-    let mut reads = also;
-    reads.extend(is_everything.then(|| scan(keys.event(""))));
-    reads.extend(wanted.kind.iter().map(|kind| get(keys.search_type(kind))));
-    reads.extend(wanted.location.iter().map(|location| get(keys.search_location(location))));
-    reads.extend(words.iter().map(|word| scan(keys.search_text(word))));
-    let found = snapshot.all(reads).await?;
-    let mut matches = Vec::new();
-    if is_everything {
-        let id = |kv: &KeyValue| match keys.parse(kv.key.as_bytes()) {
-            Some(ShopKey::Event(id)) => Some(id.to_owned()),
-            _ => None,
-        };
-        matches.push(found.iter().filter_map(id).collect());
+    let mut conditions: Vec<Range> = wanted.kind.iter().map(|kind| get(keys.search_type(kind))).collect();
+    conditions.extend(wanted.location.iter().map(|location| get(keys.search_location(location))));
+    conditions.extend(text.split_whitespace().sorted().dedup().map(|word| scan(keys.search_text(word))));
+    if conditions.is_empty() {
+        conditions.push(scan(keys.event("")));
     }
-    if wanted.kind.is_some() {
-        matches.push(ids(keys, &found, |key| matches!(key, ShopKey::SearchType(_)))?);
-    }
-    if wanted.location.is_some() {
-        matches.push(ids(keys, &found, |key| matches!(key, ShopKey::SearchLocation(_)))?);
-    }
-    for beginning in words {
-        matches.push(ids(keys, &found, |key| matches!(key, ShopKey::SearchText(word) if word.starts_with(beginning)))?);
-    }
+    let found = snapshot.all([also, &conditions].concat()).await?;
+    let matches = conditions.iter().map(|condition| ids(keys, &found, condition)).try_collect()?;
     Ok((intersection(matches), found))
 }
 
-/// The ids that those index keys list, together.
-fn ids(keys: &Keyspace, found: &[KeyValue], counts: impl Fn(&ShopKey<'_>) -> bool) -> Result<BTreeSet<String>, QueryError> {
+/// The ids that the keys of a range name, together: an event its own, an index those that it lists.
+fn ids(keys: &Keyspace, found: &[KeyValue], range: &Range) -> Result<BTreeSet<String>, QueryError> {
     let mut together = BTreeSet::new();
-    for index in found.iter().filter(|kv| keys.parse(kv.key.as_bytes()).is_some_and(|key| counts(&key))) {
-        together.extend(parse::<Vec<String>>(index)?);
+    for kv in found.iter().filter(|kv| kv.key == range.key || (&range.key..&range.range_end).contains(&&kv.key)) {
+        match keys.parse(kv.key.as_bytes()) {
+            Some(ShopKey::Event(id)) => together.extend([id.to_owned()]),
+            Some(_) => together.extend(parse::<Vec<String>>(kv)?),
+            None => {}
+        }
     }
     Ok(together)
 }
@@ -156,10 +140,11 @@ mod tests {
         let index = |key: &str, value: &str| KeyValue { key: format!("t/{key}").into(), value: value.into(), ..KeyValue::default() };
         let found =
             [index("search:text:rain", r#"["x","y"]"#), index("search:text:rare", r#"["y","z"]"#), index("search:type:a", r#"["w"]"#)];
-        let begins_with =
-            |beginning: &'static str| move |key: &ShopKey<'_>| matches!(key, ShopKey::SearchText(word) if word.starts_with(beginning));
-        assert_eq!(ids(&keys, &found, begins_with("ra")).unwrap().into_iter().collect::<Vec<_>>(), ["x", "y", "z"]);
-        assert_eq!(ids(&keys, &found, begins_with("rar")).unwrap().into_iter().collect::<Vec<_>>(), ["y", "z"]);
-        assert!(matches!(ids(&keys, &[index("search:text:ra", "{")], begins_with("ra")), Err(QueryError::Json { .. })));
+        let begins_with = |beginning: &str| scan(keys.search_text(beginning));
+        assert_eq!(ids(&keys, &found, &get(keys.search_type("a"))).unwrap().into_iter().collect::<Vec<_>>(), ["w"]);
+        assert!(ids(&keys, &found, &get(keys.search_text("ra"))).unwrap().is_empty());
+        assert_eq!(ids(&keys, &found, &begins_with("ra")).unwrap().into_iter().collect::<Vec<_>>(), ["x", "y", "z"]);
+        assert_eq!(ids(&keys, &found, &begins_with("rar")).unwrap().into_iter().collect::<Vec<_>>(), ["y", "z"]);
+        assert!(matches!(ids(&keys, &[index("search:text:ra", "{")], &begins_with("ra")), Err(QueryError::Json { .. })));
     }
 }

@@ -5,16 +5,16 @@
 
 use std::collections::VecDeque;
 
+use ticketcd_judge::history::Revision;
 use ticketcd_judge::history::annotation::Purpose;
 use ticketcd_judge::history::call::CallOutcome;
 use ticketcd_judge::history::request::{Answer, AnswerBody, KeyValue, Range, RangeAnswer, Request, Txn, TxnAnswerBody, TxnOp};
-use ticketcd_judge::history::{Blob, Revision};
+use ticketcd_judge::model::Keyspace;
 
 use super::QueryError;
 use crate::etcd::audit::successor;
-use crate::etcd::errors::{self, Cause};
+use crate::etcd::errors::Cause;
 use crate::etcd::{CallError, Misfit, RecordingClient, fit};
-use crate::shop::scan;
 
 /// Keys in one answer, at most.
 pub const PAGE_KEYS_MAX: usize = 512;
@@ -33,6 +33,7 @@ const BEGINNINGS_MAX: u32 = 5;
 
 /// The reads of one query.
 pub struct Snapshot<'caller> {
+    pub keys: &'caller Keyspace,
     caller: &'caller mut RecordingClient,
     purpose: Purpose,
     /// The revision of all its reads; 0 until the first answer.
@@ -55,15 +56,10 @@ macro_rules! at_one_revision {
 }
 pub(super) use at_one_revision;
 
-/// Whether any key begins so: the first of them, without its value.
-pub fn probe(prefix: Blob) -> Range {
-    Range { keys_only: true, ..scan(prefix) }
-}
-
 impl<'caller> Snapshot<'caller> {
     /// A snapshot that the first read fixes.
-    pub fn new(caller: &'caller mut RecordingClient, purpose: Purpose) -> Self {
-        Self { caller, purpose, revision: 0, beginnings: 1, page_keys: FIRST_PAGE_KEYS }
+    pub fn new(keys: &'caller Keyspace, caller: &'caller mut RecordingClient, purpose: Purpose) -> Self {
+        Self { keys, caller, purpose, revision: 0, beginnings: 1, page_keys: FIRST_PAGE_KEYS }
     }
 
     /// Whether the query that failed is to begin again: see `at_one_revision`.
@@ -116,12 +112,10 @@ impl<'caller> Snapshot<'caller> {
     }
 
     /// One page of each range, in one round trip.
-    async fn pages(&mut self, mut ranges: Vec<Range>) -> Result<Vec<RangeAnswer>, QueryError> {
-        if ranges.len() == 1
-            && let Some(range) = ranges.pop()
-        {
+    async fn pages(&mut self, ranges: Vec<Range>) -> Result<Vec<RangeAnswer>, QueryError> {
+        if let [range] = &ranges[..] {
             let (revision, body) = self.ask(Request::Range(range.clone())).await?;
-            return Ok(vec![fit::range_answer(&range, revision, body)?]);
+            return Ok(vec![fit::range_answer(range, revision, body)?]);
         }
         let txn = Txn { success: ranges.into_iter().map(TxnOp::Range).collect(), ..Txn::default() };
         let (revision, body) = self.ask(Request::Txn(txn.clone())).await?;
@@ -136,18 +130,16 @@ impl<'caller> Snapshot<'caller> {
 
     /// An answer, and the revision of its header.
     async fn ask(&mut self, request: Request) -> Result<(Revision, AnswerBody), QueryError> {
-        match self.caller.read(self.purpose, request).await {
-            CallOutcome::Ok(Answer { revision, body, .. }) => {
-                if self.revision == 0 {
-                    self.revision = revision;
-                }
-                Ok((revision, body))
-            }
-            CallOutcome::Refused { code, message } if errors::cause(&code, &message) == Some(Cause::Compacted) => {
-                Err(QueryError::Compacted { revision: self.revision, times: self.beginnings })
-            }
-            CallOutcome::Refused { code, message } | CallOutcome::Unknown { code, message } => Err(CallError { code, message }.into()),
+        let outcome = self.caller.read(self.purpose, request).await;
+        let is_refused = matches!(outcome, CallOutcome::Refused { .. });
+        let Answer { revision, body, .. } = CallError::answer(outcome).map_err(|error| match error.cause() {
+            Some(Cause::Compacted) if is_refused => QueryError::Compacted { revision: self.revision, times: self.beginnings },
+            _ => error.into(),
+        })?;
+        if self.revision == 0 {
+            self.revision = revision;
         }
+        Ok((revision, body))
     }
 }
 

@@ -8,7 +8,7 @@ use ticketcd_judge::model::records::{HoldRecord, Shard, Ticket};
 use ticketcd_judge::model::{Cents, Keyspace, ShopKey};
 
 use super::QueryError;
-use super::snapshot::{Snapshot, parse, probe};
+use super::snapshot::{Snapshot, parse};
 use crate::shop::scan;
 
 /// The stock of one ticket type of an event at one revision. What is not here is sold.
@@ -41,16 +41,13 @@ pub type Stocks = BTreeMap<String, BTreeMap<String, TicketStock>>;
 /// What a query reads first to know whether there is stock beside the tickets. Most shops keep none there, so it is asked once, together
 /// with the first read, and not event by event.
 pub(super) fn elsewhere(keys: &Keyspace) -> [Range; 2] {
-    [probe(keys.key("shard:")), probe(keys.holds_of(None))]
+    // Of a read of keys only, a snapshot returns the first.
+    [keys.key("shard:"), keys.holds_of(None)].map(|prefix| Range { keys_only: true, ..scan(prefix) })
 }
 
 /// The stock of `events` at the revision of the snapshot. `first` is what the first read has found.
-pub(super) async fn stock_of(
-    snapshot: &mut Snapshot<'_>,
-    keys: &Keyspace,
-    events: &BTreeSet<String>,
-    first: &[KeyValue],
-) -> Result<Stocks, QueryError> {
+pub(super) async fn stock_of(snapshot: &mut Snapshot<'_>, events: &BTreeSet<String>, first: &[KeyValue]) -> Result<Stocks, QueryError> {
+    let keys = snapshot.keys;
     let is_any_below = |prefix: Blob| first.iter().any(|kv| kv.key.as_bytes().starts_with(prefix.as_bytes()));
     let mut wanted: Vec<Range> = events.iter().map(|event| scan(keys.tickets_of(event))).collect();
     if is_any_below(keys.key("shard:")) {

@@ -7,7 +7,6 @@ use ticketcd_judge::history::{Blob, OrderId, Revision};
 use ticketcd_judge::model::records::Purchase;
 use ticketcd_judge::model::{Cents, Keyspace};
 
-use super::super::refusal::Refusal;
 use super::super::stock::{ReadError, Seen, Stock, found, raw};
 use super::super::write::{append, change, guarded, inner};
 use crate::shop::{Order, json, put, unchanged};
@@ -16,7 +15,6 @@ use crate::shop::{Order, json, put, unchanged};
 const USERS_MAX: usize = 200_000;
 
 /// The event of a batcher, and how its orders are entered.
-#[derive(Clone, Debug)]
 pub struct BatchContext {
     pub keys: Keyspace,
     pub run_tag: Box<str>,
@@ -25,7 +23,7 @@ pub struct BatchContext {
 }
 
 /// An event as its batcher last saw or wrote it, with the purchases of its users.
-#[derive(Clone, Debug, Default)]
+#[derive(Default)]
 pub struct Known {
     /// The event and its tickets.
     stock: Stock,
@@ -73,17 +71,13 @@ impl Known {
 /// rejects a single order that is too large.
 pub fn fitting<'order>(orders: impl Iterator<Item = &'order Order>, operations: usize) -> usize {
     let (mut users, mut kinds) = (FxHashSet::default(), FxHashSet::default());
-    let mut count = 0;
-    for order in orders {
+    let fits = |order: &&'order Order| {
         users.insert(order.user.as_str());
         kinds.extend(order.items.iter().map(|(kind, _)| kind.as_str()));
         // A key for each user and each ticket, and the event. A failed batch reads as many or fewer.
-        if users.len() + kinds.len().max(1) >= operations {
-            break;
-        }
-        count += 1;
-    }
-    count.max(1)
+        users.len() + kinds.len().max(1) < operations
+    };
+    orders.take_while(fits).count().max(1)
 }
 
 /// A computed batch, before it is sent.
@@ -110,18 +104,13 @@ impl Batch {
         // Types of which there are too few for an order.
         let mut short: FxHashSet<&str> = FxHashSet::default();
         let decide = |order: &&'order Order| -> Result<Cents, OrderOutcome> {
-            inner(known.array(&order.user).value.as_bytes()).ok_or(Refusal::NoArray)?;
-            let (tickets, paid) = match stock.take(order, None) {
-                Ok(taken) => taken,
-                Err(outcome) if order.fault().is_some() => return Err(outcome),
-                Err(outcome) => {
-                    let is_short = |(kind, quantity): &&(String, i64)| {
-                        stock.ticket(kind).is_none_or(|ticket| ticket.value.current_quantity < *quantity)
-                    };
-                    short.extend(order.items.iter().find(is_short).map(|(kind, _)| kind.as_str()));
-                    return Err(outcome);
-                }
-            };
+            inner(known.array(&order.user).value.as_bytes())?;
+            let taken = stock.take(order, None);
+            if taken.is_err() && order.fault().is_none() {
+                let is_short = |kind, quantity| stock.tickets.get(kind).is_none_or(|ticket| ticket.value.current_quantity < quantity);
+                short.extend(order.items.iter().find(|(kind, quantity)| is_short(kind, *quantity)).map(|(kind, _)| kind.as_str()));
+            }
+            let (tickets, paid) = taken?;
             let id = OrderId { run: context.run_tag.clone(), key: order.key }.to_string();
             let element = json(&Purchase { id: Some(id), date: context.date.to_string(), tickets, cancels: None });
             let elements = elements.entry(&order.user).or_default();
@@ -136,14 +125,14 @@ impl Batch {
         // Tickets that refusals rest on are compared although they are not written: a batch that succeeds proves its refusals.
         let (mut changes, mut proofs) = (Vec::new(), Vec::new());
         for ((kind, ticket), (_, before)) in stock.tickets.iter_mut().zip(&known.stock.tickets) {
-            let key = keys.ticket(event, &kind);
+            let key = keys.ticket(event, kind);
             if ticket != before {
                 changes.push(change(key, ticket));
             } else if short.contains(kind.as_str()) {
                 proofs.push(unchanged(key, ticket.mod_revision));
             }
         }
-        let unknown = short.into_iter().filter(|kind| known.stock.ticket(kind).is_none());
+        let unknown = short.into_iter().filter(|kind| !known.stock.tickets.contains_key(*kind));
         proofs.extend(unknown.map(|kind| unchanged(keys.ticket(event, kind), 0)));
         if !elements.is_empty() {
             changes.extend(stock.event.as_mut().map(|record| change(keys.event(event), record)));
@@ -152,7 +141,7 @@ impl Batch {
         for user in orders.iter().map(|order| order.user.as_str()) {
             let Some(elements) = elements.remove(user) else { continue };
             let array = known.array(user);
-            let Some(longer) = append(array.value.as_bytes(), &elements) else { continue };
+            let Ok(longer) = append(array.value.as_bytes(), &elements) else { continue };
             changes.push((put(keys.purchase(user, event), longer.clone()), array.mod_revision));
             arrays.push((user.to_owned(), longer));
         }

@@ -28,14 +28,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::annotation::OrderOutcome;
+use ticketcd_judge::history::annotation::{OrderOutcome, RejectionCause};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
 use self::batch::BatchContext;
 use self::batcher::{Batcher, Job};
 use super::checkout::Checkout;
-use super::refusal::Refusal;
+use super::refusal::rejected;
 use super::strategy::{ActiveStrategy, Buying, Pending, StrategyContext, StrategyDraws, StrategyScope, StrategySettings};
 use crate::settings::limits;
 use crate::settings::problem::{Checked, Problem, between};
@@ -65,7 +65,7 @@ impl Default for BatchedSettings {
 
 impl StrategySettings for BatchedSettings {
     fn check(&self, scope: &StrategyScope<'_>) -> Checked {
-        scope.attempts(self.attempts)?;
+        between(&scope.at("attempts"), self.attempts, 1, limits::ATTEMPTS_MAX)?;
         let path = scope.at("max_txn_ops");
         between(&path, self.max_txn_ops, limits::TXN_OPERATIONS_MIN, limits::TXN_OPERATIONS_MAX)?;
         let types_max = scope.types_max;
@@ -91,9 +91,8 @@ impl StrategySettings for BatchedSettings {
         Arc::new(Batched { settings: self.clone(), batchers: Mutex::default() })
     }
 
-    fn draw(draws: &mut StrategyDraws<'_>) -> Option<Self> {
-        let &mut StrategyDraws { attempts, read, .. } = draws;
-        Some(Self { max_txn_ops: draws.one_of(&[8, 32, 128, 128], 128), attempts, read })
+    fn draw(drawn: &mut StrategyDraws<'_>) -> Option<Self> {
+        Some(Self { max_txn_ops: drawn.draws.one_of(&[8, 32, 128, 128], 128), attempts: drawn.attempts, read: drawn.read })
     }
 }
 
@@ -116,7 +115,8 @@ impl ActiveStrategy for Batched {
         Box::pin(async move {
             let (answer, answered) = oneshot::channel();
             let job = Job { order: checkout.order.clone(), answer, attempts: 0 };
-            self.queue(checkout).send(job).await.map_err(|_| Refusal::BatcherEnded)?;
+            let queued = self.queue(checkout).send(job).await;
+            queued.map_err(|_| rejected(RejectionCause::StrategyEnded, "the batcher of the event has ended"))?;
             // A batcher that ends without an answer has panicked; `close` propagates that. It may have sent the order.
             let (sale, attempts) = answered.await.unwrap_or((Err(OrderOutcome::Unknown), 1));
             checkout.attempts = attempts;

@@ -62,11 +62,7 @@ impl ScriptLog {
     fn write(&self, process: u32, line: &[u8]) {
         let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
         let Some((file, bytes)) = &mut *kept else { return };
-        let mut text = format!("{process}: ").into_bytes();
-        text.extend_from_slice(line);
-        if !text.ends_with(b"\n") {
-            text.push(b'\n');
-        }
+        let mut text = [format!("{process}: ").as_bytes(), line.strip_suffix(b"\n").unwrap_or(line), b"\n"].concat();
         let is_full = *bytes + text.len() > BYTES_MAX;
         if is_full {
             text = format!("The log ends here: the first {BYTES_MAX} bytes of standard error are kept.\n").into_bytes();

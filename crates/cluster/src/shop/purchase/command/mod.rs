@@ -23,7 +23,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_judge::history::Blob;
-use ticketcd_judge::history::annotation::{OrderOutcome, Purpose};
+use ticketcd_judge::history::annotation::{OrderOutcome, Purpose, RejectionCause};
 use ticketcd_judge::history::call::CallOutcome;
 use ticketcd_judge::history::request::{Answer, AnswerBody, Request, Txn, TxnOp};
 use ticketcd_judge::model::Cents;
@@ -34,10 +34,10 @@ use tokio::time::Instant;
 
 use self::log::ScriptLog;
 use self::protocol::{ScriptMessage, order_line, reply};
-use self::script::{Program, Script, ScriptError};
+use self::script::{Program, Script};
 use super::checkout::{Checkout, Sale};
-use super::refusal::Refusal;
-use super::strategy::{ActiveStrategy, Buying, MovingStock, Pending, StrategyContext, StrategyError, StrategyScope, StrategySettings};
+use super::refusal::rejected;
+use super::strategy::{ActiveStrategy, Buying, MovingStock, Pending, StrategyContext, StrategyScope, StrategySettings};
 use super::write::price_of;
 use crate::etcd::RecordingClient;
 use crate::settings::problem::{Checked, Problem};
@@ -49,6 +49,8 @@ use crate::shop::{Order, Shop};
 const PROCESSES_MAX: u32 = 8;
 /// Failures of scripts that are logged as warnings; all are in the record.
 const WARNINGS_MAX: u32 = 5;
+
+const WROTE_NOTHING: &str = "the script reports a sale, but none of its transactions wrote the order's id";
 
 /// A script of yours that speaks JSON lines.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -116,26 +118,30 @@ struct Sent {
     unanswered: bool,
 }
 
-/// What a script reports about an order.
-enum Reported {
-    Sold,
-    NotSold(OrderOutcome),
-    /// The script failed before it reported anything, for this reason.
-    Failed(String),
-}
-
 impl ActiveStrategy for Command {
     fn buy<'a>(&'a self, checkout: &'a mut Checkout<'_>) -> Buying<'a> {
-        Box::pin(self.purchase(checkout))
+        Box::pin(async move {
+            // The semaphore is never closed.
+            let _permit = self.permits.acquire().await;
+            let mut sent = Sent::default();
+            let reported = self.serve(checkout, &mut sent).await.map_err(|reason| self.failed(checkout, reason));
+            // What was written decides, and then what the script reports.
+            match (reported, sent.written) {
+                (Ok(None) | Err(_), Some(sale)) => Ok(sale),
+                (_, None) if sent.unanswered => Err(OrderOutcome::Unknown),
+                (Ok(None), None) => Err(rejected(RejectionCause::ScriptFailed, WROTE_NOTHING)),
+                (Ok(Some(outcome)), _) | (Err(outcome), None) => Err(outcome),
+            }
+        })
     }
 
     /// Starts the first process, so that a script that cannot start fails before the load.
     fn prepare<'a>(&'a self, _: &'a Shop, _: &'a mut RecordingClient, _events: &'a [String]) -> MovingStock<'a> {
         Box::pin(async {
             if let Some((_, log)) = &self.program.run {
-                log.open().map_err(StrategyError::Script)?;
+                log.open()?;
             }
-            let script = self.program.start().map_err(|error| StrategyError::Script(error.to_string()))?;
+            let script = self.program.start()?;
             self.idle().push(script);
             Ok(())
         })
@@ -149,53 +155,32 @@ impl ActiveStrategy for Command {
 }
 
 impl Command {
-    async fn purchase(&self, checkout: &mut Checkout<'_>) -> Result<Sale, OrderOutcome> {
-        // The semaphore is never closed.
-        let _permit = self.permits.acquire().await;
-        let mut sent = Sent::default();
-        let reported = self.serve(checkout, &mut sent).await.unwrap_or_else(|error| {
-            let mut reason = error.to_string();
-            if let Some((_, log)) = &self.program.run {
-                reason.push_str(&format!("; the standard error of the script is in {} of the run directory", log.name()));
-            }
-            if self.warnings.fetch_add(1, Ordering::Relaxed) < WARNINGS_MAX {
-                tracing::warn!("order {}: {reason}", checkout.shop.order_id(checkout.order.key));
-            }
-            Reported::Failed(reason)
-        });
-        sent.result(reported)
+    /// Warns of a script that failed before it reported anything, and rejects its order.
+    fn failed(&self, checkout: &Checkout<'_>, mut reason: String) -> OrderOutcome {
+        if let Some((_, log)) = &self.program.run {
+            reason.push_str(&format!("; the standard error of the script is in {} of the run directory", log.name()));
+        }
+        if self.warnings.fetch_add(1, Ordering::Relaxed) < WARNINGS_MAX {
+            tracing::warn!("order {}: {reason}", checkout.shop.order_id(checkout.order.key));
+        }
+        rejected(RejectionCause::ScriptFailed, reason)
     }
 
-    /// Runs the requests of a script until it reports the outcome of the order. A script that fails is stopped, and another process serves
-    /// the next order.
-    async fn serve(&self, checkout: &mut Checkout<'_>, sent: &mut Sent) -> Result<Reported, ScriptError> {
-        let (shop, order) = (checkout.shop, checkout.order);
+    /// Runs the requests of a script until it reports the outcome of the order: `None` for a sale. A script that fails is stopped, and
+    /// another process serves the next order.
+    async fn serve(&self, checkout: &mut Checkout<'_>, sent: &mut Sent) -> Result<Option<OrderOutcome>, String> {
         let deadline = Instant::now() + self.settings.timeout.0;
         let idle = self.idle().pop();
         let mut script = idle.map_or_else(|| self.program.start(), Ok)?;
-        script.send(&order_line(shop, order), deadline).await?;
+        script.send(&order_line(checkout.shop, checkout.order), deadline).await?;
         let reported = loop {
             let outcome = match script.receive(deadline).await? {
                 ScriptMessage::Range(range) => checkout.caller.read(Purpose::Purchase, Request::Range(range.into_range())).await,
-                ScriptMessage::Txn(txn) => {
-                    let txn = txn.into_txn();
-                    let request = Request::Txn(txn.clone());
-                    if request.may_write() {
-                        if let Some(key) = written(&txn).find(|key| !self.may_write(shop, key)) {
-                            return Err(ScriptError::ForeignKey { key: key.to_text() });
-                        }
-                        checkout.attempts += 1;
-                        let outcome = checkout.caller.call(Purpose::Purchase, &[order.key], request).await;
-                        sent.note(shop, order, &txn, &outcome);
-                        outcome
-                    } else {
-                        checkout.caller.read(Purpose::Purchase, request).await
-                    }
-                }
-                ScriptMessage::Sold(_) => break Reported::Sold,
-                ScriptMessage::SoldOut(_) => break Reported::NotSold(OrderOutcome::SoldOut),
-                ScriptMessage::Rejected(reason) => break Reported::NotSold(Refusal::Script(reason).into()),
-                ScriptMessage::Conflict(_) => break Reported::NotSold(OrderOutcome::Conflict),
+                ScriptMessage::Txn(txn) => self.transact(checkout, txn.into_txn(), sent).await?,
+                ScriptMessage::Sold(_) => break None,
+                ScriptMessage::SoldOut(_) => break Some(OrderOutcome::SoldOut),
+                ScriptMessage::Rejected(reason) => break Some(rejected(RejectionCause::Script, reason)),
+                ScriptMessage::Conflict(_) => break Some(OrderOutcome::Conflict),
             };
             script.send(&reply(&outcome), deadline).await?;
         };
@@ -203,38 +188,31 @@ impl Command {
         Ok(reported)
     }
 
-    fn may_write(&self, shop: &Shop, key: &Blob) -> bool {
-        let key = shop.keys.parse(key.as_bytes());
-        key.is_some_and(|key| !self.settings.only_shop_keys || !matches!(key, ShopKey::Other(_)))
+    /// Sends a transaction of a script, unless it writes what is not the script's own.
+    async fn transact(&self, checkout: &mut Checkout<'_>, txn: Txn, sent: &mut Sent) -> Result<CallOutcome, String> {
+        let (shop, order) = (checkout.shop, checkout.order);
+        let request = Request::Txn(txn.clone());
+        if !request.may_write() {
+            return Ok(checkout.caller.read(Purpose::Purchase, request).await);
+        }
+        let is_foreign = |key: ShopKey<'_>| self.settings.only_shop_keys && matches!(key, ShopKey::Other(_));
+        if let Some(key) = written(&txn).find(|key| shop.keys.parse(key.as_bytes()).is_none_or(is_foreign)) {
+            return Err(format!("the script wanted to write {:?}, which is no key of the shop", key.to_text()));
+        }
+        checkout.attempts += 1;
+        let outcome = checkout.caller.call(Purpose::Purchase, &[order.key], request).await;
+        match outcome {
+            CallOutcome::Ok(Answer { revision, body: AnswerBody::Txn { succeeded, .. }, .. }) => {
+                sent.written = sent.written.or(paid(shop, order, txn.branch(succeeded)).map(|paid| Sale { revision, paid }));
+            }
+            CallOutcome::Ok(_) | CallOutcome::Unknown { .. } => sent.unanswered = true,
+            CallOutcome::Refused { .. } => {}
+        }
+        Ok(outcome)
     }
 
     fn idle(&self) -> MutexGuard<'_, Vec<Script>> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl Sent {
-    fn note(&mut self, shop: &Shop, order: &Order, txn: &Txn, outcome: &CallOutcome) {
-        match outcome {
-            CallOutcome::Ok(Answer { revision, body: AnswerBody::Txn { succeeded, .. }, .. }) => {
-                if let Some(paid) = paid(shop, order, txn.branch(*succeeded)) {
-                    self.written.get_or_insert(Sale { revision: *revision, paid });
-                }
-            }
-            CallOutcome::Ok(_) | CallOutcome::Unknown { .. } => self.unanswered = true,
-            CallOutcome::Refused { .. } => {}
-        }
-    }
-
-    /// The result of the order: what was written decides, and then what the script reports.
-    fn result(self, reported: Reported) -> Result<Sale, OrderOutcome> {
-        match (reported, self.written) {
-            (Reported::Sold | Reported::Failed(_), Some(sale)) => Ok(sale),
-            (_, None) if self.unanswered => Err(OrderOutcome::Unknown),
-            (Reported::Sold, None) => Err(Refusal::ScriptWroteNothing.into()),
-            (Reported::NotSold(outcome), _) => Err(outcome),
-            (Reported::Failed(reason), None) => Err(Refusal::ScriptFailed(reason).into()),
-        }
     }
 }
 
@@ -253,7 +231,7 @@ fn paid(shop: &Shop, order: &Order, operations: &[TxnOp]) -> Option<Cents> {
     operations.iter().find_map(|operation| match operation {
         TxnOp::Put(put) if put.key == key => {
             let purchases = parse_purchases(put.value.as_bytes()).ok()?;
-            price_of(&purchases.iter().find(|purchase| purchase.id.as_deref() == Some(&*id))?.tickets)
+            price_of(&purchases.iter().find(|purchase| purchase.id.as_deref() == Some(&*id))?.tickets).ok()
         }
         _ => None,
     })

@@ -2,15 +2,12 @@
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use ticketcd_judge::history::Blob;
 use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::request::{
-    Answer, AnswerBody, Delete, Guard, GuardTarget, KeyValue, Range, RangeAnswer, Relation, Txn, TxnAnswerBody, TxnOp,
-};
+use ticketcd_judge::history::request::{Answer, AnswerBody, Guard, GuardTarget, KeyValue, Range, RangeAnswer, Txn, TxnAnswerBody, TxnOp};
 
-use crate::shop::{Order, Shop, get, put, scan};
+use crate::shop::{Order, Shop, delete, get, put, scan, unchanged};
 
-#[derive(Debug, Deserialize)]
+#[derive(Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum ScriptMessage {
     /// Read these keys.
@@ -28,20 +25,15 @@ pub enum ScriptMessage {
 }
 
 /// The value `true`, which is all that some messages carry.
-#[derive(Debug, Deserialize)]
+#[derive(Deserialize)]
 #[serde(try_from = "bool")]
 pub struct True;
 
-/// A script sent `false` where only `true` has a meaning.
-#[derive(Debug, thiserror::Error)]
-#[error("the value must be true")]
-pub struct NotTrue;
-
 impl TryFrom<bool> for True {
-    type Error = NotTrue;
+    type Error = &'static str;
 
-    fn try_from(value: bool) -> Result<Self, NotTrue> {
-        if value { Ok(Self) } else { Err(NotTrue) }
+    fn try_from(value: bool) -> Result<Self, Self::Error> {
+        if value { Ok(Self) } else { Err("the value must be true") }
     }
 }
 
@@ -49,7 +41,7 @@ impl TryFrom<bool> for True {
 pub const EXPECTED: &str =
     r#"one of {"range": …}, {"txn": …}, {"sold": true}, {"sold_out": true}, {"rejected": "why"}, {"conflict": true}"#;
 
-#[derive(Debug, Deserialize)]
+#[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RangeMessage {
     key: String,
@@ -57,19 +49,16 @@ pub struct RangeMessage {
     prefix: bool,
 }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
 pub struct TxnMessage {
-    #[serde(default)]
     guards: Vec<GuardMessage>,
-    #[serde(default)]
     success: Vec<OperationMessage>,
-    #[serde(default)]
     failure: Vec<OperationMessage>,
 }
 
 /// A guard as it is written: the key's last write was at this revision, or its value is this.
-#[derive(Debug, Deserialize)]
+#[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct GuardFields {
     key: String,
@@ -79,18 +68,11 @@ struct GuardFields {
     value: Option<String>,
 }
 
-#[derive(Debug, Deserialize)]
+#[derive(Deserialize)]
 #[serde(try_from = "GuardFields")]
 struct GuardMessage(Guard);
 
-/// A guard compares exactly one of the two.
-#[derive(Debug, thiserror::Error)]
-#[error("the guard of {key} needs either mod_revision or value")]
-struct AmbiguousGuard {
-    key: String,
-}
-
-#[derive(Debug, Deserialize)]
+#[derive(Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 enum OperationMessage {
     Range(RangeMessage),
@@ -98,7 +80,7 @@ enum OperationMessage {
     Delete(RangeMessage),
 }
 
-#[derive(Debug, Deserialize)]
+#[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct PutMessage {
     key: String,
@@ -145,34 +127,25 @@ impl RangeMessage {
 
 impl TxnMessage {
     pub fn into_txn(self) -> Txn {
-        let operations = |messages: Vec<OperationMessage>| messages.into_iter().map(OperationMessage::into_operation).collect();
+        let operation = |message| match message {
+            OperationMessage::Range(range) => TxnOp::Range(range.into_range()),
+            OperationMessage::Put(PutMessage { key, value }) => TxnOp::Put(put(key.into(), value.into())),
+            OperationMessage::Delete(range) => TxnOp::Delete(delete(range.into_range())),
+        };
+        let operations = |messages: Vec<OperationMessage>| messages.into_iter().map(operation).collect();
         let guards = self.guards.into_iter().map(|GuardMessage(guard)| guard).collect();
         Txn { guards, success: operations(self.success), failure: operations(self.failure) }
     }
 }
 
 impl TryFrom<GuardFields> for GuardMessage {
-    type Error = AmbiguousGuard;
+    type Error = String;
 
-    fn try_from(GuardFields { key, mod_revision, value }: GuardFields) -> Result<Self, AmbiguousGuard> {
-        let target = match (mod_revision, value) {
-            (Some(revision), None) => GuardTarget::ModRevision(revision),
-            (None, Some(value)) => GuardTarget::Value(value.into()),
-            _ => return Err(AmbiguousGuard { key }),
-        };
-        Ok(Self(Guard { key: key.into(), range_end: Blob::default(), target, relation: Relation::Equal }))
-    }
-}
-
-impl OperationMessage {
-    fn into_operation(self) -> TxnOp {
-        match self {
-            Self::Range(range) => TxnOp::Range(range.into_range()),
-            Self::Put(message) => TxnOp::Put(put(message.key.into(), message.value.into())),
-            Self::Delete(range) => {
-                let Range { key, range_end, .. } = range.into_range();
-                TxnOp::Delete(Delete { key, range_end, ..Delete::default() })
-            }
+    fn try_from(GuardFields { key, mod_revision, value }: GuardFields) -> Result<Self, String> {
+        match (mod_revision, value) {
+            (Some(revision), None) => Ok(Self(unchanged(key.into(), revision))),
+            (None, Some(value)) => Ok(Self(Guard { target: GuardTarget::Value(value.into()), ..unchanged(key.into(), 0) })),
+            _ => Err(format!("the guard of {key} needs either mod_revision or value")),
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
-use std::process::{ExitStatus, Stdio};
+use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,7 +14,8 @@ use serde_json::Value;
 use ticketcd_judge::history::io_reason;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
-use tokio::time::Instant;
+use tokio::time::error::Elapsed;
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::log::ScriptLog;
 use super::protocol::{EXPECTED, ScriptMessage};
@@ -25,35 +26,6 @@ const LINE_BYTES_MAX: u64 = 4 << 20;
 const SHOWN_LETTERS: usize = 200;
 /// How long a script that has ended gets to have its exit status collected.
 const EXIT_WAIT: Duration = Duration::from_millis(200);
-
-/// Why a script could not be started, or did not serve an order.
-#[derive(Debug, thiserror::Error)]
-pub enum ScriptError {
-    /// It cannot be started.
-    #[error("the script `{script}` cannot be started: {}", io_reason(source))]
-    NotStarted { script: String, source: io::Error },
-    /// It ended before it reported the outcome of the order.
-    #[error("the script `{script}` ended ({status}) in the middle of an order")]
-    Ended { script: String, status: ExitStatus },
-    /// It still runs, but a pipe to it is closed or broken.
-    #[error("the script `{script}` stopped communicating: {}", io_reason(source))]
-    Disconnected { script: String, source: io::Error },
-    /// It did not read its standard input, or did not report the outcome, in time.
-    #[error("the script `{script}` did not finish the order within load.strategy.command.timeout; expected {EXPECTED}")]
-    Timeout { script: String },
-    /// It wanted to write what is not its own.
-    #[error("the script wanted to write {key:?}, which is no key of the shop")]
-    ForeignKey { key: String },
-    /// It wrote a line that is not part of the protocol.
-    #[error("the script `{script}` wrote {line:?} ({source}); expected {EXPECTED}")]
-    Line {
-        script: String,
-        /// The beginning of the line.
-        line: String,
-        /// What is wrong with it.
-        source: serde_json::Error,
-    },
-}
 
 /// What a script is started from.
 #[derive(Debug)]
@@ -80,9 +52,9 @@ impl Program {
     ///
     /// # Errors
     /// When it cannot be started.
-    pub fn start(&self) -> Result<Script, ScriptError> {
+    pub fn start(&self) -> Result<Script, String> {
         let name = self.command.join(" ");
-        let not_started = |source| ScriptError::NotStarted { script: name.clone(), source };
+        let not_started = |error: io::Error| format!("the script `{name}` cannot be started: {}", io_reason(&error));
         let program = self.command.first().map_or("", String::as_str);
         let mut command = Command::new(program);
         if let Some((supervisor, _)) = &self.run {
@@ -110,44 +82,43 @@ impl Script {
     ///
     /// # Errors
     /// When the script has ended, or does not read the line before the deadline.
-    pub async fn send(&mut self, message: &Value, deadline: Instant) -> Result<(), ScriptError> {
-        let written = async {
-            self.input.write_all(format!("{message}\n").as_bytes()).await?;
-            self.input.flush().await
-        };
-        match tokio::time::timeout_at(deadline, written).await {
-            Ok(Ok(())) => Ok(()),
-            Ok(Err(error)) => Err(self.ended(error).await),
-            Err(_) => Err(ScriptError::Timeout { script: self.name.clone() }),
-        }
+    pub async fn send(&mut self, message: &Value, deadline: Instant) -> Result<(), String> {
+        let written = timeout_at(deadline, self.input.write_all(format!("{message}\n").as_bytes())).await;
+        self.explain(written).await
     }
 
     /// Receives the next line of the script.
     ///
     /// # Errors
     /// When the script has ended, does not write a line before the deadline, or writes one that is not part of the protocol.
-    pub async fn receive(&mut self, deadline: Instant) -> Result<ScriptMessage, ScriptError> {
+    pub async fn receive(&mut self, deadline: Instant) -> Result<ScriptMessage, String> {
         let mut line = Vec::new();
-        let mut limited = (&mut self.output).take(LINE_BYTES_MAX);
-        match tokio::time::timeout_at(deadline, limited.read_until(b'\n', &mut line)).await {
-            Ok(Ok(0)) => Err(self.ended(io::Error::other("it closed its standard output")).await),
-            Ok(Ok(_)) if !line.ends_with(b"\n") => Err(self.ended(io::Error::other("its last line is not terminated")).await),
-            Ok(Ok(_)) => serde_json::from_slice(&line).map_err(|source| {
-                let line = String::from_utf8_lossy(&line).trim_end().chars().take(SHOWN_LETTERS).collect();
-                ScriptError::Line { script: self.name.clone(), line, source }
-            }),
-            Ok(Err(error)) => Err(self.ended(error).await),
-            Err(_) => Err(ScriptError::Timeout { script: self.name.clone() }),
-        }
+        let read = async {
+            match (&mut self.output).take(LINE_BYTES_MAX).read_until(b'\n', &mut line).await? {
+                0 => Err(io::Error::other("it closed its standard output")),
+                _ if !line.ends_with(b"\n") => Err(io::Error::other("its last line is not terminated")),
+                _ => Ok(()),
+            }
+        };
+        let read = timeout_at(deadline, read).await;
+        self.explain(read).await?;
+        serde_json::from_slice(&line).map_err(|error| {
+            let line: String = String::from_utf8_lossy(&line).trim_end().chars().take(SHOWN_LETTERS).collect();
+            format!("the script `{}` wrote {line:?} ({error}); expected {EXPECTED}", self.name)
+        })
     }
 
-    /// The error of a script whose pipe is closed or broken.
-    async fn ended(&mut self, source: io::Error) -> ScriptError {
-        let script = self.name.clone();
-        match tokio::time::timeout(EXIT_WAIT, self.child.wait()).await {
-            Ok(Ok(status)) => ScriptError::Ended { script, status },
-            _ => ScriptError::Disconnected { script, source },
-        }
+    /// Why a line was not sent or received, if it was not.
+    async fn explain(&mut self, exchanged: Result<io::Result<()>, Elapsed>) -> Result<(), String> {
+        let failure = match exchanged {
+            Ok(Ok(())) => return Ok(()),
+            Ok(Err(error)) => match timeout(EXIT_WAIT, self.child.wait()).await {
+                Ok(Ok(status)) => format!("ended ({status}) in the middle of an order"),
+                _ => format!("stopped communicating: {}", io_reason(&error)),
+            },
+            Err(_) => format!("did not finish the order within load.strategy.command.timeout; expected {EXPECTED}"),
+        };
+        Err(format!("the script `{}` {failure}", self.name))
     }
 }
 
@@ -169,14 +140,9 @@ impl Drop for Script {
 fn find(program: &str, path: impl Iterator<Item = PathBuf>) -> Result<(), Errno> {
     let candidates: Vec<PathBuf> =
         if program.contains('/') { vec![PathBuf::from(program)] } else { path.map(|directory| directory.join(program)).collect() };
-    let files = || candidates.iter().filter_map(|candidate| candidate.metadata().ok()).filter(std::fs::Metadata::is_file);
-    if files().any(|file| file.permissions().mode() & 0o111 != 0) {
-        Ok(())
-    } else if files().next().is_some() {
-        Err(Errno::EACCES)
-    } else {
-        Err(Errno::ENOENT)
-    }
+    let files = candidates.iter().filter_map(|candidate| candidate.metadata().ok()).filter(std::fs::Metadata::is_file);
+    let modes = files.map(|file| file.permissions().mode()).reduce(|modes, mode| modes | mode).ok_or(Errno::ENOENT)?;
+    if modes & 0o111 == 0 { Err(Errno::EACCES) } else { Ok(()) }
 }
 
 #[cfg(test)]

@@ -34,15 +34,15 @@ use rand_chacha::ChaCha8Rng;
 use rand_distr::Exp1;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::annotation::OrderOutcome;
+use ticketcd_judge::history::annotation::{OrderOutcome, RejectionCause};
 use ticketcd_judge::history::run_info::StockLayout;
 use tokio_util::sync::CancellationToken;
 
 use self::release::{Expiry, release};
 use self::reservation::Reservation;
 use super::checkout::{Answered, Checkout, RetryPolicy, Sale};
-use super::refusal::Refusal;
-use super::session::Lease;
+use super::refusal::rejected;
+use super::session::{Lease, revoke};
 use super::strategy::{ActiveStrategy, Buying, MovingStock, Pending, StrategyContext, StrategyDraws, StrategyScope, StrategySettings};
 use crate::etcd::RecordingClient;
 use crate::settings::problem::{Checked, Problem, between};
@@ -112,16 +112,15 @@ impl StrategySettings for HoldSettings {
         Arc::new(Hold::new(self.clone()))
     }
 
-    fn draw(draws: &mut StrategyDraws<'_>) -> Option<Self> {
-        let &mut StrategyDraws { attempts, back_off, read, .. } = draws;
+    fn draw(drawn: &mut StrategyDraws<'_>) -> Option<Self> {
         Some(Self {
-            ttl: Span::seconds(draws.number(1..=5)),
-            pay: draws.milliseconds(&[0, 20, 200, 1_000]),
-            abandon_percent: draws.one_of(&[0, 5, 30], 5),
-            cancel_percent: draws.one_of(&[0, 5, 30], 5),
-            attempts,
-            back_off,
-            read,
+            ttl: Span::seconds(drawn.draws.number(1..=5)),
+            pay: drawn.draws.milliseconds(&[0, 20, 200, 1_000]),
+            abandon_percent: drawn.draws.one_of(&[0, 5, 30], 5),
+            cancel_percent: drawn.draws.one_of(&[0, 5, 30], 5),
+            attempts: drawn.attempts,
+            back_off: drawn.back_off,
+            read: drawn.read,
         })
     }
 }
@@ -168,34 +167,27 @@ impl Hold {
     async fn purchase(&self, checkout: &mut Checkout<'_>) -> Result<Sale, OrderOutcome> {
         let intention = self.intention(&mut checkout.cache.intentions);
         let mut lease = None;
-        let reservation = match self.reserve(checkout, &mut lease).await {
-            Ok(reservation) => reservation,
+        let sale = match (self.reserve(checkout, &mut lease).await, intention) {
             // Not bought: only a confirmation buys. Revoking the lease would rule it out, but the lease is left to expire by
             // itself, because that is what this strategy must survive.
-            Err(OrderOutcome::Unknown) => return Err(Refusal::ReservationUnknown.into()),
-            Err(outcome) => {
-                revoke(lease, checkout.caller).await;
-                return Err(outcome);
-            }
-        };
-        match intention {
-            Intention::Pay(time) => {
+            (Err(OrderOutcome::Unknown), _) => return Err(lost("it is unknown whether the tickets are reserved")),
+            (Err(outcome), _) => Err(outcome),
+            (Ok(reservation), Intention::Pay(time)) => {
                 tokio::time::sleep(time).await;
-                let sale = self.confirm(checkout, reservation).await?;
-                revoke(lease, checkout.caller).await;
-                Ok(sale)
+                Ok(self.confirm(checkout, reservation).await?)
             }
-            Intention::Abandon => Err(Refusal::NotPaid.into()),
-            Intention::Cancel => {
+            (Ok(_), Intention::Abandon) => return Err(rejected(RejectionCause::NotPaid, "reserved, and never paid for")),
+            (Ok(reservation), Intention::Cancel) => {
                 // Returned now or once the lease has expired: the outcome for this buyer is the same.
                 let held = [reservation.entry];
                 if let Err(error) = release(checkout.shop, checkout.caller, &checkout.order.event, &held, Expiry::NotNeeded).await {
                     tracing::debug!("a reservation was left to expire: {error}");
                 }
-                revoke(lease, checkout.caller).await;
-                Err(Refusal::NotWanted.into())
+                Err(rejected(RejectionCause::Cancelled, "reserved, and cancelled by the buyer"))
             }
-        }
+        };
+        revoke(lease, checkout.caller).await;
+        sale
     }
 
     /// Draws what the buyer will do. It always draws the same number of times, so that one percentage does not move what
@@ -215,28 +207,19 @@ impl Hold {
     /// Reserves the tickets, as `optimistic` would buy them, under a lease that is granted when the first transaction is ready.
     async fn reserve(&self, checkout: &mut Checkout<'_>, lease: &mut Option<Lease>) -> Result<Reservation, OrderOutcome> {
         let retries = RetryPolicy::new(self.settings.attempts, self.settings.back_off);
-        while checkout.attempts < retries.attempts_max {
-            let stock = checkout.stock().await?;
-            let decision = Reservation::of(checkout.shop, &stock, checkout.order);
-            let Some(mut reservation) = checkout.accept(decision, stock)? else { continue };
-            retries.back_off(checkout.attempts, checkout.cache).await;
-            let id = match lease {
-                Some(lease) => lease.id,
-                None => {
-                    let granted = Lease::grant(checkout.caller, self.settings.ttl.0).await?;
-                    self.ttl_max.fetch_max(granted.ttl.as_secs(), Ordering::Relaxed);
-                    lease.insert(granted).id
-                }
+        let (shop, order) = (checkout.shop, checkout.order);
+        loop {
+            let reservation = checkout.decide(retries, |stock| Reservation::of(shop, stock, order)).await?;
+            let lease = match lease {
+                Some(lease) => lease,
+                None => lease.insert(Lease::grant(checkout.caller, self.settings.ttl.0).await?),
             };
-            match checkout.send(reservation.reserve(checkout.shop, checkout.order, id)).await? {
-                Answered::Applied(revision) => {
-                    reservation.reserved_at(revision);
-                    return Ok(reservation);
-                }
+            self.ttl_max.fetch_max(lease.ttl.as_secs(), Ordering::Relaxed);
+            match checkout.send(reservation.reserve(shop, order, lease.id)).await? {
+                Answered::Applied(revision) => return Ok(reservation.reserved_at(revision)),
                 Answered::Conflict(answers) => checkout.learn(&answers)?,
             }
         }
-        Err(OrderOutcome::Conflict)
     }
 
     /// Turns the reservation into a purchase, if it is still alive.
@@ -249,17 +232,15 @@ impl Hold {
             match checkout.send(txn).await? {
                 Answered::Applied(revision) => return Ok(checkout.sold(revision, after, reservation.paid)),
                 Answered::Conflict(answers) if reservation.is_alive(&answers)? => {}
-                Answered::Conflict(_) => return Err(Refusal::ReservationExpired.into()),
+                Answered::Conflict(_) => return Err(lost("the reservation had expired when it was paid")),
             }
         }
-        Err(Refusal::PurchasesChanged.into())
+        Err(lost("the purchases of the user kept changing until the buyer gave up"))
     }
 }
 
-async fn revoke(lease: Option<Lease>, caller: &mut RecordingClient) {
-    if let Some(lease) = lease {
-        lease.revoke(caller).await;
-    }
+fn lost(reason: &str) -> OrderOutcome {
+    rejected(RejectionCause::ReservationLost, reason)
 }
 
 #[cfg(test)]

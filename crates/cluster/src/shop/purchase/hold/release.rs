@@ -5,18 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use ticketcd_judge::history::annotation::Purpose;
-use ticketcd_judge::history::request::{AnswerBody, Range, Request, Txn, TxnAnswer, TxnOp};
+use ticketcd_judge::history::request::{AnswerBody, Range, Request, Txn, TxnOp};
 use ticketcd_judge::model::{Keyspace, ShopKey};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::reservation::{HoldEntry, delete};
+use super::reservation::HoldEntry;
 use crate::etcd::audit::successor;
 use crate::etcd::{CallError, RecordingClient};
 use crate::shop::purchase::StrategyError;
 use crate::shop::purchase::stock::{ReadError, Seen, Stock, fetch, found, reads, record};
 use crate::shop::purchase::write::{change, guarded};
-use crate::shop::{Shop, created, get, scan, unchanged};
+use crate::shop::{Shop, created, delete, get, scan, unchanged};
 
 /// Interval of the expiry sweeper.
 const SWEEP_EVERY: Duration = Duration::from_millis(500);
@@ -68,7 +68,7 @@ pub async fn release_all(shop: &Shop, caller: &mut RecordingClient, lease_max: D
     loop {
         let error = match sweep(shop, caller).await {
             Ok(0) => return Ok(()),
-            Ok(left) => StrategyError::NotExpired(left),
+            Ok(left) => format!("{left} reservations have not expired").into(),
             Err(error) => {
                 caller.rotate();
                 error
@@ -156,13 +156,27 @@ pub async fn release(
     for _ in 0..ATTEMPTS_MAX {
         let [of_event, of_tickets, pairs @ ..] = &answers[..] else { return Err(ReadError::Shape.into()) };
         let stock = Stock::of_event(&shop.keys, of_event, of_tickets)?;
-        let (due, waiting) = due(entries, pairs, expiry)?;
+        // Those that can be released, and the number of those that cannot yet. Sold and released ones are neither.
+        let (mut due, mut waiting) = (Vec::new(), 0);
+        for (one, pair) in entries.iter().zip(pairs.chunks(2)) {
+            let [record, alive] = pair else { return Err(ReadError::Shape.into()) };
+            if found(record)?.first().is_none_or(|kv| kv.mod_revision != one.revision) {
+                continue;
+            }
+            if expiry == Expiry::Needed && !found(alive)?.is_empty() {
+                waiting += 1;
+            } else {
+                due.push(one);
+            }
+        }
         left = due.len() + waiting;
         if due.is_empty() {
             return Ok(left);
         }
         let txn = Txn { failure: reads.clone(), ..transaction(&shop.keys, event, &due, stock, expiry)? };
-        match CallError::answer(caller.call(Purpose::Release, &[], Request::Txn(txn)).await)?.body {
+        // Without an answer it may have been applied: a retry reads again.
+        let answer = CallError::answer(caller.call(Purpose::Release, &[], Request::Txn(txn)).await);
+        match answer.map_err(|error| format!("the reserved tickets could not be returned: {error}"))?.body {
             AnswerBody::Txn { succeeded: true, .. } => return Ok(waiting),
             AnswerBody::Txn { succeeded: false, responses } => answers = responses,
             _ => return Err(ReadError::Shape.into()),
@@ -171,49 +185,27 @@ pub async fn release(
     Ok(left)
 }
 
-/// Those that can be released, and the number of those that cannot yet. Sold and released ones are neither. The answers are those to the
-/// reads of both keys of each.
-fn due<'entries>(
-    entries: &'entries [HoldEntry],
-    answers: &[TxnAnswer],
-    expiry: Expiry,
-) -> Result<(Vec<&'entries HoldEntry>, usize), ReadError> {
-    let (mut due, mut waiting) = (Vec::new(), 0);
-    for (one, pair) in entries.iter().zip(answers.chunks(2)) {
-        let [record, alive] = pair else { return Err(ReadError::Shape) };
-        if found(record)?.first().is_none_or(|kv| kv.mod_revision != one.revision) {
-            continue;
-        }
-        if expiry == Expiry::Needed && !found(alive)?.is_empty() {
-            waiting += 1;
-        } else {
-            due.push(one);
-        }
-    }
-    Ok((due, waiting))
-}
-
 /// Deletes the records and puts what they hold back into the stock.
 ///
 /// # Errors
 /// When there is no stock to put it back into, or too much.
 pub fn transaction(keys: &Keyspace, event: &str, due: &[&HoldEntry], mut stock: Stock, expiry: Expiry) -> Result<Txn, StrategyError> {
-    let counter = stock.event.as_mut().ok_or_else(|| StrategyError::NoStock(keys.event(event).to_text()))?;
+    let missing = |key: String| format!("{key} does not exist, so the tickets reserved of it cannot be returned");
+    let counter = stock.event.as_mut().ok_or_else(|| missing(keys.event(event).to_text()))?;
     let mut txn = Txn::default();
     let mut returned = BTreeSet::new();
     for one in due {
         let [record, alive] = one.keys(keys, event);
-        txn.success.push(delete(record.clone()));
+        txn.success.push(TxnOp::Delete(delete(get(record.clone()))));
         txn.guards.push(unchanged(record, one.revision));
         match expiry {
-            Expiry::NotNeeded => txn.success.push(delete(alive)),
+            Expiry::NotNeeded => txn.success.push(TxnOp::Delete(delete(get(alive)))),
             Expiry::Needed => txn.guards.push(created(alive, 0)),
         }
         for line in &one.record.tickets {
-            let ticket = stock.tickets.iter_mut().find(|(kind, _)| *kind == line.kind).map(|(_, ticket)| &mut ticket.value);
             let key = || keys.ticket(event, &line.kind).to_text();
-            let ticket = ticket.ok_or_else(|| StrategyError::NoStock(key()))?;
-            let sum = |count: i64| count.checked_add(line.quantity).ok_or_else(|| StrategyError::Overflow(key()));
+            let ticket = &mut stock.tickets.get_mut(&line.kind).ok_or_else(|| missing(key()))?.value;
+            let sum = |count: i64| count.checked_add(line.quantity).ok_or_else(|| format!("the count of {} overflows", key()));
             ticket.current_quantity = sum(ticket.current_quantity)?;
             counter.value.current_quantity = sum(counter.value.current_quantity)?;
             returned.insert(line.kind.as_str());

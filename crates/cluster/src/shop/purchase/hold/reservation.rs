@@ -1,17 +1,17 @@
 //! What the steps of a reservation write: computed from the stock as seen. Pure, and exact.
 
 use ticketcd_judge::history::annotation::OrderOutcome;
-use ticketcd_judge::history::request::{Delete, Put, Txn, TxnAnswer, TxnOp};
+use ticketcd_judge::history::request::{Put, Txn, TxnAnswer, TxnOp};
 use ticketcd_judge::history::{Blob, Revision};
 use ticketcd_judge::model::records::HoldRecord;
 use ticketcd_judge::model::{Cents, Keyspace};
 
 use crate::shop::purchase::stock::{ReadError, Stock, found, raw};
 use crate::shop::purchase::write::{Change, transaction};
-use crate::shop::{Order, Shop, get, json, put, unchanged};
+use crate::shop::{Order, Shop, delete, get, json, put, unchanged};
 
 /// A reservation with the record of it in the shop.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct HoldEntry {
     /// The order's id.
     pub order: String,
@@ -29,7 +29,7 @@ impl HoldEntry {
 }
 
 /// Tickets for one order, out of the stock.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct Reservation {
     pub entry: HoldEntry,
     /// The price of it all.
@@ -63,9 +63,10 @@ impl Reservation {
     }
 
     /// Sets the revision at which it was reserved.
-    pub fn reserved_at(&mut self, revision: Revision) {
+    pub fn reserved_at(mut self, revision: Revision) -> Self {
         self.after.written_at(revision);
         self.entry.revision = revision;
+        self
     }
 
     /// Replaces both keys by an entry in the purchases, if both are as they were reserved. Returns the stock after it, too.
@@ -79,7 +80,7 @@ impl Reservation {
         let mut guards: Vec<_> = held.iter().map(|key| unchanged(key.clone(), self.entry.revision)).collect();
         guards.push(unchanged(purchases.key.clone(), seen));
         let failure = guards.iter().map(|guard| TxnOp::Range(get(guard.key.clone()))).collect();
-        let mut success: Vec<_> = held.into_iter().map(delete).collect();
+        let mut success: Vec<_> = held.into_iter().map(|key| TxnOp::Delete(delete(get(key)))).collect();
         success.push(TxnOp::Put(purchases));
         Ok((Txn { guards, success, failure }, after))
     }
@@ -96,9 +97,4 @@ impl Reservation {
         let is_unchanged = |answer| Ok::<_, ReadError>(found(answer)?.first().is_some_and(|kv| kv.mod_revision == self.entry.revision));
         Ok(is_unchanged(record)? && is_unchanged(alive)?)
     }
-}
-
-/// The deletion of one key.
-pub fn delete(key: Blob) -> TxnOp {
-    TxnOp::Delete(Delete { key, ..Delete::default() })
 }

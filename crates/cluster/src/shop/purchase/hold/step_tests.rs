@@ -34,9 +34,7 @@ fn texts(expected: &[(&str, Revision)]) -> Vec<(String, Revision)> {
 
 fn reserved(purchases: Option<(&str, i64)>) -> Reservation {
     let order = order(&[("pink", 2)]);
-    let mut reservation = Reservation::of(&shop(), &stock(purchases), &order).unwrap();
-    reservation.reserved_at(41);
-    reservation
+    Reservation::of(&shop(), &stock(purchases), &order).unwrap().reserved_at(41)
 }
 
 #[test]
@@ -67,7 +65,7 @@ fn confirming_needs_both_keys_as_they_were_and_touches_no_stock() {
     let written = written(&txn);
     assert_eq!(written[..2], [format!("{RECORD} gone"), format!("{ALIVE} gone")]);
     assert_eq!(parse_purchases(after.purchases.value.as_bytes()).unwrap().len(), 2);
-    assert_eq!((after.ticket("pink").unwrap().mod_revision, after.ticket("green").unwrap().mod_revision), (41, 12));
+    assert_eq!((after.tickets.get("pink").unwrap().mod_revision, after.tickets.get("green").unwrap().mod_revision), (41, 12));
 }
 
 #[test]
