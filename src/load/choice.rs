@@ -4,33 +4,29 @@ use rand::RngExt;
 use rand::distr::Distribution;
 use rand_chacha::ChaCha8Rng;
 use rand_distr::Zipf;
+use ticketcd_judge::history::annotation::Purpose;
 
 use crate::scenario::types::Popularity as PopularitySettings;
 
-/// Choices with their weights.
-#[derive(Clone, Debug)]
-pub struct Weights<Choice> {
-    weights: Vec<(Choice, u64)>,
-    total: u64,
+/// Draws a position in a list, all alike; `None` of an empty one.
+pub fn position(length: usize, random: &mut ChaCha8Rng) -> Option<usize> {
+    (length > 0).then(|| random.random_range(0..length))
 }
 
-impl<Choice: Copy> Weights<Choice> {
-    /// The first choice is drawn when no other has a weight.
-    pub fn new<const COUNT: usize>(weights: [(Choice, u32); COUNT]) -> Self {
-        const { assert!(COUNT > 0, "there is a first choice") };
-        let weights = weights.map(|(choice, weight)| (choice, u64::from(weight)));
-        Self { total: weights.iter().map(|(_, weight)| weight).sum(), weights: weights.into() }
-    }
+/// Operations with their weights, at least one. The first is drawn when no other has a weight.
+pub struct Weights(pub Vec<(Purpose, u32)>);
 
-    pub fn draw(&self, random: &mut ChaCha8Rng) -> Choice {
-        let mut left = if self.total == 0 { 0 } else { random.random_range(0..self.total) };
-        for (choice, weight) in &self.weights {
-            if left < *weight {
-                return *choice;
+impl Weights {
+    pub fn draw(&self, random: &mut ChaCha8Rng) -> Purpose {
+        let total: u64 = self.0.iter().map(|(_, weight)| u64::from(*weight)).sum();
+        let mut left = if total == 0 { 0 } else { random.random_range(0..total) };
+        for &(choice, weight) in &self.0 {
+            if left < u64::from(weight) {
+                return choice;
             }
-            left -= weight;
+            left -= u64::from(weight);
         }
-        self.weights[0].0
+        self.0[0].0
     }
 }
 
@@ -54,11 +50,9 @@ impl Popularity {
 
     /// Draws a position, from 0; `None` of an empty list.
     pub fn draw(&self, random: &mut ChaCha8Rng) -> Option<usize> {
+        let Some(zipf) = &self.zipf else { return position(self.length, random) };
         let last = self.length.checked_sub(1)?;
-        Some(match &self.zipf {
-            Some(zipf) => (zipf.sample(random) as usize).saturating_sub(1).min(last),
-            None => random.random_range(0..self.length),
-        })
+        Some((zipf.sample(random) as usize).saturating_sub(1).min(last))
     }
 }
 

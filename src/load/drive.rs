@@ -5,8 +5,7 @@
 
 use std::collections::VecDeque;
 use std::panic::resume_unwind;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use rand::RngExt;
@@ -19,12 +18,11 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::arrivals::{Arrivals, warm_up};
-use super::housekeeping::Housekeeping;
 use super::workload::{Worker, Workload};
 use crate::etcd::{Client, RecordingClient, member_of_worker};
 use crate::record::{Clock, Sink};
 use crate::scenario::streams::stream;
-use crate::scenario::types::{Arrivals as ArrivalSettings, Constant, Load as LoadSettings, Pinning};
+use crate::scenario::types::{Arrivals as ArrivalSettings, Closed, Constant, Load as LoadSettings, Pinning};
 use crate::scenario::units::Rate;
 
 /// Pause after an operation without an answer. A member that is down refuses at once: workers that retry at once
@@ -50,40 +48,30 @@ const STREAMS_BEFORE: u32 = 2;
 
 /// The load of a run.
 pub struct Load {
-    workload: Box<dyn Workload>,
+    workload: Arc<dyn Workload>,
     workers: Vec<Running>,
     counters: Arc<Counters>,
-    housekeeping: Option<Housekeeping>,
     arrivals: ArrivalSettings,
+    /// What shares of a rate refer to, operations a second.
+    base_rate: f64,
     seed: u64,
     sink: Sink,
-}
-
-enum Model {
-    /// Each worker begins when it has thought this long on average.
-    Closed(Duration),
-    /// Operations begin when they are due.
-    Open(Box<Arrivals>),
 }
 
 impl Load {
     /// The load of a scenario that does what `workload` does. `clients` are in the order of the members, one each, at least one. The
     /// caller records the phases.
     pub fn new(settings: &LoadSettings, seed: u64, workload: Box<dyn Workload>, clients: &[Client], sink: Sink) -> Self {
+        let workload: Arc<dyn Workload> = workload.into();
         let counters = Arc::new(Counters::default());
         let worker = |number: u32| {
             let member = member_of_worker(number as usize, clients);
             let client = RecordingClient::new(clients.to_vec(), member, settings.timeout.0, sink.clone());
-            let (worker, thoughts) = (workload.worker(number, client), stream(seed, "thoughts", number));
+            let (worker, thoughts) = (Arc::clone(&workload).worker(number, client), stream(seed, "thoughts", number));
             Running { worker, thoughts, pinning: settings.members, counters: Arc::clone(&counters) }
         };
         let workers = (0..settings.buyers).map(worker).collect();
-        Self { workload, workers, counters, housekeeping: None, arrivals: settings.arrivals.clone(), seed, sink }
-    }
-
-    /// The same load with housekeeping during the counted part.
-    pub fn with_housekeeping(self, housekeeping: Housekeeping) -> Self {
-        Self { housekeeping: Some(housekeeping), ..self }
+        Self { workload, workers, counters, arrivals: settings.arrivals.clone(), base_rate: 0.0, seed, sink }
     }
 
     /// Whether a rate of the load is a share of the calibrated one.
@@ -95,10 +83,11 @@ impl Load {
     /// can be shares of it. The orders are real purchases and are recorded as such. Takes 3 s, or up to 9 s while nothing is answered.
     /// None when nothing was, or when `cancel` came first.
     pub async fn calibrate(&mut self, cancel: &CancellationToken) -> Option<f64> {
-        self.run(Model::Closed(Duration::ZERO), SETTLE, cancel).await;
+        let without_thinking = ArrivalSettings::Closed(Closed::default());
+        self.run(&without_thinking, 0, SETTLE, cancel).await;
         for _ in 0..ATTEMPTS {
             let began = self.sink.now();
-            let counts = self.run(Model::Closed(Duration::ZERO), MEASURE, cancel).await;
+            let counts = self.run(&without_thinking, 0, MEASURE, cancel).await;
             let at = self.sink.now();
             if cancel.is_cancelled() {
                 break;
@@ -116,55 +105,30 @@ impl Load {
     /// the requests do, which have a timeout. `base_rate` is what shares of a rate refer to, operations a second.
     /// In the warm-up the open model keeps the rate that the load begins with.
     pub async fn drive(&mut self, phase: Phase, duration: Duration, base_rate: f64, cancel: &CancellationToken) -> Counts {
-        if duration.is_zero() {
-            // A zero duration runs nothing, not one operation of each worker.
+        if duration.is_zero() || self.arrivals.is_search() {
+            // A zero duration runs nothing, not one operation of each worker. A search has steps instead.
             return Counts::default();
         }
         let is_warm_up = phase == Phase::WarmUp;
         let settings = if is_warm_up { warm_up(&self.arrivals) } else { self.arrivals.clone() };
-        let model = match settings {
-            ArrivalSettings::Search(_) => return Counts::default(),
-            ArrivalSettings::Closed(closed) => Model::Closed(closed.think.0),
-            open => Model::Open(Box::new(Arrivals::new(open, base_rate, duration, stream(self.seed, "arrivals", u32::from(is_warm_up))))),
-        };
-        if is_warm_up {
-            return self.run(model, duration, cancel).await;
-        }
-        self.with_upkeep(async |load| load.run(model, duration, cancel).await).await
+        self.base_rate = base_rate;
+        self.run(&settings, u32::from(is_warm_up), duration, cancel).await
     }
 
     /// A step of the search for the highest rate: keeps a rate, operations a second, for so long, and records how that went. Returns
     /// whether the step was completed; `cancel` ends it.
     pub async fn keep_rate(&mut self, number: u32, rate: f64, length: Duration, cancel: &CancellationToken) -> bool {
-        let arrivals = |part: u32, duration: Duration| {
-            let random = stream(self.seed, "arrivals", STREAMS_BEFORE + 2 * number + part);
-            let settings = ArrivalSettings::Poisson(Constant { rate: Rate::PerSecond(rate) });
-            Model::Open(Box::new(Arrivals::new(settings, rate, duration, random)))
-        };
-        let (settling, measured) = (arrivals(0, SETTLE), arrivals(1, length));
-        self.run(settling, SETTLE, cancel).await;
+        let arrivals = ArrivalSettings::Poisson(Constant { rate: Rate::PerSecond(rate) });
+        let first_stream = STREAMS_BEFORE + 2 * number;
+        self.run(&arrivals, first_stream, SETTLE, cancel).await;
         let from = self.sink.now();
-        let Counts { offered, shed, started, answered, .. } = self.run(measured, length, cancel).await;
+        let Counts { offered, shed, started, answered, .. } = self.run(&arrivals, first_stream + 1, length, cancel).await;
         if cancel.is_cancelled() {
             return false;
         }
         let step = RateStep { from, until: from + nanos(length), millihertz: (rate * 1e3) as u64, offered, shed, started, answered };
         self.sink.record(Event::RateStep(step)).await;
         true
-    }
-
-    /// Does the work of the counted part, with housekeeping meanwhile.
-    pub async fn with_upkeep<T>(&mut self, work: impl AsyncFnOnce(&mut Self) -> T) -> T {
-        let Some(housekeeping) = self.housekeeping.take() else { return work(self).await };
-        let over = CancellationToken::new();
-        let working = async {
-            let done = work(self).await;
-            over.cancel();
-            done
-        };
-        let (done, ()) = tokio::join!(working, housekeeping.keep(&over));
-        self.housekeeping = Some(housekeeping);
-        done
     }
 
     /// Closes every worker, and marks the record of every worker as complete.
@@ -174,30 +138,48 @@ impl Load {
         self.workload.close().await;
     }
 
-    /// Works after `model`, samples what is counted, and returns it.
-    async fn run(&mut self, model: Model, duration: Duration, cancel: &CancellationToken) -> Counts {
+    /// Works with these arrivals, drawn from the random stream with this number. Samples what is counted, and returns it.
+    async fn run(&mut self, settings: &ArrivalSettings, stream_number: u32, duration: Duration, cancel: &CancellationToken) -> Counts {
         let (over, done) = (cancel.child_token(), CancellationToken::new());
-        let before = self.counters.counts();
         let workers = std::mem::take(&mut self.workers);
         let working = async {
-            let workers = match model {
-                Model::Open(arrivals) => self.dispatch(workers, *arrivals, &over).await,
-                Model::Closed(think_mean) => {
-                    let work = |worker: Running| worker.work_until(think_mean, self.sink.clock(), over.clone());
-                    workers.into_iter().map(work).collect::<JoinSet<_>>().join_all().await
-                }
-            };
-            done.cancel();
-            workers
+            let _ends = done.drop_guard_ref();
+            if let ArrivalSettings::Closed(closed) = settings {
+                let work = |worker: Running| worker.work_until(closed.think.0, self.sink.clock(), over.clone());
+                return workers.into_iter().map(work).collect::<JoinSet<_>>().join_all().await;
+            }
+            let arrivals = Arrivals::new(settings.clone(), self.base_rate, duration, stream(self.seed, "arrivals", stream_number));
+            self.dispatch(workers, arrivals, &over).await
         };
         let ending = async {
             // Both are an end of the phase.
             let _ = timeout(duration, cancel.cancelled()).await;
             over.cancel();
         };
-        let sampling = sample(&self.counters, before, &self.sink, done.cancelled());
-        (self.workers, (), ()) = tokio::join!(working, ending, sampling);
-        self.counters.counts().since(before)
+        (self.workers, (), ()) = tokio::join!(working, ending, self.sample(&done));
+        std::mem::take(&mut self.counters.lock())
+    }
+
+    /// Records a sample of what was counted every second until `done`, and a last one then.
+    async fn sample(&self, done: &CancellationToken) {
+        let (mut seen, mut waited) = (Counts::default(), self.sink.waited());
+        let mut is_done = false;
+        while !is_done {
+            is_done = timeout(SAMPLE_INTERVAL, done.cancelled()).await.is_ok();
+            let counts = *self.counters.lock();
+            let waited_now = self.sink.waited();
+            let sample = LoadSample {
+                at: self.sink.now(),
+                offered: counts.offered - seen.offered,
+                started: counts.started - seen.started,
+                shed: counts.shed - seen.shed,
+                in_flight: (counts.started - counts.ended) as u32,
+                recorder_wait: waited_now - waited,
+                waited_for_buyer: counts.waited_for_buyer - seen.waited_for_buyer,
+            };
+            self.sink.record(Event::Load(sample)).await;
+            (seen, waited) = (counts, waited_now);
+        }
     }
 
     /// The open model: dispatches the arrivals until `over`, each to the worker that has been idle for longest. In-flight operations
@@ -214,18 +196,18 @@ impl Load {
         loop {
             let now = clock.now();
             while let Some(due) = arrivals.next_if(|due| *due <= now) {
-                count(&counters.offered);
+                counters.lock().offered += 1;
                 waiting.push_back(due);
             }
             while waiting.pop_front_if(|due| now - *due > QUEUE_WAIT_MAX).is_some() {
-                count(&counters.shed);
+                counters.lock().shed += 1;
             }
             while !waiting.is_empty()
                 && let Some(mut worker) = idle.pop_front()
                 && let Some(due) = waiting.pop_front()
             {
                 if due <= looked_at {
-                    count(&counters.waited_for_buyer);
+                    counters.lock().waited_for_buyer += 1;
                 }
                 busy.spawn(async move {
                     worker.operate(due).await;
@@ -241,7 +223,7 @@ impl Load {
                 () = sleep_until(next.unwrap_or_else(Instant::now)), if next.is_some() => {}
             }
         }
-        waiting.iter().for_each(|_| count(&counters.shed));
+        counters.lock().shed += waiting.len() as u64;
         idle.extend(busy.join_all().await);
         idle.into()
     }
@@ -262,9 +244,11 @@ impl Running {
         if self.pinning == Pinning::Balanced {
             self.worker.client().rotate();
         }
-        self.counters.start();
+        self.counters.lock().started += 1;
         let answered = self.worker.operate(due).await;
-        self.counters.end(answered);
+        let mut counts = self.counters.lock();
+        counts.ended += 1;
+        counts.answered += u64::from(answered);
         answered
     }
 
@@ -282,7 +266,7 @@ impl Running {
             if over.is_cancelled() {
                 return self;
             }
-            count(&self.counters.offered);
+            self.counters.lock().offered += 1;
             let answered = self.operate(clock.now()).await;
             thought = if think_mean.is_zero() { 0.0 } else { self.thoughts.sample(Exp1) };
             rest = if answered { Duration::ZERO } else { UNANSWERED_PAUSE };
@@ -290,15 +274,14 @@ impl Running {
     }
 }
 
-/// The counters of a load, shared by all its buyers. Counting takes no lock.
-#[derive(Debug, Default)]
-struct Counters {
-    offered: AtomicU64,
-    started: AtomicU64,
-    shed: AtomicU64,
-    waited_for_buyer: AtomicU64,
-    answered: AtomicU64,
-    in_flight: AtomicU32,
+/// The counts of the current phase, shared by all workers.
+#[derive(Default)]
+struct Counters(Mutex<Counts>);
+
+impl Counters {
+    fn lock(&self) -> MutexGuard<'_, Counts> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -311,72 +294,8 @@ pub struct Counts {
     pub shed: u64,
     /// Operations that were due while every buyer was busy, and were started later.
     pub waited_for_buyer: u64,
+    /// Operations that are not in flight any more.
+    ended: u64,
     /// Operations that ended with an answer: not rejected, not unknown.
     pub answered: u64,
-}
-
-/// Counts one more.
-fn count(counter: &AtomicU64) {
-    counter.fetch_add(1, Relaxed);
-}
-
-impl Counters {
-    /// An operation was started.
-    fn start(&self) {
-        count(&self.started);
-        self.in_flight.fetch_add(1, Relaxed);
-    }
-
-    fn end(&self, answered: bool) {
-        self.answered.fetch_add(u64::from(answered), Relaxed);
-        self.in_flight.fetch_sub(1, Relaxed);
-    }
-
-    fn counts(&self) -> Counts {
-        Counts {
-            offered: self.offered.load(Relaxed),
-            started: self.started.load(Relaxed),
-            shed: self.shed.load(Relaxed),
-            waited_for_buyer: self.waited_for_buyer.load(Relaxed),
-            answered: self.answered.load(Relaxed),
-        }
-    }
-}
-
-impl Counts {
-    /// What was counted since `earlier`.
-    fn since(self, earlier: Self) -> Self {
-        Self {
-            offered: self.offered - earlier.offered,
-            started: self.started - earlier.started,
-            shed: self.shed - earlier.shed,
-            waited_for_buyer: self.waited_for_buyer - earlier.waited_for_buyer,
-            answered: self.answered - earlier.answered,
-        }
-    }
-}
-
-/// Records a sample of what was counted beyond `seen` every second until `over`, and a last one then.
-async fn sample(counters: &Counters, mut seen: Counts, sink: &Sink, over: impl Future<Output = ()>) {
-    tokio::pin!(over);
-    let mut waited = sink.waited();
-    loop {
-        let ended = timeout(SAMPLE_INTERVAL, &mut over).await.is_ok();
-        let (counts, waited_now) = (counters.counts(), sink.waited());
-        let new = counts.since(seen);
-        let sample = LoadSample {
-            at: sink.now(),
-            offered: new.offered,
-            started: new.started,
-            shed: new.shed,
-            in_flight: counters.in_flight.load(Relaxed),
-            recorder_wait: waited_now - waited,
-            waited_for_buyer: new.waited_for_buyer,
-        };
-        sink.record(Event::Load(sample)).await;
-        (seen, waited) = (counts, waited_now);
-        if ended {
-            return;
-        }
-    }
 }

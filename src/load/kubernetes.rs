@@ -7,23 +7,21 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rustc_hash::FxHashMap;
 use ticketcd_judge::history::annotation::Purpose;
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::request::{Answer, AnswerBody, Delete, Put, Range, Request, Txn, TxnAnswerBody, TxnOp};
+use ticketcd_judge::history::request::{Answer, AnswerBody, Put, Range, Request, Txn, TxnAnswer, TxnAnswerBody, TxnOp};
 use ticketcd_judge::history::{Blob, Nanos, Revision};
 use ticketcd_judge::model::Keyspace;
 
-use super::choice::Weights;
+use super::choice::{Weights, position};
 use super::workload::{Pending, Values, Worker, Workload, close_operation};
 use crate::etcd::audit::successor;
 use crate::etcd::watches::{Start, WatchHandle, WatchRequest};
 use crate::etcd::{CallError, RecordingClient};
 use crate::scenario::streams::stream;
 use crate::scenario::types::KubernetesSettings;
-use crate::shop::{get, put, scan, unchanged};
+use crate::shop::{delete, get, put, scan, unchanged};
 
 /// Workers that write the objects of one namespace: controllers and a scheduler meet there, and sometimes conflict.
 const WORKERS_OF_NAMESPACE: u32 = 4;
@@ -36,23 +34,20 @@ const BYTES_TOGETHER: usize = 512 * 1024;
 
 /// The storage of an API server.
 pub struct KubernetesWorkload {
-    shared: Arc<Shared>,
-}
-
-struct Shared {
     settings: KubernetesSettings,
     keys: Keyspace,
     seed: u64,
-    mix: Weights<Purpose>,
+    mix: Weights,
     /// What is known of the objects of each namespace.
     namespaces: Vec<Cache>,
-    lease: EventLease,
+    /// The lease that new Event objects are attached to: a lease for each would cost etcd more than the objects.
+    lease: tokio::sync::Mutex<Option<SharedLease>>,
     watches: Option<WatchHandle>,
 }
 
 /// One client of the API server.
 struct KubernetesWorker {
-    shared: Arc<Shared>,
+    shared: Arc<KubernetesWorkload>,
     number: u32,
     client: RecordingClient,
     choices: ChaCha8Rng,
@@ -63,7 +58,7 @@ struct KubernetesWorker {
 impl KubernetesWorkload {
     /// The storage below the prefix of `keys`, for so many workers. Without `watches`, an operation that opens one is not answered.
     pub fn new(settings: &KubernetesSettings, workers: u32, seed: u64, keys: Keyspace, watches: Option<WatchHandle>) -> Self {
-        let mix = Weights::new([
+        let mix = Weights(vec![
             (Purpose::Update, settings.update),
             (Purpose::Create, settings.create),
             (Purpose::Delete, settings.delete),
@@ -74,44 +69,39 @@ impl KubernetesWorkload {
         ]);
         let namespaces = (0..workers.div_ceil(WORKERS_OF_NAMESPACE).max(1)).map(|_| Cache::default()).collect();
         let settings = settings.clone();
-        Self { shared: Arc::new(Shared { settings, keys, seed, mix, namespaces, lease: EventLease::default(), watches }) }
+        Self { settings, keys, seed, mix, namespaces, lease: None.into(), watches }
+    }
+
+    /// Writes the objects that there are before the load.
+    pub async fn prepare(&self, mut client: RecordingClient) -> Result<(), CallError> {
+        let mut values = Values::new(client.worker(), self.settings.object_size);
+        let objects: Vec<(usize, Blob)> = (0..self.settings.objects)
+            .map(|number| (number as usize % self.namespaces.len(), number))
+            .map(|(namespace, number)| (namespace, self.object(namespace, format_args!("seeded-{number}"))))
+            .collect();
+        let together = OBJECTS_TOGETHER.min(BYTES_TOGETHER / self.settings.object_size as usize).max(1);
+        for objects in objects.chunks(together) {
+            let write = |(_, key): &(usize, Blob)| TxnOp::Put(put(key.clone(), values.fresh()));
+            let request = Request::Txn(Txn { success: objects.iter().map(write).collect(), ..Txn::default() });
+            let answer = CallError::answer(client.call(Purpose::Seed, &[], request).await)?;
+            for (namespace, key) in objects {
+                self.namespaces[*namespace].learn(key, answer.revision);
+            }
+        }
+        client.close().await;
+        Ok(())
+    }
+
+    fn object(&self, namespace: usize, name: impl std::fmt::Display) -> Blob {
+        self.keys.key(format_args!("registry/pods/namespace-{namespace}/{name}"))
     }
 }
 
 impl Workload for KubernetesWorkload {
-    /// Writes the objects that there are before the load.
-    fn prepare<'a>(&'a self, client: &'a mut RecordingClient) -> Pending<'a, Result<(), CallError>> {
-        let shared = &self.shared;
-        Box::pin(async move {
-            let mut values = Values::new(client.worker(), shared.settings.object_size);
-            let objects: Vec<(usize, Blob)> = (0..shared.settings.objects)
-                .map(|number| (number as usize % shared.namespaces.len(), number))
-                .map(|(namespace, number)| (namespace, shared.object(namespace, format_args!("seeded-{number}"))))
-                .collect();
-            let together = OBJECTS_TOGETHER.min(BYTES_TOGETHER / shared.settings.object_size as usize).max(1);
-            for objects in objects.chunks(together) {
-                let write = |(_, key): &(usize, Blob)| TxnOp::Put(put(key.clone(), values.fresh()));
-                let request = Request::Txn(Txn { success: objects.iter().map(write).collect(), ..Txn::default() });
-                let answer = CallError::answer(client.call(Purpose::Seed, &[], request).await)?;
-                for (namespace, key) in objects {
-                    shared.namespaces[*namespace].learn(key, answer.revision);
-                }
-            }
-            Ok(())
-        })
-    }
-
-    fn worker(&self, number: u32, client: RecordingClient) -> Box<dyn Worker> {
-        let shared = Arc::clone(&self.shared);
-        let choices = stream(shared.seed, "choices", number);
-        let values = Values::new(client.worker(), shared.settings.object_size);
-        Box::new(KubernetesWorker { shared, number, client, choices, values, created: 0 })
-    }
-}
-
-impl Shared {
-    fn object(&self, namespace: usize, name: impl std::fmt::Display) -> Blob {
-        self.keys.key(format_args!("registry/pods/namespace-{namespace}/{name}"))
+    fn worker(self: Arc<Self>, number: u32, client: RecordingClient) -> Box<dyn Worker> {
+        let choices = stream(self.seed, "choices", number);
+        let values = Values::new(client.worker(), self.settings.object_size);
+        Box::new(KubernetesWorker { shared: self, number, client, choices, values, created: 0 })
     }
 }
 
@@ -127,60 +117,54 @@ impl KubernetesWorker {
             _ => None,
         };
         let sent = self.client.sink().now();
-        let (purpose, answered) = match (drawn, object) {
-            (Purpose::Update, Some((key, seen))) => {
-                let value = self.values.fresh();
-                (drawn, self.write(drawn, objects, key, seen, Some(value)).await)
+        let mut purpose = drawn;
+        let answered = match (drawn, object) {
+            (Purpose::Update | Purpose::Delete, Some((key, seen))) => self.write(drawn, objects, key, seen).await,
+            (Purpose::Get, Some((key, _))) => self.call(drawn, Request::Range(get(key))).await.is_some(),
+            (Purpose::Event, _) => self.create_event(&shared, namespace).await,
+            (Purpose::List, _) => self.list(drawn, shared.object(namespace, "")).await.is_some(),
+            (Purpose::Watch, _) => self.watch(&shared, namespace).await,
+            _ => {
+                purpose = Purpose::Create;
+                let key = shared.object(namespace, self.next_name());
+                self.put_new(purpose, &key, 0).await.inspect(|revision| objects.learn(&key, *revision)).is_some()
             }
-            (Purpose::Delete, Some((key, seen))) => (drawn, self.write(drawn, objects, key, seen, None).await),
-            (Purpose::Get, Some((key, _))) => {
-                (drawn, matches!(self.client.call(drawn, &[], Request::Range(get(key))).await, CallOutcome::Ok(_)))
-            }
-            (Purpose::Event, _) => (drawn, self.create_event(&shared, namespace).await),
-            (Purpose::List, _) => (drawn, self.list(drawn, shared.object(namespace, "")).await.is_some()),
-            (Purpose::Watch, _) => (drawn, self.watch(&shared, namespace).await),
-            _ => (Purpose::Create, self.create(&shared, namespace).await),
         };
         close_operation(&self.client, purpose, due, sent, answered).await
     }
 
-    /// Writes an object that was last seen at a revision, or deletes it without a value. After a conflict it is tried again on what the
+    async fn call(&mut self, purpose: Purpose, request: Request) -> Option<Answer> {
+        CallError::answer(self.client.call(purpose, &[], request).await).ok()
+    }
+
+    /// Updates or deletes an object that was last seen at a revision. After a conflict it is tried again on what the
     /// object is now; a change of an object that does not exist any more has nothing to do.
-    async fn write(&mut self, purpose: Purpose, objects: &Cache, key: Blob, mut seen: Revision, value: Option<Blob>) -> bool {
-        let operation = match &value {
-            Some(value) => TxnOp::Put(put(key.clone(), value.clone())),
-            None => TxnOp::Delete(Delete { key: key.clone(), ..Delete::default() }),
-        };
+    async fn write(&mut self, purpose: Purpose, objects: &Cache, key: Blob, mut seen: Revision) -> bool {
+        let is_update = purpose == Purpose::Update;
+        let operation = if is_update { TxnOp::Put(put(key.clone(), self.values.fresh())) } else { TxnOp::Delete(delete(get(key.clone()))) };
         for _ in 0..ATTEMPTS {
             let (guards, failure) = (vec![unchanged(key.clone(), seen)], vec![TxnOp::Range(get(key.clone()))]);
             let request = Request::Txn(Txn { guards, success: vec![operation.clone()], failure });
-            let CallOutcome::Ok(answer) = self.client.call(purpose, &[], request).await else { return false };
-            match current(&answer) {
-                Some(Some(revision)) => {
-                    objects.learn(&key, revision);
-                    seen = revision;
-                    continue;
-                }
-                None if value.is_some() => objects.learn(&key, answer.revision),
-                _ => objects.forget(&key),
+            let Some(answer) = self.call(purpose, request).await else { return false };
+            // The revision of the object now, if it exists.
+            let (is_conflict, now) = match &answer.body {
+                AnswerBody::Txn { succeeded: false, responses } => (true, responses.iter().find_map(revision_of)),
+                _ => (false, is_update.then_some(answer.revision)),
+            };
+            match now {
+                Some(revision) => objects.learn(&key, revision),
+                None => objects.forget(&key),
             }
-            break;
+            let Some(revision) = now.filter(|_| is_conflict) else { break };
+            seen = revision;
         }
         // etcd answered every time: where an attempt is still missing, the client has lost, not etcd.
         true
     }
 
-    /// Creates an object that does not exist.
-    async fn create(&mut self, shared: &Shared, namespace: usize) -> bool {
-        let key = shared.object(namespace, self.next_name());
-        let Some(revision) = self.put_new(Purpose::Create, &key, 0).await else { return false };
-        shared.namespaces[namespace].learn(&key, revision);
-        true
-    }
-
     /// Creates an Event object, which expires with a lease that it shares with others.
-    async fn create_event(&mut self, shared: &Shared, namespace: usize) -> bool {
-        let Some(lease) = shared.lease.get(&mut self.client).await else { return false };
+    async fn create_event(&mut self, shared: &KubernetesWorkload, namespace: usize) -> bool {
+        let Some(lease) = shared.event_lease(&mut self.client).await else { return false };
         let key = shared.keys.key(format_args!("registry/events/namespace-{namespace}/{}", self.next_name()));
         self.put_new(Purpose::Event, &key, lease).await.is_some()
     }
@@ -189,14 +173,14 @@ impl KubernetesWorker {
     async fn put_new(&mut self, purpose: Purpose, key: &Blob, lease: i64) -> Option<Revision> {
         let put = Put { key: key.clone(), value: self.values.fresh(), lease, ..Put::default() };
         let request = Request::Txn(Txn { guards: vec![unchanged(key.clone(), 0)], success: vec![TxnOp::Put(put)], failure: Vec::new() });
-        CallError::answer(self.client.call(purpose, &[], request).await).ok().map(|answer| answer.revision)
+        self.call(purpose, request).await.map(|answer| answer.revision)
     }
 
     /// Reads all objects below a prefix in pages, all at the revision of the first one. Returns it; none if a page was not answered.
     async fn list(&mut self, purpose: Purpose, prefix: Blob) -> Option<Revision> {
         let mut range = Range { limit: self.shared.settings.page_size.into(), ..scan(prefix) };
         loop {
-            let answer = CallError::answer(self.client.call(purpose, &[], Request::Range(range.clone())).await).ok()?;
+            let answer = self.call(purpose, Request::Range(range.clone())).await?;
             if range.revision == 0 {
                 range.revision = answer.revision;
             }
@@ -208,7 +192,7 @@ impl KubernetesWorker {
     }
 
     /// Lists the objects of a namespace, and watches all objects from there on, as an API server does for its cache.
-    async fn watch(&mut self, shared: &Shared, namespace: usize) -> bool {
+    async fn watch(&mut self, shared: &KubernetesWorkload, namespace: usize) -> bool {
         let listed = self.list(Purpose::Watch, shared.object(namespace, "")).await;
         let (Some(watches), Some(revision)) = (&shared.watches, listed) else { return false };
         let Range { key, range_end, .. } = scan(shared.keys.key("registry/pods/"));
@@ -222,14 +206,10 @@ impl KubernetesWorker {
     }
 }
 
-/// After a conflict, the revision of the object as it is now, if it exists; none where there was no conflict.
-fn current(answer: &Answer) -> Option<Option<Revision>> {
-    let AnswerBody::Txn { succeeded: false, responses } = &answer.body else { return None };
-    let found = responses.iter().find_map(|response| match &response.body {
-        TxnAnswerBody::Range(range) => range.kvs.first(),
-        _ => None,
-    });
-    Some(found.map(|object| object.mod_revision))
+/// The last write of the object that a read has found.
+fn revision_of(response: &TxnAnswer) -> Option<Revision> {
+    let TxnAnswerBody::Range(range) = &response.body else { return None };
+    range.kvs.first().map(|object| object.mod_revision)
 }
 
 impl Worker for KubernetesWorker {
@@ -283,8 +263,7 @@ impl Cache {
     /// Draws an object; none when none is known.
     fn draw(&self, random: &mut ChaCha8Rng) -> Option<(Blob, Revision)> {
         let objects = self.objects();
-        let place = (!objects.seen.is_empty()).then(|| random.random_range(0..objects.seen.len()))?;
-        objects.seen.get(place).cloned()
+        objects.seen.get(position(objects.seen.len(), random)?).cloned()
     }
 
     fn objects(&self) -> MutexGuard<'_, Objects> {
@@ -300,34 +279,26 @@ const REUSE: Duration = Duration::from_secs(60);
 /// How many objects a lease takes.
 const OBJECTS_MAX: u32 = 1_000;
 
-/// The lease that new Event objects are attached to: a lease for each would cost etcd more than the objects.
-#[derive(Default)]
-struct EventLease(tokio::sync::Mutex<Option<SharedLease>>);
-
 struct SharedLease {
     id: i64,
     since: Instant,
     objects: u32,
 }
 
-impl EventLease {
+impl KubernetesWorkload {
     /// The lease for one more object: the last one, or a new one when that is too old or has enough objects. None if none was granted.
-    async fn get(&self, client: &mut RecordingClient) -> Option<i64> {
+    async fn event_lease(&self, client: &mut RecordingClient) -> Option<i64> {
         // Held while a lease is granted: whoever comes meanwhile waits for the same one.
-        let mut last = self.0.lock().await;
+        let mut last = self.lease.lock().await;
         if let Some(lease) = last.as_mut().filter(|lease| lease.objects < OBJECTS_MAX && lease.since.elapsed() < REUSE) {
             lease.objects += 1;
             return Some(lease.id);
         }
         let since = Instant::now();
         let request = Request::LeaseGrant { id: 0, ttl: TTL_SECONDS + REUSE.as_secs() as i64 };
-        match client.call(Purpose::Event, &[], request).await {
-            CallOutcome::Ok(Answer { body: AnswerBody::Lease { id, .. }, .. }) => {
-                *last = Some(SharedLease { id, since, objects: 1 });
-                Some(id)
-            }
-            _ => None,
-        }
+        let answer = CallError::answer(client.call(Purpose::Event, &[], request).await).ok()?;
+        let AnswerBody::Lease { id, .. } = answer.body else { return None };
+        Some(last.insert(SharedLease { id, since, objects: 1 }).id)
     }
 }
 

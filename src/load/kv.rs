@@ -26,14 +26,10 @@ const BYTES_TOGETHER: u32 = 512 * 1024;
 
 /// Reads and writes of plain keys.
 pub struct KvWorkload {
-    shared: Arc<Shared>,
-}
-
-struct Shared {
     settings: KvSettings,
     keys: Keyspace,
     seed: u64,
-    mix: Weights<Purpose>,
+    mix: Weights,
     /// The next key, where they are written one after the other.
     next: AtomicU64,
     /// Which keys are hot, if any.
@@ -42,7 +38,7 @@ struct Shared {
 
 /// One client.
 struct KvWorker {
-    shared: Arc<Shared>,
+    shared: Arc<KvWorkload>,
     client: RecordingClient,
     choices: ChaCha8Rng,
     values: Values,
@@ -53,43 +49,28 @@ struct KvWorker {
 impl KvWorkload {
     /// Reads and writes below the prefix of `keys`.
     pub fn new(settings: &KvSettings, seed: u64, keys: Keyspace) -> Self {
-        let mix = Weights::new([(Purpose::Put, settings.put), (Purpose::Range, settings.range), (Purpose::Txn, settings.txn)]);
+        let mix = Weights(vec![(Purpose::Put, settings.put), (Purpose::Range, settings.range), (Purpose::Txn, settings.txn)]);
         let is_skewed = settings.popularity != PopularitySettings::Uniform;
         let popularity = is_skewed.then(|| Popularity::new(settings.popularity, settings.key_space_size as usize));
-        Self { shared: Arc::new(Shared { settings: settings.clone(), keys, seed, mix, next: AtomicU64::new(0), popularity }) }
+        Self { settings: settings.clone(), keys, seed, mix, next: AtomicU64::new(0), popularity }
     }
-}
 
-impl Workload for KvWorkload {
     /// Writes every key, where the load will read them.
-    fn prepare<'a>(&'a self, client: &'a mut RecordingClient) -> Pending<'a, Result<(), CallError>> {
-        let shared = &self.shared;
-        let KvSettings { range, key_space_size, key_size, val_size, .. } = shared.settings;
-        Box::pin(async move {
-            if range == 0 {
-                return Ok(());
-            }
-            let mut values = Values::new(client.worker(), val_size);
-            let together = KEYS_TOGETHER.min(BYTES_TOGETHER / (key_size + val_size)).max(1);
-            for first in (0..key_space_size).step_by(together as usize) {
-                let keys = first..first.saturating_add(together).min(key_space_size);
-                let puts = keys.map(|number| TxnOp::Put(shared.put(u64::from(number), &mut values))).collect();
-                let request = Request::Txn(Txn { success: puts, ..Txn::default() });
-                CallError::answer(client.call(Purpose::Seed, &[], request).await)?;
-            }
-            Ok(())
-        })
+    pub async fn prepare(&self, mut client: RecordingClient) -> Result<(), CallError> {
+        let KvSettings { range, key_space_size, key_size, val_size, .. } = self.settings;
+        let written = if range == 0 { 0 } else { key_space_size };
+        let mut values = Values::new(client.worker(), val_size);
+        let together = KEYS_TOGETHER.min(BYTES_TOGETHER / (key_size + val_size)).max(1);
+        for first in (0..written).step_by(together as usize) {
+            let keys = first..first.saturating_add(together).min(key_space_size);
+            let puts = keys.map(|number| TxnOp::Put(self.put(u64::from(number), &mut values))).collect();
+            let request = Request::Txn(Txn { success: puts, ..Txn::default() });
+            CallError::answer(client.call(Purpose::Seed, &[], request).await)?;
+        }
+        client.close().await;
+        Ok(())
     }
 
-    fn worker(&self, number: u32, client: RecordingClient) -> Box<dyn Worker> {
-        let shared = Arc::clone(&self.shared);
-        let choices = stream(shared.seed, "choices", number);
-        let values = Values::new(client.worker(), shared.settings.val_size);
-        Box::new(KvWorker { client: client.reading(shared.settings.read), shared, choices, values, written: None })
-    }
-}
-
-impl Shared {
     /// The key with this number: as many bytes as the settings say, in the order of the numbers.
     fn key(&self, number: u64) -> Blob {
         let width = self.settings.key_size as usize;
@@ -116,6 +97,14 @@ impl Shared {
             true => self.next.fetch_add(u64::from(count), Ordering::Relaxed) % size,
             false => random.random_range(0..size),
         }
+    }
+}
+
+impl Workload for KvWorkload {
+    fn worker(self: Arc<Self>, number: u32, client: RecordingClient) -> Box<dyn Worker> {
+        let choices = stream(self.seed, "choices", number);
+        let values = Values::new(client.worker(), self.settings.val_size);
+        Box::new(KvWorker { client: client.reading(self.settings.read), shared: self, choices, values, written: None })
     }
 }
 
@@ -177,8 +166,8 @@ impl Worker for KvWorker {
 mod tests {
     use super::*;
 
-    fn shared(settings: KvSettings) -> Arc<Shared> {
-        KvWorkload::new(&settings, 1, Keyspace::new("p/")).shared
+    fn shared(settings: KvSettings) -> KvWorkload {
+        KvWorkload::new(&settings, 1, Keyspace::new("p/"))
     }
 
     #[test]

@@ -1,26 +1,20 @@
 //! The seam between when a load does something and what it does, and what workloads share. Arrivals, counting, calibration and draining
 //! are the same for every workload; a workload is a folder or a file beside this one.
 
+use std::sync::Arc;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ticketcd_judge::history::annotation::{Purpose, QueryClosed};
 use ticketcd_judge::history::event::Event;
 use ticketcd_judge::history::{Blob, Nanos};
 
-use crate::etcd::{CallError, RecordingClient};
+use crate::etcd::RecordingClient;
 pub use crate::shop::purchase::Pending;
 
 pub trait Workload: Send + Sync {
-    /// Writes what there is before the load.
-    ///
-    /// # Errors
-    /// When a write is not answered.
-    fn prepare<'a>(&'a self, _client: &'a mut RecordingClient) -> Pending<'a, Result<(), CallError>> {
-        Box::pin(std::future::ready(Ok(())))
-    }
-
     /// The worker with this number, from 0. Its requests go through `client`.
-    fn worker(&self, number: u32, client: RecordingClient) -> Box<dyn Worker>;
+    fn worker(self: Arc<Self>, number: u32, client: RecordingClient) -> Box<dyn Worker>;
 
     /// Ends what its workers share, after the last of them has ended.
     fn close(&self) -> Pending<'_, ()> {

@@ -21,18 +21,21 @@ const CONFIRMATION: u32 = 3;
 /// Operations without which a 99th percentile is a matter of chance: ten lie beyond it. Low rates are measured longer for that.
 const OPERATIONS_MIN: f64 = 1_000.0;
 
+/// How the steps of a search went.
+pub(super) type Outcomes = UnboundedReceiver<StepOutcome>;
+
 /// Judges each step as soon as it is recorded, as the report does later.
-pub(super) struct StepJudge {
+struct StepJudge {
     statistics: Statistics,
     objectives: Vec<Objective>,
     outcomes: UnboundedSender<StepOutcome>,
 }
 
-/// What judges the steps of a scenario, and the channel on which it reports each; nothing for a load that does not search.
-pub(super) fn judge(scenario: &Scenario) -> Option<(StepJudge, UnboundedReceiver<StepOutcome>)> {
+/// What judges the steps of a scenario, if its load searches, and the channel on which it reports each.
+pub(super) fn judge(scenario: &Scenario) -> (Option<Box<dyn Reader>>, Outcomes) {
     let (outcomes, reported) = unbounded_channel();
-    let objectives = scenario.objectives.clone();
-    scenario.load.arrivals.is_search().then(|| (StepJudge { statistics: Statistics::default(), objectives, outcomes }, reported))
+    let judge = || Box::new(StepJudge { statistics: Statistics::default(), objectives: scenario.objectives.clone(), outcomes }) as _;
+    (scenario.load.arrivals.is_search().then(judge), reported)
 }
 
 impl Reader for StepJudge {
@@ -49,13 +52,7 @@ impl Reader for StepJudge {
 }
 
 /// Keeps one rate after the other until the answer is known, or until `over`. `peak` is what buyers reach who do not think.
-pub(super) async fn search(
-    load: &mut Load,
-    peak: f64,
-    step: Duration,
-    outcomes: &mut UnboundedReceiver<StepOutcome>,
-    over: &CancellationToken,
-) {
+pub(super) async fn search(load: &mut Load, peak: f64, step: Duration, mut outcomes: Outcomes, over: &CancellationToken) {
     let mut search = Search::new(peak);
     let mut number = 0;
     while let Some(rate) = search.next_rate() {

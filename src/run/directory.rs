@@ -29,12 +29,9 @@ pub enum DirectoryError {
 /// When it is not empty, no directory, or not writable; then nothing was changed.
 pub fn create(path: &Path) -> Result<PathBuf, DirectoryError> {
     let unwritable = |error| DirectoryError::Unwritable { path: path.to_owned(), error };
-    match fs::read_dir(path) {
-        Ok(mut entries) => {
-            if entries.next().is_some() {
-                return Err(DirectoryError::NotEmpty(path.to_owned()));
-            }
-        }
+    match fs::read_dir(path).map(|mut entries| entries.next()) {
+        Ok(None) => {}
+        Ok(Some(_)) => return Err(DirectoryError::NotEmpty(path.to_owned())),
         Err(error) if error.kind() == ErrorKind::NotFound => fs::create_dir_all(path).map_err(unwritable)?,
         Err(error) if error.kind() == ErrorKind::NotADirectory => return Err(DirectoryError::NotADirectory(path.to_owned())),
         Err(error) => return Err(unwritable(error)),

@@ -24,22 +24,17 @@ const MICROSECONDS_PER_TICK: u64 = 10_000;
 /// Describes this machine. What cannot be read is empty or 0.
 pub fn describe() -> HostInfo {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
-    let memory_kib = read("/proc/meminfo")
-        .lines()
-        .find_map(|line| line.strip_prefix("MemTotal:")?.trim().strip_suffix(" kB")?.trim().parse::<u64>().ok())
-        .unwrap_or(0);
     HostInfo {
         system: format!("{} {}", read("/proc/sys/kernel/ostype").trim(), read("/proc/sys/kernel/osrelease").trim()),
         processors: std::thread::available_parallelism().map_or(0, |count| u32::try_from(count.get()).unwrap_or(u32::MAX)),
-        memory_mib: memory_kib / 1024,
+        memory_mib: bytes_of("MemTotal:", &read("/proc/meminfo")).unwrap_or(0) >> 20,
     }
 }
 
 /// Records how busy the machine and this program are, for ever. A system without these figures is not recorded.
 pub(super) async fn watch(sink: Sink) {
     let mut late = Duration::ZERO;
-    loop {
-        let Some(sample) = sample(&sink, late) else { return };
+    while let Some(sample) = sample(&sink, late) {
         sink.record(Event::Host(sample)).await;
         let looked = Instant::now();
         while looked.elapsed() < PERIOD {
@@ -53,7 +48,7 @@ pub(super) async fn watch(sink: Sink) {
 fn sample(sink: &Sink, late: Duration) -> Option<HostSample> {
     let own = getrusage(UsageWho::RUSAGE_SELF).ok()?;
     let (busy_us, idle_us) = processors(&fs::read_to_string("/proc/stat").ok()?)?;
-    let own_resident_bytes = resident(&fs::read_to_string("/proc/self/status").ok()?)?;
+    let own_resident_bytes = bytes_of("VmRSS:", &fs::read_to_string("/proc/self/status").ok()?)?;
     // It is never negative.
     let own_cpu_us = (own.user_time() + own.system_time()).num_microseconds() as u64;
     let own_late_us = u64::try_from(late.as_micros()).unwrap_or(u64::MAX);
@@ -72,9 +67,9 @@ fn processors(stat: &str) -> Option<(u64, u64)> {
     Some((busy * MICROSECONDS_PER_TICK, (idle + waiting) * MICROSECONDS_PER_TICK))
 }
 
-/// Memory of the process whose `/proc/PID/status` this is, bytes.
-fn resident(status: &str) -> Option<u64> {
-    let kibibytes = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.trim().strip_suffix(" kB"))?;
+/// A size in a file such as `/proc/meminfo`, bytes.
+fn bytes_of(field: &str, text: &str) -> Option<u64> {
+    let kibibytes = text.lines().find_map(|line| line.strip_prefix(field)?.trim().strip_suffix(" kB"))?;
     Some(kibibytes.parse::<u64>().ok()? * 1024)
 }
 
@@ -92,7 +87,7 @@ mod tests {
 
     #[test]
     fn memory_is_counted_in_bytes() {
-        assert_eq!(resident("Name:\tticketcd\nVmRSS:\t    2048 kB\n"), Some(2 << 20));
-        assert_eq!(resident("Name:\tticketcd\n"), None);
+        assert_eq!(bytes_of("VmRSS:", "Name:\tticketcd\nVmRSS:\t    2048 kB\n"), Some(2 << 20));
+        assert_eq!(bytes_of("VmRSS:", "Name:\tticketcd\n"), None);
     }
 }

@@ -6,11 +6,11 @@
 mod abort;
 mod capacity;
 mod conduct;
+mod context;
 pub mod directory;
 mod drain_and_audit;
 mod host;
 pub mod interrupt;
-mod observed;
 mod preflight;
 mod quota_brake;
 mod readers;
@@ -161,17 +161,14 @@ async fn run_in(mut options: RunOptions, interrupted: Option<CancellationToken>)
         report::write(&report, &directory).map(|()| report.result)
     };
     let judged = blocking(judge).await?;
-    if let (Some(page), Ok(result)) = (&setup.page, &judged) {
+    if let (Some(page), Ok(result)) = (&setup.options.page, &judged) {
         page.conclude(result);
     }
-    match (conducted, judged) {
-        (Ok(()), Ok(result)) => Ok(Finished { result, directory: setup.directory }),
+    match (conducted, &judged) {
         // A violation dominates a later failure of the run.
-        (Err(failure), Ok(result)) if result.verdict == report::RunVerdict::Violation => {
-            tracing::error!("{failure}");
-            Ok(Finished { result, directory: setup.directory })
-        }
-        (Err(failure), _) => Err(failure),
-        (Ok(()), Err(error)) => Err(RunError::Internal(format!("cannot check {}: {error}", setup.directory.display()))),
+        (Err(failure), Ok(result)) if result.verdict == report::RunVerdict::Violation => tracing::error!("{failure}"),
+        (conducted, _) => conducted?,
     }
+    let result = judged.map_err(|error| RunError::Internal(format!("cannot check {}: {error}", setup.directory.display())))?;
+    Ok(Finished { result, directory: setup.directory })
 }

@@ -1,12 +1,13 @@
 //! The look at an existing cluster before a run: what is there, what the run will do to it, and whether there is room for that.
 
+use itertools::Itertools;
 use ticketcd_judge::history::nanos;
 use ticketcd_judge::history::run_info::Gateway;
 use ticketcd_judge::model::Keyspace;
 
-use super::quota_brake::{NO_QUOTA, quota_of, reserve, size};
+use super::quota_brake::{NO_QUOTA, limit, quota_of, size};
 use super::setup::RunError;
-use crate::dataset::{Dataset, Entry};
+use crate::dataset::Dataset;
 use crate::printable;
 use crate::report::numbers::{count, counted, duration};
 use crate::scenario::types::{Arrivals, Load, Scenario, Workload};
@@ -49,7 +50,12 @@ fn planned(scenario: &Scenario, seed: u64, keys: &Keyspace, operations: f64) -> 
         Workload::Shop => {
             let mix = &scenario.load.mix;
             let all = [mix.purchase, mix.search, mix.orders, mix.revenue, mix.range_guard, mix.cancel, mix.board];
-            planned_sales(scenario, seed, keys, written(mix.purchase + mix.range_guard + mix.cancel, &all) as u64)?
+            let writes = written(mix.purchase + mix.range_guard + mix.cancel, &all) as u64;
+            let dataset = Dataset::generate(&scenario.dataset, seed, keys).map_err(|error| RunError::Refused(error.to_string()))?;
+            let bytes = dataset.entries.iter().map(|entry| (entry.key.len() + entry.value.len()) as u64 + OVERHEAD_BYTES).sum();
+            // No more is sold than is for sale.
+            let for_sale: u64 = dataset.catalogue.events.iter().flat_map(|event| &event.kinds).map(|kind| kind.total.unsigned_abs()).sum();
+            Planned { keys: dataset.entries.len() as u64, bytes, load_bytes: for_sale.min(writes) * PURCHASE_BYTES }
         }
         Workload::Kv(settings) => {
             let bytes = u64::from(settings.key_size) + u64::from(settings.val_size) + OVERHEAD_BYTES;
@@ -64,18 +70,6 @@ fn planned(scenario: &Scenario, seed: u64, keys: &Keyspace, operations: f64) -> 
             let all = [writes, settings.get, settings.list, settings.watch];
             Planned { keys, bytes: keys * bytes, load_bytes: written(writes, &all) as u64 * bytes }
         }
-    })
-}
-
-/// What a sale writes: no more than is for sale.
-fn planned_sales(scenario: &Scenario, seed: u64, keys: &Keyspace, writes: u64) -> Result<Planned, RunError> {
-    let dataset = Dataset::generate(&scenario.dataset, seed, keys).map_err(|error| RunError::Refused(error.to_string()))?;
-    let bytes = |entry: &Entry| (entry.key.len() + entry.value.len()) as u64 + OVERHEAD_BYTES;
-    let for_sale: u64 = dataset.catalogue.events.iter().flat_map(|event| &event.kinds).map(|kind| kind.total.unsigned_abs()).sum();
-    Ok(Planned {
-        keys: dataset.entries.len() as u64,
-        bytes: dataset.entries.iter().map(bytes).sum(),
-        load_bytes: for_sale.min(writes) * PURCHASE_BYTES,
     })
 }
 
@@ -132,7 +126,7 @@ impl Preflight {
         lines.extend(leftovers.iter().map(|leftover| ("left over ", leftover.to_string())));
         let comes_near_quota = |member: &FoundMember| {
             let afterwards = member.database_bytes + planned.bytes + planned.load_bytes;
-            quota_of(member).is_some_and(|quota| afterwards >= quota - reserve(quota))
+            quota_of(member).is_some_and(|quota| afterwards >= limit(quota))
         };
         if members.iter().any(comes_near_quota) {
             lines.push(("quota     ", "the load may stop early: it ends before the database of a member reaches its quota".to_owned()));
@@ -166,7 +160,7 @@ impl Preflight {
 
 /// Whether the keys before the load leave enough room in the fullest member, until the load is stopped.
 fn check_space(members: &[FoundMember], planned: u64) -> Result<(), RunError> {
-    let free = |quota: u64, member: &FoundMember| (quota - reserve(quota)).saturating_sub(member.database_bytes);
+    let free = |quota: u64, member: &FoundMember| limit(quota).saturating_sub(member.database_bytes);
     match members.iter().filter_map(|member| Some(free(quota_of(member)?, member))).min() {
         Some(free) if planned as f64 > free as f64 * SPACE_SHARE_MAX => Err(RunError::Refused(format!(
             "the run writes {} before the load begins, and there is room for {} until the cluster's quota comes near; the keys may \
@@ -190,10 +184,7 @@ fn role(member: &FoundMember) -> &'static str {
 fn sentence(notice: &Notice) -> String {
     match notice {
         Notice::SameMember { first, other } => format!("{first} and {other} are the same member, which is used once"),
-        Notice::Listed(endpoints) => {
-            let endpoints = endpoints.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-            format!("found in the cluster's list of members, and used too: {endpoints}")
-        }
+        Notice::Listed(endpoints) => format!("found in the cluster's list of members, and used too: {}", endpoints.iter().join(", ")),
         Notice::Replaced(endpoint) => format!("{endpoint} leads to several members, which are used directly instead"),
         Notice::Gateway(endpoint, Gateway::Balancer) => format!(
             "{endpoint} leads to several members, which cannot be reached one by one from here: every request goes through it, and the \

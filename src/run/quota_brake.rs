@@ -8,7 +8,6 @@ use ticketcd_judge::history::MemberIndex;
 use ticketcd_judge::history::event::LoadStopped;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::AbortOnDropHandle;
 
 use crate::etcd::sampler::View;
 use crate::report::numbers::mebibytes;
@@ -33,9 +32,9 @@ pub(super) fn quota_of(member: &FoundMember) -> Option<u64> {
     member.quota_bytes.or(assumed).filter(|quota| *quota != NO_QUOTA)
 }
 
-/// What stays free of a quota, bytes.
-pub(super) fn reserve(quota: u64) -> u64 {
-    quota / RESERVE_PARTS
+/// What a run may fill of a quota, bytes.
+pub(super) fn limit(quota: u64) -> u64 {
+    quota - quota / RESERVE_PARTS
 }
 
 /// A size in MiB.
@@ -44,45 +43,24 @@ pub(super) fn size(bytes: u64) -> String {
 }
 
 /// Stops the load when the database of one of these members comes near its quota. None is watched on a cluster of the run's own.
-pub(super) fn watch(
-    found: &[FoundMember],
-    view: watch::Receiver<View>,
-    stop: CancellationToken,
-    stopped: Stopped,
-) -> AbortOnDropHandle<()> {
-    let quotas = found.iter().filter_map(|member| Some((member.index, quota_of(member)?))).collect();
-    AbortOnDropHandle::new(tokio::spawn(async move {
-        if let Some(near) = near_quota(quotas, view).await {
-            let LoadStopped::NearQuota { member, database_bytes, quota_bytes } = &near;
-            let text = format!(
-                "\nThe database of {} has {} of its quota of {}. Stopping the load before the cluster refuses writes.",
-                member.name(),
-                size(*database_bytes),
-                size(*quota_bytes)
-            );
-            note(Screen::of_stderr().message(&text));
-            // Nothing else sets it.
-            let _ = stopped.set(near);
-            stop.cancel();
-        }
-    }))
-}
-
-/// Waits until a database comes near its quota; `None` when there is nothing to watch any more.
-async fn near_quota(quotas: Vec<(MemberIndex, u64)>, mut view: watch::Receiver<View>) -> Option<LoadStopped> {
+pub(super) async fn watch(found: Vec<FoundMember>, mut view: watch::Receiver<View>, stop: CancellationToken, stopped: Stopped) {
+    let quotas: Vec<_> = found.iter().filter_map(|member| Some((member.index, quota_of(member)?))).collect();
     let mut sizes: HashMap<MemberIndex, u64> = HashMap::new();
     while !quotas.is_empty() && view.changed().await.is_ok() {
         let view = view.borrow_and_update();
-        for (member, quota) in &quotas {
-            let Some(status) = view.member(*member).and_then(|member| member.current()) else { continue };
-            let size = u64::try_from(status.database_bytes).unwrap_or_default();
-            let before = sizes.insert(*member, size).unwrap_or(size);
+        for &(member, quota_bytes) in &quotas {
+            let Some(status) = view.member(member).and_then(|member| member.current()) else { continue };
+            let database_bytes = u64::try_from(status.database_bytes).unwrap_or_default();
+            let before = sizes.insert(member, database_bytes).unwrap_or(database_bytes);
             // Large values may fill the reserve between two samples.
-            let soon = size + 2 * size.saturating_sub(before);
-            if soon >= quota - reserve(*quota) {
-                return Some(LoadStopped::NearQuota { member: *member, database_bytes: size, quota_bytes: *quota });
+            let soon = database_bytes + 2 * database_bytes.saturating_sub(before);
+            if soon >= limit(quota_bytes) {
+                let state = format!("The database of {} has {} of its quota of {}", member.name(), size(database_bytes), size(quota_bytes));
+                note(Screen::of_stderr().message(&format!("\n{state}. Stopping the load before the cluster refuses writes.")));
+                // Nothing else sets it.
+                let _ = stopped.set(LoadStopped::NearQuota { member, database_bytes, quota_bytes });
+                return stop.cancel();
             }
         }
     }
-    None
 }

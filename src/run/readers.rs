@@ -10,29 +10,22 @@ use ticketcd_judge::history::run_dir::RunDir;
 use ticketcd_judge::history::writer::HistoryWriter;
 use tokio_util::sync::CancellationToken;
 
+use super::RunOptions;
 use super::abort::Abort;
-use super::capacity::StepJudge;
 use super::setup::Setup;
 use crate::live::{Page, Progress};
 use crate::record::Reader;
 use crate::report::waivers::is_in_force;
 use crate::terminal::{Screen, note};
 
-/// All readers of a run. `steps` judges the steps of a search for the highest rate, if there are any.
-pub(super) fn readers(
-    setup: &Setup,
-    progress: Progress,
-    steps: Option<StepJudge>,
-    stop: &CancellationToken,
-) -> io::Result<Vec<Box<dyn Reader>>> {
+/// The readers of a run, which may `stop` its load.
+pub(super) fn readers(setup: &Setup, progress: Progress, stop: &CancellationToken) -> io::Result<Vec<Box<dyn Reader>>> {
     let run = RunDir::new(&setup.directory);
-    let history = HistoryFile { writer: HistoryWriter::create(&run.history())?, run: run.clone() };
-    let mut readers: Vec<Box<dyn Reader>> =
-        vec![Box::new(history), Box::new(FaultsFile(FaultLines::create(&run.faults())?)), Box::new(progress)];
-    readers.extend(Abort::new(&setup.scenario.objectives, stop.clone())?.map(boxed));
-    readers.extend(setup.page.as_ref().map(|page| boxed(page.begin(&setup.scenario, &setup.plan))));
+    let files = Files { history: HistoryWriter::create(&run.history())?, faults: FaultLines::create(&run.faults())?, run };
+    let mut readers = vec![boxed(files), boxed(progress)];
+    readers.extend(Abort::new(&setup.options.scenario.objectives, stop.clone())?.map(boxed));
+    readers.extend(setup.options.page.as_ref().map(|page| boxed(page.begin(&setup.options.scenario, &setup.plan))));
     readers.extend(OnlineJudge::new(setup, stop).map(boxed));
-    readers.extend(steps.map(boxed));
     Ok(readers)
 }
 
@@ -40,34 +33,28 @@ fn boxed(reader: impl Reader + 'static) -> Box<dyn Reader> {
     Box::new(reader)
 }
 
-/// `history.zst`: every event.
-struct HistoryFile {
+/// The files of the record.
+struct Files {
     run: RunDir,
-    writer: HistoryWriter,
+    /// Every event.
+    history: HistoryWriter,
+    /// What happened to the faults, for a person to read.
+    faults: FaultLines,
 }
 
-impl Reader for HistoryFile {
+impl Reader for Files {
     fn observe(&mut self, event: &Event) -> io::Result<()> {
-        self.writer.append(event)
+        self.history.append(event)?;
+        self.faults.append(event)
     }
 
     fn idle(&mut self) -> io::Result<()> {
-        self.writer.flush_if_due()
+        self.history.flush_if_due()
     }
 
     /// The members have stopped, so that their logs do not change any more.
     fn finish(self: Box<Self>) -> io::Result<()> {
-        let files = self.run.bound_files()?;
-        self.writer.finish(files)
-    }
-}
-
-/// `faults.jsonl`: what happened to the faults, for a person to read.
-struct FaultsFile(FaultLines);
-
-impl Reader for FaultsFile {
-    fn observe(&mut self, event: &Event) -> io::Result<()> {
-        self.0.append(event)
+        self.history.finish(self.run.bound_files()?)
     }
 }
 
@@ -86,17 +73,16 @@ struct OnlineJudge {
 impl OnlineJudge {
     /// Runs the checks that are cheap enough, if anybody wants to know. What is known and waived is no finding.
     fn new(setup: &Setup, stop: &CancellationToken) -> Option<Self> {
-        let stop = setup.fail_fast.then(|| stop.clone());
-        if stop.is_none() && setup.page.is_none() {
+        let Setup { options: RunOptions { scenario, fail_fast, only_checks, page, .. }, info, .. } = setup;
+        let stop = fail_fast.then(|| stop.clone());
+        if stop.is_none() && page.is_none() {
             return None;
         }
-        let info = setup.info(Vec::new());
-        let is_waived =
-            |name: &str| setup.scenario.known.iter().any(|known| known.check == name && is_in_force(&known.until, &info.started));
-        let is_wanted = |name: &str| setup.only_checks.as_ref().is_none_or(|only| only.iter().any(|check| check == name));
+        let is_waived = |name: &str| scenario.known.iter().any(|known| known.check == name && is_in_force(&known.until, &info.started));
+        let is_wanted = |name: &str| only_checks.as_ref().is_none_or(|only| only.iter().any(|check| check == name));
         let is_run = |name: &str| is_wanted(name) && !is_waived(name);
-        let checks = online_checks(&info).into_iter().filter(|check| is_run(check.info().name)).collect();
-        Some(Self { judge: Some(Judge::new(&info, checks)), stop, is_news: setup.only_checks.is_none(), page: setup.page.clone() })
+        let checks = online_checks(info).into_iter().filter(|check| is_run(check.info().name)).collect();
+        Some(Self { judge: Some(Judge::new(info, checks)), stop, is_news: only_checks.is_none(), page: page.clone() })
     }
 }
 

@@ -5,13 +5,12 @@ use std::path::PathBuf;
 
 use ticketcd_judge::history::io_reason;
 use ticketcd_judge::history::run_dir::RunDir;
-use ticketcd_judge::history::run_info::{FORMAT_VERSION, MemberInfo, RunInfo, TestbedInfo};
+use ticketcd_judge::history::run_info::{FORMAT_VERSION, RunInfo, TestbedInfo};
 use ticketcd_judge::model::Keyspace;
 
 use super::directory::{self, DirectoryError};
 use super::{RunOptions, host};
 use crate::fault::{Plan, UnavailableFault};
-use crate::live::Page;
 use crate::record::clock::wall_time;
 use crate::scenario::fingerprint;
 use crate::scenario::types::{Housekeeping, Scenario};
@@ -52,27 +51,18 @@ pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send 
 }
 
 /// What a run needs before anything is started.
-#[derive(Debug)]
 pub(super) struct Setup {
-    pub(super) scenario: Scenario,
-    pub(super) seed: u64,
+    pub(super) options: RunOptions,
     /// What breaks and when, drawn from the seed.
     pub(super) plan: Plan,
-    pub(super) fail_fast: bool,
-    pub(super) only_checks: Option<Vec<String>>,
-    /// Where the run is shown while it happens.
-    pub(super) page: Option<Page>,
     /// The run directory, absolute.
     pub(super) directory: PathBuf,
     pub(super) prepared: Prepared,
     /// This program, to be executed again as the supervisor of members and scripts.
     pub(super) supervisor: PathBuf,
-    /// The tag that begins every order id of this run.
-    pub(super) run_tag: String,
     pub(super) keys: Keyspace,
-    /// The date that purchases are entered under.
-    pub(super) purchase_date: String,
-    started: String,
+    /// The content of `run.json`, without the members.
+    pub(super) info: RunInfo,
 }
 
 impl Setup {
@@ -80,53 +70,29 @@ impl Setup {
     pub(super) fn new(options: RunOptions, prepared: Prepared, run_tag: String, keys: Keyspace) -> Result<Self, RunError> {
         let supervisor = std::env::current_exe()
             .map_err(|error| RunError::NotCarriedOut(format!("cannot locate the ticketcd executable: {}", io_reason(&error))))?;
-        let plan = options.scenario.fault_plan(options.seed);
+        let scenario = &options.scenario;
         let directory = match &options.directory {
             Some(path) => directory::create(path)?,
-            None => directory::create_default(&options.scenario.name)?,
+            None => directory::create_default(&scenario.name)?,
         };
         let unwritable = |error| DirectoryError::Unwritable { path: directory.clone(), error };
         fs::create_dir(RunDir::new(&directory).members()).map_err(unwritable)?;
-        let scenario = options.scenario;
         fs::write(RunDir::new(&directory).scenario(), scenario.to_toml()).map_err(unwritable)?;
-        let now = wall_time();
-        let setup = Self {
-            plan,
-            scenario,
-            seed: options.seed,
-            fail_fast: options.fail_fast,
-            only_checks: options.only_checks,
-            page: options.page,
-            directory,
-            supervisor,
-            keys,
-            run_tag,
-            prepared,
-            purchase_date: purchase_date(),
-            started: now.to_string(),
-        };
-        // Written again once the members are known. Written now so that a failure before that leaves a readable record.
-        setup.write_info(&setup.info(Vec::new()))?;
-        Ok(setup)
-    }
-
-    /// The content of `run.json`, for a cluster of these members.
-    pub(super) fn info(&self, members: Vec<MemberInfo>) -> RunInfo {
-        let capabilities = self.prepared.capabilities();
-        RunInfo {
+        let capabilities = prepared.capabilities();
+        let info = RunInfo {
             format_version: FORMAT_VERSION,
-            scenario: self.scenario.name.clone(),
-            scenario_sha256: fingerprint(&self.scenario.to_toml()),
-            seed: self.seed,
-            run_tag: self.run_tag.clone(),
-            prefix: self.keys.prefix().to_owned(),
-            strategy: self.scenario.load.subject().to_owned(),
-            workload: self.scenario.load.workload_kind(),
-            layout: self.scenario.load.strategy.layout(),
-            started: self.started.clone(),
+            scenario: scenario.name.clone(),
+            scenario_sha256: fingerprint(&scenario.to_toml()),
+            seed: options.seed,
+            run_tag,
+            prefix: keys.prefix().to_owned(),
+            strategy: scenario.load.subject().to_owned(),
+            workload: scenario.load.workload_kind(),
+            layout: scenario.load.strategy.layout(),
+            started: wall_time().to_string(),
             tool_version: env!("CARGO_PKG_VERSION").to_owned(),
-            etcd: self.prepared.etcd(),
-            members,
+            etcd: prepared.etcd(),
+            members: Vec::new(),
             testbed: TestbedInfo {
                 owns_key_space: capabilities.owns_key_space,
                 collects_from_first_revision: capabilities.collects_from_first_revision,
@@ -135,8 +101,12 @@ impl Setup {
                 gateway: capabilities.gateway,
             },
             host: host::describe(),
-            expect: self.scenario.expect.clone(),
-        }
+            expect: scenario.expect.clone(),
+        };
+        let setup = Self { plan: scenario.fault_plan(options.seed), options, directory, prepared, supervisor, keys, info };
+        // Written again once the members are known. Written now so that a failure before that leaves a readable record.
+        setup.write_info(&setup.info)?;
+        Ok(setup)
     }
 
     /// Writes `run.json`.

@@ -6,7 +6,6 @@ mod watch_workload;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use ticketcd_judge::history::annotation::{OrderClosed, OrderOutcome, Purpose};
 use ticketcd_judge::history::call::CallOutcome;
@@ -17,7 +16,7 @@ use ticketcd_judge::history::{Nanos, OrderKey};
 pub use order_generator::OrderGenerator;
 pub use watch_workload::WatchWorkload;
 
-use super::choice::Weights;
+use super::choice::{Weights, position};
 use super::workload::{Pending, Worker, Workload, close_operation};
 use crate::etcd::RecordingClient;
 use crate::scenario::streams::stream;
@@ -27,19 +26,14 @@ use crate::shop::{Cancel, Cancelling, Order, PurchaseResult, RetryPolicy, Shop, 
 /// Orders that a buyer can cancel, at most; the oldest is dropped first and is then never cancelled.
 const CANCELLABLE_MAX: usize = 64;
 
-/// The buyers of a shop.
+/// The buyers of a shop, and what they share; none of it changes.
 pub struct ShopWorkload {
     seed: u64,
-    common: Arc<Common>,
-}
-
-/// What all buyers share; none of it changes.
-struct Common {
     shop: Shop,
     cancelling: Cancelling,
     /// Draws their orders and queries.
     orders: OrderGenerator,
-    mix: Weights<Purpose>,
+    mix: Weights,
     /// How purchases read the stock.
     purchase_reads: ReadMode,
     query_reads: ReadMode,
@@ -51,7 +45,8 @@ impl ShopWorkload {
     /// Buyers with the settings of a scenario. Without `watches`, an operation that opens one is not answered.
     pub fn new(scenario: &Scenario, seed: u64, shop: Shop, generator: OrderGenerator, watches: Option<WatchWorkload>) -> Self {
         let load = &scenario.load;
-        let common = Common {
+        Self {
+            seed,
             shop,
             cancelling: Cancelling(RetryPolicy::new(load.cancellations.attempts, load.cancellations.back_off)),
             orders: generator,
@@ -59,14 +54,13 @@ impl ShopWorkload {
             purchase_reads: load.strategy.read(),
             query_reads: load.queries.read,
             watches,
-        };
-        Self { seed, common: Arc::new(common) }
+        }
     }
 }
 
 /// The mix of a scenario. With no weight at all everything is a purchase.
-fn weights(mix: &Mix) -> Weights<Purpose> {
-    Weights::new([
+fn weights(mix: &Mix) -> Weights {
+    Weights(vec![
         (Purpose::Purchase, mix.purchase),
         (Purpose::Search, mix.search),
         (Purpose::Orders, mix.orders),
@@ -78,10 +72,10 @@ fn weights(mix: &Mix) -> Weights<Purpose> {
 }
 
 impl Workload for ShopWorkload {
-    fn worker(&self, number: u32, client: RecordingClient) -> Box<dyn Worker> {
+    fn worker(self: Arc<Self>, number: u32, client: RecordingClient) -> Box<dyn Worker> {
         Box::new(Buyer {
             number,
-            common: Arc::clone(&self.common),
+            common: Arc::clone(&self),
             caller: client,
             cache: StockCache::new(stream(self.seed, "back-off", number)).with_intentions(stream(self.seed, "intentions", number)),
             cancellable: CancellableOrders::default(),
@@ -92,7 +86,7 @@ impl Workload for ShopWorkload {
     }
 
     fn close(&self) -> Pending<'_, ()> {
-        Box::pin(self.common.shop.close())
+        Box::pin(self.shop.close())
     }
 }
 
@@ -100,7 +94,7 @@ impl Workload for ShopWorkload {
 /// phases of a run.
 struct Buyer {
     number: u32,
-    common: Arc<Common>,
+    common: Arc<ShopWorkload>,
     caller: RecordingClient,
     cache: StockCache,
     cancellable: CancellableOrders,
@@ -127,23 +121,17 @@ impl Buyer {
                 queries::revenue_of(keys, &mut self.caller, kind).await.is_ok()
             }
             Purpose::Board => match &common.watches {
-                Some(watches) => watches.open(orders, keys, orders.user_of(self.number), self.caller.member(), &mut self.choices).await,
+                Some(watches) => watches.open(orders, keys, self.number, self.caller.member(), &mut self.choices).await,
                 None => false,
             },
             Purpose::RangeGuard => self.write_range_guard(&common.shop).await,
-            Purpose::Cancel => {
-                return match self.cancellable.take(&mut self.choices) {
-                    Some(order) => self.cancel(&common, order, due).await,
-                    // Without an order to cancel, the buyer buys.
-                    None => self.purchase(&common, due).await,
-                };
-            }
+            Purpose::Cancel => return self.cancel(&common, due).await,
             _ => return self.purchase(&common, due).await,
         };
         close_operation(&self.caller, drawn, due, sent, answered).await
     }
 
-    async fn purchase(&mut self, common: &Common, due: Nanos) -> bool {
+    async fn purchase(&mut self, common: &ShopWorkload, due: Nanos) -> bool {
         let Some((event, items)) = common.orders.draw_order(&mut self.choices) else { return false };
         let key = self.next_order();
         let user = common.orders.user_of_order(self.number, key.sequence).to_owned();
@@ -151,26 +139,24 @@ impl Buyer {
         let sink = self.caller.sink().clone();
         sink.record(Event::OrderPlaced(order.placed(sink.now()))).await;
         let bought = common.shop.buy(&mut self.caller, &mut self.cache, &order).await;
-        let sold = matches!(bought.outcome, OrderOutcome::Sold { .. });
-        let answered = self.close_order(order.key, bought).await;
-        if sold {
+        if matches!(bought.outcome, OrderOutcome::Sold { .. }) {
             self.cancellable.note(order);
         }
-        answered
+        self.close_order(key, bought).await
     }
 
     /// Cancels an order. After a conflict nothing was written, so the order can be cancelled again.
-    async fn cancel(&mut self, common: &Common, order: Order, due: Nanos) -> bool {
+    async fn cancel(&mut self, common: &ShopWorkload, due: Nanos) -> bool {
+        // Without an order to cancel, the buyer buys.
+        let Some(order) = self.cancellable.take(&mut self.choices) else { return self.purchase(common, due).await };
         let cancel = Cancel { key: self.next_order(), order, due };
         let sink = self.caller.sink().clone();
         sink.record(Event::CancelPlaced(cancel.placed(sink.now()))).await;
         let cancelled = common.cancelling.cancel(&common.shop, &mut self.caller, &mut self.cache, &cancel).await;
-        let conflict = cancelled.outcome == OrderOutcome::Conflict;
-        let answered = self.close_order(cancel.key, cancelled).await;
-        if conflict {
+        if cancelled.outcome == OrderOutcome::Conflict {
             self.cancellable.note(cancel.order);
         }
-        answered
+        self.close_order(cancel.key, cancelled).await
     }
 
     fn next_order(&mut self) -> OrderKey {
@@ -236,8 +222,7 @@ impl CancellableOrders {
 
     /// Removes a random order and returns it.
     fn take(&mut self, random: &mut ChaCha8Rng) -> Option<Order> {
-        let position = (!self.0.is_empty()).then(|| random.random_range(0..self.0.len()))?;
-        self.0.remove(position)
+        self.0.remove(position(self.0.len(), random)?)
     }
 }
 

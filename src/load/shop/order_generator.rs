@@ -4,7 +4,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use crate::dataset::Catalogue;
-use crate::load::choice::Popularity;
+use crate::load::choice::{Popularity, position};
 use crate::scenario::types::Scenario;
 use crate::shop::queries::Search;
 
@@ -88,8 +88,7 @@ impl OrderGenerator {
 }
 
 fn draw<'list>(list: &'list [String], random: &mut ChaCha8Rng) -> Option<&'list str> {
-    let position = (!list.is_empty()).then(|| random.random_range(0..list.len()))?;
-    list.get(position).map(String::as_str)
+    list.get(position(list.len(), random)?).map(String::as_str)
 }
 
 #[cfg(test)]

@@ -30,26 +30,11 @@ impl WatchWorkload {
         Self { watches, kept_revisions: (!housekeeping.compact_every.0.is_zero()).then_some(housekeeping.keep_revisions) }
     }
 
-    /// Draws a watch of a user and opens it at `member`, or at another one. Returns whether that was answered.
-    pub async fn open(
-        &self,
-        generator: &OrderGenerator,
-        keys: &Keyspace,
-        user: &str,
-        member: MemberIndex,
-        random: &mut ChaCha8Rng,
-    ) -> bool {
-        match self.draw(generator, keys, user, random) {
-            Some(request) => self.watches.open(request, member).await,
-            None => false,
-        }
-    }
-
-    /// Draws a watch of a user: mostly on an event's tickets, sometimes on one ticket, the user's own purchases or the whole shop.
-    /// None when there are no events.
-    fn draw(&self, generator: &OrderGenerator, keys: &Keyspace, user: &str, random: &mut ChaCha8Rng) -> Option<WatchRequest> {
-        let (event, items) = generator.draw_order(random)?;
-        let (kind, _) = items.first()?;
+    /// Draws a watch of a buyer: mostly on an event's tickets, sometimes on one ticket, its user's purchases or the whole shop. Opens it
+    /// at `member`, or at another one. Returns whether that was answered.
+    pub async fn open(&self, orders: &OrderGenerator, keys: &Keyspace, buyer: u32, member: MemberIndex, random: &mut ChaCha8Rng) -> bool {
+        let Some((event, items)) = orders.draw_order(random) else { return false };
+        let Some((kind, _)) = items.first() else { return false };
         let at_compaction = self.kept_revisions.is_some() && random.random_ratio(1, 10);
         let Range { key, range_end, .. } = match at_compaction {
             // What was deleted at the compaction must still be delivered. Deletions are of holds and locks: only a watch on
@@ -59,12 +44,12 @@ impl WatchWorkload {
                 // It receives every write, which costs as much as a collector.
                 0 => keys.everything(),
                 1..=10 => get(keys.ticket(event, kind)),
-                11..=20 => scan(keys.purchases_of(user)),
+                11..=20 => scan(keys.purchases_of(orders.user_of(buyer))),
                 _ => scan(keys.tickets_of(event)),
             },
         };
         let start = if at_compaction { Start::AtCompaction } else { self.draw_start(random) };
-        Some(WatchRequest { key, range_end, start, previous: random.random(), progress: random.random() })
+        self.watches.open(WatchRequest { key, range_end, start, previous: random.random(), progress: random.random() }, member).await
     }
 
     fn draw_start(&self, random: &mut ChaCha8Rng) -> Start {

@@ -1,28 +1,40 @@
-//! The testbed of a run: started, healthy, observed, and described in `run.json`.
+//! What the phases of a run share: its testbed, started, healthy, observed, and described in `run.json`.
 
-use std::path::Path;
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ticketcd_judge::history::event::{Event, Phase, PhaseBegan};
 use ticketcd_judge::history::invalid::{InvalidReason, NeverHealthy, RunStep};
 use ticketcd_judge::history::run_dir::RunDir;
-use ticketcd_judge::history::run_info::MemberInfo;
+use ticketcd_judge::history::run_info::{MemberInfo, RunInfo};
 use ticketcd_judge::history::{MemberIndex, Revision, nanos};
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::conduct::{HEALTH_TIMEOUT, RunContext, RunFailure};
 use super::host;
+use super::setup::Setup;
 use crate::etcd::collector::Collectors;
 use crate::etcd::metrics::{MetricsReader, Source};
 use crate::etcd::sampler::{NotInTime, Sampler};
-use crate::etcd::{Client, CollectedRange, Watches};
+use crate::etcd::{Client, CollectedRange, RecordingClient, Watches};
+use crate::record::Sink;
+use crate::scenario::Scenario;
 use crate::testbed::{Route, StartOptions, Testbed, TestbedError};
+
+/// How long the members get to elect a leader when the cluster is new, and after everything was healed.
+pub(super) const HEALTH_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Where collectors begin on a new cluster.
 const FIRST_REVISION: Revision = 1;
 
-/// A testbed that is up, with everything that observes it.
-pub(super) struct ObservedTestbed {
+/// A run on a testbed that is up, with everything that observes it.
+pub(super) struct RunContext<'run> {
+    pub(super) scenario: &'run Scenario,
+    pub(super) setup: &'run Setup,
+    pub(super) sink: Sink,
+    /// Ends the load early: on Ctrl-C, when a check reports a violation, or when the record cannot be kept.
+    pub(super) stop: CancellationToken,
     pub(super) testbed: Arc<Testbed>,
     /// Clients of the harness itself: they go past the link proxies.
     pub(super) direct: Vec<Client>,
@@ -35,9 +47,14 @@ pub(super) struct ObservedTestbed {
     pub(super) watches: Option<Watches>,
 }
 
+/// A step failed, for a reason that another part of the program or the operating system gives.
+pub(super) fn failed<E: Display>(step: RunStep) -> impl Fn(E) -> InvalidReason {
+    move |error| InvalidReason::StepFailed { step, detail: error.to_string() }
+}
+
 /// Starts the testbed, waits until it is healthy, begins to observe it, and writes `run.json`.
-pub(super) async fn start_testbed(context: &RunContext<'_>) -> Result<ObservedTestbed, RunFailure> {
-    let setup = context.setup;
+pub(super) async fn start_testbed(setup: &Setup, sink: Sink, stop: CancellationToken) -> Result<RunContext<'_>, InvalidReason> {
+    let scenario = &setup.options.scenario;
     let options = StartOptions {
         log_directory: Some(RunDir::new(&setup.directory).members()),
         shape_peers: setup.plan.shapes_peers(),
@@ -46,45 +63,51 @@ pub(super) async fn start_testbed(context: &RunContext<'_>) -> Result<ObservedTe
         run_directory: Some(setup.directory.clone()),
         ..StartOptions::new(setup.supervisor.clone())
     };
-    let testbed = Arc::new(setup.prepared.start(options, context.sink.clone()).await.map_err(RunFailure::of(RunStep::Start))?);
-    let capabilities = testbed.capabilities();
+    let testbed = Arc::new(setup.prepared.start(options, sink.clone()).await.map_err(failed(RunStep::Start))?);
     let healthy = async {
         // A member that ends at once, over a flag it does not know perhaps, is not worth a minute of waiting.
-        testbed.await_healthy(HEALTH_TIMEOUT).await.map_err(|error| RunFailure(not_usable(&error)))?;
-        let direct = testbed.clients(Route::Harness, 1).await.map_err(RunFailure::of(RunStep::Connect))?;
-        if setup.scenario.cluster.snapshot.is_some() {
+        testbed.await_healthy(HEALTH_TIMEOUT).await.map_err(|error| not_usable(&error))?;
+        let direct = testbed.clients(Route::Harness, 1).await.map_err(failed(RunStep::Connect))?;
+        if scenario.cluster.snapshot.is_some() {
             check_open(&direct).await?;
         }
-        let sampler = Sampler::start(direct.clone(), context.sink.clone());
+        let sampler = Sampler::start(direct.clone(), sink.clone());
         let gaps = |late: NotInTime| InvalidReason::NeverHealthy(NeverHealthy::Gaps { waited: nanos(late.after), missing: late.missing });
-        sampler.await_all_healthy(HEALTH_TIMEOUT).await.map_err(|late| RunFailure(gaps(late)))?;
+        sampler.await_all_healthy(HEALTH_TIMEOUT).await.map_err(gaps)?;
         Ok((direct, sampler))
     };
     let (direct, sampler) = tokio::select! {
         healthy = healthy => healthy?,
-        () = context.stop.cancelled() => return Err(RunFailure(InvalidReason::InterruptedBeforeHealthy)),
+        () = stop.cancelled() => return Err(InvalidReason::InterruptedBeforeHealthy),
     };
     let view = sampler.view();
-    let mut described = Vec::new();
+    let mut members = Vec::new();
     for member in testbed.members() {
         let member_id = view.borrow().member(member).and_then(|view| view.status.as_ref()).map(|status| status.member_id);
         // A healthy member has reported it.
-        let member_id = member_id.ok_or_else(|| RunFailure::of(RunStep::Describe)(format!("{} did not report its id", member.name())))?;
+        let member_id = member_id.ok_or_else(|| failed(RunStep::Describe)(format!("{} did not report its id", member.name())))?;
         testbed.links().learn(member_id, member);
-        described.push(describe(&testbed, member, member_id, &setup.directory)?);
+        let log = testbed.log(member).map(|log| log.strip_prefix(&setup.directory).unwrap_or(log).display().to_string());
+        let access = testbed.access(member, Route::Load).map_err(failed(RunStep::Describe))?;
+        members.push(MemberInfo { name: member.name(), member_id, endpoint: access.endpoint.to_string(), log });
     }
-    setup.write_info(&setup.info(described)).map_err(RunFailure::of(RunStep::Describe))?;
-    let collected = if capabilities.collects_from_first_revision {
+    setup.write_info(&RunInfo { members, ..setup.info.clone() }).map_err(failed(RunStep::Describe))?;
+    let collected = if testbed.capabilities().collects_from_first_revision {
         CollectedRange::from(FIRST_REVISION)
     } else {
         let under_prefix = CollectedRange::under_prefix(setup.keys.prefix(), &direct, HEALTH_TIMEOUT).await;
-        under_prefix.map_err(RunFailure::of(RunStep::Connect))?
+        under_prefix.map_err(failed(RunStep::Connect))?
     };
-    let collectors = Collectors::start(&direct, &context.sink, collected);
-    let metrics = MetricsReader::start(metrics_sources(&testbed), &context.sink);
-    let host = AbortOnDropHandle::new(tokio::spawn(host::watch(context.sink.clone())));
-    let watches = open_watches(context, &testbed, &collectors).await?;
-    Ok(ObservedTestbed { testbed, direct, sampler, collectors, metrics, host, watches })
+    let collectors = Collectors::start(&direct, &sink, collected);
+    let metrics = MetricsReader::start(metrics_sources(&testbed), &sink);
+    let host = AbortOnDropHandle::new(tokio::spawn(host::watch(sink.clone())));
+    let mut watches = None;
+    if let Some(settings) = scenario.load.watches() {
+        // Watches take the load's route to a member, and are subject to the same faults.
+        let clients = testbed.clients(Route::Load, 1).await.map_err(failed(RunStep::Connect))?;
+        watches = Some(Watches::start(&clients, &settings, scenario.load.timeout.0, collectors.collector_progress(), &sink));
+    }
+    Ok(RunContext { scenario, setup, sink, stop, testbed, direct, sampler, collectors, metrics, host, watches })
 }
 
 /// Why a run on this testbed would show nothing.
@@ -97,12 +120,6 @@ fn not_usable(error: &TestbedError) -> InvalidReason {
     })
 }
 
-fn describe(testbed: &Testbed, member: MemberIndex, member_id: u64, run_directory: &Path) -> Result<MemberInfo, RunFailure> {
-    let log = testbed.log(member).map(|log| log.strip_prefix(run_directory).unwrap_or(log).display().to_string());
-    let access = testbed.access(member, Route::Load).map_err(RunFailure::of(RunStep::Describe))?;
-    Ok(MemberInfo { name: member.name(), member_id, endpoint: access.endpoint.to_string(), log })
-}
-
 fn metrics_sources(testbed: &Testbed) -> Vec<Source> {
     let source = |member| {
         let (access, control) = (testbed.access(member, Route::Harness).ok()?, testbed.member(member).ok()?);
@@ -112,7 +129,7 @@ fn metrics_sources(testbed: &Testbed) -> Vec<Source> {
 }
 
 /// Whether members that began with a snapshot let this program in: it does not know the users of another cluster.
-async fn check_open(direct: &[Client]) -> Result<(), RunFailure> {
+async fn check_open(direct: &[Client]) -> Result<(), InvalidReason> {
     let Some(client) = direct.first() else { return Ok(()) };
     // They are healthy, so that one that does not answer has just lost its leader.
     if client.status(HEALTH_TIMEOUT).await.is_ok() {
@@ -120,18 +137,25 @@ async fn check_open(direct: &[Client]) -> Result<(), RunFailure> {
     }
     let refused =
         |error| format!("{error}. A snapshot with users cannot be used: save it after `etcdctl auth disable`, on a copy of the cluster");
-    client.status(HEALTH_TIMEOUT).await.map(drop).map_err(|error| RunFailure::of(RunStep::ReadSnapshot)(refused(error)))
+    client.status(HEALTH_TIMEOUT).await.map(drop).map_err(|error| failed(RunStep::ReadSnapshot)(refused(error)))
 }
 
-/// Watches take the load's route to a member, and are subject to the same faults.
-async fn open_watches(context: &RunContext<'_>, testbed: &Testbed, collectors: &Collectors) -> Result<Option<Watches>, RunFailure> {
-    let load = &context.setup.scenario.load;
-    let Some(settings) = load.watches() else { return Ok(None) };
-    let clients = testbed.clients(Route::Load, 1).await.map_err(RunFailure::of(RunStep::Connect))?;
-    Ok(Some(Watches::start(&clients, &settings, load.timeout.0, collectors.collector_progress(), &context.sink)))
-}
+impl RunContext<'_> {
+    /// Records that a phase begins.
+    pub(super) async fn enter(&self, phase: Phase) {
+        self.sink.record(Event::Phase(PhaseBegan { at: self.sink.now(), phase })).await;
+    }
 
-impl ObservedTestbed {
+    /// A worker of the harness itself, past the link proxies.
+    pub(super) fn caller(&self, timeout: Duration) -> RecordingClient {
+        RecordingClient::new(self.direct.clone(), MemberIndex(0), timeout, self.sink.clone())
+    }
+
+    /// The clients of the load.
+    pub(super) async fn connect(&self) -> Result<Vec<Client>, InvalidReason> {
+        self.testbed.clients(Route::Load, self.scenario.load.channels).await.map_err(failed(RunStep::Connect))
+    }
+
     /// Stops everything.
     pub(super) async fn stop(self) {
         if let Some(watches) = self.watches {
