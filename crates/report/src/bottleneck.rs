@@ -3,6 +3,7 @@
 //! It is a diagnosis and no verdict: each threshold is a judgement, and is documented with its reason. When nothing was
 //! measured, the answer is that it is not known.
 
+use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -89,7 +90,7 @@ impl Default for LimitResult {
 }
 
 /// How loaded the cluster was, in addition to the resource samples.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[derive(Default)]
 pub struct Pressure {
     /// Operations that were due outside faults, and how many of them were shed because every buyer was busy.
     pub offered_and_shed: (u64, u64),
@@ -111,7 +112,7 @@ pub fn decide(resources: &ResourcesResult, pressure: &Pressure) -> LimitResult {
         return LimitResult::default();
     }
     // Causes before their effects: a full quota refuses instead of slowing down, and conflicts keep CPUs busy.
-    let near: Vec<(LimitKind, String)> = [
+    let near = [
         quota(&resources.members),
         recorder(pressure),
         conflicts(pressure),
@@ -120,31 +121,20 @@ pub fn decide(resources: &ResourcesResult, pressure: &Pressure) -> LimitResult {
         own_processor(resources),
         disk(&resources.members, pressure),
         network(resources),
-    ]
-    .into_iter()
-    .flatten()
-    .collect();
-    let refused = near.iter().any(|(kind, _)| *kind == LimitKind::Quota);
-    if let (Some(met), false) = (requested_and_reached(pressure), refused) {
-        let also = near.into_iter().map(|(_, sentence)| sentence).collect();
-        return LimitResult { by: LimitKind::Nothing, sentence: format!("nothing: {met}"), also };
-    }
-    let mut near = near.into_iter();
-    match near.next() {
-        Some((by, sentence)) => LimitResult { by, sentence, also: near.map(|(_, sentence)| sentence).collect() },
-        None => LimitResult { by: LimitKind::AnswerTime, sentence: answer_time(resources, pressure), also: Vec::new() },
-    }
+    ];
+    let mut near = near.into_iter().flatten();
+    let (by, sentence) = match requested_and_reached(pressure) {
+        Some(met) if quota(&resources.members).is_none() => (LimitKind::Nothing, format!("nothing: {met}")),
+        _ => near.next().unwrap_or_else(|| (LimitKind::AnswerTime, answer_time(resources, pressure))),
+    };
+    LimitResult { by, sentence, also: near.map(|(_, sentence)| sentence).collect() }
 }
 
 /// How the requested load was reached, if it was.
 fn requested_and_reached(pressure: &Pressure) -> Option<String> {
     if let Some(waiting) = pressure.waiting_share {
-        return (waiting < WAITING_SHARE).then(|| {
-            format!(
-                "the requested load was reached; in the middle of the run {} of the buyers were waiting for a response, the rest were thinking",
-                percent(waiting)
-            )
-        });
+        let buyers = format!("{} of the buyers were waiting for a response, the rest were thinking", percent(waiting));
+        return (waiting < WAITING_SHARE).then(|| format!("the requested load was reached; in the middle of the run {buyers}"));
     }
     let (offered, shed) = pressure.offered_and_shed;
     let met = offered > 0 && shed as f64 <= SHED_SHARE * offered as f64;
@@ -175,19 +165,17 @@ fn conflicts(pressure: &Pressure) -> Option<(LimitKind, String)> {
     (share >= ATTEMPTS_LOST_SHARE).then(|| (LimitKind::Conflicts, sentence()))
 }
 
+/// A figure of a member, where it was measured.
+type Figure = fn(&MemberResources) -> Option<f64>;
+
 fn one_member(members: &[MemberResources]) -> Option<(LimitKind, String)> {
-    type Figure = fn(&MemberResources) -> Option<f64>;
     let figures: [(&str, Figure); 2] = [("WAL fsync", |member| member.fsync_ms), ("telling its status", |member| member.status_ms)];
     figures.into_iter().find_map(|(what, figure)| {
-        let mut times: Vec<(f64, &MemberResources)> = members.iter().filter_map(|member| Some((figure(member)?, member))).collect();
-        times.sort_by(|(one, _), (other, _)| other.total_cmp(one));
-        let [(slowest, member), (next, _), ..] = times.as_slice() else { return None };
+        let times = members.iter().filter_map(|member| Some((figure(member)?, member)));
+        let ((slowest, member), (next, _)) = times.sorted_by(|(one, _), (other, _)| other.total_cmp(one)).next_tuple()?;
         let role = if member.leads { "the leader" } else { "a follower" };
-        let sentence = || {
-            let [slowest, next] = [*slowest, *next].map(milliseconds);
-            format!("{}, {role}: {what} takes it {slowest}, and the others at most {next}", member.name)
-        };
-        (*slowest >= SLOW_MS && *slowest >= SLOWER * next).then(|| (LimitKind::OneMember, sentence()))
+        let takes = format!("{what} takes it {}, and the others at most {}", milliseconds(slowest), milliseconds(next));
+        (slowest >= SLOW_MS && slowest >= SLOWER * next).then(|| (LimitKind::OneMember, format!("{}, {role}: {takes}", member.name)))
     })
 }
 
@@ -205,11 +193,8 @@ fn processors(resources: &ResourcesResult, pressure: &Pressure) -> Option<(Limit
         return None;
     }
     let (members, own, others) = shares(host, resources, pressure.members_on_this_host);
-    let parts = if pressure.members_on_this_host {
-        format!("members {}, ticketcd {}, other programs {}", percent(members), percent(own), percent(others))
-    } else {
-        format!("ticketcd {}, other programs {}", percent(own), percent(others))
-    };
+    let of_members = if pressure.members_on_this_host { format!("members {}, ", percent(members)) } else { String::new() };
+    let parts = format!("{of_members}ticketcd {}, other programs {}", percent(own), percent(others));
     let (kind, whose) = if others > members.max(own) {
         (LimitKind::OtherPrograms, "CPU time of other programs on this machine")
     } else if own >= members {
@@ -257,14 +242,10 @@ fn network(resources: &ResourcesResult) -> Option<(LimitKind, String)> {
     let members = &resources.members;
     let own = majority(members, |member| Some(member.fsync_ms? + member.status_ms?))?;
     let proposal = resources.proposal_ms.filter(|took| members.len() > 1 && *took >= SLOW_MS && *took >= SLOWER * own)?;
-    let round_trip = majority(members, |member| member.peer_round_trip_ms)
-        .map(|time| format!("; a round trip between them takes {}", milliseconds(time)));
-    let sentence = format!(
-        "the network: members wait for each other; a proposal takes {}, of which a member needs {}{}",
-        milliseconds(proposal),
-        milliseconds(own),
-        round_trip.unwrap_or_default()
-    );
+    let [proposal, own] = [proposal, own].map(milliseconds);
+    let mut sentence = format!("the network: members wait for each other; a proposal takes {proposal}, of which a member needs {own}");
+    let round_trip = majority(members, |member| member.peer_round_trip_ms);
+    sentence.extend(round_trip.map(|time| format!("; a round trip between them takes {}", milliseconds(time))));
     Some((LimitKind::Network, sentence))
 }
 
@@ -285,10 +266,8 @@ fn answer_time(resources: &ResourcesResult, pressure: &Pressure) -> String {
 }
 
 /// What a majority of the members reaches: a write waits for as many, not for the slowest.
-fn majority(members: &[MemberResources], figure: impl Fn(&MemberResources) -> Option<f64>) -> Option<f64> {
-    let mut figures: Vec<f64> = members.iter().filter_map(figure).collect();
-    figures.sort_by(|left, right| right.total_cmp(left));
-    figures.get(members.len() / 2).copied()
+fn majority(members: &[MemberResources], figure: Figure) -> Option<f64> {
+    members.iter().filter_map(figure).sorted_by(|left, right| right.total_cmp(left)).nth(members.len() / 2)
 }
 
 #[cfg(test)]

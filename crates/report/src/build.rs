@@ -10,30 +10,24 @@ use ticketcd_judge::core::engine::Judge;
 use ticketcd_judge::explain;
 use ticketcd_judge::history::call::{CallOutcome, Return};
 use ticketcd_judge::history::event::{Event, LoadStopped};
-use ticketcd_judge::history::integrity::RecordFlaw;
-use ticketcd_judge::history::io_reason;
 use ticketcd_judge::history::read_ahead::ReadAhead;
 use ticketcd_judge::history::reader::{HistoryError, HistoryReader};
 use ticketcd_judge::history::releases::ReleasePeriod;
 use ticketcd_judge::history::run_dir::{RunDir, RunDirError};
 use ticketcd_judge::history::run_file::{self, RunFileError, SCENARIO_BYTES_MAX};
 use ticketcd_judge::history::run_info::{Gateway, RunInfo};
-use ticketcd_judge::history::{MemberIndex, Nanos};
+use ticketcd_judge::history::{MemberIndex, io_reason};
 
 use crate::bottleneck::{self, Pressure};
-use crate::capacity;
-use crate::decide::{AFTERMATH_NANOS, decide};
-use crate::flaws;
+use crate::decide::decide;
 use crate::latency::{self, Clock};
 use crate::numbers::{MIB, counted, mebibytes};
-use crate::objectives;
 use crate::result::{MemberResult, ReleaseResult, RunResult, RunVerdict, SCHEMA_VERSION};
-use crate::series;
 use crate::statistics::Statistics;
 use crate::terms::Terms;
-use crate::upgrade;
 use crate::waivers::{WaiverResult, WaiverState};
 use crate::windows::{FaultHistory, FaultResult};
+use crate::{capacity, flaws, objectives, series, upgrade};
 
 /// A run directory cannot be judged.
 #[derive(Debug, thiserror::Error)]
@@ -109,18 +103,13 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
     result.load = statistics.load();
     (result.latency, result.spectra) = latency::measure(&statistics.samples, &statistics.timeline.windows());
     result.latency.extend(statistics.deliveries.lines(result.load.seconds));
-    let (terms, scenario_missing) = match read_terms(&run, terms) {
-        Ok(terms) => {
-            if terms.scenario_sha256 != result.scenario_sha256 {
-                let modified = "scenario.toml was modified after the run (its hash differs); its current objectives and waivers are used.";
-                notes.push(modified.to_owned());
-            }
-            (Some(terms), None)
-        }
-        Err(reason) => (None, Some(reason)),
-    };
-    let terms = terms.as_ref();
+    let scenario = read_terms(&run, terms);
+    let terms = scenario.as_ref().ok();
     if let Some(terms) = terms {
+        if terms.scenario_sha256 != result.scenario_sha256 {
+            let modified = "scenario.toml was modified after the run (its hash differs); its current objectives and waivers are used.";
+            notes.push(modified.to_owned());
+        }
         if terms.arrivals.is_search() {
             statistics.capacity = capacity::result(&statistics, &terms.objectives, &result.latency, members_on_this_host);
         }
@@ -132,20 +121,17 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
         result.known = WaiverResult::all(&terms.known, &result.checks, &result.started);
     }
     notes.extend(result.known.iter().filter(|waiver| waiver.state == WaiverState::Unused).map(WaiverResult::sentence));
-    let record_lacks = record_lacks(&judgement.flaws, statistics.ended);
+    let flaws = itertools::join(judgement.flaws.iter().map(|flaw| flaws::describe(flaw, statistics.ended)), "; ");
+    let record_lacks = (!flaws.is_empty()).then_some(flaws);
     let is_to_sell = terms.is_some_and(|terms| terms.is_to_sell);
-    let decision = decide(&result, &statistics, is_to_sell, record_lacks.as_deref(), scenario_missing.as_deref());
+    decide(&mut result, &statistics, is_to_sell, record_lacks.as_deref(), scenario.as_ref().err().map(String::as_str));
     // Reported once: as a note where it is not already a reason.
-    notes.splice(0..0, record_lacks.filter(|lack| decision.reasons.first() != Some(lack)));
-    (result.verdict, result.reasons, result.exit_code) = (decision.verdict, decision.reasons, decision.exit_code);
+    notes.splice(0..0, record_lacks.filter(|lack| result.reasons.first() != Some(lack)));
     result.interrupted = statistics.interrupted;
     result.resources = statistics.timeline.load().map(|load| statistics.resources.during(&load)).unwrap_or_default();
     result.limited_by = bottleneck::decide(&result.resources, &pressure(&result, &statistics, terms, members_on_this_host));
     result.upgrade = upgrade::steps(&statistics, &result.latency, &result.etcd.version);
-    let name = |id: u64| {
-        let id = format!("{id:x}");
-        result.members.iter().find(|member| member.id == id).map(|member| member.name.clone())
-    };
+    let name = |id: u64| result.members.iter().find(|member| member.id == format!("{id:x}")).map(|member| member.name.clone());
     result.series = series::seconds(&statistics, name);
     result.faults = faults(&statistics);
     result.capacity.clone_from(&statistics.capacity);
@@ -183,11 +169,6 @@ fn stopped_early(stopped: &LoadStopped) -> String {
     format!("The load was stopped early: the database of {} had {database} of its quota of {quota}.", member.name())
 }
 
-/// What is wrong with a record that is not whole, each flaw in a clause.
-fn record_lacks(flaws: &[RecordFlaw], ended: bool) -> Option<String> {
-    (!flaws.is_empty()).then(|| flaws.iter().map(|flaw| flaws::describe(flaw, ended)).collect::<Vec<_>>().join("; "))
-}
-
 /// The content of `run.json` as a result, with everything else empty.
 pub fn describe(info: RunInfo) -> RunResult {
     let members = info.members.iter().map(|member| MemberResult {
@@ -217,21 +198,14 @@ pub fn describe(info: RunInfo) -> RunResult {
 
 /// Adds the releases that the members ran.
 fn add_releases(members: &mut [MemberResult], statistics: &Statistics) {
-    let since = seconds_of_load(statistics);
     for (index, member) in (0..).map(MemberIndex).zip(members) {
         let period = |period: &ReleasePeriod| ReleaseResult {
             version: period.version.clone(),
-            from_seconds: since(period.from),
-            until_seconds: since(period.until),
+            from_seconds: statistics.timeline.seconds(period.from),
+            until_seconds: statistics.timeline.seconds(period.until),
         };
         member.releases = statistics.releases.of(index).iter().map(period).collect();
     }
-}
-
-/// Turns a time into seconds since the counted load began. Without a load, times count from the start of the run.
-fn seconds_of_load(statistics: &Statistics) -> impl Fn(Nanos) -> f64 + Copy + use<> {
-    let origin = statistics.timeline.load().map_or(0, |load| load.from);
-    move |at| (at as f64 - origin as f64) / 1e9
 }
 
 /// The terms of the resolved scenario in the run directory, or why it cannot be read.
@@ -250,12 +224,10 @@ fn pressure(result: &RunResult, statistics: &Statistics, terms: Option<&Terms>, 
     let in_flight = statistics.in_flight_median();
     // Without a median nothing was in flight, and no share is computed.
     let buyers_waited = f64::from(in_flight.unwrap_or(0)) * load.seconds;
+    let buyers = terms.filter(|terms| terms.arrivals.is_closed()).map(|terms| terms.buyers);
     Pressure {
-        offered_and_shed: statistics.undisturbed_offer(AFTERMATH_NANOS),
-        waiting_share: terms
-            .filter(|terms| terms.arrivals.is_closed())
-            .zip(in_flight)
-            .map(|(terms, waiting)| f64::from(waiting) / f64::from(terms.buyers)),
+        offered_and_shed: statistics.undisturbed_offer(),
+        waiting_share: in_flight.zip(buyers).map(|(waiting, buyers)| f64::from(waiting) / f64::from(buyers)),
         recorder_wait_share: if buyers_waited > 0.0 { load.recorder_wait_seconds / buyers_waited } else { 0.0 },
         attempts_lost_share: statistics.attempts_lost_share(),
         purchase_ms: result.steady_main(Clock::Service).map(|line| line.p50_ms),
@@ -263,21 +235,17 @@ fn pressure(result: &RunResult, statistics: &Statistics, terms: Option<&Terms>, 
     }
 }
 
-/// Why a fault was not injected, where the record has no reason: the run ended before.
-fn never_due(history: &FaultHistory, interrupted: bool) -> Option<String> {
-    let ended = if interrupted { "was interrupted" } else { "ended" };
-    history.from.is_none().then(|| format!("the run {ended} before the fault was due"))
-}
-
 fn faults(statistics: &Statistics) -> Vec<FaultResult> {
-    let since = seconds_of_load(statistics);
+    let since = |at| statistics.timeline.seconds(at);
     // They are sorted, which takes a while for millions of them.
     let sales = if statistics.timeline.faults.is_empty() { Vec::new() } else { series::sales(statistics) };
+    // Why a fault was not injected, where the record has no reason.
+    let never_due = format!("the run {} before the fault was due", if statistics.interrupted { "was interrupted" } else { "ended" });
     let describe = |history: &FaultHistory| FaultResult {
         start_seconds: history.from.map(since),
         end_seconds: history.until.map(since),
         without_sales_seconds: history.from.and_then(|from| series::without_sales(&sales, from, history.until)),
-        trouble: history.described.trouble.clone().or_else(|| never_due(history, statistics.interrupted)),
+        trouble: history.described.trouble.clone().or_else(|| history.from.is_none().then(|| never_due.clone())),
         ..history.described.clone()
     };
     statistics.timeline.faults.iter().map(describe).collect()

@@ -1,7 +1,8 @@
 //! Which known defects of etcd a release shows: the result of `ticketcd canary`.
 
+use itertools::Itertools as _;
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use ticketcd_base::settings::types::Canary;
 use ticketcd_base::terminal::{Screen, Table};
 use ticketcd_judge::core::verdict::{Finding, Verdict};
@@ -15,7 +16,7 @@ use crate::result::{RunResult, RunVerdict, causes};
 pub const SCHEMA_VERSION: u32 = 1;
 
 /// What the canaries showed on a release of etcd.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, JsonSchema)]
 pub struct CanaryResult {
     /// [`SCHEMA_VERSION`].
     pub schema_version: u32,
@@ -32,7 +33,7 @@ pub struct CanaryResult {
 }
 
 /// What is known of a defect, and what its canary showed.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, JsonSchema)]
 pub struct DefectResult {
     /// Its name: `etcd#18667`.
     pub defect: String,
@@ -52,7 +53,7 @@ pub struct DefectResult {
 }
 
 /// A run of a canary.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, JsonSchema)]
 pub struct CanaryRun {
     /// The seed of its plan.
     pub seed: u64,
@@ -65,7 +66,7 @@ pub struct CanaryRun {
 }
 
 /// What a canary showed. The first of these that applies to one of its runs counts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
     /// The defect, on a release that is known to be without it.
@@ -172,25 +173,17 @@ impl CanaryResult {
         Self { schema_version: SCHEMA_VERSION, etcd_version, etcd, exit_code, interrupted, defects }
     }
 
-    fn names(&self, outcome: Outcome) -> Vec<&str> {
-        self.defects.iter().filter(|defect| defect.outcome == outcome).map(|defect| defect.defect.as_str()).collect()
-    }
-
     /// What it comes to, in sentences.
     fn verdict(&self) -> String {
         let release = format!("etcd {}", self.etcd_version);
+        let of = |outcome: Outcome| self.defects.iter().filter(move |defect| defect.outcome == outcome);
+        let names = |outcome| Some(of(outcome).map(|defect| &defect.defect).join(", ")).filter(|names| !names.is_empty());
         let mut sentences = Vec::new();
-        let mut say = |outcome: Outcome, sentence: &dyn Fn(String) -> String| {
-            let names = self.names(outcome);
-            if !names.is_empty() {
-                sentences.push(sentence(names.join(", ")));
-            }
-        };
-        say(Outcome::Back, &|names| format!("{release} shows {names} again, which it is known to be without."));
-        say(Outcome::OtherViolation, &|names| format!("No known defect explains what the canary of {names} found: see its run."));
-        say(Outcome::NoEvidence, &|names| format!("There was not enough evidence for {names}."));
-        let shown = self.defects.iter().filter(|defect| defect.outcome == Outcome::Shown);
-        let (fixed, open): (Vec<_>, Vec<_>) = shown.partition(|defect| defect.fixed_in.is_some());
+        sentences.extend(names(Outcome::Back).map(|names| format!("{release} shows {names} again, which it is known to be without.")));
+        let unexplained = names(Outcome::OtherViolation);
+        sentences.extend(unexplained.map(|names| format!("No known defect explains what the canary of {names} found: see its run.")));
+        sentences.extend(names(Outcome::NoEvidence).map(|names| format!("There was not enough evidence for {names}.")));
+        let (fixed, open): (Vec<_>, Vec<_>) = of(Outcome::Shown).partition(|defect| defect.fixed_in.is_some());
         if !fixed.is_empty() {
             sentences.push(format!("{release} is affected: it shows {} that a later release is without.", defects(fixed.len())));
         }
@@ -198,12 +191,9 @@ impl CanaryResult {
             sentences.push(format!("{release} shows {} that every release has.", defects(open.len())));
         }
         if sentences.is_empty() {
-            sentences.push(format!("{release} shows none of {}.", defects(self.names(Outcome::NotShown).len())));
+            sentences.push(format!("{release} shows none of {}.", defects(of(Outcome::NotShown).count())));
         }
-        let not_run = self.names(Outcome::NotRun);
-        if !not_run.is_empty() {
-            sentences.push(format!("Not looked for: {}.", not_run.join(", ")));
-        }
+        sentences.extend(names(Outcome::NotRun).map(|names| format!("Not looked for: {names}.")));
         sentences.join(" ")
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! A load that searches for it keeps one rate after the other for some seconds each, as [`super::rate_search`] says.
 
+use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::Serialize;
 use ticketcd_base::settings::metric::Metric;
@@ -10,7 +11,7 @@ use ticketcd_judge::history::event::RateStep;
 
 use crate::bottleneck::{self, LimitKind, Pressure};
 use crate::latency::{self, Clock, LatencyLine, main_line};
-use crate::numbers::{count, milliseconds, percent, rate, with_unit};
+use crate::numbers::{milliseconds, percent, rate, whole, with_unit};
 use crate::objectives::{self, Measured, ObjectiveOutcome};
 use crate::rate_search::{CapacityResult, CapacityStep, Search, StepOutcome};
 use crate::result::{RunResult, RunVerdict};
@@ -28,7 +29,7 @@ const OVERLOAD_SHARE: f64 = 0.1;
 const SCHEMA_VERSION: u32 = 1;
 
 /// The content of `capacity.json`: the answer alone, for programs that ask for nothing else.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Serialize, JsonSchema)]
 pub(super) struct CapacityFile<'run> {
     /// [`SCHEMA_VERSION`].
     schema_version: u32,
@@ -69,22 +70,16 @@ pub(super) fn of_the_run(terms: &Terms) -> Vec<Objective> {
 pub fn judge_last(objectives: &[Objective], statistics: &Statistics) -> Option<StepOutcome> {
     let (index, step) = statistics.timeline.steps.iter().enumerate().next_back()?;
     let (lines, _) = latency::measure(&statistics.samples, &[step_window(index, step)]);
-    Some(judge_step(index, step, objectives, statistics, &lines).1)
+    Some(outcome(&judge_step(index, step, objectives, statistics, &lines)))
 }
 
 /// Judges a step by the latencies of its part of the run, which are among `lines`.
-fn judge_step(
-    index: usize,
-    step: &RateStep,
-    objectives: &[Objective],
-    statistics: &Statistics,
-    lines: &[LatencyLine],
-) -> (CapacityStep, StepOutcome) {
+fn judge_step(index: usize, step: &RateStep, objectives: &[Objective], statistics: &Statistics, lines: &[LatencyLine]) -> CapacityStep {
     let window = step_window(index, step);
     let share = |part: u64, all: u64| part as f64 / all.max(1) as f64;
     let failed_share = share(step.started.saturating_sub(step.answered), step.started);
     let shed_share = share(step.shed, step.offered);
-    let succeeded_per_second = step.answered as f64 / ((window.until - window.from) as f64 / 1e9);
+    let succeeded_per_second = step.answered as f64 / window.seconds();
 
     let mut missed: Vec<String> = Vec::new();
     if shed_share > LOST_SHARE_MAX {
@@ -109,13 +104,8 @@ fn judge_step(
             missed.push(format!("{metric} {value}"));
         }
     }
-    let outcome = match missed.is_empty() {
-        true => StepOutcome::Held,
-        false if shed_share.max(failed_share) >= OVERLOAD_SHARE => StepOutcome::Overloaded,
-        false => StepOutcome::Missed,
-    };
     let main = main_line(lines, &window.name, Clock::Response);
-    let step = CapacityStep {
+    CapacityStep {
         offered_per_second: step.millihertz as f64 / 1e3,
         succeeded_per_second,
         p50_ms: main.map(|line| line.p50_ms),
@@ -124,8 +114,15 @@ fn judge_step(
         shed_share,
         missed,
         phase: window.name,
-    };
-    (step, outcome)
+    }
+}
+
+fn outcome(step: &CapacityStep) -> StepOutcome {
+    match step.missed.is_empty() {
+        true => StepOutcome::Held,
+        false if step.shed_share.max(step.failed_share) >= OVERLOAD_SHARE => StepOutcome::Overloaded,
+        false => StepOutcome::Missed,
+    }
 }
 
 /// What the search of a run found; none when it made no step. `lines` are all latencies of the run.
@@ -136,19 +133,14 @@ pub(super) fn result(
     members_on_this_host: bool,
 ) -> Option<CapacityResult> {
     let steps = statistics.timeline.steps.iter().enumerate();
-    let judged: Vec<_> = steps.map(|(index, step)| judge_step(index, step, objectives, statistics, lines)).collect();
-    let mut search = Search::from_first(judged.first()?.0.offered_per_second);
-    judged.iter().for_each(|(step, outcome)| search.observe_at(step.offered_per_second, *outcome));
-    let is_any_held = judged.iter().any(|(_, outcome)| *outcome == StepOutcome::Held);
-    let per_second = is_any_held.then(|| search.quantile(0.5));
+    let steps: Vec<CapacityStep> = steps.map(|(index, step)| judge_step(index, step, objectives, statistics, lines)).collect();
+    let mut search = Search::from_first(steps.first()?.offered_per_second);
+    steps.iter().for_each(|step| search.observe_at(step.offered_per_second, outcome(step)));
+    let per_second = steps.iter().any(|step| step.missed.is_empty()).then(|| search.quantile(0.5));
     // Where something was missed just above the answer.
-    let is_above = |(_, (step, outcome)): &(usize, &(CapacityStep, StepOutcome))| {
-        *outcome != StepOutcome::Held && step.offered_per_second > per_second.unwrap_or(0.0)
-    };
-    let above = judged.iter().enumerate().filter(is_above);
-    let lowest = above.min_by(|(_, (one, _)), (_, (other, _))| one.offered_per_second.total_cmp(&other.offered_per_second));
-    let there = lowest.map(|(index, _)| index);
-    let limited_by = there.and_then(|index| {
+    let above = steps.iter().enumerate().filter(|(_, step)| !step.missed.is_empty() && step.offered_per_second > per_second.unwrap_or(0.0));
+    let there = above.min_by(|(_, one), (_, other)| one.offered_per_second.total_cmp(&other.offered_per_second));
+    let limited_by = there.and_then(|(index, _)| {
         let window = step_window(index, statistics.timeline.steps.get(index)?);
         let pressure = Pressure {
             purchase_ms: main_line(lines, &window.name, Clock::Service).map(|line| line.p50_ms),
@@ -158,25 +150,17 @@ pub(super) fn result(
         };
         Some(bottleneck::decide(&statistics.resources.during(&window), &pressure))
     });
-    let steps: Vec<CapacityStep> = judged.into_iter().map(|(step, _)| step).collect();
-    let missed = there.and_then(|index| steps.get(index)).map(|step| step.missed.clone()).unwrap_or_default();
     let limited_by = limited_by.unwrap_or_default();
-    let is_own = matches!(limited_by.by, LimitKind::OwnClient | LimitKind::OtherPrograms);
-    let missed_at_per_second = there.and_then(|index| steps.get(index)).map(|step| step.offered_per_second);
     Some(CapacityResult {
         per_second,
         interval_per_second: per_second.map(|_| (search.quantile(0.05), search.quantile(0.95))),
-        missed_at_per_second,
-        is_confirmed: search.is_over(),
-        is_lower_bound: missed_at_per_second.is_none() || is_own,
-        missed,
+        missed_at_per_second: there.map(|(_, step)| step.offered_per_second),
+        is_confirmed: search.is_over,
+        is_lower_bound: there.is_none() || matches!(limited_by.by, LimitKind::OwnClient | LimitKind::OtherPrograms),
+        missed: there.map(|(_, step)| step.missed.clone()).unwrap_or_default(),
         limited_by,
         steps,
     })
-}
-
-fn whole(per_second: f64) -> String {
-    count(per_second.round().max(0.0) as u64)
 }
 
 impl CapacityResult {
@@ -196,9 +180,8 @@ impl CapacityResult {
     /// The steps by their rates: latency and failures against what was offered.
     pub(super) fn table(&self) -> Table {
         let time = |ms: Option<f64>| ms.map(milliseconds).unwrap_or_default();
-        let mut steps: Vec<&CapacityStep> = self.steps.iter().collect();
-        steps.sort_by(|one, other| one.offered_per_second.total_cmp(&other.offered_per_second));
-        let rows = steps.into_iter().map(|step| {
+        let steps = self.steps.iter().sorted_by(|one, other| one.offered_per_second.total_cmp(&other.offered_per_second));
+        let rows = steps.map(|step| {
             let [offered, succeeded] = [step.offered_per_second, step.succeeded_per_second].map(whole);
             let [p50, p99] = [step.p50_ms, step.p99_ms].map(time);
             let [failed, shed] = [step.failed_share, step.shed_share].map(percent);

@@ -1,18 +1,16 @@
 //! One verdict from many findings: 1 violation, then 130 interrupted, 4 invalid, 2 unknown, 3 objective missed, 0 pass.
 
+use itertools::Itertools as _;
 use ticketcd_base::settings::expectation::Expectation;
-use ticketcd_judge::core::verdict::{Finding, Verdict};
+use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, Verdict};
 
 use crate::numbers::count;
 use crate::objectives::ObjectiveOutcome;
-use crate::result::{RunResult, RunVerdict};
+use crate::result::{RunResult, RunVerdict, causes};
 use crate::statistics::{self, LoadResult, Statistics};
 use crate::summary::verdict_word;
 use crate::waivers::{WaiverResult, WaiverState, is_waived};
 use crate::windows::FaultResult;
-
-/// How long after a fault was healed its aftermath may still keep buyers busy.
-pub(super) const AFTERMATH_NANOS: u64 = 3_000_000_000;
 
 /// A run that sheds more than this share of its undisturbed load did not test its scenario.
 const SHED_SHARE_MAX: f64 = 0.5;
@@ -23,61 +21,33 @@ const FAILED_SHARE_MAX: f64 = 0.5;
 /// The exit code of a run that was interrupted, unless it found a violation.
 const EXIT_INTERRUPTED: u8 = 130;
 
-/// A verdict with its reasons.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Decision {
-    pub verdict: RunVerdict,
-    /// Why, in sentences.
-    pub reasons: Vec<String>,
-    /// The exit code that goes with it.
-    pub exit_code: u8,
-}
-
-/// Decides from the checks, the objectives and the waivers of a result, and from how the run went. A run `is_to_sell` when its scenario has
+/// Sets the verdict of a result by its checks, objectives and waivers, and by how the run went. A run `is_to_sell` when its scenario has
 /// purchases: without sales it has shown nothing then. What the record lacks explains why checks lack evidence, and a missing scenario
 /// why objectives are not known.
-pub fn decide(
-    result: &RunResult,
-    statistics: &Statistics,
-    is_to_sell: bool,
-    record_lacks: Option<&str>,
-    scenario_missing: Option<&str>,
-) -> Decision {
-    let RunResult { checks: findings, objectives, known, .. } = result;
-    let decided = |verdict: RunVerdict, reasons| {
-        let is_interrupted = statistics.interrupted && verdict != RunVerdict::Violation;
-        Decision { verdict, reasons, exit_code: if is_interrupted { EXIT_INTERRUPTED } else { verdict.exit_code() } }
-    };
+pub fn decide(result: &mut RunResult, statistics: &Statistics, is_to_sell: bool, record_lacks: Option<&str>, no_scenario: Option<&str>) {
+    let RunResult { checks: findings, objectives, known, .. } = &*result;
     let counts = |finding: &&Finding| finding.verdict == Verdict::Violation && !is_waived(known, finding);
     let broken: Vec<String> = findings.iter().filter(counts).map(|finding| describe_violation(finding, known)).collect();
-    if !broken.is_empty() {
-        return decided(RunVerdict::Violation, broken);
-    }
-    let invalid = reasons_invalid(statistics);
-    if !invalid.is_empty() {
-        return decided(RunVerdict::Invalid, invalid);
-    }
     let sentences =
         |outcome| objectives.iter().filter(move |objective| objective.outcome == outcome).map(|objective| objective.sentence.clone());
-    let mut open: Vec<String> = findings.iter().filter(|finding| finding.verdict == Verdict::Unknown).map(describe).collect();
+    // The cause before what follows from it.
+    let mut open = Vec::from_iter(record_lacks.map(str::to_owned));
+    open.extend(findings.iter().filter(|finding| finding.verdict == Verdict::Unknown).map(describe));
     open.extend(sentences(ObjectiveOutcome::Unknown));
-    open.extend(scenario_missing.map(|reason| format!("objectives are not known because the scenario cannot be read: {reason}")));
-    if findings.is_empty() {
-        open.push("no check ran".to_owned());
-    }
+    open.extend(no_scenario.map(|reason| format!("objectives are not known because the scenario cannot be read: {reason}")));
+    open.extend(findings.is_empty().then(|| "no check ran".to_owned()));
     open.extend(not_reached(statistics));
     open.extend(is_to_sell.then(|| nothing_sold(&statistics.load())).flatten());
     open.extend(most_failed(statistics));
-    if !open.is_empty() || record_lacks.is_some() {
-        // The cause before what follows from it.
-        let open = record_lacks.map(str::to_owned).into_iter().chain(open).collect();
-        return decided(RunVerdict::Unknown, open);
-    }
-    let missed: Vec<String> = sentences(ObjectiveOutcome::Missed).collect();
-    if !missed.is_empty() {
-        return decided(RunVerdict::ObjectiveMissed, missed);
-    }
-    decided(RunVerdict::Pass, Vec::new())
+    let by_precedence = [
+        (RunVerdict::Violation, broken),
+        (RunVerdict::Invalid, reasons_invalid(statistics)),
+        (RunVerdict::Unknown, open),
+        (RunVerdict::ObjectiveMissed, sentences(ObjectiveOutcome::Missed).collect()),
+    ];
+    (result.verdict, result.reasons) = by_precedence.into_iter().find(|(_, why)| !why.is_empty()).unwrap_or((RunVerdict::Pass, Vec::new()));
+    let is_interrupted = statistics.interrupted && result.verdict != RunVerdict::Violation;
+    result.exit_code = if is_interrupted { EXIT_INTERRUPTED } else { result.verdict.exit_code() };
 }
 
 fn describe_violation(finding: &Finding, known: &[WaiverResult]) -> String {
@@ -94,13 +64,13 @@ fn reasons_invalid(statistics: &Statistics) -> Vec<String> {
     }
     for (number, fault) in (1..).zip(&statistics.timeline.faults).filter(|(_, fault)| fault.not_injected) {
         let FaultResult { kind, target, trouble, .. } = &fault.described;
-        reasons
-            .push(format!("fault {number}, {kind} ({target}), was not injected: {}", trouble.as_deref().unwrap_or("no reason recorded")));
+        let why = trouble.as_deref().unwrap_or("no reason recorded");
+        reasons.push(format!("fault {number}, {kind} ({target}), was not injected: {why}"));
     }
     if reasons.is_empty() && statistics.load().achieved == 0 {
         reasons.push("no operation of the counted load was completed".to_owned());
     }
-    let (offered, shed) = statistics.undisturbed_offer(AFTERMATH_NANOS);
+    let (offered, shed) = statistics.undisturbed_offer();
     if offered > 0 && shed as f64 > SHED_SHARE_MAX * offered as f64 {
         let [shed, offered] = [shed, offered].map(count);
         reasons.push(format!(
@@ -133,7 +103,7 @@ fn nothing_sold(load: &LoadResult) -> Option<String> {
 
 /// Where most operations fail and no fault explains it, the checks cover only the few that were carried out.
 fn most_failed(statistics: &Statistics) -> Option<String> {
-    let statistics::Ended { all, failed } = statistics.undisturbed(AFTERMATH_NANOS);
+    let statistics::Ended { all, failed } = statistics.undisturbed();
     (failed as f64 > FAILED_SHARE_MAX * all as f64).then(|| {
         let errors = statistics.load().errors;
         let error = errors.first().map(|error| format!(" (most often with \"{}\")", error.in_words())).unwrap_or_default();
@@ -143,45 +113,33 @@ fn most_failed(statistics: &Statistics) -> Option<String> {
 }
 
 fn describe(finding: &Finding) -> String {
-    let kinds: Vec<String> = finding
-        .anomalies
-        .iter()
-        .filter(|group| group.consequence_of.is_none())
-        .map(|group| {
-            let defect = group.known_defect.as_ref().map(|defect| format!(" ({defect})")).unwrap_or_default();
-            format!("{} × {}{defect}", count(group.count), group.kind)
-        })
-        .collect();
+    let kind = |group: &AnomalyGroup| match &group.known_defect {
+        Some(defect) => format!("{} × {} ({defect})", count(group.count), group.kind),
+        None => format!("{} × {}", count(group.count), group.kind),
+    };
+    let kinds = causes(finding).map(kind).join(", ");
     let consequence = finding.anomalies.iter().find_map(|group| group.consequence_of.as_ref());
     match (&finding.reason, consequence) {
-        _ if !kinds.is_empty() => format!("{}: {}", finding.name, kinds.join(", ")),
+        _ if !kinds.is_empty() => format!("{}: {kinds}", finding.name),
         (_, Some(cause)) => format!("{}: a consequence of {cause}", finding.name),
         (Some(reason), None) => format!("{}: {reason}", finding.name),
         (None, None) => finding.name.clone(),
     }
 }
 
-/// Whether a run ended as expected.
-pub fn is_met(expectation: &Expectation, verdict: RunVerdict, findings: &[Finding]) -> bool {
-    let convicted = |name: &String| findings.iter().any(|finding| finding.name == *name && finding.verdict == Verdict::Violation);
-    match expectation {
+/// The difference between the expected and the actual verdict, if there is one.
+pub fn unmet(expectation: &Expectation, verdict: RunVerdict, findings: &[Finding]) -> Option<String> {
+    let violated = findings.iter().filter(|finding| verdict == RunVerdict::Violation && finding.verdict == Verdict::Violation);
+    let found: Vec<&str> = violated.map(|finding| finding.name.as_str()).collect();
+    let is_met = match expectation {
         Expectation::Pass => verdict == RunVerdict::Pass,
-        Expectation::Violation(check) => verdict == RunVerdict::Violation && check.as_ref().is_none_or(convicted),
+        Expectation::Violation(check) => verdict == RunVerdict::Violation && check.as_deref().is_none_or(|check| found.contains(&check)),
         Expectation::Unknown => verdict == RunVerdict::Unknown,
         Expectation::ObjectiveMissed => verdict == RunVerdict::ObjectiveMissed,
         Expectation::Invalid => verdict == RunVerdict::Invalid,
-    }
-}
-
-/// The difference between the expected and the actual verdict, if there is one.
-pub fn unmet(expectation: &Expectation, verdict: RunVerdict, findings: &[Finding]) -> Option<String> {
-    if is_met(expectation, verdict, findings) {
-        return None;
-    }
-    let found = findings.iter().filter(|finding| finding.verdict == Verdict::Violation).map(|finding| finding.name.as_str());
-    let found: Vec<&str> = found.filter(|_| verdict == RunVerdict::Violation).collect();
+    };
     let found = if found.is_empty() { String::new() } else { format!(" ({})", found.join(", ")) };
-    Some(format!("expected {expectation}, got {}{found}", verdict_word(verdict).replace(' ', "_")))
+    (!is_met).then(|| format!("expected {expectation}, got {}{found}", verdict_word(verdict).replace(' ', "_")))
 }
 
 #[cfg(test)]
@@ -229,7 +187,13 @@ mod tests {
         RunResult { checks: checks.to_vec(), objectives: objectives.to_vec(), known: known.to_vec(), ..RunResult::default() }
     }
 
-    fn decided(findings: &[Finding], statistics: &Statistics) -> Decision {
+    fn decide(result: &RunResult, statistics: &Statistics, is_to_sell: bool, lacks: Option<&str>, no_scenario: Option<&str>) -> RunResult {
+        let mut result = result.clone();
+        super::decide(&mut result, statistics, is_to_sell, lacks, no_scenario);
+        result
+    }
+
+    fn decided(findings: &[Finding], statistics: &Statistics) -> RunResult {
         decide(&result(findings, &[], &[]), statistics, false, None, None)
     }
 
@@ -334,7 +298,7 @@ mod tests {
     #[test]
     fn an_expectation_may_name_the_check() {
         let findings = [finding("oversell", Verdict::Violation), finding("ledger", Verdict::Pass)];
-        let met = |text: &str| is_met(&text.parse().unwrap(), RunVerdict::Violation, &findings);
+        let met = |text: &str| unmet(&text.parse().unwrap(), RunVerdict::Violation, &findings).is_none();
         assert!(met("violation") && met("violation:oversell"));
         assert!(!met("violation:ledger") && !met("pass"));
         let shown = |text: &str, verdict| unmet(&text.parse().unwrap(), verdict, &findings);

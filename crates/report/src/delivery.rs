@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use hdrhistogram::Histogram;
+use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 use ticketcd_base::settings::limits;
 use ticketcd_judge::history::call::{CallId, CallOutcome};
@@ -51,12 +52,8 @@ impl Deliveries {
             }
             Event::WatchBatch(batch) => {
                 if let (WatchBody::Events(events), Some(member)) = (&batch.body, self.collectors.get(&batch.subscription).copied()) {
-                    let mut last = 0;
-                    for revision in events.iter().map(|event| event.kv.mod_revision) {
-                        if revision != last {
-                            self.deliver(revision, member, batch.at);
-                        }
-                        last = revision;
+                    for revision in events.iter().map(|event| event.kv.mod_revision).dedup() {
+                        self.deliver(revision, member, batch.at);
                     }
                 }
             }
@@ -65,9 +62,8 @@ impl Deliveries {
     }
 
     fn write(&mut self, revision: Revision, sent: Nanos) {
-        let early = self.early.remove(&revision).unwrap_or_default();
         self.written.insert(revision, (sent, 0));
-        for (member, at) in early {
+        for (member, at) in self.early.remove(&revision).unwrap_or_default() {
             self.deliver(revision, member, at);
         }
     }

@@ -22,11 +22,8 @@ const BARS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '
 pub fn draw(directory: &Path, result: &RunResult, check: Option<&str>, screen: Screen) -> String {
     // A record that cannot be read again has no drawing.
     let around = gather(directory, &result.checks).unwrap_or_default();
-    let is_meant = |around: &&Surroundings| around.calls.len() > 1 && check.is_none_or(|check| around.check == check);
-    match around.iter().find(is_meant) {
-        Some(around) => lanes(around, screen),
-        None => sales(result, screen),
-    }
+    let meant = around.iter().find(|around| around.calls.len() > 1 && check.is_none_or(|check| around.check == check));
+    meant.map_or_else(|| sales(result, screen), |around| lanes(around, screen))
 }
 
 /// A lane for each buyer, from left to right in time.
@@ -36,7 +33,7 @@ fn lanes(around: &Surroundings, screen: Screen) -> String {
     let column = |at: Nanos| ((at - from) as f64 / (until - from) as f64 * (columns - 1) as f64) as usize;
     let mut text =
         format!("\n  What the buyers did, within {}: r reads the stock, W writes it\n", milliseconds((until - from) as f64 / 1e6));
-    for Lane { name, calls } in around.lanes().into_iter().take(LANES_MAX) {
+    for Lane { name, calls } in around.lanes().take(LANES_MAX) {
         let mut lane = vec![' '; columns];
         let mut draw = |from: &CallFact, until: &CallFact, mark: char| {
             lane.iter_mut().take(column(until.ended()) + 1).skip(column(from.sent)).for_each(|place| *place = mark);

@@ -1,5 +1,6 @@
 //! What came of a run, in the words of every output: what its verdict claims, its load line by line, and what was found.
 
+use itertools::Itertools as _;
 use ticketcd_base::terminal::Screen;
 use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
 use ticketcd_judge::explain::Explain;
@@ -9,7 +10,7 @@ use ticketcd_judge::known_defects::KnownDefect;
 use crate::bottleneck::LimitKind;
 use crate::latency::{Clock, Statistic, Timed};
 use crate::numbers::{count, counted, counted_of, mebibytes, percent, precise_percent, rate, seconds};
-use crate::result::{RunResult, RunVerdict};
+use crate::result::{RunResult, RunVerdict, groups};
 use crate::statistics::{LoadResult, WarmUpResult};
 use crate::table::{Outcome, Table, capitalized};
 use crate::waivers::{self, WaiverState};
@@ -36,19 +37,12 @@ const CLAIMS: [Claim; 5] = [
     Claim { sentence: "all members agree", checks: &[("divergence", "deliveries_compared"), ("replicas", "comparisons")] },
 ];
 
-/// Reads that were stale and allowed to be.
-pub(super) struct StaleReads<'run> {
-    pub(super) number: u64,
-    pub(super) of: u64,
-    pub(super) remark: &'run str,
-}
-
-/// The reads of a run that were stale and allowed to be, if any was.
-pub(super) fn stale_reads(checks: &[Finding]) -> Option<StaleReads<'_>> {
+/// How many reads of a run were stale and allowed to be, if any was.
+pub(super) fn stale_reads(checks: &[Finding]) -> Option<String> {
     let finding = checks.iter().find(|finding| finding.name == "serializable" && finding.verdict == Verdict::Pass)?;
-    let count = |name| finding.evidence.get(name).copied().unwrap_or_default();
-    let (number, of) = (count("reads_stale"), count("reads_judged"));
-    (number > 0).then_some(StaleReads { number, of, remark: finding.reason.as_deref().unwrap_or_default() })
+    let [stale, all] = ["reads_stale", "reads_judged"].map(|name| finding.evidence.get(name).copied().unwrap_or_default());
+    let remark = finding.reason.as_deref().unwrap_or_default();
+    (stale > 0).then(|| format!("{} of {} were stale. {remark}", count(stale), counted(all, "read")))
 }
 
 pub fn headline(result: &RunResult) -> String {
@@ -66,9 +60,8 @@ pub fn headline(result: &RunResult) -> String {
 /// What the checks that passed have shown, as a sentence.
 fn claims(checks: &[Finding]) -> String {
     let has_shown = |(name, evidence): &(&str, &str)| {
-        checks.iter().any(|finding| {
-            finding.name == *name && finding.verdict == Verdict::Pass && finding.evidence.get(*evidence).is_some_and(|count| *count > 0)
-        })
+        let mut passed = checks.iter().filter(|finding| finding.name == *name && finding.verdict == Verdict::Pass);
+        passed.any(|finding| finding.evidence.get(*evidence).is_some_and(|count| *count > 0))
     };
     let has_stale_reads = stale_reads(checks).is_some();
     let wording = |claim: &Claim| match claim.sentence {
@@ -110,9 +103,7 @@ pub(super) fn load(result: &RunResult) -> Vec<(&'static str, Vec<String>)> {
         return vec![("Load", vec![format!("the run was stopped before the counted load began, during or before the warm-up{before}")])];
     }
     let mut lines = if load.orders() > 0 { orders(result) } else { Vec::new() };
-    if load.unknown > 0 {
-        lines.push(("Unknown", vec![unanswered(load.unknown, checks)]));
-    }
+    lines.extend((load.unknown > 0).then(|| ("Unknown", vec![unanswered(load.unknown, checks)])));
     lines.extend([("Load", vec![offered(load)]), ("Failed", failed(load))]);
     lines.extend(load.start_lateness.as_ref().map(|lateness| ("Starts", vec![lateness.sentence()])));
     if load.warm_up.sold > 0 {
@@ -198,21 +189,18 @@ fn of_ledger(checks: &[Finding], name: &str) -> Option<u64> {
 fn offered(load: &LoadResult) -> String {
     let [began, ended] = [load.began_seconds, load.began_seconds + load.seconds].map(seconds);
     let others = load.achieved.saturating_sub(load.orders());
-    let kinds = if others > 0 && load.orders() > 0 {
-        format!(": {} and {} queries and cancellations", counted(load.achieved - others, "order"), count(others))
-    } else {
-        String::new()
-    };
+    let (offered, completed) = (counted(load.offered, "operation"), count(load.achieved));
+    let mut text = format!("counted from {began} to {ended}: {offered} offered, {completed} completed");
+    if others > 0 && load.orders() > 0 {
+        text.push_str(&format!(": {} and {} queries and cancellations", counted(load.orders(), "order"), count(others)));
+    }
     // The rate is that of the operations that succeeded.
     let succeeded = if load.succeeded() < load.achieved { format!(", {} succeeded", count(load.succeeded())) } else { String::new() };
-    let (offered, completed, rate_of_all) = (counted(load.offered, "operation"), count(load.achieved), rate(load.operations_per_second));
-    let mut text = format!("counted from {began} to {ended}: {offered} offered, {completed} completed{kinds}{succeeded} ({rate_of_all})");
+    text.push_str(&format!("{succeeded} ({})", rate(load.operations_per_second)));
     if load.shed > 0 {
         text.push_str(&format!(", {} shed because every buyer was busy", count(load.shed)));
     }
-    if let Some(calibrated) = load.calibrated_per_second {
-        text.push_str(&format!("; 100% = {}", rate(calibrated)));
-    }
+    text.extend(load.calibrated_per_second.map(|calibrated| format!("; 100% = {}", rate(calibrated))));
     text
 }
 
@@ -235,7 +223,6 @@ fn unanswered(counted_unknown: u64, checks: &[Finding]) -> String {
 /// What the numbers of the checks count: more than the counted load. The sum is shown where it is one.
 pub(super) fn whole_run(result: &RunResult) -> String {
     let load = &result.load;
-    let acknowledged = of_ledger(&result.checks, "acknowledged");
     let parts = [
         (load.sold, "sold"),
         (load.cancelled, "cancelled"),
@@ -243,12 +230,10 @@ pub(super) fn whole_run(result: &RunResult) -> String {
         (load.warm_up.cancelled, "cancelled in the warm-up"),
     ];
     let sum: u64 = parts.iter().map(|(number, _)| number).sum();
-    match acknowledged.filter(|acknowledged| *acknowledged == sum && sum > load.sold) {
-        Some(acknowledged) => {
-            format!("(of the whole run: {} acknowledged = {})", counted(acknowledged, "order"), present(&parts).join(" + "))
-        }
-        None => "(of the whole run)".to_owned(),
+    if of_ledger(&result.checks, "acknowledged") != Some(sum) || sum == load.sold {
+        return "(of the whole run)".to_owned();
     }
+    format!("(of the whole run: {} acknowledged = {})", counted(sum, "order"), present(&parts).join(" + "))
 }
 
 /// The checks and the objectives, each with its reason or its evidence.
@@ -257,8 +242,8 @@ pub(super) fn checks(result: &RunResult, show: fn(Outcome) -> String) -> Table {
     for finding in &result.checks {
         let outcome = waivers::outcome(finding, &result.known);
         let evidence = Some(evidence(finding).join(", ")).filter(|evidence| !evidence.is_empty());
-        let remarks: Vec<String> = finding.reason.iter().cloned().chain(evidence).collect();
-        table.row(outcome.1.class, String::new(), [finding.name.clone(), show(outcome), remarks.join("\n")]);
+        let remarks = finding.reason.iter().chain(&evidence).join("\n");
+        table.row(outcome.1.class, String::new(), [finding.name.clone(), show(outcome), remarks]);
     }
     for objective in &result.objectives {
         let outcome = objective.outcome.shown();
@@ -270,7 +255,7 @@ pub(super) fn checks(result: &RunResult, show: fn(Outcome) -> String) -> Table {
 /// Explains what was found: the first and the worst anomaly of each kind.
 pub(super) fn explanations(findings: &[Finding], screen: Screen) -> String {
     let mut text = String::new();
-    for (finding, group) in findings.iter().flat_map(|finding| finding.anomalies.iter().map(move |group| (finding, group))) {
+    for (finding, group) in groups(findings) {
         let title = format!("{} · {}", finding.name, group_title(group));
         text.push_str(&format!("\n{}{}", screen.wrapped("  ", &title), explanation(&group.first, screen)));
         if let Some(KnownDefect { name, title, .. }) = KnownDefect::of(&finding.name, &group.kind) {
@@ -281,11 +266,14 @@ pub(super) fn explanations(findings: &[Finding], screen: Screen) -> String {
                 finding.name
             ));
         }
-        if group.count > 1 && group.worst != group.first {
-            text.push_str(&format!("    Worst case:\n{}", explanation(&group.worst, screen)));
-        }
+        text.extend(worst_case(group).map(|worst| format!("    Worst case:\n{}", explanation(worst, screen))));
     }
     text
+}
+
+/// The worst anomaly of a kind, unless that is the first.
+pub(super) fn worst_case(group: &AnomalyGroup) -> Option<&Anomaly> {
+    (group.count > 1 && group.worst != group.first).then_some(&group.worst)
 }
 
 /// A kind of anomaly in a line: what, how often, since when.

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -136,15 +137,8 @@ impl RequestErrors {
 
     /// The most frequent ones, the most frequent first.
     pub(super) fn most_frequent(&self) -> Vec<RequestError> {
-        let error = |((code, message), requests): (&(String, String), &u64)| RequestError {
-            code: code.clone(),
-            message: message.clone(),
-            requests: *requests,
-        };
-        let mut errors: Vec<RequestError> = self.0.iter().map(error).collect();
-        errors.sort_by_key(|error| std::cmp::Reverse(error.requests));
-        errors.truncate(ERRORS_REPORTED_MAX);
-        errors
+        let errors = self.0.clone().into_iter().map(|((code, message), requests)| RequestError { code, message, requests });
+        errors.sorted_by_key(|error| std::cmp::Reverse(error.requests)).take(ERRORS_REPORTED_MAX).collect()
     }
 }
 

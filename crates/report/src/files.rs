@@ -1,10 +1,9 @@
-//! The files that are made of a report. A new one is a line in [`FILES`].
+//! The files that are made of a report.
 
 use std::fmt::Display;
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
-use askama::Template as _;
 use serde::Serialize;
 use tempfile::NamedTempFile;
 use ticketcd_base::printable;
@@ -15,75 +14,55 @@ use crate::html::Page;
 use crate::junit::JUnit;
 use crate::latency::write_log;
 use crate::markdown::markdown;
-use crate::result::{RunResult, for_people};
+use crate::result::for_people;
 use crate::surroundings;
 
 /// The page for people.
 pub const PAGE: &str = "report.html";
 
-/// Writes the content of a file, from a report and from its result as people read it.
-type Writer = fn(&Report, &RunResult, &mut dyn Write) -> io::Result<()>;
-
-/// Every file, in the order in which they are written: the verdict first.
-const FILES: [(&str, Writer); 5] = [
-    ("result.json", write_result),
-    ("latency.hlog", |report, _, output| write_log(output, &report.statistics.samples, report.statistics.timeline.load().as_ref())),
-    ("junit.xml", |_, result, output| output.write_all(JUnit::of(result).render().map_err(io::Error::other)?.as_bytes())),
-    (PAGE, write_page),
-    ("summary.md", |_, result, output| output.write_all(markdown(result).as_bytes())),
-];
-
-fn write_result(report: &Report, _: &RunResult, output: &mut dyn Write) -> io::Result<()> {
-    write_json(&report.result, output)
+/// Writes all files into the run directory, the verdict first.
+///
+/// # Errors
+/// When one cannot be written; those before it are.
+pub fn write(report: &Report, directory: &Path) -> Result<(), ReportError> {
+    let Report { result: exact, statistics, .. } = report;
+    let result = &for_people(exact);
+    let file = |name: &str, content: Content<'_>| write_file(&directory.join(name), content);
+    file("result.json", &|output| write_json(exact, output))?;
+    file("latency.hlog", &|output| write_log(output, &statistics.samples, statistics.timeline.load().as_ref()))?;
+    file("junit.xml", &|output| write!(output, "{}", JUnit::of(result)))?;
+    let unreadable = |error| ReportError::File { path: directory.join(PAGE), error: io::Error::other(error) };
+    let surroundings = &surroundings::gather(&report.directory, &exact.checks).map_err(unreadable)?;
+    write_html(directory.join(PAGE), &Page { result, surroundings })?;
+    file("summary.md", &|output| output.write_all(markdown(result).as_bytes()))?;
+    CapacityFile::of(exact).map_or(Ok(()), |answer| file("capacity.json", &|output| write_json(&answer, output)))
 }
+
+/// Writes the content of a file.
+type Content<'closure> = &'closure dyn Fn(&mut dyn Write) -> io::Result<()>;
 
 fn write_json(content: &impl Serialize, output: &mut dyn Write) -> io::Result<()> {
     let text = serde_json::to_string_pretty(content).map_err(io::Error::other)?;
     output.write_all(printable::json(&text).as_bytes())
 }
 
-fn write_page(report: &Report, result: &RunResult, output: &mut dyn Write) -> io::Result<()> {
-    let surroundings = surroundings::gather(&report.directory, &report.result.checks).map_err(io::Error::other)?;
-    let page = Page { result, surroundings: &surroundings }.to_string();
-    // Not everything on it is from the result.
-    output.write_all(printable::lines(&page).as_bytes())
-}
-
-/// Writes all files into the run directory.
-///
-/// # Errors
-/// When one cannot be written; those before it are.
-pub fn write(report: &Report, directory: &Path) -> Result<(), ReportError> {
-    let result = for_people(&report.result);
-    let in_directory = |name: &str, write: &dyn Fn(&mut dyn Write) -> io::Result<()>| {
-        let path = directory.join(name);
-        write_whole(&path, write).map_err(|error| ReportError::File { path, error })
-    };
-    for (name, write) in FILES {
-        in_directory(name, &|output| write(report, &result, output))?;
-    }
-    CapacityFile::of(&report.result).map_or(Ok(()), |answer| in_directory("capacity.json", &|output| write_json(&answer, output)))
-}
-
-/// Writes a page as a whole or not at all, with nothing on it that a browser obeys instead of showing it.
-pub(super) fn write_html(path: PathBuf, page: &impl Display) -> Result<PathBuf, ReportError> {
+/// Writes a page, with nothing on it that a browser obeys instead of showing it.
+pub(super) fn write_html(path: PathBuf, page: &dyn Display) -> Result<PathBuf, ReportError> {
     let page = page.to_string();
-    match write_whole(&path, |output| output.write_all(printable::lines(&page).as_bytes())) {
-        Ok(()) => Ok(path),
-        Err(error) => Err(ReportError::File { path, error }),
-    }
+    write_file(&path, &|output| output.write_all(printable::lines(&page).as_bytes())).map(|()| path)
+}
+
+fn write_file(path: &Path, content: Content<'_>) -> Result<(), ReportError> {
+    write_whole(path, content).map_err(|error| ReportError::File { path: path.to_owned(), error })
 }
 
 /// Writes a file as a whole or not at all: on a full disk, a program would find an empty one, or the beginning of one.
 fn write_whole(path: &Path, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> io::Result<()> {
     let directory = path.parent().filter(|directory| !directory.as_os_str().is_empty()).unwrap_or(Path::new("."));
     // It is removed when it is not kept.
-    let mut file = NamedTempFile::new_in(directory)?;
-    let mut output = BufWriter::new(&mut file);
+    let mut output = BufWriter::new(NamedTempFile::new_in(directory)?);
     write(&mut output)?;
-    output.flush()?;
-    drop(output);
-    file.persist(path).map(drop).map_err(|error| error.error)
+    output.into_inner()?.persist(path).map(drop).map_err(|error| error.error)
 }
 
 /// Whether it is the name of a directory, and not a way to another one.

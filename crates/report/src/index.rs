@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use askama::Template;
+use itertools::Itertools as _;
 use ticketcd_base::printable;
 use ticketcd_judge::history::run_file;
 
@@ -19,8 +20,8 @@ use crate::table::Table;
 
 pub const INDEX: &str = "index.html";
 
-/// Largest `result.json` or `matrix.json` that is read, bytes.
-const RESULT_BYTES_MAX: u64 = 256 << 20;
+/// Largest file of a run or a matrix that is read, bytes.
+pub(super) const FILE_BYTES_MAX: u64 = 256 << 20;
 
 #[derive(Template)]
 #[template(path = "index.html")]
@@ -28,7 +29,6 @@ struct Page {
     summary: String,
     /// Whether the directory is itself a matrix.
     has_own_page: bool,
-    has_matrices: bool,
     matrices: Table,
     runs: Table,
 }
@@ -52,14 +52,14 @@ pub fn write_index(directory: &Path) -> Result<PathBuf, ReportError> {
 
 fn page(directory: &Path) -> Result<Page, ReportError> {
     let mut runs: Vec<(String, RunResult)> = Vec::new();
-    let mut matrices = Vec::new();
-    for name in directories(directory)? {
+    let mut matrices = Table::new(&["matrix", "runs"]);
+    for name in directories(directory)?.into_iter().sorted().rev() {
         let path = directory.join(&name);
         if let Some(result) = read_result(&path) {
             runs.push((name, result));
         } else if let Some(matrix) = read_matrix(&path) {
-            if run_file::read(&path, PAGE, RESULT_BYTES_MAX).is_ok() {
-                matrices.push((name.clone(), format!("{}, {}", matrix.scenario, counted(matrix.rows.len() as u64, "run"))));
+            if run_file::read(&path, PAGE, FILE_BYTES_MAX).is_ok() {
+                matrices.row("", link(&name), [name.clone(), format!("{}, {}", matrix.scenario, counted(matrix.rows.len() as u64, "run"))]);
             }
             let of_row = |row: &str| Some((format!("{name}/{row}"), read_result(&path.join(row))?));
             // A matrix of someone else may name any directory.
@@ -68,26 +68,17 @@ fn page(directory: &Path) -> Result<Page, ReportError> {
         }
     }
     runs.sort_by(|(one_name, one), (other_name, other)| (&other.started, one_name).cmp(&(&one.started, other_name)));
-    matrices.sort_by(|(one, _), (other, _)| other.cmp(one));
     let mut table = Table::new(&["run", "!verdict", "started, UTC", "scenario", "strategy", "etcd", "#seed", "#sold", "#p99"]);
     for (name, result) in &runs {
         table.row(result.verdict.tone().class, link(name), cells(name, result));
     }
-    let has_matrices = !matrices.is_empty();
-    let mut of_matrices = Table::new(&["matrix", "runs"]);
-    matrices.into_iter().for_each(|(name, runs)| of_matrices.row("", link(&name), [name, runs]));
-    Ok(Page {
-        summary: summary(&runs),
-        has_own_page: run_file::read(directory, MATRIX, RESULT_BYTES_MAX).is_ok(),
-        has_matrices,
-        matrices: of_matrices,
-        runs: table,
-    })
+    let has_own_page = run_file::read(directory, MATRIX, FILE_BYTES_MAX).is_ok();
+    Ok(Page { summary: summary(&runs), has_own_page, matrices, runs: table })
 }
 
 /// The page of a run or a matrix, relative to the index.
 fn link(name: &str) -> String {
-    format!("{}/{PAGE}", name.split('/').map(escaped).collect::<Vec<_>>().join("/"))
+    format!("{}/{PAGE}", name.split('/').map(escaped).join("/"))
 }
 
 /// The names of the directories in it.
@@ -108,8 +99,8 @@ pub fn read_result(directory: &Path) -> Option<RunResult> {
     read(directory, "result.json")
 }
 
-pub(super) fn read<Content: serde::de::DeserializeOwned>(directory: &Path, name: &str) -> Option<Content> {
-    serde_json::from_slice(&run_file::read(directory, name, RESULT_BYTES_MAX).ok()?).ok()
+fn read<Content: serde::de::DeserializeOwned>(directory: &Path, name: &str) -> Option<Content> {
+    serde_json::from_slice(&run_file::read(directory, name, FILE_BYTES_MAX).ok()?).ok()
 }
 
 fn cells(name: &str, result: &RunResult) -> [String; 9] {

@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime};
 use hdrhistogram::Histogram;
 use hdrhistogram::serialization::V2DeflateSerializer;
 use hdrhistogram::serialization::interval_log::{IntervalLogWriterBuilder, Tag};
+use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::Metric;
@@ -14,7 +15,7 @@ use ticketcd_judge::history::Nanos;
 use ticketcd_judge::history::annotation::Purpose;
 
 use crate::numbers::{count, milliseconds, tenths};
-use crate::windows::Window;
+use crate::windows::{SECOND, Window};
 
 pub use ticketcd_base::settings::metric::{Clock, Statistic, Timed};
 
@@ -22,7 +23,6 @@ pub use ticketcd_base::settings::metric::{Clock, Statistic, Timed};
 const MICROSECONDS_MAX: u64 = 3_600_000_000;
 
 /// One finished operation. Kept small: there are millions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sample {
     /// When it was meant to start.
     pub due: Nanos,
@@ -102,7 +102,7 @@ pub struct LatencyLine {
 }
 
 /// A statistic of a latency line, with what a reader must know about it.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy)]
 pub struct LatencyFigure {
     /// Its value, milliseconds.
     pub ms: f64,
@@ -155,8 +155,7 @@ pub fn measure(samples: &[Sample], windows: &[Window]) -> (Vec<LatencyLine>, Vec
     let operations = operations(samples);
     for (index, window) in windows.iter().enumerate() {
         for operation in operations.iter().copied() {
-            let is_within = |sample: &&Sample| sample.is_of(operation) && (window.from..window.until).contains(&sample.due);
-            let within: Vec<&Sample> = samples.iter().filter(is_within).collect();
+            let within: Vec<&Sample> = samples.iter().filter(|sample| sample.is_of(operation) && window.contains(sample.due)).collect();
             if within.is_empty() {
                 continue;
             }
@@ -175,6 +174,11 @@ pub fn measure(samples: &[Sample], windows: &[Window]) -> (Vec<LatencyLine>, Vec
     (lines, spectra)
 }
 
+/// The latency of an operation in one phase, on one clock.
+pub(super) fn line_of<'lines>(lines: &'lines [LatencyLine], operation: Timed, phase: &str, clock: Clock) -> Option<&'lines LatencyLine> {
+    lines.iter().find(|line| line.operation == operation && line.phase == phase && line.clock == clock)
+}
+
 /// The latency of the most important operation of the load in one phase, on one clock: of purchases, where there are any.
 pub(super) fn main_line<'lines>(lines: &'lines [LatencyLine], phase: &str, clock: Clock) -> Option<&'lines LatencyLine> {
     lines.iter().find(|line| line.phase == phase && line.clock == clock && matches!(line.operation, Timed::All(_)))
@@ -182,11 +186,9 @@ pub(super) fn main_line<'lines>(lines: &'lines [LatencyLine], phase: &str, clock
 
 /// What succeeded in a window, whenever it was due: operations a second, and orders sold a second.
 fn rates(samples: &[Sample], window: &Window, operation: Timed) -> (f64, f64) {
-    let is_of = |sample: &&Sample| sample.is_of(operation) && !sample.no_response;
-    let ended = samples.iter().filter(is_of).filter(|sample| (window.from..window.until).contains(&sample.done()));
+    let ended = samples.iter().filter(|sample| sample.is_of(operation) && !sample.no_response && window.contains(sample.done()));
     let (operations, sold) = ended.fold((0_u64, 0_u64), |(all, sold), sample| (all + 1, sold + u64::from(sample.sold)));
-    let seconds = (window.until - window.from) as f64 / 1e9;
-    (operations as f64 / seconds, sold as f64 / seconds)
+    (operations as f64 / window.seconds(), sold as f64 / window.seconds())
 }
 
 /// The latencies of one kind of operation in one window on one clock, as far into the tail as there are operations.
@@ -218,15 +220,10 @@ fn points(histogram: &Histogram<u64>) -> Vec<SpectrumPoint> {
     const WHOLE: u64 = 1_000_000_000_000;
     let powers = std::iter::successors(Some(WHOLE), |power| (*power > 10).then_some(power / 10));
     let beyond = powers.flat_map(|power| (2..=10).rev().map(move |tenths| power / 10 * tenths));
-    let mut points: Vec<SpectrumPoint> = beyond
-        .take_while(|beyond| u128::from(*beyond) * u128::from(histogram.len()) >= u128::from(WHOLE))
-        .map(|beyond| SpectrumPoint {
-            percentile: (WHOLE - beyond) as f64 / (WHOLE / 100) as f64,
-            ms: percentile_ms(histogram, (WHOLE - beyond) as f64 / WHOLE as f64),
-        })
-        .collect();
-    points.push(SpectrumPoint { percentile: 100.0, ms: histogram.max() as f64 / 1e3 });
-    points
+    let reached = beyond.take_while(|beyond| u128::from(*beyond) * u128::from(histogram.len()) >= u128::from(WHOLE));
+    let point = |below: f64| SpectrumPoint { percentile: below / (WHOLE / 100) as f64, ms: percentile_ms(histogram, below / WHOLE as f64) };
+    let longest = SpectrumPoint { percentile: 100.0, ms: histogram.max() as f64 / 1e3 };
+    reached.map(|beyond| point((WHOLE - beyond) as f64)).chain([longest]).collect()
 }
 
 pub(super) fn clock_name(clock: Clock) -> &'static str {
@@ -241,9 +238,6 @@ pub(super) fn tag(operation: Timed, clock: Clock) -> String {
     format!("{}.{}", operation.name(), clock_name(clock))
 }
 
-/// The length of an interval of the log.
-const INTERVAL: Nanos = 1_000_000_000;
-
 /// Writes the histograms of each second of the counted load as an HDR interval log, tagged `operation.clock`, in microseconds. An
 /// operation belongs to the second in which it was due. Histograms are compressed, because HdrHistogram's own tools read no others.
 ///
@@ -257,18 +251,15 @@ pub fn write_log(mut output: impl Write, samples: &[Sample], load: Option<&Windo
         .begin_log_with(&mut output, &mut serializer)?;
     let Some(load) = load else { return Ok(()) };
     let operations = operations(samples);
-    let mut samples: Vec<&Sample> = samples.iter().filter(|sample| (load.from..load.until).contains(&sample.due)).collect();
+    let mut samples: Vec<&Sample> = samples.iter().filter(|sample| load.contains(sample.due)).collect();
     samples.sort_by_key(|sample| sample.due);
-    let second = |sample: &Sample| (sample.due - load.from) / INTERVAL;
+    let second = |sample: &Sample| (sample.due - load.from) / SECOND;
     for interval in samples.chunk_by(|one, next| second(one) == second(next)) {
-        let from = interval.first().map_or(0, |sample| second(sample)) * INTERVAL;
-        let length = Duration::from_nanos(INTERVAL.min(load.until - load.from - from));
-        for operation in operations.iter().copied() {
-            for clock in [Clock::Response, Clock::Service] {
-                let histogram = histogram(interval.iter().copied().filter(|sample| sample.is_of(operation)), clock);
-                if histogram.is_empty() {
-                    continue;
-                }
+        let from = interval.first().map_or(0, |sample| second(sample)) * SECOND;
+        let length = Duration::from_nanos(SECOND.min(load.until - load.from - from));
+        for (operation, clock) in operations.iter().copied().cartesian_product([Clock::Response, Clock::Service]) {
+            let histogram = histogram(interval.iter().copied().filter(|sample| sample.is_of(operation)), clock);
+            if !histogram.is_empty() {
                 log.write_histogram(&histogram, Duration::from_nanos(from), length, Tag::new(&tag(operation, clock)))
                     .map_err(|error| std::io::Error::other(format!("{error:?}")))?;
             }

@@ -30,7 +30,7 @@ pub mod series;
 pub mod spread;
 pub mod statistics;
 pub mod summary;
-pub mod surroundings;
+mod surroundings;
 pub mod synthetic;
 mod table;
 pub mod terms;

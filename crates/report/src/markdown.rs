@@ -1,11 +1,9 @@
 //! `summary.md`: the run in Markdown, for the step summary of a CI system.
 
-use std::fmt::Write;
-
 use crate::facts::{checks, group_title, load_table, verdict};
 use crate::latency::{Clock, Statistic, Timed};
 use crate::numbers::count;
-use crate::result::{RunResult, causes};
+use crate::result::{RunResult, groups};
 use crate::summary::verdict_word;
 use crate::table::{Outcome, Table, plain};
 use crate::upgrade;
@@ -14,42 +12,30 @@ use crate::upgrade;
 const SENTENCES_MAX: usize = 6;
 
 pub fn markdown(result: &RunResult) -> String {
-    let mut text = String::new();
-    // Writing to a string does not fail.
-    let _ = write(&mut text, result);
-    text
-}
-
-fn write(text: &mut String, result: &RunResult) -> std::fmt::Result {
-    writeln!(text, "## {}: {}\n", plain(&result.scenario), verdict_word(result.verdict))?;
-    for sentence in verdict(result) {
-        writeln!(text, "{}\n", plain(&sentence))?;
-    }
+    let mut text = format!("## {}: {}\n\n", plain(&result.scenario), verdict_word(result.verdict));
+    text.extend(verdict(result).iter().map(|sentence| format!("{}\n\n", plain(sentence))));
     let (strategy, version) = (plain(&result.strategy), plain(&result.etcd_version));
-    writeln!(text, "{strategy}, etcd {version}, {} members, seed {}.\n", result.members.len(), result.seed)?;
-    text.write_str(&load_table(result).markdown())?;
+    text += &format!("{strategy}, etcd {version}, {} members, seed {}.\n\n", result.members.len(), result.seed);
+    text += &load_table(result).markdown();
     let is_main = |clock, operation| clock == Clock::Response || matches!(operation, Timed::Delivery(_));
     let steady = result.latency.iter().filter(|line| line.phase == "steady" && is_main(line.clock, line.operation));
     let latency = Table::new(&["response time", "#count", "#p50", "#p95", "#p99", "#max"]).with(steady.map(|line| {
         let figures = [Statistic::P50, Statistic::P95, Statistic::P99, Statistic::Max].map(|statistic| line.figure(statistic).with_unit());
         [line.operation.name(), count(line.count)].into_iter().chain(figures)
     }));
-    text.write_str(&latency.markdown())?;
+    text += &latency.markdown();
     if let Some(capacity) = &result.capacity {
-        write!(text, "Capacity: {}\n\n{}", plain(&capacity.sentence()), capacity.table().markdown())?;
+        text += &format!("Capacity: {}\n\n{}", plain(&capacity.sentence()), capacity.table().markdown());
     }
     if !result.upgrade.is_empty() {
-        write!(text, "{}\n\n{}", plain(&upgrade::sentence(&result.upgrade)), upgrade::table(&result.upgrade).markdown())?;
+        text += &format!("{}\n\n{}", plain(&upgrade::sentence(&result.upgrade)), upgrade::table(&result.upgrade).markdown());
     }
-    text.write_str(&checks(result, Outcome::markdown).markdown())?;
-    for (finding, group) in result.checks.iter().flat_map(|finding| causes(finding).map(move |group| (finding, group))) {
-        writeln!(text, "**{} · {}**\n", finding.name, plain(&group_title(group)))?;
-        for sentence in group.first.explanation.iter().take(SENTENCES_MAX) {
-            writeln!(text, "1. {}", plain(sentence))?;
-        }
-        writeln!(text)?;
+    text += &checks(result, Outcome::markdown).markdown();
+    for (finding, group) in groups(&result.checks).filter(|(_, group)| group.consequence_of.is_none()) {
+        let sentences = group.first.explanation.iter().take(SENTENCES_MAX).map(|sentence| format!("1. {}\n", plain(sentence)));
+        text += &format!("**{} · {}**\n\n{}\n", finding.name, plain(&group_title(group)), sentences.collect::<String>());
     }
-    Ok(())
+    text
 }
 
 #[cfg(test)]

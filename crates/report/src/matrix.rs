@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::{Metric, Unit};
@@ -10,7 +11,7 @@ use ticketcd_judge::explain::Explain;
 
 use crate::files::{PAGE, escaped, is_plain_name};
 use crate::latency::{Clock, LatencyFigure, Statistic};
-use crate::numbers::{count, percent, with_unit};
+use crate::numbers::{count, percent, whole, with_unit};
 use crate::result::{RunResult, RunVerdict, causes};
 use crate::spread::{MetricSpread, figures, spreads};
 use crate::summary::verdict_word;
@@ -216,10 +217,6 @@ const COLUMNS: [Column; 15] = [
     ("#p99 ms", |row| row.latency(Statistic::P99, row.p99_ms)),
 ];
 
-fn whole(per_second: f64) -> String {
-    count(per_second.round().max(0.0) as u64)
-}
-
 /// The runs, one in each row, which leads to the run's page. A page has room for more columns than a terminal.
 pub(super) fn runs(matrix: &MatrixResult, is_page: bool) -> Table {
     let is_repeated = matrix.repetitions > 1;
@@ -270,19 +267,14 @@ pub(super) const INTERVAL_LEGEND: &str =
 
 /// The medians with their intervals, metric by metric, the variants below each other.
 pub(super) fn medians(variants: &[VariantResult]) -> Table {
-    let mut shown: Vec<&str> = Vec::new();
-    for spread in variants.iter().flat_map(|variant| &variant.metrics).filter(|spread| is_shown(spread)) {
-        if !shown.contains(&spread.metric.as_str()) {
-            shown.push(&spread.metric);
-        }
-    }
+    let shown = variants.iter().flat_map(|variant| &variant.metrics).filter(|spread| is_shown(spread)).map(|spread| &spread.metric);
     let cells = |metric: &str, variant: &VariantResult| {
         let spread = variant.metrics.iter().find(|spread| spread.metric == metric)?;
         let [median, low, high] = [spread.median, spread.low, spread.high].map(|value| with_unit(value, spread.unit));
         let interval = format!("{low} to {high}");
         Some([metric.to_owned(), variant.variant.clone(), count(spread.runs), median, interval, percent(spread.confidence)])
     };
-    let rows = shown.into_iter().flat_map(|metric| variants.iter().filter_map(move |variant| cells(metric, variant)));
+    let rows = shown.unique().flat_map(|metric| variants.iter().filter_map(move |variant| cells(metric, variant)));
     Table::new(&["metric", "variant", "#runs", "#median", "#interval", "#confidence"]).with(rows)
 }
 

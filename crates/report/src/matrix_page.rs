@@ -17,8 +17,6 @@ use crate::result::RunResult;
 struct Page<'matrix> {
     matrix: &'matrix MatrixResult,
     charts: Vec<Chart>,
-    /// How many rows are drawn, at most.
-    drawn: usize,
 }
 
 /// Writes the page of the matrix in this directory, from its `matrix.json` and the files of its runs. A run whose files are missing
@@ -35,8 +33,7 @@ pub fn write_page(directory: &Path) -> Result<PathBuf, ReportError> {
     });
     let drawn: Vec<(String, RunResult, SecondLatencies)> = drawn.take(CLASSES.len()).collect();
     let lines: Vec<_> = drawn.iter().map(|(name, result, latencies)| (name.clone(), vec![(result, latencies)])).collect();
-    let page = Page { charts: charts(&lines), drawn: CLASSES.len(), matrix: &matrix };
-    write_html(directory.join(PAGE), &page)
+    write_html(directory.join(PAGE), &Page { charts: charts(&lines), matrix: &matrix })
 }
 
 /// What tells a row from the others.

@@ -65,10 +65,15 @@ pub fn mebibytes(value: f64) -> String {
     format!("{} MiB", rounded(value))
 }
 
+/// A figure without decimals: `1,160`.
+pub(super) fn whole(value: f64) -> String {
+    count(value.round().max(0.0) as u64)
+}
+
 /// A figure of three digits: one decimal below 10.
 fn rounded(value: f64) -> String {
     let tenths = (value * 10.0).round();
-    if tenths.abs() >= 100.0 || tenths == 0.0 { count(value.round().max(0.0) as u64) } else { format!("{value:.1}") }
+    if tenths.abs() >= 100.0 || tenths == 0.0 { whole(value) } else { format!("{value:.1}") }
 }
 
 /// A count and what is counted, given in the plural, as evidence is named: `1 delivery compared`, `2 deliveries compared`.

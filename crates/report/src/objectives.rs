@@ -2,12 +2,11 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_base::settings::metric::{Metric, Unit};
+use ticketcd_base::settings::metric::{Metric, Timed, Unit};
 use ticketcd_base::settings::types::Objective;
-use ticketcd_judge::history::annotation::Purpose;
 
-use crate::latency::LatencyLine;
-use crate::numbers::{count, counted, rate, with_unit};
+use crate::latency::{LatencyLine, line_of};
+use crate::numbers::{count, counted, with_unit};
 use crate::statistics::Statistics;
 use crate::table::{BAD, DOUBTFUL, GOOD, Outcome};
 
@@ -72,35 +71,28 @@ pub fn judge(objectives: &[Objective], statistics: &Statistics, latency: &[Laten
 /// Compares an objective to what was measured, or says why nothing was.
 pub(super) fn judge_one(objective: &Objective, measured: Result<Measured, String>) -> ObjectiveResult {
     let unit = objective.metric.parse().map_or(Unit::Share, |metric: Metric| metric.unit());
-    let (bound, side) = match (objective.below, objective.above) {
-        (Some(below), _) => (Some(below), "below"),
-        (None, above) => (above, "above"),
-    };
+    let bound = objective.below.or(objective.above);
+    let side = if objective.below.is_some() { "below" } else { "above" };
     let wanted = bound.map(|bound| format!("{side} {bound}")).unwrap_or_default();
     let name = match objective.phase.as_str() {
         "steady" => objective.metric.clone(),
         phase => format!("{} {phase}", objective.metric),
     };
     // Validation guarantees a bound of the right kind.
-    let limit = bound.and_then(|bound| unit.of(bound)).ok_or("the objective has no bound");
-    let (outcome, sentence) = match (&measured, limit) {
-        (Ok(measured), Ok(_)) if objective.operations_min.is_some_and(|least| measured.operations < u64::from(least)) => {
-            let (operations, least) = (counted(measured.operations, "operation"), objective.operations_min.unwrap_or_default());
-            let value = in_words(measured.value, unit);
-            let required = count(u64::from(least));
-            (ObjectiveOutcome::Unknown, format!("{name} was {value}, but of {operations} only; required: {wanted}, of at least {required}"))
-        }
-        (Ok(measured), Ok(limit)) => {
+    let (outcome, sentence) = match (&measured, bound.and_then(|bound| unit.of(bound))) {
+        (Ok(measured), Some(limit)) => {
+            let was = format!("{name} was {}", in_words(measured.value, unit));
+            let few = format!("of {} only", counted(measured.operations, "operation"));
             let met = if objective.below.is_some() { measured.value < limit } else { measured.value > limit };
             let outcome = if met { ObjectiveOutcome::Met } else { ObjectiveOutcome::Missed };
-            let few = match measured.is_uncertain {
-                true => format!(", of {} only", counted(measured.operations, "operation")),
-                false => String::new(),
-            };
-            (outcome, format!("{name} was {}{few}; required: {wanted}", in_words(measured.value, unit)))
+            match objective.operations_min.map(u64::from).filter(|least| measured.operations < *least) {
+                Some(least) => (ObjectiveOutcome::Unknown, format!("{was}, but {few}; required: {wanted}, of at least {}", count(least))),
+                None if measured.is_uncertain => (outcome, format!("{was}, {few}; required: {wanted}")),
+                None => (outcome, format!("{was}; required: {wanted}")),
+            }
         }
         (Err(reason), _) => (ObjectiveOutcome::Unknown, format!("{name} (required: {wanted}) was not measured: {reason}")),
-        (_, Err(reason)) => (ObjectiveOutcome::Unknown, format!("{name} was not measured: {reason}")),
+        (_, None) => (ObjectiveOutcome::Unknown, format!("{name} was not measured: the objective has no bound")),
     };
     ObjectiveResult {
         metric: objective.metric.clone(),
@@ -117,7 +109,6 @@ pub(super) fn judge_one(objective: &Objective, measured: Result<Measured, String
 }
 
 /// The value of a metric, and what it was computed from.
-#[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Measured {
     value: f64,
     operations: u64,
@@ -141,8 +132,7 @@ pub(super) fn measure(metric: Metric, phase: &str, statistics: &Statistics, late
     let load = statistics.load();
     match metric {
         Metric::Latency { operation, clock, statistic } => {
-            let line = latency.iter().find(|line| line.operation == operation && line.phase == phase && line.clock == clock);
-            let line = line.ok_or("no such operation completed in that phase")?;
+            let line = line_of(latency, operation, phase, clock).ok_or("no such operation completed in that phase")?;
             let figure = line.figure(statistic);
             Ok(Measured { value: figure.ms, operations: line.count, is_uncertain: figure.is_uncertain })
         }
@@ -150,10 +140,8 @@ pub(super) fn measure(metric: Metric, phase: &str, statistics: &Statistics, late
             Err("the load has no duration".to_owned())
         }
         Metric::PurchasesPerSecond => {
-            let within = |due| (window.from..window.until).contains(&due);
-            let sold = statistics.samples.iter().filter(|sample| sample.sold && sample.purpose == Purpose::Purchase && within(sample.due));
-            let sold = sold.count() as u64;
-            Ok(Measured::of(sold as f64 / ((window.until - window.from) as f64 / 1e9), sold))
+            let sold = statistics.samples.iter().filter(|sample| sample.is_of(Timed::SoldPurchase) && window.contains(sample.due)).count();
+            Ok(Measured::of(sold as f64 / window.seconds(), sold as u64))
         }
         Metric::OperationsPerSecond => Ok(Measured::of(load.operations_per_second, load.succeeded())),
         Metric::Capacity => {
@@ -176,9 +164,8 @@ pub(super) fn measure(metric: Metric, phase: &str, statistics: &Statistics, late
 fn in_words(value: f64, unit: Unit) -> String {
     match unit {
         Unit::Milliseconds => format!("{value:.1} ms"),
-        Unit::PerSecond => rate(value),
         Unit::Share => format!("{:.2}%", value * 100.0),
-        Unit::Bytes | Unit::Processors => with_unit(value, unit),
+        Unit::PerSecond | Unit::Bytes | Unit::Processors => with_unit(value, unit),
     }
 }
 

@@ -98,15 +98,8 @@ pub struct Search {
     /// The rate of the next step.
     rate: f64,
     steps: u32,
-    state: SearchState,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum SearchState {
-    Searching,
-    /// A longer step shows whether the answer holds.
-    Confirming,
-    Over,
+    /// Whether a longer step has confirmed the answer.
+    pub(super) is_over: bool,
 }
 
 impl Search {
@@ -121,22 +114,18 @@ impl Search {
             let distance = f64::from(step) * RATIO.ln();
             (rate * distance.exp(), FARTHER.powf(-distance.abs()))
         };
-        Self { answers: (-BELOW..=ABOVE).map(answer).collect(), rate, steps: 0, state: SearchState::Searching }
+        Self { answers: (-BELOW..=ABOVE).map(answer).collect(), rate, steps: 0, is_over: false }
     }
 
     /// The rate of the next step; none when the answer is known.
     pub fn next_rate(&self) -> Option<f64> {
-        (self.state != SearchState::Over && self.rate >= 1.0).then_some(self.rate)
+        (!self.is_over && self.rate >= 1.0).then_some(self.rate)
     }
 
-    /// Whether the next step is to confirm the answer.
+    /// Whether the next step is a longer one, which shows whether the answer holds.
     pub fn is_confirming(&self) -> bool {
-        self.state == SearchState::Confirming
-    }
-
-    /// Whether a longer step has confirmed the answer.
-    pub(super) fn is_over(&self) -> bool {
-        self.state == SearchState::Over
+        let is_known = self.quantile(0.95) <= KNOWN_TO * self.quantile(0.05) || self.steps >= STEPS_MAX;
+        is_known && self.steps > 0 && !self.is_over
     }
 
     /// The rate that the answer is below with this probability.
@@ -156,6 +145,7 @@ impl Search {
 
     /// Takes in how a step with this rate went.
     pub(super) fn observe_at(&mut self, rate: f64, outcome: StepOutcome) {
+        self.is_over = self.is_confirming() && outcome == StepOutcome::Held;
         let by_chance = if outcome == StepOutcome::Overloaded { BY_CHANCE_OVERLOADED } else { BY_CHANCE };
         for (answer, weight) in &mut self.answers {
             // The odds fall by a power of the rate, and are even where that is said above.
@@ -164,16 +154,8 @@ impl Search {
             *weight *= if outcome == StepOutcome::Held { held } else { 1.0 - held };
         }
         self.steps += 1;
-        if self.is_confirming() && outcome == StepOutcome::Held {
-            self.state = SearchState::Over;
-            return;
-        }
-        let is_known = self.quantile(0.95) <= KNOWN_TO * self.quantile(0.05) || self.steps >= STEPS_MAX;
-        (self.state, self.rate) = match is_known {
-            true => (SearchState::Confirming, self.quantile(0.5)),
-            // Where both outcomes are as likely, the step tells most.
-            false => (SearchState::Searching, EVEN * self.quantile(0.5)),
-        };
+        // While the answer is not known, the step tells most where both outcomes are as likely.
+        self.rate = if self.is_confirming() { self.quantile(0.5) } else { EVEN * self.quantile(0.5) };
     }
 }
 
@@ -216,7 +198,7 @@ mod tests {
         while search.next_rate().is_some() {
             search.observe(StepOutcome::Overloaded);
         }
-        assert!(search.steps < 20 && !search.is_over(), "{}", search.steps);
+        assert!(search.steps < 20 && !search.is_over, "{}", search.steps);
     }
 
     #[test]
@@ -228,8 +210,8 @@ mod tests {
         }
         let before = search.rate;
         search.observe(StepOutcome::Missed);
-        assert!(search.quantile(0.5) < before && !search.is_over());
-        while !search.is_over() {
+        assert!(search.quantile(0.5) < before && !search.is_over);
+        while !search.is_over {
             search.observe(StepOutcome::Held);
         }
     }

@@ -1,5 +1,6 @@
 //! What the members and this machine were busy with during the counted load, from the samples of the record.
 
+use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::Resource;
@@ -100,7 +101,7 @@ pub struct HostResources {
 }
 
 /// The samples of a run.
-#[derive(Clone, Debug, Default)]
+#[derive(Default)]
 pub struct Samples {
     members: Vec<MetricsSample>,
     host: Vec<HostSample>,
@@ -109,7 +110,6 @@ pub struct Samples {
 }
 
 /// A status response of a member.
-#[derive(Clone, Copy, Debug)]
 struct StatusSample {
     member: MemberIndex,
     at: Nanos,
@@ -139,99 +139,71 @@ impl Samples {
 
     /// The figures of a part of the run.
     pub fn during(&self, window: &Window) -> ResourcesResult {
-        let within = |at: Nanos| (window.from..window.until).contains(&at);
-        let mut members: Vec<MemberIndex> = self.members.iter().map(|sample| sample.member).collect();
-        members.sort_unstable();
-        members.dedup();
-        let of = |member: MemberIndex| {
-            let samples = self.members.iter().filter(|sample| sample.member == member && within(sample.at));
-            let statuses: Vec<&StatusSample> = self.statuses.iter().filter(|status| status.member == member && within(status.at)).collect();
-            let leads = 2 * statuses.iter().filter(|status| status.leads).count() > statuses.len();
-            let no_space = statuses.iter().any(|status| status.no_space);
-            Some(MemberResources { name: member.name(), no_space, leads, status_ms: nine_of_ten(&statuses), ..member_resources(samples)? })
-        };
-        let host: Vec<&HostSample> = self.host.iter().filter(|sample| within(sample.at)).collect();
-        let members: Vec<MemberResources> = members.into_iter().filter_map(of).collect();
+        let members = self.members.iter().map(|sample| sample.member).sorted_unstable().dedup();
+        let members: Vec<MemberResources> = members.filter_map(|member| self.of_member(member, window)).collect();
+        let host: Vec<&HostSample> = self.host.iter().filter(|sample| window.contains(sample.at)).collect();
         let pending: u64 = members.iter().map(|member| member.proposals_pending).sum();
-        let proposal_ms = self.applied_per_second(within).map(|rate| pending as f64 / rate * 1e3);
+        let proposal_ms = self.applied_per_second(window).map(|rate| pending as f64 / rate * 1e3);
         ResourcesResult { members, proposal_ms, host: host_resources(&host) }
     }
 
     /// Entries that the cluster applied a second. Nothing while it applied none.
-    fn applied_per_second(&self, within: impl Fn(Nanos) -> bool) -> Option<f64> {
-        let mut statuses = self.statuses.iter().filter(|status| within(status.at));
+    fn applied_per_second(&self, window: &Window) -> Option<f64> {
+        let mut statuses = self.statuses.iter().filter(|status| window.contains(status.at));
         let first = statuses.next()?;
         let last = statuses.max_by_key(|status| status.applied)?;
         let seconds = last.at.saturating_sub(first.at) as f64 / 1e9;
         let applied = last.applied.saturating_sub(first.applied) as f64;
         (seconds > 0.0 && applied > 0.0).then(|| applied / seconds)
     }
+
+    /// A member's figures; nothing when it could not be read twice in one life, for only then is there a difference.
+    fn of_member(&self, member: MemberIndex, window: &Window) -> Option<MemberResources> {
+        let statuses: Vec<_> = self.statuses.iter().filter(|status| status.member == member && window.contains(status.at)).collect();
+        let samples = self.members.iter().filter(|sample| sample.member == member && window.contains(sample.at));
+        let read: Vec<_> = samples.filter_map(|sample| Some((sample, sample.metrics.as_deref()?))).collect();
+        // Totals begin anew with each start.
+        let pairs = || read.iter().tuple_windows().filter(|((then, _), (now, _))| then.incarnation == now.incarnation);
+        let seconds = pairs().map(|((then, _), (now, _))| now.at - then.at).sum::<Nanos>() as f64 / 1e9;
+        if seconds == 0.0 {
+            return None;
+        }
+        let growth = |total: Figure<'_, u64>| -> u64 { pairs().map(|((_, then), (_, now))| total(now).saturating_sub(total(then))).sum() };
+        let timer = |of: Figure<'_, Timer>| Timer { count: growth(&|all| of(all).count), sum_us: growth(&|all| of(all).sum_us) };
+        let most_mib = |bytes: Figure<'_, u64>| read.iter().map(|(_, metrics)| bytes(metrics)).max().unwrap_or(0) as f64 / MIB;
+        let (fsync, backend_commit) = (timer(&|metrics| metrics.fsync), timer(&|metrics| metrics.backend_commit));
+        Some(MemberResources {
+            name: member.name(),
+            seconds,
+            fsync_ms: mean_ms(fsync),
+            fsync_share: fsync.sum_us as f64 / 1e6 / seconds,
+            backend_commit_ms: mean_ms(backend_commit),
+            backend_commit_share: backend_commit.sum_us as f64 / 1e6 / seconds,
+            peer_round_trip_ms: mean_ms(timer(&|metrics| metrics.peer_round_trip)),
+            status_ms: nine_of_ten(&statuses),
+            leads: 2 * statuses.iter().filter(|status| status.leads).count() > statuses.len(),
+            cpu_percent: growth(&|metrics| metrics.cpu_us) as f64 / 1e4 / seconds,
+            resident_mib: most_mib(&|metrics| metrics.resident_bytes),
+            database_mib: most_mib(&|metrics| metrics.database_bytes),
+            database_in_use_mib: most_mib(&|metrics| metrics.database_in_use_bytes),
+            quota_mib: read.last()?.1.quota_bytes as f64 / MIB,
+            leader_changes: growth(&|metrics| metrics.leader_changes),
+            // The median: while a fault is in force, proposals pile up.
+            proposals_pending: read.iter().map(|(_, metrics)| metrics.proposals_pending).sorted_unstable().nth(read.len() / 2)?,
+            proposals_failed: growth(&|metrics| metrics.proposals_failed),
+            slow_applies: growth(&|metrics| metrics.slow_applies),
+            no_space: statuses.iter().any(|status| status.no_space),
+        })
+    }
 }
+
+/// One of a member's metrics.
+type Figure<'closure, Value> = &'closure dyn Fn(&MemberMetrics) -> Value;
 
 /// What nine of ten answers took at most, in milliseconds. Records of earlier builds do not say.
 fn nine_of_ten(statuses: &[&StatusSample]) -> Option<f64> {
-    let mut took: Vec<Nanos> = statuses.iter().map(|status| status.took).filter(|took| *took > 0).collect();
-    took.sort_unstable();
+    let took: Vec<Nanos> = statuses.iter().map(|status| status.took).filter(|took| *took > 0).sorted_unstable().collect();
     took.get(took.len() * 9 / 10).map(|nanos| *nanos as f64 / 1e6)
-}
-
-/// A member's figures; nothing when it could not be read twice in one life, for only then is there a difference.
-fn member_resources<'samples>(samples: impl Iterator<Item = &'samples MetricsSample>) -> Option<MemberResources> {
-    let mut sum = MemberMetrics::default();
-    let mut resources = MemberResources::default();
-    let mut nanos = 0;
-    let mut pending = Vec::new();
-    let mut before: Option<(&MetricsSample, &MemberMetrics)> = None;
-    for sample in samples {
-        let Some(metrics) = &sample.metrics else { continue };
-        // Totals begin anew with each start.
-        if let Some((earlier, then)) = before.filter(|(earlier, _)| earlier.incarnation == sample.incarnation) {
-            nanos += sample.at - earlier.at;
-            add_difference(&mut sum, then, metrics);
-        }
-        pending.push(metrics.proposals_pending);
-        let mebibytes = |bytes: u64| bytes as f64 / MIB;
-        resources.resident_mib = resources.resident_mib.max(mebibytes(metrics.resident_bytes));
-        resources.database_mib = resources.database_mib.max(mebibytes(metrics.database_bytes));
-        resources.database_in_use_mib = resources.database_in_use_mib.max(mebibytes(metrics.database_in_use_bytes));
-        resources.quota_mib = mebibytes(metrics.quota_bytes);
-        before = Some((sample, metrics));
-    }
-    if nanos == 0 {
-        return None;
-    }
-    // The median: while a fault is in force, proposals pile up.
-    pending.sort_unstable();
-    let seconds = nanos as f64 / 1e9;
-    let share = |timer: Timer| timer.sum_us as f64 / 1e6 / seconds;
-    Some(MemberResources {
-        seconds,
-        fsync_ms: mean_ms(sum.fsync),
-        fsync_share: share(sum.fsync),
-        backend_commit_ms: mean_ms(sum.backend_commit),
-        backend_commit_share: share(sum.backend_commit),
-        peer_round_trip_ms: mean_ms(sum.peer_round_trip),
-        cpu_percent: sum.cpu_us as f64 / 1e4 / seconds,
-        leader_changes: sum.leader_changes,
-        proposals_pending: pending.get(pending.len() / 2).copied().unwrap_or_default(),
-        proposals_failed: sum.proposals_failed,
-        slow_applies: sum.slow_applies,
-        ..resources
-    })
-}
-
-fn add_difference(sum: &mut MemberMetrics, then: &MemberMetrics, now: &MemberMetrics) {
-    let timer = |sum: &mut Timer, then: Timer, now: Timer| {
-        sum.count += now.count.saturating_sub(then.count);
-        sum.sum_us += now.sum_us.saturating_sub(then.sum_us);
-    };
-    timer(&mut sum.fsync, then.fsync, now.fsync);
-    timer(&mut sum.backend_commit, then.backend_commit, now.backend_commit);
-    timer(&mut sum.peer_round_trip, then.peer_round_trip, now.peer_round_trip);
-    sum.leader_changes += now.leader_changes.saturating_sub(then.leader_changes);
-    sum.proposals_failed += now.proposals_failed.saturating_sub(then.proposals_failed);
-    sum.slow_applies += now.slow_applies.saturating_sub(then.slow_applies);
-    sum.cpu_us += now.cpu_us.saturating_sub(then.cpu_us);
 }
 
 fn mean_ms(timer: Timer) -> Option<f64> {

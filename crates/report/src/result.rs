@@ -127,6 +127,11 @@ pub fn causes(finding: &Finding) -> impl Iterator<Item = &AnomalyGroup> {
     finding.anomalies.iter().filter(|group| group.consequence_of.is_none())
 }
 
+/// Every kind of anomaly that was found, with the finding that it belongs to.
+pub(super) fn groups(findings: &[Finding]) -> impl Iterator<Item = (&Finding, &AnomalyGroup)> {
+    findings.iter().flat_map(|finding| finding.anomalies.iter().map(move |group| (finding, group)))
+}
+
 /// How a run ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]

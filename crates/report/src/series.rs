@@ -1,14 +1,14 @@
 //! The load second by second: what is drawn over time, and what other programs read to draw it themselves.
 
 use hdrhistogram::Histogram;
+use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_judge::history::Nanos;
 
 use crate::latency::{Clock, Sample, histogram, percentile_ms};
 use crate::statistics::Statistics;
-
-const SECOND: Nanos = 1_000_000_000;
+use crate::windows::SECOND;
 
 /// One second of the counted load.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -56,10 +56,10 @@ pub fn seconds(statistics: &Statistics, name: impl Fn(u64) -> Option<String>) ->
             second.in_flight = sample.in_flight;
         }
     }
-    let mut due: Vec<Vec<usize>> = vec![Vec::new(); seconds.len()];
-    for (index, sample) in statistics.samples.iter().enumerate() {
+    let mut due: Vec<Vec<&Sample>> = vec![Vec::new(); seconds.len()];
+    for sample in &statistics.samples {
         if let Some(second) = place(sample.due).and_then(|place| due.get_mut(place)) {
-            second.push(index);
+            second.push(sample);
         }
         if let Some(second) = place(sample.done()).and_then(|place| seconds.get_mut(place)) {
             second.achieved += u64::from(!sample.no_response);
@@ -72,8 +72,7 @@ pub fn seconds(statistics: &Statistics, name: impl Fn(u64) -> Option<String>) ->
         }
     }
     for (second, due) in seconds.iter_mut().zip(due) {
-        let of = |clock: Clock| histogram(due.iter().filter_map(|index| statistics.samples.get(*index)), clock);
-        let (response, service) = (of(Clock::Response), of(Clock::Service));
+        let [response, service] = [Clock::Response, Clock::Service].map(|clock| histogram(due.iter().copied(), clock));
         let percentile = |histogram: &Histogram<u64>, share: f64| (!histogram.is_empty()).then(|| percentile_ms(histogram, share));
         (second.response_p50_ms, second.response_p99_ms) = (percentile(&response, 0.5), percentile(&response, 0.99));
         (second.service_p50_ms, second.service_p99_ms) = (percentile(&service, 0.5), percentile(&service, 0.99));
@@ -86,9 +85,7 @@ pub fn seconds(statistics: &Statistics, name: impl Fn(u64) -> Option<String>) ->
 
 /// When orders were sold, in order.
 pub(super) fn sales(statistics: &Statistics) -> Vec<Nanos> {
-    let mut sales: Vec<Nanos> = statistics.samples.iter().filter(|sample| sample.sold).map(Sample::done).collect();
-    sales.sort_unstable();
-    sales
+    statistics.samples.iter().filter(|sample| sample.sold).map(Sample::done).sorted_unstable().collect()
 }
 
 /// The longest time from one sale to the next that began or lasted between two moments, seconds. None when nothing was sold

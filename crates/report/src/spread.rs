@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::{Metric, Unit};
 
+use crate::latency::line_of;
 use crate::result::RunResult;
 
 /// How sure an interval is, where there are enough runs.
@@ -39,10 +40,7 @@ pub fn figures(result: &RunResult) -> BTreeMap<String, f64> {
 fn figure(metric: Metric, result: &RunResult) -> Option<f64> {
     let RunResult { load, latency, resources, .. } = result;
     match metric {
-        Metric::Latency { operation, clock, statistic } => latency
-            .iter()
-            .find(|line| line.phase == "steady" && line.operation == operation && line.clock == clock)
-            .map(|line| line.figure(statistic).ms),
+        Metric::Latency { operation, clock, statistic } => Some(line_of(latency, operation, "steady", clock)?.figure(statistic).ms),
         Metric::PurchasesPerSecond => (load.orders() > 0 && load.seconds > 0.0).then_some(load.purchases_per_second),
         Metric::OperationsPerSecond => (load.seconds > 0.0).then_some(load.operations_per_second),
         Metric::Capacity => result.capacity.as_ref()?.per_second,
@@ -82,10 +80,8 @@ impl Median {
     pub fn of(mut values: Vec<f64>) -> Option<Self> {
         values.sort_by(f64::total_cmp);
         let (low, high, confidence) = interval(&values)?;
-        let middle = values.len() / 2;
-        let upper = values.get(middle)?;
         // Of an even number, the mean of the two in the middle.
-        let lower = if values.len().is_multiple_of(2) { values.get(middle - 1)? } else { upper };
+        let (lower, upper) = (values.get((values.len() - 1) / 2)?, values.get(values.len() / 2)?);
         Some(Self { median: f64::midpoint(*lower, *upper), low, high, confidence })
     }
 }

@@ -1,7 +1,9 @@
 //! Counts of what happened, gathered from the event stream.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -19,9 +21,10 @@ use crate::numbers::{counted, milliseconds};
 use crate::outages::Outages;
 use crate::rate_search::CapacityResult;
 use crate::resources::Samples;
-use crate::windows::Timeline;
+use crate::windows::{SECOND, Timeline};
 
-const SECOND: Nanos = 1_000_000_000;
+/// How long after a fault was healed its aftermath may still keep buyers busy.
+const AFTERMATH: Nanos = 3 * SECOND;
 
 /// From this share of operations on, what delayed them is what delays the 99th percentile.
 const IN_P99_SHARE: f64 = 0.01;
@@ -192,10 +195,8 @@ impl StartLateness {
         late_us.sort_unstable();
         let last = late_us.len().checked_sub(1)?;
         let at = |share: f64| late_us.get((share * last as f64).ceil() as usize).map_or(0.0, |microseconds| f64::from(*microseconds) / 1e3);
-        let cause = match waited_for_buyer as f64 >= IN_P99_SHARE * late_us.len() as f64 {
-            true => LatenessCause::BuyersBusy,
-            false => LatenessCause::OwnClient,
-        };
+        let is_in_p99 = waited_for_buyer as f64 >= IN_P99_SHARE * late_us.len() as f64;
+        let cause = if is_in_p99 { LatenessCause::BuyersBusy } else { LatenessCause::OwnClient };
         Some(Self { p50_ms: at(0.5), p99_ms: at(0.99), max_ms: at(1.0), waited_for_buyer, cause })
     }
 
@@ -211,7 +212,6 @@ impl StartLateness {
 }
 
 /// A leader that a member named.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Leader {
     /// When it was first named.
     pub at: Nanos,
@@ -222,7 +222,7 @@ pub struct Leader {
 }
 
 /// How many operations ended, and how many of them failed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Default)]
 pub struct Ended {
     /// With any outcome.
     pub all: u64,
@@ -375,8 +375,7 @@ impl Statistics {
     fn achieved(&mut self, due: Nanos, done: Nanos, failure: Option<Failure>, sold: bool) {
         self.outcomes.achieved += 1;
         self.unknown_operations += u64::from(failure.is_some_and(Failure::is_unknown));
-        let from = self.timeline.began(Phase::Steady).unwrap_or(0);
-        let [due_in, ended_in] = [due, done].map(|at| at.saturating_sub(from) / SECOND);
+        let [due_in, ended_in] = [due, done].map(|at| at.saturating_sub(self.timeline.origin()) / SECOND);
         let ended = self.ended_between.entry((due_in, ended_in)).or_default();
         ended.all += 1;
         ended.failed += u64::from(failure.is_some());
@@ -395,12 +394,11 @@ impl Statistics {
     }
 
     /// Operations during which no fault was in force or had just been healed.
-    pub fn undisturbed(&self, aftermath: Nanos) -> Ended {
-        let from = self.timeline.began(Phase::Steady).unwrap_or(0);
-        let began = |second: u64| from.saturating_add(second.saturating_mul(SECOND));
+    pub fn undisturbed(&self) -> Ended {
+        let began = |second: u64| self.timeline.origin().saturating_add(second.saturating_mul(SECOND));
         let mut undisturbed = Ended::default();
         for ((due_in, ended_in), ended) in &self.ended_between {
-            if !self.timeline.disturbed(began(*due_in), began(ended_in + 1), aftermath) {
+            if !self.timeline.disturbed(began(*due_in), began(ended_in + 1), AFTERMATH) {
                 undisturbed.all += ended.all;
                 undisturbed.failed += ended.failed;
             }
@@ -415,15 +413,13 @@ impl Statistics {
 
     /// The load as a whole.
     pub fn load(&self) -> LoadResult {
-        let seconds = self.timeline.load().map_or(0.0, |load| (load.until - load.from) as f64 / 1e9);
+        let seconds = self.timeline.load().map_or(0.0, |load| load.seconds());
         let rate = |count: u64| if seconds > 0.0 { count as f64 / seconds } else { 0.0 };
         let failed = self.ended_between.values().map(|ended| ended.failed).sum::<u64>();
-        let mut rejected_by: Vec<RejectedOrders> =
-            self.rejected_by.iter().map(|(cause, orders)| RejectedOrders { cause: *cause, orders: *orders }).collect();
-        rejected_by.sort_by_key(|rejected| std::cmp::Reverse(rejected.orders));
+        let rejected_by = self.rejected_by.iter().map(|(cause, orders)| RejectedOrders { cause: *cause, orders: *orders });
         LoadResult {
-            rejected_by,
-            began_seconds: self.timeline.load().map_or(0.0, |load| load.from as f64 / 1e9),
+            rejected_by: rejected_by.sorted_by_key(|rejected| Reverse(rejected.orders)).collect(),
+            began_seconds: self.timeline.origin() as f64 / 1e9,
             offered: self.load.iter().map(|sample| sample.offered).sum(),
             shed: self.load.iter().map(|sample| sample.shed).sum(),
             purchases_per_second: rate(self.outcomes.sold - self.ended_late.1),
@@ -456,19 +452,15 @@ impl Statistics {
     /// Operations in flight at the middle moment: of the seconds' ends, as many had fewer as had more. A fault that holds
     /// everything up for a while hardly moves it.
     pub fn in_flight_median(&self) -> Option<u32> {
-        let mut in_flight: Vec<u32> = self.load.iter().map(|sample| sample.in_flight).collect();
         // The last sample is from when everything has come to rest.
-        in_flight.pop();
-        in_flight.sort_unstable();
-        in_flight.get(in_flight.len() / 2).copied()
+        let (_, samples) = self.load.split_last()?;
+        samples.iter().map(|sample| sample.in_flight).sorted_unstable().nth(samples.len() / 2)
     }
 
     /// Operations offered and shed while no fault was in force or had just been healed.
-    pub fn undisturbed_offer(&self, aftermath: Nanos) -> (u64, u64) {
-        // Before the steady phase there are no samples, so 0 excludes nothing.
-        let from = self.timeline.began(Phase::Steady).unwrap_or(0);
-        let since = std::iter::once(from).chain(self.load.iter().map(|sample| sample.at));
-        let undisturbed = self.load.iter().zip(since).filter(|(sample, from)| !self.timeline.disturbed(*from, sample.at, aftermath));
+    pub fn undisturbed_offer(&self) -> (u64, u64) {
+        let since = std::iter::once(self.timeline.origin()).chain(self.load.iter().map(|sample| sample.at));
+        let undisturbed = self.load.iter().zip(since).filter(|(sample, from)| !self.timeline.disturbed(*from, sample.at, AFTERMATH));
         undisturbed.fold((0, 0), |(offered, shed), (sample, _)| (offered + sample.offered, shed + sample.shed))
     }
 }

@@ -2,19 +2,19 @@
 
 use std::path::Path;
 
+use itertools::Itertools as _;
 use ticketcd_base::printable;
 use ticketcd_base::terminal::{Screen, TITLE};
 use ticketcd_judge::model::Cents;
 
 use crate::bottleneck::LimitKind;
-use crate::facts::{StaleReads, evidence, explanation, explanations, group_title, load, stale_reads, verdict, whole_run};
+use crate::facts::{evidence, explanation, explanations, group_title, load, stale_reads, verdict, whole_run};
 use crate::latency::{Clock, LatencyFigure, LatencyLine, Statistic, Timed};
-use crate::numbers::{count, counted};
+use crate::numbers::{count, counted, whole};
 use crate::result::{RunResult, RunVerdict};
 use crate::table::Table;
-use crate::waivers;
 use crate::windows::FaultResult;
-use crate::{synthetic, upgrade};
+use crate::{synthetic, upgrade, waivers};
 
 /// Faults listed one by one; a crash loop has many more.
 const FAULTS_MAX: usize = 12;
@@ -56,10 +56,7 @@ pub fn story(result: &RunResult, check: Option<&str>, screen: Screen) -> String 
         summary.upgrade();
         summary.faults();
     }
-    if let Some(StaleReads { number, of, remark }) = stale_reads(&result.checks) {
-        let sentence = format!("{} of {} were stale. {remark}", count(number), counted(of, "read"));
-        summary.text.push_str(&format!("\n{}", screen.wrapped("  ", &sentence)));
-    }
+    summary.text.extend(stale_reads(&result.checks).map(|sentence| format!("\n{}", screen.wrapped("  ", &sentence))));
     summary.text
 }
 
@@ -87,9 +84,13 @@ struct Summary<'run> {
 }
 
 impl Summary<'_> {
+    fn line(&mut self, lead: &str, text: &str) {
+        self.text.push_str(&self.screen.wrapped(lead, text));
+    }
+
     /// A label with text behind it; without a label the text stands below that of the label before.
     fn label(&mut self, label: &str, text: &str) {
-        self.text.push_str(&self.screen.wrapped(&format!("  {label:<10}"), text));
+        self.line(&format!("  {label:<10}"), text);
     }
 
     fn load(&mut self) {
@@ -115,10 +116,7 @@ impl Summary<'_> {
     /// What was run, and how it ended.
     fn run(&mut self) {
         let result = self.result;
-        let members = match result.members.len() as u64 {
-            0 => "no member".to_owned(),
-            number => counted(number, "member"),
-        };
+        let members = if result.members.is_empty() { "no member".to_owned() } else { counted(result.members.len() as u64, "member") };
         let etcd = format!("etcd {}", result.etcd_version);
         let what = [result.scenario.clone(), result.strategy.clone(), etcd, members, format!("seed {}", result.seed)];
         self.text.push_str(&format!("{}\n", self.screen.wrapped_parts("", &what, " · ")));
@@ -138,7 +136,7 @@ impl Summary<'_> {
         let lead = format!("  {} ", self.screen.paint(result.verdict.tone().style, &word));
         for (index, sentence) in verdict(result).iter().enumerate() {
             match index {
-                0 => self.text.push_str(&self.screen.wrapped(&lead, sentence)),
+                0 => self.line(&lead, sentence),
                 _ => self.label("", sentence),
             }
         }
@@ -157,7 +155,7 @@ impl Summary<'_> {
         let Some(capacity) = &self.result.capacity else { return };
         self.title("Capacity", &capacity.sentence());
         if capacity.limited_by.by != LimitKind::NotKnown {
-            self.text.push_str(&self.screen.wrapped("            limited there by ", &capacity.limited_by.sentence));
+            self.line("            limited there by ", &capacity.limited_by.sentence);
         }
         self.table(&capacity.table());
     }
@@ -172,7 +170,7 @@ impl Summary<'_> {
         self.table(&upgrade::table(steps));
         for (number, step) in (1..).zip(steps) {
             if let Some(trouble) = &step.trouble {
-                self.text.push_str(&self.screen.wrapped(&format!("    step {number}: "), trouble));
+                self.line(&format!("    step {number}: "), trouble);
             }
         }
     }
@@ -192,11 +190,11 @@ impl Summary<'_> {
                 (Some(start), None) => format!("{:>6.1} – ?", began + start),
                 _ => "   not injected".to_owned(),
             };
-            self.text.push_str(&self.screen.wrapped(&format!("    {number:>2}  {span:<15} "), &what_happened(fault)));
+            self.line(&format!("    {number:>2}  {span:<15} "), &what_happened(fault));
             // What was not injected has its reason in the line above.
             let trouble = fault.trouble.iter().filter(|_| fault.start_seconds.is_some());
             for effect in fault.effects.iter().chain(trouble) {
-                self.text.push_str(&self.screen.wrapped("                        → ", effect));
+                self.line("                        → ", effect);
             }
         }
         if faults.len() > FAULTS_MAX {
@@ -224,28 +222,24 @@ impl Summary<'_> {
         let says_more = |line: &LatencyLine| line.operation != Timed::SoldPurchase || result.load.sold < result.load.orders();
         let shown = |line: &&LatencyLine| (line.phase == "steady" && says_more(line)) || (few && line.operation == main);
         let mut is_any_uncertain = false;
-        let mut above: Option<&LatencyLine> = None;
-        for line in lines.into_iter().filter(shown) {
-            // The window before a fault can be the window after the previous one.
-            let is_same =
-                |above: &LatencyLine| above.phase.starts_with("after") && above.count == line.count && above.max_ms == line.max_ms;
-            if line.phase.starts_with("before") && above.is_some_and(is_same) {
-                continue;
-            }
-            above = Some(line);
+        // The window before a fault can be the window after the previous one.
+        let is_repeated = |above: &&LatencyLine, line: &&LatencyLine| {
+            above.phase.starts_with("after") && line.phase.starts_with("before") && above.count == line.count && above.max_ms == line.max_ms
+        };
+        for line in lines.into_iter().filter(shown).dedup_by(is_repeated) {
             let figures = [Statistic::P50, Statistic::P95, Statistic::P99, Statistic::P999, Statistic::Max];
             let figures = figures.map(|statistic| line.figure(statistic));
             is_any_uncertain |= figures.iter().any(|figure| figure.is_uncertain);
             let per_second = if is_shop { line.sold_per_second } else { line.per_second };
             // Each write is delivered once by each member: a rate says nothing new.
             let is_delivery = matches!(line.operation, Timed::Delivery(_));
-            let per_second = if is_delivery { String::new() } else { count(per_second.round().max(0.0) as u64) };
+            let per_second = if is_delivery { String::new() } else { whole(per_second) };
             let names = [operation_title(line.operation), line.phase.clone(), count(line.count)];
             table.row("", String::new(), names.into_iter().chain(figures.map(LatencyFigure::in_table)).chain([per_second]));
         }
         self.table(&table);
         if is_any_uncertain {
-            self.text.push_str(&self.screen.wrapped("    ", &LatencyFigure::legend()));
+            self.line("    ", &LatencyFigure::legend());
         }
     }
 
@@ -255,7 +249,7 @@ impl Summary<'_> {
         }
         for objective in &self.result.objectives {
             let lead = format!("    {} ", objective.outcome.shown().on(self.screen));
-            self.text.push_str(&self.screen.wrapped(&lead, &objective.sentence));
+            self.line(&lead, &objective.sentence);
         }
     }
 
@@ -266,7 +260,7 @@ impl Summary<'_> {
             let lead = format!("    {outcome} {:<13} ", finding.name.replace('_', " "));
             self.text.push_str(&self.screen.wrapped_parts(&lead, &evidence(finding), " · "));
             if let Some(reason) = &finding.reason {
-                self.text.push_str(&self.screen.wrapped("                            ", reason));
+                self.line("                            ", reason);
             }
         }
     }
@@ -288,7 +282,7 @@ impl Summary<'_> {
             self.title("Notes", "");
         }
         for note in &self.result.notes {
-            self.text.push_str(&self.screen.wrapped("    ", note));
+            self.line("    ", note);
         }
     }
 }

@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use rustc_hash::{FxHashMap, FxHashSet};
+use itertools::Itertools as _;
+use rustc_hash::FxHashMap;
 use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup, Finding};
-use ticketcd_judge::history::annotation::Purpose;
-use ticketcd_judge::history::audit::AuditStage;
+use ticketcd_judge::history::audit::{AuditPage, AuditStage};
 use ticketcd_judge::history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_judge::history::event::Event;
 use ticketcd_judge::history::read_ahead::ReadAhead;
@@ -17,7 +17,7 @@ use ticketcd_judge::history::run_dir::RunDir;
 use ticketcd_judge::history::watch::{WatchBatch, WatchBody, WatchEvent, WatchOpened, WatchRole};
 use ticketcd_judge::history::{Blob, MemberIndex, Nanos, OrderId, OrderKey, Revision};
 
-use crate::result::causes;
+use crate::result::groups;
 
 /// Anomalies that get a diagram, at most: the first of each kind.
 const ANOMALIES_MAX: usize = 8;
@@ -52,30 +52,29 @@ pub enum CallKind {
     Lease,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 pub enum CallEnd {
-    /// It was answered: the revision that its header names.
+    /// It is known to have written this revision.
+    Wrote(Revision),
+    /// It was answered otherwise: the revision that its header names.
     Answered(Revision),
     Refused,
     Unknown,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 pub struct CallFact {
     /// Who made it, and its number.
     pub id: CallId,
     /// The member that it was sent to.
     pub member: MemberIndex,
-    pub purpose: Purpose,
-    /// The orders that it would carry out.
-    pub orders: Vec<OrderKey>,
+    /// The first order that it would carry out.
+    order: Option<OrderKey>,
     pub kind: CallKind,
     pub sent: Nanos,
     /// When it ended, if it did.
     pub done: Option<Nanos>,
     pub end: CallEnd,
-    /// Whether it is known to have written.
-    pub wrote: bool,
 }
 
 /// A key as one revision leaves it: none when it is deleted.
@@ -90,16 +89,8 @@ pub enum Source {
     Audit(AuditStage),
 }
 
-/// The versions of one key that members have.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct KeyVersions {
-    pub key: String,
-    /// Each version once, at least two.
-    pub versions: Vec<Version>,
-}
-
 /// A version of a key.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub struct Version {
     /// The key-value; none when it is deleted, or not there.
     pub kv: Change,
@@ -107,25 +98,20 @@ pub struct Version {
 }
 
 /// What a watch received around a revision.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub struct WatchDeliveries {
-    /// The number of the watch.
-    pub subscription: u32,
-    /// The revision it starts from; 0 for "now".
-    pub start: Revision,
+    pub opened: WatchOpened,
     /// The revision of the anomaly.
     pub around: Revision,
     /// The last revision that it received; 0 if it received none. What was committed later may have come after its end.
     pub received_until: Revision,
-    /// The changes in its range, in order.
-    pub facts: Vec<DeliveryFact>,
+    /// The changes in its range, by revision and key.
+    pub changes: BTreeMap<(Revision, String), DeliveryFact>,
 }
 
 /// A change of a key, committed or delivered.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug, Default)]
 pub struct DeliveryFact {
-    pub revision: Revision,
-    pub key: String,
     /// What was committed by the collectors; none when they show nothing.
     pub committed: Option<Change>,
     /// What the watch received, and when.
@@ -133,15 +119,20 @@ pub struct DeliveryFact {
 }
 
 /// What is around one anomaly.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug, Default)]
 pub struct Surroundings {
     /// The check that found it.
     pub check: String,
     pub kind: String,
+    anomaly: Anomaly,
+    /// Those of its orders that are followed.
+    orders: Vec<OrderKey>,
     /// The calls, in the order in which they were sent.
     pub calls: Vec<CallFact>,
     /// The versions of its keys, where members have different ones.
-    pub versions: Vec<KeyVersions>,
+    pub versions: BTreeMap<String, Vec<Version>>,
+    /// The audits that were read.
+    audited: Vec<(MemberIndex, Source)>,
     /// What the watch received that it is about.
     pub deliveries: Option<WatchDeliveries>,
 }
@@ -153,7 +144,64 @@ pub struct Lane<'calls> {
     pub calls: Vec<&'calls CallFact>,
 }
 
+/// What is around what was found in a run. The record is read once more, because what to look for is known only afterwards; not
+/// at all where nothing was found.
+///
+/// # Errors
+/// When the history cannot be read.
+pub fn gather(directory: &Path, findings: &[Finding]) -> Result<Vec<Surroundings>, HistoryError> {
+    // The first anomaly of each kind that counts in its own right.
+    let causes = groups(findings).filter(|(_, group)| group.consequence_of.is_none());
+    let mut all: Vec<Surroundings> = causes.filter_map(|(finding, group)| Surroundings::new(finding, group)).take(ANOMALIES_MAX).collect();
+    if all.is_empty() {
+        return Ok(all);
+    }
+    if all.iter().any(|around| around.anomaly.watch.is_some()) {
+        // A watch may receive changes that were committed before it was opened.
+        replay(directory, &mut |event| all.iter_mut().for_each(|around| around.find_watch(event)))?;
+    }
+    let mut last_calls: FxHashMap<u32, CallFact> = FxHashMap::default();
+    let mut collectors: FxHashMap<u32, MemberIndex> = FxHashMap::default();
+    replay(directory, &mut |event| match event {
+        Event::Invoke(invoke) => {
+            let call = CallFact::of(invoke);
+            let previous = last_calls.insert(invoke.id.worker, call);
+            all.iter_mut().filter(|around| around.concerns(invoke)).for_each(|around| around.add_call(call, previous));
+        }
+        Event::Return(returned) => {
+            let calls = all.iter_mut().flat_map(|around| &mut around.calls).chain(last_calls.get_mut(&returned.id.worker));
+            calls.filter(|call| call.id == returned.id).for_each(|call| call.finish(returned));
+        }
+        Event::WatchOpened(opened) if opened.role == WatchRole::Collector => {
+            collectors.insert(opened.subscription, opened.member);
+        }
+        Event::WatchBatch(batch) => all.iter_mut().for_each(|around| around.received(batch, collectors.get(&batch.subscription).copied())),
+        Event::AuditPage(page) => all.iter_mut().for_each(|around| around.audit(page)),
+        _ => {}
+    })?;
+    all.iter_mut().for_each(Surroundings::finish);
+    Ok(all)
+}
+
+fn replay(directory: &Path, observe: &mut dyn FnMut(&Event)) -> Result<(), HistoryError> {
+    for events in ReadAhead::new(HistoryReader::open(&RunDir::new(directory).history())?) {
+        events?.iter().for_each(&mut *observe);
+    }
+    Ok(())
+}
+
 impl Surroundings {
+    /// None when the anomaly names neither orders nor a watch nor keys at a moment.
+    fn new(finding: &Finding, group: &AnomalyGroup) -> Option<Self> {
+        let anomaly = group.first.clone();
+        // The last ones are those that show it.
+        let orders = anomaly.orders.iter().rev().filter_map(|order| order.parse::<OrderId>().ok());
+        let orders: Vec<OrderKey> = orders.take(ORDERS_MAX).map(|order| order.key).collect();
+        let has_place = anomaly.at_seconds.is_some() && !anomaly.keys.is_empty();
+        let can_be_found = has_place || !orders.is_empty() || anomaly.watch.is_some();
+        can_be_found.then(|| Self { check: finding.name.clone(), kind: group.kind.clone(), anomaly, orders, ..Self::default() })
+    }
+
     /// From when to when the calls lasted.
     pub fn span(&self) -> (Nanos, Nanos) {
         let from = self.calls.iter().map(|call| call.sent).min().unwrap_or(0);
@@ -161,187 +209,68 @@ impl Surroundings {
     }
 
     /// The calls by client, the first client first.
-    pub fn lanes(&self) -> Vec<Lane<'_>> {
-        let mut workers: Vec<u32> = Vec::new();
-        for call in &self.calls {
-            if !workers.contains(&call.id.worker) {
-                workers.push(call.id.worker);
-            }
-        }
-        let lane = |worker: u32| {
+    pub fn lanes(&self) -> impl Iterator<Item = Lane<'_>> {
+        self.calls.iter().map(|call| call.id.worker).unique().map(|worker| {
             let calls: Vec<&CallFact> = self.calls.iter().filter(|call| call.id.worker == worker).collect();
-            let name = match calls.iter().find_map(|call| call.orders.first()) {
+            let name = match calls.iter().find_map(|call| call.order) {
                 Some(order) => format!("buyer {}, order {}", order.buyer, order.sequence),
                 None => format!("client {worker}"),
             };
             Lane { name, calls }
-        };
-        workers.into_iter().map(lane).collect()
-    }
-}
-
-/// What is around what was found in a run. The record is read once more, because what to look for is known only afterwards; not
-/// at all where nothing was found.
-///
-/// # Errors
-/// When the history cannot be read.
-pub fn gather(directory: &Path, findings: &[Finding]) -> Result<Vec<Surroundings>, HistoryError> {
-    let Some(mut gatherer) = Gatherer::new(findings) else { return Ok(Vec::new()) };
-    let history = RunDir::new(directory).history();
-    if gatherer.targets.iter().any(|target| target.watch.is_some()) {
-        // A watch may receive changes that were committed before it was opened.
-        for events in ReadAhead::new(HistoryReader::open(&history)?).by_ref() {
-            events?.iter().for_each(|event| gatherer.open(event));
-        }
-    }
-    for events in ReadAhead::new(HistoryReader::open(&history)?).by_ref() {
-        events?.iter().for_each(|event| gatherer.observe(event));
-    }
-    Ok(gatherer.finish())
-}
-
-/// Gathers the calls around anomalies from the events of a record.
-struct Gatherer<'run> {
-    targets: Vec<Target<'run>>,
-    /// The last call of each worker.
-    last: FxHashMap<u32, CallFact>,
-    /// The member of each collector.
-    collectors: FxHashMap<u32, MemberIndex>,
-}
-
-/// An anomaly, and what is gathered for it.
-struct Target<'run> {
-    finding: &'run Finding,
-    group: &'run AnomalyGroup,
-    orders: FxHashSet<OrderKey>,
-    calls: Vec<CallFact>,
-    /// By key.
-    versions: BTreeMap<String, Vec<Version>>,
-    /// The audits that were read.
-    audited: Vec<(MemberIndex, AuditStage)>,
-    watch: Option<TargetWatch>,
-}
-
-/// The watch that an anomaly is about.
-#[derive(Default)]
-struct TargetWatch {
-    subscription: u32,
-    /// Once it is known.
-    opened: Option<WatchOpened>,
-    received_until: Revision,
-    changes: BTreeMap<(Revision, String), DeliveryFact>,
-}
-
-impl<'run> Gatherer<'run> {
-    /// For the first anomaly of each kind that counts in its own right. None when there is nothing to gather.
-    fn new(findings: &'run [Finding]) -> Option<Self> {
-        let roots = findings.iter().flat_map(|finding| causes(finding).map(move |group| (finding, group)));
-        let targets: Vec<Target<'run>> = roots.filter_map(|(finding, group)| Target::new(finding, group)).take(ANOMALIES_MAX).collect();
-        (!targets.is_empty()).then(|| Self { targets, last: FxHashMap::default(), collectors: FxHashMap::default() })
+        })
     }
 
-    /// Takes in how a watch was opened.
-    fn open(&mut self, event: &Event) {
-        let Event::WatchOpened(opened) = event else { return };
-        let watches = self.targets.iter_mut().filter_map(|target| target.watch.as_mut());
-        for watch in watches.filter(|watch| watch.subscription == opened.subscription) {
-            watch.opened = Some(opened.clone());
+    /// Takes in how the watch of the anomaly was opened.
+    fn find_watch(&mut self, event: &Event) {
+        let (Event::WatchOpened(opened), Some(around)) = (event, self.anomaly.revision) else { return };
+        if self.anomaly.watch == Some(opened.subscription) {
+            self.deliveries = Some(WatchDeliveries { opened: opened.clone(), around, received_until: 0, changes: BTreeMap::new() });
         }
     }
 
-    /// Takes in an event.
-    fn observe(&mut self, event: &Event) {
-        match event {
-            Event::Invoke(invoke) => self.sent(invoke),
-            Event::Return(returned) => self.ended(returned),
-            Event::WatchOpened(opened) if opened.role == WatchRole::Collector => {
-                self.collectors.insert(opened.subscription, opened.member);
-            }
-            Event::WatchBatch(batch) => {
-                let collector = self.collectors.get(&batch.subscription).copied();
-                self.targets.iter_mut().for_each(|target| target.received(batch, collector));
-            }
-            Event::AuditPage(page) => {
-                for target in self.targets.iter_mut().filter(|target| !target.audited.contains(&(page.member, page.stage))) {
-                    target.audited.push((page.member, page.stage));
-                }
-                for kv in &page.kvs {
-                    for target in self.targets.iter_mut().filter(|target| target.compares(&kv.key)) {
-                        target.has(&kv.key, Some(kv), page.member, Source::Audit(page.stage));
-                    }
-                }
-            }
-            _ => {}
-        }
+    /// How far a moment is from that of the anomaly.
+    fn distance(&self, at: Nanos) -> Nanos {
+        at.abs_diff((self.anomaly.at_seconds.unwrap_or_default() * 1e9) as Nanos)
     }
 
-    fn sent(&mut self, invoke: &Invoke) {
-        let fact = CallFact::of(invoke);
+    fn concerns(&self, invoke: &Invoke) -> bool {
+        if self.orders.is_empty() {
+            return self.distance(invoke.sent) <= NEAR && names_any(&invoke.request, &self.anomaly.keys);
+        }
+        invoke.orders.iter().any(|order| self.orders.contains(order))
+    }
+
+    /// Adds a call, given the previous one of its worker. Where calls are near a moment, the nearest are kept.
+    fn add_call(&mut self, call: CallFact, previous: Option<CallFact>) {
+        if self.orders.is_empty() && self.calls.len() >= CALLS_MAX {
+            let farthest = self.calls.iter().position_max_by_key(|known| self.distance(known.sent));
+            if let Some(index) = farthest.filter(|index| self.distance(self.calls[*index].sent) > self.distance(call.sent)) {
+                self.calls.remove(index);
+            }
+        }
         // What a write was computed from is the read that came right before it.
-        let read = self.last.get(&invoke.id.worker).filter(|last| last.kind == CallKind::Read && fact.kind == CallKind::Write);
-        for target in self.targets.iter_mut().filter(|target| target.concerns(invoke)) {
-            target.make_room(invoke.sent);
-            let calls = &mut target.calls;
-            for call in read.into_iter().chain([&fact]) {
-                if calls.len() < CALLS_MAX && calls.iter().all(|known| known.id != call.id) {
-                    calls.push(call.clone());
-                }
+        let read = previous.filter(|previous| previous.kind == CallKind::Read && call.kind == CallKind::Write);
+        for call in read.into_iter().chain([call]) {
+            if self.calls.len() < CALLS_MAX && self.calls.iter().all(|known| known.id != call.id) {
+                self.calls.push(call);
             }
         }
-        self.last.insert(invoke.id.worker, fact);
     }
 
-    fn ended(&mut self, returned: &Return) {
-        let (end, wrote) = match &returned.outcome {
-            CallOutcome::Ok(answer) => (CallEnd::Answered(answer.revision), answer.wrote()),
-            CallOutcome::Refused { .. } => (CallEnd::Refused, false),
-            CallOutcome::Unknown { .. } => (CallEnd::Unknown, false),
-        };
-        let gathered = self.targets.iter_mut().flat_map(|target| &mut target.calls);
-        let last = self.last.get_mut(&returned.id.worker);
-        for call in gathered.chain(last).filter(|call| call.id == returned.id) {
-            (call.done, call.end, call.wrote) = (Some(returned.done), end, wrote);
+    fn audit(&mut self, page: &AuditPage) {
+        let source = Source::Audit(page.stage);
+        if !self.audited.contains(&(page.member, source)) {
+            self.audited.push((page.member, source));
         }
+        page.kvs.iter().for_each(|kv| self.has(&kv.key, Some(kv), page.member, source));
     }
 
-    /// What was gathered; an anomaly around which there is nothing is left out.
-    fn finish(self) -> Vec<Surroundings> {
-        let mut all: Vec<Surroundings> = self.targets.into_iter().map(Target::finish).collect();
-        all.retain(|around| !around.calls.is_empty() || !around.versions.is_empty() || around.deliveries.is_some());
-        all
-    }
-}
-
-impl<'run> Target<'run> {
-    /// None when the anomaly names neither orders nor a watch nor keys at a moment.
-    fn new(finding: &'run Finding, group: &'run AnomalyGroup) -> Option<Self> {
-        let anomaly = &group.first;
-        // The last ones are those that show it.
-        let orders = anomaly.orders.iter().rev().filter_map(|order| order.parse::<OrderId>().ok());
-        let orders: FxHashSet<OrderKey> = orders.take(ORDERS_MAX).map(|order| order.key).collect();
-        let watch = anomaly.watch.map(|subscription| TargetWatch { subscription, ..TargetWatch::default() });
-        let has_place = anomaly.at_seconds.is_some() && !anomaly.keys.is_empty();
-        let (calls, versions, audited) = (Vec::new(), BTreeMap::new(), Vec::new());
-        (has_place || !orders.is_empty() || watch.is_some()).then(|| Self { finding, group, orders, calls, versions, audited, watch })
-    }
-
-    fn anomaly(&self) -> &'run Anomaly {
-        &self.group.first
-    }
-
-    fn at(&self) -> Nanos {
-        (self.anomaly().at_seconds.unwrap_or_default() * 1e9) as Nanos
-    }
-
-    /// Whether the versions of this key are compared: the anomaly is about what members have.
-    fn compares(&self, key: &Blob) -> bool {
-        let Anomaly { members, keys, .. } = self.anomaly();
-        let is_about_members = !members.is_empty() && self.watch.is_none() && self.orders.is_empty();
-        is_about_members && keys.iter().take(KEYS_MAX).any(|wanted| key.as_bytes() == wanted.as_bytes())
-    }
-
-    /// A member has this version of a key.
+    /// A member has this version of a key. It is kept where the anomaly is about what members have of that key.
     fn has(&mut self, key: &Blob, kv: Option<&KeyValue>, member: MemberIndex, source: Source) {
+        let is_about_members = !self.anomaly.members.is_empty() && self.anomaly.watch.is_none() && self.orders.is_empty();
+        if !is_about_members || !self.anomaly.keys.iter().take(KEYS_MAX).any(|wanted| key.as_bytes() == wanted.as_bytes()) {
+            return;
+        }
         let versions = self.versions.entry(key.to_text()).or_default();
         match versions.iter_mut().find(|version| version.kv.as_ref() == kv) {
             Some(version) if version.held_by.contains(&(member, source)) => {}
@@ -353,19 +282,15 @@ impl<'run> Target<'run> {
     /// A message of a watch. It is of a collector when it has this member.
     fn received(&mut self, batch: &WatchBatch, collector: Option<MemberIndex>) {
         let WatchBody::Events(events) = &batch.body else { return };
-        if let Some(member) = collector {
-            let of_revision = events.iter().filter(|event| Some(event.kv.mod_revision) == self.anomaly().revision);
-            for event in of_revision.collect::<Vec<_>>() {
-                if self.compares(&event.kv.key) {
-                    self.has(&event.kv.key, (!event.deleted).then_some(&event.kv), member, Source::Delivery);
-                }
+        for event in events {
+            if let Some(member) = collector.filter(|_| Some(event.kv.mod_revision) == self.anomaly.revision) {
+                self.has(&event.kv.key, (!event.deleted).then_some(&event.kv), member, Source::Delivery);
             }
-        }
-        let revision = self.anomaly().revision;
-        let (Some(watch), Some(revision)) = (&mut self.watch, revision) else { return };
-        let is_own = watch.subscription == batch.subscription;
-        if is_own || collector.is_some() {
-            events.iter().for_each(|event| watch.saw(event, is_own.then_some(batch.at), revision));
+            match &mut self.deliveries {
+                Some(watch) if watch.opened.subscription == batch.subscription => watch.saw(event, Some(batch.at)),
+                Some(watch) if collector.is_some() && is_watched(&watch.opened, event) => watch.saw(event, None),
+                _ => {}
+            }
         }
     }
 
@@ -382,65 +307,28 @@ impl<'run> Target<'run> {
         if delivered.len() > 1 {
             return delivered;
         }
-        let lacks = |(member, stage): &&(MemberIndex, AuditStage)| {
-            versions.iter().all(|version| !version.held_by.contains(&(*member, Source::Audit(*stage))))
-        };
-        let lacking: Vec<_> = self.audited.iter().filter(lacks).map(|(member, stage)| (*member, Source::Audit(*stage))).collect();
-        if !lacking.is_empty() {
-            versions.push(Version { kv: None, held_by: lacking });
-        }
+        let lacking = self.audited.iter().filter(|audit| versions.iter().all(|version| !version.held_by.contains(audit)));
+        versions.push(Version { kv: None, held_by: lacking.copied().collect() });
         let stages = [AuditStage::Healed, AuditStage::Restarted];
         let differs = stages.iter().any(|stage| of(&versions, &|source| source == Source::Audit(*stage)).len() > 1);
-        if differs || self.anomaly().members.len() == 1 { of(&versions, &|source| source != Source::Delivery) } else { Vec::new() }
+        if differs || self.anomaly.members.len() == 1 { of(&versions, &|source| source != Source::Delivery) } else { Vec::new() }
     }
 
-    fn finish(mut self) -> Surroundings {
-        let versions = std::mem::take(&mut self.versions);
-        let versions: Vec<KeyVersions> = versions
-            .into_iter()
-            .map(|(key, versions)| KeyVersions { key, versions: self.differing(versions) })
-            .filter(|key| key.versions.len() > 1)
-            .collect();
-        let mut calls = self.calls;
-        calls.sort_by_key(|call| (call.sent, call.id));
-        let deliveries = self.watch.zip(self.group.first.revision).and_then(|(watch, revision)| watch.finish(revision));
-        Surroundings { check: self.finding.name.clone(), kind: self.group.kind.clone(), calls, versions, deliveries }
-    }
-
-    /// Where calls are near a moment, the nearest are kept.
-    fn make_room(&mut self, sent: Nanos) {
-        let (at, calls) = (self.at(), &mut self.calls);
-        if !self.orders.is_empty() || calls.len() < CALLS_MAX {
-            return;
-        }
-        let farthest = calls.iter().enumerate().max_by_key(|(_, call)| call.sent.abs_diff(at)).map(|(index, call)| (index, call.sent));
-        if let Some((index, _)) = farthest.filter(|(_, other)| other.abs_diff(at) > sent.abs_diff(at)) {
-            calls.remove(index);
-        }
-    }
-
-    fn concerns(&self, invoke: &Invoke) -> bool {
-        if self.orders.is_empty() {
-            return invoke.sent.abs_diff(self.at()) <= NEAR && names_any(&invoke.request, &self.anomaly().keys);
-        }
-        invoke.orders.iter().any(|order| self.orders.contains(order))
+    fn finish(&mut self) {
+        self.calls.sort_by_key(|call| (call.sent, call.id));
+        self.versions = std::mem::take(&mut self.versions).into_iter().map(|(key, versions)| (key, self.differing(versions))).collect();
+        self.versions.retain(|_, versions| versions.len() > 1);
+        self.deliveries.take_if(|watch| watch.changes.is_empty());
     }
 }
 
-impl TargetWatch {
+impl WatchDeliveries {
     /// A collector delivered a change, or the watch itself received it at a moment.
-    fn saw(&mut self, event: &WatchEvent, received: Option<Nanos>, around: Revision) {
-        let Some(opened) = &self.opened else { return };
-        let is_left_out = if event.deleted { opened.options.no_delete } else { opened.options.no_put };
-        if received.is_none() && (is_left_out || !is_within(opened, &event.kv.key)) {
-            return;
-        }
-        let (revision, key) = (event.kv.mod_revision, event.kv.key.to_text());
+    fn saw(&mut self, event: &WatchEvent, received: Option<Nanos>) {
         if received.is_some() {
-            self.received_until = self.received_until.max(revision);
+            self.received_until = self.received_until.max(event.kv.mod_revision);
         }
-        let new = || DeliveryFact { revision, key: key.clone(), committed: None, delivered: Vec::new() };
-        let fact = self.changes.entry((revision, key.clone())).or_insert_with(new);
+        let fact = self.changes.entry((event.kv.mod_revision, event.kv.key.to_text())).or_default();
         let change = (!event.deleted).then(|| event.kv.clone());
         match received {
             Some(at) if fact.delivered.len() < DELIVERIES_MAX => fact.delivered.push((at, change)),
@@ -448,7 +336,7 @@ impl TargetWatch {
             None => drop(fact.committed.get_or_insert(change)),
         }
         // Only those nearest to the anomaly are kept.
-        let before = self.changes.range(..=(around, "\u{10ffff}".to_owned())).count();
+        let before = self.changes.range(..=(self.around, "\u{10ffff}".to_owned())).count();
         if before > BEFORE_MAX {
             self.changes.pop_first();
         }
@@ -456,18 +344,14 @@ impl TargetWatch {
             self.changes.pop_last();
         }
     }
-
-    fn finish(self, around: Revision) -> Option<WatchDeliveries> {
-        let Self { subscription, opened, received_until, changes } = self;
-        let (start, facts): (_, Vec<DeliveryFact>) = (opened?.start_revision, changes.into_values().collect());
-        (!facts.is_empty()).then_some(WatchDeliveries { subscription, start, around, received_until, facts })
-    }
 }
 
-/// Whether a key is in the range of a watch.
-fn is_within(opened: &WatchOpened, key: &Blob) -> bool {
-    let (key, from, end) = (key.as_bytes(), opened.key.as_bytes(), opened.range_end.as_bytes());
-    match end {
+/// Whether a watch has asked for a change.
+fn is_watched(opened: &WatchOpened, event: &WatchEvent) -> bool {
+    let is_left_out = if event.deleted { opened.options.no_delete } else { opened.options.no_put };
+    let (key, from) = (event.kv.key.as_bytes(), opened.key.as_bytes());
+    match opened.range_end.as_bytes() {
+        _ if is_left_out => false,
         [] => key == from,
         [0] => key >= from,
         end => (from..end).contains(&key),
@@ -488,17 +372,18 @@ impl CallFact {
             request if request.may_write() => CallKind::Write,
             _ => CallKind::Read,
         };
-        Self {
-            id: invoke.id,
-            member: invoke.member,
-            purpose: invoke.purpose,
-            orders: invoke.orders.clone(),
-            kind,
-            sent: invoke.sent,
-            done: None,
-            end: CallEnd::Unknown,
-            wrote: false,
-        }
+        let order = invoke.orders.first().copied();
+        Self { id: invoke.id, member: invoke.member, order, kind, sent: invoke.sent, done: None, end: CallEnd::Unknown }
+    }
+
+    fn finish(&mut self, returned: &Return) {
+        self.done = Some(returned.done);
+        self.end = match &returned.outcome {
+            CallOutcome::Ok(answer) if answer.wrote() => CallEnd::Wrote(answer.revision),
+            CallOutcome::Ok(answer) => CallEnd::Answered(answer.revision),
+            CallOutcome::Refused { .. } => CallEnd::Refused,
+            CallOutcome::Unknown { .. } => CallEnd::Unknown,
+        };
     }
 }
 
@@ -521,28 +406,21 @@ fn names_any(request: &Request, keys: &[String]) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use rustc_hash::FxHashSet;
     use ticketcd_judge::checks::standard_checks;
     use ticketcd_judge::core::engine::Judge;
-    use ticketcd_synth::{Mutation, Size, generate, run_info};
+    use ticketcd_synth::{Mutation, Size, run_info, write_run};
 
     use super::*;
 
     /// What is around the anomalies of a run with a mutation.
     fn gathered(size: &Size, mutation: Mutation) -> Vec<Surroundings> {
         let info = run_info(size, Some(mutation));
-        let mut events = Vec::new();
-        generate(size, Some(mutation), &mut |event| {
-            events.push(event.clone());
-            Ok(())
-        })
-        .unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        write_run(directory.path(), &info, size, Some(mutation)).unwrap();
         let mut judge = Judge::new(&info, standard_checks(&info));
-        events.iter().for_each(|event| judge.observe(event));
-        let findings = judge.finish(None).findings;
-        let mut gatherer = Gatherer::new(&findings).unwrap();
-        events.iter().for_each(|event| gatherer.open(event));
-        events.iter().for_each(|event| gatherer.observe(event));
-        gatherer.finish()
+        replay(directory.path(), &mut |event| judge.observe(event)).unwrap();
+        gather(directory.path(), &judge.finish(None).findings).unwrap()
     }
 
     #[test]
@@ -550,7 +428,8 @@ mod tests {
         let size = Size { operations: 600, tickets: 2, buyers: 12, seed: 3 };
         let all = gathered(&size, Mutation::LostUpdate);
         let lost_update = all.iter().find(|surroundings| surroundings.kind == "lost_update").unwrap();
-        let writers: FxHashSet<u32> = lost_update.calls.iter().filter(|call| call.wrote).map(|call| call.id.worker).collect();
+        let writers: FxHashSet<u32> =
+            lost_update.calls.iter().filter(|call| matches!(call.end, CallEnd::Wrote(_))).map(|call| call.id.worker).collect();
         assert!(writers.len() >= 2, "{lost_update:#?}");
         let reads = lost_update.calls.iter().filter(|call| call.kind == CallKind::Read && call.done.is_some());
         assert!(reads.count() >= 1, "{lost_update:#?}");
@@ -566,20 +445,20 @@ mod tests {
     fn members_that_disagree_have_their_versions_side_by_side() {
         for (mutation, kind) in [(Mutation::Divergence, "members_disagree"), (Mutation::ReplicaContent, "different_content")] {
             let around = around(mutation, kind);
-            let [key] = around.versions.as_slice() else { panic!("{around:#?}") };
+            let Ok(key) = around.versions.values().exactly_one() else { panic!("{around:#?}") };
             let members = |version: &Version| version.held_by.iter().map(|(member, _)| *member).collect::<FxHashSet<_>>().len();
-            let mut held: Vec<usize> = key.versions.iter().map(members).collect();
+            let mut held: Vec<usize> = key.iter().map(members).collect();
             held.sort_unstable();
             assert_eq!(held, [1, 2], "{key:#?}");
-            assert!(key.versions.iter().all(|version| version.kv.is_some()), "{key:#?}");
+            assert!(key.iter().all(|version| version.kv.is_some()), "{key:#?}");
         }
     }
 
     #[test]
     fn a_key_that_a_member_lost_is_shown_as_absent() {
         let around = around(Mutation::LostAfterRestart, "lost_after_restart");
-        let [key] = around.versions.as_slice() else { panic!("{around:#?}") };
-        let absent = key.versions.iter().find(|version| version.kv.is_none()).unwrap();
+        let Ok(key) = around.versions.values().exactly_one() else { panic!("{around:#?}") };
+        let absent = key.iter().find(|version| version.kv.is_none()).unwrap();
         assert!(absent.held_by.iter().all(|(_, source)| *source == Source::Audit(AuditStage::Restarted)), "{key:#?}");
     }
 
@@ -587,19 +466,19 @@ mod tests {
     fn what_a_watch_received_is_held_against_what_was_committed() {
         let deliveries = around(Mutation::MissedEvent, "missed_event").deliveries.unwrap();
         let missed: Vec<Revision> = deliveries
-            .facts
+            .changes
             .iter()
-            .filter(|fact| fact.delivered.is_empty() && fact.revision <= deliveries.received_until)
-            .map(|fact| fact.revision)
+            .filter(|((revision, _), fact)| fact.delivered.is_empty() && *revision <= deliveries.received_until)
+            .map(|((revision, _), _)| *revision)
             .collect();
         assert_eq!(missed, [deliveries.around], "{deliveries:#?}");
-        let others = deliveries.facts.iter().filter(|fact| fact.revision < deliveries.around);
+        let others = deliveries.changes.iter().filter(|((revision, _), _)| *revision < deliveries.around).map(|(_, fact)| fact);
         assert!(others.clone().count() == BEFORE_MAX - 1, "{deliveries:#?}");
         assert!(others.into_iter().all(|fact| fact.delivered.iter().map(|(_, change)| Some(change)).eq([fact.committed.as_ref()])));
     }
 
     #[test]
     fn nothing_is_gathered_where_nothing_was_found() {
-        assert!(Gatherer::new(&[]).is_none());
+        assert!(gather(Path::new("no such run"), &[]).unwrap().is_empty());
     }
 }

@@ -73,6 +73,10 @@ impl Table {
         Self { class: "", columns: headings.iter().map(column).collect(), rows: Vec::new() }
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.rows.is_empty()
+    }
+
     /// The same under a name that the style sheet knows.
     pub(super) fn named(self, class: &'static str) -> Self {
         Self { class, ..self }

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::annotation::Purpose;
 use ticketcd_judge::history::fault::{FaultAction, ProcessAction, ProcessOperation};
 use ticketcd_judge::history::{MemberIndex, Nanos};
 
-use crate::latency::{Clock, LatencyLine, Timed};
+use crate::latency::{Clock, LatencyLine, line_of};
 use crate::numbers::{count, counted, milliseconds, seconds};
 use crate::outages::{CLUSTER_VERSION, REPLACE};
 use crate::statistics::Statistics;
@@ -80,17 +80,11 @@ pub enum StepState {
 pub(super) fn steps(statistics: &Statistics, latency: &[LatencyLine], first: &str) -> Vec<UpgradeStepResult> {
     let outages = &statistics.outages;
     let mut versions: BTreeMap<MemberIndex, String> = BTreeMap::new();
-    let origin = statistics.timeline.load().map_or(0, |load| load.from);
-    let main = latency.first().map(|line| line.operation).unwrap_or(Timed::All(Purpose::Purchase));
     let mut steps: Vec<UpgradeStepResult> = Vec::new();
-    for (position, history) in statistics.timeline.faults.iter().enumerate() {
+    for (fault, history) in (1..).zip(&statistics.timeline.faults) {
         let until = history.ended.unwrap_or(statistics.timeline.last);
         let within = |at: Nanos| history.from.is_some_and(|from| from <= at && at <= until);
-        let p99 = |when: &str| {
-            let phase = format!("{when} fault {}", position + 1);
-            let line = latency.iter().find(|line| line.phase == phase && line.operation == main && line.clock == Clock::Response);
-            line.map(|line| line.p99_ms)
-        };
+        let p99 = |when| Some(line_of(latency, latency.first()?.operation, &format!("{when} fault {fault}"), Clock::Response)?.p99_ms);
         let replaced = history.actions.iter().rev().find_map(|action| match action {
             FaultAction::Process(ProcessAction { member, operation: ProcessOperation::Replace, etcd, .. }) => Some((*member, etcd.clone())),
             _ => None,
@@ -118,10 +112,10 @@ pub(super) fn steps(statistics: &Statistics, latency: &[LatencyLine], first: &st
         };
         let down = member.zip(history.from).and_then(|(member, from)| outages.silence(member, from, until));
         steps.push(UpgradeStepResult {
-            fault: position + 1,
+            fault,
             change,
             state,
-            start_seconds: history.from.map(|from| (from as f64 - origin as f64) / 1e9),
+            start_seconds: history.from.map(|from| statistics.timeline.seconds(from)),
             lasted_seconds: history.from.map(|from| until.saturating_sub(from) as f64 / 1e9),
             down_seconds: down.map(|down| down as f64 / 1e9),
             failed_requests: outages.failed.iter().filter(|at| within(**at)).count() as u64,
@@ -156,17 +150,9 @@ impl UpgradeStepResult {
             (StepState::Done, 0) => self.title(),
             (StepState::Done, changes) => format!("{}, {}", self.title(), counted(changes, "election")),
         };
-        let is_begun = self.state != StepState::NotBegun;
-        [
-            count(number),
-            title,
-            time(self.lasted_seconds),
-            time(self.down_seconds),
-            if is_begun { count(self.failed_requests) } else { String::new() },
-            latency(self.p99_before_ms),
-            latency(self.p99_during_ms),
-            latency(self.p99_after_ms),
-        ]
+        let failed = if self.state == StepState::NotBegun { String::new() } else { count(self.failed_requests) };
+        let [before, during, after] = [self.p99_before_ms, self.p99_during_ms, self.p99_after_ms].map(latency);
+        [count(number), title, time(self.lasted_seconds), time(self.down_seconds), failed, before, during, after]
     }
 }
 
@@ -178,23 +164,18 @@ pub(super) fn table(steps: &[UpgradeStepResult]) -> Table {
 
 /// The way that the members went and how long it took: `etcd 3.5.30 → 3.6.17 under load, in 41.2 s: 6 of 8 steps done`.
 pub(super) fn sentence(steps: &[UpgradeStepResult]) -> String {
-    let mut releases: Vec<&str> = Vec::new();
-    for step in steps {
-        if let UpgradeChange::Member { from: Some(from), to: Some(to), .. } = &step.change {
-            if releases.is_empty() {
-                releases.push(from);
-            }
-            if releases.last() != Some(&to.as_str()) {
-                releases.push(to);
-            }
-        }
-    }
+    let replaced = steps.iter().filter_map(|step| match &step.change {
+        UpgradeChange::Member { from: Some(from), to: Some(to), .. } => Some((from, to)),
+        _ => None,
+    });
+    let first = replaced.clone().map(|(from, _)| from).take(1);
+    let releases = first.chain(replaced.map(|(_, to)| to)).dedup().join(" → ");
     let done = steps.iter().filter(|step| step.state == StepState::Done).count();
     let began = steps.iter().find_map(|step| step.start_seconds);
     let ended = steps.iter().rev().find_map(|step| Some(step.start_seconds? + step.lasted_seconds?));
     let took = began.zip(ended).map(|(began, ended)| format!(" in {}", seconds(ended - began))).unwrap_or_default();
     let all = counted(steps.len() as u64, "step");
     let how_far = if done == steps.len() { all } else { format!("{done} of {all} done") };
-    let way = if releases.is_empty() { String::new() } else { format!("etcd {}: ", releases.join(" → ")) };
+    let way = if releases.is_empty() { String::new() } else { format!("etcd {releases}: ") };
     format!("{way}{how_far}{took}")
 }

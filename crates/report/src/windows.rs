@@ -7,6 +7,8 @@ use ticketcd_judge::history::Nanos;
 use ticketcd_judge::history::event::{Event, FaultStage, Phase, RateStep};
 use ticketcd_judge::history::fault::{FaultAction, NotInjected};
 
+pub(super) const SECOND: Nanos = 1_000_000_000;
+
 /// A fault, and what really happened.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct FaultResult {
@@ -35,7 +37,7 @@ pub struct FaultResult {
 }
 
 /// A fault, by the record.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Default)]
 pub struct FaultHistory {
     /// What is reported of it, times apart.
     pub described: FaultResult,
@@ -54,7 +56,7 @@ pub struct FaultHistory {
 }
 
 /// When things happened: phases and faults.
-#[derive(Clone, Debug, Default)]
+#[derive(Default)]
 pub struct Timeline {
     /// Phases with when they began, in order.
     pub phases: Vec<(Phase, Nanos)>,
@@ -67,13 +69,23 @@ pub struct Timeline {
 }
 
 /// A named span of the run. An operation belongs to it when it was meant to start within it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone)]
 pub struct Window {
     /// `steady`, `before fault 1`, …
     pub name: String,
     pub from: Nanos,
     /// Until when, exclusive.
     pub until: Nanos,
+}
+
+impl Window {
+    pub(super) fn contains(&self, at: Nanos) -> bool {
+        (self.from..self.until).contains(&at)
+    }
+
+    pub(super) fn seconds(&self) -> f64 {
+        (self.until - self.from) as f64 / 1e9
+    }
 }
 
 impl Timeline {
@@ -97,6 +109,16 @@ impl Timeline {
 
     pub fn began(&self, phase: Phase) -> Option<Nanos> {
         self.phases.iter().find(|(candidate, _)| *candidate == phase).map(|(_, at)| *at)
+    }
+
+    /// When the counted load began. Without a load, times count from the start of the run.
+    pub(super) fn origin(&self) -> Nanos {
+        self.began(Phase::Steady).unwrap_or(0)
+    }
+
+    /// A moment in seconds since the origin: negative before it.
+    pub(super) fn seconds(&self, at: Nanos) -> f64 {
+        (at as f64 - self.origin() as f64) / 1e9
     }
 
     /// The span of the counted load: from the steady phase until no operation begins any more, or as far as the record goes.
@@ -125,15 +147,9 @@ impl Timeline {
             let others = || self.faults.iter().enumerate().filter(move |(other, _)| *other != index).map(|(_, fault)| fault);
             let calm_since = others().filter_map(|other| other.until).filter(|healed| *healed <= from).max().unwrap_or(load.from);
             let calm_until = others().filter_map(|other| other.from).filter(|began| *began >= until).min().unwrap_or(load.until);
-            let number = index + 1;
-            let mut push = |name: String, from: Nanos, until: Nanos| {
-                if from < until {
-                    windows.push(Window { name, from, until });
-                }
-            };
-            push(format!("before fault {number}"), calm_since.max(load.from), from);
-            push(format!("during fault {number}"), from, until);
-            push(format!("after fault {number}"), until, calm_until);
+            let spans = [("before", calm_since.max(load.from), from), ("during", from, until), ("after", until, calm_until)];
+            let around = spans.map(|(when, from, until)| Window { name: format!("{when} fault {}", index + 1), from, until });
+            windows.extend(around.into_iter().filter(|window| window.from < window.until));
         }
         windows
     }

@@ -1,12 +1,15 @@
 //! Whether runs may be compared: only what is meant to differ may differ.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
+use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::side::{Run, Side};
 use crate::bottleneck::others_share;
+use crate::numbers::percent;
 use crate::result::RunVerdict;
 
 /// What runs can differ in.
@@ -25,15 +28,8 @@ pub enum Subject {
     Tool,
 }
 
-impl Subject {
-    /// Whether it is what one varies.
-    fn may_differ(self) -> bool {
-        matches!(self, Self::Strategy | Self::Etcd)
-    }
-}
-
 /// Something that two runs differ in.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Difference {
     /// What it is about.
     pub subject: Subject,
@@ -45,13 +41,28 @@ pub struct Difference {
     pub candidate: Option<String>,
 }
 
+impl fmt::Display for Difference {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let subject = match self.subject {
+            Subject::Strategy | Subject::Scenario => "",
+            Subject::Etcd => "etcd, ",
+            Subject::Host => "machine, ",
+            Subject::Tool => "ticketcd, ",
+        };
+        let [before, after] = [&self.baseline, &self.candidate].map(|value| value.as_deref().unwrap_or("not set"));
+        write!(formatter, "{subject}{}: {before} → {after}", self.key)
+    }
+}
+
 /// Why runs are not comparable.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema, thiserror::Error)]
 #[serde(rename_all = "snake_case")]
 pub enum Obstacle {
     /// The sides differ in something that is not what one varies.
+    #[error("the sides differ in {0}")]
     SidesDiffer(Difference),
     /// A run differs from the first one of its own side.
+    #[error("{directory} differs from the first run of its side in {difference}")]
     RunsOfOneSideDiffer {
         /// The run's directory.
         directory: String,
@@ -59,16 +70,19 @@ pub enum Obstacle {
         difference: Difference,
     },
     /// The run is invalid: it shows nothing about the cluster.
+    #[error("{directory} is invalid: it shows nothing about the cluster")]
     Invalid {
         /// The run's directory.
         directory: String,
     },
     /// The run was interrupted: its load was cut short.
+    #[error("{directory} was interrupted: its load was cut short")]
     Interrupted {
         /// The run's directory.
         directory: String,
     },
     /// Other programs took a large share of the machine's processor time meanwhile.
+    #[error("{directory} was disturbed: other programs took {} of the processor time", percent(*.share))]
     Disturbed {
         /// The run's directory.
         directory: String,
@@ -76,6 +90,7 @@ pub enum Obstacle {
         share: f64,
     },
     /// The same run is on both sides, or twice on one.
+    #[error("{directory} is given twice")]
     Repeated {
         /// The run's directory.
         directory: String,
@@ -90,7 +105,7 @@ const DISTURBED_SHARE: f64 = 0.15;
 const DESCRIPTIVE: [&str; 6] = ["name", "description", "expect", "objective", "known", "lesson"];
 
 /// The key of the strategy itself.
-pub(super) const STRATEGY: &str = "strategy";
+const STRATEGY: &str = "strategy";
 
 /// Everything about a run that may matter.
 fn facts(run: &Run) -> BTreeMap<(Subject, String), String> {
@@ -121,42 +136,30 @@ fn facts(run: &Run) -> BTreeMap<(Subject, String), String> {
 
 fn differences_of(first: &Run, other: &Run) -> Vec<Difference> {
     let (first, other) = (facts(first), facts(other));
-    let mut keys: Vec<_> = first.keys().chain(other.keys()).collect();
-    keys.sort();
-    keys.dedup();
-    let differing = keys.into_iter().filter(|key| first.get(key) != other.get(key));
+    let differing = first.keys().merge(other.keys()).dedup().filter(|key| first.get(key) != other.get(key));
     differing
         .map(|key| Difference { subject: key.0, key: key.1.clone(), baseline: first.get(key).cloned(), candidate: other.get(key).cloned() })
         .collect()
 }
 
-/// What differs between the sides and may.
-pub(super) fn differences(baseline: &Side, candidate: &Side) -> Vec<Difference> {
-    let (Some(first), Some(other)) = (baseline.first(), candidate.first()) else { return Vec::new() };
-    let mut differences = differences_of(first, other);
-    differences.retain(|difference| difference.subject.may_differ());
+/// What differs between the sides and may, and everything that stands in the way of comparing them.
+pub(super) fn examine(baseline: &Side, candidate: &Side) -> (Vec<Difference>, Vec<Obstacle>) {
+    let all = baseline.first().zip(candidate.first()).map(|(first, other)| differences_of(first, other)).unwrap_or_default();
+    let is_varied = |difference: &Difference| matches!(difference.subject, Subject::Strategy | Subject::Etcd);
+    let (mut differences, unintended): (Vec<_>, Vec<_>) = all.into_iter().partition(is_varied);
     if differences.iter().any(|difference| difference.key == STRATEGY) {
         // Another strategy has other settings: they go without saying.
         differences.retain(|difference| difference.subject != Subject::Strategy || difference.key == STRATEGY);
     }
-    differences
-}
-
-/// Everything that stands in the way of comparing the sides.
-pub(super) fn obstacles(baseline: &Side, candidate: &Side) -> Vec<Obstacle> {
     let mut obstacles = Vec::new();
-    for side in [baseline, candidate] {
-        let Some(first) = side.first() else { continue };
-        for run in side.iter().skip(1) {
+    for (first, others) in [baseline, candidate].into_iter().filter_map(Side::split_first) {
+        for run in others {
             let directory = &run.described.directory;
             let differing = differences_of(first, run).into_iter();
             obstacles.extend(differing.map(|difference| Obstacle::RunsOfOneSideDiffer { directory: directory.clone(), difference }));
         }
     }
-    if let (Some(first), Some(other)) = (baseline.first(), candidate.first()) {
-        let differing = differences_of(first, other).into_iter().filter(|difference| !difference.subject.may_differ());
-        obstacles.extend(differing.map(Obstacle::SidesDiffer));
-    }
+    obstacles.extend(unintended.into_iter().map(Obstacle::SidesDiffer));
     let runs = || baseline.iter().chain(candidate);
     for (place, run) in runs().enumerate() {
         let directory = || run.described.directory.clone();
@@ -167,5 +170,5 @@ pub(super) fn obstacles(baseline: &Side, candidate: &Side) -> Vec<Obstacle> {
         obstacles.extend(disturbed.map(|share| Obstacle::Disturbed { directory: directory(), share }));
         obstacles.extend(is_repeated.then(|| Obstacle::Repeated { directory: directory() }));
     }
-    obstacles
+    (differences, obstacles)
 }

@@ -13,7 +13,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::Unit;
 
-use crate::table::{BAD, DOUBTFUL, GOOD, Tone};
+use crate::table::{BAD, DOUBTFUL, GOOD, Outcome};
 
 pub use comparable::{Difference, Obstacle, Subject};
 pub(crate) use page::charts;
@@ -36,7 +36,7 @@ const REPETITIONS_MIN: usize = 3;
 const SPREAD_OF_RUNS: f64 = 0.2;
 
 /// What two sets of runs have to say about each other.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Comparison {
     /// [`SCHEMA_VERSION`].
     pub schema_version: u32,
@@ -57,7 +57,7 @@ pub struct Comparison {
 }
 
 /// One figure on both sides.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct MetricChange {
     /// `purchases_per_second`, `purchase.response.p99`, … as in objectives.
     pub metric: String,
@@ -92,11 +92,11 @@ pub enum ChangeOutcome {
 }
 
 impl ChangeOutcome {
-    fn tone(self) -> Tone {
+    fn shown(self) -> Outcome {
         match self {
-            Self::Improved => GOOD,
-            Self::Regressed => BAD,
-            Self::Inconclusive => DOUBTFUL,
+            Self::Improved => Outcome("improved", GOOD),
+            Self::Regressed => Outcome("regressed", BAD),
+            Self::Inconclusive => Outcome("inconclusive", DOUBTFUL),
         }
     }
 }
@@ -109,11 +109,7 @@ impl MetricChange {
 
     /// The end of the interval that is nearer to no change; 0 when the interval contains it.
     fn least_change(&self) -> f64 {
-        match (self.low > 0.0, self.high < 0.0) {
-            (true, _) => self.low,
-            (_, true) => self.high,
-            _ => 0.0,
-        }
+        if self.low > 0.0 { self.low } else { self.high.min(0.0) }
     }
 
     /// Decides the outcome.
@@ -134,7 +130,7 @@ impl MetricChange {
 /// # Errors
 /// When they are not comparable, unless that is accepted: every reason.
 pub fn compare(baseline: &Side, candidate: &Side, is_forced: bool) -> Result<Comparison, Vec<Obstacle>> {
-    let obstacles = comparable::obstacles(baseline, candidate);
+    let (differences, obstacles) = comparable::examine(baseline, candidate);
     if !obstacles.is_empty() && !is_forced {
         return Err(obstacles);
     }
@@ -147,11 +143,12 @@ pub fn compare(baseline: &Side, candidate: &Side, is_forced: bool) -> Result<Com
     // Of one run there is one figure of the members' memory, which shows nothing about the spread.
     let is_known = |metric: &MetricChange| runs_min >= REPETITIONS_MIN || !matches!(metric.unit, Unit::Bytes | Unit::Processors);
     metrics.iter_mut().filter(|metric| is_known(metric)).for_each(|metric| metric.decide(smallest_change));
+    let [baseline, candidate] = [baseline, candidate].map(|side| side.iter().map(|run| run.described.clone()).collect());
     Ok(Comparison {
         schema_version: SCHEMA_VERSION,
-        baseline: baseline.iter().map(|run| run.described.clone()).collect(),
-        candidate: candidate.iter().map(|run| run.described.clone()).collect(),
-        differences: comparable::differences(baseline, candidate),
+        baseline,
+        candidate,
+        differences,
         obstacles,
         confidence: CONFIDENCE,
         smallest_change,

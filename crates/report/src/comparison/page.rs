@@ -5,8 +5,8 @@ use ticketcd_base::settings::metric::{Clock, Timed};
 use ticketcd_judge::history::annotation::Purpose;
 
 use super::Comparison;
-use super::side::{Latencies, SecondLatencies, Side};
-use crate::html::{CLASSES, Chart, Line};
+use super::side::{SecondLatencies, Side, quantile};
+use crate::html::{CLASSES, Chart, Line, mean};
 use crate::latency::tag;
 use crate::result::RunResult;
 use crate::series::SecondResult;
@@ -27,7 +27,7 @@ struct Page<'comparison> {
 /// # Errors
 /// When the template cannot be filled in.
 pub fn page(comparison: &Comparison, baseline: &Side, candidate: &Side) -> askama::Result<String> {
-    let has = |tone| comparison.metrics.iter().any(|metric| metric.outcome.tone() == tone);
+    let has = |tone| comparison.metrics.iter().any(|metric| metric.outcome.shown().1 == tone);
     let tone = [BAD, GOOD].into_iter().find(|tone| has(*tone)).unwrap_or(DOUBTFUL);
     let curves = [("baseline", baseline), ("candidate", candidate)];
     let curves = curves.map(|(name, side)| (name.to_owned(), side.iter().map(|run| (&run.result, &run.latency)).collect()));
@@ -39,8 +39,7 @@ pub fn page(comparison: &Comparison, baseline: &Side, candidate: &Side) -> askam
             runs.row(run.verdict.tone().class, String::new(), cells);
         }
     }
-    let page = Page { comparison, class: tone.class, charts: charts(&curves), runs };
-    page.render()
+    Page { comparison, class: tone.class, charts: charts(&curves), runs }.render()
 }
 
 /// What is drawn of a run: an id, a title, a unit, and a value for each second of the counted load.
@@ -69,11 +68,12 @@ pub(crate) fn charts(lines: &[Mean<'_>]) -> Vec<Chart> {
     let chart = |(id, title, unit, values): &Curve| {
         let line = |((name, runs), class): (&Mean<'_>, &'static str)| {
             let runs: Vec<Vec<Option<f64>>> = runs.iter().map(|(run, latency)| values(run, latency)).collect();
-            Line { name: name.clone().into(), class, values: mean(&runs) }
+            let seconds = runs.iter().map(Vec::len).max().unwrap_or(0);
+            Line::new(name, class, (0..seconds).map(|second| mean(runs.iter().filter_map(|run| run.get(second)))))
         };
         let lines: Vec<Line> = lines.iter().zip(CLASSES).map(line).collect();
         let has_values = lines.iter().flat_map(|line| &line.values).any(Option::is_some);
-        has_values.then(|| Chart::over_time(id, title, unit, lines, &[]))
+        has_values.then(|| Chart::over_time(id, title, unit, lines, Vec::new()))
     };
     OF_PURCHASES.iter().chain(of_others).filter_map(chart).collect()
 }
@@ -83,31 +83,9 @@ fn series(run: &RunResult, value: fn(&SecondResult) -> Option<f64>) -> Vec<Optio
 }
 
 /// A quantile of the response times of the purchases that were due in each second.
-fn purchases(run: &RunResult, latency: &SecondLatencies, quantile: f64) -> Vec<Option<f64>> {
+fn purchases(run: &RunResult, latency: &SecondLatencies, share: f64) -> Vec<Option<f64>> {
     let purchases = latency.get(&tag(Timed::All(Purpose::Purchase), Clock::Response));
-    run.series.iter().map(|second| milliseconds(purchases?.get(&second.second)?, quantile)).collect()
-}
-
-/// The mean over runs, second by second: of those runs that have a value there.
-fn mean(runs: &[Vec<Option<f64>>]) -> Vec<Option<f64>> {
-    let seconds = runs.iter().map(Vec::len).max().unwrap_or(0);
-    let at = |second: usize| {
-        let values: Vec<f64> = runs.iter().filter_map(|run| run.get(second).copied().flatten()).collect();
-        (!values.is_empty()).then(|| values.iter().sum::<f64>() / values.len() as f64)
-    };
-    (0..seconds).map(at).collect()
-}
-
-/// A quantile of latencies, milliseconds. None of no latency.
-fn milliseconds(latencies: &Latencies, quantile: f64) -> Option<f64> {
-    let all: u64 = latencies.iter().map(|(_, count)| count).sum();
-    let wanted = ((all as f64 * quantile).ceil() as u64).max(1);
-    let mut seen = 0;
-    let reached = latencies.iter().find(|(_, count)| {
-        seen += count;
-        seen >= wanted
-    });
-    reached.map(|(microseconds, _)| *microseconds as f64 / 1e3)
+    run.series.iter().map(|second| Some(quantile(purchases?.get(&second.second)?, share)? / 1e3)).collect()
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use hdrhistogram::Histogram;
 use hdrhistogram::serialization::Deserializer;
 use hdrhistogram::serialization::interval_log::{IntervalLogIterator, LogEntry};
@@ -12,15 +13,12 @@ use ticketcd_judge::history::io_reason;
 use ticketcd_judge::history::run_file::{self, RunFileError};
 
 use crate::files::is_plain_name;
-use crate::index::read_matrix;
+use crate::index::{FILE_BYTES_MAX, read_matrix};
 use crate::matrix::MatrixRow;
 use crate::result::{RunResult, RunVerdict};
 
-/// Largest file of a run that is read, bytes.
-const FILE_BYTES_MAX: u64 = 256 << 20;
-
 /// A run that takes part in a comparison.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ComparedRun {
     /// Its directory, as it was given.
     pub directory: String,
@@ -37,7 +35,7 @@ pub struct ComparedRun {
 }
 
 /// A run, read.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct Run {
     pub(super) described: ComparedRun,
     pub(super) result: RunResult,
@@ -49,6 +47,18 @@ pub struct Run {
 
 /// The latencies of a second: microseconds with how often each was measured, in ascending order.
 pub(crate) type Latencies = Vec<(u64, u64)>;
+
+/// A quantile of latencies, microseconds. None of no latency.
+pub(super) fn quantile(latencies: &Latencies, share: f64) -> Option<f64> {
+    let all: u64 = latencies.iter().map(|(_, count)| count).sum();
+    let wanted = ((all as f64 * share).ceil() as u64).max(1);
+    let mut seen = 0;
+    let reached = latencies.iter().find(|(_, count)| {
+        seen += count;
+        seen >= wanted
+    });
+    reached.map(|(microseconds, _)| *microseconds as f64)
+}
 
 /// Latencies by tag and second.
 pub(crate) type SecondLatencies = BTreeMap<String, BTreeMap<u64, Latencies>>;
@@ -107,8 +117,7 @@ impl Run {
         let result: RunResult = serde_json::from_slice(&bytes("result.json")?).map_err(|_| shape("result.json"))?;
         let scenario = String::from_utf8(bytes("scenario.toml")?).map_err(|_| shape("scenario.toml"))?;
         let scenario: toml::Table = scenario.parse().map_err(|_| shape("scenario.toml"))?;
-        let mut settings = BTreeMap::new();
-        flatten("", &toml::Value::Table(scenario), &mut settings);
+        let settings = flatten("", &toml::Value::Table(scenario));
         let latency = latency(&bytes("latency.hlog")?).ok_or_else(|| shape("latency.hlog"))?;
         let described = ComparedRun {
             directory: directory.display().to_string(),
@@ -123,16 +132,12 @@ impl Run {
 }
 
 /// Every value of a table by its dotted key.
-fn flatten(prefix: &str, value: &toml::Value, settings: &mut BTreeMap<String, String>) {
+fn flatten(prefix: &str, value: &toml::Value) -> BTreeMap<String, String> {
     let key = |name: &str| if prefix.is_empty() { name.to_owned() } else { format!("{prefix}.{name}") };
     match value {
-        toml::Value::Table(table) => table.iter().for_each(|(name, value)| flatten(&key(name), value, settings)),
-        toml::Value::Array(values) => {
-            values.iter().enumerate().for_each(|(index, value)| flatten(&format!("{prefix}[{index}]"), value, settings));
-        }
-        value => {
-            settings.insert(prefix.to_owned(), value.to_string());
-        }
+        toml::Value::Table(table) => table.iter().flat_map(|(name, value)| flatten(&key(name), value)).collect(),
+        toml::Value::Array(values) => (0..).zip(values).flat_map(|(index, value)| flatten(&format!("{prefix}[{index}]"), value)).collect(),
+        value => BTreeMap::from([(prefix.to_owned(), value.to_string())]),
     }
 }
 
@@ -146,22 +151,14 @@ fn latency(log: &[u8]) -> Option<SecondLatencies> {
     let mut deserializer = Deserializer::new();
     let mut latency = SecondLatencies::new();
     for entry in IntervalLogIterator::new(log) {
-        let Ok(LogEntry::Interval(interval)) = entry else {
-            entry.ok()?;
-            continue;
-        };
-        let histogram: Histogram<u64> = decode(interval.encoded_histogram(), &mut deserializer)?;
+        let LogEntry::Interval(interval) = entry.ok()? else { continue };
+        let bytes = BASE64_STANDARD.decode(interval.encoded_histogram()).ok()?;
+        let histogram: Histogram<u64> = deserializer.deserialize(&mut bytes.as_slice()).ok()?;
         let tag = interval.tag()?.as_str().to_owned();
         let counts = histogram.iter_recorded().map(|value| (value.value_iterated_to(), value.count_at_value())).collect();
         latency.entry(tag).or_default().insert(interval.start_timestamp().as_secs(), counts);
     }
     Some(latency)
-}
-
-fn decode(encoded: &str, deserializer: &mut Deserializer) -> Option<Histogram<u64>> {
-    use base64::Engine as _;
-    let bytes = base64::engine::general_purpose::STANDARD.decode(encoded).ok()?;
-    deserializer.deserialize(&mut bytes.as_slice()).ok()
 }
 
 #[cfg(test)]
@@ -172,8 +169,7 @@ mod tests {
     #[test]
     fn settings_have_dotted_keys() {
         let table: toml::Table = "a = 1\n[b.c]\nd = \"x\"\n[[fault]]\nat = \"1s\"\n".parse().unwrap();
-        let mut settings = BTreeMap::new();
-        flatten("", &toml::Value::Table(table), &mut settings);
+        let settings = flatten("", &toml::Value::Table(table));
         let expected = [("a", "1"), ("b.c.d", "\"x\""), ("fault[0].at", "\"1s\"")];
         assert_eq!(settings, expected.map(|(key, value)| (key.to_owned(), value.to_owned())).into());
     }

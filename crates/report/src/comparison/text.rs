@@ -1,19 +1,17 @@
 //! A comparison in English: as a table, and as Markdown.
 
-use std::fmt::Write as _;
-
+use itertools::Itertools as _;
 use ticketcd_base::terminal::Screen;
 
-use super::{ChangeOutcome, ComparedRun, Comparison, Difference, Obstacle, Subject};
+use super::{ChangeOutcome, ComparedRun, Comparison, REPETITIONS_MIN};
 use crate::numbers::{count, counted, percent, with_unit};
 use crate::result::RunVerdict;
 use crate::summary::verdict_word;
-use crate::table::{Table, capitalized, plain};
+use crate::table::{Outcome, Table, capitalized, plain};
 
 /// The comparison as a text for people.
 pub fn render(comparison: &Comparison, screen: Screen) -> String {
-    let lines = lines(comparison);
-    let lines = lines.iter().map(|(label, text)| screen.wrapped(&format!("{:<11}", format!("{label}:")), text));
+    let lines = lines(comparison).into_iter().map(|(label, text)| screen.wrapped(&format!("{:<11}", format!("{label}:")), &text));
     let changes = changes(comparison).on(screen, 0);
     let [headline, method] = [headline(comparison), method(comparison)].map(|text| screen.wrapped("", &text));
     format!("{}\n{changes}\n{headline}{method}", lines.collect::<String>())
@@ -21,8 +19,7 @@ pub fn render(comparison: &Comparison, screen: Screen) -> String {
 
 /// The comparison in Markdown, for the step summary of a CI system.
 pub fn markdown(comparison: &Comparison) -> String {
-    let lines = lines(comparison);
-    let lines = lines.iter().map(|(label, text)| format!("- {}: {}\n", capitalized(label), plain(text)));
+    let lines = lines(comparison).into_iter().map(|(label, text)| format!("- {}: {}\n", capitalized(label), plain(&text)));
     let [headline, method] = [headline(comparison), method(comparison)].map(|text| plain(&text));
     format!("## Comparison: {headline}\n\n{}\n{}{method}\n", lines.collect::<String>(), changes(comparison).markdown())
 }
@@ -30,7 +27,7 @@ pub fn markdown(comparison: &Comparison) -> String {
 /// What is compared, what was varied, and what a reader must know before the figures: each with its label.
 pub(super) fn lines(comparison: &Comparison) -> Vec<(&'static str, String)> {
     let mut lines = vec![("baseline", side(&comparison.baseline)), ("candidate", side(&comparison.candidate))];
-    lines.extend(comparison.differences.iter().map(|difference| ("varied", described(difference))));
+    lines.extend(comparison.differences.iter().map(|difference| ("varied", difference.to_string())));
     let runs = comparison.baseline.iter().chain(&comparison.candidate);
     let wrong = runs.filter(|run| run.verdict != RunVerdict::Pass && run.verdict != RunVerdict::ObjectiveMissed);
     lines.extend(wrong.map(|run| ("warning", format!("{} ended with the verdict \"{}\"", run.directory, verdict_word(run.verdict)))));
@@ -42,15 +39,11 @@ pub(super) fn lines(comparison: &Comparison) -> Vec<(&'static str, String)> {
 pub(super) fn changes(comparison: &Comparison) -> Table {
     let mut table = Table::new(&["metric", "#baseline", "#candidate", "#change", "#interval", "!outcome"]);
     for metric in &comparison.metrics {
-        let outcome = match metric.outcome {
-            ChangeOutcome::Improved => "improved",
-            ChangeOutcome::Regressed => "regressed",
-            ChangeOutcome::Inconclusive => "inconclusive",
-        };
+        let Outcome(outcome, tone) = metric.outcome.shown();
         let [baseline, candidate] = [metric.baseline, metric.candidate].map(|value| with_unit(value, metric.unit));
         let interval = format!("{} to {}", change(metric.low), change(metric.high));
         let cells = [metric.metric.clone(), baseline, candidate, change(metric.change), interval, outcome.to_owned()];
-        table.row(metric.outcome.tone().class, String::new(), cells);
+        table.row(tone.class, String::new(), cells);
     }
     table
 }
@@ -81,49 +74,18 @@ pub(super) fn method(comparison: &Comparison) -> String {
         percent(comparison.confidence)
     );
     if comparison.smallest_change > 0.0 {
-        let _ = write!(
-            text,
-            " With fewer than {} runs on a side their spread is not known: only what certainly changed by more than {} has an outcome.",
-            super::REPETITIONS_MIN,
-            percent(comparison.smallest_change)
-        );
+        let smallest = percent(comparison.smallest_change);
+        text += &format!(" With fewer than {REPETITIONS_MIN} runs on a side their spread is not known:");
+        text += &format!(" only what certainly changed by more than {smallest} has an outcome.");
     }
     text
 }
 
 fn side(runs: &[ComparedRun]) -> String {
     let Some(first) = runs.first() else { return String::new() };
-    let directories: Vec<&str> = runs.iter().map(|run| run.directory.as_str()).collect();
+    let directories = runs.iter().map(|run| &run.directory).join(", ");
     let count = counted(runs.len() as u64, "run");
-    format!("{}, {}, etcd {}, {count}: {}", first.scenario, first.strategy, first.etcd_version, directories.join(", "))
-}
-
-fn described(difference: &Difference) -> String {
-    let subject = match difference.subject {
-        Subject::Strategy | Subject::Scenario => "",
-        Subject::Etcd => "etcd, ",
-        Subject::Host => "machine, ",
-        Subject::Tool => "ticketcd, ",
-    };
-    let [before, after] = [&difference.baseline, &difference.candidate].map(|value| value.as_deref().unwrap_or("not set"));
-    format!("{subject}{}: {before} → {after}", difference.key)
-}
-
-impl std::fmt::Display for Obstacle {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::SidesDiffer(difference) => write!(formatter, "the sides differ in {}", described(difference)),
-            Self::RunsOfOneSideDiffer { directory, difference } => {
-                write!(formatter, "{directory} differs from the first run of its side in {}", described(difference))
-            }
-            Self::Invalid { directory } => write!(formatter, "{directory} is invalid: it shows nothing about the cluster"),
-            Self::Interrupted { directory } => write!(formatter, "{directory} was interrupted: its load was cut short"),
-            Self::Disturbed { directory, share } => {
-                write!(formatter, "{directory} was disturbed: other programs took {} of the processor time", percent(*share))
-            }
-            Self::Repeated { directory } => write!(formatter, "{directory} is given twice"),
-        }
-    }
+    format!("{}, {}, etcd {}, {count}: {directories}", first.scenario, first.strategy, first.etcd_version)
 }
 
 #[cfg(test)]

@@ -25,8 +25,7 @@ struct Row {
 /// The operations of the counted load, in the order in which they ended. Those that no member took on are not among them, as in the
 /// latencies of `result.json`.
 fn rows(report: &Report) -> impl Iterator<Item = Row> {
-    let origin = report.statistics.timeline.load().map_or(0, |load| load.from);
-    let seconds = move |at: u64| (at as f64 - origin as f64) / 1e9;
+    let seconds = |at| report.statistics.timeline.seconds(at);
     report.statistics.samples.iter().map(move |sample| Row {
         operation: operation_name(sample.purpose),
         due_seconds: seconds(sample.due),

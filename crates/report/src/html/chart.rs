@@ -1,8 +1,7 @@
 //! A line chart as SVG without a script: over the seconds of the load, over rates, or over percentiles.
 
-use std::borrow::Cow;
-
 use askama::Template;
+use itertools::Itertools as _;
 
 use crate::latency::Spectrum;
 use crate::numbers::count;
@@ -16,11 +15,17 @@ const STEPS: f64 = 4.0;
 /// A line of a chart.
 pub(crate) struct Line {
     /// Its name in the legend and in the table.
-    pub(crate) name: Cow<'static, str>,
+    pub(crate) name: String,
     /// The class that gives it its colour and dashes.
     pub(crate) class: &'static str,
     /// A value for each place of the horizontal axis; none where there is nothing to show.
     pub(crate) values: Vec<Option<f64>>,
+}
+
+impl Line {
+    pub(crate) fn new(name: &str, class: &'static str, values: impl Iterator<Item = Option<f64>>) -> Self {
+        Self { name: name.to_owned(), class, values: values.collect() }
+    }
 }
 
 /// A time or rate that is marked behind the lines.
@@ -36,55 +41,29 @@ pub(crate) const CLASSES: [&str; 8] = ["one", "two", "three", "four", "five", "s
 #[derive(Template)]
 #[template(path = "chart.html")]
 pub(crate) struct Chart {
-    id: Cow<'static, str>,
-    title: Cow<'static, str>,
+    id: String,
+    title: String,
     unit: &'static str,
-    /// What the values are listed by.
-    heading: &'static str,
-    horizontal: Vec<Tick>,
-    vertical: Vec<Tick>,
-    bands: Vec<Column>,
-    paths: Vec<Path>,
-    columns: Vec<Column>,
-    rows: Vec<Row>,
+    axis: Axis,
+    scale: Scale,
+    lines: Vec<Line>,
+    bands: Vec<Band>,
 }
 
 /// The size of the picture, and where the plot is in it.
-struct Plot {
-    width: f64,
-    height: f64,
-    left: f64,
-    right: f64,
-    top: f64,
-    bottom: f64,
-}
-
-const PLOT: Plot = Plot { width: 880.0, height: 220.0, left: 64.0, right: 864.0, top: 12.0, bottom: 192.0 };
+const WIDTH: f64 = 880.0;
+const HEIGHT: f64 = 220.0;
+const LEFT: f64 = 64.0;
+const RIGHT: f64 = 864.0;
+const TOP: f64 = 12.0;
+const BOTTOM: f64 = 192.0;
 
 /// Where a label is, and what it says.
 type Tick = (f64, String);
 
-struct Path {
-    name: Cow<'static, str>,
-    class: &'static str,
-    /// The `d` of the SVG path.
-    points: String,
-}
-
-/// A part of the plot with a text of its own.
-struct Column {
-    x: f64,
-    width: f64,
-    text: String,
-}
-
-struct Row {
-    place: String,
-    values: Vec<String>,
-}
-
 /// The horizontal axis, from 0.
 struct Axis {
+    /// What the values are listed by.
     heading: &'static str,
     end: f64,
     places: Vec<Place>,
@@ -101,50 +80,36 @@ struct Place {
 
 impl Chart {
     /// Draws lines over time. All of them have as many values as there are seconds.
-    pub(crate) fn over_time(id: &'static str, title: &'static str, unit: &'static str, mut lines: Vec<Line>, bands: &[Band]) -> Self {
+    pub(crate) fn over_time(id: &str, title: &str, unit: &'static str, mut lines: Vec<Line>, bands: Vec<Band>) -> Self {
         let seconds = lines.iter().map(|line| line.values.len()).max().unwrap_or(0);
         let bucket = seconds.div_ceil(PLACES_MAX).max(1);
-        lines.iter_mut().for_each(|line| line.values = gathered(&line.values, bucket));
+        lines.iter_mut().for_each(|line| line.values = line.values.chunks(bucket).map(mean).collect());
         let place = |first: usize| {
             let (from, to) = (first as f64, (first + bucket).min(seconds) as f64);
-            Place { label: moment(first, bucket), at: f64::midpoint(from, to), from, to }
+            let label = if bucket == 1 { format!("{first} s") } else { format!("{first} to {} s", first + bucket) };
+            Place { label, at: f64::midpoint(from, to), from, to }
         };
         let end = (seconds as f64).max(1.0);
         let places = (0..seconds).step_by(bucket).map(place).collect();
         let axis = Axis { heading: "Second", end, places, ticks: ticks(nice_step(end / 10.0).max(1.0), end, " s") };
-        Self::new(id.into(), title.into(), unit, axis, &lines, bands)
+        Self::new(id, title, unit, axis, lines, bands)
     }
 
-    /// Draws lines over rates, operations a second, in ascending order.
-    pub(crate) fn over_rates(
-        id: &'static str,
-        title: &'static str,
-        unit: &'static str,
-        rates: &[f64],
-        lines: &[Line],
-        bands: &[Band],
-    ) -> Self {
+    /// Draws latencies over rates, operations a second, in ascending order.
+    pub(crate) fn over_rates(id: &str, title: &str, rates: &[f64], lines: Vec<Line>, bands: Vec<Band>) -> Self {
         let end = rates.last().copied().unwrap_or(0.0).max(1.0);
         // A place reaches half of the way to its neighbours.
-        let ends = rates.windows(2).map(|pair| f64::midpoint(pair[0], pair[1])).chain([end]);
-        let place = |from: &mut f64, (rate, to): (&f64, f64)| {
-            let from = std::mem::replace(from, to);
-            Some(Place { label: format!("{}/s", number(*rate)), at: *rate, from, to })
-        };
-        let places = rates.iter().zip(ends).scan(0.0, place).collect();
+        let borders = [0.0].into_iter().chain(rates.windows(2).map(|pair| f64::midpoint(pair[0], pair[1]))).chain([end]);
+        let place = |(rate, (from, to)): (&f64, _)| Place { label: format!("{}/s", number(*rate)), at: *rate, from, to };
+        let places = rates.iter().zip(borders.tuple_windows()).map(place).collect();
         let axis = Axis { heading: "Offered", end, places, ticks: ticks(nice_step(end / 8.0), end, "/s") };
-        Self::new(id.into(), title.into(), unit, axis, lines, bands)
+        Self::new(id, title, " ms", axis, lines, bands)
     }
 
     /// Draws latencies over percentiles, so that each step to the right is a tenth of the operations before it.
-    pub(crate) fn spectrum(
-        id: impl Into<Cow<'static, str>>,
-        title: impl Into<Cow<'static, str>>,
-        lines: &[(Cow<'static, str>, &'static str, &Spectrum)],
-    ) -> Self {
-        let mut percentiles: Vec<f64> = lines.iter().flat_map(|(.., spectrum)| &spectrum.points).map(|point| point.percentile).collect();
-        percentiles.sort_by(f64::total_cmp);
-        percentiles.dedup();
+    pub(crate) fn spectrum(id: &str, title: &str, lines: &[(String, &'static str, &Spectrum)]) -> Self {
+        let points = lines.iter().flat_map(|(.., spectrum)| &spectrum.points);
+        let percentiles: Vec<f64> = points.map(|point| point.percentile).sorted_by(f64::total_cmp).dedup().collect();
         // The longest of so many operations is as rare as one of them.
         let operations = lines.iter().map(|(.., spectrum)| spectrum.count).max().unwrap_or(0);
         let end = (operations.max(10) as f64).log10();
@@ -156,45 +121,40 @@ impl Chart {
         let ticks = (0..12).map(|power| (f64::from(power), 100.0 - 10_f64.powi(2 - power))).chain([(rarity(50.0), 50.0)]);
         let ticks = ticks.filter(|(at, _)| *at <= end).map(|(at, percentile)| (at, percent(percentile))).collect();
         let axis = Axis { heading: "Percentile", end, places: places.collect(), ticks };
-        let value =
-            |spectrum: &Spectrum, wanted: f64| spectrum.points.iter().find(|point| point.percentile == wanted).map(|point| point.ms);
-        let line = |(name, class, spectrum): &(Cow<'static, str>, &'static str, &Spectrum)| Line {
-            name: name.clone(),
-            class,
-            values: percentiles.iter().map(|percentile| value(spectrum, *percentile)).collect(),
-        };
-        Self::new(id.into(), title.into(), " ms", axis, &lines.iter().map(line).collect::<Vec<_>>(), &[])
+        let lines = lines.iter().map(|(name, class, spectrum)| {
+            let value = |wanted: &f64| spectrum.points.iter().find(|point| point.percentile == *wanted).map(|point| point.ms);
+            Line::new(name, class, percentiles.iter().map(value))
+        });
+        Self::new(id, title, " ms", axis, lines.collect(), Vec::new())
     }
 
-    fn new(id: Cow<'static, str>, title: Cow<'static, str>, unit: &'static str, axis: Axis, lines: &[Line], bands: &[Band]) -> Self {
+    fn new(id: &str, title: &str, unit: &'static str, axis: Axis, lines: Vec<Line>, bands: Vec<Band>) -> Self {
         let scale = Scale::of(lines.iter().flat_map(|line| &line.values).copied().flatten());
-        let x = |at: f64| PLOT.left + (PLOT.right - PLOT.left) * (at / axis.end).clamp(0.0, 1.0);
-        let column = |from: f64, to: f64, least: f64, text: String| Column { x: x(from), width: (x(to) - x(from)).max(least), text };
-        let row = |(index, place): (usize, &Place)| Row {
-            place: place.label.clone(),
-            values: lines.iter().map(|line| shown(line.values.get(index).copied().flatten(), unit)).collect(),
-        };
-        let rows: Vec<Row> = axis.places.iter().enumerate().map(row).collect();
-        let text = |row: &Row| {
-            let values = lines.iter().zip(&row.values).map(|(line, value)| format!("{} {value}", line.name));
-            format!("{}: {}", row.place, values.collect::<Vec<_>>().join(", "))
-        };
-        let drawn = |line: &Line| {
-            let points = axis.places.iter().zip(&line.values).map(|(place, value)| value.map(|value| (x(place.at), scale.y(value))));
-            Path { name: line.name.clone(), class: line.class, points: path(points) }
-        };
-        Self {
-            id,
-            title,
-            unit,
-            heading: axis.heading,
-            horizontal: axis.ticks.into_iter().map(|(at, label)| (x(at), label)).collect(),
-            vertical: scale.ticks(),
-            bands: bands.iter().map(|band| column(band.from, band.to, 2.0, band.text.clone())).collect(),
-            paths: lines.iter().map(drawn).collect(),
-            columns: axis.places.iter().zip(&rows).map(|(place, row)| column(place.from, place.to, 1.0, text(row))).collect(),
-            rows,
-        }
+        Self { id: id.to_owned(), title: title.to_owned(), unit, axis, scale, lines, bands }
+    }
+
+    /// Where a point of the horizontal axis is in the picture.
+    fn x(&self, at: &f64) -> f64 {
+        LEFT + (RIGHT - LEFT) * (at / self.axis.end).clamp(0.0, 1.0)
+    }
+
+    fn width(&self, from: &f64, to: &f64, least: f64) -> f64 {
+        (self.x(to) - self.x(from)).max(least)
+    }
+
+    /// The `d` of a line's SVG path.
+    fn points(&self, line: &Line) -> String {
+        path(self.axis.places.iter().zip(&line.values).map(|(place, value)| value.map(|value| (self.x(&place.at), self.scale.y(value)))))
+    }
+
+    /// The value of a line at a place.
+    fn value(&self, line: &Line, place: &usize) -> String {
+        line.values.get(*place).copied().flatten().map_or_else(|| "–".to_owned(), |value| format!("{}{}", number(value), self.unit))
+    }
+
+    /// The values of all lines at a place, with their names.
+    fn values(&self, place: &usize) -> String {
+        self.lines.iter().map(|line| format!("{} {}", line.name, self.value(line, place))).join(", ")
     }
 }
 
@@ -219,7 +179,7 @@ impl Scale {
     }
 
     fn y(&self, value: f64) -> f64 {
-        PLOT.bottom - (PLOT.bottom - PLOT.top) * ((value - self.low) / (self.top - self.low)).clamp(0.0, 1.0)
+        BOTTOM - (BOTTOM - TOP) * ((value - self.low) / (self.top - self.low)).clamp(0.0, 1.0)
     }
 
     fn ticks(&self) -> Vec<Tick> {
@@ -233,13 +193,10 @@ fn percent(percentile: f64) -> String {
     format!("{}%", (percentile * 1e10).round() / 1e10)
 }
 
-/// The mean of every `bucket` values that are there.
-fn gathered(values: &[Option<f64>], bucket: usize) -> Vec<Option<f64>> {
-    let mean = |values: &[Option<f64>]| {
-        let present: Vec<f64> = values.iter().copied().flatten().collect();
-        (!present.is_empty()).then(|| present.iter().sum::<f64>() / present.len() as f64)
-    };
-    values.chunks(bucket).map(mean).collect()
+/// The mean of the values that are there.
+pub(crate) fn mean<'line>(values: impl IntoIterator<Item = &'line Option<f64>>) -> Option<f64> {
+    let present: Vec<f64> = values.into_iter().copied().flatten().collect();
+    (!present.is_empty()).then(|| present.iter().sum::<f64>() / present.len() as f64)
 }
 
 /// A path with a gap where there is no point. A point between two gaps is a dot.
@@ -266,14 +223,6 @@ pub(crate) fn nice_step(wanted: f64) -> f64 {
     factor * power
 }
 
-fn moment(second: usize, bucket: usize) -> String {
-    if bucket == 1 { format!("{second} s") } else { format!("{second} to {} s", second + bucket) }
-}
-
-fn shown(value: Option<f64>, unit: &str) -> String {
-    value.map_or_else(|| "–".to_owned(), |value| format!("{}{unit}", number(value)))
-}
-
 /// A number with as many digits as a reader needs.
 fn number(value: f64) -> String {
     let magnitude = value.abs();
@@ -294,6 +243,11 @@ mod tests {
     use super::*;
     use crate::latency::{Clock, SpectrumPoint, Timed};
 
+    fn columns_and_rows(chart: &Chart) -> (usize, usize) {
+        let page = chart.render().unwrap();
+        (page.matches("class=\"column\"").count(), page.matches("scope=\"row\"").count())
+    }
+
     #[test]
     fn steps_are_round() {
         assert_eq!([0.0, 0.03, 1.0, 3.0, 7.0, 12.0, 230.0].map(nice_step), [1.0, 0.05, 1.0, 5.0, 10.0, 20.0, 500.0]);
@@ -310,8 +264,9 @@ mod tests {
     fn a_long_run_is_drawn_in_at_most_so_many_columns() {
         let values = (0..10_000).map(|second| Some(f64::from(second % 7))).collect();
         let lines = vec![Line { name: "sold".into(), class: "a", values }];
-        let chart = Chart::over_time("c", "Sales", "/s", lines, &[Band { from: 5.0, to: 9.0, text: "kill".to_owned() }]);
-        assert!(chart.columns.len() <= PLACES_MAX && chart.rows.len() == chart.columns.len());
+        let chart = Chart::over_time("c", "Sales", "/s", lines, vec![Band { from: 5.0, to: 9.0, text: "kill".to_owned() }]);
+        let (columns, rows) = columns_and_rows(&chart);
+        assert!((1..=PLACES_MAX).contains(&columns) && rows == columns);
         let svg = chart.render().unwrap();
         assert!(svg.len() < 200_000, "{}", svg.len());
         assert!(!svg.contains("NaN"), "{svg}");
@@ -320,8 +275,8 @@ mod tests {
     #[test]
     fn what_is_below_zero_is_drawn_below_zero() {
         let lines = vec![Line { name: "residual".into(), class: "one", values: vec![Some(0.0), Some(-49.9), Some(10.0)] }];
-        let chart = Chart::over_time("c", "Residual", "", lines, &[]);
-        let labels: Vec<&str> = chart.vertical.iter().map(|(_, label)| label.as_str()).collect();
+        let chart = Chart::over_time("c", "Residual", "", lines, Vec::new());
+        let labels: Vec<String> = chart.scale.ticks().into_iter().map(|(_, label)| label).collect();
         assert_eq!(labels, ["-60", "-40", "-20", "0", "20"]);
         assert!(chart.render().unwrap().contains("1 s: residual -50"));
     }
@@ -333,9 +288,9 @@ mod tests {
         let spectrum =
             Spectrum { operation: Timed::All(Purpose::Purchase), phase: "steady".to_owned(), clock: Clock::Response, count: 1_000, points };
         let chart = Chart::spectrum("s", "Spectrum", &[("response".into(), "one", &spectrum)]);
-        let labels: Vec<&str> = chart.horizontal.iter().map(|(_, label)| label.as_str()).collect();
+        let labels: Vec<&str> = chart.axis.ticks.iter().map(|(_, label)| label.as_str()).collect();
         assert_eq!(labels, ["0%", "90%", "99%", "99.9%", "50%"]);
-        assert_eq!((chart.columns.len(), chart.rows.len()), (5, 5));
+        assert_eq!(columns_and_rows(&chart), (5, 5));
         let page = chart.render().unwrap();
         assert!(page.contains("99.9%: response 30 ms") && page.contains(">Percentile</th>") && !page.contains("NaN"), "{page}");
         let empty = Spectrum { count: 0, points: Vec::new(), ..spectrum };
@@ -344,7 +299,7 @@ mod tests {
 
     #[test]
     fn no_second_makes_an_empty_chart() {
-        let chart = Chart::over_time("c", "Sales", "/s", vec![Line { name: "sold".into(), class: "a", values: Vec::new() }], &[]);
+        let chart = Chart::over_time("c", "Sales", "/s", vec![Line { name: "sold".into(), class: "a", values: Vec::new() }], Vec::new());
         assert!(!chart.render().unwrap().contains("NaN"));
     }
 }

@@ -1,28 +1,23 @@
 //! The evidence of an anomaly: the calls around it, the versions of a key that members have, and what a watch received.
 
 use askama::Template;
+use itertools::Itertools as _;
 use ticketcd_judge::core::audits::stage_name;
 use ticketcd_judge::history::audit::AuditStage;
 use ticketcd_judge::history::request::KeyValue;
-use ticketcd_judge::history::{Nanos, seconds};
+use ticketcd_judge::history::{Nanos, Revision, seconds};
 
 use super::nice_step;
 use super::run::fault_name;
 use crate::numbers::count;
 use crate::result::RunResult;
-use crate::surroundings::{CallEnd, CallFact, CallKind, Change, DeliveryFact, KeyVersions, Source, Surroundings, Version, WatchDeliveries};
+use crate::surroundings::{CallEnd, CallFact, CallKind, Change, DeliveryFact, Source, Surroundings, Version, WatchDeliveries};
 use crate::table::Table;
 
 /// Bytes of a value that are shown, at most.
 const VALUE_BYTES_MAX: usize = 300;
 
-/// The versions of a key that members have, one in each column.
-pub(super) struct Versions {
-    pub(super) key: String,
-    pub(super) columns: Vec<String>,
-    pub(super) rows: Vec<Row>,
-}
-
+/// A field of a key in each of the versions that members have.
 pub(super) struct Row {
     pub(super) field: &'static str,
     pub(super) values: Vec<String>,
@@ -41,22 +36,19 @@ const FIELDS: [Field; 6] = [
     ("Value", |kv| value(kv.value.as_bytes())),
 ];
 
-impl Versions {
-    pub(super) fn new(key: &KeyVersions) -> Self {
-        let row = |(field, show): Field| {
-            let absent = || if field == "State" { "absent or deleted" } else { "–" }.to_owned();
-            let values: Vec<String> = key.versions.iter().map(|version| version.kv.as_ref().map_or_else(absent, show)).collect();
-            Row { field, differs: values.windows(2).any(|pair| pair[0] != pair[1]), values }
-        };
-        let (columns, rows) = (key.versions.iter().map(held_by).collect(), FIELDS.into_iter().map(row).collect());
-        Self { key: key.key.clone(), columns, rows }
-    }
+/// The versions side by side.
+pub(super) fn fields(versions: &[Version]) -> [Row; 6] {
+    FIELDS.map(|(field, show)| {
+        let absent = || if field == "State" { "absent or deleted" } else { "–" }.to_owned();
+        let values: Vec<String> = versions.iter().map(|version| version.kv.as_ref().map_or_else(absent, show)).collect();
+        Row { field, differs: !values.iter().all_equal(), values }
+    })
 }
 
 /// Who has a version: `m1, m3 delivered; m1 after healing`.
-fn held_by(version: &Version) -> String {
+pub(super) fn held_by(version: &Version) -> String {
     let sources = [Source::Delivery, Source::Audit(AuditStage::Healed), Source::Audit(AuditStage::Restarted)];
-    let parts = sources.into_iter().filter_map(|source| {
+    let mut parts = sources.into_iter().filter_map(|source| {
         let members: Vec<String> = version.held_by.iter().filter(|(_, of)| *of == source).map(|(member, _)| member.name()).collect();
         let when = match source {
             Source::Delivery => "delivered",
@@ -64,26 +56,26 @@ fn held_by(version: &Version) -> String {
         };
         (!members.is_empty()).then(|| format!("{} {when}", members.join(", ")))
     });
-    parts.collect::<Vec<_>>().join("; ")
+    parts.join("; ")
 }
 
 /// What a watch received, against what was committed in its range.
 pub(super) fn deliveries(watch: &WatchDeliveries) -> Table {
     let mut table = Table::new(&["#revision", "delivered", "key", "committed"]).named("deliveries");
-    for fact in &watch.facts {
-        let (is_as_committed, delivered) = delivered(fact, watch);
+    for ((revision, key), fact) in &watch.changes {
+        let (is_as_committed, delivered) = delivered(*revision, fact, watch);
         let (class, mark) = if is_as_committed { ("", "") } else { ("differs", "≠ ") };
         let committed = fact.committed.as_ref().map_or_else(|| "nothing".to_owned(), shown);
-        table.row(class, String::new(), [fact.revision.to_string(), format!("{mark}{delivered}"), fact.key.clone(), committed]);
+        table.row(class, String::new(), [revision.to_string(), format!("{mark}{delivered}"), key.clone(), committed]);
     }
     table
 }
 
 /// Whether a change was delivered as it was committed, and how it was.
-fn delivered(fact: &DeliveryFact, watch: &WatchDeliveries) -> (bool, String) {
-    let is_before = fact.revision < watch.start;
+fn delivered(revision: Revision, fact: &DeliveryFact, watch: &WatchDeliveries) -> (bool, String) {
+    let is_before = revision < watch.opened.start_revision;
     // It may have been closed before.
-    let is_after = fact.revision > watch.received_until && fact.revision != watch.around;
+    let is_after = revision > watch.received_until && revision != watch.around;
     let is_committed = |change: &Change| fact.committed.as_ref() == Some(change);
     let one = |(at, change): &(Nanos, Change)| {
         let what = if is_committed(change) { String::new() } else { format!("{} ", shown(change)) };
@@ -94,7 +86,7 @@ fn delivered(fact: &DeliveryFact, watch: &WatchDeliveries) -> (bool, String) {
         [] if is_after => (fact.committed.is_some(), "–".to_owned()),
         [] => (false, "not received".to_owned()),
         [only] => (is_committed(&only.1) && !is_before, one(only)),
-        several => (false, several.iter().map(one).collect::<Vec<_>>().join(", and again ")),
+        several => (false, several.iter().map(one).join(", and again ")),
     }
 }
 
@@ -178,13 +170,8 @@ impl Lanes {
         });
         let step = nice_step(span / 1e6 / TICKS);
         let ticks = (0..).map(|number| f64::from(number) * step).take_while(|milliseconds| *milliseconds * 1e6 <= span);
-        Self {
-            bottom,
-            lanes,
-            bars,
-            bands: bands.collect(),
-            ticks: ticks.map(|milliseconds| (x(from + (milliseconds * 1e6) as Nanos), tick(milliseconds))).collect(),
-        }
+        let ticks = ticks.map(|milliseconds| (x(from + (milliseconds * 1e6) as Nanos), tick(milliseconds))).collect();
+        Self { bottom, lanes, bars, bands: bands.collect(), ticks }
     }
 }
 
@@ -198,8 +185,8 @@ fn looks(call: &CallFact) -> (&'static str, String) {
         (_, CallEnd::Refused) => ("doubtful", "refused".to_owned()),
         (_, CallEnd::Unknown) => ("doubtful", "unknown".to_owned()),
         (CallKind::Lease, _) => ("read", "lease".to_owned()),
-        (CallKind::Read, CallEnd::Answered(revision)) => ("read", format!("read at {revision}")),
-        (CallKind::Write, CallEnd::Answered(revision)) if call.wrote => ("wrote", format!("wrote {revision}")),
+        (CallKind::Read, CallEnd::Answered(revision) | CallEnd::Wrote(revision)) => ("read", format!("read at {revision}")),
+        (CallKind::Write, CallEnd::Wrote(revision)) => ("wrote", format!("wrote {revision}")),
         (CallKind::Write, CallEnd::Answered(revision)) => ("failed", format!("lost at {revision}")),
     }
 }

@@ -4,7 +4,7 @@ mod chart;
 mod evidence;
 mod run;
 
-pub(super) use chart::{Band, CLASSES, Chart, Line, nice_step};
+pub(super) use chart::{Band, CLASSES, Chart, Line, mean, nice_step};
 pub(super) use run::Page;
 
 /// The version that wrote a page.

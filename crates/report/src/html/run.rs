@@ -2,14 +2,14 @@
 //! in a table.
 
 use askama::Template;
+use itertools::Itertools as _;
 use ticketcd_judge::checks::check_infos;
 use ticketcd_judge::core::verdict::{AnomalyGroup, EventStock, Finding, StockSecond};
 use ticketcd_judge::known_defects::KnownDefect;
 use ticketcd_judge::model::Cents;
 
-use super::evidence::{Lanes, Versions, deliveries};
+use super::evidence::{self, Lanes};
 use super::{Band, CLASSES, Chart, Line};
-use crate::facts::{group_title, sentences};
 use crate::latency::{Clock, LatencyFigure, LatencyLine, Spectrum, Statistic, Timed, clock_name};
 use crate::numbers::{count, counted, milliseconds, rate, seconds};
 use crate::rate_search::CapacityStep;
@@ -31,19 +31,6 @@ const SPECTRA_MAX: usize = 12;
 pub(crate) struct Page<'run> {
     pub(crate) result: &'run RunResult,
     pub(crate) surroundings: &'run [Surroundings],
-}
-
-struct Anomaly {
-    title: String,
-    meaning: Option<&'static str>,
-    sentences: Vec<String>,
-    worst: Vec<String>,
-    lanes: Option<Lanes>,
-    versions: Vec<Versions>,
-    /// What a watch received, by its number.
-    deliveries: Option<(u32, Table)>,
-    known_defect: Option<&'static KnownDefect>,
-    is_consequence: bool,
 }
 
 /// A line over the seconds of the load: its name, its class, and its values.
@@ -74,9 +61,8 @@ impl Page<'_> {
 
     fn over_time(&self) -> [Chart; 3] {
         let chart = |id, title, unit, curves: &[Curve]| {
-            let values = |value: fn(&SecondResult) -> Option<f64>| self.result.series.iter().map(value).collect::<Vec<_>>();
-            let lines = curves.iter().map(|(name, class, value)| Line { name: (*name).into(), class, values: values(*value) });
-            Chart::over_time(id, title, unit, lines.collect(), &self.bands())
+            let lines = curves.iter().map(|(name, class, value)| Line::new(name, class, self.result.series.iter().map(value)));
+            Chart::over_time(id, title, unit, lines.collect(), self.bands())
         };
         [
             chart("throughput", "Operations a second", "", &THROUGHPUT[usize::from(self.has_no_shop())..]),
@@ -89,7 +75,7 @@ impl Page<'_> {
     fn stock(&self) -> Vec<Chart> {
         let chart = |id, title, value: fn(&StockSecond) -> f64| {
             let lines = self.result.stock.iter().zip(CLASSES).map(|(stock, class)| self.stock_line(stock, class, value));
-            Chart::over_time(id, title, "", lines.collect(), &self.bands())
+            Chart::over_time(id, title, "", lines.collect(), self.bands())
         };
         let mut charts = Vec::new();
         if !self.result.stock.is_empty() {
@@ -123,15 +109,11 @@ impl Page<'_> {
         let mut steps: Vec<&CapacityStep> = capacity.steps.iter().rev().collect();
         steps.sort_by(|one, other| one.offered_per_second.total_cmp(&other.offered_per_second));
         steps.dedup_by_key(|step| step.offered_per_second);
-        let line = |name: &'static str, class, value: fn(&CapacityStep) -> Option<f64>| Line {
-            name: name.into(),
-            class,
-            values: steps.iter().map(|step| value(step)).collect(),
-        };
-        let lines = [line("response p50", "one", |step| step.p50_ms), line("response p99", "two", |step| step.p99_ms)];
+        let p50 = Line::new("response p50", "one", steps.iter().map(|step| step.p50_ms));
+        let p99 = Line::new("response p99", "two", steps.iter().map(|step| step.p99_ms));
         let rates: Vec<f64> = steps.iter().map(|step| step.offered_per_second).collect();
         let bands = capacity.missed_at_per_second.map(|from| Band { from, to: f64::MAX, text: "missed".to_owned() });
-        Some(Chart::over_rates("capacity", "Latency by the offered rate", " ms", &rates, &lines, bands.as_slice()))
+        Some(Chart::over_rates("capacity", "Latency by the offered rate", &rates, vec![p50, p99], Vec::from_iter(bands)))
     }
 
     /// Whether there was a load, but no order: nothing was to be sold.
@@ -168,25 +150,14 @@ impl Page<'_> {
         [throughput, ("Response time, p99", p99(slowest), of_slowest.unwrap_or_default()), last]
     }
 
-    fn anomalies(&self) -> Vec<Anomaly> {
-        let checks = check_infos();
-        let anomaly = |(finding, group): (&Finding, &AnomalyGroup)| {
-            let mut kinds = checks.iter().filter(|check| check.name == finding.name).flat_map(|check| check.kinds);
-            let around = self.surroundings.iter().find(|around| around.check == finding.name && around.kind == group.kind);
-            Anomaly {
-                title: format!("{} · {}", finding.name, group_title(group)),
-                meaning: kinds.find(|kind| kind.name == group.kind).map(|kind| kind.meaning),
-                sentences: sentences(&group.first, SENTENCES_MAX),
-                worst: if group.count > 1 && group.worst != group.first { sentences(&group.worst, SENTENCES_MAX) } else { Vec::new() },
-                lanes: around.filter(|around| !around.calls.is_empty()).map(|around| Lanes::new(around, self.result)),
-                versions: around.iter().flat_map(|around| &around.versions).map(Versions::new).collect(),
-                deliveries: around.and_then(|around| around.deliveries.as_ref()).map(|watch| (watch.subscription, deliveries(watch))),
-                known_defect: KnownDefect::of(&finding.name, &group.kind),
-                is_consequence: group.consequence_of.is_some(),
-            }
-        };
-        let groups = self.result.checks.iter().flat_map(|finding| finding.anomalies.iter().map(move |group| (finding, group)));
-        groups.map(anomaly).collect()
+    /// What a kind of anomaly means.
+    fn meaning(finding: &Finding, group: &AnomalyGroup) -> Option<&'static str> {
+        let check = check_infos().into_iter().find(|check| check.name == finding.name)?;
+        check.kinds.iter().find(|kind| kind.name == group.kind).map(|kind| kind.meaning)
+    }
+
+    fn around(&self, finding: &Finding, group: &AnomalyGroup) -> Option<&Surroundings> {
+        self.surroundings.iter().find(|around| around.check == finding.name && around.kind == group.kind)
     }
 
     fn faults(&self) -> Table {
@@ -195,10 +166,10 @@ impl Page<'_> {
         let took = |length: Option<f64>| shown(length.map(|length| milliseconds(length * 1e3)));
         let rows = self.result.faults.iter().map(|fault| {
             let happened = Some(&fault.what_happened).filter(|happened| !happened.is_empty());
-            let sentences: Vec<&str> = happened.into_iter().chain(&fault.effects).chain(&fault.trouble).map(String::as_str).collect();
+            let sentences = happened.into_iter().chain(&fault.effects).chain(&fault.trouble).join("\n");
             let [from, until] = [fault.start_seconds, fault.end_seconds].map(at);
             let [recovery, without_sales] = [fault.recovered_after_seconds, fault.without_sales_seconds].map(took);
-            [fault_name(fault), from, until, recovery, without_sales, sentences.join("\n")]
+            [fault_name(fault), from, until, recovery, without_sales, sentences]
         });
         Table::new(&["fault", "#from", "#until", "#recovery", "#without sales", "what happened"]).named("faults").with(rows)
     }
@@ -206,28 +177,26 @@ impl Page<'_> {
     /// What was left or sold of an event at the end of each second of the load.
     fn stock_line(&self, stock: &EventStock, class: &'static str, value: fn(&StockSecond) -> f64) -> Line {
         let until = |second: &SecondResult| stock.seconds.partition_point(|changed| changed.second <= second.second).checked_sub(1);
-        let values = self.result.series.iter().map(|second| until(second).and_then(|last| stock.seconds.get(last)).map(value)).collect();
-        let name = if stock.name.is_empty() { &stock.event } else { &stock.name };
-        Line { name: name.clone().into(), class, values }
+        let values = self.result.series.iter().map(|second| until(second).and_then(|last| stock.seconds.get(last)).map(value));
+        Line::new(if stock.name.is_empty() { &stock.event } else { &stock.name }, class, values)
     }
 
     /// The whole spectrum of the most important operation, then that around each fault.
     fn spectra(&self) -> Vec<Chart> {
-        let Some(operation) = self.result.spectra.first().map(|spectrum| spectrum.operation) else { return Vec::new() };
-        let of =
-            |phase: String| self.result.spectra.iter().filter(move |spectrum| spectrum.operation == operation && spectrum.phase == phase);
+        let spectra = &self.result.spectra;
+        let Some(operation) = spectra.first().map(|spectrum| spectrum.operation) else { return Vec::new() };
+        let of = |phase: String| spectra.iter().filter(move |spectrum| spectrum.operation == operation && spectrum.phase == phase);
         let name = operation.name();
         let steady = of("steady".to_owned()).zip(CLASSES);
-        let steady: Vec<_> =
-            steady.map(|(spectrum, class)| (format!("{} time", clock_name(spectrum.clock)).into(), class, spectrum)).collect();
-        let mut charts = vec![Chart::spectrum("spectrum", format!("All percentiles of {name}, steady phase"), &steady)];
+        let steady: Vec<_> = steady.map(|(spectrum, class)| (format!("{} time", clock_name(spectrum.clock)), class, spectrum)).collect();
+        let mut charts = vec![Chart::spectrum("spectrum", &format!("All percentiles of {name}, steady phase"), &steady)];
         for (number, fault) in (1..).zip(&self.result.faults).take(SPECTRA_MAX) {
             let around = ["before", "during", "after"].into_iter().zip(CLASSES);
             let lines: Vec<(_, _, &Spectrum)> =
                 around.filter_map(|(when, class)| Some((when.into(), class, of(format!("{when} fault {number}")).next()?))).collect();
             if !lines.is_empty() {
                 let title = format!("Response time of {name} before, during and after fault {number}, {}", fault_name(fault));
-                charts.push(Chart::spectrum(format!("spectrum-fault-{number}"), title, &lines));
+                charts.push(Chart::spectrum(&format!("spectrum-fault-{number}"), &title, &lines));
             }
         }
         charts
@@ -252,14 +221,11 @@ impl Page<'_> {
     /// The leaders, each with the second from which on it was known.
     fn leaders(&self) -> String {
         let known = self.result.series.iter().filter_map(|second| Some((second.second, second.leader.as_deref()?)));
-        let mut changes: Vec<(u64, &str)> = known.collect();
-        changes.dedup_by_key(|(_, leader)| *leader);
-        changes.iter().map(|(from, leader)| format!("{leader} from {} s", count(*from))).collect::<Vec<_>>().join(", ")
+        known.dedup_by(|(_, one), (_, next)| one == next).map(|(from, leader)| format!("{leader} from {} s", count(from))).join(", ")
     }
 
     fn environment(&self) -> Table {
         let RunResult { etcd, host, members, seed, scenario_sha256, .. } = self.result;
-        let members: Vec<String> = members.iter().map(|member| format!("{} ({})", member.name, member.id)).collect();
         let processors = counted(host.processors.into(), "processor");
         let rows = [
             ("Seed", seed.to_string()),
@@ -267,7 +233,7 @@ impl Page<'_> {
             ("etcd binary, SHA-256", etcd.sha256.clone()),
             ("Scenario, SHA-256", scenario_sha256.clone()),
             ("Machine", format!("{}, {processors}, {} MiB", host.system, count(host.memory_mib))),
-            ("Members", members.join(", ")),
+            ("Members", members.iter().map(|member| format!("{} ({})", member.name, member.id)).join(", ")),
         ];
         let rows = rows.into_iter().filter(|(_, value)| !value.is_empty());
         Table::new(&["what", "value"]).with(rows.map(|(name, value)| [name.to_owned(), value]))
