@@ -95,29 +95,19 @@ impl Progress {
         self.sold_shown = sold;
         let lead = format!("{:>7.2} s  ", self.began.elapsed().as_secs_f64());
         let parts = self.state.describe(rate);
-        if self.plain {
-            if !self.terse {
-                note(format_args!("{lead}{}", parts.join(" · ")));
-            }
-        } else {
+        if !self.plain {
             self.bar.set_message(fitting(lead, &parts, Screen::of_stderr().columns().saturating_sub(SPINNER_COLUMNS)));
             self.bar.tick();
+        } else if !self.terse {
+            note(format_args!("{lead}{}", parts.join(" · ")));
         }
     }
 }
 
 /// As many of the parts as fit on one line: the line is replaced soon, and half a word helps nobody.
 fn fitting(lead: String, parts: &[String], columns: usize) -> String {
-    let mut line = lead;
-    for (index, part) in parts.iter().enumerate() {
-        let separator = if index == 0 { "" } else { " · " };
-        if line.chars().count() + separator.chars().count() + part.chars().count() > columns {
-            break;
-        }
-        line.push_str(separator);
-        line.push_str(part);
-    }
-    line
+    let lines = (1..=parts.len()).map(|shown| format!("{lead}{}", parts[..shown].join(" · ")));
+    lines.take_while(|line| line.chars().count() <= columns).last().unwrap_or(lead)
 }
 
 #[cfg(test)]

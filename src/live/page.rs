@@ -13,6 +13,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
+use super::metrics;
 use super::picture::{OnSale, Painter, Picture};
 use crate::dataset::Catalogue;
 use crate::fault::settings::check_fault;
@@ -103,8 +104,7 @@ impl Page {
     /// Shows a run that begins. The reader keeps the picture up to date.
     pub fn begin(&self, scenario: &Scenario, plan: &Plan) -> Viewer {
         self.introduce(scenario);
-        let lasts = (0..).zip(&plan.faults).map(|(number, planned)| (number, planned.inject.lasts())).collect();
-        self.board().lasts = lasts;
+        self.board().lasts = (0..).zip(&plan.faults).map(|(number, planned)| (number, planned.inject.lasts())).collect();
         Viewer { painter: Painter::default(), began: Instant::now(), drawn: Instant::now(), page: self.clone() }
     }
 
@@ -156,9 +156,7 @@ impl Page {
     pub(super) fn show(&self, viewer: Option<&str>) -> String {
         let mut board = self.board();
         board.viewers.retain(|_, asked| asked.elapsed() < GONE_AFTER);
-        if let Some(viewer) = viewer {
-            board.viewers.insert(viewer.to_owned(), Instant::now());
-        }
+        board.viewers.extend(viewer.map(|viewer| (viewer.to_owned(), Instant::now())));
         let shown = json!({
             "title": board.title,
             "description": board.description,
@@ -175,10 +173,10 @@ impl Page {
         shown.to_string()
     }
 
-    /// Reads something from the picture.
-    pub(super) fn read<T>(&self, read: impl FnOnce(&Picture, bool) -> T) -> T {
+    /// The figures in Prometheus' text format.
+    pub(super) fn metrics(&self) -> String {
         let board = self.board();
-        read(&board.picture, board.violation.is_some())
+        metrics::text(&board.picture, board.violation.is_some())
     }
 
     /// The directory of the last run, for a browser that fetches its report and leaves.
@@ -235,7 +233,6 @@ impl Page {
 const OVER: &str = "the load is over";
 
 /// Keeps the picture of a run up to date.
-#[derive(Debug)]
 pub struct Viewer {
     painter: Painter,
     began: Instant,

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 use serde::Serialize;
 use ticketcd_judge::explain::{Explain, fault_name};
@@ -23,7 +24,7 @@ const NEWS_SHOWN: usize = 4;
 const TICKETS_SHOWN: usize = 5;
 
 /// What the page shows.
-#[derive(Clone, Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize)]
 pub(super) struct Picture {
     /// Seconds since the run began.
     pub(super) at: f64,
@@ -32,19 +33,11 @@ pub(super) struct Picture {
     /// Pairs of members, by their index, with a fault on a link between them.
     pub(super) disturbed: Vec<(usize, usize)>,
     pub(super) orders: Orders,
-    pub(super) tickets: Vec<TicketPicture>,
+    pub(super) tickets: Vec<OnSale>,
     pub(super) load: Vec<Second>,
     /// Those that are due or in force.
     pub(super) faults: Vec<FaultPicture>,
     pub(super) news: VecDeque<News>,
-}
-
-/// A kind of ticket.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(super) struct TicketPicture {
-    name: String,
-    sold: i64,
-    total: i64,
 }
 
 /// How the load went in a second of the run.
@@ -60,7 +53,7 @@ pub(super) struct Second {
 }
 
 /// A fault that is due or in force.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Debug, Serialize)]
 pub(super) struct FaultPicture {
     name: String,
     pub(super) in_force: bool,
@@ -69,17 +62,19 @@ pub(super) struct FaultPicture {
 }
 
 /// Something that happened.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 pub(super) struct News {
     at: f64,
     text: String,
 }
 
 /// A kind of ticket that is on sale.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize)]
 pub(super) struct OnSale {
+    #[serde(skip)]
     ticket: (Blob, Blob),
     name: String,
+    sold: i64,
     total: i64,
 }
 
@@ -87,18 +82,15 @@ impl OnSale {
     /// Everything in a catalogue.
     pub(super) fn all_of(catalogue: &Catalogue) -> Vec<Self> {
         let kinds = (1..).zip(&catalogue.events).flat_map(|(number, event)| event.kinds.iter().map(move |kind| (number, event, kind)));
-        kinds
-            .map(|(number, event, kind)| Self {
-                ticket: (event.id.as_str().into(), kind.kind.as_str().into()),
-                name: format!("Event {number}, {}", kind.kind),
-                total: kind.total,
-            })
-            .collect()
+        let on_sale = kinds.map(|(number, event, kind)| {
+            let ticket = (event.id.as_str().into(), kind.kind.as_str().into());
+            Self { ticket, name: format!("Event {number}, {}", kind.kind), sold: 0, total: kind.total }
+        });
+        on_sale.collect()
     }
 }
 
 /// An order that was placed and has not ended.
-#[derive(Debug)]
 struct OpenOrder {
     due: Nanos,
     event: Blob,
@@ -107,7 +99,6 @@ struct OpenOrder {
 }
 
 /// A fault that is due or in force.
-#[derive(Debug)]
 struct LiveFault {
     kind: String,
     name: String,
@@ -118,7 +109,7 @@ struct LiveFault {
 }
 
 /// Draws the picture of a run.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Painter {
     state: State,
     open: FxHashMap<OrderKey, OpenOrder>,
@@ -191,13 +182,9 @@ impl Painter {
             self.second.at = at;
         }
         while self.second.at < at {
-            self.response_times.sort_unstable();
-            let quantile = |percent: usize| {
-                let index = self.response_times.len() * percent / 100;
-                self.response_times.get(index).map_or(0.0, |time| seconds(*time) * 1e3)
-            };
+            let times: Vec<Nanos> = self.response_times.drain(..).sorted_unstable().collect();
+            let quantile = |percent: usize| times.get(times.len() * percent / 100).map_or(0.0, |time| seconds(*time) * 1e3);
             self.load.push_back(Second { median: quantile(50), tail: quantile(99), ..self.second });
-            self.response_times.clear();
             self.second = Second { at: self.second.at + 1, ..Second::default() };
             if self.load.len() > SECONDS_SHOWN {
                 self.load.pop_front();
@@ -209,8 +196,7 @@ impl Painter {
         match stage {
             FaultStage::Planned { kind, target, due, .. } => {
                 let name = format!("{}: {}", kind.replace('_', " "), target.in_words());
-                let fault = LiveFault { kind: kind.clone(), name, due: *due, injected: None, links: Vec::new() };
-                self.faults.insert(number, fault);
+                self.faults.insert(number, LiveFault { kind: kind.clone(), name, due: *due, injected: None, links: Vec::new() });
             }
             FaultStage::Injected { members, actions, leader } => {
                 if let Some(fault) = self.faults.get_mut(&number) {
@@ -232,12 +218,11 @@ impl Painter {
             // Also when nothing is answered: that is what an outage looks like.
             self.begin_second(now.as_secs());
         }
-        let counted_from = self.state.counted_from();
         let left = |until: Nanos| seconds(until) - now.as_secs_f64();
         let faults = self.faults.iter().filter_map(|(number, fault)| {
             let until = match fault.injected {
                 Some(injected) => injected + lasts.get(number).map_or(0, |lasts| nanos(*lasts)),
-                None => counted_from? + fault.due,
+                None => self.state.counted_from? + fault.due,
             };
             Some(FaultPicture { name: fault.name.clone(), in_force: fault.injected.is_some(), left: left(until).max(0.0) })
         });
@@ -255,13 +240,11 @@ impl Painter {
     }
 
     /// The kinds of tickets of which the largest part is sold.
-    fn tickets(&self, on_sale: &[OnSale]) -> Vec<TicketPicture> {
+    fn tickets(&self, on_sale: &[OnSale]) -> Vec<OnSale> {
         let sold = |ticket: &OnSale| self.sold.get(&ticket.ticket).copied().unwrap_or_default();
-        let mut tickets: Vec<(f64, i64, &OnSale)> =
-            on_sale.iter().map(|ticket| (sold(ticket) as f64 / ticket.total.max(1) as f64, sold(ticket), ticket)).collect();
-        tickets.sort_by(|one, other| other.0.total_cmp(&one.0));
-        tickets.truncate(TICKETS_SHOWN);
-        tickets.into_iter().map(|(_, sold, ticket)| TicketPicture { name: ticket.name.clone(), sold, total: ticket.total }).collect()
+        let shares = on_sale.iter().map(|ticket| (sold(ticket) as f64 / ticket.total.max(1) as f64, ticket));
+        let shown = shares.sorted_by(|(one, _), (other, _)| other.total_cmp(one)).take(TICKETS_SHOWN);
+        shown.map(|(_, ticket)| OnSale { sold: sold(ticket), ..ticket.clone() }).collect()
     }
 }
 

@@ -13,7 +13,6 @@ use ticketcd_judge::history::run_file;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
-use super::metrics;
 use super::page::Page;
 use crate::report::STYLE;
 
@@ -112,7 +111,7 @@ async fn picture(State(page): State<Page>, uri: Uri) -> impl IntoResponse {
 }
 
 async fn figures(State(page): State<Page>) -> impl IntoResponse {
-    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], page.read(metrics::text))
+    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], page.metrics())
 }
 
 async fn report(State(page): State<Page>, uri: Uri) -> Response {

@@ -75,7 +75,7 @@ enum AuditStep {
 pub(super) struct State {
     phase: Option<Phase>,
     /// When the counted load began.
-    counted_from: Option<Nanos>,
+    pub(super) counted_from: Option<Nanos>,
     before: Orders,
     counted: Orders,
     /// Open orders, and whether they belong to the counted load. Cancellations close like them, but are not sales: they have none.
@@ -95,11 +95,7 @@ impl State {
                 if began.phase == Phase::Steady {
                     self.counted_from = Some(began.at);
                 }
-                if began.phase == Phase::LoadOver {
-                    // Most loads end at once: what came of it is said when the drain begins.
-                    return None;
-                }
-                return Some((began.at, self.describe_phase(began.phase)));
+                return Some((began.at, self.describe_phase(began.phase)?));
             }
             Event::OrderPlaced(placed) => {
                 let is_counted = self.counted_from.is_some_and(|from| placed.due >= from);
@@ -116,8 +112,7 @@ impl State {
             }
             Event::Return(_) => self.responses += 1,
             Event::Fault(fault) => {
-                let text = describe_stage(&fault.stage)?;
-                return Some((fault.at, format!("fault {}: {text}", fault.fault + 1)));
+                return describe_stage(&fault.stage).map(|text| (fault.at, format!("fault {}: {text}", fault.fault + 1)));
             }
             Event::Member(member) => {
                 let state = self.member(member.member);
@@ -159,9 +154,11 @@ impl State {
     }
 
     /// The phase that begins, with what came of the one before it.
-    fn describe_phase(&self, phase: Phase) -> String {
+    fn describe_phase(&self, phase: Phase) -> Option<String> {
         let name = name(phase);
-        match phase {
+        Some(match phase {
+            // Most loads end at once: what came of it is said when the drain begins.
+            Phase::LoadOver => return None,
             Phase::Steady if !self.before.is_empty() => {
                 format!("{name}: the count begins at 0; the warm-up sold {}", counted(self.before.sold, "order"))
             }
@@ -169,7 +166,7 @@ impl State {
                 format!("{name}; counted: {}", self.orders_in_words(None).join(", "))
             }
             _ => name.to_owned(),
-        }
+        })
     }
 
     /// What the run is doing.
@@ -204,11 +201,6 @@ impl State {
     /// The orders of the current part of the run: the warm-up or the counted load.
     pub(super) fn orders(&self) -> Orders {
         if self.counted_from.is_some() { self.counted } else { self.before }
-    }
-
-    /// When the counted load began.
-    pub(super) fn counted_from(&self) -> Option<Nanos> {
-        self.counted_from
     }
 
     /// How every member is doing that was heard of.
