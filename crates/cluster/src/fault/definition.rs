@@ -1,16 +1,12 @@
 //! What a fault is: a value that knows what it needs, what it hits, how it is injected and how it is healed.
 
-use std::fmt;
 use std::pin::Pin;
 use std::time::Duration;
 
 use ticketcd_judge::history::MemberIndex;
 use ticketcd_judge::history::fault::{FaultAction, FaultEffect, NotRecovered};
 
-use super::draws::Draws;
-use super::executor::FaultExecutor;
-use super::settings::Scope;
-use super::target::{Aim, ResolvedTarget};
+use super::{Aim, FaultExecutor, ResolvedTarget, Scope};
 use crate::settings::problem::Checked;
 use crate::testbed::{Capabilities, Capability, MissingCapability};
 
@@ -21,7 +17,7 @@ pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 pub type Injected = Result<Injection, Vec<FaultAction>>;
 
 /// A fault, as it is written in a scenario.
-pub trait Fault: fmt::Debug + Send + Sync {
+pub trait Fault: Send + Sync {
     /// Whether its settings make sense.
     ///
     /// # Errors
@@ -57,19 +53,6 @@ pub trait Fault: fmt::Debug + Send + Sync {
         testbed.syncs_writes || !matches!(self.aim(), Aim::Down(_))
     }
 
-    /// Whether random scenarios for a cluster of this size have it: it has a target there, on any testbed.
-    fn fits(_members: u8) -> bool
-    where
-        Self: Sized,
-    {
-        true
-    }
-
-    /// One with random settings, for a cluster that it fits. Every draw passes `check`.
-    fn draw(draws: &mut Draws<'_>) -> Self
-    where
-        Self: Sized;
-
     /// Injects it.
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected>;
 
@@ -88,7 +71,6 @@ pub trait Fault: fmt::Debug + Send + Sync {
 }
 
 /// What is known of a fault before it is injected.
-#[derive(Clone, Copy, Debug)]
 pub struct Facts<'a> {
     /// What it aims at.
     pub aim: Aim<'a>,
@@ -118,7 +100,7 @@ impl Injection {
 }
 
 /// A fault that was healed.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Default)]
 pub struct Healing {
     /// What was done.
     pub actions: Vec<FaultAction>,

@@ -4,14 +4,10 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::fault::{DiskChange, FaultAction, FaultEffect};
+use ticketcd_judge::history::fault::{DiskChange, FaultAction, FaultEffect, ProcessOperation};
 use ticketcd_judge::history::nanos;
 
-use super::definition::{Facts, Fault, Healing, Injected, Injection, Pending};
-use super::draws::Draws;
-use super::executor::FaultExecutor;
-use super::settings::Scope;
-use super::target::{Aim, ResolvedTarget};
+use super::{Aim, Facts, Fault, FaultExecutor, Healing, Injected, Injection, Pending, ResolvedTarget, Scope};
 use crate::settings::limits;
 use crate::settings::problem::{Checked, span};
 use crate::settings::units::{Span, Target};
@@ -45,20 +41,6 @@ pub enum DiskTrouble {
     IoErrors,
 }
 
-impl DiskTrouble {
-    /// What the disk does, for the disk and for the record.
-    fn effect(self) -> (DiskState, DiskChange) {
-        let refusing = |refusal| DiskState { refusal, ..DiskState::default() };
-        match self {
-            Self::SlowSync(delay) => {
-                (DiskState { sync_delay: delay.0, ..DiskState::default() }, DiskChange::Slow { delay: nanos(delay.0) })
-            }
-            Self::Full => (refusing(Refusal::Full), DiskChange::Full),
-            Self::IoErrors => (refusing(Refusal::Failing), DiskChange::Failing),
-        }
-    }
-}
-
 impl Fault for Disk {
     fn check(&self, scope: &Scope<'_>) -> Checked {
         scope.target("target", self.target)?;
@@ -77,27 +59,23 @@ impl Fault for Disk {
         testbed.syncs_writes
     }
 
-    fn draw(draws: &mut Draws<'_>) -> Self {
-        let slow = [10, 100, 1_000].map(|delay| DiskTrouble::SlowSync(Span::milliseconds(delay)));
-        let [short, middle, long] = slow;
-        let trouble = draws.one_of(&[short, middle, long, DiskTrouble::Full, DiskTrouble::IoErrors], middle);
-        // Long enough for a write.
-        Self { target: draws.target(), trouble, lasts: draws.milliseconds(&[1_000, 3_000]) }
-    }
-
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
-        let (state, change) = self.trouble.effect();
+        let (sync_delay, refusal, change) = match self.trouble {
+            DiskTrouble::SlowSync(Span(delay)) => (delay, Refusal::None, DiskChange::Slow { delay: nanos(delay) }),
+            DiskTrouble::Full => (Duration::ZERO, Refusal::Full, DiskChange::Full),
+            DiskTrouble::IoErrors => (Duration::ZERO, Refusal::Failing, DiskChange::Failing),
+        };
         // etcd may exit over it.
-        let refuses = state.refusal != Refusal::None;
+        let refuses = refusal != Refusal::None;
         let mut disks = Vec::new();
         for member in target.members {
-            let Ok(control) = executor.control(member) else { continue };
+            let Ok(control) = executor.testbed.member(member) else { continue };
             let Ok(disk) = control.disk() else { continue };
             if refuses {
                 control.expect_end(true);
             }
             let before = disk.counts();
-            disk.demand(executor.fault(), state);
+            disk.demand(executor.fault, DiskState { sync_delay, refusal });
             disks.push((member, control, disk, before));
         }
         let members: Vec<_> = disks.iter().map(|(member, ..)| *member).collect();
@@ -105,7 +83,7 @@ impl Fault for Disk {
         let heal = Box::pin(async move {
             let mut healing = Healing::default();
             for (member, control, disk, before) in disks {
-                disk.withdraw(executor.fault());
+                disk.withdraw(executor.fault);
                 healing.actions.push(FaultAction::Disk { member, change: DiskChange::Restored });
                 let DiskCounts { delayed_syncs, refused_writes } = disk.counts();
                 let (syncs, writes) = (delayed_syncs - before.delayed_syncs, refused_writes - before.refused_writes);
@@ -119,7 +97,7 @@ impl Fault for Disk {
                     control.expect_end(false);
                     if !control.is_running() {
                         healing.effects.push(FaultEffect::ProcessEnded { member, times: 1 });
-                        healing.actions.push(FaultAction::Process(executor.clone().start(member).await));
+                        healing.actions.push(FaultAction::Process(executor.clone().apply(member, ProcessOperation::Start).await));
                     }
                 }
                 executor.release(member);

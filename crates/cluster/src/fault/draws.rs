@@ -1,103 +1,190 @@
-//! Random settings of faults, for generated scenarios.
-
-use std::ops::{Deref, DerefMut};
+//! Random faults, for generated scenarios.
 
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
+use ticketcd_judge::history::fault::RaftMessage;
 
-use super::link_set::{Direction, LinkSet};
+use super::link_faults::{BlackHole, Congestion, HoldMessages, Latency, Reset};
+use super::membership::{MEMBERS_MIN, MoveLeader, NewDisk};
+use super::process_faults::{CrashLoop, Kill, Pause, PowerLoss, Restart, SlowCpu, Terminate};
+use super::{Direction, Disk, DiskTrouble, Inject, LinkSet, Partition};
 use crate::settings::draws as settings;
 use crate::settings::units::{Span, Target};
 
+/// Draws a fault that passes its `check`.
+type Draw = fn(&mut Draws<'_>) -> Inject;
+
+/// The faults of random scenarios, each with the fewest members among which it has a target. What a seed draws depends on their order.
+///
+/// Random scenarios are for any testbed and any etcd. So they have no `disconnect`, which needs containers, and neither `replace` nor
+/// `cluster_version`, which need a second etcd.
+const DRAWN: &[(&str, u8, Draw)] = &[
+    ("kill", 1, |draws| Inject::Kill(Kill { target: draws.target(), restart_after: draws.down_for() })),
+    ("terminate", 1, |draws| Inject::Terminate(Terminate { target: draws.target(), restart_after: draws.down_for() })),
+    ("pause", 1, |draws| Inject::Pause(Pause { target: draws.target(), lasts: draws.lasts() })),
+    ("restart", 1, |draws| Inject::Restart(Restart { target: draws.target() })),
+    ("partition", 2, |draws| Inject::Partition(draws.partition())),
+    ("latency", 1, |draws| Inject::Latency(draws.latency())),
+    ("black_hole", 1, |draws| Inject::BlackHole(BlackHole { on: draws.links(), lasts: draws.lasts() })),
+    ("reset", 1, |draws| Inject::Reset(Reset { on: draws.links() })),
+    ("crash_loop", 1, |draws| {
+        let (target, every) = (draws.target(), draws.values.milliseconds(&[100, 300, 1_000]));
+        Inject::CrashLoop(CrashLoop { target, every, lasts: draws.lasts() })
+    }),
+    ("slow_cpu", 1, |draws| {
+        let (target, share_percent) = (draws.target(), draws.values.one_of(&[5, 20, 50, 80], 20));
+        Inject::SlowCpu(SlowCpu { target, share_percent, lasts: draws.lasts() })
+    }),
+    ("congestion", 1, |draws| Inject::Congestion(draws.congestion())),
+    ("hold_messages", 2, |draws| Inject::HoldMessages(draws.hold_messages())),
+    ("disk", 1, |draws| Inject::Disk(draws.disk())),
+    ("power_loss", 1, |draws| Inject::PowerLoss(PowerLoss { target: draws.target(), restart_after: draws.down_for() })),
+    ("move_leader", 2, |_| Inject::MoveLeader(MoveLeader { to: Target::Follower })),
+    ("new_disk", MEMBERS_MIN, |draws| {
+        let target = draws.values.one_of(&[Target::Leader, Target::Follower, Target::Any], Target::Any);
+        Inject::NewDisk(NewDisk { target, rejoin_after: draws.down_for(), readdress: draws.values.percent(30) })
+    }),
+];
+
+impl Inject {
+    /// The names of those that are drawn for a cluster of so many members.
+    pub fn drawn(members: u8) -> Vec<&'static str> {
+        DRAWN.iter().filter(|(_, members_min, _)| members >= *members_min).map(|(name, ..)| *name).collect()
+    }
+
+    /// One of these faults with random settings, for a cluster of the size that `draws` knows. All that fit it are alike likely.
+    pub fn draw_among(draws: &mut Draws<'_>, names: &[&str]) -> Self {
+        let fitting: Vec<_> = DRAWN.iter().filter(|(name, members_min, _)| names.contains(name) && draws.members >= *members_min).collect();
+        let (.., draw) = draws.values.one_of(&fitting, &DRAWN[0]);
+        draw(draws)
+    }
+
+    /// Any fault with random settings.
+    pub fn draw(draws: &mut Draws<'_>) -> Self {
+        Self::draw_among(draws, Self::NAMES)
+    }
+}
+
 /// Draws settings of faults for a cluster of so many members.
-#[derive(Debug)]
 pub struct Draws<'a> {
-    draws: settings::Draws<'a>,
+    values: settings::Draws<'a>,
     members: u8,
-}
-
-impl<'a> Deref for Draws<'a> {
-    type Target = settings::Draws<'a>;
-
-    fn deref(&self) -> &Self::Target {
-        &self.draws
-    }
-}
-
-impl DerefMut for Draws<'_> {
-    fn deref_mut(&mut self) -> &mut Self::Target {
-        &mut self.draws
-    }
 }
 
 impl<'a> Draws<'a> {
     /// Draws from a stream, for a cluster of so many members.
     pub fn new(random: &'a mut ChaCha8Rng, members: u8) -> Self {
-        Self { draws: settings::Draws::new(random), members }
+        Self { values: settings::Draws::new(random), members }
     }
 
-    /// How many members the cluster has.
-    pub fn members(&self) -> u8 {
-        self.members
+    fn partition(&mut self) -> Partition {
+        let nothing = Partition { isolate: None, split: None, one_way: None, lasts: self.lasts() };
+        let isolated = [Target::Leader, Target::Leader, Target::Follower, Target::Any, Target::Minority, Target::Majority];
+        match self.values.number(0..10_u8) {
+            0..5 => Partition { isolate: Some(self.values.one_of(&isolated, Target::Leader)), ..nothing },
+            5..8 => Partition { split: Some(self.groups()), ..nothing },
+            _ => Partition { one_way: Some(self.direction()), ..nothing },
+        }
+    }
+
+    fn latency(&mut self) -> Latency {
+        let delay = self.values.milliseconds(&[0, 5, 20, 50, 200]);
+        let jitter = self.values.milliseconds(&[1, 5, 20, 50]);
+        Latency { on: self.links(), delay, jitter, lasts: self.lasts() }
+    }
+
+    fn congestion(&mut self) -> Congestion {
+        let loss_percent = self.values.one_of(&[10, 30, 60], 10);
+        let kilobytes_per_second = self.values.percent(30).then(|| self.values.one_of(&[20, 200], 200));
+        // Long enough for a loss, and where there is always traffic.
+        let on = if self.members > 1 { LinkSet::Peers(Target::Leader) } else { LinkSet::Clients(Target::Leader) };
+        Congestion { on, loss_percent, kilobytes_per_second, lasts: self.values.milliseconds(&[1_000, 3_000]) }
+    }
+
+    fn hold_messages(&mut self) -> HoldMessages {
+        let on = if self.values.percent(50) { LinkSet::Peers(Target::Leader) } else { LinkSet::Peer(self.direction()) };
+        let types = if self.values.percent(70) { Vec::new() } else { vec![self.values.one_of(&RaftMessage::ALL, RaftMessage::Heartbeat)] };
+        let released_within = self.values.milliseconds(&[1, 100, 300]);
+        // Long enough for a heartbeat.
+        HoldMessages { on, types, released_within, lasts: self.values.milliseconds(&[600, 1_500, 3_000]) }
+    }
+
+    fn disk(&mut self) -> Disk {
+        let [short, middle, long] = [10, 100, 1_000].map(|delay| DiskTrouble::SlowSync(Span::milliseconds(delay)));
+        let trouble = self.values.one_of(&[short, middle, long, DiskTrouble::Full, DiskTrouble::IoErrors], middle);
+        // Long enough for a write.
+        Disk { target: self.target(), trouble, lasts: self.values.milliseconds(&[1_000, 3_000]) }
     }
 
     /// How long a fault lasts: short, for a run of some seconds.
-    pub fn lasts(&mut self) -> Span {
-        self.milliseconds(&[100, 300, 600, 1_000, 1_500, 3_000])
+    fn lasts(&mut self) -> Span {
+        self.values.milliseconds(&[100, 300, 600, 1_000, 1_500, 3_000])
     }
 
     /// How long a member stays down.
-    pub fn down_for(&mut self) -> Span {
-        self.milliseconds(&[0, 100, 500, 1_000, 2_000, 3_000])
+    fn down_for(&mut self) -> Span {
+        self.values.milliseconds(&[0, 100, 500, 1_000, 2_000, 3_000])
     }
 
     /// Members of the cluster.
-    pub fn target(&mut self) -> Target {
-        let named = Target::Member(self.draws.number(0..self.members));
+    fn target(&mut self) -> Target {
+        let named = Target::Member(self.values.number(0..self.members));
         if self.members == 1 {
-            return self.one_of(&[Target::Leader, Target::Any, Target::All, Target::Majority, named], Target::Any);
+            return self.values.one_of(&[Target::Leader, Target::Any, Target::All, Target::Majority, named], Target::Any);
         }
         // What etcd survives more often than what stops it.
         let (leader, follower) = (Target::Leader, Target::Follower);
-        self.one_of(
-            &[leader, leader, leader, follower, follower, Target::Any, Target::Minority, named, Target::Majority, Target::All],
-            leader,
-        )
+        let targets = [leader, leader, leader, follower, follower, Target::Any, Target::Minority, named, Target::Majority, Target::All];
+        self.values.one_of(&targets, leader)
     }
 
     /// Two groups or more, each with a member in it. The cluster must have two members or more.
-    pub fn groups(&mut self) -> Vec<Vec<Target>> {
+    fn groups(&mut self) -> Vec<Vec<Target>> {
         let mut order: Vec<u8> = (0..self.members).collect();
-        order.shuffle(self.random());
-        let count = usize::from(self.draws.number(2..=self.members));
+        order.shuffle(self.values.random());
+        let count = usize::from(self.values.number(2..=self.members));
         let mut groups = vec![Vec::new(); count];
         for (position, member) in order.into_iter().enumerate() {
             // The first of each group are dealt in turn, so that none is empty.
-            let group = if position < count { position } else { self.number(0..count) };
-            if let Some(group) = groups.get_mut(group) {
-                group.push(Target::Member(member));
-            }
+            let group = if position < count { position } else { self.values.number(0..count) };
+            groups[group].push(Target::Member(member));
         }
         groups
     }
 
     /// Directed peer links. The cluster must have two members or more.
-    pub fn direction(&mut self) -> Direction {
-        let from = self.draws.number(0..self.members);
+    fn direction(&mut self) -> Direction {
+        let from = self.values.number(0..self.members);
         // Any other member.
-        let to = (from + self.draws.number(1..self.members)) % self.members;
+        let to = (from + self.values.number(1..self.members)) % self.members;
         let named = (Target::Member(from), Target::Member(to));
         let (leader, follower) = (Target::Leader, Target::Follower);
         let choices = [named, (leader, follower), (follower, leader), (leader, Target::All), (Target::All, leader)];
-        let (from, to) = self.one_of(&choices, named);
+        let (from, to) = self.values.one_of(&choices, named);
         Direction { from, to }
     }
 
     /// Links of the cluster.
-    pub fn links(&mut self) -> LinkSet {
-        if self.members == 1 || self.percent(35) {
+    fn links(&mut self) -> LinkSet {
+        if self.members == 1 || self.values.percent(35) {
             return LinkSet::Clients(self.target());
         }
-        if self.percent(60) { LinkSet::Peers(self.target()) } else { LinkSet::Peer(self.direction()) }
+        if self.values.percent(60) { LinkSet::Peers(self.target()) } else { LinkSet::Peer(self.direction()) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::settings::streams::stream;
+
+    #[test]
+    fn every_fault_is_drawn_by_its_name_or_left_out_on_purpose() {
+        let mut names = Inject::NAMES.to_vec();
+        names.retain(|name| !["disconnect", "replace", "cluster_version"].contains(name));
+        assert_eq!(Inject::drawn(3), names);
+        for name in names {
+            assert_eq!(Inject::draw_among(&mut Draws::new(&mut stream(1, "fault", 0), 3), &[name]).name(), name);
+        }
     }
 }

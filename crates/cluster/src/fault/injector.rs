@@ -17,10 +17,9 @@ use super::Inject;
 use super::effects::Effects;
 use super::executor::FaultExecutor;
 use super::plan::{Plan, PlannedFault};
-use super::target::{ResolvedTarget, TargetOrder};
+use super::target::{self, ResolvedTarget};
 use crate::etcd::sampler::{NotInTime, View, await_view};
 use crate::record::Sink;
-use crate::settings::streams::stream;
 use crate::testbed::Testbed;
 
 /// How long a fault that is due waits for its target: an election after another fault takes up to a few seconds.
@@ -57,7 +56,7 @@ pub enum Intervention {
 }
 
 /// Waits for the ends of faults. One that panicked makes the run invalid.
-async fn await_all(faults: &mut JoinSet<()>, sink: &Sink) {
+async fn await_all<T: 'static>(faults: &mut JoinSet<T>, sink: &Sink) {
     while let Some(ended) = faults.join_next().await {
         if let Err(error) = ended {
             let reason = InvalidReason::FaultAborted { detail: error.to_string() };
@@ -81,15 +80,8 @@ pub struct Injector {
     heal: watch::Sender<()>,
 }
 
-/// Counts a fault as in force while it lives.
+/// Takes a fault off the count of those in force when it is dropped, also by a panic.
 struct InForce<'a>(&'a watch::Sender<usize>);
-
-impl<'a> InForce<'a> {
-    fn begin(count: &'a watch::Sender<usize>) -> Self {
-        count.send_modify(|count| *count += 1);
-        Self(count)
-    }
-}
 
 impl Drop for InForce<'_> {
     fn drop(&mut self) {
@@ -112,9 +104,9 @@ impl Injector {
         let timetable_over = CancellationToken::new();
         let timetable = plan.faults.len() - plan.accompanying.min(plan.faults.len());
         for (fault, planned) in (0..).zip(&plan.faults[..timetable]) {
-            self.record_planned(fault, planned).await;
+            self.record_planned(fault, &planned.inject, planned.due).await;
         }
-        let outcomes: Vec<_> = plan.faults.iter().map(|_| watch::Sender::new(None)).collect();
+        let outcomes: Vec<_> = plan.faults.iter().map(|_| watch::Sender::new(false)).collect();
         let (mut faults, mut accompanying) = (JoinSet::new(), JoinSet::new());
         for ((fault, planned), outcome) in (0..).zip(plan.faults.iter().cloned()).zip(&outcomes) {
             let injector = Arc::clone(self);
@@ -125,12 +117,9 @@ impl Injector {
             }
             let previous = planned.follows.map(|follows| (outcomes[follows.fault].subscribe(), follows.after));
             let outcome = outcome.clone();
-            faults.spawn(async move {
-                let is_recovered = injector.carry_out(fault, &planned, previous).await;
-                outcome.send_replace(Some(is_recovered));
-            });
+            faults.spawn(async move { outcome.send_replace(injector.carry_out(fault, &planned, previous).await) });
         }
-        // A fault that panicked has no outcome: what waits for it ends with the senders.
+        // What waits for a fault that was not recovered from, or that panicked, ends with the senders.
         drop(outcomes);
         await_all(&mut faults, &self.sink).await;
         timetable_over.cancel();
@@ -147,35 +136,28 @@ impl Injector {
                 () = self.ends.load_over.cancelled() => None,
                 intervention = asked.recv() => intervention,
             };
-            match intervention {
-                None => break,
-                Some(Intervention::Heal) => {
-                    self.heal.send_replace(());
-                }
-                Some(Intervention::Inject { inject, answer }) => {
-                    let due = Duration::from_nanos(self.sink.now().saturating_sub(self.steady_began));
-                    let planned = PlannedFault { due, follows: None, inject };
-                    let executor = self.executor.of_fault(next);
-                    // What has no target is answered, and is no fault of the run.
-                    let target = executor.resolve(&*planned.inject, &self.view.borrow(), &self.target_order(next));
-                    // Who asked may have gone.
-                    let _ = answer.send(target.as_ref().map(|_| next).map_err(|reason| *reason));
-                    let Ok(target) = target else { continue };
-                    self.record_planned(next, &planned).await;
-                    let (injector, fault) = (Arc::clone(self), next);
-                    faults.spawn(async move {
-                        injector.inject(fault, &planned, executor, target, &injector.ends.load_over).await;
-                    });
-                    next += 1;
-                }
-            }
+            let Some(intervention) = intervention else { break };
+            let Intervention::Inject { inject, answer } = intervention else {
+                self.heal.send_replace(());
+                continue;
+            };
+            let due = Duration::from_nanos(self.sink.now().saturating_sub(self.steady_began));
+            // What has no target is answered, and is no fault of the run.
+            let target = self.resolve(next, &inject, &self.view.borrow());
+            // Who asked may have gone.
+            let _ = answer.send(target.as_ref().map(|_| next).map_err(|reason| *reason));
+            let Ok(target) = target else { continue };
+            self.record_planned(next, &inject, due).await;
+            let injector = Arc::clone(self);
+            faults.spawn(async move { injector.inject(next, &inject, target, &injector.ends.load_over).await });
+            next += 1;
         }
         await_all(&mut faults, &self.sink).await;
     }
 
-    /// The order in which members are tried when the target of a fault leaves a choice.
-    fn target_order(&self, fault: u32) -> TargetOrder {
-        TargetOrder::draw(self.executor.testbed().size(), &mut stream(self.seed, "fault target", fault))
+    /// Chooses what a fault hits, and claims it.
+    fn resolve(&self, fault: u32, inject: &Inject, view: &View) -> Result<ResolvedTarget, NoTarget> {
+        self.executor.of_fault(fault).resolve(inject.aim(), view, target::order(self.executor.testbed.size(), self.seed, fault))
     }
 
     /// When a fault that follows no other is due.
@@ -187,18 +169,11 @@ impl Injector {
     ///
     /// # Errors
     /// Why no fault is to follow it.
-    async fn recovered_from(&self, mut outcome: watch::Receiver<Option<bool>>) -> Result<Instant, NotInjected> {
+    async fn recovered_from(&self, mut outcome: watch::Receiver<bool>) -> Result<Instant, NotInjected> {
         let recovered = async {
-            // Without an outcome, it ended by a panic.
-            let is_recovered = outcome.wait_for(Option::is_some).await.is_ok_and(|outcome| *outcome == Some(true));
-            if !is_recovered {
-                return Err(NotInjected::PreviousFailed);
-            }
-            let since = self.sink.now();
-            while await_view(&mut self.view.clone(), RECOVERY_TIMEOUT, |view| view.all_healthy(since))
-                .await
-                .is_err_and(|late| late.is_sampled)
-            {}
+            outcome.wait_for(|is_recovered| *is_recovered).await.map_err(|_| NotInjected::PreviousFailed)?;
+            let (mut view, since) = (self.view.clone(), self.sink.now());
+            while await_view(&mut view, RECOVERY_TIMEOUT, |view| view.all_healthy(since)).await.is_err_and(|late| late.is_sampled) {}
             Ok(Instant::now())
         };
         tokio::select! {
@@ -218,31 +193,26 @@ impl Injector {
             () = self.ends.load_over.cancelled() => return,
             () = tokio::time::sleep_until(due) => {}
         }
-        self.record_planned(fault, &planned).await;
+        self.record_planned(fault, &planned.inject, planned.due).await;
         self.carry_out(fault, &planned, None).await;
     }
 
-    async fn record_planned(&self, fault: u32, planned: &PlannedFault) {
-        let stage = FaultStage::Planned {
-            kind: planned.inject.name().to_owned(),
-            target: planned.inject.aim().recorded(),
-            due: nanos(planned.due),
-            survivable: planned.inject.survivable(&self.executor.testbed().capabilities()),
-        };
+    async fn record_planned(&self, fault: u32, inject: &Inject, due: Duration) {
+        let survivable = inject.survivable(&self.executor.testbed.capabilities());
+        let stage = FaultStage::Planned { kind: inject.name().to_owned(), target: inject.aim().recorded(), due: nanos(due), survivable };
         self.record(fault, self.sink.now(), stage).await;
     }
 
     /// One fault, from waiting until it is due to the recovery after it. Returns whether the cluster recovered. One that follows another is
     /// due so long after the recovery from that one.
-    async fn carry_out(&self, fault: u32, planned: &PlannedFault, previous: Option<(watch::Receiver<Option<bool>>, Duration)>) -> bool {
-        let (executor, order) = (self.executor.of_fault(fault), self.target_order(fault));
+    async fn carry_out(&self, fault: u32, planned: &PlannedFault, previous: Option<(watch::Receiver<bool>, Duration)>) -> bool {
         let resolved = async {
             let due = match previous {
                 None => self.moment(planned),
                 Some((outcome, after)) => self.recovered_from(outcome).await? + after,
             };
             tokio::time::sleep_until(due).await;
-            let resolve = |view: &View| executor.resolve(&*planned.inject, view, &order);
+            let resolve = |view: &View| self.resolve(fault, &planned.inject, view);
             let late = |late: NotInTime<_>| NotInjected::NoTarget { reason: late.missing, waited: nanos(late.after) };
             await_view(&mut self.view.clone(), TARGET_WAIT, resolve).await.map_err(late)
         };
@@ -253,7 +223,7 @@ impl Injector {
             resolved = resolved => resolved,
         };
         match resolved {
-            Ok(target) => self.inject(fault, planned, executor, target, &CancellationToken::new()).await,
+            Ok(target) => self.inject(fault, &planned.inject, target, &CancellationToken::new()).await,
             Err(reason) => {
                 self.record(fault, self.sink.now(), FaultStage::NotInjected(reason)).await;
                 false
@@ -262,19 +232,14 @@ impl Injector {
     }
 
     /// The same from its injection on. `over` heals it before its time, like an interruption and somebody who heals everything.
-    async fn inject(
-        &self,
-        fault: u32,
-        planned: &PlannedFault,
-        executor: FaultExecutor,
-        target: ResolvedTarget,
-        over: &CancellationToken,
-    ) -> bool {
+    async fn inject(&self, fault: u32, inject: &Inject, target: ResolvedTarget, over: &CancellationToken) -> bool {
+        let executor = self.executor.of_fault(fault);
         let mut heal = self.heal.subscribe();
         let before = self.view.borrow().clone();
-        let in_force = InForce::begin(&self.in_force);
+        self.in_force.send_modify(|count| *count += 1);
+        let in_force = InForce(&self.in_force);
         let at = self.sink.now();
-        let injection = match planned.inject.inject(executor.clone(), target).await {
+        let injection = match inject.inject(executor.clone(), target).await {
             Ok(injection) => injection,
             Err(actions) => {
                 self.record(fault, at, FaultStage::NotInjected(NotInjected::Failed { actions })).await;
@@ -289,8 +254,8 @@ impl Injector {
         let mut effects = Effects::new(&before, &members, at);
         let end = async {
             let settled = async {
-                tokio::time::sleep(planned.inject.lasts()).await;
-                planned.inject.settle(executor).await
+                tokio::time::sleep(inject.lasts()).await;
+                inject.settle(executor).await
             };
             tokio::select! {
                 settled = settled => settled,
@@ -306,18 +271,17 @@ impl Injector {
         drop(in_force);
         let is_complete = healing.is_complete();
         // One that was cut short may not have come to anything.
-        if !planned.inject.had_effect(&healing.effects) && !self.ends.cancel.is_cancelled() {
-            let reason = InvalidReason::FaultWithoutEffect { fault, kind: planned.inject.name().to_owned() };
+        if !inject.had_effect(&healing.effects) && !self.ends.cancel.is_cancelled() {
+            let reason = InvalidReason::FaultWithoutEffect { fault, kind: inject.name().to_owned() };
             self.sink.record(Event::Invalid(Invalid { at: self.sink.now(), reason })).await;
         }
         self.record_effects(fault, healing.effects).await;
         let healed = self.sink.now();
         let recovery = self.watch_until(self.recovery(&members, healed), fault, &mut effects).await;
         let (at, actions) = (self.sink.now(), healing.actions);
-        let stage = match recovery {
+        let stage = match recovery.and(settled) {
             _ if !is_complete => FaultStage::NotRecovered { actions, reason: NotRecovered::HealingFailed },
             Err(reason) => FaultStage::NotRecovered { actions, reason },
-            Ok(()) if let Err(reason) = settled => FaultStage::NotRecovered { actions, reason },
             Ok(()) => FaultStage::Healed { actions, recovered_after: at.saturating_sub(healed) },
         };
         let is_recovered = matches!(stage, FaultStage::Healed { .. });
@@ -366,12 +330,9 @@ impl Injector {
                     Err(_) if others > 0 => {}
                     Err(late) => return Err(NotRecovered::Unhealthy { missing: late.missing, waited: nanos(late.after) }),
                 },
-                changed = in_force.changed() => match changed {
-                    // Another fault may start it.
-                    Ok(()) => has_ended = false,
-                    Err(_) => return Err(NotRecovered::NotSampled),
-                },
-                _ = self.executor.testbed().await_any_exit(), if others == 0 && !has_ended => has_ended = true,
+                // Another fault may start the member. The sender is this injector's own.
+                _ = in_force.changed() => has_ended = false,
+                _ = self.executor.testbed.await_any_exit(), if others == 0 && !has_ended => has_ended = true,
                 () = self.ends.cancel.cancelled(), if !is_interrupted => {}
             }
         }

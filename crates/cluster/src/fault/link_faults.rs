@@ -7,16 +7,11 @@ use serde::{Deserialize, Serialize};
 use ticketcd_judge::history::fault::{FaultAction, FaultEffect, LinkChange, RaftMessage};
 use ticketcd_judge::history::nanos;
 
-use super::definition::{Facts, Fault, Healing, Injected, Injection, Pending};
-use super::draws::Draws;
-use super::executor::FaultExecutor;
-use super::link_set::LinkSet;
-use super::settings::Scope;
-use super::target::ResolvedTarget;
+use super::{Facts, Fault, FaultExecutor, Healing, Injected, Injection, LinkSet, Pending, ResolvedTarget, Scope};
 use crate::net::{Flow, Link, LinkState, LinkTable};
 use crate::settings::limits;
 use crate::settings::problem::{Checked, Problem, between, span_or_none};
-use crate::settings::units::{Span, Target};
+use crate::settings::units::Span;
 
 /// More is no congestion: a link that loses nearly everything is cut.
 const LOSS_PERCENT_MAX: u32 = 90;
@@ -52,12 +47,6 @@ impl Fault for Latency {
         self.on.facts(self.lasts.0)
     }
 
-    fn draw(draws: &mut Draws<'_>) -> Self {
-        let delay = draws.milliseconds(&[0, 5, 20, 50, 200]);
-        let jitter = draws.milliseconds(&[1, 5, 20, 50]);
-        Self { on: draws.links(), delay, jitter, lasts: draws.lasts() }
-    }
-
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
         let state = LinkState { delay: self.delay.0, jitter: self.jitter.0, ..LinkState::default() };
         let change = LinkChange::Delaying { delay: nanos(self.delay.0), jitter: nanos(self.jitter.0) };
@@ -84,10 +73,6 @@ impl Fault for BlackHole {
 
     fn facts(&self) -> Facts<'_> {
         self.on.facts(self.lasts.0)
-    }
-
-    fn draw(draws: &mut Draws<'_>) -> Self {
-        Self { on: draws.links(), lasts: draws.lasts() }
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
@@ -119,26 +104,15 @@ impl Fault for Congestion {
     fn check(&self, scope: &Scope<'_>) -> Checked {
         self.on.check(scope)?;
         between(&scope.at("loss_percent"), self.loss_percent.into(), 0, LOSS_PERCENT_MAX)?;
-        match self.kilobytes_per_second {
-            Some(0) => return Err(Problem::new(scope.at("kilobytes_per_second"), "carries nothing").help("`black_hole` stops a link")),
-            None if self.loss_percent == 0 => {
-                return Err(Problem::new(scope.at("loss_percent"), "without loss and without a limit nothing is congested"));
-            }
-            _ => {}
+        match (self.kilobytes_per_second, self.loss_percent) {
+            (Some(0), _) => Err(Problem::new(scope.at("kilobytes_per_second"), "carries nothing").help("`black_hole` stops a link")),
+            (None, 0) => Err(Problem::new(scope.at("loss_percent"), "without loss and without a limit nothing is congested")),
+            _ => scope.lasts(self.lasts),
         }
-        scope.lasts(self.lasts)
     }
 
     fn facts(&self) -> Facts<'_> {
         self.on.facts(self.lasts.0)
-    }
-
-    fn draw(draws: &mut Draws<'_>) -> Self {
-        let loss_percent = draws.one_of(&[10, 30, 60], 10);
-        let kilobytes_per_second = draws.percent(30).then(|| draws.one_of(&[20, 200], 200));
-        // Long enough for a loss, and where there is always traffic.
-        let on = if draws.members() > 1 { LinkSet::Peers(Target::Leader) } else { LinkSet::Clients(Target::Leader) };
-        Self { on, loss_percent, kilobytes_per_second, lasts: draws.milliseconds(&[1_000, 3_000]) }
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
@@ -172,12 +146,6 @@ pub struct HoldMessages {
     pub lasts: Span,
 }
 
-impl HoldMessages {
-    fn types(&self) -> &[RaftMessage] {
-        if self.types.is_empty() { &RaftMessage::ALL } else { &self.types }
-    }
-}
-
 impl Fault for HoldMessages {
     fn check(&self, scope: &Scope<'_>) -> Checked {
         if matches!(self.on, LinkSet::Clients(_)) {
@@ -193,19 +161,8 @@ impl Fault for HoldMessages {
         self.on.facts(self.lasts.0)
     }
 
-    fn fits(members: u8) -> bool {
-        members > 1
-    }
-
-    fn draw(draws: &mut Draws<'_>) -> Self {
-        let on = if draws.percent(50) { LinkSet::Peers(Target::Leader) } else { LinkSet::Peer(draws.direction()) };
-        let types = if draws.percent(70) { Vec::new() } else { vec![draws.one_of(&RaftMessage::ALL, RaftMessage::Heartbeat)] };
-        // Long enough for a heartbeat.
-        Self { on, types, released_within: draws.milliseconds(&[1, 100, 300]), lasts: draws.milliseconds(&[600, 1_500, 3_000]) }
-    }
-
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
-        let types = self.types().to_vec();
+        let types = if self.types.is_empty() { RaftMessage::ALL.to_vec() } else { self.types.clone() };
         let held = types.iter().copied().collect();
         let state = LinkState { held, released_within: self.released_within.0, ..LinkState::default() };
         let change = LinkChange::HoldingMessages { types, released_within: nanos(self.released_within.0) };
@@ -235,12 +192,8 @@ impl Fault for Reset {
         self.on.facts(Duration::ZERO)
     }
 
-    fn draw(draws: &mut Draws<'_>) -> Self {
-        Self { on: draws.links() }
-    }
-
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
-        let connections = executor.testbed().links().reset(&target.links) as u64;
+        let connections = executor.testbed.links().reset(&target.links) as u64;
         let effects = (connections > 0).then_some(FaultEffect::ConnectionsCut { connections }).into_iter().collect();
         let actions = vec![FaultAction::Links { links: target.links, change: LinkChange::Reset }];
         Box::pin(std::future::ready(Ok(Injection::over(target.members, actions, effects))))
@@ -259,17 +212,17 @@ const COUNTED: [(Count, Effect); 4] = [
 ];
 
 fn counts(executor: &FaultExecutor, links: &[Link]) -> [u64; COUNTED.len()] {
-    COUNTED.map(|(count, _)| links.iter().map(|link| count(executor.testbed().links(), *link)).sum())
+    COUNTED.map(|(count, _)| links.iter().map(|link| count(executor.testbed.links(), *link)).sum())
 }
 
 /// Demands a state of links; healing withdraws the demand.
 pub(super) async fn shape(executor: FaultExecutor, target: ResolvedTarget, state: LinkState, change: LinkChange) -> Injected {
     let ResolvedTarget { members, links, .. } = target;
     let before = counts(&executor, &links);
-    executor.links().demand(executor.fault(), &links, state);
+    executor.links.demand(executor.fault, &links, state);
     let actions = vec![FaultAction::Links { links: links.clone(), change }];
     let heal = Box::pin(async move {
-        executor.links().withdraw(executor.fault());
+        executor.links.withdraw(executor.fault);
         let since = counts(&executor, &links).into_iter().zip(before).map(|(after, before)| after.saturating_sub(before));
         let effects = COUNTED.iter().zip(since).filter(|(_, count)| *count > 0).map(|((_, effect), count)| effect(count)).collect();
         Healing { actions: vec![FaultAction::Links { links, change: LinkChange::Restored }], effects }

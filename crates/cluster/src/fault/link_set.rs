@@ -5,9 +5,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::definition::Facts;
-use super::settings::Scope;
-use super::target::Aim;
+use super::{Aim, Facts, Scope};
 use crate::settings::problem::{Checked, Problem};
 use crate::settings::units::Target;
 use crate::testbed::Capability;
@@ -85,13 +83,13 @@ impl Direction {
 mod tests {
     use super::*;
     use crate::fault::target::MemberHealth;
-    use crate::fault::target::tests::{M1, M2, M3, cluster, order};
+    use crate::fault::target::tests::{M1, M2, M3, cluster};
     use crate::net::Link;
 
     #[test]
     fn link_sets_are_resolved_to_directed_links_and_name_what_they_need() {
         let state = cluster(&[MemberHealth::Up; 3], Some(M2));
-        let links = |set: LinkSet| set.facts(Duration::ZERO).aim.resolve(&state, &order(3)).map(|target| target.links);
+        let links = |set: LinkSet| set.facts(Duration::ZERO).aim.resolve(&state).map(|target| target.links);
         let needs = |set: &LinkSet| set.facts(Duration::ZERO).needs;
         let one_way = LinkSet::Peer(Direction { from: Target::Leader, to: Target::All });
         assert_eq!(needs(&one_way), [Capability::ShapePeerLinks]);

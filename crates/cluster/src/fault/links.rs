@@ -1,11 +1,12 @@
 //! Sets of links, and what several faults together demand of one link.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 use ticketcd_judge::history::MemberIndex;
 
 use crate::net::{Link, LinkState, LinkTable};
+use crate::testbed::lock;
 
 /// The links between these members and all others, both ways.
 pub fn isolating(members: &[MemberIndex], size: usize) -> Vec<Link> {
@@ -54,15 +55,13 @@ fn strongest<'a>(demands: impl Iterator<Item = &'a LinkState>) -> LinkState {
     })
 }
 
-/// What the faults in force demand of each link.
-type Demands = BTreeMap<Link, BTreeMap<u32, LinkState>>;
-
 /// The link table, shared by faults that overlap: a link has the strongest state that any of them demands, and opens
 /// when the last demand is withdrawn.
 #[derive(Debug)]
 pub struct Links {
     table: LinkTable,
-    demands: Mutex<Demands>,
+    /// What the faults in force demand of each link. It is locked while the table is set, so that the last to demand is the last to set.
+    demands: Mutex<BTreeMap<Link, BTreeMap<u32, LinkState>>>,
 }
 
 impl Links {
@@ -73,7 +72,7 @@ impl Links {
 
     /// Demands a state of these links for a fault.
     pub fn demand(&self, fault: u32, links: &[Link], state: LinkState) {
-        let mut demands = self.demands();
+        let mut demands = lock(&self.demands);
         for link in links {
             let of_link = demands.entry(*link).or_default();
             of_link.insert(fault, state);
@@ -83,18 +82,12 @@ impl Links {
 
     /// Withdraws what a fault demanded.
     pub fn withdraw(&self, fault: u32) {
-        self.demands().retain(|link, of_link| {
+        lock(&self.demands).retain(|link, of_link| {
             if of_link.remove(&fault).is_some() {
                 self.table.set(*link, strongest(of_link.values()));
             }
             !of_link.is_empty()
         });
-    }
-
-    /// The lock is held while the table is set, so that the last to demand is the last to set.
-    fn demands(&self) -> MutexGuard<'_, Demands> {
-        // A demand is one map insertion: a panic cannot have left half of one.
-        self.demands.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -148,7 +141,7 @@ mod tests {
         }
         links.withdraw(0);
         assert_eq!(table.state(shared), LinkState::default());
-        assert!(links.demands().is_empty());
+        assert!(lock(&links.demands).is_empty());
     }
 
     #[test]

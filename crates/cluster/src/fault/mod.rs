@@ -26,14 +26,12 @@ mod table;
 mod target;
 
 // The faults themselves; the table names them.
-mod cluster_version;
 mod disk;
 mod link_faults;
-mod move_leader;
-mod new_disk;
+mod membership;
 mod partition;
 mod process_faults;
-mod replace;
+mod upgrade;
 
 pub use definition::{Facts, Fault, Healing, Injected, Injection, Pending};
 pub use disk::DiskTrouble;
@@ -46,4 +44,4 @@ pub use plan::{Follows, Plan, PlannedFault, UnavailableFault};
 pub use release_order::check_releases;
 pub use settings::Scope;
 pub use table::*;
-pub use target::{Aim, Claim, ClusterState, MemberHealth, Needs, ResolvedTarget, TargetOrder};
+pub use target::{Aim, Claim, ResolvedTarget};

@@ -6,13 +6,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_judge::history::fault::LinkChange;
 
-use super::definition::{Facts, Fault, Injected, Pending};
-use super::draws::Draws;
-use super::executor::FaultExecutor;
 use super::link_faults::shape;
-use super::link_set::Direction;
-use super::settings::Scope;
-use super::target::{Aim, ResolvedTarget};
+use super::{Aim, Direction, Facts, Fault, FaultExecutor, Injected, Pending, ResolvedTarget, Scope};
 use crate::net::{Flow, LinkState};
 use crate::settings::problem::{Checked, Problem};
 use crate::settings::units::{Span, Target};
@@ -60,22 +55,6 @@ impl Fault for Partition {
         Facts { aim, lasts: self.lasts.0, needs: &[Capability::ShapePeerLinks] }
     }
 
-    fn fits(members: u8) -> bool {
-        members > 1
-    }
-
-    fn draw(draws: &mut Draws<'_>) -> Self {
-        let nothing = Self { isolate: None, split: None, one_way: None, lasts: draws.lasts() };
-        match draws.number(0..10_u8) {
-            0..5 => {
-                let isolate = [Target::Leader, Target::Leader, Target::Follower, Target::Any, Target::Minority, Target::Majority];
-                Self { isolate: Some(draws.one_of(&isolate, Target::Leader)), ..nothing }
-            }
-            5..8 => Self { split: Some(draws.groups()), ..nothing },
-            _ => Self { one_way: Some(draws.direction()), ..nothing },
-        }
-    }
-
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
         Box::pin(shape(executor, target, LinkState::of(Flow::Lost), LinkChange::Dropping))
     }
@@ -93,13 +72,13 @@ fn check_groups(scope: &Scope<'_>, groups: &[Vec<Target>]) -> Checked {
             if *entry == Target::All {
                 return Err(Problem::new(scope.at(&key), "a group of all members leaves no other group"));
             }
-            if !named.insert(entry.to_string()) {
+            if !named.insert(*entry) {
                 return Err(Problem::new(scope.at(&key), format!("{entry} is named twice")));
             }
         }
     }
     // Members that are named nowhere are one more group.
-    let all_named = (0..scope.members).all(|index| named.contains(&Target::Member(index).to_string()));
+    let all_named = (0..scope.members).all(|index| named.contains(&Target::Member(index)));
     if groups.is_empty() || (groups.len() == 1 && all_named) {
         return Err(Problem::new(scope.at("split"), "one group of all members cuts nothing"));
     }
@@ -113,7 +92,7 @@ mod tests {
     use super::*;
     use crate::fault::links;
     use crate::fault::target::MemberHealth;
-    use crate::fault::target::tests::{M1, M2, M3, cluster, order};
+    use crate::fault::target::tests::{M1, M2, M3, cluster};
     use crate::net::Link;
 
     fn partition(isolate: Option<Target>, split: Option<Vec<Vec<Target>>>, one_way: Option<Direction>) -> Partition {
@@ -123,14 +102,14 @@ mod tests {
     #[test]
     fn a_partition_hits_links_also_of_members_that_are_down() {
         let state = cluster(&[MemberHealth::Down, MemberHealth::Up, MemberHealth::Up], Some(M2));
-        let isolated = partition(Some(Target::Member(0)), None, None).aim().resolve(&state, &order(3)).unwrap();
+        let isolated = partition(Some(Target::Member(0)), None, None).aim().resolve(&state).unwrap();
         assert_eq!((isolated.members, isolated.links.len()), (vec![M1], 4));
     }
 
     #[test]
     fn a_split_separates_its_groups_and_hits_everyone() {
         let split = partition(None, Some(vec![vec![Target::Leader], vec![Target::Member(0), Target::Any]]), None);
-        let resolved = split.aim().resolve(&cluster(&[MemberHealth::Up; 3], Some(M2)), &order(3)).unwrap();
+        let resolved = split.aim().resolve(&cluster(&[MemberHealth::Up; 3], Some(M2))).unwrap();
         assert_eq!(resolved.members, [M1, M2, M3]);
         assert_eq!(resolved.links, links::isolating(&[M2], 3));
     }
@@ -138,7 +117,7 @@ mod tests {
     #[test]
     fn a_direction_has_only_links_that_way() {
         let one_way = partition(None, None, Some(Direction { from: Target::Leader, to: Target::All }));
-        let resolved = one_way.aim().resolve(&cluster(&[MemberHealth::Up; 3], Some(M2)), &order(3)).unwrap();
+        let resolved = one_way.aim().resolve(&cluster(&[MemberHealth::Up; 3], Some(M2))).unwrap();
         assert_eq!(resolved.links, [Link::Peer { from: M2, to: M1 }, Link::Peer { from: M2, to: M3 }]);
     }
 
@@ -146,8 +125,8 @@ mod tests {
     fn what_hits_nothing_is_refused() {
         let everyone = partition(Some(Target::All), None, None);
         let state = cluster(&[MemberHealth::Up; 3], Some(M2));
-        assert_eq!(everyone.aim().resolve(&state, &order(3)), Err(NoTarget::NoSuchLink));
-        assert_eq!(partition(None, None, None).aim().resolve(&state, &order(3)), Err(NoTarget::NoSuchLink));
+        assert_eq!(everyone.aim().resolve(&state), Err(NoTarget::NoSuchLink));
+        assert_eq!(partition(None, None, None).aim().resolve(&state), Err(NoTarget::NoSuchLink));
         assert!(partition(None, None, None).check(&Scope { path: "fault.0.inject.partition", members: 3 }).is_err());
     }
 }

@@ -148,21 +148,16 @@ pub struct UnavailableFault {
 /// that could not be healed in time is left out; a shorter one may still follow.
 fn draw_random(random: &RandomFaults, load: Span, seed: u64) -> Vec<PlannedFault> {
     let mut draws = stream(seed, "fault plan", 0);
-    let mut gap = |min: Span, max: Span| {
-        let inject = random.pool.choose(&mut draws);
-        let gap = draws.random_range(min.whole_milliseconds()..=max.max(min).whole_milliseconds());
-        inject.map(|inject| (Duration::from_millis(gap), inject))
-    };
     let last_heal = load.0.saturating_sub(random.calm_before_end.0);
     let mut faults = Vec::new();
     let mut free_from = Duration::ZERO;
     let mut previous = None;
-    loop {
-        let drawn = match previous {
-            None => gap(Span::default(), random.every_min).map(|(gap, inject)| (random.from.0 + gap, inject)),
-            Some(previous) => gap(random.every_min, random.every_max).map(|(gap, inject)| (previous + gap.max(GAP_MIN), inject)),
+    while let Some(inject) = random.pool.choose(&mut draws) {
+        let mut gap = |min: Span, max: Span| draws.random_range(min.whole_milliseconds()..=max.max(min).whole_milliseconds());
+        let due = match previous {
+            None => random.from.0 + Duration::from_millis(gap(Span::default(), random.every_min)),
+            Some(previous) => previous + Duration::from_millis(gap(random.every_min, random.every_max)).max(GAP_MIN),
         };
-        let Some((due, inject)) = drawn else { break };
         let due = due.max(free_from);
         if due > last_heal {
             break;

@@ -9,17 +9,14 @@ use std::time::{Duration, Instant};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::fault::{DiskChange, FaultAction, FaultEffect, ProcessAction};
+use ticketcd_judge::history::fault::{DiskChange, FaultAction, FaultEffect, ProcessAction, ProcessOperation};
 use ticketcd_judge::history::{MemberIndex, Nanos, nanos};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::definition::{Facts, Fault, Healing, Injected, Injection, Pending};
-use super::draws::Draws;
-use super::executor::FaultExecutor;
 use super::settings::{Scope, one_second};
-use super::target::{Aim, ResolvedTarget};
+use super::{Aim, Facts, Fault, FaultExecutor, Healing, Injected, Injection, Pending, ResolvedTarget};
 use crate::settings::limits;
 use crate::settings::problem::{Checked, between, span};
 use crate::settings::units::{Span, Target};
@@ -49,12 +46,8 @@ impl Fault for Kill {
         Facts { aim: Aim::Down(self.target), lasts: self.restart_after.0, needs: &[Capability::Kill, Capability::Start] }
     }
 
-    fn draw(draws: &mut Draws<'_>) -> Self {
-        Self { target: draws.target(), restart_after: draws.down_for() }
-    }
-
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
-        Box::pin(take_down(executor, target.members, FaultExecutor::kill))
+        Box::pin(take_down(executor, target.members, ProcessOperation::Kill))
     }
 }
 
@@ -79,12 +72,8 @@ impl Fault for Terminate {
         Facts { aim: Aim::Down(self.target), lasts: self.restart_after.0, needs: &[Capability::Terminate, Capability::Start] }
     }
 
-    fn draw(draws: &mut Draws<'_>) -> Self {
-        Self { target: draws.target(), restart_after: draws.down_for() }
-    }
-
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
-        Box::pin(take_down(executor, target.members, FaultExecutor::terminate))
+        Box::pin(take_down(executor, target.members, ProcessOperation::Terminate))
     }
 }
 
@@ -105,12 +94,8 @@ impl Fault for Restart {
         Facts { aim: Aim::Down(self.target), lasts: Duration::ZERO, needs: &[Capability::Terminate, Capability::Start] }
     }
 
-    fn draw(draws: &mut Draws<'_>) -> Self {
-        Self { target: draws.target() }
-    }
-
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
-        Box::pin(take_down(executor, target.members, FaultExecutor::terminate))
+        Box::pin(take_down(executor, target.members, ProcessOperation::Terminate))
     }
 }
 
@@ -136,15 +121,11 @@ impl Fault for PowerLoss {
         Facts { aim: Aim::Down(self.target), lasts: self.restart_after.0, needs }
     }
 
-    fn draw(draws: &mut Draws<'_>) -> Self {
-        Self { target: draws.target(), restart_after: draws.down_for() }
-    }
-
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
         Box::pin(async move {
-            let mut injection = take_down(executor.clone(), target.members, FaultExecutor::kill).await?;
+            let mut injection = take_down(executor.clone(), target.members, ProcessOperation::Kill).await?;
             for member in injection.members.iter().copied() {
-                let control = executor.control(member);
+                let control = executor.testbed.member(member);
                 let lost = tokio::task::spawn_blocking(move || control.ok()?.disk().ok()?.lose_unsynced().ok()).await;
                 if let Some(bytes) = lost.ok().flatten() {
                     injection.actions.push(FaultAction::Disk { member, change: DiskChange::LostUnsynced });
@@ -182,14 +163,11 @@ impl Fault for CrashLoop {
         Facts { aim: Aim::Down(self.target), lasts: self.lasts.0, needs: &[Capability::Kill, Capability::Start] }
     }
 
-    fn draw(draws: &mut Draws<'_>) -> Self {
-        Self { target: draws.target(), every: draws.milliseconds(&[100, 300, 1_000]), lasts: draws.lasts() }
-    }
-
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
         Box::pin(async move {
-            let actions = executor.all(&target.members, FaultExecutor::kill).await;
-            kept_up(executor, actions, |executor, members, stop| crash(executor, members, self.every.0, stop))
+            let injection = sort_out(&executor, executor.all(&target.members, ProcessOperation::Kill).await)?;
+            let heal = keep_up(|stop| crash(executor, injection.members.clone(), self.every.0, stop));
+            Ok(Injection { heal, ..injection })
         })
     }
 }
@@ -213,10 +191,6 @@ impl Fault for Pause {
 
     fn facts(&self) -> Facts<'_> {
         Facts { aim: Aim::Unwell(self.target), lasts: self.lasts.0, needs: &[Capability::Pause] }
-    }
-
-    fn draw(draws: &mut Draws<'_>) -> Self {
-        Self { target: draws.target(), lasts: draws.lasts() }
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
@@ -250,10 +224,6 @@ impl Fault for SlowCpu {
         Facts { aim: Aim::Unwell(self.target), lasts: self.lasts.0, needs: &[Capability::Pause] }
     }
 
-    fn draw(draws: &mut Draws<'_>) -> Self {
-        Self { target: draws.target(), share_percent: draws.one_of(&[5, 20, 50, 80], 20), lasts: draws.lasts() }
-    }
-
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
         let running = PERIOD * u32::from(self.share_percent) / 100;
         Box::pin(pause(executor, target.members, PERIOD.saturating_sub(running), running))
@@ -283,100 +253,50 @@ impl Fault for Disconnect {
         Facts { aim: Aim::Unwell(self.target), lasts: self.lasts.0, needs: &[Capability::Disconnect] }
     }
 
-    /// Random scenarios are for any testbed, and only containers have networks of their own.
-    fn fits(_members: u8) -> bool {
-        false
-    }
-
-    fn draw(draws: &mut Draws<'_>) -> Self {
-        Self { target: draws.target(), lasts: draws.lasts() }
-    }
-
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
         Box::pin(async move {
-            let actions = executor.each(&target.members, FaultExecutor::disconnect).await;
-            undone_by(FaultExecutor::reconnect, executor, actions)
+            let injection = sort_out(&executor, executor.each(&target.members, ProcessOperation::Disconnect).await)?;
+            Ok(Injection { heal: Box::pin(undo(executor, injection.members.clone(), ProcessOperation::Reconnect)), ..injection })
         })
     }
 }
 
 /// Ends the processes of members; healing starts them again.
-///
-/// # Errors
-/// What was tried, when no process could be ended.
-pub(super) async fn take_down<Ending: Future<Output = ProcessAction> + Send + 'static>(
-    executor: FaultExecutor,
-    members: Vec<MemberIndex>,
-    end: fn(FaultExecutor, MemberIndex) -> Ending,
-) -> Injected {
-    let actions = executor.all(&members, end).await;
-    let mut injection = undone_by(FaultExecutor::start, executor, actions)?;
-    injection.effects = injection.members.iter().map(|member| FaultEffect::ProcessEnded { member: *member, times: 1 }).collect();
-    Ok(injection)
+pub(super) async fn take_down(executor: FaultExecutor, members: Vec<MemberIndex>, end: ProcessOperation) -> Injected {
+    let Injection { members, actions, .. } = sort_out(&executor, executor.all(&members, end).await)?;
+    let effects = members.iter().map(|member| FaultEffect::ProcessEnded { member: *member, times: 1 }).collect();
+    let heal = Box::pin(undo(executor, members.clone(), ProcessOperation::Start));
+    Ok(Injection { members, actions, effects, heal })
 }
 
-/// What was done to members, with healing that undoes it.
-///
-/// # Errors
-/// All actions, when every one of them failed.
-fn undone_by<Undoing: Future<Output = ProcessAction> + Send + 'static>(
-    undo: fn(FaultExecutor, MemberIndex) -> Undoing,
-    executor: FaultExecutor,
-    actions: Vec<ProcessAction>,
-) -> Injected {
-    let (members, actions) = sort_out(&executor, actions)?;
-    let hit = members.clone();
-    let heal = Box::pin(async move { Healing { actions: release_after(undo, &executor, &hit).await, effects: Vec::new() } });
-    Ok(Injection { members, actions, effects: Vec::new(), heal })
-}
-
-/// Does something to members, one after the other, and then gives up the claim on each.
-async fn release_after<Acting: Future<Output = ProcessAction>>(
-    act: fn(FaultExecutor, MemberIndex) -> Acting,
-    executor: &FaultExecutor,
-    members: &[MemberIndex],
-) -> Vec<FaultAction> {
-    let mut actions = Vec::new();
+/// Heals members by an operation, one after the other, and gives up the claim on each.
+async fn undo(executor: FaultExecutor, members: Vec<MemberIndex>, operation: ProcessOperation) -> Healing {
+    let mut healing = Healing::default();
     for member in members {
-        actions.push(FaultAction::Process(act(executor.clone(), *member).await));
-        executor.release(*member);
+        healing.actions.push(FaultAction::Process(executor.clone().apply(member, operation).await));
+        executor.release(member);
     }
-    actions
+    healing
 }
 
-/// The members on which an action did not fail, and all actions. The claim on the others is released.
-///
-/// # Errors
-/// All actions, when every one of them failed.
-pub(super) fn sort_out(
-    executor: &FaultExecutor,
-    actions: Vec<ProcessAction>,
-) -> Result<(Vec<MemberIndex>, Vec<FaultAction>), Vec<FaultAction>> {
+/// A fault of these actions, without healing. It hits the members on which they did not fail; the claim on the others is released.
+pub(super) fn sort_out(executor: &FaultExecutor, actions: Vec<ProcessAction>) -> Injected {
     let (done, failed): (Vec<&ProcessAction>, Vec<_>) = actions.iter().partition(|action| action.result.is_ok());
     failed.iter().for_each(|action| executor.release(action.member));
     let members: Vec<_> = done.iter().map(|action| action.member).collect();
     let actions = actions.into_iter().map(FaultAction::Process).collect();
-    if members.is_empty() { Err(actions) } else { Ok((members, actions)) }
+    if members.is_empty() { Err(actions) } else { Ok(Injection::over(members, actions, Vec::new())) }
 }
 
-/// A fault that a task keeps up until it is stopped; the task heals it then.
-///
-/// # Errors
-/// All actions, when every one of them failed.
-fn kept_up<Task: Future<Output = Healing> + Send + 'static>(
-    executor: FaultExecutor,
-    actions: Vec<ProcessAction>,
-    task: impl FnOnce(FaultExecutor, Vec<MemberIndex>, CancellationToken) -> Task,
-) -> Injected {
-    let (members, actions) = sort_out(&executor, actions)?;
+/// Starts a task that keeps a fault up until it is stopped, and heals it then. Returns what stops it.
+fn keep_up<Task: Future<Output = Healing> + Send + 'static>(task: impl FnOnce(CancellationToken) -> Task) -> Pending<'static, Healing> {
     let stop = CancellationToken::new();
-    let task = AbortOnDropHandle::new(tokio::spawn(task(executor, members.clone(), stop.clone())));
-    let heal = Box::pin(async move {
+    let task = AbortOnDropHandle::new(tokio::spawn(task(stop.clone())));
+    Box::pin(async move {
         stop.cancel();
         // After a panic the members do not recover, which is reported.
         task.await.unwrap_or_default()
-    });
-    Ok(Injection { members, actions, effects: Vec::new(), heal })
+    })
 }
 
 /// Starts members that were just killed, and kills them again, until it is stopped.
@@ -386,53 +306,45 @@ async fn crash(executor: FaultExecutor, members: Vec<MemberIndex>, every: Durati
     let mut crashes: BTreeMap<_, _> = members.iter().map(|member| (*member, 1)).collect();
     loop {
         // One that cannot be started is reported when the fault is healed.
-        executor.each(&members, FaultExecutor::start).await;
+        executor.each(&members, ProcessOperation::Start).await;
         if stop.run_until_cancelled(sleep(every)).await.is_none() {
             let effects = crashes.into_iter().map(|(member, times)| FaultEffect::ProcessEnded { member, times }).collect();
-            return Healing { actions: release_after(FaultExecutor::start, &executor, &members).await, effects };
+            return Healing { effects, ..undo(executor, members, ProcessOperation::Start).await };
         }
-        for action in executor.all(&members, FaultExecutor::kill).await {
+        for action in executor.all(&members, ProcessOperation::Kill).await {
             *crashes.entry(action.member).or_default() += u32::from(action.result.is_ok());
         }
     }
 }
 
 /// Pauses members and lets them run in turn, until it is healed.
-///
-/// # Errors
-/// What was tried, when no process could be paused.
 async fn pause(executor: FaultExecutor, members: Vec<MemberIndex>, paused: Duration, running: Duration) -> Injected {
-    let actions = executor.each(&members, FaultExecutor::pause).await;
-    kept_up(executor, actions, |executor, members, stop| pause_in_turn(executor, members, paused, running, stop))
-}
-
-/// Resumes members that were just paused, and pauses them again, until it is stopped; then all of them run.
-async fn pause_in_turn(
-    executor: FaultExecutor,
-    members: Vec<MemberIndex>,
-    paused: Duration,
-    running: Duration,
-    stop: CancellationToken,
-) -> Healing {
-    // How often the operating system showed each member paused, and for how long: not what was asked for.
-    let mut shown: BTreeMap<MemberIndex, (u32, Nanos)> = BTreeMap::new();
-    loop {
-        let since = Instant::now();
-        let is_over = stop.run_until_cancelled(sleep(paused)).await.is_none();
-        for member in &members {
-            if executor.is_paused(*member).await == Some(true) {
-                let (times, total) = shown.entry(*member).or_default();
-                *times += 1;
-                *total += nanos(since.elapsed());
+    let injection = sort_out(&executor, executor.each(&members, ProcessOperation::Pause).await)?;
+    let members = injection.members.clone();
+    let heal = keep_up(|stop| async move {
+        // How often the operating system showed each member paused, and for how long: not what was asked for.
+        let mut shown: BTreeMap<MemberIndex, (u32, Nanos)> = BTreeMap::new();
+        loop {
+            let since = Instant::now();
+            let is_over = stop.run_until_cancelled(sleep(paused)).await.is_none();
+            for member in &members {
+                if let Ok(control) = executor.testbed.member(*member)
+                    && control.is_paused().await == Some(true)
+                {
+                    let (times, total) = shown.entry(*member).or_default();
+                    *times += 1;
+                    *total += nanos(since.elapsed());
+                }
             }
+            let resumed = executor.each(&members, ProcessOperation::Resume).await;
+            if is_over || stop.run_until_cancelled(sleep(running)).await.is_none() {
+                members.iter().for_each(|member| executor.release(*member));
+                let effects = shown.into_iter().map(|(member, (times, total))| FaultEffect::Paused { member, times, total }).collect();
+                return Healing { actions: resumed.into_iter().map(FaultAction::Process).collect(), effects };
+            }
+            // One whose process has ended meanwhile is paused again when it is back.
+            executor.each(&members, ProcessOperation::Pause).await;
         }
-        let resumed = executor.each(&members, FaultExecutor::resume).await;
-        if is_over || stop.run_until_cancelled(sleep(running)).await.is_none() {
-            members.iter().for_each(|member| executor.release(*member));
-            let effects = shown.into_iter().map(|(member, (times, total))| FaultEffect::Paused { member, times, total }).collect();
-            return Healing { actions: resumed.into_iter().map(FaultAction::Process).collect(), effects };
-        }
-        // One whose process has ended meanwhile is paused again when it is back.
-        executor.each(&members, FaultExecutor::pause).await;
-    }
+    });
+    Ok(Injection { heal, ..injection })
 }

@@ -8,41 +8,6 @@ use super::{ClusterVersion, Inject, Replace};
 use crate::release::{self, EtcdBinary, ReleaseError, Version};
 use crate::settings::units::Target;
 
-/// What is known of the cluster before a fault.
-#[derive(Clone, Debug)]
-struct Lines {
-    /// The minor versions that each member may have, the lowest and the highest: which one a fault hits may be known only when it is due.
-    members: Vec<(u16, u16)>,
-    /// The version that the cluster was brought back to.
-    downgraded_to: Option<u16>,
-}
-
-impl Lines {
-    /// The lowest and the highest version that the cluster may have: that of its oldest member.
-    fn of_cluster(&self) -> Option<(u16, u16)> {
-        let lowest = self.members.iter().map(|(lowest, _)| *lowest).min()?;
-        let highest = self.members.iter().map(|(_, highest)| *highest).min()?;
-        Some((self.downgraded_to.map_or(lowest, |to| lowest.min(to)), highest))
-    }
-
-    fn replace(&mut self, target: Target, minor: u16) {
-        match target {
-            Target::All => self.members.fill((minor, minor)),
-            Target::Member(position) => {
-                if let Some(member) = self.members.get_mut(usize::from(position)) {
-                    *member = (minor, minor);
-                }
-            }
-            // Any of them, or none for now.
-            Target::Leader | Target::Follower | Target::Any | Target::Minority | Target::Majority => {
-                for (lowest, highest) in &mut self.members {
-                    (*lowest, *highest) = ((*lowest).min(minor), (*highest).max(minor));
-                }
-            }
-        }
-    }
-}
-
 /// Whether etcd supports the releases that members begin with, and those that the faults of a plan replace them by. It blocks: a release that
 /// is missing is installed.
 ///
@@ -61,19 +26,18 @@ fn check(plan: &Plan, members: &[Version], version_of: impl Fn(&str) -> Result<V
              3.5 and 3.6"
         ));
     }
-    let members = members.iter().map(|version| (version.minor, version.minor)).collect();
-    let mut lines = Lines { members, downgraded_to: None };
+    // The minor versions that each member may have, the lowest and the highest: which one a fault hits may be known only when it is due.
+    let mut lines: Vec<_> = members.iter().map(|version| (version.minor, version.minor)).collect();
+    let mut downgraded_to = None;
     for (fault, planned) in (1..).zip(&plan.faults) {
-        let (target, etcd) = match &planned.inject {
-            Inject::Replace(Replace { target, etcd }) => (target, etcd),
-            Inject::ClusterVersion(ClusterVersion { to }) => {
-                lines.downgraded_to = Some(to.minor);
-                continue;
-            }
-            _ => continue,
-        };
+        if let Inject::ClusterVersion(ClusterVersion { to }) = &planned.inject {
+            downgraded_to = Some(to.minor);
+        }
+        let Inject::Replace(Replace { target, etcd }) = &planned.inject else { continue };
         let to = version_of(etcd).map_err(|error| format!("fault {fault}, `replace`, cannot be injected: {error}"))?;
-        let Some((lowest, highest)) = lines.of_cluster() else { continue };
+        // The cluster has the version of its oldest member.
+        let Some(lowest) = lines.iter().map(|(lowest, _)| *lowest).chain(downgraded_to).min() else { continue };
+        let Some(highest) = lines.iter().map(|(_, highest)| *highest).min() else { continue };
         if to.minor > highest + 1 {
             return Err(format!(
                 "fault {fault}, `replace`, cannot start etcd {to}: the cluster has version 3.{highest} by then, and etcd supports an upgrade \
@@ -87,7 +51,14 @@ fn check(plan: &Plan, members: &[Version], version_of: impl Fn(&str) -> Result<V
                  data (\"invalid downgrade\") unless the cluster was downgraded before"
             ));
         }
-        lines.replace(*target, to.minor);
+        for (position, (lowest, highest)) in (0..).zip(&mut lines) {
+            (*lowest, *highest) = match *target {
+                Target::Member(named) if named != position => continue,
+                Target::Member(_) | Target::All => (to.minor, to.minor),
+                // Any of them, or none for now.
+                _ => (to.minor.min(*lowest), to.minor.max(*highest)),
+            };
+        }
     }
     Ok(())
 }

@@ -114,7 +114,6 @@ pub fn check_fault(path: &str, inject: &Inject, members: u8) -> Checked {
 }
 
 /// The settings of one fault within a scenario.
-#[derive(Clone, Debug)]
 pub struct Scope<'a> {
     /// The dotted path of the settings: `fault.0.inject.kill`.
     pub path: &'a str,

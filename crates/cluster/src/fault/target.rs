@@ -1,14 +1,13 @@
 //! Targets: what a fault aims at, as a scenario names it, and what that is at the moment of injection.
 
-use std::collections::BTreeSet;
-
+use itertools::Itertools;
 use rand::seq::SliceRandom;
-use rand_chacha::ChaCha8Rng;
 use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::fault::{FaultTarget, NoTarget, TargetRole};
+use ticketcd_judge::history::fault::{FaultTarget, NoTarget};
 
 use super::links;
 use crate::net::Link;
+use crate::settings::streams::stream;
 use crate::settings::units::Target;
 
 /// What a fault aims at.
@@ -62,10 +61,7 @@ impl Aim<'_> {
         match self {
             Self::Down(target) | Self::Alone(target) | Self::Unwell(target) | Self::Serving(target) => FaultTarget::Members(target.into()),
             Self::Isolate(target) => FaultTarget::Isolate(target.into()),
-            Self::Split(groups) => {
-                let roles = |group: &Vec<Target>| group.iter().copied().map(TargetRole::from).collect();
-                FaultTarget::Split(groups.iter().map(roles).collect())
-            }
+            Self::Split(groups) => FaultTarget::Split(groups.iter().map(|group| group.iter().copied().map_into().collect()).collect()),
             Self::OneWay { from, to } => FaultTarget::OneWay { from: from.into(), to: to.into() },
             Self::PeersOf(target) => FaultTarget::PeersOf(target.into()),
             Self::ClientsOf(target) => FaultTarget::ClientsOf(target.into()),
@@ -76,39 +72,32 @@ impl Aim<'_> {
     ///
     /// # Errors
     /// Why there is nothing to hit.
-    pub fn resolve(self, cluster: &ClusterState, order: &TargetOrder) -> Result<ResolvedTarget, NoTarget> {
-        let size = cluster.health.len();
+    pub(super) fn resolve(self, cluster: &ClusterState) -> Result<ResolvedTarget, NoTarget> {
+        let (size, up) = (cluster.health.len(), cluster.up().count());
         let processes = |target, claim| {
-            let members = cluster.resolve(target, Needs::Process, order)?;
+            let members = cluster.resolve(target, Needs::Process, &[])?;
             Ok(ResolvedTarget { members, links: Vec::new(), claim })
         };
-        let of_links = |target, links: fn(&[MemberIndex], usize) -> Vec<Link>| -> Result<_, NoTarget> {
-            let members = cluster.resolve(target, Needs::Nothing, order)?;
-            let links = links(&members, size);
-            Ok((members, links))
+        let of_links = |target, links: fn(&[MemberIndex], usize) -> Vec<Link>| {
+            cluster.resolve(target, Needs::Nothing, &[]).map(|members| (links(&members, size), members))
         };
-        let (members, links) = match self {
-            Self::Down(target) => return processes(target, Some(Claim::Down)),
-            Self::Alone(target) => {
-                cluster.check_all_up(target)?;
-                return processes(target, Some(Claim::Down));
-            }
+        let (links, members) = match self {
+            Self::Alone(target) if up < size => return Err(NoTarget::TooFewUp { role: target.into(), needed: small(size), up: small(up) }),
+            Self::Down(target) | Self::Alone(target) => return processes(target, Some(Claim::Down)),
             Self::Unwell(target) => return processes(target, Some(Claim::Unwell)),
             Self::Serving(target) => return processes(target, None),
             Self::Isolate(target) => of_links(target, links::isolating)?,
             Self::PeersOf(target) => of_links(target, links::touching)?,
             Self::ClientsOf(target) => of_links(target, |members, _| links::of_clients(members))?,
             Self::Split(groups) => {
-                let mut resolved = cluster.resolve_disjoint(&groups.concat(), Needs::Nothing, order)?.into_iter();
+                let mut resolved = cluster.resolve_disjoint(&groups.concat())?.into_iter();
                 let groups: Vec<Vec<_>> = groups.iter().map(|group| resolved.by_ref().take(group.len()).flatten().collect()).collect();
                 // Every member loses links by a split, the unnamed ones too.
-                ((0..).map(MemberIndex).take(size).collect(), links::splitting(&groups, size))
+                (links::splitting(&groups, size), (0..).map(MemberIndex).take(size).collect())
             }
             Self::OneWay { from, to } => {
-                let resolved = cluster.resolve_disjoint(&[from, to], Needs::Nothing, order)?;
-                let mut members = resolved.concat();
-                members.sort_unstable();
-                (members, links::one_way(&resolved[0], &resolved[1], size))
+                let resolved = cluster.resolve_disjoint(&[from, to])?;
+                (links::one_way(&resolved[0], &resolved[1], size), resolved.into_iter().flatten().sorted().collect())
             }
         };
         if links.is_empty() { Err(NoTarget::NoSuchLink) } else { Ok(ResolvedTarget { members, links, claim: None }) }
@@ -116,7 +105,7 @@ impl Aim<'_> {
 }
 
 /// The state of a member, as far as it matters for choosing targets.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemberHealth {
     /// Its process is not running, or is being ended.
     Down,
@@ -129,7 +118,7 @@ pub enum MemberHealth {
 /// What a fault requires of a member that is named, or of the leader. Where a target leaves a choice, only members that are
 /// up are chosen, so that the fault has an effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Needs {
+enum Needs {
     /// A process to signal.
     Process,
     /// Nothing: links of a member that is down can be cut too.
@@ -137,118 +126,67 @@ pub enum Needs {
 }
 
 /// The state of the cluster when a fault is resolved.
-#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterState {
     /// The state of each member.
     pub health: Vec<MemberHealth>,
     pub leader: Option<MemberIndex>,
+    /// All members, as [`order`] draws them.
+    pub order: Vec<MemberIndex>,
 }
 
-/// The order in which a fault tries members when its target leaves a choice. It is drawn once, before the state of the
-/// cluster is known, so that it depends on the seed alone.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TargetOrder(Vec<MemberIndex>);
-
-impl TargetOrder {
-    /// Draws an order of all members.
-    pub fn draw(size: usize, draws: &mut ChaCha8Rng) -> Self {
-        let mut order: Vec<_> = (0..).map(MemberIndex).take(size).collect();
-        order.shuffle(draws);
-        Self(order)
-    }
+/// The order in which a fault tries members when its target leaves a choice. It depends on the seed, and not on the state of the cluster.
+pub fn order(size: usize, seed: u64, fault: u32) -> Vec<MemberIndex> {
+    let mut order: Vec<_> = (0..).map(MemberIndex).take(size).collect();
+    order.shuffle(&mut stream(seed, "fault target", fault));
+    order
 }
 
 impl ClusterState {
-    /// The members that a target names.
-    ///
-    /// # Errors
-    /// Why there are none.
-    pub fn resolve(&self, target: Target, needs: Needs, order: &TargetOrder) -> Result<Vec<MemberIndex>, NoTarget> {
-        self.resolve_excluding(target, needs, order, &BTreeSet::new())
+    /// The members that are up, the preferred first.
+    fn up(&self) -> impl Iterator<Item = MemberIndex> {
+        self.order.iter().copied().filter(|member| self.health.get(member.index()) == Some(&MemberHealth::Up))
     }
 
-    /// That every member is up, as a target needs it.
-    ///
-    /// # Errors
-    /// When one is not.
-    pub fn check_all_up(&self, target: Target) -> Result<(), NoTarget> {
-        let (needed, up) = (self.health.len(), self.health.iter().filter(|health| **health == MemberHealth::Up).count());
-        if up == needed { Ok(()) } else { Err(NoTarget::TooFewUp { role: target.into(), needed: small(needed), up: small(up) }) }
-    }
-
-    /// The members that each of several targets names, no member twice. A name or `leader` is resolved before a role that
+    /// The members that each of several targets of links names, no member twice. A name or `leader` is resolved before a role that
     /// leaves a choice, wherever it stands, so that `any` does not take a member that another target names.
-    ///
-    /// # Errors
-    /// Why there are none.
-    pub fn resolve_disjoint(&self, targets: &[Target], needs: Needs, order: &TargetOrder) -> Result<Vec<Vec<MemberIndex>>, NoTarget> {
-        let mut positions: Vec<_> = targets.iter().copied().enumerate().collect();
-        positions.sort_by_key(|(_, target)| *target);
-        let mut taken = BTreeSet::new();
+    fn resolve_disjoint(&self, targets: &[Target]) -> Result<Vec<Vec<MemberIndex>>, NoTarget> {
         let mut resolved = vec![Vec::new(); targets.len()];
-        for (position, target) in positions {
-            resolved[position] = self.resolve_excluding(target, needs, order, &taken)?;
-            taken.extend(resolved[position].iter().copied());
+        for (position, target) in targets.iter().enumerate().sorted_by_key(|(_, target)| **target) {
+            resolved[position] = self.resolve(*target, Needs::Nothing, &resolved.concat())?;
         }
         Ok(resolved)
     }
 
-    fn resolve_excluding(
-        &self,
-        target: Target,
-        needs: Needs,
-        order: &TargetOrder,
-        taken: &BTreeSet<MemberIndex>,
-    ) -> Result<Vec<MemberIndex>, NoTarget> {
-        let size = self.health.len();
+    /// The members that a target names, among those that are not taken.
+    fn resolve(&self, target: Target, needs: Needs, taken: &[MemberIndex]) -> Result<Vec<MemberIndex>, NoTarget> {
+        let (size, leader) = (self.health.len(), self.leader.ok_or(NoTarget::NoLeader));
+        let exactly = |member: MemberIndex| match self.health.get(member.index()) {
+            None => Err(NoTarget::NoSuchMember(member)),
+            Some(_) if taken.contains(&member) => Err(NoTarget::NamedTwice(member)),
+            Some(MemberHealth::Down) if needs == Needs::Process => Err(NoTarget::Down(member)),
+            Some(_) => Ok(vec![member]),
+        };
         match target {
-            Target::Member(index) => self.insist(MemberIndex(index), needs, taken),
-            Target::Leader => self.insist(self.leader.ok_or(NoTarget::NoLeader)?, needs, taken),
-            Target::Any => self.choose(1, target, order, taken),
-            Target::Follower => {
-                let leader = self.leader.ok_or(NoTarget::NoLeader)?;
-                let not_followers = taken.iter().copied().chain([leader]).collect();
-                self.choose(1, target, order, &not_followers)
-            }
-            Target::Minority => self.choose(size.saturating_sub(1) / 2, target, order, taken),
-            Target::Majority => self.choose(size / 2 + 1, target, order, taken),
+            Target::Member(index) => exactly(MemberIndex(index)),
+            Target::Leader => exactly(leader?),
+            Target::Any => self.choose(1, target, taken),
+            Target::Follower => self.choose(1, target, &[taken, &[leader?]].concat()),
+            Target::Minority if size <= 2 => Err(NoTarget::TooSmall { role: target.into(), size: small(size) }),
+            Target::Minority => self.choose((size - 1) / 2, target, taken),
+            Target::Majority => self.choose(size / 2 + 1, target, taken),
             Target::All => {
-                let everyone = (0..).map(MemberIndex).take(size);
-                let members: Vec<_> = everyone.filter(|member| self.insist(*member, needs, taken).is_ok()).collect();
+                let members: Vec<_> = (0..).map(MemberIndex).take(size).filter(|member| exactly(*member).is_ok()).collect();
                 if members.is_empty() { Err(NoTarget::NoneLeft) } else { Ok(members) }
             }
         }
     }
 
-    /// This member and no other.
-    fn insist(&self, member: MemberIndex, needs: Needs, taken: &BTreeSet<MemberIndex>) -> Result<Vec<MemberIndex>, NoTarget> {
-        let health = self.health.get(member.index()).ok_or(NoTarget::NoSuchMember(member))?;
-        if taken.contains(&member) {
-            return Err(NoTarget::NamedTwice(member));
-        }
-        if needs == Needs::Process && *health == MemberHealth::Down {
-            return Err(NoTarget::Down(member));
-        }
-        Ok(vec![member])
-    }
-
-    /// So many of the members that are up, the preferred first.
-    fn choose(
-        &self,
-        count: usize,
-        target: Target,
-        order: &TargetOrder,
-        taken: &BTreeSet<MemberIndex>,
-    ) -> Result<Vec<MemberIndex>, NoTarget> {
-        if count == 0 {
-            return Err(NoTarget::TooSmall { role: target.into(), size: small(self.health.len()) });
-        }
-        let is_up = |member: &&MemberIndex| self.health.get(member.index()) == Some(&MemberHealth::Up) && !taken.contains(member);
-        let mut members: Vec<_> = order.0.iter().filter(is_up).take(count).copied().collect();
+    /// So many of the members that are up.
+    fn choose(&self, count: usize, target: Target, taken: &[MemberIndex]) -> Result<Vec<MemberIndex>, NoTarget> {
+        let members: Vec<_> = self.up().filter(|member| !taken.contains(member)).take(count).sorted().collect();
         if members.len() < count {
             return Err(NoTarget::TooFewUp { role: target.into(), needed: small(count), up: small(members.len()) });
         }
-        members.sort_unstable();
         Ok(members)
     }
 }
@@ -261,8 +199,11 @@ fn small(count: usize) -> u8 {
 
 #[cfg(test)]
 pub(super) mod tests {
+    use std::collections::BTreeSet;
+
+    use ticketcd_judge::history::fault::TargetRole;
+
     use super::*;
-    use crate::settings::streams::stream;
 
     pub(in crate::fault) const M1: MemberIndex = MemberIndex(0);
     pub(in crate::fault) const M2: MemberIndex = MemberIndex(1);
@@ -270,26 +211,18 @@ pub(super) mod tests {
 
     /// A cluster of members that are so fit.
     pub(in crate::fault) fn cluster(health: &[MemberHealth], leader: Option<MemberIndex>) -> ClusterState {
-        ClusterState { health: health.to_vec(), leader }
+        ClusterState { health: health.to_vec(), leader, order: order(health.len(), 1, 0) }
     }
 
-    /// Some order of so many members.
-    pub(in crate::fault) fn order(size: usize) -> TargetOrder {
-        TargetOrder::draw(size, &mut stream(1, "fault target", 0))
-    }
-
-    fn healthy(size: usize, leader: u8) -> ClusterState {
-        ClusterState { health: vec![MemberHealth::Up; size], leader: Some(MemberIndex(leader)) }
-    }
-
-    fn in_order(order: &[u8]) -> TargetOrder {
-        TargetOrder(order.iter().copied().map(MemberIndex).collect())
+    fn healthy(order: &[u8], leader: u8) -> ClusterState {
+        let health = vec![MemberHealth::Up; order.len()];
+        ClusterState { health, leader: Some(MemberIndex(leader)), order: order.iter().copied().map(MemberIndex).collect() }
     }
 
     #[test]
     fn every_role_resolves_to_the_right_number_of_members() {
-        let (cluster, order) = (healthy(5, 2), in_order(&[2, 4, 0, 1, 3]));
-        let resolve = |target| cluster.resolve(target, Needs::Process, &order).unwrap();
+        let cluster = healthy(&[2, 4, 0, 1, 3], 2);
+        let resolve = |target| cluster.resolve(target, Needs::Process, &[]).unwrap();
         assert_eq!(resolve(Target::Leader), [M3]);
         assert_eq!(resolve(Target::Any), [M3]);
         assert_eq!(resolve(Target::Follower), [MemberIndex(4)], "the leader is preferred but no follower");
@@ -301,9 +234,8 @@ pub(super) mod tests {
 
     #[test]
     fn members_that_are_down_or_unwell_are_not_chosen() {
-        let cluster = ClusterState { health: vec![MemberHealth::Down, MemberHealth::Unwell, MemberHealth::Up], leader: Some(M2) };
-        let order = in_order(&[0, 1, 2]);
-        let resolve = |target, needs| cluster.resolve(target, needs, &order);
+        let cluster = ClusterState { health: vec![MemberHealth::Down, MemberHealth::Unwell, MemberHealth::Up], ..healthy(&[0, 1, 2], 1) };
+        let resolve = |target, needs| cluster.resolve(target, needs, &[]);
         assert_eq!(resolve(Target::Any, Needs::Process), Ok(vec![M3]));
         assert_eq!(resolve(Target::Any, Needs::Nothing), Ok(vec![M3]));
         assert_eq!(resolve(Target::Member(1), Needs::Process), Ok(vec![M2]), "a paused member can be killed by name");
@@ -316,21 +248,20 @@ pub(super) mod tests {
 
     #[test]
     fn a_target_that_is_not_there_is_named() {
-        let order = in_order(&[0]);
-        let single = healthy(1, 0);
-        let minority = single.resolve(Target::Minority, Needs::Process, &order);
+        let single = healthy(&[0], 0);
+        let minority = single.resolve(Target::Minority, Needs::Process, &[]);
         assert_eq!(minority, Err(NoTarget::TooSmall { role: TargetRole::Minority, size: 1 }));
-        assert!(single.resolve(Target::Follower, Needs::Process, &order).is_err());
-        assert_eq!(single.resolve(Target::Member(4), Needs::Nothing, &order), Err(NoTarget::NoSuchMember(MemberIndex(4))));
-        let leaderless = ClusterState { leader: None, ..healthy(3, 0) };
-        assert!(leaderless.resolve(Target::Leader, Needs::Nothing, &order).is_err());
-        assert!(leaderless.resolve(Target::Follower, Needs::Nothing, &order).is_err());
+        assert!(single.resolve(Target::Follower, Needs::Process, &[]).is_err());
+        assert_eq!(single.resolve(Target::Member(4), Needs::Nothing, &[]), Err(NoTarget::NoSuchMember(MemberIndex(4))));
+        let leaderless = ClusterState { leader: None, ..healthy(&[0, 1, 2], 0) };
+        assert!(leaderless.resolve(Target::Leader, Needs::Nothing, &[]).is_err());
+        assert!(leaderless.resolve(Target::Follower, Needs::Nothing, &[]).is_err());
     }
 
     #[test]
     fn several_targets_share_no_member_and_names_go_first() {
-        let (cluster, order) = (healthy(3, 0), in_order(&[0, 1, 2]));
-        let resolve = |targets: &[Target]| cluster.resolve_disjoint(targets, Needs::Nothing, &order);
+        let cluster = healthy(&[0, 1, 2], 0);
+        let resolve = |targets: &[Target]| cluster.resolve_disjoint(targets);
         assert_eq!(resolve(&[Target::Any, Target::Leader]), Ok(vec![vec![M2], vec![M1]]));
         assert_eq!(resolve(&[Target::Leader, Target::All]), Ok(vec![vec![M1], vec![M2, M3]]));
         assert_eq!(resolve(&[Target::Leader, Target::Member(0)]), Err(NoTarget::NamedTwice(M1)));
@@ -338,9 +269,9 @@ pub(super) mod tests {
 
     #[test]
     fn the_order_follows_from_the_seed_and_reaches_every_member() {
-        let draw = |seed| TargetOrder::draw(3, &mut stream(seed, "fault target", 0));
+        let draw = |seed| order(3, seed, 0);
         assert_eq!(draw(5), draw(5));
-        let first: BTreeSet<_> = (0..50).map(|seed| draw(seed).0[0]).collect();
+        let first: BTreeSet<_> = (0..50).map(|seed| draw(seed)[0]).collect();
         assert_eq!(first.len(), 3);
     }
 }

@@ -5,9 +5,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use ticketcd_judge::explain::Explain;
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::io_reason;
 use ticketcd_judge::history::member::ProcessExit;
+use ticketcd_judge::history::{MemberIndex, io_reason};
 
 use super::MissingCapability;
 use super::docker::EngineError;
@@ -43,30 +42,10 @@ pub enum TestbedError {
     AlreadyRunning(String),
     /// A Unix socket's path is too long for the kernel.
     #[error("the socket path {path} has {length} bytes; Unix sockets allow {limit}: set TMPDIR to a shorter path")]
-    PathTooLong {
-        /// The path of the longest-named socket.
-        path: PathBuf,
-        /// Its length, bytes.
-        length: usize,
-        /// The longest allowed, bytes.
-        limit: usize,
-    },
-    /// The etcd binary or the supervisor cannot be run.
-    #[error("cannot run {path}: {reason}")]
-    Binary {
-        /// Which file.
-        path: PathBuf,
-        /// Why not.
-        reason: String,
-    },
+    PathTooLong { path: PathBuf, length: usize, limit: usize },
     /// An operation on a file, a port or a process failed.
-    #[error("cannot {what}: {}", io_reason(.source))]
-    Io {
-        /// The operation.
-        what: String,
-        /// Why it failed.
-        source: io::Error,
-    },
+    #[error("cannot {what}: {reason}")]
+    Failed { what: String, reason: String },
     /// A client of a member cannot be made.
     #[error(transparent)]
     Client(#[from] ClientError),
@@ -85,31 +64,18 @@ pub enum TestbedError {
     },
     /// A signal was sent, but the process that answers for the member still runs.
     #[error("{member} still runs as process {pid}")]
-    WithoutEffect {
-        member: String,
-        /// The process that answers.
-        pid: u32,
-    },
+    WithoutEffect { member: String, pid: u32 },
     /// The process that answers on a member's socket is none of those that were started for it.
     #[error("process {pid} answers on the socket of {}, and it was not started for this member", member.name())]
-    ForeignProcess {
-        member: MemberIndex,
-        /// The process that answers.
-        pid: u32,
-    },
+    ForeignProcess { member: MemberIndex, pid: u32 },
     /// A member did not become healthy in time.
     #[error("{} is not healthy after {} s", member.name(), waited.as_secs())]
-    NotHealthy {
-        member: MemberIndex,
-        /// How long the testbed waited.
-        waited: Duration,
-    },
+    NotHealthy { member: MemberIndex, waited: Duration },
 }
 
 impl TestbedError {
     /// Wraps an error of the operating system with the operation that failed.
     pub(super) fn io(what: impl Into<String>) -> impl FnOnce(io::Error) -> Self {
-        let what = what.into();
-        move |source| Self::Io { what, source }
+        move |error| Self::Failed { what: what.into(), reason: io_reason(&error) }
     }
 }

@@ -5,7 +5,6 @@ use crate::release::Version;
 use crate::release::flags::translate;
 
 /// What the flags of a member depend on, besides its release.
-#[derive(Clone, Debug)]
 pub(super) struct Setting {
     pub(super) name: String,
     /// Where it keeps its data.

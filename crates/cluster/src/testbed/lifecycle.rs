@@ -22,7 +22,7 @@ const ANSWER_INTERVAL: Duration = Duration::from_millis(10);
 
 /// What is known about the processes of a member. Cloning shares it.
 #[derive(Clone, Debug)]
-pub(super) struct Lifecycle {
+pub struct Lifecycle {
     pub(super) index: MemberIndex,
     pub(super) sink: Sink,
     process: watch::Sender<ProcessState>,
@@ -53,16 +53,19 @@ impl Lifecycle {
         Self { index, sink, process: watch::Sender::new(ProcessState { incarnation, ..ProcessState::default() }) }
     }
 
-    pub(super) fn is_running(&self) -> bool {
+    /// Whether its process is running (paused or not).
+    pub fn is_running(&self) -> bool {
         self.process.borrow().is_running()
     }
 
-    pub(super) fn pid(&self) -> Option<u32> {
+    /// Its process id on this machine, while it runs there.
+    pub fn pid(&self) -> Option<u32> {
         let process = *self.process.borrow();
         (process.is_running() && process.pid != 0).then_some(process.pid)
     }
 
-    pub(super) fn incarnation(&self) -> u32 {
+    /// How often it was started so far.
+    pub fn incarnation(&self) -> u32 {
         self.process.borrow().incarnation
     }
 
@@ -72,7 +75,7 @@ impl Lifecycle {
     }
 
     /// Whether it is no surprise when its process ends.
-    pub(super) fn expect_end(&self, is_expected: bool) {
+    pub fn expect_end(&self, is_expected: bool) {
         self.process.send_modify(|process| process.is_expected_to_end = is_expected);
     }
 
@@ -98,7 +101,7 @@ impl Lifecycle {
     }
 
     /// Waits until its process is gone and that is in the record.
-    pub(super) async fn await_exit(&self) {
+    pub async fn await_exit(&self) {
         let mut process = self.process.subscribe();
         let incarnation = process.borrow().incarnation;
         // The sender is a field. Another process is there only when the one before it has ended.

@@ -1,6 +1,7 @@
 //! One member, on any testbed: how it is reached, and what may be done to its process.
 
 use std::fmt;
+use std::ops::Deref;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +13,7 @@ use super::docker::DockerMember;
 use super::external::ExternalMember;
 use super::lifecycle::Lifecycle;
 use super::local::LocalMember;
-use super::{Access, Capability, Disk, MissingCapability, TestbedError};
+use super::{Access, Capability, Disk, MissingCapability, TestbedError, lock};
 use crate::release::EtcdBinary;
 
 /// The control of one member. Cloning shares it.
@@ -23,7 +24,7 @@ pub struct Member {
     pub(super) lifecycle: Lifecycle,
     pub(super) driver: Driver,
     /// One start at a time.
-    starting: tokio::sync::Mutex<()>,
+    pub(super) starting: tokio::sync::Mutex<()>,
     /// How the load reaches it: through the link proxy when client links are shaped.
     pub(super) load: Access,
     /// How the harness reaches it: past every link proxy.
@@ -65,52 +66,13 @@ pub enum Server {
 }
 
 impl Member {
-    pub(super) fn new(
-        lifecycle: Lifecycle,
-        driver: Driver,
-        load: Access,
-        harness: Access,
-        advertised_url: String,
-        log: Option<PathBuf>,
-    ) -> MemberControl {
-        let starting = tokio::sync::Mutex::default();
-        Arc::new(Self { lifecycle, driver, starting, load, harness, advertised_url, log })
-    }
-
     pub fn index(&self) -> MemberIndex {
         self.lifecycle.index
     }
 
-    /// Whether its process is running (paused or not).
-    pub fn is_running(&self) -> bool {
-        self.lifecycle.is_running()
-    }
-
-    /// Its process id on this machine, while it runs there.
-    pub fn pid(&self) -> Option<u32> {
-        self.lifecycle.pid()
-    }
-
-    /// How often it was started so far.
-    pub fn incarnation(&self) -> u32 {
-        self.lifecycle.incarnation()
-    }
-
-    /// Whether it is no surprise when its process ends by itself.
-    pub fn expect_end(&self, is_expected: bool) {
-        self.lifecycle.expect_end(is_expected);
-    }
-
-    /// Waits until its process is gone and the exit is recorded.
-    pub async fn await_exit(&self) {
-        self.lifecycle.await_exit().await;
-    }
-
     /// Whether its process is stopped without having ended. `None` where that cannot be known.
     pub async fn is_paused(&self) -> Option<bool> {
-        if !self.is_running() {
-            return None;
-        }
+        self.check_running().ok()?;
         match &self.driver {
             Driver::Local(local) => local.is_paused(),
             Driver::Docker(docker) => docker.is_paused().await,
@@ -144,15 +106,13 @@ impl Member {
     /// When it is not running.
     pub async fn terminate(&self, grace: Duration) -> Result<Termination, TestbedError> {
         self.signal(Signal::SIGTERM).await?;
-        let mut termination = Termination::Graceful;
-        if tokio::time::timeout(grace, self.await_exit()).await.is_err() {
-            // It may have ended this very moment.
-            if self.signal(Signal::SIGKILL).await.is_ok() {
-                termination = Termination::Killed;
-            }
+        let is_late = tokio::time::timeout(grace, self.await_exit()).await.is_err();
+        // It may have ended this very moment.
+        let is_killed = is_late && self.signal(Signal::SIGKILL).await.is_ok();
+        if is_late {
             self.await_exit().await;
         }
-        self.check_gone().map(|()| termination)
+        self.check_gone().map(|()| if is_killed { Termination::Killed } else { Termination::Graceful })
     }
 
     /// Sends a signal that ends its process, which makes the end an expected one.
@@ -273,7 +233,7 @@ impl Member {
             Err(TestbedError::NotRunning(_)) => Termination::Graceful,
             ended => ended?,
         };
-        local.replace(etcd);
+        lock(&local.etcd).clone_from(etcd);
         self.start().await.map(|()| termination)
     }
 
@@ -290,7 +250,7 @@ impl Member {
 
     /// The URL that other members know it by, where it can be started as a new one.
     pub fn peer_url(&self) -> Option<String> {
-        if let Driver::Local(local) = &self.driver { Some(local.peer_url()) } else { None }
+        if let Driver::Local(local) = &self.driver { Some(lock(&local.setting).peer_url.clone()) } else { None }
     }
 
     /// Its disk, where faults can reach that.
@@ -300,6 +260,15 @@ impl Member {
     pub fn disk(&self) -> Result<Arc<Disk>, TestbedError> {
         let disk = if let Driver::Local(local) = &self.driver { local.disk.clone() } else { None };
         disk.ok_or(TestbedError::Impossible(MissingCapability(Capability::StorageFaults)))
+    }
+}
+
+/// What is known about its processes is the same on every testbed.
+impl Deref for Member {
+    type Target = Lifecycle;
+
+    fn deref(&self) -> &Lifecycle {
+        &self.lifecycle
     }
 }
 

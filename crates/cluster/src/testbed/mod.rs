@@ -18,6 +18,7 @@ mod member;
 mod prepare;
 mod settings;
 
+use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -31,6 +32,7 @@ pub use capabilities::{Capabilities, Capability, MissingCapability};
 pub use docker::EngineError;
 pub use error::TestbedError;
 pub use external::{External, Maintenance};
+pub use lifecycle::Lifecycle;
 pub use local::disk::{Disk, DiskCounts, DiskState, Refusal};
 pub use member::{Member, MemberControl, Server, Termination};
 pub use prepare::{Prepared, StartOptions};
@@ -77,6 +79,12 @@ pub struct Access {
     pub endpoint: Endpoint,
     /// With which credentials.
     pub security: Security,
+}
+
+impl Access {
+    pub(crate) async fn connect(&self, channels: u8) -> Result<Client, ClientError> {
+        Client::connect(&self.endpoint, &self.security, channels).await
+    }
 }
 
 impl Testbed {
@@ -138,7 +146,7 @@ impl Testbed {
     pub async fn clients(&self, route: Route, channels: u8) -> Result<Vec<Client>, ClientError> {
         let mut clients = Vec::new();
         for access in self.members().filter_map(|member| self.access(member, route).ok()) {
-            clients.push(Client::connect(&access.endpoint, &access.security, channels).await?);
+            clients.push(access.connect(channels).await?);
         }
         Ok(clients)
     }
@@ -157,19 +165,13 @@ impl Testbed {
         for member in &self.members {
             health::await_healthy(member, deadline, timeout).await?;
         }
-        if self.demands_user.load(Ordering::Relaxed) {
-            self.demand_user().await?;
+        let mut first = self.access(MemberIndex(0), Route::Harness)?;
+        if let Some((user, password)) = first.security.user.take().filter(|_| self.demands_user.load(Ordering::Relaxed)) {
+            // The user of the clients is created by one that has none yet.
+            first.connect(1).await?.enable_authentication(&user, &password, USER_TIMEOUT).await?;
             self.demands_user.store(false, Ordering::Relaxed);
         }
         Ok(())
-    }
-
-    /// Creates the user of the clients, and demands a user of every client from then on.
-    async fn demand_user(&self) -> Result<(), TestbedError> {
-        let Access { endpoint, mut security } = self.access(MemberIndex(0), Route::Harness)?;
-        let Some((user, password)) = security.user.take() else { return Ok(()) };
-        let client = Client::connect(&endpoint, &security, 1).await?;
-        Ok(client.enable_authentication(&user, &password, USER_TIMEOUT).await?)
     }
 
     /// Waits until one member reports itself healthy, as for [`Self::await_healthy`].
@@ -194,10 +196,8 @@ impl Testbed {
     /// without containers.
     pub async fn await_removed_container(&self) -> (MemberIndex, String) {
         let removal = |member: MemberControl| async move {
-            match &member.driver {
-                Driver::Docker(docker) => (member.index(), docker.await_removal().await),
-                Driver::Local(_) | Driver::External(_) => std::future::pending().await,
-            }
+            let Driver::Docker(docker) = &member.driver else { return std::future::pending().await };
+            (member.index(), docker.await_removal().await)
         };
         first(self.members.iter().cloned().map(removal).collect()).await
     }
@@ -224,18 +224,17 @@ async fn first<T: 'static>(mut tasks: JoinSet<T>) -> T {
 }
 
 /// Starts a link proxy in front of a member.
-async fn start_proxy(
-    side: Side,
-    member: MemberIndex,
-    listen: IpAddr,
-    upstream: Endpoint,
-    links: &LinkTable,
-) -> Result<Proxy, TestbedError> {
-    let options = ProxyOptions { side, member, listen, upstream };
+async fn start_proxy(side: Side, member: MemberIndex, listen: IpAddr, to: Endpoint, links: &LinkTable) -> Result<Proxy, TestbedError> {
+    let options = ProxyOptions { side, member, listen, upstream: to };
     Proxy::start(options, links.clone()).await.map_err(TestbedError::io(format!("bind a port on {listen}")))
 }
 
+/// What is not there needs no removal.
+fn ignore_missing(removed: io::Result<()>) -> io::Result<()> {
+    removed.or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}
+
 /// Locks what has no state that half a change could leave behind: it is usable after a panic.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -116,10 +116,9 @@ impl Prepared {
     /// # Errors
     /// When a process cannot be started or a port cannot be bound; nothing is left running then.
     pub async fn start(&self, start: StartOptions, sink: Sink) -> Result<Testbed, TestbedError> {
-        let cluster = self.cluster.clone();
         match &self.source {
             Source::Local(etcd, snapshot) => {
-                let (etcd, snapshot) = (etcd.clone(), snapshot.clone());
+                let (etcd, snapshot, cluster) = (etcd.clone(), snapshot.clone(), self.cluster.clone());
                 local::start(LocalOptions { etcd, snapshot, cluster, start, data_directory: None }, sink).await
             }
             Source::Docker(etcd) => docker::start(self, etcd, start, sink).await,

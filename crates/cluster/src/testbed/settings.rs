@@ -162,6 +162,12 @@ impl Default for Cluster {
     }
 }
 
+/// Refuses the first of these settings of a cluster that is set.
+fn refuse(settings: &[(&str, bool)], message: &str, help: &str) -> Checked {
+    let Some((name, _)) = settings.iter().find(|(_, is_set)| *is_set) else { return Ok(()) };
+    Err(Problem::new(format!("cluster.{name}"), message).help(help))
+}
+
 impl Cluster {
     /// Operations that the members accept in one transaction: etcd's own limit, or that of the last `--max-txn-ops` among the flags.
     pub fn txn_operations_max(&self) -> u32 {
@@ -203,10 +209,7 @@ impl Cluster {
             (None, Backend::Local | Backend::Docker) => Ok(()),
             (Some(external), Backend::External) => {
                 let started_with = [("etcd", self.etcd.is_some()), ("flags", !self.flags.is_empty())];
-                if let Some((name, _)) = started_with.into_iter().find(|(_, is_set)| *is_set) {
-                    let message = "is for members that the run starts, and this cluster exists already";
-                    return Err(Problem::new(format!("cluster.{name}"), message).help("leave it out"));
-                }
+                refuse(&started_with, "is for members that the run starts, and this cluster exists already", "leave it out")?;
                 external.check(self.members)
             }
             (None, Backend::External) => Err(Problem::new("cluster.backend", "is \"external\", and no cluster is named")
@@ -225,10 +228,9 @@ impl Cluster {
         between("cluster.members", self.members.into(), least.into(), most.into())
             .map_err(|problem| problem.help("etcd recommends no more than 7; 3 tolerate the failure of one, and 5 of two"))?;
         self.check_etcd()?;
-        for (name, is_set) in [("image", self.image.is_some()), ("memory_mib", self.memory_mib.is_some())] {
-            if is_set && self.backend != Backend::Docker {
-                return Err(Problem::new(format!("cluster.{name}"), "is for containers only").help("add cluster.backend = \"docker\""));
-            }
+        if self.backend != Backend::Docker {
+            let of_containers = [("image", self.image.is_some()), ("memory_mib", self.memory_mib.is_some())];
+            refuse(&of_containers, "is for containers only", "add cluster.backend = \"docker\"")?;
         }
         if let Some(image) = &self.image {
             if image.trim().is_empty() {
@@ -242,26 +244,20 @@ impl Cluster {
             between("cluster.memory_mib", memory, 64, 1 << 20)?;
         }
         self.check_external()?;
-        if let Some((name, _)) =
-            [("tls", self.tls), ("auth", self.auth), ("snapshot", self.snapshot.is_some())].into_iter().find(|(_, is_set)| *is_set)
-            && self.backend != Backend::Local
-        {
-            return Err(Problem::new(format!("cluster.{name}"), "is for the backend \"local\" only").help("leave it out"));
+        if self.backend != Backend::Local {
+            let of_processes = [("tls", self.tls), ("auth", self.auth), ("snapshot", self.snapshot.is_some())];
+            refuse(&of_processes, "is for the backend \"local\" only", "leave it out")?;
         }
         span("cluster.election_timeout", self.election_timeout, limits::ELECTION_TIMEOUT_MAX)?;
         span("cluster.heartbeat_interval", self.heartbeat_interval, limits::ELECTION_TIMEOUT_MAX)?;
-        if self.election_timeout.0 < self.heartbeat_interval.0 * limits::HEARTBEATS_PER_ELECTION {
-            let least = limits::HEARTBEATS_PER_ELECTION;
-            let heartbeat = self.heartbeat_interval;
-            return Err(Problem::new(
-                "cluster.election_timeout",
-                format!("{} is less than {least} heartbeat intervals of {heartbeat}, which etcd refuses", self.election_timeout),
-            ));
+        let (election, heartbeat, least) = (self.election_timeout, self.heartbeat_interval, limits::HEARTBEATS_PER_ELECTION);
+        if election.0 < heartbeat.0 * least {
+            let message = format!("{election} is less than {least} heartbeat intervals of {heartbeat}, which etcd refuses");
+            return Err(Problem::new("cluster.election_timeout", message));
         }
         for (index, flag) in self.flags.iter().enumerate() {
             let path = format!("cluster.flags.{index}");
-            let Some(name) = flag.strip_prefix("--").map(|flag| flag.split('=').next().unwrap_or(flag)).filter(|name| !name.is_empty())
-            else {
+            let Some(name) = flag.strip_prefix("--").and_then(|flag| flag.split('=').next()).filter(|name| !name.is_empty()) else {
                 return Err(Problem::new(path, format!("{flag:?} is not a flag")).help("write it in one piece: \"--snapshot-count=1000\""));
             };
             if OWN_FLAGS.contains(&name) {

@@ -51,7 +51,7 @@ pub(super) async fn etcd(reference: &str) -> Result<EtcdBinary, EngineError> {
         Ok::<_, TestcontainersError>((output, code))
     };
     let (output, code) = answered.await.map_err(failed(format!("run the image {reference}")))?;
-    let not_etcd = |reason: String| EngineError::NotEtcd { image: reference.to_owned(), reason };
+    let not_etcd = |reason: String| EngineError(format!("the image {reference} contains no etcd that runs: {reason}"));
     if code != Some(0) {
         return Err(not_etcd(format!("etcd --version exited with {}", code.unwrap_or_default())));
     }
@@ -65,7 +65,10 @@ pub(super) async fn etcd(reference: &str) -> Result<EtcdBinary, EngineError> {
 /// # Errors
 /// When it is no program that can be copied, or the image cannot be built.
 pub(super) async fn build(etcd: &EtcdBinary, run: &str) -> Result<GenericImage, EngineError> {
-    let files = files(&etcd.path)?;
+    let files = files(&etcd.path).map_err(|reason| {
+        let path = etcd.path.display();
+        EngineError(format!("{path} cannot be put into an image: {reason}; name an image that contains etcd in cluster.image"))
+    })?;
     let mut recipe = format!("FROM scratch\nLABEL {OWNER}=\"{}\" {RUN}=\"{run}\"\n", owner());
     let mut image = GenericBuildableImage::new(NAME, run);
     for (number, (from, to)) in files.iter().enumerate() {
@@ -75,18 +78,16 @@ pub(super) async fn build(etcd: &EtcdBinary, run: &str) -> Result<GenericImage, 
     image.with_dockerfile_string(recipe).build_image().await.map_err(failed("build an image of etcd"))
 }
 
-/// The files of the image: where each is here, and where it goes.
-fn files(etcd: &Path) -> Result<Vec<(PathBuf, PathBuf)>, EngineError> {
-    let not_portable = |reason: String| EngineError::NotPortable { path: etcd.to_owned(), reason };
+/// The files of the image: where each is here, and where it goes. The error is why they cannot be copied.
+fn files(etcd: &Path) -> Result<Vec<(PathBuf, PathBuf)>, String> {
     let mut magic = [0; 4];
-    let read = File::open(etcd).and_then(|mut file| file.read_exact(&mut magic));
-    read.map_err(|error| not_portable(io_reason(&error)))?;
+    File::open(etcd).and_then(|mut file| file.read_exact(&mut magic)).map_err(|error| io_reason(&error))?;
     if magic != ELF {
-        return Err(not_portable("it is a script, and starts files that an image would not have".to_owned()));
+        return Err("it is a script, and starts files that an image would not have".to_owned());
     }
     let mut files = vec![(etcd.to_owned(), PathBuf::from(ETCD))];
     let loaded = Command::new("ldd").arg(etcd).env_clear().env("LC_ALL", "C").env("PATH", "/usr/bin:/bin").output();
-    let loaded = loaded.map_err(|error| not_portable(format!("ldd: {}", io_reason(&error))))?;
+    let loaded = loaded.map_err(|error| format!("ldd: {}", io_reason(&error)))?;
     // It exits with 1 for a static program, which loads nothing.
     files.extend(libraries(&String::from_utf8_lossy(&loaded.stdout)).into_iter().map(|path| (path.clone(), path)));
     Ok(files)

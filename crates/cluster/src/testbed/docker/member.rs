@@ -3,7 +3,6 @@
 use std::fs::OpenOptions;
 use std::io::{self, Write as _};
 use std::path::PathBuf;
-use std::thread;
 
 use nix::sys::signal::Signal;
 use testcontainers::bollard::Docker;
@@ -13,8 +12,7 @@ use testcontainers::bollard::models::{
     ContainerInspectResponse, EndpointSettings, HostConfigLogConfig, Mount, MountType, NetworkConnectRequest, NetworkDisconnectRequest,
 };
 use testcontainers::bollard::query_parameters::{
-    AttachContainerOptionsBuilder, InspectContainerOptions, KillContainerOptionsBuilder, LogsOptionsBuilder, WaitContainerOptions,
-    WaitContainerOptionsBuilder,
+    AttachContainerOptionsBuilder, KillContainerOptionsBuilder, LogsOptionsBuilder, WaitContainerOptionsBuilder,
 };
 use testcontainers::{ContainerAsync, ContainerRequest, GenericImage, ImageExt};
 use ticketcd_judge::history::member::ProcessExit;
@@ -25,7 +23,7 @@ use crate::etcd::Endpoint;
 use crate::net::Proxy;
 use crate::testbed::TestbedError;
 use crate::testbed::lifecycle::Lifecycle;
-use crate::testbed::local::capped_log::{self, HEAD_BYTES_MAX, TAIL_BYTES_MAX};
+use crate::testbed::local::capped_log;
 
 /// Exit codes above it are those of signals.
 const SIGNAL_CODES: i64 = 128;
@@ -86,19 +84,15 @@ impl DockerMember {
     /// Copies what it writes into its log until it ends, with the limits of every member's log.
     fn keep_log(&self, mut output: impl Stream<Item = Result<LogOutput, BollardError>> + Unpin + Send + 'static) -> io::Result<()> {
         let file = OpenOptions::new().create(true).append(true).open(&self.log)?;
-        let head = HEAD_BYTES_MAX.saturating_sub(file.metadata()?.len() as usize);
         let (reader, mut writer) = io::pipe()?;
-        let copying = thread::spawn(move || capped_log::copy(reader, file, head, TAIL_BYTES_MAX));
+        let copy = move || capped_log::append(reader, file).inspect_err(|error| tracing::warn!("cannot write a member's log: {error}"));
+        tokio::task::spawn_blocking(copy);
         tokio::spawn(async move {
             while let Some(Ok(part)) = output.next().await {
                 // The thread reads on whatever happens, so that a full pipe is a matter of microseconds.
                 if writer.write_all(&part.into_bytes()).is_err() {
                     break;
                 }
-            }
-            drop(writer);
-            if let Ok(Ok(Err(error))) = tokio::task::spawn_blocking(|| copying.join()).await {
-                tracing::warn!("cannot write a member's log: {error}");
             }
         });
         Ok(())
@@ -111,7 +105,7 @@ impl DockerMember {
         let pid = inspected.state.and_then(|state| state.pid).and_then(|pid| u32::try_from(pid).ok()).unwrap_or_default();
         // One that ended at once has no address: its exit says so.
         if address.is_none() && pid != 0 {
-            return Err(EngineError::NoAddress(lifecycle.index.name()));
+            return Err(EngineError(format!("the container of {} has no address in its network", lifecycle.index.name())));
         }
         lifecycle.started(pid).await;
         let (docker, id, ending) = (self.docker.clone(), self.container.id().to_owned(), lifecycle.clone());
@@ -133,8 +127,7 @@ impl DockerMember {
     }
 
     async fn inspect(&self) -> Result<ContainerInspectResponse, EngineError> {
-        let inspected = self.docker.inspect_container(self.container.id(), None::<InspectContainerOptions>).await;
-        inspected.map_err(failed(format!("inspect the container {}", self.name)))
+        self.docker.inspect_container(self.container.id(), None).await.map_err(failed(format!("inspect the container {}", self.name)))
     }
 
     /// Its place on the network; none while it is taken off.
@@ -221,7 +214,7 @@ impl DockerMember {
 
 /// Waits until a container has ended.
 async fn await_end(docker: &Docker, id: &str) -> ProcessExit {
-    let mut waiting = Box::pin(docker.wait_container(id, None::<WaitContainerOptions>));
+    let mut waiting = Box::pin(docker.wait_container(id, None));
     let code = match waiting.next().await {
         Some(Ok(response)) => response.status_code,
         Some(Err(BollardError::DockerContainerWaitError { code, .. })) => code,

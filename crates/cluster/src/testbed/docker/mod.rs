@@ -10,13 +10,11 @@ mod remains;
 
 use std::fmt::Display;
 use std::net::IpAddr;
-use std::path::PathBuf;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use testcontainers::ImageExt;
 use testcontainers::bollard::Docker;
 use testcontainers::bollard::models::NetworkCreateRequest;
-use testcontainers::bollard::query_parameters::InspectNetworkOptions;
 use testcontainers::core::client::docker_client_instance;
 use testcontainers::runners::AsyncRunner;
 use ticketcd_judge::history::MemberIndex;
@@ -56,35 +54,17 @@ const NOWHERE: &str = "http://127.0.0.1:1";
 
 /// The container engine could not be used.
 #[derive(Debug, thiserror::Error)]
-pub enum EngineError {
-    /// There is none, or it does not answer.
-    #[error("no container engine can be reached ({0}): start Docker, or run without --backend docker")]
-    Unreachable(String),
-    /// A request to it failed.
-    #[error("the container engine cannot {what}: {reason}")]
-    Request { what: String, reason: String },
-    /// An image contains no etcd that runs.
-    #[error("the image {image} contains no etcd that runs: {reason}")]
-    NotEtcd {
-        image: String,
-        /// What its `etcd --version` did.
-        reason: String,
-    },
-    /// An etcd cannot be put into an image.
-    #[error("{} cannot be put into an image: {reason}; name an image that contains etcd in cluster.image", path.display())]
-    NotPortable { path: PathBuf, reason: String },
-    /// The network has no address on this machine, where the link proxies would listen.
-    #[error("the network of the containers has no address on this machine: the container engine must run here, as root")]
-    NoGateway,
-    /// A container has no address in the network.
-    #[error("the container of {0} has no address in its network")]
-    NoAddress(String),
+#[error("{0}")]
+pub struct EngineError(String);
+
+/// The link proxies have no address to listen on.
+fn no_gateway() -> EngineError {
+    EngineError("the network of the containers has no address on this machine: the container engine must run here, as root".to_owned())
 }
 
 /// Wraps an error of the engine with what was requested.
-fn failed<E: Display>(what: impl Into<String>) -> impl FnOnce(E) -> EngineError {
-    let what = what.into();
-    move |error| EngineError::Request { what, reason: error.to_string() }
+fn failed<E: Display>(what: impl Display) -> impl FnOnce(E) -> EngineError {
+    move |error| EngineError(format!("the container engine cannot {what}: {error}"))
 }
 
 /// What may be done on a testbed of containers with these settings: as on a local one, but they keep their etcd, and
@@ -122,8 +102,10 @@ pub(super) fn prepare(cluster: &Cluster) -> Result<Prepared, TestbedError> {
 /// # Errors
 /// When it does not answer.
 async fn connect() -> Result<Docker, EngineError> {
-    let docker = docker_client_instance().await.map_err(|error| EngineError::Unreachable(error.to_string()))?;
-    docker.ping().await.map_err(|error| EngineError::Unreachable(error.to_string()))?;
+    let unreachable =
+        |why| EngineError(format!("no container engine can be reached ({why}): start Docker, or run without --backend docker"));
+    let docker = docker_client_instance().await.map_err(|error| unreachable(error.to_string()))?;
+    docker.ping().await.map_err(|error| unreachable(error.to_string()))?;
     Ok(docker)
 }
 
@@ -151,7 +133,7 @@ pub(super) async fn start(prepared: &Prepared, etcd: &EtcdBinary, options: Start
         let peers = start_proxy(Side::Peers, index, gateway, nowhere(), &links).await;
         proxies.push([
             // It listens on the network's gateway address.
-            peers.map_err(|_| EngineError::NoGateway)?,
+            peers.map_err(|_| no_gateway())?,
             start_proxy(Side::Clients, index, options.listen, nowhere(), &links).await?,
             start_proxy(Side::Clients, index, LOOPBACK, nowhere(), &untouched).await?,
         ]);
@@ -187,13 +169,13 @@ pub(super) async fn start(prepared: &Prepared, etcd: &EtcdBinary, options: Start
             let driver = DockerMember { name, docker, network, container, proxies, log: log.clone() };
             driver.created(&lifecycle).await?;
             let driver = Driver::Docker(Box::new(driver));
-            Ok::<_, EngineError>(Member::new(lifecycle, driver, load, harness, advertised_url, Some(log)))
+            Ok::<_, EngineError>(Member { lifecycle, driver, load, harness, advertised_url, log: Some(log), starting: Default::default() })
         });
     }
     let mut members = Vec::new();
     while let Some(started) = starts.join_next().await {
-        let started = started.map_err(|error| TestbedError::Io { what: "start a member".to_owned(), source: error.into() })?;
-        members.push(started?);
+        let started = started.map_err(|error| TestbedError::io("start a member")(error.into()))?;
+        members.push(Arc::new(started?));
     }
     members.sort_by_key(|member| member.index());
     Ok(Testbed { cleaners: Mutex::new(cleaners), ..Testbed::new(members, links, prepared.capabilities) })
@@ -203,8 +185,8 @@ pub(super) async fn start(prepared: &Prepared, etcd: &EtcdBinary, options: Start
 async fn create_network(docker: &Docker, name: &str, run: &str) -> Result<IpAddr, EngineError> {
     let wanted = NetworkCreateRequest { name: name.to_owned(), labels: Some(remains::labels(run)), ..NetworkCreateRequest::default() };
     docker.create_network(wanted).await.map_err(failed("create a network"))?;
-    let network = docker.inspect_network(name, None::<InspectNetworkOptions>).await.map_err(failed("inspect a network"))?;
+    let network = docker.inspect_network(name, None).await.map_err(failed("inspect a network"))?;
     let configurations = network.ipam.and_then(|ipam| ipam.config).unwrap_or_default();
     let mut gateways = configurations.into_iter().filter_map(|configuration| configuration.gateway?.parse().ok());
-    gateways.find(IpAddr::is_ipv4).ok_or(EngineError::NoGateway)
+    gateways.find(IpAddr::is_ipv4).ok_or_else(no_gateway)
 }

@@ -88,13 +88,13 @@ async fn remove(docker: &Docker, is_wanted: impl Fn(&HashMap<String, String>) ->
     for image in docker.list_images(Some(options)).await.map_err(failed("list its images"))? {
         if is_wanted(&image.labels) {
             let options = RemoveImageOptionsBuilder::new().force(true).build();
-            ignore_gone(docker.remove_image(&image.id, Some(options), None).await.map(|_| ()), "image");
+            ignore_gone(docker.remove_image(&image.id, Some(options), None).await, "image");
         }
     }
     Ok(())
 }
 
-fn ignore_gone(removed: Result<(), testcontainers::bollard::errors::Error>, what: &str) {
+fn ignore_gone<T>(removed: Result<T, testcontainers::bollard::errors::Error>, what: &str) {
     if let Err(error) = removed {
         tracing::debug!("cannot remove a {what}: {error}");
     }

@@ -4,16 +4,16 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 
+use ticketcd_judge::history::io_reason;
 use ticketcd_judge::history::run_info::EtcdInfo;
 use ticketcd_judge::model::Keyspace;
 use tokio::runtime::Handle;
 
 use super::discovery::{Notice, TIMEOUT, discover};
-use super::error::ExternalError;
 use super::leftovers::{self, Leftover, OpenRun, Registration};
 use super::preflight::{self, FoundMember};
 use super::settings::External;
-use super::{DEFAULT_PREFIX, capabilities};
+use super::{DEFAULT_PREFIX, ExternalError, capabilities};
 use crate::etcd::{Client, ClientError, Security, variables};
 use crate::release::{self, Version};
 use crate::testbed::prepare::Source;
@@ -52,7 +52,7 @@ pub(in crate::testbed) fn prepare(cluster: &Cluster) -> Result<Prepared, Testbed
 impl ExternalCluster {
     async fn find(settings: &External) -> Result<Self, ExternalError> {
         let security = security(settings)?;
-        let endpoints = settings.endpoints()?;
+        let endpoints = settings.endpoints().map_err(|error| ExternalError(error.to_string()))?;
         let discovered = discover(&endpoints, &security, &security.readable).await.inspect_err(|_| {
             // A member that does not answer may have been broken by an earlier run.
             leftovers::broken_at(&endpoints).iter().for_each(|leftover| tracing::warn!("{leftover}"));
@@ -101,11 +101,14 @@ impl Prepared {
     pub async fn check_keys(&self, keys: &Keyspace) -> Result<(), TestbedError> {
         let Some(cluster) = self.existing() else { return Ok(()) };
         let user = cluster.security.user.as_ref().map(|(name, _)| name.as_str());
-        let count = preflight::keys_below(&cluster.client().await?, keys, user).await?;
-        if count > 0 {
-            return Err(ExternalError::NotEmpty { keys: count, prefix: keys.prefix().to_owned() }.into());
-        }
-        Ok(())
+        let reason = match (preflight::keys_below(&cluster.client().await?, keys, user).await?, keys.prefix()) {
+            (0, _) => return Ok(()),
+            (count, "") => {
+                format!("this cluster has keys already ({count}), and with an empty prefix a run cannot tell its own from those of others")
+            }
+            (count, prefix) => format!("there are {count} keys below the prefix {prefix:?}"),
+        };
+        Err(ExternalError(format!("{reason}: leave --prefix out, so that the run has a prefix of its own")).into())
     }
 
     /// What runs that have ended left on a cluster that exists already.
@@ -122,7 +125,8 @@ impl Prepared {
         let cluster = self.existing()?;
         let (prefix, directory) = (keys.prefix().to_owned(), directory.to_owned());
         let open = OpenRun { cluster: cluster.id, endpoints: cluster.endpoints(), prefix, directory, removes_keys: self.removes_keys() };
-        open.register(run_tag)
+        // Without that, nobody finds out later.
+        open.register(run_tag).inspect_err(|error| tracing::debug!("the run is not registered: {error}")).ok()
     }
 
     /// How many writes a second a cluster that exists already takes from so many clients, about. Nothing is written.
@@ -130,25 +134,20 @@ impl Prepared {
     /// # Errors
     /// When it cannot be reached.
     pub async fn write_rate(&self, keys: &Keyspace, clients: u32) -> Result<f64, TestbedError> {
-        match self.existing() {
-            Some(cluster) => Ok(preflight::write_rate(&cluster.client().await?, keys, clients).await),
-            None => Ok(0.0),
-        }
+        let Some(cluster) = self.existing() else { return Ok(0.0) };
+        Ok(preflight::write_rate(&cluster.client().await?, keys, clients).await)
     }
 }
 
 fn security(settings: &External) -> Result<Security, ExternalError> {
-    let user = match &settings.user {
-        None => None,
-        Some(name) => Some((name.clone(), password(name, settings.password_file.as_deref())?)),
-    };
+    let password = settings.user.as_ref().map(|user| password(user, settings.password_file.as_deref())).transpose()?;
     Ok(Security {
         ca_certificate: settings.cacert.clone(),
         certificate: settings.cert.clone(),
         key: settings.key.clone(),
         skip_verification: settings.insecure_skip_tls_verify,
         server_name: settings.server_name.clone(),
-        user,
+        user: settings.user.clone().zip(password),
         readable: settings.prefix.clone().unwrap_or_else(|| DEFAULT_PREFIX.to_owned()),
     })
 }
@@ -159,9 +158,10 @@ fn password(user: &str, file: Option<&Path>) -> Result<String, ExternalError> {
         // As for `etcdctl`: alone, or behind the user's name and a colon.
         let behind_name = |variable: String| variable.split_once(':').filter(|(name, _)| *name == user).map(|(_, text)| text.to_owned());
         let password = variables::read(variables::PASSWORD).or_else(|| variables::read(variables::USER).and_then(behind_name));
-        return password.ok_or_else(|| ExternalError::NoPassword(user.to_owned()));
+        return password
+            .ok_or_else(|| ExternalError(format!("no password for user {user:?}: set ETCDCTL_PASSWORD, or pass --password-file")));
     };
-    let unreadable = |source| ExternalError::File { path: path.to_owned(), source };
+    let unreadable = |error| ExternalError(format!("cannot read {}: {}", path.display(), io_reason(&error)));
     let mut line = String::new();
     BufReader::new(fs::File::open(path).map_err(unreadable)?).read_line(&mut line).map_err(unreadable)?;
     Ok(line.trim_end_matches(['\r', '\n']).to_owned())

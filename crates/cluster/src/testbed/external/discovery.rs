@@ -8,13 +8,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use itertools::Itertools;
 use ticketcd_judge::history::event::MemberStatus;
 use ticketcd_judge::history::run_info::Gateway;
 use tokio::task::JoinSet;
 
-use super::error::ExternalError;
+use super::ExternalError;
 use crate::etcd::errors::Cause;
 use crate::etcd::{Client, ClientError, Endpoint, ListedMember, Security, uses_requested_watch_id};
+use crate::printable;
 use crate::settings::limits;
 
 /// How long a member may take for one answer.
@@ -55,12 +57,8 @@ pub(super) struct Used {
 /// Something about the addresses of a cluster that the user of a run should know.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
-    /// Two endpoints lead to one member, which is used once.
-    SameMember {
-        /// The one that is used.
-        first: Endpoint,
-        other: Endpoint,
-    },
+    /// Two endpoints lead to one member, which is used once: at the first.
+    SameMember { first: Endpoint, other: Endpoint },
     /// Members that no endpoint names are used, too.
     Listed(Vec<Endpoint>),
     /// An endpoint leads to members that are used directly instead.
@@ -68,11 +66,7 @@ pub enum Notice {
     /// An endpoint leads to members that cannot be reached directly.
     Gateway(Endpoint, Gateway),
     /// A member does not answer at any address that it advertises, and is left out.
-    LeftOut {
-        name: String,
-        /// The addresses.
-        urls: Vec<String>,
-    },
+    LeftOut { name: String, urls: Vec<String> },
 }
 
 /// Finds out who answers at these endpoints, and who else is a member. `key` is one that the user may read. Nothing is changed.
@@ -83,10 +77,9 @@ pub(super) async fn discover(endpoints: &[Endpoint], security: &Security, key: &
     let mut named: Vec<Used> = Vec::new();
     for endpoint in endpoints {
         let asked = ask(endpoint, security).await?;
-        if let Some(first) = named.first()
-            && first.client.cluster_id() != asked.client.cluster_id()
-        {
-            return Err(ExternalError::OtherCluster { first: first.client.endpoint().clone(), other: endpoint.clone() });
+        if named.first().is_some_and(|first| first.client.cluster_id() != asked.client.cluster_id()) {
+            let first = &endpoints[0];
+            return Err(ExternalError(format!("{first} and {endpoint} are members of different clusters: pass the endpoints of one")));
         }
         named.push(asked);
     }
@@ -98,20 +91,16 @@ pub(super) async fn discover(endpoints: &[Endpoint], security: &Security, key: &
     let mut found = Found::default();
     // The endpoints that lead to more than one member, with those that answered there.
     let mut gateways: Vec<(Used, BTreeSet<u64>)> = Vec::new();
-    for mut asked in named {
-        if let Some((kind, members)) = gateway(&asked, &listed, security, key).await {
-            asked.gateway = Some(kind);
-            gateways.push((asked, members));
-            continue;
-        }
+    for asked in named {
         let id = asked.status.member_id;
-        if let Some(same) = found.used.iter().find(|other| other.status.member_id == id) {
-            let (first, other) = (same.client.endpoint().clone(), asked.client.endpoint().clone());
-            found.notices.push(Notice::SameMember { first, other });
-            continue;
+        if let Some((kind, members)) = gateway(&asked, &listed, security, key).await {
+            gateways.push((Used { gateway: Some(kind), ..asked }, members));
+        } else if let Some(same) = found.used.iter().find(|other| other.status.member_id == id) {
+            found.notices.push(Notice::SameMember { first: same.client.endpoint().clone(), other: asked.client.endpoint().clone() });
+        } else {
+            let name = listed.iter().find(|member| member.id == id).map(|member| member.name.clone()).unwrap_or_default();
+            found.used.push(Used { name, ..asked });
         }
-        asked.name = listed.iter().find(|member| member.id == id).map(|member| member.name.clone()).unwrap_or_default();
-        found.used.push(asked);
     }
     let shared: Vec<&Endpoint> = gateways.iter().map(|(gateway, _)| gateway.client.endpoint()).collect();
     let others = listed.iter().filter(|member| found.used.iter().all(|used| used.status.member_id != member.id));
@@ -138,18 +127,23 @@ pub(super) async fn discover(endpoints: &[Endpoint], security: &Security, key: &
 async fn ask(endpoint: &Endpoint, security: &Security) -> Result<Used, ExternalError> {
     let client = Client::connect(endpoint, security, 1).await.map_err(|error| match error.cause() {
         // It authenticates nobody.
-        Some(Cause::Learner) => ExternalError::Learner(endpoint.clone()),
-        _ => ExternalError::NotReachable(error),
+        Some(Cause::Learner) => ExternalError::learner(endpoint),
+        _ => ExternalError::not_reachable(error),
     })?;
     let status = client.status(TIMEOUT).await.map_err(|error| match error {
-        ClientError::Call { code, .. } if code == PERMISSION_DENIED => ExternalError::StatusNotPermitted(endpoint.clone()),
-        error => ExternalError::NotReachable(error),
+        // By the status a run knows who leads and what was applied.
+        ClientError::Call { code, .. } if code == PERMISSION_DENIED => ExternalError(format!(
+            "{endpoint} does not show its status to this user, nor its pages /debug/vars and /version: etcd 3.4.42 to 3.4.45, 3.5.28 to \
+             3.5.31 and 3.6.0 to 3.6.11 show the status to the role root only. Pass a user with that role, or the client URL that serves \
+             these pages, too"
+        )),
+        error => ExternalError::not_reachable(error),
     })?;
     if status.leader_id == 0 {
-        return Err(ExternalError::NoLeader(endpoint.clone()));
+        return Err(ExternalError(format!("{endpoint} knows no leader: is a majority of the members running?")));
     }
-    if let Some(alarm) = status.errors.first() {
-        return Err(ExternalError::Alarm { endpoint: endpoint.clone(), alarm: alarm.clone() });
+    if let Some(alarm) = status.errors.first().map(|alarm| printable::cell(alarm)) {
+        return Err(ExternalError(format!("{endpoint} reports {alarm}: clear the cause and `etcdctl alarm disarm` before a run")));
     }
     Ok(Used { client, status, gateway: None, name: String::new() })
 }
@@ -157,10 +151,8 @@ async fn ask(endpoint: &Endpoint, security: &Security) -> Result<Used, ExternalE
 /// What an endpoint is, and the members that answer there, unless it is the address of one member.
 async fn gateway(asked: &Used, listed: &[ListedMember], security: &Security, key: &str) -> Option<(Gateway, BTreeSet<u64>)> {
     let endpoint = asked.client.endpoint();
-    let mut advertising = listed.iter().filter(|member| member.client_urls.iter().any(|url| is_same_address(url, endpoint)));
-    if let (Some(member), None) = (advertising.next(), advertising.next())
-        && member.id == asked.status.member_id
-    {
+    let advertising = listed.iter().filter(|member| member.client_urls.iter().any(|url| is_same_address(url, endpoint)));
+    if advertising.map(|member| member.id).eq([asked.status.member_id]) {
         return None;
     }
     let mut members = BTreeSet::from([asked.status.member_id]);
@@ -211,16 +203,12 @@ async fn reach(
             Some(Err(Notice::LeftOut { name: member.name, urls: member.client_urls }))
         }));
     }
-    let (mut used, mut silent) = (Vec::new(), Vec::new());
+    let mut reached = Vec::new();
     for member in reaching {
-        match member.await {
-            Ok(Some(Ok(member))) => used.push(member),
-            Ok(Some(Err(notice))) => silent.push(notice),
-            // It has no vote. No task here panics.
-            Ok(None) | Err(_) => {}
-        }
+        // One without a vote is neither. No task here panics.
+        reached.extend(member.await.ok().flatten());
     }
-    (used, silent)
+    reached.into_iter().partition_result()
 }
 
 /// Whether an advertised URL is this endpoint, whatever its scheme.

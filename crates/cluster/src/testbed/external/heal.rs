@@ -1,17 +1,17 @@
 //! What heals an external cluster, in a file, in case that the run ends before it does.
 
 use std::fs;
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 use serde::{Deserialize, Serialize};
 use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::run_file::{self, RunFileError};
+use ticketcd_judge::history::run_file;
 
-use super::hooks::{self, HookError, HookKind};
+use super::ExternalError;
+use super::hooks::{self, HookKind};
 use crate::settings::units::Span;
-use crate::testbed::{TestbedError, lock};
+use crate::testbed::{TestbedError, ignore_missing, lock};
 
 /// The file in a run directory. It is there while something is broken.
 pub const FILE: &str = "heal.json";
@@ -32,7 +32,6 @@ pub struct Heal {
 }
 
 /// The heals that are due, and the file that has them.
-#[derive(Debug)]
 pub(super) struct PendingHeals {
     /// `None` for a testbed without a run directory.
     file: Option<PathBuf>,
@@ -62,43 +61,30 @@ impl PendingHeals {
 /// Replaces the file as a whole; without anything due there is none.
 fn write(file: &Path, due: &[Heal]) -> std::io::Result<()> {
     if due.is_empty() {
-        return match fs::remove_file(file) {
-            Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
-            _ => Ok(()),
-        };
+        return ignore_missing(fs::remove_file(file));
     }
     let next = file.with_extension("json.next");
     fs::write(&next, serde_json::to_vec_pretty(due)?)?;
     fs::rename(next, file)
 }
 
-/// The heals of a run directory cannot be read.
-#[derive(Debug, thiserror::Error)]
-pub enum UnreadableHeals {
-    /// The file cannot be read.
-    #[error(transparent)]
-    File(#[from] RunFileError),
-    /// It is none of ours.
-    #[error("{FILE} is not a list of heals: {0}")]
-    Malformed(#[from] serde_json::Error),
-}
-
 /// What is due in a run directory, if anything is. The directory may be someone else's.
 ///
 /// # Errors
 /// When the file cannot be read, or is none of ours.
-pub fn read(run_directory: &Path) -> Result<Vec<Heal>, UnreadableHeals> {
+pub fn read(run_directory: &Path) -> Result<Vec<Heal>, ExternalError> {
     if !run_directory.join(FILE).exists() {
         return Ok(Vec::new());
     }
-    Ok(serde_json::from_slice(&run_file::read(run_directory, FILE, BYTES_MAX)?)?)
+    let bytes = run_file::read(run_directory, FILE, BYTES_MAX).map_err(|error| ExternalError(error.to_string()))?;
+    serde_json::from_slice(&bytes).map_err(|error| ExternalError(format!("{FILE} is not a list of heals: {error}")))
 }
 
 /// Runs what heals a member, and strikes it off the file.
 ///
 /// # Errors
 /// When the command fails; then it is still due.
-pub async fn apply(run_directory: &Path, heal: &Heal) -> Result<(), HookError> {
+pub async fn apply(run_directory: &Path, heal: &Heal) -> Result<(), ExternalError> {
     hooks::run(heal.kind, &heal.command, heal.timeout).await?;
     let mut due = read(run_directory).unwrap_or_default();
     due.retain(|other| other != heal);

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use ticketcd_judge::history::{MemberIndex, io_reason};
 use tokio::process::Command;
 
+use super::ExternalError;
 use crate::printable;
 use crate::settings::problem::{Checked, Problem, span};
 use crate::settings::units::Span;
@@ -68,33 +69,6 @@ pub enum HookKind {
     Resume,
 }
 
-/// Why a command of the owner did not do its work.
-#[derive(Debug, thiserror::Error)]
-pub enum HookError {
-    /// There is none.
-    #[error("no {0} command is configured: set cluster.external.hooks.{0}")]
-    Missing(&'static str),
-    /// The member's name could be read as something else by a shell.
-    #[error("the member's name {0:?} is not safe in a command; use {{index}} or {{endpoint}} in the hooks")]
-    UnsafeName(String),
-    /// It could not be started or ended with an error.
-    #[error("the {kind} command failed: {reason}")]
-    Failed {
-        /// Which.
-        kind: &'static str,
-        /// Its exit status and what it wrote to standard error.
-        reason: String,
-    },
-    /// It did not end in time, and was killed.
-    #[error("the {kind} command did not end within {timeout}")]
-    TimedOut {
-        /// Which.
-        kind: &'static str,
-        /// The limit.
-        timeout: Span,
-    },
-}
-
 impl HookKind {
     const ALL: [Self; 5] = [Self::Kill, Self::Terminate, Self::Start, Self::Pause, Self::Resume];
 
@@ -110,7 +84,7 @@ impl HookKind {
     }
 
     /// What heals a member afterwards.
-    fn healer(self) -> Self {
+    pub(super) fn healer(self) -> Self {
         if matches!(self, Self::Pause | Self::Resume) { Self::Resume } else { Self::Start }
     }
 }
@@ -156,11 +130,13 @@ impl Hooks {
     ///
     /// # Errors
     /// When there is none, or the member's name would be more than a word to a shell.
-    pub(super) fn command(&self, kind: HookKind, member: &str, index: MemberIndex, endpoint: &str) -> Result<String, HookError> {
-        let command = self.get(kind).ok_or(HookError::Missing(kind.name()))?;
+    pub(super) fn command(&self, kind: HookKind, member: &str, index: MemberIndex, endpoint: &str) -> Result<String, ExternalError> {
+        let missing = || ExternalError(format!("no {0} command is configured: set cluster.external.hooks.{0}", kind.name()));
+        let command = self.get(kind).ok_or_else(missing)?;
         let is_word = |name: &str| !name.is_empty() && name.chars().all(|letter| letter.is_ascii_alphanumeric() || "._-".contains(letter));
         if command.contains("{member}") && !is_word(member) {
-            return Err(HookError::UnsafeName(member.to_owned()));
+            let refusal = format!("the member's name {member:?} is not safe in a command; use {{index}} or {{endpoint}} in the hooks");
+            return Err(ExternalError(refusal));
         }
         Ok(command.replace("{member}", member).replace("{index}", &index.name()).replace("{endpoint}", endpoint))
     }
@@ -170,8 +146,8 @@ impl Hooks {
 ///
 /// # Errors
 /// When it did not succeed.
-pub async fn run(kind: HookKind, command: &str, timeout: Span) -> Result<(), HookError> {
-    let failed = |reason: String| HookError::Failed { kind: kind.name(), reason };
+pub async fn run(kind: HookKind, command: &str, timeout: Span) -> Result<(), ExternalError> {
+    let failed = |reason: String| ExternalError(format!("the {} command failed: {reason}", kind.name()));
     let unusable = |error: std::io::Error| failed(io_reason(&error));
     // A file and no pipe: what the command leaves running may keep a pipe open for ever.
     let errors = tempfile::tempfile().map_err(unusable)?;
@@ -193,7 +169,7 @@ pub async fn run(kind: HookKind, command: &str, timeout: Span) -> Result<(), Hoo
             }
             // Reaps it; without that it stays a zombie until the end of this program, which does no harm.
             let _ = child.wait().await;
-            Err(HookError::TimedOut { kind: kind.name(), timeout })
+            Err(ExternalError(format!("the {} command did not end within {timeout}", kind.name())))
         }
     }
 }
@@ -218,9 +194,9 @@ mod tests {
     fn names_are_inserted_unless_a_shell_would_read_more_than_a_word() {
         let command = |member| hooks().command(HookKind::Kill, member, MemberIndex(1), "http://a:1");
         assert_eq!(command("infra-0").unwrap(), "kill-it infra-0 m2 http://a:1");
-        assert!(matches!(command("x; rm -rf /"), Err(HookError::UnsafeName(_))));
-        assert!(matches!(command(""), Err(HookError::UnsafeName(_))));
-        assert!(matches!(hooks().command(HookKind::Pause, "a", MemberIndex(1), "b"), Err(HookError::Missing("pause"))));
+        assert!(command("x; rm -rf /").unwrap_err().0.contains("is not safe in a command"));
+        assert!(command("").unwrap_err().0.contains("is not safe in a command"));
+        assert!(hooks().command(HookKind::Pause, "a", MemberIndex(1), "b").unwrap_err().0.starts_with("no pause command"));
     }
 
     #[test]
@@ -236,6 +212,6 @@ mod tests {
         let failed = run(HookKind::Kill, "echo 'no such host' >&2; exit 3", Span::seconds(20)).await.unwrap_err();
         assert!(failed.to_string().contains("no such host"), "{failed}");
         let hung = run(HookKind::Start, "sleep 600", Span::milliseconds(50)).await.unwrap_err();
-        assert!(matches!(hung, HookError::TimedOut { kind: "start", .. }));
+        assert!(hung.0.starts_with("the start command did not end within"));
     }
 }

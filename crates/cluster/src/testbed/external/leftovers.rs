@@ -5,7 +5,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -27,7 +27,7 @@ const RUNS_MAX: usize = 5;
 const TAG_LENGTH_MIN: usize = 8;
 
 /// A run that goes on, as others find it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 pub struct OpenRun {
     /// The id of its cluster.
     pub cluster: u64,
@@ -48,39 +48,21 @@ pub struct Registration {
     _locked: File,
 }
 
-/// Something that a run has left behind.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Leftover {
-    /// Keys below the prefix of a run.
-    Keys {
-        keys: u64,
-        prefix: String,
-        /// The endpoint that they were found at.
-        endpoint: String,
-        /// Whether the run has certainly ended: one from another machine may still go on.
-        has_ended: bool,
-    },
-    /// A member that a run had broken.
-    Broken {
-        member: String,
-        /// The run directory.
-        directory: PathBuf,
-    },
-}
+/// Something that a run has left behind, and what to do about it.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct Leftover(String);
 
 impl OpenRun {
-    /// Writes down that the run goes on. Without a directory for that, nobody finds out later.
-    pub fn register(&self, run_tag: &str) -> Option<Registration> {
-        let write = || -> io::Result<Registration> {
-            let directory = directory().ok_or(io::ErrorKind::NotFound)?;
-            fs::create_dir_all(&directory)?;
-            let path = directory.join(format!("{run_tag}.json"));
-            let mut file = File::create(&path)?;
-            file.lock()?;
-            file.write_all(&serde_json::to_vec_pretty(self)?)?;
-            Ok(Registration { path, _locked: file })
-        };
-        write().inspect_err(|error| tracing::debug!("the run is not registered: {error}")).ok()
+    /// Writes down that the run goes on.
+    pub(super) fn register(&self, run_tag: &str) -> io::Result<Registration> {
+        let directory = directory().ok_or(io::ErrorKind::NotFound)?;
+        fs::create_dir_all(&directory)?;
+        let path = directory.join(format!("{run_tag}.json"));
+        let mut file = File::create(&path)?;
+        file.lock()?;
+        file.write_all(&serde_json::to_vec_pretty(self)?)?;
+        Ok(Registration { path, _locked: file })
     }
 }
 
@@ -115,8 +97,10 @@ pub fn broken_at(endpoints: &[Endpoint]) -> Vec<Leftover> {
 }
 
 fn broken(run: &OpenRun) -> Vec<Leftover> {
-    let due = heal::read(&run.directory).unwrap_or_default();
-    due.into_iter().map(|heal| Leftover::Broken { member: heal.member, directory: run.directory.clone() }).collect()
+    let directory = run.directory.display().to_string();
+    let directory = if directory.contains(char::is_whitespace) { format!("'{directory}'") } else { directory };
+    let broken = |member| Leftover(format!("a run that was killed left {member} broken: heal it with `ticketcd heal {directory}`"));
+    heal::read(&run.directory).unwrap_or_default().into_iter().map(|heal| broken(heal.member)).collect()
 }
 
 /// What runs of this user that have ended left on the cluster of a client. `except` is a prefix that is about to be used or removed.
@@ -131,7 +115,8 @@ pub async fn of_this_user(client: &Client, except: &str) -> Vec<Leftover> {
         }
         left.extend(broken);
         if let Some(keys @ 1..) = keys.filter(|_| run.prefix != except) {
-            left.push(Leftover::Keys { keys, prefix: run.prefix, endpoint: client.endpoint().to_string(), has_ended: true });
+            let (keys, removal) = (counted(keys, "key"), removal(client, &run.prefix));
+            left.push(Leftover(format!("a run that was killed left {keys} below {}: {removal}", run.prefix)));
         }
     }
     left
@@ -154,7 +139,8 @@ pub(super) async fn of_everyone(client: &Client) -> Vec<Leftover> {
             continue;
         }
         if let Some(keys @ 1..) = count(client, &prefix).await {
-            left.push(Leftover::Keys { keys, prefix, endpoint: client.endpoint().to_string(), has_ended: false });
+            let (keys, removal) = (counted(keys, "key"), removal(client, &prefix));
+            left.push(Leftover(format!("there are {keys} of another run below {prefix}: unless it is still going on, {removal}")));
         }
     }
     left
@@ -176,28 +162,9 @@ async fn count(client: &Client, prefix: &str) -> Option<u64> {
     u64::try_from(found.count).ok()
 }
 
-impl std::fmt::Display for Leftover {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Keys { keys, prefix, endpoint, has_ended } => {
-                let keys = counted(*keys, "key");
-                if *has_ended {
-                    write!(formatter, "a run that was killed left {keys} below {prefix}: ")?;
-                } else {
-                    write!(formatter, "there are {keys} of another run below {prefix}: unless it is still going on, ")?;
-                }
-                write!(formatter, "remove them with `ticketcd dataset clean --prefix {prefix} --endpoints {endpoint}`")
-            }
-            Self::Broken { member, directory } => {
-                write!(formatter, "a run that was killed left {member} broken: heal it with `ticketcd heal {}`", shown(directory))
-            }
-        }
-    }
-}
-
-fn shown(directory: &Path) -> String {
-    let text = directory.display().to_string();
-    if text.contains(char::is_whitespace) { format!("'{text}'") } else { text }
+/// What to do about keys below a prefix.
+fn removal(client: &Client, prefix: &str) -> String {
+    format!("remove them with `ticketcd dataset clean --prefix {prefix} --endpoints {}`", client.endpoint())
 }
 
 #[cfg(test)]

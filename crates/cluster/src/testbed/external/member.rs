@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::Signal;
 use ticketcd_judge::history::member::ProcessExit;
 
-use super::error::ExternalError;
+use super::ExternalError;
 use super::heal::{Heal, PendingHeals};
 use super::hooks::{self, HookKind, Hooks};
 use super::preflight::FoundMember;
@@ -49,8 +49,7 @@ impl ExternalMember {
     /// Ends it as this signal does; returns when it does not answer any more.
     pub(in crate::testbed) async fn end(&self, signal: Signal, lifecycle: &Lifecycle) -> Result<(), TestbedError> {
         let kind = if signal == Signal::SIGKILL { HookKind::Kill } else { HookKind::Terminate };
-        self.break_it(kind, HookKind::Start).await?;
-        self.is_paused.store(false, Ordering::Relaxed);
+        self.run(kind).await?;
         // The command does not tell more.
         lifecycle.clone().exited(ProcessExit::Unknown).await;
         Ok(())
@@ -58,60 +57,44 @@ impl ExternalMember {
 
     /// Starts it again; returns when it answers.
     pub(in crate::testbed) async fn start(&self, lifecycle: &Lifecycle) -> Result<(), TestbedError> {
-        self.heal_it(HookKind::Start).await?;
+        self.run(HookKind::Start).await?;
         lifecycle.started(0).await;
         Ok(())
     }
 
     /// Pauses it; returns when it does not answer any more.
     pub(in crate::testbed) async fn pause(&self) -> Result<(), TestbedError> {
-        self.break_it(HookKind::Pause, HookKind::Resume).await?;
-        self.is_paused.store(true, Ordering::Relaxed);
-        Ok(())
+        self.run(HookKind::Pause).await
     }
 
     /// Lets it continue; returns when it answers. Nothing happens to one that is not paused.
     pub(in crate::testbed) async fn resume(&self) -> Result<(), TestbedError> {
-        if self.is_paused() {
-            self.heal_it(HookKind::Resume).await?;
-            self.is_paused.store(false, Ordering::Relaxed);
+        if self.is_paused() { self.run(HookKind::Resume).await } else { Ok(()) }
+    }
+
+    /// Runs a command. One that heals counts only when the member answers afterwards, and one that breaks when it does not.
+    async fn run(&self, kind: HookKind) -> Result<(), TestbedError> {
+        let (index, timeout, healer) = (self.found.index, self.hooks.timeout, kind.healer());
+        let is_healing = kind == healer;
+        let of_member = |error| ExternalError(format!("{}: {error}", index.name()));
+        let command = |kind| self.hooks.command(kind, &self.found.name, index, &self.found.endpoint.to_string()).map_err(of_member);
+        if !is_healing {
+            // What heals it is written down first, so that it is known even if this program ends during the command.
+            self.heals.set(index, Some(Heal { member: index.name(), kind: healer, command: command(healer)?, timeout }))?;
         }
-        Ok(())
-    }
-
-    /// What heals it is written down first, so that it is known even if this program ends during the command.
-    async fn break_it(&self, kind: HookKind, healer: HookKind) -> Result<(), TestbedError> {
-        let (member, command) = (self.found.index.name(), self.command(healer)?);
-        self.heals.set(self.found.index, Some(Heal { member, kind: healer, command, timeout: self.hooks.timeout }))?;
-        self.run(kind, false).await
-    }
-
-    async fn heal_it(&self, kind: HookKind) -> Result<(), TestbedError> {
-        self.run(kind, true).await?;
-        self.heals.set(self.found.index, None)
-    }
-
-    /// Runs a command, which counts only when the member answers afterwards, or does not.
-    async fn run(&self, kind: HookKind, answers: bool) -> Result<(), TestbedError> {
-        let command = self.command(kind)?;
-        hooks::run(kind, &command, self.hooks.timeout).await.map_err(|source| self.failed(source))?;
-        let deadline = Instant::now() + self.hooks.timeout.0;
-        while self.answers().await != answers {
+        hooks::run(kind, &command(kind)?, timeout).await.map_err(of_member)?;
+        let deadline = Instant::now() + timeout.0;
+        while self.answers().await != is_healing {
             if Instant::now() >= deadline {
-                let member = self.found.index.name();
-                return Err(ExternalError::WithoutEffect { member, hook: kind.name(), answers: !answers }.into());
+                let state = if is_healing { "does not answer" } else { "still answers" };
+                return Err(of_member(ExternalError(format!("the {} command succeeded, but the member {state}", kind.name()))).into());
             }
             tokio::time::sleep(INTERVAL).await;
         }
+        if is_healing {
+            self.heals.set(index, None)?;
+        }
+        self.is_paused.store(kind == HookKind::Pause, Ordering::Relaxed);
         Ok(())
-    }
-
-    fn command(&self, kind: HookKind) -> Result<String, TestbedError> {
-        let command = self.hooks.command(kind, &self.found.name, self.found.index, &self.found.endpoint.to_string());
-        command.map_err(|source| self.failed(source))
-    }
-
-    fn failed(&self, source: hooks::HookError) -> TestbedError {
-        ExternalError::Hook { member: self.found.index.name(), source }.into()
     }
 }

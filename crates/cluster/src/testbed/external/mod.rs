@@ -4,9 +4,8 @@
 
 mod cluster;
 mod discovery;
-mod error;
 pub mod heal;
-pub mod hooks;
+mod hooks;
 pub mod leftovers;
 mod member;
 mod preflight;
@@ -19,7 +18,6 @@ use ticketcd_judge::history::run_info::Gateway;
 
 pub(super) use cluster::{ExternalCluster, prepare};
 pub use discovery::Notice;
-pub use error::ExternalError;
 pub(super) use member::ExternalMember;
 pub use preflight::FoundMember;
 pub use settings::{External, Maintenance};
@@ -30,12 +28,29 @@ use hooks::HookKind;
 use super::lifecycle::Lifecycle;
 use super::member::{Driver, Member};
 use super::{Access, Capabilities, Capability, LOOPBACK, Prepared, StartOptions, Testbed, TestbedError, start_proxy};
-use crate::etcd::{Client, Endpoint, Security};
-use crate::net::{LinkTable, Proxy, Side};
+use crate::etcd::{ClientError, Endpoint};
+use crate::net::{LinkTable, Side};
 use crate::record::Sink;
 
 /// The prefix of every run that has none of its own.
 pub(super) const DEFAULT_PREFIX: &str = "ticketcd/";
+
+/// An external cluster is not fit for a run, or could not be controlled. The text names the next step.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct ExternalError(String);
+
+impl ExternalError {
+    /// A member cannot be reached, or refuses the credentials.
+    fn not_reachable(error: ClientError) -> Self {
+        Self(format!("{error}. A run needs every member that it names: leave this one out if it is down"))
+    }
+
+    /// A member does not vote.
+    fn learner(endpoint: &Endpoint) -> Self {
+        Self(format!("{endpoint} is a learner, which serves no linearizable reads and no writes: leave it out, or promote it"))
+    }
+}
 
 /// What may be done on an external cluster with these settings.
 fn capabilities(settings: &External, found: &[FoundMember]) -> Capabilities {
@@ -67,40 +82,32 @@ fn capabilities(settings: &External, found: &[FoundMember]) -> Capabilities {
 pub(super) async fn start(
     prepared: &Prepared,
     cluster: &ExternalCluster,
-    options: StartOptions,
+    start: StartOptions,
     sink: Sink,
 ) -> Result<Testbed, TestbedError> {
     let links = LinkTable::new();
-    let heals = Arc::new(PendingHeals::new(options.run_directory.as_deref()));
+    let heals = Arc::new(PendingHeals::new(start.run_directory.as_deref()));
     let hooks = prepared.cluster.external.as_ref().map(|external| external.hooks.clone()).unwrap_or_default();
     let (mut members, mut proxies) = (Vec::new(), Vec::new());
     for found in &cluster.members {
         let harness = Access { endpoint: found.endpoint.clone(), security: cluster.security.clone() };
-        let client = Client::connect(&harness.endpoint, &harness.security, 1).await?;
+        let client = harness.connect(1).await?;
         let mut load = harness.clone();
-        if options.shape_clients {
+        if start.shape_clients {
             let proxy = start_proxy(Side::Clients, found.index, LOOPBACK, found.endpoint.clone(), &links).await?;
-            load = through(&proxy, &harness);
+            load.endpoint = Endpoint::Url(proxy.url());
+            if let Some(parts) = found.endpoint.parts().filter(|parts| parts.with_tls) {
+                load.endpoint = Endpoint::Url(format!("https://{}", proxy.address()));
+                // The certificate is the member's, and does not name the proxy.
+                load.security.server_name.get_or_insert_with(|| parts.host.to_owned());
+            }
             proxies.push(proxy);
         }
         let driver = ExternalMember::new(found.clone(), client, hooks.clone(), Arc::clone(&heals));
         // It was started before the run.
         let (lifecycle, driver) = (Lifecycle::new(found.index, sink.clone(), 1), Driver::External(Box::new(driver)));
-        members.push(Member::new(lifecycle, driver, load, harness, found.endpoint.to_string(), None));
+        let advertised_url = found.endpoint.to_string();
+        members.push(Arc::new(Member { lifecycle, driver, load, harness, advertised_url, log: None, starting: Default::default() }));
     }
     Ok(Testbed { _proxies: proxies, ..Testbed::new(members, links, prepared.capabilities) })
-}
-
-/// How clients reach a member through its proxy.
-fn through(proxy: &Proxy, member: &Access) -> Access {
-    let security = member.security.clone();
-    match member.endpoint.parts() {
-        // The certificate is the member's, and does not name the proxy.
-        Some(parts) if parts.with_tls => {
-            let server_name = security.server_name.clone().or_else(|| Some(parts.host.to_owned()));
-            let endpoint = Endpoint::Url(format!("https://{}", proxy.address()));
-            Access { endpoint, security: Security { server_name, ..security } }
-        }
-        _ => Access { endpoint: Endpoint::Url(proxy.url()), security },
-    }
 }

@@ -9,9 +9,10 @@ use ticketcd_judge::history::{Blob, MemberIndex};
 use ticketcd_judge::model::Keyspace;
 use tokio::task::JoinSet;
 
+use super::ExternalError;
 use super::discovery::{PERMISSION_DENIED, TIMEOUT, Used};
-use super::error::ExternalError;
 use crate::etcd::{Client, Endpoint, Security, member_at, metrics};
+use crate::printable;
 
 /// Requests whose median is shown as the response time of a member.
 const PROBES: usize = 9;
@@ -52,9 +53,9 @@ pub(super) async fn describe(used: &[Used], security: &Security) -> Result<Vec<F
     let mut members = Vec::new();
     for (position, Used { client, status, gateway, name }) in used.iter().enumerate() {
         let endpoint = client.endpoint();
-        let server = client.server(TIMEOUT).await.map_err(ExternalError::NotReachable)?;
+        let server = client.server(TIMEOUT).await.map_err(ExternalError::not_reachable)?;
         if server.is_learner {
-            return Err(ExternalError::Learner(endpoint.clone()));
+            return Err(ExternalError::learner(endpoint));
         }
         let quota_bytes = match server.quota_bytes {
             Some(quota) => Some(quota),
@@ -132,11 +133,13 @@ pub(super) async fn keys_below(client: &Client, keys: &Keyspace, user: Option<&s
                 }
             }
             CallOutcome::Refused { code, .. } if code == PERMISSION_DENIED => {
-                let (user, prefix) = (user.unwrap_or_default().to_owned(), keys.prefix().to_owned());
-                return Err(ExternalError::NotPermitted { user, what, prefix });
+                let (user, prefix) = (user.unwrap_or_default(), keys.prefix());
+                let grant = format!("etcdctl role grant-permission ROLE --prefix=true readwrite {prefix}");
+                return Err(ExternalError(format!("user {user:?} may not {what} keys below {prefix:?}: grant it `{grant}`")));
             }
             CallOutcome::Refused { code, message } | CallOutcome::Unknown { code, message } => {
-                return Err(ExternalError::NotAnswered { endpoint: client.endpoint().clone(), code, message });
+                let (code, message) = (printable::cell(&code), printable::cell(&message));
+                return Err(ExternalError(format!("{} returned {code}: {message}", client.endpoint())));
             }
         }
     }

@@ -4,22 +4,29 @@
 //! knows even when nothing can be written any more.
 
 use std::collections::VecDeque;
+use std::fs::File;
 use std::io::{self, Read, Write};
 
 use ticketcd_judge::history::member::LOG_CUT;
 
 /// Bytes of a log that are kept from its beginning, all starts of the member together.
-pub(in crate::testbed) const HEAD_BYTES_MAX: usize = 64 << 20;
+const HEAD_BYTES_MAX: usize = 64 << 20;
 /// Bytes that are kept from the end of what one process wrote, when its beginning was cut.
-pub(in crate::testbed) const TAIL_BYTES_MAX: usize = 2 << 20;
+const TAIL_BYTES_MAX: usize = 2 << 20;
 /// Bytes that the tail may grow by before its beginning is forgotten.
 const CHUNK_BYTES: u64 = 64 << 10;
+
+/// Copies what one process of a member writes to its log, which has what earlier ones wrote.
+pub(in crate::testbed) fn append(input: impl Read, log: File) -> io::Result<()> {
+    let written = log.metadata().map_or(0, |metadata| metadata.len() as usize);
+    copy(input, log, HEAD_BYTES_MAX.saturating_sub(written), TAIL_BYTES_MAX)
+}
 
 /// Copies `input` to its end, but not more than the first `head` and the last `tail` bytes of it.
 ///
 /// # Errors
 /// When the log cannot be written; the input is read to its end all the same, for its writer blocks when nobody reads.
-pub(in crate::testbed) fn copy(mut input: impl Read, mut output: impl Write, head: usize, tail: usize) -> io::Result<()> {
+fn copy(mut input: impl Read, mut output: impl Write, head: usize, tail: usize) -> io::Result<()> {
     let copied = io::copy(&mut input.by_ref().take(head as u64), &mut output).and_then(|_| copy_tail(&mut input, &mut output, tail));
     io::copy(&mut input, &mut io::sink())?;
     copied.and_then(|()| output.flush())

@@ -1,8 +1,9 @@
 //! One member: its directory, its flags, and its supervised processes.
 
 use std::fs::{self, OpenOptions};
-use std::io::{self, ErrorKind};
+use std::io;
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::process::Stdio;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
@@ -22,7 +23,7 @@ use super::{CLIENT_SOCKET, DATA, Disk, PEER_SOCKET};
 use crate::release::EtcdBinary;
 use crate::testbed::flags::{self, Setting};
 use crate::testbed::lifecycle::Lifecycle;
-use crate::testbed::{Server, TestbedError, lock};
+use crate::testbed::{Server, TestbedError, ignore_missing, lock};
 
 /// How long a supervisor may take to start its member; it takes milliseconds unless the machine is stuck.
 const SUPERVISOR_TIMEOUT: Duration = Duration::from_secs(20);
@@ -33,6 +34,9 @@ const STOPPED_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause between two looks at a member's processes or its socket.
 const INTERVAL: Duration = Duration::from_millis(10);
 
+/// The lines that a supervisor writes.
+type Reports = Lines<BufReader<ChildStdout>>;
+
 /// What runs one member on this machine.
 pub(in crate::testbed) struct LocalMember {
     /// Its working directory.
@@ -40,7 +44,8 @@ pub(in crate::testbed) struct LocalMember {
     pub(super) log: PathBuf,
     pub(super) supervisor: PathBuf,
     /// What it is started with the next time; its flags are made for each release anew.
-    pub(super) launch: Mutex<(EtcdBinary, Setting)>,
+    pub(in crate::testbed) etcd: Mutex<EtcdBinary>,
+    pub(in crate::testbed) setting: Mutex<Setting>,
     /// Where faults can reach it.
     pub(in crate::testbed) disk: Option<Arc<Disk>>,
     pub(super) process: Mutex<Option<Supervised>>,
@@ -56,7 +61,7 @@ pub(super) struct Supervised {
 }
 
 /// The process that listens on a member's socket.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 struct Answering {
     process: Process,
     /// Whether it was started for this member.
@@ -64,16 +69,11 @@ struct Answering {
 }
 
 impl LocalMember {
-    /// The URL that other members know it by.
-    pub(in crate::testbed) fn peer_url(&self) -> String {
-        lock(&self.launch).1.peer_url.clone()
-    }
-
     /// Starts it on the data it left, if any.
     pub(in crate::testbed) async fn start(&self, lifecycle: &Lifecycle) -> Result<(), TestbedError> {
         // A killed member leaves its sockets behind, and binding fails while they are there.
-        for socket in [PEER_SOCKET, CLIENT_SOCKET] {
-            remove_if_there(&self.directory.join(socket))?;
+        for socket in [PEER_SOCKET, CLIENT_SOCKET].map(|name| self.directory.join(name)) {
+            ignore_missing(fs::remove_file(&socket)).map_err(TestbedError::io(format!("remove the old socket {}", socket.display())))?;
         }
         let mut child = self.spawn()?;
         let no_pipe = || self.supervisor_failed("it has no pipes");
@@ -87,13 +87,10 @@ impl LocalMember {
         lifecycle.started(group).await;
         let (lifecycle, socket) = (lifecycle.clone(), self.directory.join(CLIENT_SOCKET));
         tokio::spawn(async move {
-            let finding = async {
-                find_server(&socket, tree, &server, &lifecycle).await;
-                std::future::pending().await
-            };
+            let mut end = pin!(await_end(reports, child, tree, &server));
             let exit = tokio::select! {
-                exit = await_end(reports, child, tree, &server) => exit,
-                never = finding => never,
+                exit = &mut end => exit,
+                () = find_server(&socket, tree, &server, &lifecycle) => end.await,
             };
             lifecycle.exited(exit).await;
         });
@@ -114,16 +111,11 @@ impl LocalMember {
         self.answering().map(|answering| answering.process).filter(Process::still_runs).map(|process| process.pid)
     }
 
-    /// Has it start with another etcd the next time.
-    pub(in crate::testbed) fn replace(&self, etcd: &EtcdBinary) {
-        lock(&self.launch).0.clone_from(etcd);
-    }
-
     /// Empties its disk, and has it start as a new member of a cluster of these members.
     pub(in crate::testbed) fn make_new(&self, members: Vec<(String, String)>) -> Result<(), TestbedError> {
         let data = self.directory.join(DATA);
         remove_content(&data).map_err(TestbedError::io(format!("remove {}", data.display())))?;
-        let (_, setting) = &mut *lock(&self.launch);
+        let mut setting = lock(&self.setting);
         (setting.members, setting.joins) = (members, true);
         Ok(())
     }
@@ -168,8 +160,8 @@ impl LocalMember {
         let what = format!("open the log file {}", self.log.display());
         let log = OpenOptions::new().create(true).append(true).open(&self.log).map_err(TestbedError::io(what))?;
         let mut command = Command::new(&self.supervisor);
-        let (etcd, setting) = &*lock(&self.launch);
-        command.arg("supervisor").arg("--").arg(&etcd.path).args(flags::arguments(setting, &etcd.version));
+        let etcd = lock(&self.etcd);
+        command.arg("supervisor").arg("--").arg(&etcd.path).args(flags::arguments(&lock(&self.setting), &etcd.version));
         command.current_dir(&self.directory).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log);
         // Ctrl-C in the terminal is for the harness alone.
         command.process_group(0);
@@ -181,10 +173,10 @@ impl LocalMember {
     }
 
     fn supervisor_failed(&self, reason: impl Into<String>) -> TestbedError {
-        TestbedError::Binary { path: self.supervisor.clone(), reason: reason.into() }
+        TestbedError::Failed { what: format!("run {}", self.supervisor.display()), reason: reason.into() }
     }
 
-    async fn read_pid(&self, reports: &mut Lines<BufReader<ChildStdout>>) -> Result<u32, TestbedError> {
+    async fn read_pid(&self, reports: &mut Reports) -> Result<u32, TestbedError> {
         let line = tokio::time::timeout(SUPERVISOR_TIMEOUT, reports.next_line()).await;
         let line = line.map_err(|_| self.supervisor_failed(format!("no report within {SUPERVISOR_TIMEOUT:?}")))?;
         // No line: the supervisor ended, and the log says why.
@@ -221,16 +213,11 @@ async fn answering_on(socket: &Path, tree: ProcessTree) -> Option<Answering> {
     let server = if tree.contains(pid) { Server::Own } else { Server::Foreign(pid) };
     // There is nothing to read about one of another name space. One that has ended meanwhile, by a kill right after its start for example,
     // answers no more, and is no foreign one because it is missing among those that run.
-    let process = Process::read(pid).or_else(|| (pid == 0).then(Process::unknown));
+    let process = Process::read(pid).or_else(|| (pid == 0).then(Process::default));
     process.filter(Process::is_alive).map(|process| Answering { process, server })
 }
 
-async fn await_end(
-    mut reports: Lines<BufReader<ChildStdout>>,
-    mut supervisor: Child,
-    tree: ProcessTree,
-    server: &OnceLock<Answering>,
-) -> ProcessExit {
+async fn await_end(mut reports: Reports, mut supervisor: Child, tree: ProcessTree, server: &OnceLock<Answering>) -> ProcessExit {
     let mut exit = None;
     while let Ok(Some(line)) = reports.next_line().await {
         if let Some(Report::Ended(reported)) = Report::parse(&line) {
@@ -257,13 +244,4 @@ fn remove_content(directory: &Path) -> io::Result<()> {
         if entry.file_type()?.is_dir() { fs::remove_dir_all(entry.path()) } else { fs::remove_file(entry.path()) }?;
     }
     Ok(())
-}
-
-fn remove_if_there(path: &Path) -> Result<(), TestbedError> {
-    match fs::remove_file(path) {
-        Err(error) if error.kind() != ErrorKind::NotFound => {
-            Err(TestbedError::Io { what: format!("remove the old socket {}", path.display()), source: error })
-        }
-        _ => Ok(()),
-    }
 }

@@ -13,14 +13,12 @@ pub mod scratch;
 pub mod supervisor;
 
 use std::fs::{self, File};
-use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::io_reason;
 use ticketcd_judge::history::run_info::EtcdInfo;
+use ticketcd_judge::history::{MemberIndex, io_reason};
 
 pub use disk::Disk;
 pub(super) use member::LocalMember;
@@ -30,7 +28,7 @@ use super::lifecycle::Lifecycle;
 use super::member::{Driver, Member};
 use super::prepare::Source;
 use super::{Access, Capabilities, Capability, Cluster, LOOPBACK, PerMember, Prepared, StartOptions, Testbed, TestbedError, start_proxy};
-use crate::etcd::{Endpoint, Security};
+use crate::etcd::Endpoint;
 use crate::net::{LinkTable, Side};
 use crate::record::Sink;
 use crate::release::{self, EtcdBinary, Etcdutl, ReleaseError, RestoredMember};
@@ -165,12 +163,8 @@ pub async fn start(options: LocalOptions, sink: Sink) -> Result<Testbed, Testbed
     let data_directory = scratch::directory(data_directory, &start.supervisor, &mut cleaners)?;
     let log_directory = start.log_directory.unwrap_or_else(|| data_directory.clone());
     let log_directory = scratch::directory(Some(log_directory), &start.supervisor, &mut cleaners)?;
-    let (tls, mut security) = match cluster.tls {
-        true => {
-            certificates::create(&data_directory.join("certificates"), start.listen).map_err(TestbedError::io("create certificates"))?
-        }
-        false => (Vec::new(), Security::default()),
-    };
+    let certificates = cluster.tls.then(|| certificates::create(&data_directory.join("certificates"), start.listen)).transpose();
+    let (tls, mut security) = certificates.map_err(TestbedError::io("create certificates"))?.unwrap_or_default();
     security.user = cluster.auth.then(|| (ROOT.to_owned(), uuid::Uuid::from_u128(rand::random()).simple().to_string()));
     let links = LinkTable::new();
     let indices: Vec<_> = (0..cluster.members).map(MemberIndex).collect();
@@ -178,7 +172,10 @@ pub async fn start(options: LocalOptions, sink: Sink) -> Result<Testbed, Testbed
     let (mut peer_proxies, mut client_proxies) = (Vec::new(), Vec::new());
     for index in &indices {
         let (peers, clients) = (directory(index).join(PEER_SOCKET), directory(index).join(CLIENT_SOCKET));
-        check_length(&clients)?;
+        let length = clients.as_os_str().len();
+        if length > SOCKET_PATH_BYTES_MAX {
+            return Err(TestbedError::PathTooLong { path: clients, length, limit: SOCKET_PATH_BYTES_MAX });
+        }
         if start.shape_peers {
             peer_proxies.push(start_proxy(Side::Peers, *index, LOOPBACK, Endpoint::Unix(peers), &links).await?);
         }
@@ -217,18 +214,18 @@ pub async fn start(options: LocalOptions, sink: Sink) -> Result<Testbed, Testbed
         // What no fault can touch on its way goes past the proxies.
         let harness = Access { endpoint: Endpoint::Unix(directory.join(CLIENT_SOCKET)), security: security.clone() };
         let shaped = start.shape_clients.then(|| Endpoint::Url(advertised_url.clone()));
-        let etcd = etcd.of(index.index()).cloned().ok_or(TestbedError::NoEtcd(*index))?;
         let driver = LocalMember {
             directory,
             log: log.clone(),
             supervisor: start.supervisor.clone(),
-            launch: Mutex::new((etcd, setting)),
+            etcd: Mutex::new(etcd.of(index.index()).cloned().ok_or(TestbedError::NoEtcd(*index))?),
+            setting: Mutex::new(setting),
             disk: disk.map(Arc::new),
             process: Mutex::default(),
         };
         let load = Access { endpoint: shaped.unwrap_or_else(|| harness.endpoint.clone()), security: security.clone() };
         let (lifecycle, driver) = (Lifecycle::new(*index, sink.clone(), 0), Driver::Local(Box::new(driver)));
-        members.push(Member::new(lifecycle, driver, load, harness, advertised_url, Some(log)));
+        members.push(Arc::new(Member { lifecycle, driver, load, harness, advertised_url, log: Some(log), starting: Default::default() }));
     }
     for member in &members {
         member.start().await?;
@@ -253,14 +250,6 @@ fn link_peers(directory: &Path, members: &[MemberIndex]) -> Result<(), TestbedEr
         let link = directory.join(peer_link(*member));
         let socket = directory.with_file_name(member.name()).join(PEER_SOCKET);
         symlink(socket, &link).map_err(TestbedError::io(format!("create {}", link.display())))?;
-    }
-    Ok(())
-}
-
-fn check_length(socket: &Path) -> Result<(), TestbedError> {
-    let length = socket.as_os_str().as_bytes().len();
-    if length > SOCKET_PATH_BYTES_MAX {
-        return Err(TestbedError::PathTooLong { path: socket.to_owned(), length, limit: SOCKET_PATH_BYTES_MAX });
     }
     Ok(())
 }

@@ -18,7 +18,7 @@ const KILLED_TIMEOUT: Duration = Duration::from_secs(30);
 const INTERVAL: Duration = Duration::from_millis(2);
 
 /// A process as the kernel describes it in `/proc/PID/stat`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(in crate::testbed) struct Process {
     pub(super) pid: u32,
     parent: u32,
@@ -33,11 +33,6 @@ impl Process {
     /// The process with an id, ended or not; none when there is none.
     pub(in crate::testbed) fn read(pid: u32) -> Option<Self> {
         parse(pid, &fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
-    }
-
-    /// A process outside of what this one can see.
-    pub(super) fn unknown() -> Self {
-        Self { pid: 0, parent: 0, group: 0, state: 'S', started: 0 }
     }
 
     /// Whether it runs or is stopped: a zombie has ended.
@@ -70,7 +65,7 @@ fn parse(pid: u32, stat: &str) -> Option<Process> {
 }
 
 /// What was started for a member.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy)]
 pub(super) struct ProcessTree {
     /// The process that everything is below of.
     pub(super) supervisor: u32,
@@ -90,13 +85,8 @@ impl ProcessTree {
     fn select(self, all: Vec<Process>) -> Vec<Process> {
         let mut below = HashSet::from([self.supervisor]);
         // A child may be listed before its parent.
-        loop {
-            let before = below.len();
-            below.extend(all.iter().filter(|process| below.contains(&process.parent)).map(|process| process.pid).collect::<Vec<_>>());
-            if below.len() == before {
-                break;
-            }
-        }
+        let mut is_new_child = |process: &&Process| below.contains(&process.parent) && below.insert(process.pid);
+        while all.iter().filter(&mut is_new_child).count() > 0 {}
         let is_ours = |process: &Process| process.pid != self.supervisor && (process.group == self.group || below.contains(&process.pid));
         all.into_iter().filter(is_ours).collect()
     }

@@ -5,14 +5,14 @@
 
 use std::ffi::OsStr;
 use std::fs;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use super::{disk, supervisor};
-use crate::testbed::TestbedError;
+use crate::testbed::{TestbedError, ignore_missing};
 
 /// How long the cleaner tries: members that are being killed may write a moment longer.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -72,10 +72,9 @@ pub fn keep(directory: &Path) -> io::Result<()> {
     disk::unmount_below(directory);
     let deadline = Instant::now() + REMOVAL_TIMEOUT;
     loop {
-        match fs::remove_dir_all(directory) {
-            Err(error) if error.kind() != ErrorKind::NotFound && Instant::now() < deadline => std::thread::sleep(REMOVAL_INTERVAL),
-            Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-            _ => return Ok(()),
+        match ignore_missing(fs::remove_dir_all(directory)) {
+            Err(_) if Instant::now() < deadline => std::thread::sleep(REMOVAL_INTERVAL),
+            removed => return removed,
         }
     }
 }

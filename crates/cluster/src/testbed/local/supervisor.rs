@@ -29,7 +29,7 @@ use nix::unistd::{Pid, dup2_stdout, getppid};
 use serde::{Deserialize, Serialize};
 use ticketcd_judge::history::member::ProcessExit;
 
-use super::capped_log::{self, HEAD_BYTES_MAX, TAIL_BYTES_MAX};
+use super::capped_log;
 use super::process_tree::{ProcessTree, end_the_rest};
 
 /// How long the processes that a member leaves behind may take to end by themselves: a wrapper may end before its etcd.
@@ -39,7 +39,7 @@ const REST_GRACE: Duration = Duration::from_secs(5);
 const LOG_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A line that the supervisor writes on its standard output.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub enum Report {
     /// The member has this process id.
     Started(u32),
@@ -73,8 +73,10 @@ pub fn supervise(second_stage: &[OsString], command: &[OsString]) -> io::Result<
     // The harness sends SIGTERM to all of them. etcd ends at once when it gets another one while it is ending.
     let is_asked_to_end = await_end_of_first(child.id())? == Some(Signal::SIGTERM);
     end_the_rest(tree, (!is_asked_to_end).then_some(Signal::SIGTERM), REST_GRACE);
-    if let Some(log) = log {
-        await_log(&log);
+    // All processes of the member have ended, so that nothing holds the pipe of its log but a process that the member gave it to.
+    let deadline = Instant::now() + LOG_TIMEOUT;
+    while log.as_ref().is_some_and(|log| !log.is_finished()) && Instant::now() < deadline {
+        std::thread::sleep(Duration::from_millis(1));
     }
     Report::Ended(exit_of(reap(&mut child)?)).write();
     Ok(())
@@ -99,17 +101,13 @@ pub fn supervise_and_pass_on(second_stage: &[OsString], command: &[OsString]) ->
 
 /// Starts the second stage. Processes that lose their parent become children of this one. Call it on the main thread: the signal at a
 /// parent's death is tied to the thread that forked.
-fn start(
-    second_stage: &[OsString],
-    command: &[OsString],
-    configure: impl FnOnce(&mut Command) -> &mut Command,
-) -> io::Result<(Child, ProcessTree)> {
+fn start(second_stage: &[OsString], command: &[OsString], streams: fn(&mut Command) -> &mut Command) -> io::Result<(Child, ProcessTree)> {
     block_terminal_signals()?;
     prctl::set_child_subreaper(true)?;
     let supervisor = std::process::id();
     let mut stage = Command::new(std::env::current_exe()?);
     stage.args(second_stage).arg(supervisor.to_string()).arg("--").args(command).process_group(0);
-    let child = configure(&mut stage).spawn()?;
+    let child = streams(&mut stage).spawn()?;
     let tree = ProcessTree { supervisor, group: child.id() };
     Ok((child, tree))
 }
@@ -126,22 +124,8 @@ fn kill_at_hang_up(tree: ProcessTree) -> io::Result<()> {
 /// Keeps what the member writes to its standard error in the log, which is this process's own.
 fn keep_log(errors: ChildStderr) -> io::Result<JoinHandle<()>> {
     let log = File::from(io::stderr().as_fd().try_clone_to_owned()?);
-    // What earlier processes of the member wrote is in it.
-    let head = usize::try_from(log.metadata()?.len()).map_or(0, |bytes| HEAD_BYTES_MAX.saturating_sub(bytes));
-    let copy = move || {
-        // A log that cannot be written ends no member; the check of the logs finds what is there.
-        let _ = capped_log::copy(errors, log, head, TAIL_BYTES_MAX);
-    };
-    std::thread::Builder::new().name("log".to_owned()).spawn(copy)
-}
-
-/// Waits until the log is complete. All processes of the member have ended, so that nothing holds its pipe but a process that the
-/// member gave it to.
-fn await_log(log: &JoinHandle<()>) {
-    let deadline = Instant::now() + LOG_TIMEOUT;
-    while !log.is_finished() && Instant::now() < deadline {
-        std::thread::sleep(Duration::from_millis(1));
-    }
+    // A log that cannot be written ends no member; the check of the logs finds what is there.
+    std::thread::Builder::new().name("log".to_owned()).spawn(|| drop(capped_log::append(errors, log)))
 }
 
 /// Blocks the signals of a terminal: only the harness decides when a process of ours ends. Call it on the main thread,
@@ -178,17 +162,8 @@ pub fn become_member(parent: u32, command: &[OsString]) -> io::Result<Infallible
 
 /// Returns when the harness has closed its end of standard input, or is gone. Reads nothing: what is in it is the command's.
 fn await_hang_up() {
-    let input = io::stdin();
-    loop {
-        let mut polled = [PollFd::new(input.as_fd(), PollFlags::empty())];
-        match poll(&mut polled, PollTimeout::NONE) {
-            Err(Errno::EINTR) => {}
-            // Without a way to know, the harness's own death is all that is left to go by: that is not waited for here.
-            Err(_) => return,
-            Ok(_) if polled[0].revents().is_some_and(|events| events.intersects(PollFlags::POLLHUP | PollFlags::POLLERR)) => return,
-            Ok(_) => {}
-        }
-    }
+    // Asked for no event, `poll` returns only at a hang-up or an error. After an error there is no way to know, and nothing to wait for.
+    while poll(&mut [PollFd::new(io::stdin().as_fd(), PollFlags::empty())], PollTimeout::NONE) == Err(Errno::EINTR) {}
 }
 
 /// Waits until the first process of a member has ended, and leaves it unreaped: as long as it is, nothing else gets its id, and
@@ -222,11 +197,7 @@ fn exit_code(status: ExitStatus) -> u8 {
 }
 
 fn exit_of(status: ExitStatus) -> ProcessExit {
-    match (status.code(), status.signal()) {
-        (Some(code), _) => ProcessExit::Code(code),
-        (None, Some(signal)) => ProcessExit::Signal(signal),
-        (None, None) => ProcessExit::Unknown,
-    }
+    status.code().map(ProcessExit::Code).or(status.signal().map(ProcessExit::Signal)).unwrap_or(ProcessExit::Unknown)
 }
 
 #[cfg(test)]

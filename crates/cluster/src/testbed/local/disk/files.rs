@@ -23,7 +23,6 @@ use crate::testbed::lock;
 const VALID: Duration = Duration::ZERO;
 
 /// The files of one disk.
-#[derive(Debug)]
 pub(super) struct Files {
     storage: PathBuf,
     disk: Arc<Shared>,
@@ -33,26 +32,19 @@ pub(super) struct Files {
 }
 
 /// A file that etcd has open.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 struct Open {
     number: u64,
     file: Arc<File>,
 }
 
 /// The numbers that the kernel knows files by. A member has few files, so that no number is forgotten before its file is removed.
-#[derive(Debug)]
 struct Names {
     paths: HashMap<u64, PathBuf>,
     last: u64,
 }
 
 impl Names {
-    /// Knows the directory of the disk itself.
-    fn new() -> Self {
-        let root = INodeNo::ROOT.0;
-        Self { paths: HashMap::from([(root, PathBuf::new())]), last: root }
-    }
-
     fn number(&mut self, path: &Path) -> u64 {
         if let Some((number, _)) = self.paths.iter().find(|(_, known)| *known == path) {
             return *number;
@@ -79,7 +71,8 @@ impl Names {
 
 impl Files {
     pub(super) fn new(storage: &Path, disk: &Arc<Shared>) -> Self {
-        Self { storage: storage.to_owned(), disk: Arc::clone(disk), names: Mutex::new(Names::new()), open: Mutex::default() }
+        let names = Names { paths: HashMap::from([(INodeNo::ROOT.0, PathBuf::new())]), last: INodeNo::ROOT.0 };
+        Self { storage: storage.to_owned(), disk: Arc::clone(disk), names: Mutex::new(names), open: Mutex::default() }
     }
 
     /// The path of a file on the disk.
@@ -143,10 +136,7 @@ impl Files {
     }
 
     fn set_length(&self, file: INodeNo, handle: Option<FileHandle>, length: u64) -> io::Result<()> {
-        let Open { number, file } = match handle {
-            Some(handle) => self.opened(handle)?,
-            None => self.open_file(file)?,
-        };
+        let Open { number, file } = handle.map_or_else(|| self.open_file(file), |handle| self.opened(handle))?;
         self.check_change()?;
         lock(&self.disk.unsynced).keep_cut(number, &file, length)?;
         file.set_len(length)
@@ -183,17 +173,19 @@ impl Files {
         Ok(())
     }
 
-    fn list(&self, directory: INodeNo) -> io::Result<Vec<(INodeNo, FileType, PathBuf)>> {
+    /// Lists a directory in the order of names, from an offset on, as far as the reply has room.
+    fn list(&self, directory: INodeNo, offset: u64, reply: &mut ReplyDirectory) -> io::Result<()> {
         let path = self.path(directory)?;
-        let mut entries = Vec::new();
-        for entry in fs::read_dir(self.storage.join(&path))? {
-            let entry = entry?;
+        let mut entries = fs::read_dir(self.storage.join(&path))?.collect::<io::Result<Vec<_>>>()?;
+        entries.sort_by_key(fs::DirEntry::file_name);
+        for (next, entry) in (1..).zip(entries) {
             let Some(kind) = FileType::from_std(entry.file_type()?) else { continue };
-            let name = PathBuf::from(entry.file_name());
-            entries.push((INodeNo(lock(&self.names).number(&path.join(&name))), kind, name));
+            let file = INodeNo(lock(&self.names).number(&path.join(entry.file_name())));
+            if next > offset && reply.add(file, next, kind, entry.file_name()) {
+                break;
+            }
         }
-        entries.sort_by(|one, other| one.2.cmp(&other.2));
-        Ok(entries)
+        Ok(())
     }
 
     /// Answers what the kernel wants to know about a name.
@@ -202,6 +194,13 @@ impl Files {
             Ok(attributes) => reply.entry(&VALID, &attributes, Generation(0)),
             Err(error) => reply.error(error.into()),
         }
+    }
+}
+
+fn answer_attributes(reply: ReplyAttr, result: io::Result<FileAttr>) {
+    match result {
+        Ok(attributes) => reply.attr(&VALID, &attributes),
+        Err(error) => reply.error(error.into()),
     }
 }
 
@@ -219,10 +218,7 @@ impl Filesystem for Files {
 
     /// The kernel names no handle when etcd asks for the size of a file that it has open.
     fn getattr(&self, _: &Request, file: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        match self.attributes_of(file) {
-            Ok(attributes) => reply.attr(&VALID, &attributes),
-            Err(error) => reply.error(error.into()),
-        }
+        answer_attributes(reply, self.attributes_of(file));
     }
 
     fn setattr(
@@ -253,10 +249,7 @@ impl Filesystem for Files {
             }
             self.attributes_of(file)
         };
-        match set() {
-            Ok(attributes) => reply.attr(&VALID, &attributes),
-            Err(error) => reply.error(error.into()),
-        }
+        answer_attributes(reply, set());
     }
 
     fn mkdir(&self, _: &Request, parent: INodeNo, name: &OsStr, mode: u32, umask: u32, _: Owner, reply: ReplyEntry) {
@@ -363,15 +356,8 @@ impl Filesystem for Files {
     }
 
     fn readdir(&self, _: &Request, directory: INodeNo, _: FileHandle, offset: u64, mut reply: ReplyDirectory) {
-        match self.list(directory) {
-            Ok(entries) => {
-                for (next, (file, kind, name)) in (1_u64..).zip(entries) {
-                    if next > offset && reply.add(file, next, kind, name) {
-                        break;
-                    }
-                }
-                reply.ok();
-            }
+        match self.list(directory, offset, &mut reply) {
+            Ok(()) => reply.ok(),
             Err(error) => reply.error(error.into()),
         }
     }

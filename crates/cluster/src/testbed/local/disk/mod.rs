@@ -11,8 +11,7 @@ use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -77,8 +76,7 @@ struct Shared {
     /// What each fault in force makes of it.
     demands: Mutex<BTreeMap<u32, DiskState>>,
     unsynced: Mutex<Unsynced>,
-    delayed_syncs: AtomicU64,
-    refused_writes: AtomicU64,
+    counts: Mutex<DiskCounts>,
 }
 
 /// Whether members can have such disks on this machine.
@@ -126,10 +124,7 @@ impl Disk {
     }
 
     pub fn counts(&self) -> DiskCounts {
-        DiskCounts {
-            delayed_syncs: self.shared.delayed_syncs.load(Ordering::Relaxed),
-            refused_writes: self.shared.refused_writes.load(Ordering::Relaxed),
-        }
+        *lock(&self.shared.counts)
     }
 
     /// Takes back everything that was not synced, as a power failure does; returns how many bytes that were. Nothing may use the disk.
@@ -162,7 +157,7 @@ impl Shared {
             Refusal::Full if end > file.metadata()?.blocks() * BLOCK_BYTES => Errno::ENOSPC,
             Refusal::None | Refusal::Full => return Ok(()),
         };
-        self.refused_writes.fetch_add(1, Ordering::Relaxed);
+        lock(&self.counts).refused_writes += 1;
         Err(errno.into())
     }
 
@@ -170,11 +165,11 @@ impl Shared {
     fn wait_for_sync(&self) -> io::Result<()> {
         let DiskState { sync_delay, refusal } = self.state();
         if !sync_delay.is_zero() {
-            self.delayed_syncs.fetch_add(1, Ordering::Relaxed);
+            lock(&self.counts).delayed_syncs += 1;
             std::thread::sleep(sync_delay);
         }
         if refusal == Refusal::Failing {
-            self.refused_writes.fetch_add(1, Ordering::Relaxed);
+            lock(&self.counts).refused_writes += 1;
             return Err(Errno::EIO.into());
         }
         Ok(())
@@ -183,23 +178,12 @@ impl Shared {
 
 /// Unmounts the disks below a directory that a harness has left behind.
 pub(super) fn unmount_below(directory: &Path) {
-    for mount in mounts_below(directory) {
-        if umount2(&mount, MntFlags::MNT_DETACH).is_ok() {
-            continue;
-        }
-        for helper in MOUNT_HELPERS {
-            let mut command = Command::new(helper);
-            command.args(["-u", "-z"]).arg(&mount).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-            if command.status().is_ok_and(|status| status.success()) {
-                break;
-            }
-        }
-    }
-}
-
-/// What is mounted below a directory, by the kernel's list, which escapes spaces.
-fn mounts_below(directory: &Path) -> Vec<PathBuf> {
+    // The kernel's list escapes spaces.
     let list = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
-    let paths = list.lines().filter_map(|line| line.split(' ').nth(1)).map(|path| PathBuf::from(path.replace("\\040", " ")));
-    paths.filter(|path| path.starts_with(directory)).collect()
+    let mounts = list.lines().filter_map(|line| line.split(' ').nth(1)).map(|path| PathBuf::from(path.replace("\\040", " ")));
+    for mount in mounts.filter(|mount| mount.starts_with(directory)) {
+        let unmounts = |helper| Command::new(helper).args(["-u", "-z"]).arg(&mount).output().is_ok_and(|output| output.status.success());
+        // One that stays is noticed when its directory cannot be removed.
+        let _ = umount2(&mount, MntFlags::MNT_DETACH).is_ok() || MOUNT_HELPERS.into_iter().any(unmounts);
+    }
 }

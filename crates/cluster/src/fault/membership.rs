@@ -1,37 +1,89 @@
-//! `new_disk`: a member's machine is lost with its disk. The cluster removes the member, and it joins again with an empty one.
+//! Faults that change the roles of members, by requests to the cluster.
 //!
-//! This is how etcd's documentation replaces a failed machine: remove the member, add one as a learner, and promote it once it has caught up.
+//! With `move_leader` the leader hands over to another member, as before maintenance. With `new_disk` a member's machine is lost with its
+//! disk, and is replaced as etcd's documentation says: remove the member, add one as a learner, and promote it once it has caught up.
 
 use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::fault::{ActionFailure, ActionOutcome, FaultAction, FaultEffect, MembershipChange};
+use ticketcd_judge::history::fault::{ActionFailure, ActionOutcome, FaultAction, FaultEffect, MembershipChange, ProcessOperation};
 use tokio::time::Instant;
 
-use super::definition::{Facts, Fault, Healing, Injected, Pending};
-use super::draws::Draws;
-use super::executor::FaultExecutor;
 use super::process_faults::take_down;
 use super::settings::{Scope, one_second};
-use super::target::{Aim, ResolvedTarget};
+use super::{Aim, Facts, Fault, FaultExecutor, Healing, Injected, Injection, Pending, ResolvedTarget};
 use crate::etcd::{Client, ClientError};
 use crate::settings::problem::{Checked, Problem};
 use crate::settings::units::{Span, Target};
 use crate::testbed::{Capability, Route, Testbed};
 
 /// The fewest members of which one can be removed while it is down.
-const MEMBERS_MIN: u8 = 3;
+pub(super) const MEMBERS_MIN: u8 = 3;
 
 /// How long a request may take.
-pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long etcd may refuse: without a leader, or while a learner is behind.
 const REFUSING_MAX: Duration = Duration::from_secs(30);
 
 /// Pause between two requests.
 const INTERVAL: Duration = Duration::from_millis(100);
+
+/// etcd's request to hand over the leadership.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct MoveLeader {
+    /// Who leads then: `follower`, or the name of a member.
+    #[serde(default = "follower")]
+    pub to: Target,
+}
+
+fn follower() -> Target {
+    Target::Follower
+}
+
+impl Fault for MoveLeader {
+    fn check(&self, scope: &Scope<'_>) -> Checked {
+        if !matches!(self.to, Target::Follower | Target::Member(_)) {
+            let problem = Problem::new(scope.at("to"), format!("{} cannot become the leader", self.to));
+            return Err(problem.help("name \"follower\", or a member such as \"m2\""));
+        }
+        scope.target("to", self.to)
+    }
+
+    fn facts(&self) -> Facts<'_> {
+        Facts { aim: Aim::Serving(self.to), lasts: Duration::ZERO, needs: &[Capability::MoveLeader] }
+    }
+
+    fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
+        Box::pin(async move {
+            // The settings were checked: it is one.
+            let member = target.members[0];
+            let moved = hand_over(&executor.testbed, member).await;
+            let actions = vec![action(member, MembershipChange::Lead, &moved)];
+            if moved.is_ok() { Ok(Injection::over(target.members, actions, Vec::new())) } else { Err(actions) }
+        })
+    }
+}
+
+/// Asks the current leader to hand over to a member.
+async fn hand_over(testbed: &Testbed, to: MemberIndex) -> Result<(), ActionFailure> {
+    let (mut next, mut leader) = (None, None);
+    for (member, client) in clients(testbed, &[]).await {
+        let Ok(status) = client.status(REQUEST_TIMEOUT).await else { continue };
+        if member == to {
+            next = Some(status.member_id);
+        }
+        if status.leader_id == status.member_id {
+            leader = Some(client);
+        }
+    }
+    let refused = |detail: &str| ActionFailure::Refused { detail: detail.to_owned() };
+    let (next, leader) = (next.ok_or_else(|| refused("it does not answer"))?, leader.ok_or_else(|| refused("there is no leader"))?);
+    leader.move_leader(next, REQUEST_TIMEOUT).await.map_err(|error| refused(&error.to_string()))
+}
 
 /// SIGKILL, removal from the cluster, and later a new member with an empty disk in its place.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -65,36 +117,33 @@ impl Fault for NewDisk {
         Facts { aim: Aim::Alone(self.target), lasts: self.rejoin_after.0, needs: &[Capability::Rejoin, Capability::Kill] }
     }
 
-    fn fits(members: u8) -> bool {
-        members >= MEMBERS_MIN
-    }
-
-    fn draw(draws: &mut Draws<'_>) -> Self {
-        let target = draws.one_of(&[Target::Leader, Target::Follower, Target::Any], Target::Any);
-        Self { target, rejoin_after: draws.down_for(), readdress: draws.percent(30) }
-    }
-
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
         Box::pin(async move {
-            let others = clients(executor.testbed(), &target.members).await;
-            let mut injection = take_down(executor.clone(), target.members, FaultExecutor::kill).await?;
-            for member in injection.members.iter().copied() {
-                // Without an answer it may be removed all the same, and healing makes sure of it.
-                let removed = ask(&others, |client| remove(client, member)).await;
-                injection.actions.push(action(member, MembershipChange::Remove, &removed));
-            }
-            injection.heal = Box::pin(join_again(executor, injection.members.clone(), self.readdress));
+            let others = clients(&executor.testbed, &target.members).await;
+            let mut injection = take_down(executor.clone(), target.members, ProcessOperation::Kill).await?;
+            // The settings were checked: it is one.
+            let (member, readdress) = (injection.members[0], self.readdress);
+            // Without an answer it may be removed all the same, and healing makes sure of it.
+            let removed = ask(&others, |client| remove(client, member)).await;
+            injection.actions.push(action(member, MembershipChange::Remove, &removed));
+            injection.heal = Box::pin(async move {
+                let mut healing = Healing::default();
+                // What failed is among the actions.
+                let _ = join(&executor, member, readdress, &mut healing).await;
+                executor.release(member);
+                healing
+            });
             Ok(injection)
         })
     }
 }
 
 /// Clients of all members but these.
-pub(super) async fn clients(testbed: &Testbed, without: &[MemberIndex]) -> Vec<(MemberIndex, Client)> {
+async fn clients(testbed: &Testbed, without: &[MemberIndex]) -> Vec<(MemberIndex, Client)> {
     let mut clients = Vec::new();
     for member in testbed.members().filter(|member| !without.contains(member)) {
         let Ok(access) = testbed.access(member, Route::Harness) else { continue };
-        if let Ok(client) = Client::connect(&access.endpoint, &access.security, 1).await {
+        if let Ok(client) = access.connect(1).await {
             clients.push((member, client));
         }
     }
@@ -105,14 +154,14 @@ pub(super) async fn clients(testbed: &Testbed, without: &[MemberIndex]) -> Vec<(
 ///
 /// # Errors
 /// The last refusal, when none has agreed for half a minute.
-async fn ask<T, Asked: Future<Output = Result<T, ClientError>>>(
-    clients: &[(MemberIndex, Client)],
-    request: impl Fn(Client) -> Asked,
+async fn ask<'a, T, Asked: Future<Output = Result<T, ClientError>>>(
+    clients: &'a [(MemberIndex, Client)],
+    request: impl Fn(&'a Client) -> Asked,
 ) -> Result<T, ActionFailure> {
     let began = Instant::now();
     let mut refusal = "no other member answers".to_owned();
     for (_, client) in clients.iter().cycle() {
-        match request(client.clone()).await {
+        match request(client).await {
             Ok(answer) => return Ok(answer),
             Err(error) => refusal = error.to_string(),
         }
@@ -125,13 +174,13 @@ async fn ask<T, Asked: Future<Output = Result<T, ClientError>>>(
 }
 
 /// What came of a change, as the record has it.
-pub(super) fn action<T>(member: MemberIndex, change: MembershipChange, result: &Result<T, ActionFailure>) -> FaultAction {
+fn action<T>(member: MemberIndex, change: MembershipChange, result: &Result<T, ActionFailure>) -> FaultAction {
     let result = result.as_ref().map(|_| ActionOutcome::Done).map_err(Clone::clone).into();
     FaultAction::Membership { member, change, result }
 }
 
 /// Removes a member, unless it is removed already: an earlier request may have had no answer.
-async fn remove(client: Client, member: MemberIndex) -> Result<(), ClientError> {
+async fn remove(client: &Client, member: MemberIndex) -> Result<(), ClientError> {
     let listed = client.member_list(REQUEST_TIMEOUT).await?;
     match listed.iter().find(|listed| listed.name == member.name()) {
         Some(listed) => client.remove_member(listed.id, REQUEST_TIMEOUT).await,
@@ -139,41 +188,20 @@ async fn remove(client: Client, member: MemberIndex) -> Result<(), ClientError> 
     }
 }
 
-/// Has new members take the places of removed ones.
-async fn join_again(executor: FaultExecutor, members: Vec<MemberIndex>, readdress: bool) -> Healing {
-    let mut healing = Healing::default();
-    let others = clients(executor.testbed(), &members).await;
-    for member in members {
-        // What failed is among the actions.
-        if let Ok(id) = join(&executor, member, &others, readdress, &mut healing).await {
-            healing.effects.push(FaultEffect::MemberReplaced { member, id });
-        }
-        executor.release(member);
-    }
-    healing
-}
-
-/// Has a new member take the place of a removed one; returns its id.
-async fn join(
-    executor: &FaultExecutor,
-    member: MemberIndex,
-    others: &[(MemberIndex, Client)],
-    readdress: bool,
-    Healing { actions, effects, .. }: &mut Healing,
-) -> Result<u64, ActionFailure> {
-    let peer_url = executor.control(member)?.peer_url().ok_or(ActionFailure::NoSuchMember)?;
+/// Has a new member take the place of a removed one.
+async fn join(executor: &FaultExecutor, member: MemberIndex, readdress: bool, healing: &mut Healing) -> Result<(), ActionFailure> {
+    let Healing { actions, effects } = healing;
+    let others = &clients(&executor.testbed, &[member]).await;
+    let peer_url = executor.testbed.member(member)?.peer_url().ok_or(ActionFailure::NoSuchMember)?;
     ask(others, |client| remove(client, member)).await?;
     let added = ask(others, |client| add(client, peer_url.clone())).await;
     actions.push(action(member, MembershipChange::AddLearner, &added));
     let id = added?;
     if readdress {
-        let updated = ask(others, |client| {
-            let peer_urls = vec![peer_url.clone()];
-            async move { client.readdress(id, peer_urls, REQUEST_TIMEOUT).await }
-        });
+        let updated = ask(others, |client| client.readdress(id, vec![peer_url.clone()], REQUEST_TIMEOUT));
         actions.push(action(member, MembershipChange::Readdress, &updated.await));
     }
-    let listed = ask(others, |client| async move { client.member_list(REQUEST_TIMEOUT).await }).await?;
+    let listed = ask(others, |client| client.member_list(REQUEST_TIMEOUT)).await?;
     if listed.iter().any(|listed| listed.id == id && !listed.is_learner) {
         effects.push(FaultEffect::VoteWithoutPromotion { member });
     }
@@ -181,15 +209,15 @@ async fn join(
     let name = |name: String| if name.is_empty() { member.name() } else { name };
     let members = listed.into_iter().flat_map(|listed| listed.peer_urls.into_iter().map(move |url| (name(listed.name.clone()), url)));
     let started = executor.rejoin(member, members.collect()).await;
-    executor.testbed().links().learn(id, member);
+    executor.testbed.links().learn(id, member);
     actions.push(FaultAction::Process(started));
     let promoted = ask(others, |client| promote(client, id)).await;
     actions.push(action(member, MembershipChange::Promote, &promoted));
-    promoted.map(|()| id)
+    promoted.map(|()| effects.push(FaultEffect::MemberReplaced { member, id }))
 }
 
 /// Adds a learner at this address, unless there is one already: an earlier request may have had no answer.
-async fn add(client: Client, peer_url: String) -> Result<u64, ClientError> {
+async fn add(client: &Client, peer_url: String) -> Result<u64, ClientError> {
     let listed = client.member_list(REQUEST_TIMEOUT).await?;
     // The removed member had this address, too, and may still be listed.
     match listed.iter().find(|listed| listed.is_learner && listed.peer_urls.contains(&peer_url)) {
@@ -199,7 +227,7 @@ async fn add(client: Client, peer_url: String) -> Result<u64, ClientError> {
 }
 
 /// Gives a member its vote, unless it has it: an earlier request may have had no answer.
-async fn promote(client: Client, id: u64) -> Result<(), ClientError> {
+async fn promote(client: &Client, id: u64) -> Result<(), ClientError> {
     let listed = client.member_list(REQUEST_TIMEOUT).await?;
     match listed.iter().find(|listed| listed.id == id) {
         Some(listed) if !listed.is_learner => Ok(()),
