@@ -72,7 +72,8 @@ fn failed<E: Display>(what: impl Display) -> impl FnOnce(E) -> EngineError {
 fn capabilities(cluster: &Cluster) -> Capabilities {
     // A container keeps the image that it was made from.
     let local = local::capabilities(cluster).with(Capability::Replace, false).with(Capability::Rejoin, false);
-    local.with(Capability::Disconnect, true)
+    // Its data is in a volume of the engine, whether this machine has FUSE or not.
+    local.with(Capability::StorageFaults, false).with(Capability::Disconnect, true)
 }
 
 /// Finds out whether the engine answers and has an etcd to run. It blocks, on a thread where that is allowed.
@@ -189,4 +190,14 @@ async fn create_network(docker: &Docker, name: &str, run: &str) -> Result<IpAddr
     let configurations = network.ipam.and_then(|ipam| ipam.config).unwrap_or_default();
     let mut gateways = configurations.into_iter().filter_map(|configuration| configuration.gateway?.parse().ok());
     gateways.find(IpAddr::is_ipv4).ok_or_else(no_gateway)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn faults_do_not_reach_the_disks_of_containers() {
+        assert!(!capabilities(&Cluster::default()).has(Capability::StorageFaults));
+    }
 }
