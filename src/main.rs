@@ -20,12 +20,9 @@ const EXIT_USAGE: u8 = 64;
 fn main() -> ExitCode {
     let cli = match Cli::of_arguments() {
         Ok(cli) => cli,
+        // The help or the version.
+        Err(error) if !error.use_stderr() => error.exit(),
         Err(error) => {
-            if !error.use_stderr() {
-                // A help text that cannot be printed cannot be reported either.
-                let _ = error.print();
-                return ExitCode::SUCCESS;
-            }
             let message = error.render();
             let plain = message.to_string();
             // It quotes what was given. With something in it that a terminal obeys, it is shown without colours.
@@ -39,7 +36,7 @@ fn main() -> ExitCode {
     };
     log_to_standard_error();
     match cli.execute() {
-        Ok(exit) => exit.into(),
+        Ok(exit) => exit.0.into(),
         Err(failure) => {
             note(Screen::of_stderr().message(&format!("ticketcd: {}", failure.for_stderr())));
             failure.code().into()

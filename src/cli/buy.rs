@@ -6,10 +6,9 @@ use ticketcd_judge::history::annotation::OrderOutcome;
 use ticketcd_judge::history::{OrderKey, Revision};
 use ticketcd_judge::model::Cents;
 
-use super::connection::{COMMAND_TIMEOUT, Connection, Deadline, ShopSession};
+use super::connection::{Access, COMMAND_TIMEOUT, ShopSession};
 use super::exit::CodeMeaning;
-use super::output::WriteOut;
-use super::{Exit, Failure, print, to_json};
+use super::{Exit, Failure, print_as};
 use crate::printable;
 use crate::run::{base36, purchase_date};
 use crate::scenario::nearest;
@@ -18,7 +17,6 @@ use crate::shop::purchase::{OptimisticSettings, ShardedSettings, Strategy, Strat
 use crate::shop::queries::names::exists;
 use crate::shop::queries::{Found, FoundEvent, Named, event_of};
 use crate::shop::{Order, PurchaseResult, Shop, StockCache};
-use crate::terminal::Screen;
 
 /// The exit codes of `buy`. A refusal is neither an error nor a verdict, but scripts must be able to detect it.
 pub(super) const EXIT_CODES: [CodeMeaning; 6] = [
@@ -33,7 +31,7 @@ pub(super) const EXIT_CODES: [CodeMeaning; 6] = [
 /// Attempts before an order is abandoned: more than under load, as there is only this one order.
 const ATTEMPTS_MAX: u32 = 40;
 
-#[derive(Debug, clap::Args)]
+#[derive(clap::Args)]
 pub(super) struct Args {
     /// Event id, as printed by `ticketcd query search`
     event: String,
@@ -44,9 +42,7 @@ pub(super) struct Args {
     #[arg(long = "buyer", value_name = "USER")]
     user: String,
     #[command(flatten)]
-    output: WriteOut,
-    #[command(flatten)]
-    connection: Connection,
+    access: Access,
 }
 
 /// One line of an order. The original sends quantities as strings: quotes do no harm.
@@ -62,7 +58,7 @@ fn item(text: &str) -> Result<(String, i64), String> {
 }
 
 /// What happened, as JSON.
-#[derive(Debug, Serialize)]
+#[derive(Serialize)]
 struct Answer<'answer> {
     outcome: &'static str,
     reason: Option<String>,
@@ -76,7 +72,7 @@ struct Answer<'answer> {
     attempts: u32,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Serialize)]
 struct Line<'answer> {
     #[serde(rename = "type")]
     kind: &'answer str,
@@ -84,26 +80,15 @@ struct Line<'answer> {
 }
 
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
-    let deadline = args.connection.deadline(COMMAND_TIMEOUT);
-    let mut session = deadline.bound(ShopSession::begin(&args.connection)).await?;
-    let (text, exit) = buy(&mut session, &args, deadline).await?;
-    print(&text)?;
-    Ok(exit)
-}
-
-async fn buy(session: &mut ShopSession, args: &Args, deadline: Deadline) -> Result<(String, Exit), Failure> {
+    let deadline = args.access.connection.deadline(COMMAND_TIMEOUT);
+    let mut session = deadline.bound(ShopSession::begin(&args.access.connection)).await?;
     let milliseconds = crate::record::clock::wall_time().as_millisecond().unsigned_abs();
-    let order = Order {
-        key: OrderKey { buyer: std::process::id(), sequence: 1 },
-        user: args.user.clone(),
-        event: args.event.clone(),
-        items: args.items.clone(),
-        due: 0,
-    };
+    let key = OrderKey { buyer: std::process::id(), sequence: 1 };
+    let order = Order { key, user: args.user, event: args.event, items: args.items, due: 0 };
     if let Some(fault) = order.fault() {
         return Err(Failure::Usage(format!("invalid order: {fault}")));
     }
-    let event = deadline.bound(offered(session, &order)).await?;
+    let event = deadline.bound(offered(&mut session, &order)).await?;
     let shop = Shop {
         keys: session.keys.clone(),
         run_tag: run_tag(milliseconds, &order.user).into(),
@@ -120,25 +105,23 @@ async fn buy(session: &mut ShopSession, args: &Args, deadline: Deadline) -> Resu
     };
     let id = shop.order_id(order.key);
     let (exit, outcome, reason) = ended(&bought.outcome, &order, left.as_ref());
-    if args.output.is_json() {
-        let revision = if let OrderOutcome::Sold { revision } = bought.outcome { Some(revision) } else { None };
-        let answer = Answer {
-            outcome,
-            reason,
-            order: &id,
-            revision,
-            user: &order.user,
-            event: &order.event,
-            event_name: event.record.as_ref().map(|record| record.name.as_str()),
-            tickets: order.items.iter().map(|(kind, quantity)| Line { kind, quantity: *quantity }).collect(),
-            paid: bought.paid,
-            attempts: bought.attempts,
-        };
-        return Ok((to_json(&answer)?, exit));
-    }
     let sentence = sentence(&bought, reason.as_deref(), &id, &order, &event);
+    let revision = if let OrderOutcome::Sold { revision } = bought.outcome { Some(revision) } else { None };
+    let answer = Answer {
+        outcome,
+        reason,
+        order: &id,
+        revision,
+        user: &order.user,
+        event: &order.event,
+        event_name: event.record.as_ref().map(|record| record.name.as_str()),
+        tickets: order.items.iter().map(|(kind, quantity)| Line { kind, quantity: *quantity }).collect(),
+        paid: bought.paid,
+        attempts: bought.attempts,
+    };
     // The name of the event and the reason are what others wrote.
-    Ok((format!("{}\n", Screen::of_stdout().message(&printable::text(&sentence))), exit))
+    print_as(args.access.is_json(), &answer, |_, screen| screen.message(&printable::text(&sentence)) + "\n")?;
+    Ok(exit)
 }
 
 /// How to buy: from where the stock is. A sale that splits it into shards sells from them, and so does whoever buys
@@ -190,16 +173,12 @@ fn ended(outcome: &OrderOutcome, order: &Order, left: Option<&Found>) -> (Exit, 
 
 /// What there is too little of.
 fn shortage(order: &Order, left: Option<&Found>) -> String {
-    let stock = |kind: &str| left.and_then(|found| found.events.first()?.tickets.get(kind));
-    let missing: Vec<String> = order
-        .items
-        .iter()
-        .filter_map(|(kind, quantity)| {
-            let ticket = stock(kind)?;
-            let held = if ticket.held > 0 { format!(" ({} reserved)", ticket.held) } else { String::new() };
-            (ticket.left < i128::from(*quantity)).then(|| format!("{quantity} {kind} requested, {} left{held}", ticket.left))
-        })
-        .collect();
+    let lack = |(kind, quantity): &(String, i64)| {
+        let ticket = left?.events.first()?.tickets.get(kind)?;
+        let held = if ticket.held > 0 { format!(" ({} reserved)", ticket.held) } else { String::new() };
+        (ticket.left < i128::from(*quantity)).then(|| format!("{quantity} {kind} requested, {} left{held}", ticket.left))
+    };
+    let missing: Vec<String> = order.items.iter().filter_map(lack).collect();
     if missing.is_empty() {
         // Tickets were returned, or a sale has begun or ended and moved the stock.
         return "sold out at the time of the purchase, but available again now; try again".to_owned();

@@ -13,19 +13,19 @@ use crate::report::numbers::seconds;
 use crate::run::directory::DEFAULT_PARENT;
 use crate::run::{self, RunOptions};
 use crate::scenario::{self, Scenario};
-use crate::terminal::{Screen, note};
+use crate::terminal::note;
 use crate::testbed::local;
 
 use super::hunt::{known_defect, resolve};
 use super::report::refresh_index;
-use super::{Exit, Failure, interruptible, offered, print, print_json};
+use super::{Exit, Failure, interruptible, note_wrapped, offered, print_as};
 
 /// How often a canary runs, each time with another seed, while it shows nothing although the release is known to have the defect.
 const TRIES: u64 = 3;
 
 /// Runs a short scenario for each known defect of etcd, which shows it on releases that have it. The exit code is 1 when a defect was shown that
 /// another release is without.
-#[derive(Debug, clap::Args)]
+#[derive(clap::Args)]
 pub(super) struct Args {
     /// etcd to run: a version or the path of a binary
     #[arg(long, value_name = "VERSION|PATH", value_hint = ValueHint::FilePath)]
@@ -40,43 +40,36 @@ pub(super) struct Args {
 
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let etcd = resolve(args.etcd).await?;
-    let version = etcd.version.to_string();
-    let canaries = scenario::canaries().map(|embedded| scenario::parse(embedded.name, embedded.text)).collect::<Result<Vec<_>, _>>()?;
-    let (interrupted, watching) = interruptible("healing faults, checking the current run and printing what was shown")?;
+    let parsed = scenario::CANARIES.iter().map(|embedded| scenario::parse(embedded.name, embedded.text));
+    let canaries = parsed.collect::<Result<Vec<_>, _>>()?;
+    let interrupted = interruptible("healing faults, checking the current run and printing what was shown")?;
     let mut defects = Vec::new();
     for defect in KNOWN_DEFECTS.iter().filter(|defect| args.only.is_empty() || args.only.contains(defect)) {
-        let mut result = DefectResult::new(defect, &version);
-        if let Some(canary) = canaries.iter().find(|scenario| scenario.canary.as_ref().is_some_and(|canary| canary.defect == defect.name)) {
-            look_for(defect, canary, &etcd, &mut result, &interrupted).await?;
-        }
-        defects.push(result);
+        let canary = canaries.iter().find(|scenario| scenario.canary.as_ref().is_some_and(|canary| canary.defect == defect.name));
+        defects.push(look_for(defect, canary, &etcd, &interrupted).await?);
     }
-    watching.abort();
-    if defects.iter().any(|defect| !defect.runs.is_empty()) {
+    let has_runs = defects.iter().any(|defect| !defect.runs.is_empty());
+    let result = CanaryResult::new(etcd.version.to_string(), etcd.path.display().to_string(), interrupted.is_cancelled(), defects);
+    if has_runs {
         refresh_index(DEFAULT_PARENT.as_ref());
     }
-    let result = CanaryResult::new(version, etcd.path.display().to_string(), interrupted.is_cancelled(), defects);
-    if args.json {
-        print_json(&result)?;
-    } else {
-        print(&render(&result, Screen::of_stdout()))?;
-    }
+    print_as(args.json, &result, render)?;
     Ok(Exit(result.exit_code))
 }
 
 /// Runs the canary of a defect until it shows something, or was tried often enough.
 async fn look_for(
     defect: &KnownDefect,
-    canary: &Scenario,
+    canary: Option<&Scenario>,
     etcd: &EtcdBinary,
-    result: &mut DefectResult,
     interrupted: &CancellationToken,
-) -> Result<(), Failure> {
-    let Some(expected) = &canary.canary else { return Ok(()) };
+) -> Result<DefectResult, Failure> {
+    let mut result = DefectResult::new(defect, &etcd.version.to_string());
+    let Some(canary @ Scenario { canary: Some(expected), .. }) = canary else { return Ok(result) };
     let testbed = local::capabilities(&canary.cluster);
     if let Err(missing) = canary.faults.iter().try_for_each(|fault| fault.inject.available(&testbed)) {
-        note(Screen::of_stderr().message(&format!("{}: not run, because {missing}", defect.name)));
-        return Ok(());
+        note_wrapped(&format!("{}: not run, because {missing}", defect.name));
+        return Ok(result);
     }
     for seed in 1..=TRIES {
         let is_open = result.outcome == Outcome::NoEvidence || result.outcome == Outcome::NotShown && result.is_affected;
@@ -95,5 +88,5 @@ async fn look_for(
         note(format_args!("{}: {} · {} · {}", defect.name, outcome.in_words(), seconds(took), printable::text(&directory)));
         result.add(CanaryRun { seed, outcome, seconds: took, directory });
     }
-    Ok(())
+    Ok(result)
 }

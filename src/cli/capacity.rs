@@ -20,7 +20,7 @@ const DURATION: &str = "80s";
 
 /// Searches for the highest rate at which every objective is met, in steps of some seconds, and confirms it with a longer one. All requests
 /// are recorded and checked, as in any other run. The answer comes with what was missed just above it, and what limited the cluster there.
-#[derive(Debug, clap::Args)]
+#[derive(clap::Args)]
 pub(super) struct Args {
     /// Scenario whose cluster and load to use: a name or a file; its arrivals and faults are left out [default: the shop of quickstart]
     #[arg(value_parser = offered::scenario(), hide_possible_values = true, value_hint = ValueHint::FilePath)]

@@ -5,12 +5,11 @@ use std::path::PathBuf;
 
 use clap::ValueHint;
 
-use crate::report::comparison::{self, SideError};
-use crate::terminal::Screen;
+use crate::report::comparison;
 
-use super::{Exit, Failure, cannot_write, print, shown, to_json};
+use super::{Exit, Failure, cannot_write, print_as, shown};
 
-#[derive(Debug, clap::Args)]
+#[derive(clap::Args)]
 pub(super) struct Args {
     /// Run directories to compare with; a matrix stands for all its runs, MATRIX/VARIANT for those of a variant
     #[arg(value_name = "BASELINE", required = true, value_hint = ValueHint::DirPath)]
@@ -46,9 +45,8 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
         let flag = flag.display();
         return Err(Failure::Usage(format!("{flag} is read as a run directory: flags come before the `--`")));
     }
-    let unreadable = |error: SideError| Failure::Usage(error.to_string());
-    let baseline = comparison::read(&args.baseline).map_err(unreadable)?;
-    let candidate = comparison::read(&args.candidate).map_err(unreadable)?;
+    let baseline = comparison::read(&args.baseline).map_err(Failure::usage)?;
+    let candidate = comparison::read(&args.candidate).map_err(Failure::usage)?;
     let comparison = comparison::compare(&baseline, &candidate, args.force).map_err(|obstacles| {
         let reasons: Vec<String> = obstacles.iter().map(|obstacle| format!("  {obstacle}")).collect();
         Failure::Usage(format!("the runs are not comparable:\n{}\nPass --force to compare them all the same.", reasons.join("\n")))
@@ -59,14 +57,8 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
         let page = comparison::page(&shown, &baseline, &candidate).map_err(|error| Failure::Internal(error.to_string()))?;
         fs::write(path, page).map_err(cannot_write(path))?;
     }
-    let text = if args.json {
-        to_json(&comparison)?
-    } else if args.markdown {
-        comparison::markdown(&shown)
-    } else {
-        comparison::render(&shown, Screen::of_stdout())
-    };
-    let exit = print(&text)?;
+    let render = |screen| if args.markdown { comparison::markdown(&shown) } else { comparison::render(&shown, screen) };
+    let exit = print_as(args.json, &comparison, |_, screen| render(screen))?;
     // Whether a metric certainly became worse by more than is accepted.
     let is_missed = |gate| comparison.metrics.iter().any(|metric| metric.regressed_by(gate));
     Ok(if args.gate.is_some_and(is_missed) { Exit::OBJECTIVE_MISSED } else { exit })

@@ -1,18 +1,19 @@
 //! An existing cluster: the flags that name it, how long a command may take there, and access to its shop. The environment variables of
 //! `etcdctl` are read too.
 
+use std::fmt::Display;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::ValueHint;
 use clap::builder::BoolishValueParser;
+use itertools::Itertools;
 use ticketcd_judge::history::MemberIndex;
 use ticketcd_judge::history::request::Range;
 use ticketcd_judge::model::Keyspace;
 use tokio::time::{Instant, timeout_at};
 
-use super::Failure;
-use super::output::WriteOut;
+use super::{Failure, note_wrapped};
 use crate::dataset::unfinished;
 use crate::etcd::errors::is_refusal;
 use crate::etcd::{Client, ClientError, Endpoint, RecordingClient, Security, variables};
@@ -20,8 +21,7 @@ use crate::record::Sink;
 use crate::scenario::units::Span;
 use crate::shop::queries::names::{is_empty, names_of, nearest_name};
 use crate::shop::queries::{Named, QueryError};
-use crate::terminal::{Screen, note};
-use crate::testbed::external::leftovers::{self, Leftover};
+use crate::testbed::external::leftovers;
 
 /// Longest time for a member's first response.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -34,9 +34,21 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Most names that are listed when no name is similar to the given one.
 const NAMES_MAX: u8 = 12;
 
-/// What `etcdctl` calls insecure. Both flags may have a value, and variables do.
-#[derive(Clone, Copy, Debug, Default, clap::Args)]
-pub(super) struct Insecure {
+/// The flags of `etcdctl` for TLS. Those that it calls insecure may have a value, and their variables do.
+#[derive(Default, clap::Args)]
+pub(super) struct TlsFlags {
+    /// CA certificate that signed the members' certificates (PEM)
+    #[arg(long, env = "ETCDCTL_CACERT", value_name = "FILE", value_hint = ValueHint::FilePath)]
+    pub(super) cacert: Option<PathBuf>,
+    /// Client certificate (PEM); needs `--key`
+    #[arg(long, env = "ETCDCTL_CERT", value_name = "FILE", value_hint = ValueHint::FilePath)]
+    pub(super) cert: Option<PathBuf>,
+    /// Key of the client certificate (PEM)
+    #[arg(long, env = "ETCDCTL_KEY", value_name = "FILE", value_hint = ValueHint::FilePath)]
+    pub(super) key: Option<PathBuf>,
+    /// Name that the members' certificates are checked against [default: the host of the endpoint]
+    #[arg(long, value_name = "NAME")]
+    pub(super) server_name: Option<String>,
     /// Accept any certificate of the members without verifying it: for tests only
     #[arg(
         long = "insecure-skip-tls-verify", env = "ETCDCTL_INSECURE_SKIP_TLS_VERIFY", value_parser = BoolishValueParser::new(),
@@ -51,7 +63,7 @@ pub(super) struct Insecure {
     pub(super) transport: Option<bool>,
 }
 
-#[derive(Debug, clap::Args)]
+#[derive(clap::Args)]
 #[command(next_help_heading = "Connection")]
 pub(super) struct Connection {
     /// Client URLs of the members: `host:port`, `https://host:port` or `unix:PATH`, separated by commas
@@ -62,24 +74,8 @@ pub(super) struct Connection {
     #[arg(long, default_value = "ticketcd/")]
     prefix: String,
 
-    /// CA certificate that signed the members' certificates (PEM)
-    #[arg(long, env = "ETCDCTL_CACERT", value_name = "FILE", value_hint = ValueHint::FilePath)]
-    cacert: Option<PathBuf>,
-
-    /// Client certificate (PEM); needs `--key`
-    #[arg(long, env = "ETCDCTL_CERT", value_name = "FILE", value_hint = ValueHint::FilePath)]
-    cert: Option<PathBuf>,
-
-    /// Key of the client certificate (PEM)
-    #[arg(long, env = "ETCDCTL_KEY", value_name = "FILE", value_hint = ValueHint::FilePath)]
-    key: Option<PathBuf>,
-
-    /// Name that the members' certificates are checked against [default: the host of the endpoint]
-    #[arg(long, value_name = "NAME")]
-    server_name: Option<String>,
-
     #[command(flatten)]
-    insecure: Insecure,
+    tls: TlsFlags,
 
     /// etcd user, as `name` or `name:password`; the password is otherwise read from ETCDCTL_PASSWORD
     #[arg(long, id = "etcd_user", env = "ETCDCTL_USER", hide_env_values = true, value_name = "USER")]
@@ -110,8 +106,8 @@ impl Connection {
     /// A client of each responding member; at least one.
     pub(super) async fn connect(&self) -> Result<Vec<Client>, Failure> {
         let security = self.security()?;
-        let endpoints = Endpoint::list(&self.endpoints, security.uses_tls() || self.insecure.transport == Some(false));
-        let endpoints = endpoints.map_err(|error| Failure::Usage(error.to_string()))?;
+        let endpoints = Endpoint::list(&self.endpoints, security.uses_tls() || self.tls.transport == Some(false));
+        let endpoints = endpoints.map_err(Failure::usage)?;
         let mut clients = Vec::new();
         let mut errors = Vec::new();
         for endpoint in &endpoints {
@@ -122,50 +118,52 @@ impl Connection {
                 Err(error) => errors.push(error.to_string()),
             }
         }
-        if clients.is_empty() {
+        let Some(first) = clients.first() else {
             leftovers::broken_at(&endpoints).iter().for_each(warn);
             return Err(Failure::NotCarriedOut(format!("no member is available: {}", errors.join("; "))));
+        };
+        // A member that refused to answer has not shown which cluster it is of.
+        let clusters = clients.iter().filter(|client| client.cluster_id() != 0).unique_by(|client| client.cluster_id());
+        if let Some((one, other)) = clusters.map(Client::endpoint).next_tuple() {
+            return Err(Failure::Usage(format!("{one} and {other} are members of different clusters: pass the endpoints of one")));
         }
-        if let Some((first, other)) = of_different_clusters(&clients) {
-            let message =
-                format!("{} and {} are members of different clusters: pass the endpoints of one", first.endpoint(), other.endpoint());
-            return Err(Failure::Usage(message));
-        }
-        for error in errors {
-            note(Screen::of_stderr().message(&format!("ticketcd: warning: continuing without one member: {error}")));
-        }
-        if let Some(client) = clients.first() {
-            leftovers::of_this_user(client, &self.prefix).await.iter().for_each(warn);
-        }
+        errors.iter().for_each(|error| warn(format!("continuing without one member: {error}")));
+        leftovers::of_this_user(first, &self.prefix).await.iter().for_each(warn);
         Ok(clients)
     }
 
     fn security(&self) -> Result<Security, Failure> {
-        let user = match &self.user {
-            None => None,
-            Some(text) => Some(user(text, variables::read(variables::PASSWORD))?),
-        };
         let security = Security {
-            ca_certificate: self.cacert.clone(),
-            certificate: self.cert.clone(),
-            key: self.key.clone(),
-            skip_verification: self.insecure.skip_tls_verify == Some(true),
-            server_name: self.server_name.clone(),
-            user,
+            ca_certificate: self.tls.cacert.clone(),
+            certificate: self.tls.cert.clone(),
+            key: self.tls.key.clone(),
+            skip_verification: self.tls.skip_tls_verify == Some(true),
+            server_name: self.tls.server_name.clone(),
+            user: self.user.as_ref().map(|text| user(text, variables::read(variables::PASSWORD))).transpose()?,
             readable: self.prefix.clone(),
         };
-        security.check().map_err(|error| Failure::Usage(error.to_string()))?;
+        security.check().map_err(Failure::usage)?;
         Ok(security)
     }
 }
 
 /// Flags of commands that do something on an existing cluster, and print it.
-#[derive(Debug, clap::Args)]
+#[derive(clap::Args)]
 pub(super) struct Access {
-    #[command(flatten)]
-    pub(super) output: WriteOut,
+    /// Output format: text and tables for people, or JSON
+    #[arg(short = 'w', long, value_name = "FORMAT", value_parser = ["table", "json"], default_value = "table")]
+    write_out: String,
+    /// Print as JSON (format: docs/shop.md); the same as -w json
+    #[arg(long, conflicts_with = "write_out")]
+    json: bool,
     #[command(flatten)]
     pub(super) connection: Connection,
+}
+
+impl Access {
+    pub(super) fn is_json(&self) -> bool {
+        self.json || self.write_out == "json"
+    }
 }
 
 /// When a command ends at the latest.
@@ -181,10 +179,8 @@ impl Deadline {
     /// # Errors
     /// When the time is up; also those of the work.
     pub(super) async fn bound<T>(self, work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-        self.reached_by(work).await.unwrap_or_else(|| {
-            let limit = self.limit;
-            Err(Failure::NotCarriedOut(format!("the command did not end within {limit}; allow more time with --command-timeout")))
-        })
+        let late = || format!("the command did not end within {}; allow more time with --command-timeout", self.limit);
+        self.reached_by(work).await.ok_or_else(|| Failure::NotCarriedOut(late()))?
     }
 
     /// What the work comes to; `None` when the time is up.
@@ -193,16 +189,8 @@ impl Deadline {
     }
 }
 
-fn warn(leftover: &Leftover) {
-    note(Screen::of_stderr().message(&format!("ticketcd: warning: {leftover}")));
-}
-
-/// Two endpoints that answered for different clusters.
-fn of_different_clusters(clients: &[Client]) -> Option<(&Client, &Client)> {
-    // A member that refused to answer has not shown which cluster it is of.
-    let mut known = clients.iter().filter(|client| client.cluster_id() != 0);
-    let first = known.next()?;
-    known.find(|other| other.cluster_id() != first.cluster_id()).map(|other| (first, other))
+fn warn(warning: impl Display) {
+    note_wrapped(&format!("ticketcd: warning: {warning}"));
 }
 
 /// A client of a member that answers. It is asked for what every user of the shop may read: its status is for `root` only in some
@@ -242,7 +230,7 @@ impl ShopSession {
         let timeout = REQUEST_TIMEOUT.min(connection.limit(COMMAND_TIMEOUT).0.mul_f64(0.2));
         let mut caller = RecordingClient::new(clients, MemberIndex(0), timeout, Sink::discarding());
         if let Some(unfinished) = unfinished(&keys, &mut caller).await {
-            note(Screen::of_stderr().message(&format!("ticketcd: warning: {unfinished}")));
+            warn(unfinished);
         }
         Ok(Self { keys, caller, members })
     }
@@ -272,12 +260,9 @@ impl ShopSession {
         let next = match nearest {
             Some(nearest) => format!("did you mean {nearest:?}?"),
             None => {
-                let mut names = self.ask(async |keys, caller| names_of(keys, caller, named, NAMES_MAX).await).await?;
-                if names.len() > usize::from(NAMES_MAX) {
-                    names.truncate(usize::from(NAMES_MAX));
-                    names.push("…".to_owned());
-                }
-                format!("existing names: {}", names.join(", "))
+                let names = self.ask(async |keys, caller| names_of(keys, caller, named, NAMES_MAX).await).await?;
+                let more = if names.len() > NAMES_MAX.into() { ", …" } else { "" };
+                format!("existing names: {}{more}", names.iter().take(NAMES_MAX.into()).join(", "))
             }
         };
         Err(Failure::Usage(format!("there is no {what} {name:?} under the prefix {:?}; {next}", self.keys.prefix())))
@@ -298,9 +283,7 @@ fn query_failure(error: QueryError) -> Failure {
         QueryError::NotAnswered(ref call) if is_refusal(&call.code) => {
             format!("the cluster rejected the request: {error}. Pass a user with read permission with --user")
         }
-        QueryError::NotAnswered(_) => {
-            format!("no member answered: {error}. Is a majority of the members running?")
-        }
+        QueryError::NotAnswered(_) => format!("no member answered: {error}. Is a majority of the members running?"),
         QueryError::Compacted { .. } => format!("{error}; try again"),
         QueryError::Json { .. } => format!("the keys under this prefix are not a shop's: {error}"),
         QueryError::Misfit(_) => format!("{error}. Is this endpoint an etcd? Compare its answer with etcdctl's"),

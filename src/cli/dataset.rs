@@ -5,24 +5,25 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::{Value, json};
+use ticketcd_judge::model::Keyspace;
 use tokio_util::sync::CancellationToken;
 
 use super::connection::{Access, Connection};
-use super::{Exit, Failure, interruptible, print, print_json};
+use super::{Exit, Failure, interruptible, print_as};
 use crate::dataset::{self, Dataset, DatasetError, LoadOptions, Loaded, Progress, Target, Verified};
 use crate::printable;
 use crate::record::Sink;
 use crate::report::numbers::count;
 use crate::scenario::types;
 use crate::scenario::units::Span;
-use crate::terminal::{Screen, note};
+use crate::terminal::note;
 
 /// How long a request may take: longer than etcd itself waits for an election.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest time of a command, unless `--command-timeout` sets it.
 const COMMAND_TIMEOUT: Span = Span::seconds(3_600);
 
-#[derive(Debug, clap::Subcommand)]
+#[derive(clap::Subcommand)]
 pub(super) enum Command {
     /// Write the dataset; resumes an interrupted load, and never overwrites other data unless forced
     Load {
@@ -48,7 +49,7 @@ pub(super) enum Command {
     },
 }
 
-#[derive(Debug, clap::Args)]
+#[derive(clap::Args)]
 #[command(next_help_heading = "Shop")]
 pub struct Shop {
     /// Number of users
@@ -73,14 +74,9 @@ pub struct Shop {
 }
 
 impl Shop {
-    fn spec(&self) -> types::Dataset {
-        types::Dataset {
-            users: self.users,
-            events: self.events,
-            ticket_types: self.ticket_types,
-            stock: self.stock,
-            ..types::Dataset::default()
-        }
+    fn generate(&self, keys: &Keyspace) -> Result<Dataset, Failure> {
+        let Self { users, events, ticket_types, stock, seed } = *self;
+        Dataset::generate(&types::Dataset { users, events, ticket_types, stock, ..types::Dataset::default() }, seed, keys).map_err(failure)
     }
 }
 
@@ -91,15 +87,10 @@ fn stock(text: &str) -> Result<types::Stock, String> {
 }
 
 pub(super) async fn execute(command: Command) -> Result<Exit, Failure> {
-    let (stop, watching) = interruptible("finishing in-flight requests")?;
+    let stop = interruptible("finishing in-flight requests")?;
     let (Command::Load { access, .. } | Command::Verify { access, .. } | Command::Clean { access }) = &command;
-    let Access { output, connection } = access;
-    let ended = connection.deadline(COMMAND_TIMEOUT).bound(carry_out(&command, connection, stop)).await;
-    watching.abort();
-    let show = |sentence: &str, json: &Value| match output.is_json() {
-        true => print_json(json),
-        false => print(&format!("{}\n", Screen::of_stdout().message(sentence))),
-    };
+    let ended = access.connection.deadline(COMMAND_TIMEOUT).bound(carry_out(&command, &access.connection, stop)).await;
+    let show = |sentence: &str, json: &Value| print_as(access.is_json(), json, |_, screen| screen.message(sentence) + "\n");
     match ended? {
         Ok((sentence, json)) => show(&sentence, &json),
         Err(mismatch @ DatasetError::Mismatch { .. }) => {
@@ -122,23 +113,16 @@ type Done = Result<(String, Value), DatasetError>;
 async fn carry_out(command: &Command, connection: &Connection, stop: CancellationToken) -> Result<Done, Failure> {
     let keys = connection.keyspace();
     let prefix = keys.prefix();
-    let generate = |shop: &Shop| Dataset::generate(&shop.spec(), shop.seed, &keys).map_err(failure);
+    let connect = || target(connection, stop);
     Ok(match command {
         Command::Load { shop, force, .. } => {
-            let dataset = generate(shop)?;
-            let target = target(connection, stop).await?;
-            let mut reporter = ProgressReporter::new("Writing");
             let options = LoadOptions { force: *force, ..LoadOptions::default() };
-            let loaded = dataset::load(&dataset, &target, options, |progress| reporter.show(progress)).await;
+            let loaded = dataset::load(&shop.generate(&keys)?, &connect().await?, options, reporter("Writing")).await;
             loaded.map(|Loaded { written, skipped }| {
                 let Shop { users, events, seed, .. } = *shop;
                 let there = if skipped == 0 { String::new() } else { format!(", {} already existed", count(skipped as u64)) };
-                let sentence = format!(
-                    "Wrote {} keys under {prefix}{there}: {} users and {} events, seed {seed}.",
-                    count(written as u64),
-                    count(users.into()),
-                    count(events.into())
-                );
+                let content = format!("{} users and {} events", count(users.into()), count(events.into()));
+                let sentence = format!("Wrote {} keys under {prefix}{there}: {content}, seed {seed}.", count(written as u64));
                 let json = json!({
                     "prefix": prefix, "written": written, "already_existed": skipped, "users": users, "events": events, "seed": seed,
                 });
@@ -146,25 +130,17 @@ async fn carry_out(command: &Command, connection: &Connection, stop: Cancellatio
             })
         }
         Command::Verify { shop, .. } => {
-            let dataset = generate(shop)?;
-            let target = target(connection, stop).await?;
-            let mut reporter = ProgressReporter::new("Reading");
-            let verified = dataset::verify(&dataset, &target, |progress| reporter.show(progress)).await;
+            let verified = dataset::verify(&shop.generate(&keys)?, &connect().await?, reporter("Reading")).await;
             verified.map(|Verified { keys, revision }| {
                 let seed = shop.seed;
                 let sentence = format!("All {} keys under {prefix} match seed {seed}, at revision {revision}.", count(keys as u64));
                 (sentence, json!({ "prefix": prefix, "matches": true, "keys": keys, "seed": seed, "revision": revision }))
             })
         }
-        Command::Clean { .. } => {
-            let target = target(connection, stop).await?;
-            let mut reporter = ProgressReporter::new("Removing");
-            let removed = dataset::clean(&keys, &target, |progress| reporter.show(progress)).await;
-            removed.map(|removed| {
-                let sentence = format!("Removed {} keys under {prefix}.", count(removed as u64));
-                (sentence, json!({ "prefix": prefix, "removed": removed }))
-            })
-        }
+        Command::Clean { .. } => dataset::clean(&keys, &connect().await?, reporter("Removing")).await.map(|removed| {
+            let sentence = format!("Removed {} keys under {prefix}.", count(removed as u64));
+            (sentence, json!({ "prefix": prefix, "removed": removed }))
+        }),
     })
 }
 
@@ -178,8 +154,8 @@ async fn target(connection: &Connection, stop: CancellationToken) -> Result<Targ
 
 fn failure(error: DatasetError) -> Failure {
     match error {
-        DatasetError::Unsuitable(_) | DatasetError::NoPrefix => Failure::Usage(error.to_string()),
-        _ => Failure::NotCarriedOut(error.to_string()),
+        DatasetError::Unsuitable(_) | DatasetError::NoPrefix => Failure::usage(error),
+        _ => Failure::not_carried_out(error),
     }
 }
 
@@ -187,43 +163,24 @@ fn failure(error: DatasetError) -> Failure {
 const LINE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A progress bar on a terminal, periodic lines in a log. Dropping it clears what was drawn.
-struct ProgressReporter {
-    what: &'static str,
-    began: Instant,
-    printed: Instant,
-    bar: Option<ProgressBar>,
-}
-
-impl ProgressReporter {
-    /// A reporter of an operation that is called `what`.
-    fn new(what: &'static str) -> Self {
-        let now = Instant::now();
-        let bar = std::io::stderr().is_terminal().then(|| bar(what));
-        Self { what, began: now, printed: now, bar }
-    }
-
-    /// Shows the current progress.
-    fn show(&mut self, progress: Progress) {
-        match &self.bar {
-            Some(bar) => {
-                bar.set_length(progress.total as u64);
-                bar.set_position(progress.done as u64);
-            }
-            None if self.printed.elapsed() >= LINE_INTERVAL => {
-                self.printed = Instant::now();
-                note(line(self.what, progress, self.began.elapsed()));
-            }
-            None => {}
+fn reporter(what: &'static str) -> impl FnMut(Progress) {
+    let began = Instant::now();
+    let mut printed = began;
+    let bar = std::io::stderr().is_terminal().then(|| bar(what));
+    move |progress| {
+        if let Some(bar) = &bar {
+            bar.set_length(progress.total as u64);
+            bar.set_position(progress.done as u64);
+        } else if printed.elapsed() >= LINE_INTERVAL {
+            printed = Instant::now();
+            note(line(what, progress, began.elapsed()));
         }
     }
 }
 
 fn bar(what: &'static str) -> ProgressBar {
-    let bar = ProgressBar::new(0).with_message(what);
-    match ProgressStyle::with_template("{msg} {bar:40} {human_pos}/{human_len} keys  {per_sec:0}  {eta} left") {
-        Ok(style) => bar.with_style(style),
-        Err(_) => bar,
-    }
+    let style = ProgressStyle::with_template("{msg} {bar:40} {human_pos}/{human_len} keys  {per_sec:0}  {eta} left");
+    ProgressBar::new(0).with_message(what).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
 }
 
 /// What is done, and the remaining time at the current rate.

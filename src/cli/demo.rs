@@ -5,17 +5,17 @@ use std::path::{Path, PathBuf};
 use clap::ValueHint;
 
 use crate::live::Page;
-use crate::report::RunVerdict;
 use crate::report::numbers::count;
+use crate::report::{RunVerdict, summary};
 use crate::run::{self, RunOptions};
+use crate::scenario;
 use crate::terminal::Screen;
-use crate::{report::summary, scenario};
 
 use super::output::create_directory;
 use super::run_flags::{ClusterFlags, LiveFlags};
 use super::{Exit, Failure, print};
 
-#[derive(Debug, clap::Args)]
+#[derive(clap::Args)]
 pub(super) struct Args {
     /// Seed of the plans
     #[arg(long, default_value_t = 1)]
@@ -35,7 +35,7 @@ struct Step {
     scenario: &'static str,
     /// `{buyers}` stands for how many there are.
     title: &'static str,
-    verdict: RunVerdict,
+    /// The check that reports a violation; none for a pass.
     check: Option<&'static str>,
     explanation: &'static str,
 }
@@ -45,7 +45,6 @@ const STEPS: [Step; 3] = [
         directory: "1-naive",
         scenario: "demo-naive",
         title: "1. Unsafe: the shop reads the stock, checks it, and writes it back. {buyers} buyers want the same tickets.",
-        verdict: RunVerdict::Violation,
         check: Some("oversell"),
         explanation: "Another buyer wrote between the read and the write, both succeeded, and more tickets were sold than exist.",
     },
@@ -53,7 +52,6 @@ const STEPS: [Step; 3] = [
         directory: "2-safe",
         scenario: "demo-safe",
         title: "2. Safe: the same shop and {buyers} buyers, but one transaction guarded by the revisions that were read.",
-        verdict: RunVerdict::Pass,
         check: None,
         explanation: "The second of two concurrent buyers fails its guard, reads the stock again and retries. Nothing is oversold.",
     },
@@ -61,7 +59,6 @@ const STEPS: [Step; 3] = [
         directory: "3-faults",
         scenario: "demo-faults",
         title: "3. Faults: the leader is killed and a member is partitioned while {buyers} buyers buy.",
-        verdict: RunVerdict::Pass,
         check: None,
         explanation: "Sales stall briefly and continue. Unanswered orders are resolved by their ids; nothing is lost.",
     },
@@ -101,7 +98,8 @@ async fn execute_step(step: &Step, args: &Args, directory: &Path, page: Option<P
         return Ok(None);
     }
     let is_reported = |check: &str| result.checks.iter().any(|finding| finding.name == check && !finding.anomalies.is_empty());
-    let as_expected = result.verdict == step.verdict && step.check.is_none_or(is_reported);
+    let verdict = if step.check.is_some() { RunVerdict::Violation } else { RunVerdict::Pass };
+    let as_expected = result.verdict == verdict && step.check.is_none_or(is_reported);
     let explanation = if as_expected { step.explanation } else { "This run did not end as expected." };
     print(&format!("\n{}\n\n", screen.wrapped("  ", explanation)))?;
     Ok(Some(as_expected))

@@ -2,11 +2,11 @@
 
 use clap::Subcommand;
 
-use super::{Exit, Failure, block_on, interruptible, print, print_json, to_json};
+use super::{Exit, Failure, block_on, interruptible, note_wrapped, print, print_as};
 use crate::release::{self, BuildState, Installed, ReleaseError, VerifiedBuild};
 use crate::terminal::{Screen, Table, note};
 
-#[derive(Debug, Subcommand)]
+#[derive(Subcommand)]
 pub(super) enum Command {
     /// Install a release into the cache
     ///
@@ -41,28 +41,24 @@ pub(super) fn execute(command: Command) -> Result<Exit, Failure> {
         Command::Install { version } => block_on(install(version)),
         Command::Verify { version, json } => {
             let verified = release::verify(version.as_deref())?;
-            print(&if json { to_json(&verified)? } else { states(&verified) })?;
+            print_as(json, &verified, |verified, screen| states(verified).render(screen))?;
             verdict(&verified)
         }
         Command::List { json } => {
             let installed = release::installed()?;
-            if json {
-                return print_json(&installed);
-            }
-            if installed.is_empty() {
+            if installed.is_empty() && !json {
                 note("no etcd found; install one with `ticketcd etcd install latest`");
             }
-            print(&format!("{}{}", table(&installed), defects(&installed)))
+            print_as(json, &installed, |installed, screen| table(installed).render(screen) + &defects(installed, screen))
         }
     }
 }
 
 async fn install(request: String) -> Result<Exit, Failure> {
     note(format_args!("installing etcd {request} …"));
-    let (interrupted, watching) = interruptible("removing what was downloaded or built so far")?;
+    let interrupted = interruptible("removing what was downloaded or built so far")?;
     let (asked, token) = (request.clone(), interrupted.clone());
     let installed = tokio::task::spawn_blocking(move || release::install_until(&asked, &token)).await;
-    watching.abort();
     let binary = match installed? {
         Err(_) if interrupted.is_cancelled() => return Ok(Exit::INTERRUPTED),
         installed => installed?,
@@ -71,12 +67,12 @@ async fn install(request: String) -> Result<Exit, Failure> {
         note(format_args!("{request} is etcd {}", binary.version));
     }
     if let Some(reason) = &binary.known_bad {
-        note(Screen::of_stderr().message(&format!("warning: etcd {} {reason}", binary.version)));
+        note_wrapped(&format!("warning: etcd {} {reason}", binary.version));
     }
     print(&format!("{}\n", binary.path.display()))
 }
 
-fn states(verified: &[VerifiedBuild]) -> String {
+fn states(verified: &[VerifiedBuild]) -> Table {
     let mut table = Table::new(&["VERSION", "STATE", "SHA-256"]);
     for VerifiedBuild { version, sha256, state, .. } in verified {
         let state = match state {
@@ -87,7 +83,7 @@ fn states(verified: &[VerifiedBuild]) -> String {
         };
         table.row([version.to_string(), state, sha256.clone()]);
     }
-    table.render(Screen::of_stdout())
+    table
 }
 
 /// The worst of the states.
@@ -95,37 +91,35 @@ fn verdict(verified: &[VerifiedBuild]) -> Result<Exit, Failure> {
     let any = |wanted: fn(&BuildState) -> bool| verified.iter().find(|build| wanted(&build.state));
     if let Some(VerifiedBuild { version, path, .. }) = any(|state| matches!(state, BuildState::Changed { .. })) {
         let next = format!("remove its directory and run `ticketcd etcd install {version}`");
-        note(Screen::of_stderr().message(&format!("ticketcd: {} was changed after it was installed; {next}", path.display())));
+        note_wrapped(&format!("ticketcd: {} was changed after it was installed; {next}", path.display()));
         return Ok(Exit::VIOLATION);
     }
     if verified.is_empty() {
-        return Err(Failure::NotCarriedOut("the cache has no etcd; install one with `ticketcd etcd install latest`".to_owned()));
+        return Err(Failure::not_carried_out("the cache has no etcd; install one with `ticketcd etcd install latest`"));
     }
     Ok(if any(|state| *state == BuildState::Unknown).is_some() { Exit::UNKNOWN } else { Exit::PASS })
 }
 
-fn table(installed: &[Installed]) -> String {
+fn table(installed: &[Installed]) -> Table {
     let mut table = Table::new(&["VERSION", "STATE", "COMMIT", "GO", "PATH"]);
     for etcd in installed {
         let state = if etcd.known_bad.is_some() { "known bad" } else { "" };
         let path = etcd.path.display().to_string();
         table.row([etcd.version.to_string(), state.to_owned(), etcd.git_sha.to_string(), etcd.go_version.to_string(), path]);
     }
-    table.render(Screen::of_stdout())
+    table
 }
 
 /// What the known-bad releases do, each once.
-fn defects(installed: &[Installed]) -> String {
-    let mut text = String::new();
+fn defects(installed: &[Installed], screen: Screen) -> String {
     let bad = installed.iter().filter_map(|etcd| Some((&etcd.version, etcd.known_bad.as_ref()?)));
-    for (version, defect) in bad.collect::<std::collections::BTreeMap<_, _>>() {
-        text.push_str(&format!("\n{}", Screen::of_stdout().message(&format!("etcd {version} {defect}."))));
-    }
+    let line = |(version, defect)| format!("\n{}", screen.message(&format!("etcd {version} {defect}.")));
+    let text: String = std::collections::BTreeMap::from_iter(bad).into_iter().map(line).collect();
     if text.is_empty() { text } else { format!("{text}\n") }
 }
 
 impl From<ReleaseError> for Failure {
     fn from(error: ReleaseError) -> Self {
-        if error.is_usage() { Self::Usage(error.to_string()) } else { Self::NotCarriedOut(error.to_string()) }
+        if error.is_usage() { Self::usage(error) } else { Self::not_carried_out(error) }
     }
 }

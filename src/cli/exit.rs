@@ -1,20 +1,22 @@
 //! Exit codes, what they mean in help texts and manual pages, and failures.
 
+use std::fmt::Display;
+use std::io;
 use std::panic::AssertUnwindSafe;
-use std::process::ExitCode;
 
+use ticketcd_judge::history::io_reason;
 use tokio::task::JoinError;
 
 use super::buy;
 use crate::printable;
 use crate::run::RunError;
 use crate::scenario::ScenarioError;
-use crate::terminal::Screen;
+use crate::terminal::{Screen, is_coloured};
 use crate::testbed::TestbedError;
 
 /// The exit code of a command that completed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Exit(pub(super) u8);
+pub struct Exit(pub u8);
 
 impl Exit {
     /// Pass, or done.
@@ -30,12 +32,6 @@ impl Exit {
     /// Not the verdict that `--expect` names.
     pub const UNEXPECTED: Self = Self(5);
     pub const INTERRUPTED: Self = Self(130);
-}
-
-impl From<Exit> for ExitCode {
-    fn from(exit: Exit) -> Self {
-        Self::from(exit.0)
-    }
 }
 
 /// An exit code, a word for it, and what it means.
@@ -85,7 +81,7 @@ pub enum Failure {
     Usage(String),
     /// 64: the scenario is invalid; shown with the place.
     #[error(transparent)]
-    Scenario(Box<ScenarioError>),
+    Scenario(#[from] ScenarioError),
     /// 6: the command could not be carried out: something it needs is missing or cannot be written.
     #[error("{0}")]
     NotCarriedOut(String),
@@ -106,7 +102,20 @@ pub fn guarded(work: impl FnOnce() -> Result<Exit, Failure>) -> Result<Exit, Fai
     })
 }
 
+/// Makes a failure of this kind of an error of the system: "cannot read x: No such file or directory".
+pub(super) fn cannot(kind: fn(String) -> Failure, what: impl Display) -> impl Fn(io::Error) -> Failure {
+    move |error| kind(format!("cannot {what}: {}", io_reason(&error)))
+}
+
 impl Failure {
+    pub(super) fn usage(text: impl Display) -> Self {
+        Self::Usage(text.to_string())
+    }
+
+    pub(super) fn not_carried_out(text: impl Display) -> Self {
+        Self::NotCarriedOut(text.to_string())
+    }
+
     /// The process exit code.
     pub fn code(&self) -> u8 {
         match self {
@@ -120,7 +129,7 @@ impl Failure {
     pub fn for_stderr(&self) -> String {
         match self {
             // It cleans what others wrote before it colours it.
-            Self::Scenario(error) => error.render_for_stderr(),
+            Self::Scenario(error) => error.render(is_coloured(&io::stderr())),
             failure => printable::lines(&failure.to_string()).into_owned(),
         }
     }
@@ -143,9 +152,7 @@ impl From<serde_json::Error> for Failure {
 impl From<RunError> for Failure {
     fn from(error: RunError) -> Self {
         match error {
-            RunError::Directory(_) | RunError::Unavailable(_) | RunError::NotAllowed(_) | RunError::Refused(_) => {
-                Self::Usage(error.to_string())
-            }
+            RunError::Directory(_) | RunError::Unavailable(_) | RunError::NotAllowed(_) | RunError::Refused(_) => Self::usage(error),
             RunError::Testbed(error) => error.into(),
             RunError::NotCarriedOut(text) => Self::NotCarriedOut(text),
             RunError::Internal(text) => Self::Internal(text),
@@ -157,7 +164,7 @@ impl From<TestbedError> for Failure {
     fn from(error: TestbedError) -> Self {
         match error {
             TestbedError::Release(error) => error.into(),
-            error => Self::NotCarriedOut(error.to_string()),
+            error => Self::not_carried_out(error),
         }
     }
 }

@@ -1,13 +1,12 @@
 //! `ticketcd grade`: the scripts of a class in one table.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use clap::ValueHint;
-use ticketcd_judge::history::io_reason;
+use itertools::{Itertools, chain};
 
 use crate::report::matrix::{MatrixResult, MatrixRow};
 use crate::report::numbers::count;
@@ -19,7 +18,7 @@ use crate::terminal::{Screen, Table, note};
 use super::matrix::{PlannedRun, directory_name, distinct, make};
 use super::output::Judged;
 use super::run_flags::RunFlags;
-use super::{Exit, Failure, offered, print, print_json};
+use super::{Exit, Failure, cannot, offered, print_as};
 
 /// What runs a script that is no program by itself.
 const INTERPRETERS: [(&str, &str); 5] = [("py", "python3"), ("js", "node"), ("rb", "ruby"), ("pl", "perl"), ("sh", "sh")];
@@ -29,7 +28,7 @@ const OVERRIDES: [&str; 2] = ["load.duration=\"5s\"", "load.buyers=40"];
 
 /// Runs every purchase script of a folder in the same shop, each under the same seeds, and ranks them: those that are always correct come first,
 /// the fastest of them at the top. A shop that sells nothing is better than one that sells a ticket twice. docs/lesson.md has the exercise.
-#[derive(Debug, clap::Args)]
+#[derive(clap::Args)]
 pub(super) struct Args {
     /// Folder with the scripts: programs, or files that end in .py, .js, .rb, .pl or .sh
     #[arg(value_hint = ValueHint::DirPath)]
@@ -56,36 +55,26 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let mut runs = Vec::new();
     for (name, command) in &scripts {
         let script = format!("load.strategy.command={{run={command:?},timeout=\"2s\",only_shop_keys=true}}");
-        let overrides: Vec<String> =
-            OVERRIDES.iter().map(|text| (*text).to_owned()).chain([script]).chain(args.set.iter().cloned()).collect();
+        let overrides = chain!(OVERRIDES.map(str::to_owned), [script], args.set.clone()).collect_vec();
         let scenario = scenario::load(&args.scenario, &overrides)?;
-        runs.extend(args.seeds.iter().map(|seed| PlannedRun {
-            variant: name.clone(),
-            directory: format!("{name}-{seed}"),
-            scenario: scenario.clone(),
-            seed: *seed,
-        }));
+        for &seed in &args.seeds {
+            runs.push(PlannedRun { variant: name.clone(), directory: format!("{name}-{seed}"), scenario: scenario.clone(), seed });
+        }
     }
     let repetitions = u32::try_from(args.seeds.len()).unwrap_or(u32::MAX);
     let flags = RunFlags { out: args.out, ..RunFlags::default() };
     let made = make(runs, repetitions, &flags, &Judged::default()).await?;
-    if args.json {
-        print_json(&made.matrix)?;
-    } else {
-        print(&render(&made.matrix, Screen::of_stdout()))?;
-    }
+    print_as(args.json, &made.matrix, render)?;
     note(format_args!("{}/{PAGE}", made.directory.display()));
     Ok(if made.matrix.interrupted { Exit::INTERRUPTED } else { Exit::PASS })
 }
 
 /// The scripts of a folder by their names, each with the command that runs it.
 fn scripts(folder: &Path) -> Result<Vec<(String, Vec<String>)>, Failure> {
-    let unreadable = |error| Failure::Usage(format!("cannot read the folder {}: {}", folder.display(), io_reason(&error)));
-    let mut files: Vec<PathBuf> =
-        fs::read_dir(folder).map_err(unreadable)?.flatten().map(|entry| entry.path()).filter(|path| path.is_file()).collect();
-    files.sort();
+    let unreadable = &cannot(Failure::Usage, format!("read the folder {}", folder.display()));
+    let files = fs::read_dir(folder).map_err(unreadable)?.flatten().map(|entry| entry.path()).filter(|path| path.is_file());
     let mut scripts: Vec<(String, Vec<String>)> = Vec::new();
-    for path in files {
+    for path in files.sorted() {
         let path = std::path::absolute(&path).map_err(unreadable)?;
         let (Some(stem), Some(file)) = (path.file_stem().and_then(|stem| stem.to_str()), path.to_str()) else { continue };
         let extension = path.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
@@ -114,14 +103,11 @@ fn rank(row: &MatrixRow) -> Option<usize> {
 
 /// The scripts in a table: those with the best verdicts first, and of these the ones that sold most.
 fn render(matrix: &MatrixResult, screen: Screen) -> String {
-    let mut runs: BTreeMap<&str, Vec<&MatrixRow>> = BTreeMap::new();
-    for row in &matrix.rows {
-        runs.entry(&row.variant).or_default().push(row);
-    }
+    let runs = matrix.rows.iter().into_group_map_by(|row| row.variant.as_str());
     // A script has a run for each seed.
     let worst = |rows: &[&MatrixRow]| rows.iter().copied().max_by_key(|row| rank(row)).cloned();
     let mut scripts: Vec<_> = runs.into_iter().filter_map(|(name, rows)| Some((name, worst(&rows)?, rows))).collect();
-    scripts.sort_by_key(|(_, worst, rows)| (rank(worst), Reverse(rows.iter().map(|row| row.sold).sum::<u64>())));
+    scripts.sort_by_key(|(name, worst, rows)| (rank(worst), Reverse(rows.iter().map(|row| row.sold).sum::<u64>()), *name));
     let mut table = Table::new(&["script", "worst", "passed", "#sold/s", "#oversold", "#lost", "first violation"]);
     for (name, worst, rows) in scripts {
         let passed = rows.iter().filter(|row| row.verdict == RunVerdict::Pass).count();

@@ -1,17 +1,16 @@
 //! `ticketcd heal`: undo what a run that ended early has left broken on an existing cluster.
 
-use std::io::{BufRead, IsTerminal};
+use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
 use clap::ValueHint;
-use ticketcd_judge::history::io_reason;
 
-use super::{Exit, Failure, print};
+use super::{Exit, Failure, cannot, note_wrapped, print};
 use crate::printable;
-use crate::terminal::{Screen, note};
+use crate::terminal::note;
 use crate::testbed::external::heal::{self, Heal};
 
-#[derive(Debug, clap::Args)]
+#[derive(clap::Args)]
 pub(super) struct Args {
     /// Run directory, such as reports/NAME-TIME
     #[arg(value_hint = ValueHint::DirPath)]
@@ -28,15 +27,14 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     }
     let due = heal::read(directory).map_err(|error| Failure::Usage(format!("cannot heal {}: {error}", directory.display())))?;
     if due.is_empty() {
-        print(&format!("Nothing to heal: {} left no member broken.\n", directory.display()))?;
-        return Ok(Exit::PASS);
+        return print(&format!("Nothing to heal: {} left no member broken.\n", directory.display()));
     }
     // The directory may be someone else's: its commands are shown before they are run.
     for heal in &due {
         print(&format!("{} · {}: {}\n", printable::cell(&heal.member), heal.kind.name(), printable::cell(&heal.command)))?;
     }
     if !args.yes && !is_confirmed()? {
-        return Err(Failure::Usage("nothing was run; pass --yes to run these commands".to_owned()));
+        return Err(Failure::usage("nothing was run; pass --yes to run these commands"));
     }
     apply(directory, &due).await
 }
@@ -48,29 +46,22 @@ fn is_confirmed() -> Result<bool, Failure> {
     }
     note("run these commands? [y/N]");
     let mut answer = String::new();
-    let read = std::io::stdin().lock().read_line(&mut answer);
-    read.map_err(|error| Failure::NotCarriedOut(format!("cannot read the answer: {}", io_reason(&error))))?;
+    std::io::stdin().read_line(&mut answer).map_err(cannot(Failure::NotCarriedOut, "read the answer"))?;
     Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
 }
 
 async fn apply(directory: &Path, due: &[Heal]) -> Result<Exit, Failure> {
     let mut failed = 0;
     for heal in due {
-        match heal::apply(directory, heal).await {
-            Ok(()) => {
-                print(&format!("{}: healed\n", printable::cell(&heal.member)))?;
-            }
-            Err(error) => {
-                failed += 1;
-                note(Screen::of_stderr().message(&format!("ticketcd: {}: {error}", printable::cell(&heal.member))));
-            }
+        if let Err(error) = heal::apply(directory, heal).await {
+            failed += 1;
+            note_wrapped(&format!("ticketcd: {}: {error}", printable::cell(&heal.member)));
+        } else {
+            print(&format!("{}: healed\n", printable::cell(&heal.member)))?;
         }
     }
-    if failed > 0 {
-        return Err(Failure::NotCarriedOut(format!(
-            "{failed} of {} members were not healed; the same command tries them again",
-            due.len()
-        )));
+    match failed {
+        0 => Ok(Exit::PASS),
+        _ => Err(Failure::NotCarriedOut(format!("{failed} of {} members were not healed; the same command tries them again", due.len()))),
     }
-    Ok(Exit::PASS)
 }

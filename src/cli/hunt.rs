@@ -6,11 +6,9 @@ use clap::ValueHint;
 use ticketcd_judge::known_defects::{KNOWN_DEFECTS, KnownDefect};
 use tokio_util::sync::CancellationToken;
 
-use crate::hunt::draw::{draw, fit, waive};
-use crate::hunt::record::Record;
-use crate::hunt::render::{self, Place};
+use crate::hunt::draw::draw_for;
 use crate::hunt::shrink::{Tried, occurrences};
-use crate::hunt::{Hunt, HuntError, HuntOptions, Limit, Outcome, Summary};
+use crate::hunt::{Hunt, HuntError, HuntOptions, Limit, Outcome, Record, Summary, render};
 use crate::printable;
 use crate::release::{self, EtcdBinary};
 use crate::report::numbers::counted;
@@ -22,7 +20,7 @@ use crate::testbed::{Capability, local};
 
 use super::output::{Judged, conclude};
 use super::run::new_seed;
-use super::{Exit, Failure, interruptible, offered, print, print_json, shown, shrink};
+use super::{Exit, Failure, interruptible, note_wrapped, offered, print, print_json, shown, shrink};
 
 /// The default total time of a hunt.
 const FOR_DEFAULT: Span = Span::seconds(20 * 60);
@@ -33,7 +31,7 @@ pub(super) const JOBS_MAX: i64 = 16;
 /// Runs with the same finding that are tried, at most, until one shows it again reliably.
 const RUNS_SHRUNK_MAX: usize = 3;
 
-#[derive(Debug, clap::Args)]
+#[derive(clap::Args)]
 pub(super) struct Args {
     /// Seed of all scenarios [default: random]
     #[arg(long)]
@@ -79,24 +77,22 @@ pub(super) fn known_defect(name: &str) -> Result<KnownDefect, String> {
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let seed = args.seed.unwrap_or_else(new_seed);
     if let Err(missing) = local::capabilities(&Cluster::default()).require(&[Capability::StorageFaults]) {
-        note(Screen::of_stderr().message(&format!("left out: faults of disks, because {missing}")));
-    }
-    if let Some(only) = args.only {
-        return run_only(seed, only, args).await;
+        note_wrapped(&format!("left out: faults of disks, because {missing}"));
     }
     let etcd = resolve(args.etcd.clone()).await?;
+    if let Some(only) = args.only {
+        let drawn = draw_for(seed, only, &etcd, &args.waive)?;
+        let finished = run::run(RunOptions::new(drawn.scenario, drawn.seed, args.out)).await?;
+        return conclude(&finished.result, &finished.directory, &Judged { expect: None, json: args.json });
+    }
     if let Some(defect) = &etcd.known_bad {
         tracing::warn!("etcd {} has a known defect: it {defect}", etcd.version);
     }
     for defect in args.waive.iter().filter(|defect| !defect.is_in(&etcd.version.to_string())) {
         note(format_args!("{} is not waived: etcd {} does not have it", defect.name, etcd.version));
     }
-    let default_directory = || PathBuf::from(format!("{}/hunt-{seed}-{}", directory::DEFAULT_PARENT, etcd.version));
-    let directory = args.out.clone().unwrap_or_else(default_directory);
-    let limit = match (args.runs, args.time) {
-        (Some(runs), _) => Limit::Runs(runs),
-        (None, time) => Limit::Time(time.unwrap_or(FOR_DEFAULT).0),
-    };
+    let directory = args.out.unwrap_or_else(|| format!("{}/hunt-{seed}-{}", directory::DEFAULT_PARENT, etcd.version).into());
+    let limit = args.runs.map_or(Limit::Time(args.time.unwrap_or(FOR_DEFAULT).0), Limit::Runs);
     // "latest" is another version tomorrow.
     let etcd_name = args.etcd.filter(|name| name != "latest").unwrap_or_else(|| etcd.version.to_string());
     let jobs = args.jobs.unwrap_or_else(default_jobs);
@@ -114,12 +110,11 @@ pub(super) async fn resolve(wanted: Option<String>) -> Result<EtcdBinary, Failur
 }
 
 async fn hunt(options: HuntOptions, is_json: bool, shrinks: bool) -> Result<Exit, Failure> {
-    let (seed, etcd_name, shown_directory) = (options.seed, options.etcd_name.clone(), options.directory.display().to_string());
-    let place = Place { seed, etcd: &etcd_name, directory: &shown_directory };
-    let (interrupted, watching) = interruptible("healing faults, checking the runs in progress and printing the summary")?;
+    let interrupted = interruptible("healing faults, checking the runs in progress and printing the summary")?;
     let jobs = options.jobs;
     let mut hunt = Hunt::open(options, &interrupted)?;
-    note(format_args!("hunt: seed {seed} · etcd {etcd_name} · {shown_directory}", shown_directory = printable::text(&shown_directory)));
+    let place = hunt.place();
+    note(format_args!("hunt: seed {} · etcd {} · {}", place.seed, place.etcd, printable::text(&place.directory)));
     if !hunt.records().is_empty() {
         note(format_args!("resuming after {}", counted(hunt.records().len() as u64, "completed run")));
     }
@@ -132,14 +127,13 @@ async fn hunt(options: HuntOptions, is_json: bool, shrinks: bool) -> Result<Exit
         print(text).map(drop)
     };
     show(&format!("{}\n", render::HEADING))?;
-    for record in hunt.records() {
-        show(&line(&place, record, screen)?)?;
-    }
+    // Reasons quote what an etcd wrote, and the ledger of a hunt may be somebody else's.
+    let show_run = |record: &Record| show(&render::line(&place, &shown(record)?, screen));
+    hunt.records().iter().try_for_each(show_run)?;
     let ended = loop {
         match hunt.next().await {
-            Ok(Some(record)) => show(&line(&place, record, screen)?)?,
-            Ok(None) => break Ok(()),
-            Err(error) => break Err(error),
+            Ok(Some(record)) => show_run(&record)?,
+            ended => break ended.map(drop),
         }
     };
     let summary = hunt.summary();
@@ -151,7 +145,6 @@ async fn hunt(options: HuntOptions, is_json: bool, shrinks: bool) -> Result<Exit
     if shrinks {
         shrink_findings(&summary, jobs, &interrupted).await?;
     }
-    watching.abort();
     exit(&summary, ended, interrupted.is_cancelled())
 }
 
@@ -169,21 +162,15 @@ async fn shrink_findings(summary: &Summary, jobs: u8, interrupted: &Cancellation
     Ok(())
 }
 
-/// A completed run in a line. Its reasons quote what an etcd wrote, and the ledger of a hunt may be somebody else's.
-fn line(place: &Place<'_>, record: &Record, screen: Screen) -> Result<String, Failure> {
-    Ok(render::line(place, &shown(record)?, screen))
-}
-
 /// A violation that was found counts, however the hunt ended.
 fn exit(summary: &Summary, ended: Result<(), HuntError>, is_interrupted: bool) -> Result<Exit, Failure> {
     match (summary.exit_code, ended) {
-        (1, ended) => {
-            if let Err(error) = ended {
-                tracing::error!("{error}");
-            }
+        (1, Ok(())) => Ok(Exit::VIOLATION),
+        (1, Err(error)) => {
+            tracing::error!("{error}");
             Ok(Exit::VIOLATION)
         }
-        (_, Err(error)) => Err(error.into()),
+        (_, Err(HuntError::Hunt(error) | HuntError::Run { error, .. })) => Err(error.into()),
         (70, Ok(())) => {
             let failed = summary.count(Outcome::InternalError);
             Err(Failure::Internal(format!("{failed} of {} runs failed with an internal error: see above", summary.runs.len())))
@@ -191,29 +178,5 @@ fn exit(summary: &Summary, ended: Result<(), HuntError>, is_interrupted: bool) -
         // Between two runs it interrupts none.
         (_, Ok(())) if is_interrupted => Ok(Exit::INTERRUPTED),
         (code, Ok(())) => Ok(Exit(code)),
-    }
-}
-
-/// Runs one scenario of a hunt as `ticketcd run` would.
-async fn run_only(seed: u64, only: u32, args: Args) -> Result<Exit, Failure> {
-    let invalid = |error| Failure::from(HuntError::Draw { seed, run: only, error: Box::new(error) });
-    let drawn = draw(seed, only).map_err(invalid)?;
-    let mut scenario = drawn.scenario;
-    waive(&mut scenario, &args.waive);
-    let etcd = resolve(args.etcd).await?;
-    fit(&mut scenario, &etcd.version);
-    scenario.cluster.etcd = Some(etcd.path.display().to_string().into());
-    let finished = run::run(RunOptions::new(scenario, drawn.seed, args.out)).await?;
-    conclude(&finished.result, &finished.directory, &Judged { expect: None, json: args.json })
-}
-
-impl From<HuntError> for Failure {
-    fn from(error: HuntError) -> Self {
-        match error {
-            HuntError::Ledger(error) if error.is_usage() => Self::Usage(error.to_string()),
-            HuntError::Ledger(_) | HuntError::Directory { .. } => Self::NotCarriedOut(error.to_string()),
-            HuntError::Run { error, .. } => error.into(),
-            HuntError::Draw { .. } => Self::Internal(error.to_string()),
-        }
     }
 }

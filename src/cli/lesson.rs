@@ -1,6 +1,6 @@
 //! `ticketcd lesson`: a question, a run that answers it, and an explanation.
 
-use std::io::{BufRead, IsTerminal};
+use std::io::IsTerminal;
 use std::path::PathBuf;
 
 use clap::ValueHint;
@@ -18,7 +18,7 @@ use super::{Exit, Failure, offered, print};
 
 /// Asks a question, waits for a guess, runs a scenario that shows the answer, and explains what happened from the record of that run. A class
 /// votes by hand. Without a name, the lessons are listed.
-#[derive(Debug, clap::Args)]
+#[derive(clap::Args)]
 pub(super) struct Args {
     /// Name of a lesson, or path of a scenario file with a [lesson] table
     #[arg(value_parser = offered::lesson(), hide_possible_values = true, value_hint = ValueHint::FilePath)]
@@ -40,7 +40,7 @@ pub(super) struct Args {
 
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let Some(name) = &args.lesson else {
-        return print(&format!("{}\nBegin with `ticketcd lesson oversell`.\n", list(scenario::lessons())?));
+        return print(&format!("{}\nBegin with `ticketcd lesson oversell`.\n", list(scenario::LESSONS)?));
     };
     let scenario = scenario::load(&scenario_of(name), &args.cluster.overrides())?;
     let Some(lesson) = scenario.lesson.clone() else {
@@ -51,7 +51,8 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
 
 /// Asks, runs and explains. Returns the directory of the run, too.
 async fn teach(scenario: &Scenario, lesson: &Lesson, args: &Args, page: Option<Page>) -> Result<(Exit, PathBuf), Failure> {
-    let expected = expectation(scenario);
+    // What a run must end with to show the answer.
+    let expected = scenario.expect.as_deref().and_then(|expect| expect.parse().ok()).unwrap_or(Expectation::Pass);
     let screen = Screen::of_stdout();
     if let Some(page) = &page {
         page.introduce(scenario);
@@ -79,30 +80,26 @@ async fn teach(scenario: &Scenario, lesson: &Lesson, args: &Args, page: Option<P
         print(&format!("\n{}\n{last_line}\n", screen.wrapped("  ", &screen.paint(WARNING, &sentence))))?;
         return Ok((Exit::UNEXPECTED, finished.directory));
     }
+    let right = lesson.guesses.get(usize::from(lesson.answer).saturating_sub(1)).map_or("", String::as_str);
+    let answer = format!("Answer {}: {right}.", lesson.answer);
     if let Some(page) = &page {
-        page.answer(format!("Answer {}: {}.", lesson.answer, right_guess(lesson)), &lesson.explanation);
+        page.answer(answer.clone(), &lesson.explanation);
     }
-    let exit = print(&format!("\n{}\n{last_line}\n", answer(lesson, guess, screen)))?;
+    let praise = if guess == Some(lesson.answer) { " You were right." } else { "" };
+    let answer = screen.wrapped("  ", &screen.paint(GOOD, &(answer + praise)));
+    let exit = print(&format!("\n{answer}{}\n{last_line}\n", screen.wrapped("  ", &lesson.explanation)))?;
     Ok((exit, finished.directory))
 }
 
 /// The scenario of a lesson: a name without the prefix that all of them have, or a file.
 fn scenario_of(name: &str) -> String {
     let full = format!("{}{name}", scenario::LESSON_PREFIX);
-    if scenario::lessons().any(|lesson| lesson.name == full) { full } else { name.to_owned() }
-}
-
-/// What a run must end with to show the answer.
-fn expectation(scenario: &Scenario) -> Expectation {
-    scenario.expect.as_deref().and_then(|expect| expect.parse().ok()).unwrap_or(Expectation::Pass)
+    if scenario::LESSONS.iter().any(|lesson| lesson.name == full) { full } else { name.to_owned() }
 }
 
 fn question(lesson: &Lesson, screen: Screen) -> String {
-    let mut text = format!("\n{}\n", screen.wrapped("  ", &screen.paint(TITLE, &lesson.question)));
-    for (number, guess) in (1..).zip(&lesson.guesses) {
-        text.push_str(&screen.wrapped(&format!("    {number}  "), guess));
-    }
-    text
+    let guesses: String = (1..).zip(&lesson.guesses).map(|(number, guess)| screen.wrapped(&format!("    {number}  "), guess)).collect();
+    format!("\n{}\n{guesses}", screen.wrapped("  ", &screen.paint(TITLE, &lesson.question)))
 }
 
 /// Waits for a guess, where somebody can make one. Only Enter is no guess.
@@ -111,20 +108,7 @@ async fn guess(lesson: &Lesson) -> Result<Option<u8>, Failure> {
         return Ok(None);
     }
     print(&format!("  Your guess (1 to {}), then Enter: ", lesson.guesses.len()))?;
-    let read = || {
-        let mut line = String::new();
-        std::io::stdin().lock().read_line(&mut line).map(|_| line.trim().parse().ok())
-    };
+    let read = || std::io::stdin().lines().next()?.ok()?.trim().parse().ok();
     // Without a line there is no guess.
-    Ok(tokio::task::spawn_blocking(read).await?.unwrap_or_default())
-}
-
-fn right_guess(lesson: &Lesson) -> &str {
-    lesson.guesses.get(usize::from(lesson.answer).saturating_sub(1)).map(String::as_str).unwrap_or_default()
-}
-
-fn answer(lesson: &Lesson, guess: Option<u8>, screen: Screen) -> String {
-    let praise = if guess == Some(lesson.answer) { " You were right." } else { "" };
-    let answer = screen.paint(GOOD, &format!("Answer {}: {}.{praise}", lesson.answer, right_guess(lesson)));
-    format!("{}{}", screen.wrapped("  ", &answer), screen.wrapped("  ", &lesson.explanation))
+    Ok(tokio::task::spawn_blocking(read).await?)
 }

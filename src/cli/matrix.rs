@@ -3,15 +3,15 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use itertools::Itertools;
 use rand::RngExt;
 use ticketcd_judge::history::run_dir::RunDir;
 
 use crate::report::decide::unmet;
 use crate::report::index::read_matrix;
-use crate::report::is_plain_name;
 use crate::report::matrix::{MatrixResult, MatrixRow, render, worst};
-use crate::report::{PAGE, RunResult, for_people, summary};
-use crate::run::{self, RunOptions};
+use crate::report::{PAGE, for_people, is_plain_name, summary};
+use crate::run::{self, Finished, RunOptions};
 use crate::scenario::streams::stream;
 use crate::scenario::{self, Scenario};
 use crate::terminal::{Screen, note};
@@ -19,7 +19,7 @@ use crate::terminal::{Screen, note};
 use super::output::{Judged, create_directory};
 use super::report::refresh_matrix;
 use super::run_flags::RunFlags;
-use super::{Exit, Failure, cannot_write, print, print_json, to_json};
+use super::{Exit, Failure, cannot_write, note_wrapped, print_as, to_json};
 
 /// The variant of a plan that only repeats: nothing varies but the seed.
 const UNVARIED: &str = "run";
@@ -45,7 +45,7 @@ pub(super) struct Made {
 pub(super) async fn run(name: &str, flags: &RunFlags, seed: u64, judged: &Judged) -> Result<Exit, Failure> {
     let variants = variants(name, flags)?;
     if judged.expect.is_some() && variants.len() > 1 {
-        return Err(Failure::Usage("--expect applies to one plan; pass one strategy and one etcd version with it".to_owned()));
+        return Err(Failure::usage("--expect applies to one plan; pass one strategy and one etcd version with it"));
     }
     let repetitions = flags.runs.unwrap_or(1);
     // One repetition after the other: what changes on the machine meanwhile affects all variants alike.
@@ -61,11 +61,11 @@ pub(super) async fn run(name: &str, flags: &RunFlags, seed: u64, judged: &Judged
 }
 
 /// Makes the runs of a matrix again: the same scenarios with the same seeds, on the same builds of etcd.
-pub(super) async fn rerun(matrix: &Path, out: Option<&Path>, fail_fast: bool, judged: &Judged) -> Result<Exit, Failure> {
+pub(super) async fn rerun(matrix: &Path, flags: &RunFlags, judged: &Judged) -> Result<Exit, Failure> {
     let refused = |reason: String| Failure::Usage(format!("cannot rerun {}: {reason}", matrix.display()));
     let recorded = read_matrix(matrix).ok_or_else(|| refused("its matrix.json cannot be read".to_owned()))?;
     if !recorded.not_run.is_empty() {
-        note(Screen::of_stderr().message(&format!("note: not recorded, and not run again: {}", recorded.not_run.join(", "))));
+        note_wrapped(&format!("note: not recorded, and not run again: {}", recorded.not_run.join(", ")));
     }
     let planned = |row: MatrixRow| {
         // A matrix of someone else may name any directory.
@@ -74,15 +74,14 @@ pub(super) async fn rerun(matrix: &Path, out: Option<&Path>, fail_fast: bool, ju
         let info = directory.read_info().map_err(|error| refused(error.to_string()))?;
         // A cluster that existed before has the etcd it has.
         let etcd = Some(info.etcd.path).filter(|path| !path.is_empty()).map(|path| format!("cluster.etcd={path:?}"));
-        let scenario = scenario::load(&directory.scenario().display().to_string(), &etcd.into_iter().collect::<Vec<_>>())?;
+        let scenario = scenario::load(&directory.scenario().display().to_string(), etcd.as_slice())?;
         Ok(PlannedRun { variant: row.variant, directory: row.directory, scenario, seed: info.seed })
     };
     let runs: Vec<PlannedRun> = recorded.rows.into_iter().map(planned).collect::<Result<_, Failure>>()?;
     if runs.is_empty() {
         return Err(refused("it has no run".to_owned()));
     }
-    let flags = RunFlags { out: out.map(Path::to_owned), fail_fast, ..RunFlags::default() };
-    carry_out(runs, recorded.repetitions, &flags, judged).await
+    carry_out(runs, recorded.repetitions, flags, judged).await
 }
 
 /// The scenario with every strategy on every version, each with the name of its directory: what it varies.
@@ -90,19 +89,17 @@ fn variants(name: &str, flags: &RunFlags) -> Result<Vec<(String, Scenario)>, Fai
     let mut variants: Vec<(String, Scenario)> = Vec::new();
     let mut noted = Vec::new();
     let runs = flags.strategy.len().max(1) * flags.etcd.len().max(1) * flags.runs.unwrap_or(1) as usize;
-    for etcd in either(&flags.etcd) {
-        for strategy in either(&flags.strategy) {
-            let mut scenario = flags.load(name, strategy, etcd)?;
-            let lines = flags.fit(&mut scenario, runs)?;
-            // Nearly always every run gets the same: that is noted once.
-            if noted != lines {
-                lines.iter().for_each(|line| note(Screen::of_stderr().message(line)));
-                noted = lines;
-            }
-            let varied = [strategy.filter(|_| flags.strategy.len() > 1), etcd.filter(|_| flags.etcd.len() > 1)];
-            let variant = directory_name(&varied.into_iter().flatten().collect::<Vec<_>>());
-            variants.push((distinct(&variant, &variants), scenario));
+    for (etcd, strategy) in either(&flags.etcd).into_iter().cartesian_product(either(&flags.strategy)) {
+        let mut scenario = flags.load(name, strategy, etcd)?;
+        let lines = flags.fit(&mut scenario, runs)?;
+        // Nearly always every run gets the same: that is noted once.
+        if noted != lines {
+            lines.iter().for_each(|line| note_wrapped(line));
+            noted = lines;
         }
+        let varied = [strategy.filter(|_| flags.strategy.len() > 1), etcd.filter(|_| flags.etcd.len() > 1)];
+        let variant = directory_name(&varied.into_iter().flatten().collect::<Vec<_>>());
+        variants.push((distinct(&variant, &variants), scenario));
     }
     Ok(variants)
 }
@@ -114,7 +111,7 @@ pub(super) fn directory_name(values: &[&str]) -> String {
         let plain = |letter: char| if letter.is_ascii_alphanumeric() || "-._".contains(letter) { letter } else { '-' };
         last.chars().map(plain).collect::<String>().trim_start_matches('.').to_owned()
     };
-    let name = values.iter().map(part).filter(|part| !part.is_empty()).collect::<Vec<_>>().join("-");
+    let name = values.iter().map(part).filter(|part| !part.is_empty()).join("-");
     if name.is_empty() { UNVARIED.to_owned() } else { name }
 }
 
@@ -129,25 +126,15 @@ pub(super) fn distinct<T>(name: &str, others: &[(String, T)]) -> String {
 /// So many seeds that follow from the first, which is one of them.
 fn seeds(first: u64, count: u32) -> Vec<u64> {
     let mut random = stream(first, "repetitions", 0);
-    let mut seeds = vec![first];
-    while seeds.len() < count as usize {
-        // Short enough to type, as those that are drawn for a single run.
-        let seed = random.random_range(0..1_000_000);
-        if !seeds.contains(&seed) {
-            seeds.push(seed);
-        }
-    }
-    seeds
+    // Short enough to type, as those that are drawn for a single run.
+    let drawn = std::iter::repeat_with(|| random.random_range(0..1_000_000));
+    std::iter::once(first).chain(drawn).unique().take(count as usize).collect()
 }
 
 /// Makes one run after the other, and shows them in one table.
 async fn carry_out(runs: Vec<PlannedRun>, repetitions: u32, flags: &RunFlags, judged: &Judged) -> Result<Exit, Failure> {
     let Made { matrix, directory, surprises } = make(runs, repetitions, flags, judged).await?;
-    if judged.json {
-        print_json(&matrix)?;
-    } else {
-        print(&render(&matrix, Screen::of_stdout()))?;
-    }
+    print_as(judged.json, &matrix, render)?;
     surprises.iter().for_each(note);
     let (seed, shown) = (matrix.seed, directory.display());
     note(format_args!("seed {seed} · {shown}/{PAGE} · {shown}/matrix.json · rerun: ticketcd rerun {shown}"));
@@ -170,18 +157,19 @@ pub(super) async fn make(runs: Vec<PlannedRun>, repetitions: u32, flags: &RunFla
     };
     let mut matrix = MatrixResult::new(name, seed, repetitions, runs.iter().map(named).collect());
     if repetitions > 1 {
-        let mut seeds: Vec<String> = runs.iter().map(|run| run.seed.to_string()).collect();
-        seeds.dedup();
-        note(Screen::of_stderr().message(&format!("seeds: {}", seeds.join(", "))));
+        note_wrapped(&format!("seeds: {}", runs.iter().map(|run| run.seed).dedup().join(", ")));
     }
     let mut surprises = Vec::new();
     for run in runs {
-        let finished = run_one(&run, &parent, flags).await?;
-        let surprise = judged.expect.as_ref().and_then(|expected| unmet(expected, finished.verdict, &finished.checks));
+        let options = RunOptions { directory: Some(parent.join(&run.directory)), ..flags.options(run.scenario, run.seed) };
+        let Finished { result, directory } = run::run(options).await?;
+        note(summary::brief(&for_people(&result), Screen::of_stderr()));
+        note(format_args!("{}\n", summary::last_line(&result, &directory, Screen::of_stderr())));
+        let surprise = judged.expect.as_ref().and_then(|expected| unmet(expected, result.verdict, &result.checks));
         surprises.extend(surprise.map(|surprise| format!("{}: {surprise}", run.directory)));
         matrix.not_run.remove(0);
-        matrix.interrupted = finished.interrupted;
-        matrix.add(MatrixRow { variant: run.variant, ..MatrixRow::new(&finished, run.directory) });
+        matrix.interrupted = result.interrupted;
+        matrix.add(MatrixRow { variant: run.variant, ..MatrixRow::new(&result, run.directory) });
         // Written after each run: the finished rows survive a failure of the next run.
         let path = parent.join("matrix.json");
         fs::write(&path, to_json(&matrix)?).map_err(cannot_write(&path))?;
@@ -203,16 +191,6 @@ async fn check_releases(runs: &[PlannedRun], flags: &RunFlags) -> Result<(), Fai
         }
     }
     Ok(())
-}
-
-/// Makes one of the runs, and shows how it ended.
-async fn run_one(run: &PlannedRun, parent: &Path, flags: &RunFlags) -> Result<RunResult, Failure> {
-    let options = RunOptions { directory: Some(parent.join(&run.directory)), ..flags.options(run.scenario.clone(), run.seed) };
-    let finished = run::run(options).await?;
-    let screen = Screen::of_stderr();
-    note(summary::brief(&for_people(&finished.result), screen));
-    note(format_args!("{}\n", summary::last_line(&finished.result, &finished.directory, screen)));
-    Ok(finished.result)
 }
 
 /// Each of the values, or none once.

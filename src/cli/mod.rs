@@ -6,7 +6,6 @@ mod capacity;
 mod check;
 mod cluster;
 mod compare;
-mod completions;
 mod connection;
 mod dataset;
 mod demo;
@@ -17,7 +16,7 @@ mod heal;
 mod history;
 mod hunt;
 mod lesson;
-mod man;
+mod manuals;
 mod matrix;
 mod memory;
 mod offered;
@@ -29,7 +28,6 @@ mod rerun;
 mod run;
 mod run_flags;
 mod scenario;
-mod schema;
 mod serve;
 mod shrink;
 mod supervisor;
@@ -41,13 +39,12 @@ use std::os::fd::{BorrowedFd, RawFd};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 use nix::sys::stat::{Mode, umask};
-use ticketcd_judge::history::io_reason;
-use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
 
 pub use exit::{Exit, Failure};
 
-use output::{cannot_write, print, print_json, shown, to_json};
+use exit::cannot;
+use output::{cannot_write, note_wrapped, print, print_as, print_json, shown, to_json};
 
 use crate::etcd::variables;
 use crate::run::interrupt;
@@ -59,14 +56,14 @@ use crate::terminal::Screen;
 /// write lost, no stale read, all members identical, no ticket sold twice.
 ///
 /// Start with `ticketcd demo`. `ticketcd COMMAND --help` describes a command.
-#[derive(Debug, Parser)]
+#[derive(Parser)]
 #[command(version, arg_required_else_help = true)]
 pub struct Cli {
     #[command(subcommand)]
     command: Command,
 }
 
-#[derive(Debug, Subcommand)]
+#[derive(Subcommand)]
 enum Command {
     /// Show why read-then-write oversells, and that a guarded transaction does not, in three short runs
     Demo(demo::Args),
@@ -119,21 +116,14 @@ enum Command {
     #[command(subcommand)]
     History(history::Command),
     /// Print the JSON Schema of a file format, or the reference of scenario files
-    Schema(schema::Args),
+    Schema(manuals::Schema),
     /// Print a shell completion script
-    Completions(completions::Args),
+    Completions(manuals::Completions),
     /// Print the manual page, or write a page for each command
-    Man(man::Args),
+    Man(manuals::Pages),
     /// Supervise a child process: end it when our end of the pipe closes
     #[command(hide = true)]
     Supervisor(supervisor::Args),
-}
-
-impl Command {
-    /// Whether its files and processes are those of runs. Installed binaries may serve every user of a machine.
-    fn keeps_records(&self) -> bool {
-        !matches!(self, Self::Etcd(_) | Self::Schema(_) | Self::Completions(_) | Self::Man(_))
-    }
 }
 
 /// Reads variables as [`variables::read`] does, and not as they are.
@@ -162,14 +152,9 @@ impl Cli {
         Self::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
     }
 
-    /// The definition of the command line.
-    fn definition() -> clap::Command {
-        <Self as CommandFactory>::command()
-    }
-
-    /// The same, with the help of the program laid out: commands in groups, and the exit codes.
+    /// The definition of the command line, with the help of the program laid out: commands in groups, and the exit codes.
     fn laid_out_for(screen: Screen) -> clap::Command {
-        let command = Self::definition();
+        let command = Self::command();
         let template = template(&command, screen);
         let with_codes = |command: clap::Command| match exit::after_help(command.get_name(), screen) {
             Some(codes) => command.after_help(codes),
@@ -183,7 +168,8 @@ impl Cli {
     /// # Errors
     /// When the command failed; the failure has an exit code.
     pub fn execute(self) -> Result<Exit, Failure> {
-        if self.command.keeps_records() {
+        // Installed binaries and manuals may serve every user of a machine.
+        if !matches!(self.command, Command::Etcd(_) | Command::Schema(_) | Command::Completions(_) | Command::Man(_)) {
             // Run directories, members' data and their sockets are for their owner alone, and so is what a supervised etcd writes.
             umask(Mode::S_IRWXG | Mode::S_IRWXO);
         }
@@ -195,9 +181,9 @@ impl Cli {
         match self.command {
             Command::Supervisor(args) => supervisor::execute(args),
             Command::Scenario(args) => scenario::execute(args),
-            Command::Schema(args) => schema::execute(args),
-            Command::Completions(args) => completions::execute(args),
-            Command::Man(args) => man::execute(&args),
+            Command::Schema(args) => manuals::schema(args),
+            Command::Completions(args) => manuals::completions(args),
+            Command::Man(args) => manuals::man(&args),
             Command::Check(args) => check::execute(args),
             Command::Compare(args) => compare::execute(&args),
             Command::Report(args) => report::execute(&args),
@@ -234,16 +220,14 @@ pub fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
 }
 
 fn block_on(work: impl Future<Output = Result<Exit, Failure>>) -> Result<Exit, Failure> {
-    runtime().map_err(|error| Failure::Internal(format!("cannot start the runtime: {}", io_reason(&error))))?.block_on(work)
+    runtime().map_err(cannot(Failure::Internal, "start the runtime"))?.block_on(work)
 }
 
-/// A token that Ctrl-C cancels, and what ends that again. `what_happens_now` is printed then.
-fn interruptible(what_happens_now: &'static str) -> Result<(CancellationToken, AbortHandle), Failure> {
+/// A token that Ctrl-C cancels, as long as the command runs. `what_happens_now` is printed then.
+fn interruptible(what_happens_now: &'static str) -> Result<CancellationToken, Failure> {
     let interrupted = CancellationToken::new();
-    match interrupt::watch(interrupted.clone(), what_happens_now) {
-        Ok(watching) => Ok((interrupted, watching)),
-        Err(error) => Err(Failure::Internal(format!("cannot watch for Ctrl-C: {}", io_reason(&error)))),
-    }
+    interrupt::watch(interrupted.clone(), what_happens_now).map_err(cannot(Failure::Internal, "watch for Ctrl-C"))?;
+    Ok(interrupted)
 }
 
 /// Standard input, output and error: what is started is given its own, or these on purpose.
@@ -290,7 +274,7 @@ mod tests {
 
     #[test]
     fn every_visible_command_is_listed_once() {
-        let program = Cli::definition();
+        let program = Cli::command();
         let template = template(&program, Screen::plain(80));
         for command in program.get_subcommands() {
             let listed = template.matches(&format!("\n  {:<11}  ", command.get_name())).count();

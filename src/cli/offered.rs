@@ -42,7 +42,7 @@ pub(super) fn scenario() -> Offered<StringValueParser> {
 
 /// The name of a lesson, or the path of another.
 pub(super) fn lesson() -> Offered<StringValueParser> {
-    text(|| scenario::lessons().map(|lesson| lesson.name.trim_start_matches(scenario::LESSON_PREFIX).to_owned()).collect())
+    text(|| scenario::LESSONS.iter().map(|lesson| lesson.name.trim_start_matches(scenario::LESSON_PREFIX).to_owned()).collect())
 }
 
 /// The name of a purchase strategy.

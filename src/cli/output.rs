@@ -6,9 +6,8 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use ticketcd_judge::history::io_reason;
 
-use super::{Exit, Failure, offered};
+use super::{Exit, Failure, cannot, offered};
 use crate::printable;
 use crate::report::decide::unmet;
 use crate::report::{RunResult, for_people, markdown, summary};
@@ -20,9 +19,7 @@ use crate::terminal::{Screen, note};
 pub(super) fn print(text: &str) -> Result<Exit, Failure> {
     let mut output = std::io::stdout().lock();
     match output.write_all(text.as_bytes()).and_then(|()| output.flush()) {
-        Err(error) if error.kind() != ErrorKind::BrokenPipe => {
-            Err(Failure::NotCarriedOut(format!("cannot write to standard output: {}", io_reason(&error))))
-        }
+        Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(cannot(Failure::NotCarriedOut, "write to standard output")(error)),
         _ => Ok(Exit::PASS),
     }
 }
@@ -30,6 +27,16 @@ pub(super) fn print(text: &str) -> Result<Exit, Failure> {
 /// Prints a result as JSON.
 pub(super) fn print_json(value: &impl Serialize) -> Result<Exit, Failure> {
     print(&to_json(value)?)
+}
+
+/// Prints a result as JSON, or as `render` lays it out for people.
+pub(super) fn print_as<T: Serialize>(is_json: bool, result: &T, render: impl FnOnce(&T, Screen) -> String) -> Result<Exit, Failure> {
+    if is_json { print_json(result) } else { print(&render(result, Screen::of_stdout())) }
+}
+
+/// Prints a message on standard error, laid out for it.
+pub(super) fn note_wrapped(message: &str) {
+    note(Screen::of_stderr().message(message));
 }
 
 /// A result as JSON, with a line break at the end.
@@ -44,38 +51,19 @@ pub(super) fn shown<Facts: Serialize + DeserializeOwned>(facts: &Facts) -> Resul
 
 /// The directory for what a command writes: the one that is given, or a new one with a name.
 pub(super) fn create_directory(out: Option<&Path>, name: &str) -> Result<PathBuf, Failure> {
-    let created = out.map_or_else(|| directory::create_default(name), directory::create);
-    created.map_err(|error| Failure::Usage(error.to_string()))
+    out.map_or_else(|| directory::create_default(name), directory::create).map_err(Failure::usage)
 }
 
 /// The failure of a file or directory that cannot be written.
 pub(super) fn cannot_write(path: &Path) -> impl Fn(io::Error) -> Failure {
-    move |error| Failure::NotCarriedOut(format!("cannot write {}: {}", path.display(), io_reason(&error)))
-}
-
-/// How a result is printed: the flags of `etcdctl`.
-#[derive(Clone, Debug, clap::Args)]
-pub(super) struct WriteOut {
-    /// Output format: text and tables for people, or JSON
-    #[arg(short = 'w', long, value_name = "FORMAT", value_parser = ["table", "json"], default_value = "table")]
-    write_out: String,
-    /// Print as JSON (format: docs/shop.md); the same as -w json
-    #[arg(long, conflicts_with = "write_out")]
-    json: bool,
-}
-
-impl WriteOut {
-    /// Whether the result is printed as JSON.
-    pub(super) fn is_json(&self) -> bool {
-        self.json || self.write_out == "json"
-    }
+    cannot(Failure::NotCarriedOut, format!("write {}", path.display()))
 }
 
 /// The variable with which a CI system names the file of a step's summary.
 const STEP_SUMMARY: &str = "GITHUB_STEP_SUMMARY";
 
 /// Flags of every command that ends with a verdict.
-#[derive(Clone, Debug, Default, clap::Args)]
+#[derive(Default, clap::Args)]
 pub(super) struct Judged {
     /// Exit with 0 for this verdict and with 5 otherwise: pass, violation, violation:CHECK, unknown, objective_missed, invalid
     #[arg(long, value_name = "VERDICT", value_parser = offered::verdict(), hide_possible_values = true)]

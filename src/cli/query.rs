@@ -8,14 +8,16 @@ use ticketcd_judge::history::Revision;
 use ticketcd_judge::model::records::{Purchase, PurchasedTicket};
 use ticketcd_judge::model::{Cents, Total};
 
-use super::connection::{Access, COMMAND_TIMEOUT, Connection, ShopSession};
-use super::{Exit, Failure, print, to_json};
+use super::connection::{Access, COMMAND_TIMEOUT, ShopSession};
+use super::{Exit, Failure, print_as};
 use crate::report::numbers::{count, counted};
 use crate::shop::queries::names::exists;
-use crate::shop::queries::{Account, AccountEvent, Found, FoundEvent, Named, Revenues, Search, account_of, events_of, revenue_of_all};
+use crate::shop::queries::{
+    Account, AccountEvent, Found, FoundEvent, Named, Revenues, Search, TicketStock, account_of, events_of, revenue_of_all,
+};
 use crate::terminal::{Screen, Table};
 
-#[derive(Debug, Subcommand)]
+#[derive(Subcommand)]
 pub(super) enum Command {
     /// List all purchases of a user, including cancelled ones
     Purchases {
@@ -50,14 +52,12 @@ pub(super) enum Command {
 
 pub(super) async fn execute(command: Command) -> Result<Exit, Failure> {
     let (Command::Purchases { access, .. } | Command::Revenue { access, .. } | Command::Search { access, .. }) = &command;
-    let Access { output, connection } = access;
-    let text = connection.deadline(COMMAND_TIMEOUT).bound(answer(&command, connection, output.is_json())).await?;
-    print(&text)
+    access.connection.deadline(COMMAND_TIMEOUT).bound(answer(&command, access)).await
 }
 
-/// Runs a query and renders its answer.
-async fn answer(command: &Command, connection: &Connection, as_json: bool) -> Result<String, Failure> {
-    let begin = || ShopSession::begin(connection);
+/// Runs a query and prints its answer.
+async fn answer(command: &Command, access: &Access) -> Result<Exit, Failure> {
+    let (begin, as_json) = (|| ShopSession::begin(&access.connection), access.is_json());
     match command {
         Command::Purchases { user, .. } => purchases(&mut begin().await?, user, as_json).await,
         Command::Revenue { types, .. } => revenue(&mut begin().await?, types, as_json).await,
@@ -79,7 +79,7 @@ fn wanted(kind: Option<String>, location: Option<String>, text: Option<String>) 
 }
 
 /// The answer to `purchases`, as JSON.
-#[derive(Debug, Serialize)]
+#[derive(Serialize)]
 struct Purchases<'answer> {
     revision: Revision,
     user: &'answer str,
@@ -88,7 +88,7 @@ struct Purchases<'answer> {
     total: Total,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Serialize)]
 struct PurchaseLine<'answer> {
     order: Option<&'answer str>,
     event: &'answer str,
@@ -101,13 +101,12 @@ struct PurchaseLine<'answer> {
     cancelled_by: Option<&'answer str>,
 }
 
-async fn purchases(session: &mut ShopSession, user: &str, as_json: bool) -> Result<String, Failure> {
+async fn purchases(session: &mut ShopSession, user: &str, as_json: bool) -> Result<Exit, Failure> {
     let account = session.ask(async |keys, caller| account_of(keys, caller, user).await).await?;
     if !account.is_known && account.events.is_empty() {
         return session.nothing_named(Named::User, user).await;
     }
-    let answer = Purchases::of(user, &account);
-    if as_json { to_json(&answer) } else { Ok(purchases_table(&answer, Screen::of_stdout())) }
+    print_as(as_json, &Purchases::of(user, &account), purchases_table)
 }
 
 impl<'answer> Purchases<'answer> {
@@ -120,11 +119,8 @@ impl<'answer> Purchases<'answer> {
 
 /// The purchases of one event. An order and its cancellation are entered under the same key.
 fn lines<'answer>(event: &'answer AccountEvent) -> Vec<PurchaseLine<'answer>> {
-    let cancelled: BTreeMap<&str, &str> = event
-        .purchases
-        .iter()
-        .filter_map(|purchase| Some((purchase.cancels.as_deref()?, purchase.id.as_deref().unwrap_or_default())))
-        .collect();
+    let cancellation = |purchase: &'answer Purchase| Some((purchase.cancels.as_deref()?, purchase.id.as_deref().unwrap_or_default()));
+    let cancelled: BTreeMap<&str, &str> = event.purchases.iter().filter_map(cancellation).collect();
     let line = |purchase: &'answer Purchase| PurchaseLine {
         order: purchase.id.as_deref(),
         event: &event.id,
@@ -141,8 +137,7 @@ fn lines<'answer>(event: &'answer AccountEvent) -> Vec<PurchaseLine<'answer>> {
 
 /// What they cost together; none when a price is not known.
 fn paid(tickets: &[PurchasedTicket]) -> Option<Total> {
-    let prices: Option<Vec<i128>> = tickets.iter().map(|line| Some(line.price?.times(line.quantity))).collect();
-    prices.map(|prices| Total(prices.into_iter().sum()))
+    tickets.iter().map(|line| Some(line.price?.times(line.quantity))).sum::<Option<i128>>().map(Total)
 }
 
 fn purchases_table(answer: &Purchases<'_>, screen: Screen) -> String {
@@ -177,7 +172,7 @@ fn purchases_table(answer: &Purchases<'_>, screen: Screen) -> String {
 }
 
 /// The answer to `revenue`, as JSON.
-#[derive(Debug, Serialize)]
+#[derive(Serialize)]
 struct Revenue<'answer> {
     revision: Revision,
     types: Vec<RevenueLine<'answer>>,
@@ -186,7 +181,7 @@ struct Revenue<'answer> {
     revenue: Total,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Serialize)]
 struct RevenueLine<'answer> {
     #[serde(rename = "type")]
     kind: &'answer str,
@@ -195,7 +190,7 @@ struct RevenueLine<'answer> {
     revenue: Total,
 }
 
-async fn revenue(session: &mut ShopSession, types: &[String], as_json: bool) -> Result<String, Failure> {
+async fn revenue(session: &mut ShopSession, types: &[String], as_json: bool) -> Result<Exit, Failure> {
     let revenues = session.ask(async |keys, caller| revenue_of_all(keys, caller, types).await).await?;
     if let Some(unknown) = types.iter().find(|kind| !revenues.types.contains_key(*kind)) {
         return session.nothing_named(Named::Type, unknown).await;
@@ -203,19 +198,15 @@ async fn revenue(session: &mut ShopSession, types: &[String], as_json: bool) -> 
     if revenues.types.is_empty() {
         session.check_shop().await?;
     }
-    let answer = Revenue::of(&revenues);
-    if as_json { to_json(&answer) } else { Ok(revenue_table(&answer, Screen::of_stdout())) }
+    print_as(as_json, &Revenue::of(&revenues), revenue_table)
 }
 
 impl<'answer> Revenue<'answer> {
     fn of(revenues: &'answer Revenues) -> Self {
-        let lines = revenues.types.iter().map(|(kind, revenue)| RevenueLine {
-            kind,
-            events: revenue.events,
-            sold: revenue.sold,
-            revenue: Total(revenue.cents),
-        });
-        let types: Vec<RevenueLine<'_>> = lines.collect();
+        let mut types = Vec::new();
+        for (kind, revenue) in &revenues.types {
+            types.push(RevenueLine { kind, events: revenue.events, sold: revenue.sold, revenue: Total(revenue.cents) });
+        }
         Self {
             revision: revenues.revision,
             events: types.iter().map(|line| line.events).sum(),
@@ -235,19 +226,19 @@ fn revenue_table(answer: &Revenue<'_>, screen: Screen) -> String {
     format!("{}At revision {}.\n", table.render(screen), answer.revision)
 }
 
-/// A number of tickets. Where more were given back than sold it is negative.
+/// A number of tickets. It is negative where more were given back than sold, or a stock is oversold.
 fn tickets(number: i128) -> String {
     u64::try_from(number).map_or_else(|_| number.to_string(), count)
 }
 
 /// The answer to `search`, as JSON.
-#[derive(Debug, Serialize)]
+#[derive(Serialize)]
 struct Events<'answer> {
     revision: Revision,
     events: Vec<Event<'answer>>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Serialize)]
 struct Event<'answer> {
     id: &'answer str,
     name: Option<&'answer str>,
@@ -262,7 +253,7 @@ struct Event<'answer> {
     tickets: Vec<Ticket<'answer>>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Serialize)]
 struct Ticket<'answer> {
     #[serde(rename = "type")]
     kind: &'answer str,
@@ -272,7 +263,7 @@ struct Ticket<'answer> {
     price: Cents,
 }
 
-async fn search(session: &mut ShopSession, wanted: &Search, as_json: bool) -> Result<String, Failure> {
+async fn search(session: &mut ShopSession, wanted: &Search, as_json: bool) -> Result<Exit, Failure> {
     let found = session.ask(async |keys, caller| events_of(keys, caller, wanted).await).await?;
     if found.events.is_empty() {
         // Nothing matches: because there is nothing like it, or because a name is mistyped.
@@ -285,8 +276,7 @@ async fn search(session: &mut ShopSession, wanted: &Search, as_json: bool) -> Re
         }
         session.check_shop().await?;
     }
-    let answer = Events::of(&found);
-    if as_json { to_json(&answer) } else { Ok(events_table(&answer, Screen::of_stdout())) }
+    print_as(as_json, &Events::of(&found), events_table)
 }
 
 impl<'answer> Events<'answer> {
@@ -298,13 +288,8 @@ impl<'answer> Events<'answer> {
 impl<'answer> Event<'answer> {
     fn of(event: &'answer FoundEvent) -> Self {
         let record = event.record.as_ref();
-        let tickets = event.tickets.iter().map(|(kind, stock)| Ticket {
-            kind,
-            total: stock.total,
-            left: stock.left,
-            held: stock.held,
-            price: stock.price,
-        });
+        let stocks = event.tickets.iter();
+        let tickets = stocks.map(|(kind, &TicketStock { total, left, held, price, .. })| Ticket { kind, total, left, held, price });
         Self {
             id: &event.id,
             name: record.map(|record| record.name.as_str()),
@@ -330,17 +315,8 @@ impl<'answer> Event<'answer> {
 fn events_table(answer: &Events<'_>, screen: Screen) -> String {
     let mut table = Table::new(&["EVENT", "NAME", "TYPE", "LOCATION", "DATE", "#LEFT", "#PRICE"]);
     for event in &answer.events {
-        let text = |text: Option<&str>| text.unwrap_or("?").to_owned();
-        table.row([
-            event.id.to_owned(),
-            text(event.name),
-            text(event.kind),
-            text(event.location),
-            text(event.date),
-            // A stock that is oversold is negative.
-            u64::try_from(event.left).map_or_else(|_| event.left.to_string(), count),
-            event.prices(),
-        ]);
+        let [name, kind, location, date] = [event.name, event.kind, event.location, event.date].map(|text| text.unwrap_or("?").to_owned());
+        table.row([event.id.to_owned(), name, kind, location, date, tickets(event.left), event.prices()]);
     }
     let count = match answer.events.len() {
         0 => "No event matches".to_owned(),
@@ -354,7 +330,7 @@ mod tests {
     use ticketcd_judge::model::records::{EventRecord, parse_purchases};
 
     use super::*;
-    use crate::shop::queries::{Revenue as TypeRevenue, TicketStock};
+    use crate::shop::queries::Revenue as TypeRevenue;
 
     #[test]
     fn an_empty_filter_is_refused_and_no_filter_finds_everything() {

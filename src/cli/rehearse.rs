@@ -4,17 +4,15 @@ use std::path::PathBuf;
 
 use clap::ValueHint;
 
-use crate::release::{UpgradePath, UpgradePathError, upgrade_path};
-use crate::run::{self, rehearsal};
+use crate::release::{UpgradePath, upgrade_path};
+use crate::run::rehearsal;
 use crate::scenario::{self, Scenario};
-use crate::terminal::{Screen, note};
 
 use super::capacity::{SHOP, lasting_shop};
-use super::output::{Judged, conclude};
-use super::report::refresh_index;
-use super::run::new_seed;
-use super::run_flags::RunFlags;
-use super::{Exit, Failure, offered};
+use super::output::Judged;
+use super::run::{new_seed, run_once};
+use super::run_flags::{LiveFlags, RunFlags};
+use super::{Exit, Failure, note_wrapped, offered};
 
 /// A rehearsal lasts minutes: buyers take their time.
 const PACE: [&str; 2] = ["load.buyers=50", "load.arrivals.closed.think=\"100ms\""];
@@ -24,7 +22,7 @@ const FAULT_OVERRIDES: [&str; 2] = ["load.mix.purchase=60", "load.mix.range_guar
 
 /// Replaces the etcd of one member after the other while a shop sells tickets, waits for each to be healthy and for the cluster to have the
 /// new version, and verifies everything that was recorded. etcd skips no release line: the releases between are found, or installed.
-#[derive(Debug, clap::Args)]
+#[derive(clap::Args)]
 pub(super) struct Args {
     /// Scenario whose cluster and load to use: a name or a file; its own faults are left out [default: the shop of quickstart]
     #[arg(value_parser = offered::scenario(), hide_possible_values = true, value_hint = ValueHint::FilePath)]
@@ -63,20 +61,14 @@ pub(super) struct Args {
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let (from, to, back) = (args.from.clone(), args.to.clone(), args.back);
     // It may install a release.
-    let path = tokio::task::spawn_blocking(move || upgrade_path(&from, &to, back)).await??;
-    let screen = Screen::of_stderr();
-    for warning in &path.warnings {
-        note(screen.message(&format!("warning: {warning}")));
-    }
+    let path = tokio::task::spawn_blocking(move || upgrade_path(&from, &to, back)).await?;
+    let path = path.map_err(|error| if error.is_usage() { Failure::usage(error) } else { Failure::not_carried_out(error) })?;
+    path.warnings.iter().for_each(|warning| note_wrapped(&format!("warning: {warning}")));
     let scenario = scenario_of(&args, &path)?;
     let way: Vec<String> = path.releases.iter().map(|etcd| etcd.version.to_string()).collect();
-    note(screen.message(&format!("rehearsing etcd {} with {} members", way.join(" → "), scenario.cluster.members)));
+    note_wrapped(&format!("rehearsing etcd {} with {} members", way.join(" → "), scenario.cluster.members));
     let flags = RunFlags { out: args.out, fail_fast: args.fail_fast, ..RunFlags::default() };
-    let finished = run::run(flags.options(scenario, args.seed.unwrap_or_else(new_seed))).await?;
-    if let (None, Some(parent)) = (&flags.out, finished.directory.parent()) {
-        refresh_index(parent);
-    }
-    conclude(&finished.result, &finished.directory, &args.judged)
+    run_once(flags.options(scenario, args.seed.unwrap_or_else(new_seed)), LiveFlags::default(), &args.judged).await
 }
 
 /// The scenario of the rehearsal, checked like one from a file.
@@ -91,10 +83,4 @@ fn scenario_of(args: &Args, path: &UpgradePath) -> Result<Scenario, Failure> {
         rehearsal::begin_with(&mut scenario, snapshot);
     }
     Ok(scenario::parse("rehearsal", &scenario.to_toml())?)
-}
-
-impl From<UpgradePathError> for Failure {
-    fn from(error: UpgradePathError) -> Self {
-        if error.is_usage() { Self::Usage(error.to_string()) } else { Self::NotCarriedOut(error.to_string()) }
-    }
 }

@@ -9,16 +9,15 @@ use clap::ValueHint;
 
 use crate::report::{self, export, index, matrix, matrix_page};
 use crate::scenario;
-use crate::terminal::{Screen, note};
 
 use super::check::remedy;
 use super::memory::Memory;
-use super::{Exit, Failure, cannot_write, print};
+use super::{Exit, Failure, cannot_write, note_wrapped, print};
 
 /// The program that opens a file with the user's default application.
 const OPENER: &str = if cfg!(target_os = "macos") { "open" } else { "xdg-open" };
 
-#[derive(Debug, clap::Args)]
+#[derive(clap::Args)]
 pub(super) struct Args {
     /// Run directory, such as reports/NAME-TIME, a matrix, or a directory of run directories
     #[arg(value_name = "RUN_DIR", value_hint = ValueHint::DirPath)]
@@ -46,11 +45,7 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
     let page = match (is_several, args.path.join(matrix::MATRIX).exists()) {
         (false, _) => write_report(args)?,
         (true, false) => write_index(&args.path)?,
-        (true, true) => {
-            let page = write_matrix(&args.path)?;
-            write_index(&args.path)?;
-            page
-        }
+        (true, true) => write_matrix(&args.path).and_then(|page| write_index(&args.path).and(Ok(page)))?,
     };
     let exit = print(&format!("{}\n", page.display()))?;
     if args.open {
@@ -61,11 +56,9 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
 
 /// Whether it holds runs, or is a matrix, and is no run itself.
 fn is_directory_of_runs(path: &Path) -> bool {
-    let holds_run = |entry: std::io::Result<std::fs::DirEntry>| {
-        entry.is_ok_and(|entry| ["run.json", "matrix.json"].iter().any(|file| entry.path().join(file).exists()))
-    };
-    !path.join("run.json").exists()
-        && std::fs::read_dir(path).is_ok_and(|mut entries| path.join(matrix::MATRIX).exists() || entries.any(holds_run))
+    let Ok(entries) = std::fs::read_dir(path) else { return false };
+    let holds_run = |entry: std::fs::DirEntry| ["run.json", matrix::MATRIX].iter().any(|file| entry.path().join(file).exists());
+    !path.join("run.json").exists() && (path.join(matrix::MATRIX).exists() || entries.flatten().any(holds_run))
 }
 
 fn write_matrix(directory: &Path) -> Result<PathBuf, Failure> {
@@ -88,7 +81,7 @@ pub(super) fn refresh_matrix(directory: &Path) {
 }
 
 fn warn(failure: &Failure) {
-    note(Screen::of_stderr().message(&format!("warning: {}", failure.for_stderr())));
+    note_wrapped(&format!("warning: {}", failure.for_stderr()));
 }
 
 fn write_report(args: &Args) -> Result<PathBuf, Failure> {

@@ -14,7 +14,7 @@ use super::run::run_and_conclude;
 use super::run_flags::{LiveFlags, RunFlags};
 use super::{Exit, Failure};
 
-#[derive(Debug, clap::Args)]
+#[derive(clap::Args)]
 pub(super) struct Args {
     /// Run directory, such as reports/NAME-TIME, or a matrix, of which every run is repeated
     #[arg(value_hint = ValueHint::DirPath)]
@@ -31,19 +31,18 @@ pub(super) struct Args {
 
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let directory = &args.run_dir;
-    if !RunDir::new(directory).run_info().exists() && directory.join(MATRIX).exists() {
-        return matrix::rerun(directory, args.out.as_deref(), args.fail_fast, &args.judged).await;
+    let run = RunDir::new(directory);
+    let flags = RunFlags { out: args.out, fail_fast: args.fail_fast, ..RunFlags::default() };
+    if !run.run_info().exists() && directory.join(MATRIX).exists() {
+        return matrix::rerun(directory, &flags, &args.judged).await;
     }
-    let info =
-        RunDir::new(directory).read_info().map_err(|error| Failure::Usage(format!("cannot rerun {}: {error}", directory.display())))?;
+    let info = run.read_info().map_err(|error| Failure::Usage(format!("cannot rerun {}: {error}", directory.display())))?;
     if synthetic::is_synthetic(&info.etcd) {
-        let again =
-            synthetic::command(&info.etcd).map_or_else(String::new, |command| format!("; generate it again with: {command} --out NEW_DIR"));
-        return Err(Failure::Usage(format!("cannot rerun {}: it is a synthetic run{again}", directory.display())));
+        let again = synthetic::command(&info.etcd).map(|command| format!("; generate it again with: {command} --out NEW_DIR"));
+        return Err(Failure::Usage(format!("cannot rerun {}: it is a synthetic run{}", directory.display(), again.unwrap_or_default())));
     }
-    let scenario = RunDir::new(directory).scenario();
     // The version that ran then, not the one that would be chosen today. A cluster that existed before has the one it has.
     let etcd = Some(info.etcd.path).filter(|path| !path.is_empty()).into_iter().collect();
-    let flags = RunFlags { seed: Some(info.seed), out: args.out, etcd, fail_fast: args.fail_fast, ..RunFlags::default() };
-    run_and_conclude(&scenario.display().to_string(), &flags, LiveFlags::default(), &args.judged).await
+    let flags = RunFlags { seed: Some(info.seed), etcd, ..flags };
+    run_and_conclude(&run.scenario().display().to_string(), &flags, LiveFlags::default(), &args.judged).await
 }

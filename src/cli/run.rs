@@ -6,15 +6,15 @@ use clap::ValueHint;
 use clap::builder::{Resettable, Str};
 
 use crate::run::{self, RunOptions};
-use crate::terminal::{Screen, note};
+use crate::terminal::Screen;
 
 use super::matrix;
 use super::output::{Judged, conclude};
 use super::report::refresh_index;
 use super::run_flags::{LiveFlags, RunFlags};
-use super::{Exit, Failure, offered, print};
+use super::{Exit, Failure, note_wrapped, offered, print};
 
-#[derive(Debug, clap::Args)]
+#[derive(clap::Args)]
 pub(super) struct Args {
     /// Name of a built-in scenario (`ticketcd scenario list`) or path of a scenario file
     #[arg(value_parser = offered::scenario(), hide_possible_values = true, value_hint = ValueHint::FilePath)]
@@ -42,35 +42,34 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
 async fn look(name: &str, flags: &RunFlags) -> Result<Exit, Failure> {
     let scenario = flags.load(name, flags.strategy.first().map(String::as_str), None)?;
     let options = flags.options(scenario, flags.seed.unwrap_or_else(new_seed));
-    if let Some(preflight) = run::preflight(options).await? {
-        print(&preflight.render(Screen::of_stdout()))?;
-    }
-    Ok(Exit::PASS)
+    print(&run::preflight(options).await?.map(|preflight| preflight.render(Screen::of_stdout())).unwrap_or_default())
 }
 
 /// Runs a scenario and shows how it ended.
 pub(super) async fn run_and_conclude(name: &str, flags: &RunFlags, live: LiveFlags, judged: &Judged) -> Result<Exit, Failure> {
     let seed = flags.seed.unwrap_or_else(new_seed);
     if flags.strategy.len() > 1 || flags.etcd.len() > 1 || flags.runs.is_some_and(|runs| runs > 1) {
-        if live.is_wanted() {
-            return Err(Failure::Usage("--live shows a single run, and these flags make several".to_owned()));
+        if live.live.is_some() {
+            return Err(Failure::usage("--live shows a single run, and these flags make several"));
         }
         return matrix::run(name, flags, seed, judged).await;
     }
     let mut scenario = flags.load(name, flags.strategy.first().map(String::as_str), flags.etcd.first().map(String::as_str))?;
-    let screen = Screen::of_stderr();
-    flags.fit(&mut scenario, 1)?.iter().for_each(|line| note(screen.message(line)));
-    for sentence in scenario.advice() {
-        note(screen.message(&format!("note: {sentence}")));
-    }
-    let options = flags.options(scenario, seed);
+    flags.fit(&mut scenario, 1)?.iter().for_each(|line| note_wrapped(line));
+    scenario.advice().iter().for_each(|sentence| note_wrapped(&format!("note: {sentence}")));
+    run_once(flags.options(scenario, seed), live, judged).await
+}
+
+/// Makes a single run, and shows how it ended.
+pub(super) async fn run_once(options: RunOptions, live: LiveFlags, judged: &Judged) -> Result<Exit, Failure> {
+    let is_indexed = options.directory.is_none();
     let run = async |page| {
         let finished = run::run(RunOptions { page, ..options }).await?;
         let directory = finished.directory.clone();
         Ok((finished, directory))
     };
     let finished = live.show(run).await?;
-    if let (None, Some(parent)) = (&flags.out, finished.directory.parent()) {
+    if is_indexed && let Some(parent) = finished.directory.parent() {
         refresh_index(parent);
     }
     conclude(&finished.result, &finished.directory, judged)

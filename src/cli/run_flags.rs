@@ -7,13 +7,12 @@ use clap::ValueHint;
 use clap::builder::PossibleValuesParser;
 use ticketcd_judge::history::{io_reason, nanos};
 
-use super::connection::Insecure;
+use super::connection::TlsFlags;
 use super::{Failure, offered};
 use crate::etcd::{Endpoint, variables};
 use crate::live::{Address, Page, open};
-use crate::report::numbers::{counted, duration};
+use crate::report::numbers::duration;
 use crate::run::{self, RunOptions};
-use crate::scenario::budget::Shortened;
 use crate::scenario::units::Span;
 use crate::scenario::{self, Scenario};
 use crate::terminal::note;
@@ -23,7 +22,7 @@ use crate::testbed::{Backend, Cluster, Maintenance};
 const STARTED: [&str; 2] = ["local", "docker"];
 
 /// Flags of every command that starts a cluster.
-#[derive(Clone, Debug, Default, clap::Args)]
+#[derive(Default, clap::Args)]
 pub(super) struct BackendFlags {
     /// What the members are: processes on this machine, or containers [default: local]
     #[arg(long, value_parser = PossibleValuesParser::new(STARTED))]
@@ -49,7 +48,7 @@ impl BackendFlags {
 }
 
 /// Flags of commands that run a scenario of their own on one cluster.
-#[derive(Clone, Debug, Default, clap::Args)]
+#[derive(Default, clap::Args)]
 pub(super) struct ClusterFlags {
     /// etcd to run: a version or the path of a binary
     #[arg(long, value_name = "VERSION|PATH", value_hint = ValueHint::FilePath)]
@@ -74,8 +73,8 @@ impl ClusterFlags {
 }
 
 /// Flags of a run on a cluster that exists already.
-#[derive(Clone, Debug, Default, clap::Args)]
-#[command(next_help_heading = "Existing cluster")]
+#[derive(Default, clap::Args)]
+#[command(next_help_heading = "Existing cluster", mut_arg("server_name", |name| name.requires("endpoints")))]
 pub(super) struct ExternalFlags {
     /// Run on this cluster instead of starting one: client URL of each member, separated by commas
     #[arg(long, value_delimiter = ',', value_name = "URL")]
@@ -83,20 +82,8 @@ pub(super) struct ExternalFlags {
     /// Prefix of every key of the run; nothing outside it is read or written [default: ticketcd/RUN/]
     #[arg(long, requires = "endpoints")]
     prefix: Option<String>,
-    /// CA certificate that signed the members' certificates (PEM)
-    #[arg(long, env = "ETCDCTL_CACERT", value_name = "FILE", value_hint = ValueHint::FilePath)]
-    cacert: Option<PathBuf>,
-    /// Client certificate (PEM); needs `--key`
-    #[arg(long, env = "ETCDCTL_CERT", value_name = "FILE", value_hint = ValueHint::FilePath)]
-    cert: Option<PathBuf>,
-    /// Key of the client certificate (PEM)
-    #[arg(long, env = "ETCDCTL_KEY", value_name = "FILE", value_hint = ValueHint::FilePath)]
-    key: Option<PathBuf>,
-    /// Name that the members' certificates are checked against [default: the host of the endpoint]
-    #[arg(long, value_name = "NAME", requires = "endpoints")]
-    server_name: Option<String>,
     #[command(flatten)]
-    insecure: Insecure,
+    tls: TlsFlags,
     /// etcd user; the password is read from ETCDCTL_PASSWORD or `--password-file`
     #[arg(long, id = "run_user", env = variables::USER, hide_env_values = true, value_name = "USER")]
     user: Option<String>,
@@ -121,8 +108,8 @@ impl ExternalFlags {
         if self.endpoints.is_empty() {
             return Ok(Vec::new());
         }
-        let with_tls = self.cacert.is_some() || self.cert.is_some() || self.insecure.transport == Some(false);
-        let endpoints = Endpoint::list(&self.endpoints, with_tls).map_err(|error| Failure::Usage(error.to_string()))?;
+        let with_tls = self.tls.cacert.is_some() || self.tls.cert.is_some() || self.tls.transport == Some(false);
+        let endpoints = Endpoint::list(&self.endpoints, with_tls).map_err(Failure::usage)?;
         let endpoints: Vec<String> = endpoints.iter().map(ToString::to_string).collect();
         let mut overrides = vec![
             "cluster.backend=\"external\"".to_owned(),
@@ -137,14 +124,14 @@ impl ExternalFlags {
         };
         let switch = |is_on: bool| is_on.then(|| "true".to_owned());
         let settings = [
-            ("cacert", file(&self.cacert)),
-            ("cert", file(&self.cert)),
-            ("key", file(&self.key)),
+            ("cacert", file(&self.tls.cacert)),
+            ("cert", file(&self.tls.cert)),
+            ("key", file(&self.tls.key)),
             ("password_file", file(&self.password_file)),
             ("prefix", self.prefix.as_deref().map(quoted)),
-            ("server_name", self.server_name.as_deref().map(quoted)),
+            ("server_name", self.tls.server_name.as_deref().map(quoted)),
             ("user", self.user_name()?.map(quoted)),
-            ("insecure_skip_tls_verify", switch(self.insecure.skip_tls_verify == Some(true))),
+            ("insecure_skip_tls_verify", switch(self.tls.skip_tls_verify == Some(true))),
             ("allow", (!self.allow.is_empty()).then(|| format!("{:?}", self.allow))),
             ("keep_data", switch(self.keep_data)),
         ];
@@ -158,17 +145,16 @@ impl ExternalFlags {
         match user.split_once(':') {
             None => Ok(Some(user)),
             Some((name, _)) if variables::read(variables::USER).is_some_and(|variable| variable == user) => Ok(Some(name)),
-            Some(_) => {
-                let text = "a password among the arguments can be read by every user of this machine: pass the user's name alone, and set \
-                            ETCDCTL_PASSWORD or pass --password-file";
-                Err(Failure::Usage(text.to_owned()))
-            }
+            Some(_) => Err(Failure::usage(
+                "a password among the arguments can be read by every user of this machine: pass the user's name alone, and set \
+                 ETCDCTL_PASSWORD or pass --password-file",
+            )),
         }
     }
 }
 
 /// Flags of every command that runs a scenario.
-#[derive(Clone, Debug, Default, clap::Args)]
+#[derive(Default, clap::Args)]
 pub(super) struct RunFlags {
     /// Seed of the plan [default: random]
     #[arg(long)]
@@ -207,34 +193,24 @@ pub(super) struct RunFlags {
 }
 
 impl RunFlags {
-    /// The changes these flags make to a scenario, with one of the strategies and one of the builds of etcd. Flags are
-    /// shorthands for keys, so that they are checked like keys and end up in the resolved scenario.
-    ///
-    /// # Errors
-    /// When a flag cannot be turned into a key.
-    fn overrides(&self, strategy: Option<&str>, etcd: Option<&str>) -> Result<Vec<String>, Failure> {
-        let mut overrides = self.external.overrides()?;
-        overrides.extend(self.set.iter().cloned());
-        overrides.extend(self.backend.overrides());
-        overrides.extend(strategy.map(|strategy| format!("load.strategy={strategy:?}")));
-        overrides.extend(etcd.map(|etcd| format!("cluster.etcd={etcd:?}")));
-        Ok(overrides)
-    }
-
     /// Loads a scenario with these flags, one of the strategies and one of the builds of etcd.
     ///
     /// # Errors
     /// When the scenario cannot be used with them.
     pub(super) fn load(&self, name: &str, strategy: Option<&str>, etcd: Option<&str>) -> Result<Scenario, Failure> {
+        // Flags are shorthands for keys, so that they are checked like keys and end up in the resolved scenario.
+        let mut overrides = [self.external.overrides()?, self.set.clone(), self.backend.overrides()].concat();
+        overrides.extend(strategy.map(|strategy| format!("load.strategy={strategy:?}")));
+        overrides.extend(etcd.map(|etcd| format!("cluster.etcd={etcd:?}")));
         let mut left_out = Vec::new();
-        let mut scenario = scenario::load_adjusted(name, &self.overrides(strategy, etcd)?, |scenario| {
+        let mut scenario = scenario::load_adjusted(name, &overrides, |scenario| {
             if self.skip_unavailable_faults {
                 left_out = scenario.leave_out_without_target();
             }
         })?;
         run::note_left_out(&left_out);
         for condition in &self.abort_if {
-            scenario.abort_if(condition).map_err(|error| Failure::Usage(error.to_string()))?;
+            scenario.abort_if(condition).map_err(Failure::usage)?;
         }
         Ok(scenario)
     }
@@ -250,32 +226,17 @@ impl RunFlags {
     pub(super) fn fit(&self, scenario: &mut Scenario, runs: usize) -> Result<Vec<String>, Failure> {
         let Some(budget) = self.budget else { return Ok(Vec::new()) };
         let budget = Span(budget.0 / u32::try_from(runs).unwrap_or(u32::MAX).max(1));
-        let fit = scenario.fit(budget).map_err(|error| Failure::Usage(format!("{error}; pass a longer --budget")))?;
+        let lost = scenario.fit(budget).map_err(|error| Failure::Usage(format!("{error}; pass a longer --budget")))?;
         let each = if runs > 1 { " for each run" } else { "" };
-        let mut lines = vec![format!("budget: {}{each}; predicted: {}", duration(nanos(budget.0)), duration(nanos(fit.predicted.0)))];
-        if let Some(shortened) = &fit.shortened {
-            let text = described(shortened);
-            lines.push(format!("budget: {text}"));
+        let budget = duration(nanos(budget.0));
+        let mut lines = vec![format!("budget: {budget}{each}; predicted: {}", duration(nanos(scenario.predicted())))];
+        if let Some(lost) = lost {
+            lines.push(format!("budget: {lost}"));
             // The record says so, too.
-            scenario.description =
-                format!("{} Fitted into {}: {text}.", scenario.description, duration(nanos(budget.0))).trim_start().to_owned();
+            scenario.description = format!("{} Fitted into {budget}: {lost}.", scenario.description).trim_start().to_owned();
         }
         Ok(lines)
     }
-}
-
-/// Describes what was shortened and left out.
-fn described(shortened: &Shortened) -> String {
-    let mut parts =
-        vec![format!("the load is shortened from {} to {}", duration(nanos(shortened.from.0)), duration(nanos(shortened.to.0)))];
-    if !shortened.left_out.is_empty() {
-        let faults = shortened.left_out.iter().map(|(name, at)| format!("{} at {}", name.replace('_', " "), duration(nanos(at.0))));
-        parts.push(format!("left out: {}", faults.collect::<Vec<_>>().join(", ")));
-    }
-    if shortened.objectives_left_out > 0 {
-        parts.push(format!("{} about them", counted(shortened.objectives_left_out as u64, "objective")));
-    }
-    parts.join("; ")
 }
 
 /// Has the token without which a page that is not for this machine alone shows nothing.
@@ -284,20 +245,15 @@ const TOKEN: &str = "TICKETCD_LIVE_TOKEN";
 /// Shortest token: one that nobody guesses during a run.
 const TOKEN_LENGTH_MIN: usize = 8;
 
-#[derive(Clone, Copy, Debug, Default, clap::Args)]
+#[derive(Clone, Copy, Default, clap::Args)]
 pub(super) struct LiveFlags {
     /// Show the run in a browser while it happens, with buttons that break and heal members. Other machines may look when
     /// TICKETCD_LIVE_TOKEN is set
     #[arg(long, value_name = "ADDR", num_args = 0..=1, require_equals = true, default_missing_value = "127.0.0.1:8099")]
-    live: Option<SocketAddr>,
+    pub live: Option<SocketAddr>,
 }
 
 impl LiveFlags {
-    /// Whether a page is wanted.
-    pub(super) fn is_wanted(self) -> bool {
-        self.live.is_some()
-    }
-
     /// Runs `work`, with a page if one is wanted. Browsers that show the page then get the report in the run directory that `work` returns.
     ///
     /// # Errors

@@ -4,10 +4,10 @@ use clap::{Subcommand, ValueHint};
 
 use super::{Exit, Failure, offered, print};
 use crate::scenario::metric::Metric;
-use crate::scenario::{self, Embedded, ScenarioError};
+use crate::scenario::{self, Embedded};
 use crate::terminal::{Screen, Table};
 
-#[derive(Debug, Subcommand)]
+#[derive(Subcommand)]
 pub(super) enum Command {
     /// List the built-in scenarios
     List,
@@ -29,7 +29,7 @@ pub(super) enum Command {
 
 pub(super) fn execute(command: Command) -> Result<Exit, Failure> {
     match command {
-        Command::List => print(&list(scenario::library().iter())?),
+        Command::List => print(&list(scenario::library())?),
         Command::Metrics => print(&metrics()),
         Command::Show { scenario, overrides, resolved } => {
             // The file is validated first: errors are reported instead of printing it.
@@ -44,7 +44,7 @@ pub(super) fn execute(command: Command) -> Result<Exit, Failure> {
 }
 
 /// Scenarios with their descriptions. A lesson is called by its name alone.
-pub(super) fn list(scenarios: impl Iterator<Item = &'static Embedded>) -> Result<String, Failure> {
+pub(super) fn list(scenarios: &[Embedded]) -> Result<String, Failure> {
     let mut table = Table::new(&["", ""]);
     for embedded in scenarios {
         let loaded = scenario::parse(embedded.name, embedded.text)?;
@@ -67,10 +67,4 @@ fn metrics() -> String {
          below = \"250ms\"\n",
     );
     text
-}
-
-impl From<ScenarioError> for Failure {
-    fn from(error: ScenarioError) -> Self {
-        Self::Scenario(Box::new(error))
-    }
 }

@@ -10,15 +10,14 @@ use axum::http::{StatusCode, header};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::get;
 use clap::ValueHint;
-use ticketcd_judge::history::io_reason;
 use ticketcd_judge::history::run_file;
 
 use crate::report::index::index;
 use crate::terminal::note;
 
-use super::{Exit, Failure};
+use super::{Exit, Failure, cannot};
 
-#[derive(Debug, clap::Args)]
+#[derive(clap::Args)]
 pub(super) struct Args {
     /// Directory of run directories
     #[arg(default_value = "reports", value_name = "DIR", value_hint = ValueHint::DirPath)]
@@ -47,7 +46,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
         return Err(Failure::Usage(format!("{} is no address of this machine alone: pass one such as 127.0.0.1:8098", args.listen)));
     }
     index(&args.directory).map_err(|error| Failure::Usage(format!("cannot list the runs: {error}")))?;
-    let unavailable = |error: std::io::Error| Failure::NotCarriedOut(format!("cannot listen on {}: {}", args.listen, io_reason(&error)));
+    let unavailable = &cannot(Failure::NotCarriedOut, format!("listen on {}", args.listen));
     let listener = tokio::net::TcpListener::bind(args.listen).await.map_err(unavailable)?;
     let address = listener.local_addr().map_err(unavailable)?;
     let routes = Router::new().route("/", get(runs)).route("/{*path}", get(file)).with_state(Arc::new(args.directory));
@@ -56,7 +55,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
         // Without a handler for Ctrl-C the process ends at once, which is as well.
         let _ = tokio::signal::ctrl_c().await;
     });
-    served.await.map_err(|error| Failure::NotCarriedOut(format!("cannot serve: {}", io_reason(&error))))?;
+    served.await.map_err(cannot(Failure::NotCarriedOut, "serve"))?;
     Ok(Exit::PASS)
 }
 

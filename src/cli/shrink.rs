@@ -13,6 +13,7 @@ use crate::hunt::record::{Found, findings};
 use crate::hunt::shrink::{RUNS, Shrinking, Tried};
 use crate::printable;
 use crate::report::index;
+use crate::report::numbers::counted;
 use crate::scenario::types::Scenario;
 use crate::scenario::units::Span;
 use crate::terminal::note;
@@ -25,7 +26,7 @@ pub(super) const FOR_DEFAULT: Span = Span::seconds(10 * 60);
 
 /// Repeats a run to learn how often it shows its violation, then leaves out whatever the violation does not need: faults, time, members,
 /// buyers, settings. The shortest scenario is written to RUN_DIR/shrunk-KIND.toml.
-#[derive(Debug, clap::Args)]
+#[derive(clap::Args)]
 pub(super) struct Args {
     /// Run directory with a violation
     #[arg(value_hint = ValueHint::DirPath)]
@@ -42,9 +43,8 @@ pub(super) struct Args {
 }
 
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
-    let (interrupted, watching) = interruptible("healing faults and writing the shortest scenario so far")?;
+    let interrupted = interruptible("healing faults and writing the shortest scenario so far")?;
     let shortest = shorten(&args.run_dir, args.anomaly.as_deref(), args.time, args.jobs.unwrap_or_else(default_jobs), &interrupted).await;
-    watching.abort();
     Ok(match shortest? {
         _ if interrupted.is_cancelled() => Exit::INTERRUPTED,
         Some(_) => Exit::PASS,
@@ -67,11 +67,9 @@ pub(super) async fn shorten(
     let result = index::read_result(directory).ok_or_else(|| refused("it has no result.json; `ticketcd report` writes it".to_owned()))?;
     let scenario = crate::scenario::load(&RunDir::new(directory).scenario().display().to_string(), &[])?;
     let fitting = findings(&result, &scenario).into_iter().filter(|found| !found.is_waived && kind.is_none_or(|kind| kind == found.kind));
-    let wanted = fitting.max_by_key(|found| found.count).ok_or_else(|| {
-        refused(match kind {
-            Some(kind) => format!("the run has no violation of the kind {kind}"),
-            None => "the run violated no promise".to_owned(),
-        })
+    let wanted = fitting.max_by_key(|found| found.count).ok_or_else(|| match kind {
+        Some(kind) => refused(format!("the run has no violation of the kind {kind}")),
+        None => refused("the run violated no promise".to_owned()),
     })?;
     let (what, path) = (name_of(&wanted), directory.join(format!("shrunk-{}.toml", wanted.kind)));
     let runs = tempfile::TempDir::with_prefix_in("shrinking-", directory).map_err(cannot_write(directory))?;
@@ -109,12 +107,11 @@ fn how_often(Tried { scenario, runs, shown }: &Tried) -> String {
 
 /// What is left of a scenario, in a few words.
 fn size(scenario: &Scenario) -> String {
-    let count = |count: u64, what| crate::report::numbers::counted(count, what);
     let faults = match scenario.faults.len() as u64 {
         _ if scenario.random_faults.is_some() => "random faults".to_owned(),
         0 => "no fault".to_owned(),
-        faults => count(faults, "fault"),
+        faults => counted(faults, "fault"),
     };
-    let (members, buyers) = (count(scenario.cluster.members.into(), "member"), count(scenario.load.buyers.into(), "buyer"));
+    let (members, buyers) = (counted(scenario.cluster.members.into(), "member"), counted(scenario.load.buyers.into(), "buyer"));
     format!("{members}, {buyers}, {} of load and {faults}", scenario.load.duration)
 }

@@ -4,13 +4,11 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use ticketcd_judge::history::io_reason;
-
-use super::{Exit, Failure};
+use super::{Exit, Failure, cannot};
 use crate::testbed::local::{scratch, supervisor};
 use crate::testbed::{TestbedError, docker};
 
-#[derive(Debug, clap::Args)]
+#[derive(clap::Args)]
 pub(super) struct Args {
     /// Become the command, supervised by this process.
     #[arg(long)]
@@ -30,28 +28,24 @@ pub(super) struct Args {
 }
 
 pub(super) fn execute(args: Args) -> Result<Exit, Failure> {
+    let program = args.command.first().map(|program| program.display().to_string()).unwrap_or_default();
+    let failed = cannot(Failure::NotCarriedOut, format!("run {program}"));
+    let as_member = ["supervisor".into(), "--parent".into()];
     if let Some(directory) = &args.scratch {
-        scratch::keep(directory)
-            .map_err(|error| Failure::NotCarriedOut(format!("cannot remove {}: {}", directory.display(), io_reason(&error))))?;
-        return Ok(Exit::PASS);
-    }
-    if let Some(run) = &args.containers {
-        docker::await_end_of_run().map_err(|error| Failure::Internal(format!("cannot block signals: {}", io_reason(&error))))?;
+        scratch::keep(directory).map_err(cannot(Failure::NotCarriedOut, format!("remove {}", directory.display())))?;
+    } else if let Some(run) = &args.containers {
+        docker::await_end_of_run().map_err(cannot(Failure::Internal, "block signals"))?;
         return super::block_on(async {
             docker::remove_run(run).await.map_err(TestbedError::from)?;
             Ok(Exit::PASS)
         });
-    }
-    let program = args.command.first().map(|program| program.display().to_string()).unwrap_or_default();
-    let failed = |error: std::io::Error| Failure::NotCarriedOut(format!("cannot run {program}: {}", io_reason(&error)));
-    match args.parent {
-        None if args.pass_on => {
-            let code = supervisor::supervise_and_pass_on(&["supervisor".into(), "--parent".into()], &args.command).map_err(failed)?;
-            // Its end is that of the command, not one of our own verdicts.
-            std::process::exit(code.into());
-        }
-        Some(parent) => match supervisor::become_member(parent, &args.command).map_err(failed)? {},
-        None => supervisor::supervise(&["supervisor".into(), "--parent".into()], &args.command).map_err(failed)?,
+    } else if let Some(parent) = args.parent {
+        match supervisor::become_member(parent, &args.command).map_err(failed)? {}
+    } else if args.pass_on {
+        // Its end is that of the command, not one of our own verdicts.
+        std::process::exit(supervisor::supervise_and_pass_on(&as_member, &args.command).map_err(failed)?.into());
+    } else {
+        supervisor::supervise(&as_member, &args.command).map_err(failed)?;
     }
     Ok(Exit::PASS)
 }

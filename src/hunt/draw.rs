@@ -7,18 +7,17 @@
 //! Some strategies and settings break promises of the shop on any etcd: `naive` oversells. They are drawn too, because what
 //! they write exercises etcd like anything else, and the checks that they fail by design are waived in the drawn scenario.
 
-use std::ops::{Deref, DerefMut};
-
 use ticketcd_judge::known_defects::KnownDefect;
 
 use super::features::can_meet;
-use super::focus::Focus;
+use super::focus::{break_often, concentrate};
 use crate::fault::Draws as FaultDraws;
-use crate::release::Version;
+use crate::release::{EtcdBinary, Version};
+use crate::run::RunError;
 use crate::scenario::streams::stream;
 use crate::scenario::types::{
     Arrivals, Boards, Cancellations, Closed, Cluster, Constant, Dataset, Housekeeping, Inject, Known, KubernetesSettings, KvSettings, Load,
-    Mix, Pinning, Popularity, Queries, Ramp, RandomFaults, ReadMode, Retry, Scenario, ScheduledFault, Spike, Stock, Strategy, Workload,
+    Mix, Pinning, Popularity, Queries, Ramp, ReadMode, Retry, Scenario, ScheduledFault, Spike, Stock, Strategy, Workload,
 };
 use crate::scenario::units::{Rate, Span};
 use crate::scenario::{self, ScenarioError};
@@ -56,7 +55,6 @@ const RUN_SEED_MAX: u64 = 1_000_000;
 /// What a run of a hunt runs.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Drawn {
-    /// The scenario. No version of etcd is named in it.
     pub scenario: Scenario,
     /// The seed of its dataset, its load and its random faults.
     pub seed: u64,
@@ -68,17 +66,32 @@ pub struct Drawn {
 /// When what was drawn is not a valid scenario, which is an internal error.
 pub fn draw(hunt_seed: u64, index: u32) -> Result<Drawn, ScenarioError> {
     let mut random = stream(hunt_seed, "hunt", index);
-    let mut random = ScenarioDraws(Draws::new(&mut random));
-    let seed = random.number(0..RUN_SEED_MAX);
-    let mut scenario = random.scenario(hunt_seed, index);
+    let mut draws = Draws::new(&mut random);
+    let seed = draws.number(0..RUN_SEED_MAX);
+    let mut scenario = Scenario::new(&format!("hunt-{hunt_seed}-{index}"));
+    scenario.description = format!("Drawn: ticketcd hunt --seed {hunt_seed}, run {index}.");
+    scenario.cluster = cluster(&mut draws);
+    (scenario.dataset, scenario.load) = dataset_and_load(&mut draws);
+    add_faults(&mut draws, &mut scenario);
     scenario.cluster.flags.extend(catch_up(hunt_seed, index));
-    let mut random = stream(hunt_seed, "hunt focus", index);
-    let mut random = Draws::new(&mut random);
-    Focus::draw(&mut random).concentrate(&mut scenario, &mut random);
-    scenario.known = waivers(&scenario.load);
+    concentrate(&mut scenario, &mut Draws::new(&mut stream(hunt_seed, "hunt focus", index)));
+    scenario.known = scenario.load.strategy.fails_by_design().iter().map(|check| waiver(BY_DESIGN, check)).collect();
     // Parsed and validated like a file, because the file that is kept of it must be accepted too.
     let scenario = scenario::parse("the drawn scenario", &scenario.to_toml())?;
     Ok(Drawn { scenario, seed })
+}
+
+/// Draws a run for this etcd, on which these defects fail nothing.
+///
+/// # Errors
+/// As for [`draw`].
+pub fn draw_for(seed: u64, run: u32, etcd: &EtcdBinary, waived: &[KnownDefect]) -> Result<Drawn, RunError> {
+    let invalid = |error| RunError::Internal(format!("run {run} of seed {seed} has an invalid scenario: {error}"));
+    let mut drawn = draw(seed, run).map_err(invalid)?;
+    fit(&mut drawn.scenario, &etcd.version);
+    waive(&mut drawn.scenario, waived);
+    drawn.scenario.cluster.etcd = Some(etcd.path.display().to_string().into());
+    Ok(drawn)
 }
 
 /// The default of 5,000 entries is more than a run of a hunt writes while a member is away. A stream of its own, so that the other draws are
@@ -91,326 +104,260 @@ fn catch_up(hunt_seed: u64, index: u32) -> Option<String> {
 }
 
 /// Adapts a drawn scenario to where it runs: a machine without FUSE has no faults of disks, and releases before 3.6 keep their own catch-up.
-pub fn fit(scenario: &mut Scenario, release: &Version) {
+fn fit(scenario: &mut Scenario, release: &Version) {
     scenario.leave_out_unavailable(&local::capabilities(&scenario.cluster));
     if *release < Version::new(3, 6, 0) {
         scenario.cluster.flags.retain(|flag| !flag.starts_with(CATCH_UP));
     }
 }
 
-/// Every strategy that is drawn: all that need no settings.
-fn strategies() -> Vec<&'static str> {
-    Strategy::names_with_defaults()
-}
-
-/// What a drawn load does, in a word: a strategy, or another workload than the shop.
+/// What a drawn load does, in a word: a strategy that needs no settings, or another workload than the shop.
 pub fn subjects() -> Vec<&'static str> {
-    strategies().into_iter().chain(["kv", "kubernetes"]).collect()
+    Strategy::names_with_defaults().into_iter().chain(["kv", "kubernetes"]).collect()
 }
 
-/// Draws the parts of a scenario.
-struct ScenarioDraws<'a>(Draws<'a>);
-
-impl<'a> Deref for ScenarioDraws<'a> {
-    type Target = Draws<'a>;
-
-    fn deref(&self) -> &Draws<'a> {
-        &self.0
+fn dataset_and_load(draws: &mut Draws<'_>) -> (Dataset, Load) {
+    let strategy = draws.one_of(&Strategy::names_with_defaults(), "optimistic");
+    let buyers = buyers(draws);
+    let mut dataset = dataset(draws, buyers);
+    let load = load(draws, strategy, buyers, &mut dataset);
+    let workload = workload(draws);
+    if workload == Workload::Shop {
+        return (dataset, load);
     }
+    let Load { duration, warm_up, arrivals, members, timeout, housekeeping, channels, .. } = load;
+    let load = Load { buyers, workload, duration, warm_up, arrivals, members, timeout, housekeeping, channels, ..Load::default() };
+    (Dataset::default(), load)
 }
 
-impl<'a> DerefMut for ScenarioDraws<'a> {
-    fn deref_mut(&mut self) -> &mut Draws<'a> {
-        &mut self.0
-    }
-}
-
-impl ScenarioDraws<'_> {
-    fn scenario(&mut self, hunt_seed: u64, index: u32) -> Scenario {
-        let cluster = self.cluster();
-        let members = cluster.members;
-        let strategy = self.one_of(&strategies(), "optimistic");
-        let buyers = self.buyers();
-        let mut dataset = self.dataset(buyers);
-        let mut load = self.load(strategy, buyers, &mut dataset);
-        load.workload = self.workload();
-        if load.workload != Workload::Shop {
-            let Load { buyers, workload, duration, warm_up, arrivals, members, timeout, housekeeping, channels, .. } = load;
-            load = Load { buyers, workload, duration, warm_up, arrivals, members, timeout, housekeeping, channels, ..Load::default() };
-            dataset = Dataset::default();
-        }
-        let (faults, random_faults) = self.faults(members, load.duration);
-        Scenario {
-            description: format!("Drawn: ticketcd hunt --seed {hunt_seed}, run {index}."),
-            cluster,
-            dataset,
-            load,
-            faults,
-            random_faults,
-            ..Scenario::new(&format!("hunt-{hunt_seed}-{index}"))
+fn cluster(draws: &mut Draws<'_>) -> Cluster {
+    let members = match draws.number(0..100_u32) {
+        0..20 => 1,
+        20..75 => 3,
+        _ => 5,
+    };
+    let election = draws.one_of(&[300_u64, 500, 500, 500, 1000, 1000, 1000, 2000], 1000);
+    let heartbeats = draws.one_of(&[5_u64, 10, 20], 10);
+    let mut flags = Vec::new();
+    // Commits of the backend come after each operation, or hardly ever.
+    let drawn: [(u32, &str, &[&str]); 3] = [
+        (60, "--snapshot-count", &["20", "100", "1000", "10000"]),
+        (20, "--backend-batch-limit", &["1", "100", "100000"]),
+        (20, "--backend-batch-interval", &["10ms", "1s"]),
+    ];
+    for (chance, flag, values) in drawn {
+        if draws.percent(chance) {
+            flags.push(format!("{flag}={}", draws.one_of(values, "")));
         }
     }
-
-    fn cluster(&mut self) -> Cluster {
-        let members = match self.number(0..100_u32) {
-            0..20 => 1,
-            20..75 => 3,
-            _ => 5,
-        };
-        let election = self.one_of(&[300_u64, 500, 500, 500, 1000, 1000, 1000, 2000], 1000);
-        let heartbeats = self.one_of(&[5_u64, 10, 20], 10);
-        let mut flags = Vec::new();
-        // Commits of the backend come after each operation, or hardly ever.
-        let drawn: [(u32, &str, &[&str]); 3] = [
-            (60, "--snapshot-count", &["20", "100", "1000", "10000"]),
-            (20, "--backend-batch-limit", &["1", "100", "100000"]),
-            (20, "--backend-batch-interval", &["10ms", "1s"]),
-        ];
-        for (chance, flag, values) in drawn {
-            if self.percent(chance) {
-                flags.push(format!("{flag}={}", self.one_of(values, "")));
-            }
-        }
-        if self.percent(15) {
-            let pre_vote = self.percent(50);
-            flags.push(format!("--pre-vote={pre_vote}"));
-        }
-        Cluster {
-            members,
-            election_timeout: Span::milliseconds(election),
-            heartbeat_interval: Span::milliseconds(election / heartbeats),
-            flags,
-            ..Cluster::default()
-        }
+    if draws.percent(15) {
+        flags.push(format!("--pre-vote={}", draws.percent(50)));
     }
-
-    fn buyers(&mut self) -> u32 {
-        match self.number(0..100_u32) {
-            0..8 => 1,
-            8..15 => 2,
-            _ => self.magnitude(3, 200),
-        }
-    }
-
-    fn dataset(&mut self, buyers: u32) -> Dataset {
-        let events = self.one_of(&[1, 1, 3, 20, 100], 3);
-        let stock = if self.percent(45) {
-            // It sells out.
-            let max = self.magnitude(1, SCARCE);
-            Stock { min: self.number(1..=max), max }
-        } else {
-            let max = self.magnitude(1_000, 1_000_000);
-            Stock { min: max / 2, max }
-        };
-        let popularity = if self.percent(40) { Popularity::Uniform } else { Popularity::Zipf(self.one_of(&[0.5, 1.0, 1.5, 2.0], 1.0)) };
-        // With many users, comparisons of all their keys take long.
-        let users = self.one_of(&[50, 50, 2_000], 50);
-        Dataset {
-            // Fewer users than buyers now and then: two buyers of one user meet in its purchases.
-            users: if self.percent(15) { self.number(1..=buyers) } else { buyers.max(users) },
-            events,
-            ticket_types: self.number(1..=4),
-            stock,
-            popularity,
-        }
-    }
-
-    fn load(&mut self, name: &str, buyers: u32, dataset: &mut Dataset) -> Load {
-        let duration = Span::milliseconds(self.number(10..=20_u64) * 500);
-        let mix = self.mix(name);
-        let is_scarce = dataset.stock.max <= SCARCE;
-        let boards = if mix.board > 0 { self.boards(dataset) } else { Boards::default() };
-        let retry = match name {
-            "optimistic" => self.one_of(&[Retry::Never, Retry::Never, Retry::SameGuard, Retry::SameGuard, Retry::Blind], Retry::Never),
-            _ => Retry::Never,
-        };
-        let is_stale = self.percent(25) && name != "fenced-lock";
-        let read = if is_stale { ReadMode::Serializable } else { ReadMode::Linearizable };
-        let types_max = self.number(1..=u32::from(dataset.ticket_types).min(3));
-        // What is scarce is to be sold in the load that counts.
-        let warm_up = if is_scarce { Span::seconds(0) } else { self.milliseconds(&[0, 200, 500, 1000]) };
-        let arrivals = self.arrivals(name, buyers, duration);
-        let quantity_max = self.number(1..=5);
-        let members = if self.percent(60) { Pinning::Pinned } else { Pinning::Balanced };
-        let timeout = self.milliseconds(&[500, 1000, 2000, 2000, 5000]);
-        let cancellations =
-            Cancellations { attempts: self.one_of(&[1, 3, 12, 12, 30], 12), back_off: self.milliseconds(&[0, 1, 2, 2, 10]) };
-        let strategy = self.strategy(name, buyers, &cancellations, retry, read);
-        let has_queries = mix.search > 0 || mix.orders > 0 || mix.revenue > 0;
-        Load {
-            buyers,
-            duration,
-            warm_up,
-            arrivals,
-            quantity_max,
-            types_max,
-            members,
-            timeout,
-            queries: if has_queries { Queries { read } } else { Queries::default() },
-            cancellations: if mix.cancel > 0 { cancellations } else { Cancellations::default() },
-            boards,
-            housekeeping: self.housekeeping(name),
-            channels: self.one_of(&[1, 1, 2, 4], 1),
-            mix,
-            strategy,
-            ..Load::default()
-        }
-    }
-
-    fn workload(&mut self) -> Workload {
-        let mut weight = |chance: u32| if self.percent(chance) { self.magnitude(1, 100) } else { 0 };
-        let weights = [90, 50, 50, 30, 50, 30, 50].map(&mut weight);
-        match self.number(0..100_u32) {
-            0..15 => {
-                let [create, delete, update, event, get, list, watch] = weights;
-                Workload::Kubernetes(KubernetesSettings {
-                    objects: self.magnitude(1, 5_000),
-                    object_size: self.one_of(&[64, 1_024, 4_096], 1_024),
-                    create: create.max(1),
-                    delete,
-                    update,
-                    event,
-                    get,
-                    list,
-                    watch,
-                    page_size: self.one_of(&[10, 500], 500),
-                    watches_max: self.magnitude(1, 1_000),
-                })
-            }
-            15..30 => {
-                let [put, range, txn, ..] = weights;
-                let key_space_size = self.magnitude(32, 20_000);
-                Workload::Kv(KvSettings {
-                    put: put.max(1),
-                    range,
-                    txn,
-                    val_size: self.one_of(&[8, 1_024, 16_384], 8),
-                    key_space_size,
-                    txn_ops: self.one_of(&[1, 4, 32], 1),
-                    limit: self.one_of(&[1, 10, 1_000], 1),
-                    ..KvSettings::default()
-                })
-            }
-            _ => Workload::Shop,
-        }
-    }
-
-    /// The strategy with this name. It tries as often as a cancellation, and pauses as long.
-    fn strategy(&mut self, name: &str, buyers: u32, tries: &Cancellations, retry: Retry, read: ReadMode) -> Strategy {
-        let Cancellations { attempts, back_off } = *tries;
-        let mut draws = StrategyDraws { draws: Draws::new(self.random()), buyers, attempts, back_off, retry, read };
-        // Only those with defaults are named here.
-        Strategy::draw(name, &mut draws).unwrap_or_else(|| Load::default().strategy)
-    }
-
-    /// Each weight from none to dominant.
-    fn mix(&mut self, strategy: &str) -> Mix {
-        let mut weight = |chance: u32| if self.percent(chance) { self.magnitude(1, 100) } else { 0 };
-        let mut mix = Mix {
-            purchase: weight(90),
-            search: weight(35),
-            orders: weight(35),
-            revenue: weight(25),
-            range_guard: weight(40),
-            cancel: weight(35),
-            board: weight(50),
-        };
-        // Orders are cancelled without a lock, on which these strategies rely.
-        if matches!(strategy, "lock" | "fenced-lock") {
-            mix.cancel = 0;
-        }
-        // Without a purchase, the checks of locks and reservations have nothing to look at.
-        if matches!(strategy, "lock" | "fenced-lock" | "hold") {
-            mix.purchase = mix.purchase.max(10);
-        }
-        if mix == (Mix { purchase: 0, search: 0, orders: 0, revenue: 0, range_guard: 0, cancel: 0, board: 0 }) {
-            mix.purchase = 100;
-        }
-        mix
-    }
-
-    /// From few and long watches to thousands of short ones. What each write costs is bounded: many watches at the same time
-    /// are spread over many events.
-    fn boards(&mut self, dataset: &mut Dataset) -> Boards {
-        let open_max = self.magnitude(1, 2_000);
-        if open_max > 100 {
-            dataset.events = dataset.events.max(open_max / 10);
-            dataset.popularity = Popularity::Uniform;
-        }
-        Boards { open_max, streams: self.one_of(&[1, 1, 2, 4, 16], 2), progress_every: self.milliseconds(&[0, 100, 1_000, 1_000, 5_000]) }
-    }
-
-    /// The closed model, or an open one that offers no more than can be sold: what is shed tests nothing.
-    fn arrivals(&mut self, strategy: &str, buyers: u32, duration: Span) -> Arrivals {
-        if self.percent(55) {
-            return Arrivals::Closed(Closed { think: self.milliseconds(&[0, 0, 1, 10, 50]) });
-        }
-        let most = match strategy {
-            "lock" | "fenced-lock" => buyers.clamp(2, 20),
-            "hold" => buyers.clamp(2, 60),
-            _ => (2 * buyers).clamp(2, 200),
-        };
-        let mut rate = || Rate::PerSecond(f64::from(self.magnitude(2, most)));
-        let (one, other) = (rate(), rate());
-        match self.number(0..4_u8) {
-            0 => Arrivals::Constant(Constant { rate: one }),
-            1 => Arrivals::Poisson(Constant { rate: one }),
-            2 => Arrivals::Ramp(Ramp { from: one, to: other }),
-            _ => Arrivals::Spike(Spike { base: one, peak: other, at: self.within(duration), lasts: self.milliseconds(&[500, 1000, 3000]) }),
-        }
-    }
-
-    /// A moment at which the load still goes on for a second.
-    fn within(&mut self, duration: Span) -> Span {
-        let last = duration.whole_milliseconds().saturating_sub(1_000);
-        Span::milliseconds(self.number(0..=last / 100) * 100)
-    }
-
-    fn housekeeping(&mut self, strategy: &str) -> Housekeeping {
-        // Under compaction `quoted` meets etcd#18667 before etcd 3.7, after which a run shows little else.
-        let never = if strategy == "quoted" { 70 } else { 35 };
-        Housekeeping {
-            compact_every: if self.percent(never) { Span::seconds(0) } else { self.milliseconds(&[100, 100, 300, 1_000, 3_000]) },
-            keep_revisions: self.one_of(&[0, 1, 1, 10, 100, 1_000, 10_000], 1_000),
-            defragment_every: if self.percent(65) { Span::seconds(0) } else { self.milliseconds(&[300, 1_000, 3_000]) },
-        }
-    }
-
-    /// None, a timetable in which faults overlap as they come, or a pool of random ones. Some defects need many crashes.
-    fn faults(&mut self, members: u8, duration: Span) -> (Vec<ScheduledFault>, Option<RandomFaults>) {
-        match self.number(0..100_u32) {
-            0..10 => (Vec::new(), None),
-            10..55 => {
-                let count = self.one_of(&[1_usize, 1, 1, 2, 2, 3, 4], 1);
-                let faults = (0..count).map(|_| ScheduledFault::at(self.within(duration), self.inject(members))).collect();
-                (faults, None)
-            }
-            _ => {
-                let count = self.number(1..=4_usize);
-                let pool = (0..count).map(|_| self.inject(members)).collect();
-                let every_min = self.milliseconds(&[300, 1_000, 2_000]);
-                let every_max = Span(every_min.0 * 2);
-                let random = RandomFaults {
-                    every_min,
-                    every_max,
-                    pool,
-                    from: Span::milliseconds(200),
-                    calm_before_end: Span::seconds(1),
-                    overlap: self.percent(60),
-                };
-                (Vec::new(), Some(random))
-            }
-        }
-    }
-
-    fn inject(&mut self, members: u8) -> Inject {
-        Inject::draw(&mut FaultDraws::new(self.random(), members))
+    Cluster {
+        members,
+        election_timeout: Span::milliseconds(election),
+        heartbeat_interval: Span::milliseconds(election / heartbeats),
+        flags,
+        ..Cluster::default()
     }
 }
 
-/// What the drawn load breaks on an etcd that keeps its promises.
-fn waivers(load: &Load) -> Vec<Known> {
-    load.strategy.fails_by_design().iter().map(|check| waiver(BY_DESIGN, check)).collect()
+fn buyers(draws: &mut Draws<'_>) -> u32 {
+    match draws.number(0..100_u32) {
+        0..8 => 1,
+        8..15 => 2,
+        _ => draws.magnitude(3, 200),
+    }
+}
+
+fn dataset(draws: &mut Draws<'_>, buyers: u32) -> Dataset {
+    let events = draws.one_of(&[1, 1, 3, 20, 100], 3);
+    let stock = if draws.percent(45) {
+        // It sells out.
+        let max = draws.magnitude(1, SCARCE);
+        Stock { min: draws.number(1..=max), max }
+    } else {
+        let max = draws.magnitude(1_000, 1_000_000);
+        Stock { min: max / 2, max }
+    };
+    let popularity = if draws.percent(40) { Popularity::Uniform } else { Popularity::Zipf(draws.one_of(&[0.5, 1.0, 1.5, 2.0], 1.0)) };
+    // With many users, comparisons of all their keys take long.
+    let users = draws.one_of(&[50, 50, 2_000], 50);
+    Dataset {
+        // Fewer users than buyers now and then: two buyers of one user meet in its purchases.
+        users: if draws.percent(15) { draws.number(1..=buyers) } else { buyers.max(users) },
+        events,
+        ticket_types: draws.number(1..=4),
+        stock,
+        popularity,
+    }
+}
+
+fn load(draws: &mut Draws<'_>, name: &str, buyers: u32, dataset: &mut Dataset) -> Load {
+    let duration = Span::milliseconds(draws.number(10..=20_u64) * 500);
+    let mix = mix(draws, name);
+    let is_scarce = dataset.stock.max <= SCARCE;
+    let boards = if mix.board > 0 { boards(draws, dataset) } else { Boards::default() };
+    let retry = match name {
+        "optimistic" => draws.one_of(&[Retry::Never, Retry::Never, Retry::SameGuard, Retry::SameGuard, Retry::Blind], Retry::Never),
+        _ => Retry::Never,
+    };
+    let is_stale = draws.percent(25) && name != "fenced-lock";
+    let read = if is_stale { ReadMode::Serializable } else { ReadMode::Linearizable };
+    let types_max = draws.number(1..=u32::from(dataset.ticket_types).min(3));
+    // What is scarce is to be sold in the load that counts.
+    let warm_up = if is_scarce { Span::seconds(0) } else { draws.milliseconds(&[0, 200, 500, 1000]) };
+    let arrivals = arrivals(draws, name, buyers, duration);
+    let quantity_max = draws.number(1..=5);
+    let members = if draws.percent(60) { Pinning::Pinned } else { Pinning::Balanced };
+    let timeout = draws.milliseconds(&[500, 1000, 2000, 2000, 5000]);
+    // A purchase is tried as often as a cancellation, and pauses as long.
+    let (attempts, back_off) = (draws.one_of(&[1, 3, 12, 12, 30], 12), draws.milliseconds(&[0, 1, 2, 2, 10]));
+    let mut settings = StrategyDraws { draws: Draws::new(draws.random()), buyers, attempts, back_off, retry, read };
+    // Only those with defaults are named here.
+    let strategy = Strategy::draw(name, &mut settings).unwrap_or_else(|| Load::default().strategy);
+    let has_queries = mix.search > 0 || mix.orders > 0 || mix.revenue > 0;
+    Load {
+        buyers,
+        duration,
+        warm_up,
+        arrivals,
+        quantity_max,
+        types_max,
+        members,
+        timeout,
+        queries: if has_queries { Queries { read } } else { Queries::default() },
+        cancellations: if mix.cancel > 0 { Cancellations { attempts, back_off } } else { Cancellations::default() },
+        boards,
+        housekeeping: housekeeping(draws, name),
+        channels: draws.one_of(&[1, 1, 2, 4], 1),
+        mix,
+        strategy,
+        ..Load::default()
+    }
+}
+
+fn workload(draws: &mut Draws<'_>) -> Workload {
+    let weights = weights(draws, [90, 50, 50, 30, 50, 30, 50]);
+    match draws.number(0..100_u32) {
+        0..15 => {
+            let [create, delete, update, event, get, list, watch] = weights;
+            Workload::Kubernetes(KubernetesSettings {
+                objects: draws.magnitude(1, 5_000),
+                object_size: draws.one_of(&[64, 1_024, 4_096], 1_024),
+                create: create.max(1),
+                delete,
+                update,
+                event,
+                get,
+                list,
+                watch,
+                page_size: draws.one_of(&[10, 500], 500),
+                watches_max: draws.magnitude(1, 1_000),
+            })
+        }
+        15..30 => {
+            let [put, range, txn, ..] = weights;
+            let key_space_size = draws.magnitude(32, 20_000);
+            Workload::Kv(KvSettings {
+                put: put.max(1),
+                range,
+                txn,
+                val_size: draws.one_of(&[8, 1_024, 16_384], 8),
+                key_space_size,
+                txn_ops: draws.one_of(&[1, 4, 32], 1),
+                limit: draws.one_of(&[1, 10, 1_000], 1),
+                ..KvSettings::default()
+            })
+        }
+        _ => Workload::Shop,
+    }
+}
+
+/// Weights of operations, from none to dominant. Each has its chance, in percent, to be more than none.
+fn weights(draws: &mut Draws<'_>, chances: [u32; 7]) -> [u32; 7] {
+    chances.map(|chance| if draws.percent(chance) { draws.magnitude(1, 100) } else { 0 })
+}
+
+fn mix(draws: &mut Draws<'_>, strategy: &str) -> Mix {
+    let [purchase, search, orders, revenue, range_guard, cancel, board] = weights(draws, [90, 35, 35, 25, 40, 35, 50]);
+    let mut mix = Mix { purchase, search, orders, revenue, range_guard, cancel, board };
+    // Orders are cancelled without a lock, on which these strategies rely.
+    if matches!(strategy, "lock" | "fenced-lock") {
+        mix.cancel = 0;
+    }
+    // Without a purchase, the checks of locks and reservations have nothing to look at.
+    if matches!(strategy, "lock" | "fenced-lock" | "hold") {
+        mix.purchase = mix.purchase.max(10);
+    }
+    if mix == (Mix { purchase: 0, search: 0, orders: 0, revenue: 0, range_guard: 0, cancel: 0, board: 0 }) {
+        mix.purchase = 100;
+    }
+    mix
+}
+
+/// From few and long watches to thousands of short ones. What each write costs is bounded: many watches at the same time
+/// are spread over many events.
+fn boards(draws: &mut Draws<'_>, dataset: &mut Dataset) -> Boards {
+    let open_max = draws.magnitude(1, 2_000);
+    if open_max > 100 {
+        dataset.events = dataset.events.max(open_max / 10);
+        dataset.popularity = Popularity::Uniform;
+    }
+    Boards { open_max, streams: draws.one_of(&[1, 1, 2, 4, 16], 2), progress_every: draws.milliseconds(&[0, 100, 1_000, 1_000, 5_000]) }
+}
+
+/// The closed model, or an open one that offers no more than can be sold: what is shed tests nothing.
+fn arrivals(draws: &mut Draws<'_>, strategy: &str, buyers: u32, duration: Span) -> Arrivals {
+    if draws.percent(55) {
+        return Arrivals::Closed(Closed { think: draws.milliseconds(&[0, 0, 1, 10, 50]) });
+    }
+    let most = match strategy {
+        "lock" | "fenced-lock" => buyers.clamp(2, 20),
+        "hold" => buyers.clamp(2, 60),
+        _ => (2 * buyers).clamp(2, 200),
+    };
+    let mut rate = || Rate::PerSecond(f64::from(draws.magnitude(2, most)));
+    let (one, other) = (rate(), rate());
+    match draws.number(0..4_u8) {
+        0 => Arrivals::Constant(Constant { rate: one }),
+        1 => Arrivals::Poisson(Constant { rate: one }),
+        2 => Arrivals::Ramp(Ramp { from: one, to: other }),
+        _ => Arrivals::Spike(Spike { base: one, peak: other, at: within(draws, duration), lasts: draws.milliseconds(&[500, 1000, 3000]) }),
+    }
+}
+
+/// A moment at which the load still goes on for a second.
+fn within(draws: &mut Draws<'_>, duration: Span) -> Span {
+    let last = duration.whole_milliseconds().saturating_sub(1_000);
+    Span::milliseconds(draws.number(0..=last / 100) * 100)
+}
+
+fn housekeeping(draws: &mut Draws<'_>, strategy: &str) -> Housekeeping {
+    // Under compaction `quoted` meets etcd#18667 before etcd 3.7, after which a run shows little else.
+    let never = if strategy == "quoted" { 70 } else { 35 };
+    Housekeeping {
+        compact_every: if draws.percent(never) { Span::seconds(0) } else { draws.milliseconds(&[100, 100, 300, 1_000, 3_000]) },
+        keep_revisions: draws.one_of(&[0, 1, 1, 10, 100, 1_000, 10_000], 1_000),
+        defragment_every: if draws.percent(65) { Span::seconds(0) } else { draws.milliseconds(&[300, 1_000, 3_000]) },
+    }
+}
+
+/// None, a timetable in which faults overlap as they come, or a pool of random ones. Some defects need many crashes.
+fn add_faults(draws: &mut Draws<'_>, scenario: &mut Scenario) {
+    let inject = |draws: &mut Draws<'_>| Inject::draw(&mut FaultDraws::new(draws.random(), scenario.cluster.members));
+    match draws.number(0..100_u32) {
+        0..10 => {}
+        10..55 => {
+            let count = draws.one_of(&[1_usize, 1, 1, 2, 2, 3, 4], 1);
+            scenario.faults = (0..count).map(|_| ScheduledFault::at(within(draws, scenario.load.duration), inject(draws))).collect();
+        }
+        _ => {
+            let count = draws.number(1..=4_usize);
+            let pool = (0..count).map(|_| inject(draws)).collect();
+            break_often(scenario, pool, draws.milliseconds(&[300, 1_000, 2_000]), draws.percent(60));
+        }
+    }
 }
 
 fn waiver(issue: &str, check: &str) -> Known {
@@ -418,7 +365,7 @@ fn waiver(issue: &str, check: &str) -> Known {
 }
 
 /// Waives those of these defects of etcd that a scenario can meet.
-pub fn waive(scenario: &mut Scenario, defects: &[KnownDefect]) {
+fn waive(scenario: &mut Scenario, defects: &[KnownDefect]) {
     let met = defects.iter().filter(|defect| can_meet(scenario, defect));
     let all: Vec<Known> = met.flat_map(|defect| defect.checks.iter().map(|check| waiver(defect.name, check))).collect();
     scenario.known.extend(all);

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use itertools::Itertools;
 use ticketcd_judge::known_defects::{Condition, KnownDefect};
 
 use crate::fault::{Plan, PlannedFault};
-use crate::scenario::types::{Arrivals, KubernetesSettings, KvSettings, Load, Mix, Pinning, ReadMode, Retry, Scenario, Strategy, Workload};
+use crate::scenario::types::{Arrivals, KubernetesSettings, KvSettings, Load, Pinning, ReadMode, Retry, Scenario, Strategy, Workload};
 
 /// What is known only after a run: some orders were refused because nothing was left.
 pub const SOLD_OUT: &str = "sold out";
@@ -67,25 +68,13 @@ fn compacts(scenario: &Scenario) -> bool {
 
 /// Whether a fault is due before one before it is healed.
 fn overlap(faults: &[PlannedFault]) -> bool {
-    let before = |position: usize, due| faults.iter().take(position).any(|earlier| earlier.heal_due() > due);
-    faults.iter().enumerate().any(|(position, fault)| before(position, fault.due))
+    faults.iter().tuple_combinations().any(|(earlier, later)| earlier.heal_due() > later.due)
 }
 
 /// The operations of a load with their shares in percent, the largest first. A share below one percent is named as one.
 pub fn mix(load: &Load) -> Vec<(String, u32)> {
     let weights = match &load.workload {
-        Workload::Shop => {
-            let Mix { purchase, search, orders, revenue, range_guard, cancel, board } = load.mix;
-            vec![
-                ("purchase", purchase),
-                ("search", search),
-                ("orders", orders),
-                ("revenue", revenue),
-                ("range_guard", range_guard),
-                ("cancel", cancel),
-                ("watch", board),
-            ]
-        }
+        Workload::Shop => load.weights().map(|(key, weight)| (if key == "board" { "watch" } else { key }, weight)).to_vec(),
         Workload::Kv(KvSettings { put, range, txn, .. }) => vec![("put", *put), ("range", *range), ("txn", *txn)],
         Workload::Kubernetes(KubernetesSettings { create, delete, update, event, get, list, watch, .. }) => vec![
             ("create", *create),
@@ -99,16 +88,15 @@ pub fn mix(load: &Load) -> Vec<(String, u32)> {
     };
     let total: u64 = weights.iter().map(|(_, weight)| u64::from(*weight)).sum();
     let share = |weight: u32| (u64::from(weight) * 100 / total.max(1)).max(1) as u32;
-    let mut shares: Vec<(String, u32)> =
-        weights.into_iter().filter(|(_, weight)| *weight > 0).map(|(name, weight)| (name.to_owned(), share(weight))).collect();
-    shares.sort_by_key(|(_, share)| std::cmp::Reverse(*share));
-    shares
+    let shares = weights.into_iter().filter(|(_, weight)| *weight > 0).map(|(name, weight)| (name.to_owned(), share(weight)));
+    shares.sorted_by_key(|(_, share)| std::cmp::Reverse(*share)).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::draw::draw;
     use super::*;
+    use crate::scenario::types::Mix;
 
     #[test]
     fn the_table_lists_every_feature_and_every_feature_is_drawn() {

@@ -20,69 +20,59 @@ const AFTERMATH: Duration = Duration::from_secs(1);
 /// About how many syncs a member needs to receive and apply a snapshot. It is killed around the end of that.
 const SNAPSHOT_SYNCS: RangeInclusive<u32> = 10..=13;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Focus {
-    Everything,
-    /// Members that end at any moment, and start again.
-    Crashes,
-    /// A member that misses more than the log of the others has, comes back and ends.
-    Snapshots,
-    /// Many watches that begin in the past.
-    Watches,
+/// Changes most drawn scenarios so that they concentrate on one part.
+pub fn concentrate(scenario: &mut Scenario, draws: &mut Draws<'_>) {
+    match draws.number(0..100_u32) {
+        0..40 => {}
+        40..60 => crashes(scenario, draws),
+        60..80 => snapshots(scenario, draws),
+        _ => watches(scenario, draws),
+    }
 }
 
-impl Focus {
-    pub fn draw(draws: &mut Draws<'_>) -> Self {
-        match draws.number(0..100_u32) {
-            0..40 => Self::Everything,
-            40..60 => Self::Crashes,
-            60..80 => Self::Snapshots,
-            _ => Self::Watches,
-        }
-    }
+/// Members that end at any moment, and start again.
+fn crashes(scenario: &mut Scenario, draws: &mut Draws<'_>) {
+    let members = draws.one_of(&[1, 3], 1);
+    scenario.cluster.members = members;
+    write_much(scenario, draws);
+    let every_min = draws.milliseconds(&[300, 600, 1_200]);
+    let kinds = ["kill", "crash_loop", "power_loss"];
+    let pool = (0..4).map(|_| Inject::draw_among(&mut FaultDraws::new(draws.random(), members), &kinds)).collect();
+    break_often(scenario, pool, every_min, members > 1 && draws.percent(40));
+}
 
-    /// Changes a drawn scenario so that it concentrates on this.
-    pub fn concentrate(self, scenario: &mut Scenario, draws: &mut Draws<'_>) {
-        match self {
-            Self::Everything => {}
-            Self::Crashes => {
-                scenario.cluster.members = draws.one_of(&[1, 3], 1);
-                write_much(scenario, draws);
-                let every = draws.milliseconds(&[300, 600, 1_200]);
-                break_often(scenario, draws, every, &["kill", "crash_loop", "power_loss"]);
-            }
-            Self::Snapshots => {
-                scenario.cluster.members = MEMBERS;
-                scenario.cluster.flags.retain(|flag| !flag.starts_with("--snapshot"));
-                scenario.cluster.flags.extend(["--snapshot-count=10", "--snapshot-catchup-entries=1"].map(str::to_owned));
-                // Buyers only write, so that a member is soon too far behind for the log.
-                let Load { timeout, members, .. } = scenario.load;
-                scenario.load = Load { timeout, members, warm_up: Span::default(), ..Load::default() };
-                write_much(scenario, draws);
-                scenario.load.housekeeping.defragment_every = draws.milliseconds(&[1, 10]);
-                scenario.dataset.stock = Stock { min: 1_000, max: 4_000 };
-                scenario.random_faults = None;
-                fall_behind(scenario, draws);
-            }
-            Self::Watches => {
-                let open_max = draws.magnitude(100, 2_000);
-                scenario.load.buyers = draws.magnitude(50, 500);
-                match &mut scenario.load.workload {
-                    Workload::Kubernetes(settings) => (settings.watch, settings.watches_max) = (100, open_max),
-                    _ => {
-                        scenario.load.workload = Workload::Shop;
-                        (scenario.dataset.events, scenario.dataset.popularity) = (open_max / 10, Popularity::Uniform);
-                        scenario.load.mix = Mix { board: 100, purchase: 50, ..scenario.load.mix.clone() };
-                        scenario.load.boards =
-                            Boards { open_max, streams: draws.one_of(&[1, 4], 1), progress_every: draws.milliseconds(&[0, 10, 1_000]) };
-                    }
-                }
-                scenario.load.arrivals = Arrivals::Closed(Closed { think: draws.milliseconds(&[0, 5]) });
-                scenario.load.housekeeping.compact_every = draws.milliseconds(&[10, 100, 300]);
-                scenario.load.housekeeping.keep_revisions = draws.one_of(&[0, 1, 50, 1_000], 1);
-            }
+/// A member that misses more than the log of the others has, comes back and ends.
+fn snapshots(scenario: &mut Scenario, draws: &mut Draws<'_>) {
+    scenario.cluster.members = MEMBERS;
+    scenario.cluster.flags.retain(|flag| !flag.starts_with("--snapshot"));
+    scenario.cluster.flags.extend(["--snapshot-count=10", "--snapshot-catchup-entries=1"].map(str::to_owned));
+    // Buyers only write, so that a member is soon too far behind for the log.
+    let Load { timeout, members, .. } = scenario.load;
+    scenario.load = Load { timeout, members, warm_up: Span::default(), ..Load::default() };
+    write_much(scenario, draws);
+    scenario.load.housekeeping.defragment_every = draws.milliseconds(&[1, 10]);
+    scenario.dataset.stock = Stock { min: 1_000, max: 4_000 };
+    scenario.random_faults = None;
+    fall_behind(scenario, draws);
+}
+
+/// Many watches that begin in the past.
+fn watches(scenario: &mut Scenario, draws: &mut Draws<'_>) {
+    let open_max = draws.magnitude(100, 2_000);
+    scenario.load.buyers = draws.magnitude(50, 500);
+    match &mut scenario.load.workload {
+        Workload::Kubernetes(settings) => (settings.watch, settings.watches_max) = (100, open_max),
+        _ => {
+            scenario.load.workload = Workload::Shop;
+            (scenario.dataset.events, scenario.dataset.popularity) = (open_max / 10, Popularity::Uniform);
+            scenario.load.mix = Mix { board: 100, purchase: 50, ..scenario.load.mix.clone() };
+            scenario.load.boards =
+                Boards { open_max, streams: draws.one_of(&[1, 4], 1), progress_every: draws.milliseconds(&[0, 10, 1_000]) };
         }
     }
+    scenario.load.arrivals = Arrivals::Closed(Closed { think: draws.milliseconds(&[0, 5]) });
+    scenario.load.housekeeping.compact_every = draws.milliseconds(&[10, 100, 300]);
+    scenario.load.housekeeping.keep_revisions = draws.one_of(&[0, 1, 50, 1_000], 1);
 }
 
 /// As fast as the cluster allows, while it is maintained.
@@ -130,18 +120,9 @@ fn fall_behind(scenario: &mut Scenario, draws: &mut Draws<'_>) {
     scenario.load.duration = Span(begin(rounds));
 }
 
-/// One fault after the other, of these kinds.
-fn break_often(scenario: &mut Scenario, draws: &mut Draws<'_>, every_min: Span, kinds: &[&str]) {
-    let members = scenario.cluster.members;
-    let pool = (0..4).map(|_| Inject::draw_among(&mut FaultDraws::new(draws.random(), members), kinds)).collect();
+/// One random fault of the pool after the other, in place of a timetable.
+pub fn break_often(scenario: &mut Scenario, pool: Vec<Inject>, every_min: Span, overlap: bool) {
     let (from, calm_before_end) = (Span::milliseconds(200), Span::seconds(1));
     scenario.faults.clear();
-    scenario.random_faults = Some(RandomFaults {
-        every_min,
-        every_max: Span(every_min.0 * 2),
-        pool,
-        from,
-        calm_before_end,
-        overlap: members > 1 && draws.percent(40),
-    });
+    scenario.random_faults = Some(RandomFaults { every_min, every_max: Span(every_min.0 * 2), pool, from, calm_before_end, overlap });
 }

@@ -4,14 +4,15 @@
 //! leaves a part of a line, which is removed when the hunt is resumed, and its run is run again.
 
 use std::fs::{File, OpenOptions, TryLockError};
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use ticketcd_judge::history::io_reason;
 
 use super::draw::DRAW_VERSION;
 use super::record::Record;
-use ticketcd_judge::history::io_reason;
+use crate::run::RunError;
 
 /// Name of the file in the hunt's directory.
 pub const FILE_NAME: &str = "hunt.jsonl";
@@ -20,7 +21,7 @@ pub const FILE_NAME: &str = "hunt.jsonl";
 const FORMAT_VERSION: u32 = 1;
 
 /// What identifies a hunt: the first line of its ledger.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 pub struct Quarry {
     /// Version of the shape of the ledger.
     pub format_version: u32,
@@ -58,33 +59,11 @@ impl Quarry {
     }
 }
 
-/// A ledger cannot be used.
-#[derive(Debug, thiserror::Error)]
-pub enum LedgerError {
-    /// Another process writes to it.
-    #[error("another hunt is running in {}; wait until it ends, or pass another directory with --out", .0.display())]
-    InUse(PathBuf),
-    #[error("{} belongs to another hunt: {difference}; pass another directory with --out", .path.display())]
-    AnotherHunt { path: PathBuf, difference: String },
-    /// A line is none of ours.
-    #[error("cannot resume {}: line {line} is not a completed run of a hunt ({reason}); pass another directory with --out", .path.display())]
-    Malformed {
-        path: PathBuf,
-        /// Which line, from 1.
-        line: usize,
-        /// What is wrong with it.
-        reason: String,
-    },
-    /// It cannot be read or written.
-    #[error("cannot read or write {}: {}", .path.display(), io_reason(.error))]
-    File { path: PathBuf, error: io::Error },
-}
+/// What to do about a directory that cannot be used.
+const REMEDY: &str = "pass another directory with --out";
 
-impl LedgerError {
-    /// Whether the user chose a directory that cannot be used, rather than that the system failed.
-    pub fn is_usage(&self) -> bool {
-        !matches!(self, Self::File { .. })
-    }
+fn failed(path: &Path, error: &io::Error) -> RunError {
+    RunError::NotCarriedOut(format!("cannot read or write {}: {}", path.display(), io_reason(error)))
 }
 
 /// An open ledger. While it is open, no other process can open it.
@@ -99,21 +78,20 @@ impl Ledger {
     ///
     /// # Errors
     /// When it is in use, of another hunt, or cannot be read or written.
-    pub fn open(directory: &Path, quarry: &Quarry) -> Result<(Self, Vec<Record>), LedgerError> {
+    pub fn open(directory: &Path, quarry: &Quarry) -> Result<(Self, Vec<Record>), RunError> {
         let path = directory.join(FILE_NAME);
-        let failed = |error| LedgerError::File { path: path.clone(), error };
-        let mut file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&path).map_err(failed)?;
-        match file.try_lock() {
-            Ok(()) => {}
-            Err(TryLockError::WouldBlock) => return Err(LedgerError::InUse(directory.to_owned())),
-            Err(TryLockError::Error(error)) => return Err(failed(error)),
-        }
+        let failed = |error| failed(&path, &error);
+        let mut file = OpenOptions::new().read(true).append(true).create(true).open(&path).map_err(failed)?;
+        let in_use = format!("another hunt is running in {}; wait until it ends, or {REMEDY}", directory.display());
+        file.try_lock().map_err(|error| match error {
+            TryLockError::WouldBlock => RunError::Refused(in_use),
+            TryLockError::Error(error) => failed(error),
+        })?;
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes).map_err(failed)?;
         let whole = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |position| position + 1);
         bytes.truncate(whole);
         file.set_len(whole as u64).map_err(failed)?;
-        file.seek(SeekFrom::Start(whole as u64)).map_err(failed)?;
         let mut ledger = Self { path, file };
         if bytes.is_empty() {
             ledger.append(quarry)?;
@@ -123,13 +101,16 @@ impl Ledger {
         Ok((ledger, records))
     }
 
-    fn read(&self, bytes: &[u8], quarry: &Quarry) -> Result<Vec<Record>, LedgerError> {
-        let malformed = |line: usize, reason: String| LedgerError::Malformed { path: self.path.clone(), line, reason };
+    fn read(&self, bytes: &[u8], quarry: &Quarry) -> Result<Vec<Record>, RunError> {
+        let path = self.path.display();
+        let malformed = |line: usize, reason: String| {
+            RunError::Refused(format!("cannot resume {path}: line {line} is not a completed run of a hunt ({reason}); {REMEDY}"))
+        };
         let mut lines = bytes.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
         let first = lines.next().unwrap_or_default();
         let theirs: Quarry = serde_json::from_slice(first).map_err(|error| malformed(1, error.to_string()))?;
         if let Some(difference) = quarry.difference(&theirs) {
-            return Err(LedgerError::AnotherHunt { path: self.path.clone(), difference });
+            return Err(RunError::Refused(format!("{path} belongs to another hunt: {difference}; {REMEDY}")));
         }
         let mut records: Vec<Record> = Vec::new();
         for (line, text) in (2..).zip(lines) {
@@ -146,13 +127,10 @@ impl Ledger {
     ///
     /// # Errors
     /// When it cannot be written.
-    pub fn append(&mut self, line: &impl Serialize) -> Result<(), LedgerError> {
-        let written = serde_json::to_vec(line).map_err(io::Error::from).and_then(|mut line| {
-            line.push(b'\n');
-            self.file.write_all(&line)?;
-            self.file.sync_data()
-        });
-        written.map_err(|error| LedgerError::File { path: self.path.clone(), error })
+    pub fn append(&mut self, line: &impl Serialize) -> Result<(), RunError> {
+        let mut line = serde_json::to_vec(line).map_err(|error| failed(&self.path, &error.into()))?;
+        line.push(b'\n');
+        self.file.write_all(&line).and_then(|()| self.file.sync_data()).map_err(|error| failed(&self.path, &error))
     }
 }
 
@@ -235,7 +213,7 @@ mod tests {
             let directory = two();
             append(directory.path(), bytes);
             let error = Ledger::open(directory.path(), &quarry()).unwrap_err();
-            assert!(matches!(error, LedgerError::Malformed { line: 4, .. }) && error.is_usage(), "{error}");
+            assert!(matches!(&error, RunError::Refused(text) if text.contains("line 4 is not a completed run")), "{error}");
         }
     }
 
@@ -243,6 +221,8 @@ mod tests {
     fn two_hunts_do_not_share_a_directory() {
         let directory = tempfile::tempdir().unwrap();
         let _open = Ledger::open(directory.path(), &quarry()).unwrap();
-        assert!(matches!(Ledger::open(directory.path(), &quarry()), Err(LedgerError::InUse(_))));
+        assert!(
+            matches!(Ledger::open(directory.path(), &quarry()), Err(RunError::Refused(text)) if text.contains("another hunt is running"))
+        );
     }
 }

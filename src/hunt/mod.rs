@@ -22,18 +22,17 @@ use std::time::{Duration, Instant};
 use ticketcd_judge::history::io_reason;
 use ticketcd_judge::history::run_dir::RunDir;
 use ticketcd_judge::known_defects::KnownDefect;
-use tokio::task::JoinSet;
+use tokio::task::{JoinError, JoinSet};
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
 use crate::release::EtcdBinary;
-use crate::run::{self, Finished, RunError, RunOptions};
-use crate::scenario::ScenarioError;
+use crate::run::{self, RunError, RunOptions};
 
 use draw::Drawn;
-use ledger::{Ledger, LedgerError, Quarry};
+use ledger::{Ledger, Quarry};
 pub use record::{Found, Outcome, Record};
-pub use summary::{Summary, hunt_schema};
+pub use summary::{Place, Summary, hunt_schema};
 
 /// How many runs without a verdict are kept by default: each is a few megabytes.
 const INCONCLUSIVE_KEPT_MAX: usize = 3;
@@ -41,7 +40,6 @@ const INCONCLUSIVE_KEPT_MAX: usize = 3;
 /// A hunt ends after so many internal errors one after another: the next would be no different.
 const INTERNAL_ERRORS_MAX: usize = 3;
 
-#[derive(Clone, Debug)]
 pub struct HuntOptions {
     /// The seed that every scenario is drawn from.
     pub seed: u64,
@@ -62,7 +60,6 @@ pub struct HuntOptions {
 }
 
 /// When a hunt is over.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Limit {
     /// After so many runs, those before it was resumed included.
     Runs(u32),
@@ -73,52 +70,25 @@ pub enum Limit {
 /// A hunt that cannot go on.
 #[derive(Debug, thiserror::Error)]
 pub enum HuntError {
-    /// Its directory or its ledger cannot be used.
+    /// Its directory or its ledger cannot be used, or a drawn scenario is not valid.
     #[error(transparent)]
-    Ledger(#[from] LedgerError),
+    Hunt(#[from] RunError),
     /// A run could not be carried out or recorded, and the next would fare no better.
     #[error("run {run}: {error}")]
     Run { run: u32, error: RunError },
-    /// A run's directory could not be removed or written.
-    #[error("cannot write to {}: {}", .path.display(), io_reason(.error))]
-    Directory {
-        /// The directory.
-        path: PathBuf,
-        /// What went wrong.
-        error: io::Error,
-    },
-    /// A drawn scenario is not valid: an internal error.
-    #[error("run {run} of seed {seed} has an invalid scenario: {error}")]
-    Draw {
-        /// The seed of the hunt.
-        seed: u64,
-        run: u32,
-        /// What is wrong with it.
-        error: Box<ScenarioError>,
-    },
 }
 
 /// A hunt in progress.
-#[derive(Debug)]
 pub struct Hunt {
     options: HuntOptions,
     ledger: Ledger,
     /// In the order in which they ended.
     records: Vec<Record>,
-    running: JoinSet<Ended>,
-    /// Which runs are in progress.
+    running: JoinSet<Result<Record, HuntError>>,
+    /// Which runs are finished or in progress.
     started: BTreeSet<u32>,
     /// Fires when no run may go on.
     stopped: CancellationToken,
-}
-
-/// A run that has just ended.
-#[derive(Debug)]
-struct Ended {
-    run: u32,
-    drawn: Drawn,
-    finished: Result<Finished, RunError>,
-    took: Duration,
 }
 
 impl Hunt {
@@ -126,12 +96,12 @@ impl Hunt {
     ///
     /// # Errors
     /// When the directory cannot be used, or holds another hunt.
-    pub fn open(options: HuntOptions, interrupted: &CancellationToken) -> Result<Self, HuntError> {
-        std::fs::create_dir_all(&options.directory).map_err(|error| HuntError::Directory { path: options.directory.clone(), error })?;
+    pub fn open(options: HuntOptions, interrupted: &CancellationToken) -> Result<Self, RunError> {
+        std::fs::create_dir_all(&options.directory).map_err(unwritable(&options.directory))?;
         let quarry = Quarry::new(options.seed, options.etcd.version.to_string(), options.etcd.sha256.clone());
         let (ledger, records) = Ledger::open(&options.directory, &quarry)?;
-        let stopped = interrupted.child_token();
-        Ok(Self { options, ledger, records, running: JoinSet::new(), started: BTreeSet::new(), stopped })
+        let started = records.iter().map(|record| record.run).collect();
+        Ok(Self { options, ledger, records, running: JoinSet::new(), started, stopped: interrupted.child_token() })
     }
 
     /// The runs that are finished, those before it was resumed included.
@@ -143,86 +113,50 @@ impl Hunt {
     ///
     /// # Errors
     /// When the hunt cannot go on. What is finished stays finished.
-    pub async fn next(&mut self) -> Result<Option<&Record>, HuntError> {
-        match self.next_record().await {
-            Ok(Some(record)) => {
-                self.records.push(record);
-                Ok(self.records.last())
-            }
-            Ok(None) => Ok(None),
-            Err(error) => {
-                self.stopped.cancel();
-                while self.running.join_next().await.is_some() {}
-                Err(error)
-            }
+    pub async fn next(&mut self) -> Result<Option<Record>, HuntError> {
+        let next = self.next_record().await;
+        if next.is_err() {
+            self.stopped.cancel();
+            while self.running.join_next().await.is_some() {}
         }
+        next
     }
 
     async fn next_record(&mut self) -> Result<Option<Record>, HuntError> {
         while self.running.len() < usize::from(self.options.jobs) && !self.stopped.is_cancelled() && !self.is_over() {
             self.start().await?;
         }
-        // It cannot fail: what could panic has a task of its own.
-        let Some(Ok(Ended { run, drawn, finished, took })) = self.running.join_next().await else { return Ok(None) };
-        self.started.remove(&run);
-        let directory = self.directory_of(run);
-        let planned = Record::planned(run, &drawn);
-        let mut record = match finished {
-            Ok(finished) => planned.ended(&drawn.scenario, Ok(&finished.result), took),
-            Err(RunError::Internal(reason)) => {
-                keep_scenario(&directory, &drawn).await?;
-                planned.ended(&drawn.scenario, Err(reason), took)
-            }
-            Err(error) => return Err(HuntError::Run { run, error }),
-        };
+        let Some(ended) = self.running.join_next().await else { return Ok(None) };
+        let mut record = ended.map_err(panicked)??;
         if self.is_kept(record.outcome) {
-            record.kept = Some(name_of(run));
+            record.kept = Some(name_of(record.run));
         } else {
-            remove(&directory).await?;
+            remove(&self.options.directory.join(name_of(record.run))).await?;
         }
         // An interrupted run is run again.
         if record.outcome != Outcome::Interrupted {
             self.ledger.append(&record)?;
         }
+        self.records.push(record.clone());
         Ok(Some(record))
     }
 
     /// Draws the first scenario that was not run yet, and starts it.
-    async fn start(&mut self) -> Result<(), HuntError> {
-        let known: BTreeSet<u32> = self.records.iter().map(|record| record.run).chain(self.started.iter().copied()).collect();
-        let run = (1..).find(|run| !known.contains(run)).unwrap_or(u32::MAX);
-        let HuntOptions { seed, etcd, waived, .. } = &self.options;
-        let mut drawn = draw::draw(*seed, run).map_err(|error| HuntError::Draw { seed: *seed, run, error: Box::new(error) })?;
-        draw::fit(&mut drawn.scenario, &etcd.version);
-        let directory = self.directory_of(run);
+    async fn start(&mut self) -> Result<(), RunError> {
+        let run = (1..).find(|run| !self.started.contains(run)).unwrap_or(u32::MAX);
+        let drawn = draw::draw_for(self.options.seed, run, &self.options.etcd, &self.options.waived)?;
+        let directory = self.options.directory.join(name_of(run));
         // Left by a hunt that was killed in the middle of this run.
         remove(&directory).await?;
-        let mut scenario = drawn.scenario.clone();
-        draw::waive(&mut scenario, waived);
-        scenario.cluster.etcd = Some(etcd.path.display().to_string().into());
-        let options = RunOptions::new(scenario, drawn.seed, Some(directory));
-        let stopped = self.stopped.clone();
         self.started.insert(run);
-        self.running.spawn(async move {
-            let began = Instant::now();
-            // Warnings name their run, because several are in progress.
-            let named = tracing::warn_span!("hunt", run);
-            // A task of its own, so that a panic is a finding instead of the end of the hunt.
-            let running = tokio::spawn(async move { run::run_one_of_many(options, &stopped).instrument(named).await });
-            let finished = running.await.unwrap_or_else(|error| Err(RunError::Internal(format!("the run panicked: {error}"))));
-            Ended { run, drawn, finished, took: began.elapsed() }
-        });
+        self.running.spawn(carry_out(run, drawn, directory, self.stopped.clone()));
         Ok(())
-    }
-
-    fn directory_of(&self, run: u32) -> PathBuf {
-        self.options.directory.join(name_of(run))
     }
 
     fn is_over(&self) -> bool {
         let failing = self.records.iter().rev().take_while(|record| record.outcome == Outcome::InternalError).count();
         let is_done = match self.options.limit {
-            Limit::Runs(runs) => self.records.len() + self.running.len() >= runs as usize,
+            Limit::Runs(runs) => self.started.len() >= runs as usize,
             Limit::Time(time) => {
                 let together = self.records.iter().map(|record| record.seconds).sum::<f64>();
                 together / f64::from(self.options.jobs) >= time.as_secs_f64()
@@ -243,13 +177,42 @@ impl Hunt {
         }
     }
 
+    pub fn place(&self) -> Place {
+        let HuntOptions { seed, etcd_name, directory, .. } = &self.options;
+        Place { seed: *seed, etcd: etcd_name.clone(), directory: directory.display().to_string() }
+    }
+
     /// What came of it so far.
     pub fn summary(&self) -> Summary {
-        let HuntOptions { seed, etcd, etcd_name, directory, .. } = &self.options;
         let mut records = self.records.clone();
         records.sort_by_key(|record| record.run);
-        Summary::new(*seed, etcd.version.to_string(), etcd_name, directory, &records)
+        Summary::new(self.place(), self.options.etcd.version.to_string(), &records)
     }
+}
+
+async fn carry_out(run: u32, drawn: Drawn, directory: PathBuf, stopped: CancellationToken) -> Result<Record, HuntError> {
+    let options = RunOptions::new(drawn.scenario.clone(), drawn.seed, Some(directory.clone()));
+    let (planned, began) = (Record::planned(run, &drawn), Instant::now());
+    // Warnings name their run, because several are in progress.
+    let named = tracing::warn_span!("hunt", run);
+    // A task of its own, so that a panic is a finding instead of the end of the hunt.
+    let running = tokio::spawn(async move { run::run_one_of_many(options, &stopped).instrument(named).await });
+    match running.await.map_err(panicked).flatten() {
+        Ok(finished) => Ok(planned.ended(&drawn.scenario, &finished.result, began.elapsed())),
+        Err(RunError::Internal(reason)) => {
+            keep_scenario(&directory, &drawn).await.map_err(unwritable(&directory))?;
+            Ok(Record { reasons: vec![reason], seconds: began.elapsed().as_secs_f64(), ..planned })
+        }
+        Err(error) => Err(HuntError::Run { run, error }),
+    }
+}
+
+fn panicked(error: JoinError) -> RunError {
+    RunError::Internal(format!("the run panicked: {error}"))
+}
+
+fn unwritable(directory: &Path) -> impl Fn(io::Error) -> RunError {
+    move |error| RunError::NotCarriedOut(format!("cannot write to {}: {}", directory.display(), io_reason(&error)))
 }
 
 /// The name of a run's directory.
@@ -258,20 +221,19 @@ fn name_of(run: u32) -> String {
 }
 
 /// Removes a run's directory, if there is one.
-async fn remove(directory: &Path) -> Result<(), HuntError> {
+async fn remove(directory: &Path) -> Result<(), RunError> {
     match tokio::fs::remove_dir_all(directory).await {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(HuntError::Directory { path: directory.to_owned(), error }),
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(unwritable(directory)(error)),
         _ => Ok(()),
     }
 }
 
 /// Writes the scenario of a run that failed before it could do so itself.
-async fn keep_scenario(directory: &Path, drawn: &Drawn) -> Result<(), HuntError> {
-    let failed = |error| HuntError::Directory { path: directory.to_owned(), error };
+async fn keep_scenario(directory: &Path, drawn: &Drawn) -> io::Result<()> {
     let path = RunDir::new(directory).scenario();
     if path.is_file() {
         return Ok(());
     }
-    tokio::fs::create_dir_all(directory).await.map_err(failed)?;
-    tokio::fs::write(&path, drawn.scenario.to_toml()).await.map_err(failed)
+    tokio::fs::create_dir_all(directory).await?;
+    tokio::fs::write(&path, drawn.scenario.to_toml()).await
 }

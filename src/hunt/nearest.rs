@@ -11,7 +11,7 @@ use ticketcd_judge::known_defects::KnownDefect;
 use super::features;
 use crate::report::canary::is_shown_by;
 use crate::scenario::types::{Canary, Scenario};
-use crate::scenario::{self, canaries};
+use crate::scenario::{self, CANARIES};
 
 /// What a run exercised, to be compared with the canaries of the defects that it can have met.
 pub struct Likeness {
@@ -28,7 +28,7 @@ impl Likeness {
                 KnownDefect::named(&canary.defect).filter(|defect| defect.is_in(version) && features::can_meet(scenario, defect))?;
             Some((defect, canary, exercised(&other, seed)))
         };
-        let parsed = canaries().filter_map(|embedded| scenario::parse(embedded.name, embedded.text).ok());
+        let parsed = CANARIES.iter().filter_map(|embedded| scenario::parse(embedded.name, embedded.text).ok());
         Self { canaries: parsed.filter_map(with_defect).collect(), exercised: exercised(scenario, seed) }
     }
 
@@ -78,7 +78,7 @@ mod tests {
 
     #[test]
     fn every_canary_can_meet_its_defect() {
-        for embedded in canaries() {
+        for embedded in CANARIES {
             let scenario = scenario::parse(embedded.name, embedded.text).unwrap();
             let defect = KnownDefect::named(&scenario.canary.as_ref().unwrap().defect).unwrap();
             assert!(features::can_meet(&scenario, defect), "{}", defect.name);

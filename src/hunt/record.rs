@@ -48,7 +48,8 @@ pub struct Record {
 }
 
 /// How a run of a hunt ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+// The worst comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
     /// A promise was broken.
@@ -68,29 +69,22 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    /// Every outcome with its name in the output, the worst first.
-    pub const ALL: [(Self, &'static str); 7] = [
-        (Self::Violation, "VIOLATION"),
-        (Self::InternalError, "ERROR"),
-        (Self::Interrupted, "interrupted"),
-        (Self::Invalid, "invalid"),
-        (Self::Unknown, "unknown"),
-        (Self::Waived, "waived"),
-        (Self::Pass, "pass"),
-    ];
-
+    /// Its name in the output.
     pub fn name(self) -> &'static str {
-        Self::ALL.into_iter().find(|(outcome, _)| *outcome == self).map_or("", |(_, name)| name)
-    }
-
-    /// Whether the run has shown something about etcd.
-    pub fn is_conclusive(self) -> bool {
-        matches!(self, Self::Violation | Self::Waived | Self::Pass)
+        match self {
+            Self::Violation => "VIOLATION",
+            Self::InternalError => "ERROR",
+            Self::Interrupted => "interrupted",
+            Self::Invalid => "invalid",
+            Self::Unknown => "unknown",
+            Self::Waived => "waived",
+            Self::Pass => "pass",
+        }
     }
 }
 
 /// What one check found of one kind.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Found {
     /// The check.
     pub check: String,
@@ -143,21 +137,16 @@ impl Record {
         }
     }
 
-    /// The same with what came of it: a result, or an internal error.
-    pub fn ended(mut self, scenario: &Scenario, ended: Result<&RunResult, String>, took: Duration) -> Self {
-        self.seconds = took.as_secs_f64();
-        match ended {
-            Ok(result) => {
-                if result.load.sold_out > 0 {
-                    self.features.insert(features::SOLD_OUT.to_owned());
-                }
-                self.findings = findings(result, scenario);
-                self.outcome = outcome(result);
-                self.reasons.clone_from(&result.reasons);
-                self.sold = result.load.sold;
-            }
-            Err(reason) => self.reasons = vec![reason],
+    /// The same with what came of it.
+    pub fn ended(mut self, scenario: &Scenario, result: &RunResult, took: Duration) -> Self {
+        if result.load.sold_out > 0 {
+            self.features.insert(features::SOLD_OUT.to_owned());
         }
+        self.findings = findings(result, scenario);
+        self.outcome = outcome(result);
+        self.reasons.clone_from(&result.reasons);
+        self.sold = result.load.sold;
+        self.seconds = took.as_secs_f64();
         self
     }
 }
@@ -191,10 +180,9 @@ pub fn findings(result: &RunResult, scenario: &Scenario) -> Vec<Found> {
 fn found(checks: &[Finding], known: &[WaiverResult]) -> Vec<Found> {
     let violated = checks.iter().filter(|finding| finding.verdict == Verdict::Violation);
     let groups = violated.flat_map(|finding| {
-        let waivers = known.iter().filter(|waiver| waiver.check == finding.name && waiver.state == WaiverState::Waived);
-        let waivers: Vec<&WaiverResult> = waivers.collect();
         causes(finding).map(move |group| {
-            let waiver = waivers.iter().find(|waiver| waivers::covers(&waiver.issue, group));
+            let mut waivers = known.iter().filter(|waiver| waiver.check == finding.name && waiver.state == WaiverState::Waived);
+            let waiver = waivers.find(|waiver| waivers::covers(&waiver.issue, group));
             Found {
                 check: finding.name.clone(),
                 kind: group.kind.clone(),
@@ -256,7 +244,7 @@ mod tests {
     fn a_record_names_what_counts_and_what_is_waived() {
         let drawn = draw(1, 3).unwrap();
         let record =
-            Record::planned(3, &drawn).ended(&drawn.scenario, Ok(&result(RunVerdict::Violation, &["ledger"])), Duration::from_millis(1500));
+            Record::planned(3, &drawn).ended(&drawn.scenario, &result(RunVerdict::Violation, &["ledger"]), Duration::from_millis(1500));
         assert_eq!((record.run, record.outcome, record.seconds), (3, Outcome::Violation, 1.5));
         let named: Vec<_> =
             record.findings.iter().map(|found| (found.check.as_str(), found.kind.as_str(), found.issue.as_deref())).collect();

@@ -1,7 +1,9 @@
 //! The output of a hunt: a line for each run, and the summary.
 
+use itertools::Itertools;
+
 use super::record::{Outcome, Record};
-use super::summary::{Count, Coverage, Group, Summary, again, draw_again};
+use super::summary::{Count, Coverage, Group, Place, Summary, draw_again};
 use crate::report::numbers::{count, counted};
 use crate::terminal::Screen;
 
@@ -12,7 +14,7 @@ const INCONCLUSIVE_MAX: usize = 10;
 pub const HEADING: &str = " run  verdict        time  members  strategy     watches     faults | mix in percent";
 
 /// A completed run in a line; for a failure also the findings and the command that reruns it.
-pub fn line(place: &Place<'_>, record: &Record, screen: Screen) -> String {
+pub fn line(place: &Place, record: &Record, screen: Screen) -> String {
     let watches = record.watches.map_or_else(|| "-".to_owned(), |(open, streams)| format!("{open} on {streams}"));
     let faults = if record.faults.is_empty() { "none".to_owned() } else { faults(&record.faults) };
     let mix: Vec<String> = record.mix.iter().map(|(operation, share)| format!("{operation} {share}")).collect();
@@ -44,31 +46,8 @@ pub fn line(place: &Place<'_>, record: &Record, screen: Screen) -> String {
 
 /// Kinds of fault in the order in which they were first due, with how many of each: `kill+reset×3`.
 fn faults(kinds: &[String]) -> String {
-    let mut counted: Vec<(&str, usize)> = Vec::new();
-    for kind in kinds {
-        match counted.iter_mut().find(|(name, _)| name == kind) {
-            Some((_, count)) => *count += 1,
-            None => counted.push((kind, 1)),
-        }
-    }
-    let named = |(kind, count): &(&str, usize)| if *count == 1 { (*kind).to_owned() } else { format!("{kind}×{count}") };
-    counted.iter().map(named).collect::<Vec<_>>().join("+")
-}
-
-/// Where a hunt is, so that commands can be named.
-#[derive(Clone, Copy, Debug)]
-pub struct Place<'a> {
-    /// The seed of the hunt.
-    pub seed: u64,
-    /// The etcd, as `--etcd` names it.
-    pub etcd: &'a str,
-    pub directory: &'a str,
-}
-
-impl Place<'_> {
-    fn again(&self, record: &Record) -> String {
-        again(self.seed, self.etcd, self.directory, record)
-    }
+    let counts = kinds.iter().counts();
+    kinds.iter().unique().map(|kind| if counts[kind] == 1 { kind.clone() } else { format!("{kind}×{}", counts[kind]) }).join("+")
 }
 
 /// The summary, with its last line.
@@ -135,13 +114,10 @@ fn coverage(coverage: &Coverage, screen: Screen) -> String {
         let counts = counts.iter().filter(|entry| entry.runs > 0).map(|entry| format!("{}{mark} {}", entry.name, count(entry.runs)));
         screen.wrapped_parts(lead, &counts.collect::<Vec<_>>(), " · ")
     };
-    let mut text = [
-        counts("    members    ", &coverage.members, ":"),
-        counts("    strategies ", &coverage.strategies, ""),
-        counts("    faults     ", &coverage.faults, ""),
-        counts("    also       ", &coverage.features, ""),
-    ]
-    .concat();
+    let mut text = counts("    members    ", &coverage.members, ":");
+    text.push_str(&counts("    strategies ", &coverage.strategies, ""));
+    text.push_str(&counts("    faults     ", &coverage.faults, ""));
+    text.push_str(&counts("    also       ", &coverage.features, ""));
     let never = [&coverage.strategies, &coverage.faults, &coverage.features].into_iter().flatten().filter(|entry| entry.runs == 0);
     let never: Vec<&str> = never.map(|entry| entry.name.as_str()).collect();
     if !never.is_empty() {
@@ -184,13 +160,13 @@ fn duration(seconds: f64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
     use super::super::draw::draw;
     use super::super::record::Found;
     use super::*;
 
-    const PLACE: Place<'_> = Place { seed: 1, etcd: "3.5.30", directory: "reports/h" };
+    fn place() -> Place {
+        Place { seed: 1, etcd: "3.5.30".to_owned(), directory: "reports/h".to_owned() }
+    }
 
     fn record(run: u32, outcome: Outcome) -> Record {
         let found =
@@ -203,10 +179,10 @@ mod tests {
 
     #[test]
     fn a_pass_is_one_line_and_a_failure_names_its_findings_and_the_rerun_command() {
-        assert_eq!(line(&PLACE, &record(1, Outcome::Pass), Screen::none()).lines().count(), 1);
-        let failed = line(&PLACE, &record(2, Outcome::Violation), Screen::none());
+        assert_eq!(line(&place(), &record(1, Outcome::Pass), Screen::none()).lines().count(), 1);
+        let failed = line(&place(), &record(2, Outcome::Violation), Screen::none());
         assert!(failed.contains("replicas: differs (3)") && failed.ends_with("rerun: ticketcd rerun reports/h/run-2\n"), "{failed}");
-        assert!(line(&PLACE, &record(3, Outcome::Invalid), Screen::none()).ends_with("      a reason\n"));
+        assert!(line(&place(), &record(3, Outcome::Invalid), Screen::none()).ends_with("      a reason\n"));
     }
 
     #[test]
@@ -217,7 +193,7 @@ mod tests {
 
     #[test]
     fn columns_stand_below_their_headings() {
-        let pass = line(&PLACE, &record(1, Outcome::Pass), Screen::none());
+        let pass = line(&place(), &record(1, Outcome::Pass), Screen::none());
         assert_eq!(HEADING.find("verdict"), pass.find("pass"));
         assert_eq!(HEADING.find("strategy"), pass.find(record(1, Outcome::Pass).strategy.as_str()));
     }
@@ -225,7 +201,7 @@ mod tests {
     #[test]
     fn the_summary_lists_findings_and_missing_coverage() {
         let records = [record(1, Outcome::Pass), record(2, Outcome::Violation), record(3, Outcome::Unknown)];
-        let text = summary(&Summary::new(1, "3.5.30".to_owned(), "3.5.30", Path::new("reports/h"), &records), Screen::none());
+        let text = summary(&Summary::new(place(), "3.5.30".to_owned(), &records), Screen::none());
         assert!(text.contains("Verdicts     VIOLATION 1 · unknown 1 · pass 1\n"), "{text}");
         assert!(text.contains("replicas: differs · 1 run, 3 anomalies · first in run 2\n"), "{text}");
         let (faults, strategies) = (super::super::draw::faults().len(), super::super::draw::subjects().len());
@@ -240,7 +216,7 @@ mod tests {
         };
         let met = super::super::draw::subjects().into_iter().filter(|subject| *subject != "quoted");
         let records: Vec<Record> = met.map(all).collect();
-        let most = summary(&Summary::new(1, "3.5.30".to_owned(), "3.5.30", Path::new("reports/h"), &records), Screen::none());
+        let most = summary(&Summary::new(place(), "3.5.30".to_owned(), &records), Screen::none());
         let most_pairs = format!("{} of {} combinations", (strategies - 1) * faults, strategies * faults);
         assert!(most.contains(&most_pairs) && most.contains("never: quoted with kill, terminate, pause"), "{most}");
         assert!(text.ends_with("\nviolation · seed 1 · reports/h\n"), "{text}");

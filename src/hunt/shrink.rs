@@ -11,10 +11,9 @@ use tracing::instrument::WithSubscriber;
 use tracing::subscriber::NoSubscriber;
 
 use super::record::{Found, Record, findings};
-use crate::fault::settings::ScheduledFault;
 use crate::run::{self, RunError, RunOptions};
 use crate::scenario;
-use crate::scenario::types::{Dataset, Load, Scenario};
+use crate::scenario::types::{Dataset, Load, Scenario, ScheduledFault};
 use crate::scenario::units::Span;
 
 /// How often a scenario runs to learn how often it shows the violation.
@@ -56,7 +55,7 @@ pub fn occurrences(records: &[Record]) -> Vec<Vec<(&str, &Found)>> {
 }
 
 /// Runs scenarios to see whether they show a violation.
-#[derive(Debug)]
+#[derive(Clone)]
 pub struct Shrinking {
     pub wanted: Found,
     /// The seed of every run: another one would aim the faults at other members.
@@ -71,7 +70,6 @@ pub struct Shrinking {
 }
 
 /// A scenario, and what its runs showed.
-#[derive(Clone, Debug)]
 pub struct Tried {
     pub scenario: Scenario,
     /// Without those that were interrupted.
@@ -156,11 +154,10 @@ impl Shrinking {
         let mut outcome = Ok(());
         while outcome.is_ok() && wanted(&tried) > 0 && !over.is_cancelled() {
             while running.len() < wanted(&tried).min(self.jobs.into()) {
-                running.spawn(self.run(&tried.scenario, tried.runs + running.len(), over.clone()));
+                running.spawn(self.clone().run(tried.scenario.clone(), tried.runs + running.len(), over.clone()));
             }
             let Some(ended) = running.join_next().await.filter(|_| !over.is_cancelled()) else { break };
-            let shown = ended.unwrap_or_else(|error| Err(RunError::Internal(format!("the run panicked: {error}"))));
-            outcome = shown.map(|shown| tried.shown.extend(shown));
+            outcome = ended.map_err(super::panicked).flatten().map(|shown| tried.shown.extend(shown));
             tried.runs += 1;
         }
         over.cancel();
@@ -169,30 +166,20 @@ impl Shrinking {
     }
 
     /// One run, and the violation if it shows it.
-    fn run(
-        &self,
-        scenario: &Scenario,
-        number: usize,
-        over: CancellationToken,
-    ) -> impl Future<Output = Result<Option<Found>, RunError>> + use<> {
-        let (wanted, scenario, directory) = (self.wanted.clone(), scenario.clone(), self.directory.join(number.to_string()));
+    async fn run(self, scenario: Scenario, number: usize, over: CancellationToken) -> Result<Option<Found>, RunError> {
+        let (wanted, directory) = (self.wanted, self.directory.join(number.to_string()));
         let checks = match wanted.defect().and_then(KnownDefect::named) {
             Some(defect) => defect.checks.iter().map(ToString::to_string).collect(),
             None => vec![wanted.check.clone()],
         };
+        let whole = RunOptions::new(scenario.clone(), self.seed, Some(directory.clone()));
         // Members that differ would keep the end of the run waiting until they agree.
-        let options = RunOptions {
-            fail_fast: true,
-            only_checks: Some(checks),
-            ..RunOptions::new(scenario.clone(), self.seed, Some(directory.clone()))
-        };
-        async move {
-            // Members that do not come back are expected here, and worth no warning.
-            let finished = run::run_one_of_many(options, &over).with_subscriber(NoSubscriber::new()).await;
-            // What stays is removed with the directory around it.
-            let _ = tokio::fs::remove_dir_all(&directory).await;
-            Ok(findings(&finished?.result, &scenario).into_iter().find(|found| !found.is_waived && found.is_like(&wanted)))
-        }
+        let options = RunOptions { fail_fast: true, only_checks: Some(checks), ..whole };
+        // Members that do not come back are expected here, and worth no warning.
+        let finished = run::run_one_of_many(options, &over).with_subscriber(NoSubscriber::new()).await;
+        // What stays is removed with the directory around it.
+        let _ = tokio::fs::remove_dir_all(&directory).await;
+        Ok(findings(&finished?.result, &scenario).into_iter().find(|found| !found.is_waived && found.is_like(&wanted)))
     }
 }
 
@@ -245,12 +232,9 @@ fn repeated(scenario: &Scenario) -> Scenario {
     let mut longer = scenario.clone();
     longer.load.duration = Span(scenario.load.duration.0 * REPEATED);
     if scenario.faults.iter().all(|fault| !fault.after_previous) {
-        let again = (1..REPEATED).flat_map(|time| scenario.faults.iter().map(move |fault| (time, fault)));
-        let later = |(time, fault): (u32, &ScheduledFault)| ScheduledFault {
-            at: Span(fault.at.0 + scenario.load.duration.0 * time),
-            ..fault.clone()
-        };
-        longer.faults.extend(again.map(later));
+        for later in (1..REPEATED).map(|time| scenario.load.duration.0 * time) {
+            longer.faults.extend(scenario.faults.iter().map(|fault| ScheduledFault { at: Span(fault.at.0 + later), ..fault.clone() }));
+        }
     }
     longer
 }

@@ -1,8 +1,6 @@
 //! What came of a hunt: verdicts, findings by check and kind, and what was exercised together.
 
-use std::collections::BTreeSet;
-use std::path::Path;
-
+use itertools::Itertools;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -14,7 +12,7 @@ use super::record::{Found, Outcome, Record};
 pub const SCHEMA_VERSION: u32 = 1;
 
 /// The result of a hunt.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Summary {
     /// [`SCHEMA_VERSION`].
     pub schema_version: u32,
@@ -45,7 +43,7 @@ pub struct Summary {
 }
 
 /// How many runs ended in one way.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 pub struct OutcomeCount {
     /// The way.
     pub outcome: Outcome,
@@ -54,7 +52,7 @@ pub struct OutcomeCount {
 }
 
 /// All findings of one kind by one check.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Group {
     /// The check.
     pub check: String,
@@ -78,7 +76,7 @@ pub struct Group {
 }
 
 /// What the runs that were carried out have exercised. Invalid, failed and interrupted ones do not count.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Coverage {
     /// How many runs count.
     pub runs: u64,
@@ -99,7 +97,7 @@ pub struct Coverage {
 }
 
 /// How many runs exercised something.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Count {
     /// What.
     pub name: String,
@@ -108,7 +106,7 @@ pub struct Count {
 }
 
 /// A strategy, and the kinds of fault it has not met.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 pub struct NeverMet {
     /// The strategy.
     pub strategy: String,
@@ -117,29 +115,24 @@ pub struct NeverMet {
 }
 
 impl Summary {
-    /// The summary of these runs, on the etcd that `--etcd` names so.
-    pub fn new(seed: u64, etcd_version: String, etcd: &str, directory: &Path, records: &[Record]) -> Self {
-        let directory = directory.display().to_string();
-        let count = |outcome: Outcome| records.iter().filter(|record| record.outcome == outcome).count() as u64;
-        let outcomes = Outcome::ALL.into_iter().map(|(outcome, _)| OutcomeCount { outcome, runs: count(outcome) });
-        let again = |record: &Record| again(seed, etcd, &directory, record);
-        let groups = groups(records, again);
-        let (waived, counting): (Vec<Group>, Vec<Group>) = groups.into_iter().partition(|group| group.is_waived);
+    pub fn new(place: Place, etcd_version: String, records: &[Record]) -> Self {
+        let outcomes = records.iter().map(|record| record.outcome).sorted().dedup_with_count();
+        let (waived, counting): (Vec<Group>, Vec<Group>) = groups(records, &place).into_iter().partition(|group| group.is_waived);
         let (known_defects, findings) = counting.into_iter().partition(|group| group.issue.is_some());
         Self {
             schema_version: SCHEMA_VERSION,
-            seed,
+            seed: place.seed,
             exit_code: exit_code(records),
             seconds: records.iter().map(|record| record.seconds).sum(),
-            outcomes: outcomes.filter(|count| count.runs > 0).collect(),
+            outcomes: outcomes.map(|(runs, outcome)| OutcomeCount { outcome, runs: runs as u64 }).collect(),
             findings,
             known_defects,
             waived,
             coverage: Coverage::new(records),
             runs: records.to_vec(),
             etcd_version,
-            etcd: etcd.to_owned(),
-            directory,
+            etcd: place.etcd,
+            directory: place.directory,
         }
     }
 
@@ -149,11 +142,21 @@ impl Summary {
     }
 }
 
-/// The command that reruns a run: from its directory if that was kept, or else drawn again.
-pub fn again(seed: u64, etcd: &str, directory: &str, record: &Record) -> String {
-    match &record.kept {
-        Some(kept) => format!("ticketcd rerun {directory}/{kept}"),
-        None => draw_again(seed, etcd, &record.run.to_string()),
+/// Where a hunt is, so that commands can be named.
+pub struct Place {
+    pub seed: u64,
+    /// The etcd, as `--etcd` names it.
+    pub etcd: String,
+    pub directory: String,
+}
+
+impl Place {
+    /// The command that reruns a run: from its directory if that was kept, or else drawn again.
+    pub fn again(&self, record: &Record) -> String {
+        match &record.kept {
+            Some(kept) => format!("ticketcd rerun {}/{kept}", self.directory),
+            None => draw_again(self.seed, &self.etcd, &record.run.to_string()),
+        }
     }
 }
 
@@ -164,44 +167,28 @@ pub fn draw_again(seed: u64, etcd: &str, run: &str) -> String {
 
 /// By the precedence of exit codes. Runs without a verdict do not fail a hunt in which others passed.
 fn exit_code(records: &[Record]) -> u8 {
-    let any = |outcome: Outcome| records.iter().any(|record| record.outcome == outcome);
-    if any(Outcome::Violation) {
-        1
-    } else if any(Outcome::InternalError) {
-        70
-    } else if any(Outcome::Interrupted) {
-        130
-    } else if any(Outcome::Pass) || any(Outcome::Waived) {
-        0
-    } else {
-        2
+    match records.iter().map(|record| record.outcome).filter(|outcome| !matches!(outcome, Outcome::Invalid | Outcome::Unknown)).min() {
+        Some(Outcome::Violation) => 1,
+        Some(Outcome::InternalError) => 70,
+        Some(Outcome::Interrupted) => 130,
+        Some(_) => 0,
+        None => 2,
     }
 }
 
 /// Findings by check, kind and defect, in the order in which they were first found.
-fn groups(records: &[Record], again: impl Fn(&Record) -> String) -> Vec<Group> {
+fn groups(records: &[Record], place: &Place) -> Vec<Group> {
     let mut groups: Vec<Group> = Vec::new();
     for record in records {
-        for Found { check, kind, count, issue, is_waived, resembles } in &record.findings {
-            let same = |group: &&mut Group| {
-                (&group.check, &group.kind, &group.issue, group.is_waived, &group.resembles) == (check, kind, issue, *is_waived, resembles)
-            };
-            match groups.iter_mut().find(same) {
-                Some(group) => {
-                    group.runs += 1;
-                    group.count += count;
-                }
-                None => groups.push(Group {
-                    check: check.clone(),
-                    kind: kind.clone(),
-                    issue: issue.clone(),
-                    is_waived: *is_waived,
-                    resembles: resembles.clone(),
-                    runs: 1,
-                    count: *count,
-                    first_run: record.run,
-                    again: again(record),
-                }),
+        for Found { check, kind, count, issue, is_waived, resembles } in record.findings.iter().cloned() {
+            let key = (&check, &kind, &issue, is_waived, &resembles);
+            let is_same = |group: &&mut Group| (&group.check, &group.kind, &group.issue, group.is_waived, &group.resembles) == key;
+            if let Some(group) = groups.iter_mut().find(is_same) {
+                group.runs += 1;
+                group.count += count;
+            } else {
+                let again = place.again(record);
+                groups.push(Group { check, kind, issue, is_waived, resembles, runs: 1, count, first_run: record.run, again });
             }
         }
     }
@@ -210,18 +197,18 @@ fn groups(records: &[Record], again: impl Fn(&Record) -> String) -> Vec<Group> {
 
 impl Coverage {
     fn new(records: &[Record]) -> Self {
-        let counted = |record: &&Record| record.outcome.is_conclusive() || record.outcome == Outcome::Unknown;
+        let counted = |record: &&Record| !matches!(record.outcome, Outcome::Invalid | Outcome::InternalError | Outcome::Interrupted);
         let records: Vec<&Record> = records.iter().filter(counted).collect();
         let count = |name: &str, has: &dyn Fn(&Record) -> bool| Count {
             name: name.to_owned(),
             runs: records.iter().filter(|record| has(record)).count() as u64,
         };
-        let met: BTreeSet<(&str, &str)> =
-            records.iter().flat_map(|record| record.faults.iter().map(|fault| (record.strategy.as_str(), fault.as_str()))).collect();
+        let has_fault = |record: &Record, kind: &str| record.faults.iter().any(|fault| fault == kind);
+        let have_met = |strategy: &str, kind: &str| records.iter().any(|record| record.strategy == strategy && has_fault(record, kind));
         let (strategies, faults) = (subjects(), faults());
         let pairs_never = strategies.iter().map(|strategy| NeverMet {
             strategy: (*strategy).to_owned(),
-            faults: faults.iter().filter(|fault| !met.contains(&(*strategy, **fault))).map(|fault| (*fault).to_owned()).collect(),
+            faults: faults.iter().filter(|fault| !have_met(strategy, fault)).map(|fault| (*fault).to_owned()).collect(),
         });
         let pairs_never: Vec<NeverMet> = pairs_never.filter(|never| !never.faults.is_empty()).collect();
         let pairs = (strategies.len() * faults.len()) as u64;
@@ -229,7 +216,7 @@ impl Coverage {
             runs: records.len() as u64,
             members: MEMBERS.iter().map(|members| count(&members.to_string(), &|record| record.members == *members)).collect(),
             strategies: strategies.iter().map(|strategy| count(strategy, &|record| record.strategy == *strategy)).collect(),
-            faults: faults.iter().map(|kind| count(kind, &|record| record.faults.iter().any(|fault| fault == kind))).collect(),
+            faults: faults.iter().map(|kind| count(kind, &|record| has_fault(record, kind))).collect(),
             features: features::ALL.iter().map(|(name, _)| count(name, &|record| record.features.contains(*name))).collect(),
             pairs,
             pairs_seen: pairs - pairs_never.iter().map(|never| never.faults.len() as u64).sum::<u64>(),
@@ -268,7 +255,7 @@ mod tests {
     }
 
     fn summary(records: &[Record]) -> Summary {
-        Summary::new(1, "3.5.30".to_owned(), "3.5.30", Path::new("reports/h"), records)
+        Summary::new(Place { seed: 1, etcd: "3.5.30".to_owned(), directory: "reports/h".to_owned() }, "3.5.30".to_owned(), records)
     }
 
     #[test]

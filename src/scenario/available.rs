@@ -25,11 +25,7 @@ impl Scenario {
 
     fn leave_out(&mut self, check: impl Fn(&Inject) -> Result<(), Unavailable>) -> Vec<(&'static str, Unavailable)> {
         let mut left_out = Vec::new();
-        let mut is_available = |inject: &Inject| {
-            let available = check(inject);
-            left_out.extend(available.as_ref().err().map(|why| (inject.name(), why.clone())));
-            available.is_ok()
-        };
+        let mut is_available = |inject: &Inject| check(inject).map_err(|why| left_out.push((inject.name(), why))).is_ok();
         self.faults.retain(|fault| is_available(&fault.inject));
         if let Some(random) = &mut self.random_faults {
             random.pool.retain(&mut is_available);

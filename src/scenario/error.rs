@@ -1,9 +1,8 @@
 //! The error of a scenario, reported once and with its place.
 
-use std::fmt;
 use std::ops::Range;
 
-use annotate_snippets::{AnnotationKind, Element, Level, Origin, Renderer, Snippet};
+use annotate_snippets::{AnnotationKind, Group, Level, Origin, Renderer, Snippet};
 
 use crate::printable;
 
@@ -11,7 +10,8 @@ use crate::printable;
 const SHOWN_LINE_BYTES_MAX: usize = 400;
 
 /// A scenario, or an override of one, that cannot be used. Displayed without colour.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug, thiserror::Error)]
+#[error("{}", self.render(false))]
 pub struct ScenarioError {
     message: String,
     help: Option<String>,
@@ -19,7 +19,7 @@ pub struct ScenarioError {
 }
 
 /// A place in a file.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 struct Place {
     origin: String,
     /// From 1.
@@ -62,38 +62,20 @@ impl ScenarioError {
     /// The whole error, for people; with colour for a terminal. It does not end in a newline.
     pub fn render(&self, styled: bool) -> String {
         let renderer = if styled { Renderer::styled() } else { Renderer::plain() };
-        let mut group = Level::ERROR.no_name().primary_title(self.message.as_str()).elements(Vec::<Element<'_>>::new());
-        if let Some(place) = &self.place {
-            group = match &place.excerpt {
-                Some((line, span)) => group.element(
-                    Snippet::source(line.as_str())
-                        .line_start(place.line)
-                        .path(place.origin.as_str())
-                        .annotation(AnnotationKind::Primary.span(span.clone())),
-                ),
-                None => group.element(Origin::path(place.origin.as_str()).line(place.line).char_column(place.column)),
+        let mut group = Group::with_title(Level::ERROR.no_name().primary_title(&self.message));
+        if let Some(Place { origin, line, column, excerpt }) = self.place.as_deref() {
+            group = match excerpt {
+                Some((text, span)) => {
+                    let snippet = Snippet::source(text).line_start(*line).path(origin);
+                    group.element(snippet.annotation(AnnotationKind::Primary.span(span.clone())))
+                }
+                None => group.element(Origin::path(origin).line(*line).char_column(*column)),
             };
         }
-        if let Some(help) = &self.help {
-            group = group.element(Level::HELP.message(help.as_str()));
-        }
-        renderer.render(&[group]).trim_end().to_owned()
-    }
-
-    /// The whole error for standard error: with colour when that is a terminal and `NO_COLOR` is not set.
-    pub fn render_for_stderr(&self) -> String {
-        let colour = crate::terminal::is_coloured(&std::io::stderr());
-        self.render(colour)
+        let help = self.help.iter().map(|help| Level::HELP.message(help));
+        renderer.render(&[group.elements(help)]).trim_end().to_owned()
     }
 }
-
-impl fmt::Display for ScenarioError {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&self.render(false))
-    }
-}
-
-impl std::error::Error for ScenarioError {}
 
 /// A hostile file must not write to the terminal through its own error message.
 fn printable(text: &str) -> String {

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeSet;
 
+use itertools::Itertools;
 use serde_json::Value;
 
 /// A key of a scenario file.
-#[derive(Clone, Debug, PartialEq)]
 pub struct Key {
-    /// The table it is in: `load.strategy.hold`; empty for the top level. An entry of a list is `fault[]`.
-    pub table: String,
+    /// Its table and its name: `load.strategy.hold.ttl`. An entry of a list is `fault[]`.
+    pub path: String,
     /// Its name within the table.
     pub name: String,
     pub description: String,
@@ -23,7 +23,6 @@ pub struct Key {
 }
 
 /// What the value of a key is.
-#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// A value, in words: "time", "whole number".
     Plain(String),
@@ -37,14 +36,7 @@ pub enum Kind {
     As(String),
 }
 
-impl Key {
-    pub fn path(&self) -> String {
-        join(&self.table, &self.name)
-    }
-}
-
 /// A table of a scenario, with its keys in the order of the reference.
-#[derive(Clone, Debug, PartialEq)]
 pub struct Section {
     /// Its path; empty for the top level.
     pub path: String,
@@ -68,7 +60,7 @@ pub fn sections() -> Vec<Section> {
 
 /// The paths of all keys, lists without an index: `load.strategy.hold.ttl`.
 pub(super) fn paths() -> BTreeSet<String> {
-    sections().iter().flat_map(|section| &section.keys).map(Key::path).collect()
+    sections().into_iter().flat_map(|section| section.keys).map(|key| key.path).collect()
 }
 
 /// The named values of a choice, with what they mean.
@@ -85,10 +77,9 @@ impl Walk<'_> {
     /// A table with properties.
     fn table(&mut self, path: &str, node: &Value, description: &str) {
         let is_required = |name: &str| node["required"].as_array().is_some_and(|required| required.iter().any(|key| key == name));
-        let mut properties: Vec<_> = node["properties"].as_object().into_iter().flatten().collect();
-        properties.sort_by_key(|(name, _)| (rank(name), *name));
+        let properties = node["properties"].as_object().into_iter().flatten().sorted_by_key(|(name, _)| (rank(name), *name));
         let at = self.sections.len();
-        let keys = properties.into_iter().map(|(name, property)| self.key(path, name, property, is_required(name))).collect();
+        let keys = properties.map(|(name, property)| self.key(path, name, property, is_required(name))).collect();
         self.sections.insert(at, Section { path: path.to_owned(), description: description.to_owned(), is_choice: false, keys });
     }
 
@@ -97,7 +88,7 @@ impl Walk<'_> {
         let description = description(node).or_else(|| description(&self.resolve(node).0)).unwrap_or_default();
         let (kind, choices) = self.kind(&join(table, name), node, &description);
         let default = node.get("default").filter(|default| !default.is_null()).cloned();
-        Key { table: table.to_owned(), name: name.to_owned(), description, kind, default, is_required, choices }
+        Key { path: join(table, name), name: name.to_owned(), description, kind, default, is_required, choices }
     }
 
     /// What a node is, with its named values. Tables in it become sections, which `about` describes where they do not themselves.
@@ -224,7 +215,7 @@ mod tests {
             assert!(paths.contains(path), "{path}: {paths:#?}");
         }
         for key in sections().iter().flat_map(|section| &section.keys) {
-            assert!(!key.description.is_empty(), "`{}` has no description", key.path());
+            assert!(!key.description.is_empty(), "`{}` has no description", key.path);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The scenarios that come with the program. They are the files of `scenarios/`, so that what is read there is what runs.
 
 /// A scenario that is part of the program.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 pub struct Embedded {
     /// Its name, which its file has too.
     pub name: &'static str,
@@ -24,15 +24,12 @@ macro_rules! embed {
 /// What the names of lessons begin with.
 pub const LESSON_PREFIX: &str = "lesson-";
 
-const LESSONS: &[Embedded] =
+/// The lessons, in the order in which a class takes them.
+pub const LESSONS: &[Embedded] =
     embed!("scenarios/lessons/", "lesson-", ["oversell", "guard", "lock", "fence", "quorum", "stale", "retry", "defect", "upgrade"]);
 
-/// The lessons, in the order in which a class takes them.
-pub fn lessons() -> impl Iterator<Item = &'static Embedded> {
-    LESSONS.iter()
-}
-
-const CANARIES: &[Embedded] = embed!(
+/// The canaries: each shows a known defect of etcd on releases that have it.
+pub const CANARIES: &[Embedded] = embed!(
     "scenarios/canaries/",
     "canary-",
     [
@@ -52,11 +49,6 @@ const CANARIES: &[Embedded] = embed!(
         "learner-promotion"
     ]
 );
-
-/// The canaries: each shows a known defect of etcd on releases that have it.
-pub fn canaries() -> impl Iterator<Item = &'static Embedded> {
-    CANARIES.iter()
-}
 
 const LIBRARY: &[Embedded] = embed!(
     "scenarios/",

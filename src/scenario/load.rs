@@ -99,6 +99,20 @@ impl Load {
         }
     }
 
+    /// The weights of the mix, each with its key.
+    pub fn weights(&self) -> [(&'static str, u32); 7] {
+        let Mix { purchase, search, orders, revenue, range_guard, cancel, board } = self.mix;
+        [
+            ("purchase", purchase),
+            ("search", search),
+            ("orders", orders),
+            ("revenue", revenue),
+            ("range_guard", range_guard),
+            ("cancel", cancel),
+            ("board", board),
+        ]
+    }
+
     /// Whether tickets are to be sold: then a run without sales has shown nothing. A buyer that cancels has to buy first.
     pub fn is_to_sell(&self) -> bool {
         self.workload == Workload::Shop && (self.mix.purchase > 0 || self.mix.cancel > 0)

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::ops::Range;
 
+use itertools::Itertools;
 use serde::de::{Error, Expected, Unexpected};
 use toml::de::DeValue;
 
@@ -14,10 +15,11 @@ use super::read::span_of;
 const NAMED_MAX: usize = 4;
 
 /// A document that does not fit the types.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{}", self.message())]
 pub(super) struct Mistake {
     kind: MistakeKind,
-    /// The keys that lead to it, the innermost first.
+    /// The keys that lead to the value that is wrong or has the wrong content; none for the document as a whole.
     steps: Vec<String>,
 }
 
@@ -60,13 +62,8 @@ impl Mistake {
                 None => format!("{expected} is missing"),
             });
         }
-        self.steps.push(step);
+        self.steps.insert(0, step);
         self
-    }
-
-    /// The path of the value that is wrong or has the wrong content; empty for the document as a whole.
-    fn path(&self) -> String {
-        self.steps.iter().rev().map(String::as_str).collect::<Vec<_>>().join(".")
     }
 
     /// The key or choice that there is not.
@@ -76,17 +73,17 @@ impl Mistake {
 
     /// The path of the key that is wrong: the one of an override that caused it.
     pub(super) fn key(&self) -> String {
-        self.steps.iter().rev().map(String::as_str).chain(self.unknown()).collect::<Vec<_>>().join(".")
+        self.steps.iter().map(String::as_str).chain(self.unknown()).join(".")
     }
 
     /// Where it is in the text of the document.
     pub(super) fn span_in(&self, text: &str) -> Range<usize> {
-        span_of(text, self.steps.iter().rev().map(String::as_str), self.unknown())
+        span_of(text, self.steps.iter().map(String::as_str), self.unknown())
     }
 
     /// What is wrong, as a sentence.
     pub(super) fn message(&self) -> String {
-        let place = if self.steps.is_empty() { "a scenario".to_owned() } else { format!("`{}`", self.path()) };
+        let place = if self.steps.is_empty() { "a scenario".to_owned() } else { format!("`{}`", self.steps.join(".")) };
         match &self.kind {
             MistakeKind::Unknown { what, name, .. } => format!("unknown {what} `{name}` in {place}"),
             MistakeKind::MissingKey(key) => format!("the key `{key}` is missing in {place}"),
@@ -96,7 +93,7 @@ impl Mistake {
 
     /// What to do about it.
     pub(super) fn help(&self) -> Option<String> {
-        let path = self.path();
+        let path = self.steps.join(".");
         match &self.kind {
             MistakeKind::Unknown { what, name, names } => belongs_to(&path, name).or_else(|| match nearest(name, names.iter().copied()) {
                 Some(near) => Some(format!("did you mean `{near}`?")),
@@ -122,7 +119,7 @@ fn belongs_to(table: &str, key: &str) -> Option<String> {
         places.extend(others);
     }
     let (last, leading) = places.split_last()?;
-    let leading = leading.iter().map(|path| format!("`{path}`")).collect::<Vec<_>>().join(", ");
+    let leading = leading.iter().map(|path| format!("`{path}`")).join(", ");
     Some(if leading.is_empty() { format!("it belongs to `{last}`") } else { format!("it belongs to {leading} or `{last}`") })
 }
 
@@ -137,14 +134,6 @@ fn in_words(value: &DeValue<'_>) -> String {
         DeValue::Table(_) => "a table".to_owned(),
     }
 }
-
-impl fmt::Display for Mistake {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&self.message())
-    }
-}
-
-impl std::error::Error for Mistake {}
 
 /// What the types report while they are read from a document.
 impl Error for Mistake {

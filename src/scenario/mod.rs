@@ -4,7 +4,6 @@
 //! types (`read`), and its values make sense together (`validate`). Overrides of the command line go through the
 //! same gates and are named as such.
 
-pub mod budget;
 pub mod keys;
 pub mod library;
 mod load;
@@ -13,6 +12,7 @@ pub mod types;
 mod abort_if;
 mod advice;
 mod available;
+mod budget;
 mod deserializer;
 mod error;
 mod mistake;
@@ -29,7 +29,7 @@ use crate::report::terms::Terms;
 
 pub use available::Unavailable;
 pub use error::ScenarioError;
-pub use library::{Embedded, LESSON_PREFIX, canaries, lessons, library};
+pub use library::{CANARIES, Embedded, LESSON_PREFIX, LESSONS, library};
 pub use reference::reference;
 pub use source::Source;
 pub use types::Scenario;
@@ -51,11 +51,7 @@ pub fn load(name_or_path: &str, overrides: &[String]) -> Result<Scenario, Scenar
 /// # Errors
 /// As for [`load`].
 pub fn load_adjusted(name_or_path: &str, overrides: &[String], adjust: impl FnOnce(&mut Scenario)) -> Result<Scenario, ScenarioError> {
-    let source = Source::find(name_or_path)?;
-    if overrides.is_empty() {
-        return parse_adjusted(&source.name_or_path, &source.text, adjust);
-    }
-    overrides::load(&source, overrides, adjust)
+    overrides::load(&Source::find(name_or_path)?, overrides, adjust)
 }
 
 /// The scenario in `text`. `origin` is its name in errors: a path, usually.
@@ -63,15 +59,7 @@ pub fn load_adjusted(name_or_path: &str, overrides: &[String], adjust: impl FnOn
 /// # Errors
 /// When it is not TOML, does not fit the types, or does not make sense.
 pub fn parse(origin: &str, text: &str) -> Result<Scenario, ScenarioError> {
-    parse_adjusted(origin, text, |_| {})
-}
-
-fn parse_adjusted(origin: &str, text: &str, adjust: impl FnOnce(&mut Scenario)) -> Result<Scenario, ScenarioError> {
-    let document = read::Document { origin, text };
-    let mut scenario = document.scenario()?;
-    adjust(&mut scenario);
-    validate::validate(&scenario).map_err(|problem| document.locate(problem))?;
-    Ok(scenario)
+    overrides::load(&Source::new(origin, text), &[], |_| {})
 }
 
 /// The JSON Schema of a scenario file, from the types: for editors that complete and check.
@@ -108,19 +96,11 @@ impl Scenario {
     pub fn to_toml(&self) -> String {
         in_toml(toml::to_string_pretty(self))
     }
-
-    /// The same as a table.
-    fn to_table(&self) -> toml::Table {
-        in_toml(toml::Table::try_from(self))
-    }
 }
 
 /// No value of these types lacks a form in TOML: keys are text, and numbers have at most 32 bits.
 fn in_toml<T>(written: Result<T, toml::ser::Error>) -> T {
-    match written {
-        Ok(written) => written,
-        Err(error) => unreachable!("a scenario has a form in TOML: {error}"),
-    }
+    written.unwrap_or_else(|error| unreachable!("a scenario has a form in TOML: {error}"))
 }
 
 #[cfg(test)]

@@ -1,10 +1,10 @@
 //! `--set key.path=value`: changes to a scenario on the command line, read as if they stood in the file.
 
+use itertools::Itertools;
 use toml::de::DeTable;
 use toml::{Table, Value};
 
 use super::deserializer::deserialize;
-use super::read::Document;
 use super::validate::validate;
 use super::{Scenario, ScenarioError, Source};
 
@@ -12,26 +12,24 @@ use super::{Scenario, ScenarioError, Source};
 const CHOICES: [&str; 5] = ["arrivals", "strategy", "popularity", "inject", "on"];
 
 /// An override, taken apart.
-#[derive(Debug)]
 struct Override<'text> {
-    /// As it was given.
-    text: &'text str,
+    /// As it was given: `--set load.buyers=500`.
+    flag: String,
     path: &'text str,
     value: Value,
 }
 
 impl<'text> Override<'text> {
     fn parse(text: &'text str) -> Result<Self, ScenarioError> {
-        let wrong = |reason: &str| {
-            ScenarioError::new(format!("--set {text}: {reason}"))
-                .help(Some("write --set key.path=value, such as --set load.buyers=500".to_owned()))
-        };
+        let flag = format!("--set {text}");
+        let help = "write --set key.path=value, such as --set load.buyers=500";
+        let wrong = |reason: &str| ScenarioError::new(format!("{flag}: {reason}")).help(Some(help.to_owned()));
         let (path, value) = text.split_once('=').ok_or_else(|| wrong("there is no `=`"))?;
         let path = path.trim();
         if path.split('.').any(|step| step.is_empty() || step.contains(char::is_whitespace)) {
             return Err(wrong("what is before the `=` is not a key path"));
         }
-        Ok(Self { text, path, value: value_of(value.trim()) })
+        Ok(Self { flag, path, value: value_of(value.trim()) })
     }
 
     /// Sets the value in a document. Tables that are not there yet are added.
@@ -44,7 +42,7 @@ impl<'text> Override<'text> {
             }
             _ => {}
         }
-        let unplaced = |reason: String| ScenarioError::new(format!("--set {}: {reason}", self.text));
+        let unplaced = |reason: String| ScenarioError::new(format!("{}: {reason}", self.flag));
         let mut here = document;
         for (index, step) in steps.iter().enumerate() {
             let (above, path) = (steps[..index].join("."), steps[..=index].join("."));
@@ -80,18 +78,13 @@ fn empty() -> Value {
 /// the strategy that it replaces there. None when that is not possible: `load` may be no table.
 fn choose_strategy(document: &mut Value, name: &str) -> Option<()> {
     let load = document.as_table_mut()?.entry("load").or_insert_with(empty).as_table_mut()?;
-    let own = match load.get("strategy") {
-        Some(Value::Table(strategy)) => strategy.iter().next().map(|(own, settings)| (own.clone(), settings.clone())),
-        _ => None,
-    };
+    let own = load.get("strategy").and_then(|strategy| strategy.as_table()?.clone().into_iter().next());
     if own.as_ref().is_some_and(|(own, _)| own == name) {
         return Some(());
     }
     let alternatives = load.entry("alternatives").or_insert_with(empty).as_table_mut()?;
     let chosen = alternatives.remove(name);
-    if let Some((own, settings)) = own {
-        alternatives.insert(own, settings);
-    }
+    alternatives.extend(own);
     let strategy = match chosen {
         Some(settings) => Value::Table(Table::from_iter([(name.to_owned(), settings)])),
         None => Value::String(name.to_owned()),
@@ -104,50 +97,49 @@ fn choose_strategy(document: &mut Value, name: &str) -> Option<()> {
 fn value_of(text: &str) -> Value {
     let parsed = toml::from_str::<Table>(&format!("value = {text}")).ok();
     // A line break within the text could have added keys.
-    match parsed.filter(|table| table.len() == 1).and_then(|mut table| table.remove("value")) {
-        Some(value) => value,
-        None => Value::String(text.to_owned()),
-    }
+    let value = parsed.filter(|table| table.len() == 1).and_then(|mut table| table.remove("value"));
+    value.unwrap_or_else(|| text.into())
 }
 
 /// Reads a scenario, applies the overrides in their order, and checks what comes out.
 pub(super) fn load(source: &Source, texts: &[String], adjust: impl FnOnce(&mut Scenario)) -> Result<Scenario, ScenarioError> {
-    let original = Document { origin: &source.name_or_path, text: &source.text };
     // A mistake in the file itself is shown there.
-    original.scenario()?;
-    let overrides = texts.iter().map(|text| Override::parse(text)).collect::<Result<Vec<_>, _>>()?;
-    let mut document = Value::Table(toml::from_str(original.text).map_err(|error| ScenarioError::new(error.message()))?);
-    for change in &overrides {
-        change.apply(&mut document)?;
-    }
-    let text = toml::to_string(&document).map_err(|error| ScenarioError::new(format!("with the overrides this is not TOML: {error}")))?;
-    let changed = DeTable::parse(&text).map_err(|error| ScenarioError::new(error.message()))?;
-    let mut scenario = deserialize(changed.get_ref()).map_err(|mistake| {
-        ScenarioError::new(format!("{}: {}", blame(&overrides, &mistake.key()), mistake.message())).help(mistake.help())
-    })?;
+    let original = source.scenario()?;
+    let overrides: Vec<_> = texts.iter().map(|text| Override::parse(text)).try_collect()?;
+    let mut scenario = if overrides.is_empty() { original } else { overridden(source, &overrides)? };
     adjust(&mut scenario);
-    match validate(&scenario) {
-        Ok(()) => Ok(scenario),
-        Err(problem) if overrides.iter().any(|change| related(change.path, &problem.path)) => {
-            Err(ScenarioError::new(format!("{}: {}", blame(&overrides, &problem.path), problem.sentence())).help(problem.help))
-        }
+    let Err(problem) = validate(&scenario) else { return Ok(scenario) };
+    Err(match cause(&overrides, &problem.path) {
+        Some(flag) => ScenarioError::new(format!("{flag}: {}", problem.sentence())).help(problem.help),
+        None if overrides.is_empty() => source.locate(problem),
         // It stands in the file, and may be right without the overrides.
-        Err(problem) => {
+        None => {
             let with = format!("this is with {}", all(&overrides));
             let help = if let Some(help) = &problem.help { format!("{help}; {with}") } else { with };
-            Err(original.locate(problem.help(help)))
+            source.locate(problem.help(help))
         }
-    }
+    })
 }
 
-/// The last override that has to do with `path`, as it was given; all of them when none has.
-fn blame(overrides: &[Override<'_>], path: &str) -> String {
-    let culprit = overrides.iter().rev().find(|change| !path.is_empty() && related(change.path, path));
-    culprit.map_or_else(|| all(overrides), |change| format!("--set {}", change.text))
+/// The scenario with the overrides, when their types are right.
+fn overridden(source: &Source, overrides: &[Override<'_>]) -> Result<Scenario, ScenarioError> {
+    let mut document = Value::Table(toml::from_str(&source.text).map_err(|error| ScenarioError::new(error.message()))?);
+    overrides.iter().try_for_each(|change| change.apply(&mut document))?;
+    let text = toml::to_string(&document).map_err(|error| ScenarioError::new(format!("with the overrides this is not TOML: {error}")))?;
+    let changed = DeTable::parse(&text).map_err(|error| ScenarioError::new(error.message()))?;
+    deserialize(changed.get_ref()).map_err(|mistake| {
+        let flags = cause(overrides, &mistake.key()).unwrap_or_else(|| all(overrides));
+        ScenarioError::new(format!("{flags}: {mistake}")).help(mistake.help())
+    })
+}
+
+/// The last override that has to do with `path`, as it was given.
+fn cause(overrides: &[Override<'_>], path: &str) -> Option<String> {
+    overrides.iter().rfind(|change| related(change.path, path)).map(|change| change.flag.clone())
 }
 
 fn all(overrides: &[Override<'_>]) -> String {
-    overrides.iter().map(|change| format!("--set {}", change.text)).collect::<Vec<_>>().join(" ")
+    overrides.iter().map(|change| &change.flag).join(" ")
 }
 
 /// Whether one path is the other or leads to it.

@@ -6,35 +6,28 @@ use serde_spanned::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::deserializer::deserialize;
-use super::{Scenario, ScenarioError};
+use super::{Scenario, ScenarioError, Source};
 use crate::settings::problem::Problem;
 
-/// A scenario's text.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Document<'text> {
-    pub(super) origin: &'text str,
-    pub(super) text: &'text str,
-}
-
-impl Document<'_> {
+impl Source {
     /// The scenario in the text, when its types are right.
     pub(super) fn scenario(&self) -> Result<Scenario, ScenarioError> {
-        let document = DeTable::parse(self.text).map_err(|error| {
+        let document = DeTable::parse(&self.text).map_err(|error| {
             let span = error.span().unwrap_or_default();
-            let (span, help) = typed(self.text, &span).map_or((span, None), |(place, help)| (place, Some(help.to_owned())));
+            let (span, help) = typed(&self.text, &span).map_or((span, None), |(place, help)| (place, Some(help.to_owned())));
             self.point(format!("this is not TOML: {}", error.message()), help, &span)
         })?;
-        deserialize(document.get_ref()).map_err(|mistake| self.point(mistake.message(), mistake.help(), &mistake.span_in(self.text)))
+        deserialize(document.get_ref()).map_err(|mistake| self.point(mistake.message(), mistake.help(), &mistake.span_in(&self.text)))
     }
 
     /// Adds its place to a problem with the values of a scenario.
     pub(super) fn locate(&self, problem: Problem) -> ScenarioError {
-        let span = span_of(self.text, problem.path.split('.'), None);
+        let span = span_of(&self.text, problem.path.split('.'), None);
         self.point(problem.sentence(), problem.help, &span)
     }
 
     fn point(&self, message: String, help: Option<String>, span: &Range<usize>) -> ScenarioError {
-        ScenarioError::new(message).help(help).at(self.origin, self.text, span)
+        ScenarioError::new(message).help(help).at(&self.name_or_path, &self.text, span)
     }
 }
 
@@ -45,18 +38,12 @@ pub(super) fn span_of<'path>(text: &str, path: impl Iterator<Item = &'path str>,
     let document = Spanned::new(0..0, DeValue::Table(document.into_inner()));
     let mut here = &document;
     for step in path {
-        let next = match here.get_ref() {
-            DeValue::Table(table) => table.get(step),
-            DeValue::Array(list) => step.parse::<usize>().ok().and_then(|index| list.get(index)),
-            _ => None,
-        };
+        let next = here.get_ref().get(step).or_else(|| here.get_ref().get(step.parse::<usize>().ok()?));
         let Some(next) = next else { return here.span() };
         here = next;
     }
-    match (here.get_ref(), key) {
-        (DeValue::Table(table), Some(key)) => table.get_key_value(key).map_or(here.span(), |(key, _)| key.span()),
-        _ => here.span(),
-    }
+    let entry = key.and_then(|key| here.get_ref().as_table()?.get_key_value(key));
+    entry.map_or(here.span(), |(key, _)| key.span())
 }
 
 /// What editors and keyboards make of plain characters in the line where a document stops being TOML: its place, and what to do about it.

@@ -1,5 +1,6 @@
 //! The reference of all keys as a page of Markdown: `docs/scenario-reference.md`.
 
+use itertools::Itertools;
 use toml::Value;
 
 use super::in_toml;
@@ -24,21 +25,15 @@ pub fn reference() -> String {
     let common = common(&sections);
     let mut page = HEAD.to_owned();
     page.push_str("\nThese values occur in many tables:\n\n| value | meaning |\n|---|---|\n");
-    for (value, meaning) in &common {
-        page.push_str(&format!("| {value} | {meaning} |\n"));
-    }
+    page.extend(common.iter().map(|(value, meaning)| format!("| {value} | {meaning} |\n")));
     for section in sections {
-        page.push('\n');
-        page.push_str(&heading(&section));
-        page.push_str(&format!("\n{}\n\n", section.description));
+        page.push_str(&format!("\n{}\n{}\n\n", heading(&section), section.description));
         if section.is_choice {
             page.push_str("Exactly one of these keys is written.\n\n| key | value | meaning |\n|---|---|---|\n");
         } else {
             page.push_str("| key | value | default | meaning |\n|---|---|---|---|\n");
         }
-        for key in &section.keys {
-            page.push_str(&row(key, section.is_choice, &common));
-        }
+        page.extend(section.keys.iter().map(|key| row(key, section.is_choice, &common)));
     }
     page
 }
@@ -52,25 +47,18 @@ fn heading(section: &Section) -> String {
 
 /// The values of a key that need an explanation, and the explanations.
 fn explained(key: &Key) -> Vec<(String, String)> {
-    match &key.kind {
-        Kind::Plain(words) => match words.split_once(": ") {
-            Some((word, meaning)) if word != "list of" => vec![(word.to_owned(), meaning.to_owned())],
-            _ => key.choices.iter().map(|(name, description)| (format!("`\"{name}\"`"), description.clone())).collect(),
-        },
-        _ => Vec::new(),
+    let Kind::Plain(words) = &key.kind else { return Vec::new() };
+    match words.split_once(": ") {
+        Some((word, meaning)) if word != "list of" => vec![(word.to_owned(), meaning.to_owned())],
+        _ => key.choices.iter().map(|(name, description)| (format!("`\"{name}\"`"), description.clone())).collect(),
     }
 }
 
 /// The explained values that many keys have, each once.
 fn common(sections: &[Section]) -> Vec<(String, String)> {
-    let all: Vec<(String, String)> = sections.iter().flat_map(|section| &section.keys).flat_map(explained).collect();
-    let mut common: Vec<(String, String)> = Vec::new();
-    for value in &all {
-        if !common.contains(value) && all.iter().filter(|other| *other == value).count() >= COMMON_MIN {
-            common.push(value.clone());
-        }
-    }
-    common
+    let all = sections.iter().flat_map(|section| &section.keys).flat_map(explained);
+    let counts = all.clone().counts();
+    all.unique().filter(|value| counts[value] >= COMMON_MIN).collect()
 }
 
 fn row(key: &Key, is_choice: bool, common: &[(String, String)]) -> String {
@@ -88,9 +76,9 @@ fn row(key: &Key, is_choice: bool, common: &[(String, String)]) -> String {
         meaning.push_str(&if description.is_empty() { format!(" `\"{name}\"`.") } else { format!(" `\"{name}\"`: {description}") });
     }
     let meaning = meaning.replace('|', "\\|");
-    let path = key.path();
+    let Key { path, name, .. } = key;
     let value = match &key.kind {
-        Kind::Plain(_) if is_common => explained.iter().map(|(value, _)| value.as_str()).collect::<Vec<_>>().join(" or "),
+        Kind::Plain(_) if is_common => explained.iter().map(|(value, _)| value).join(" or "),
         // Also within a list: "list of: target".
         Kind::Plain(words) => {
             common.iter().fold(words.clone(), |words, (value, meaning)| words.replace(&format!("{value}: {meaning}"), value))
@@ -100,9 +88,6 @@ fn row(key: &Key, is_choice: bool, common: &[(String, String)]) -> String {
         Kind::List => format!("list of tables, see `{path}[]`"),
         Kind::As(original) => format!("as `{original}`"),
     };
-    if is_choice {
-        format!("| `{}` | {value} | {meaning} |\n", key.name)
-    } else {
-        format!("| `{}` | {value} | {default} | {meaning} |\n", key.name)
-    }
+    let cells = if is_choice { value } else { format!("{value} | {default}") };
+    format!("| `{name}` | {cells} | {meaning} |\n")
 }

@@ -4,49 +4,48 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
+use itertools::Itertools;
 use ticketcd_judge::history::{io_reason, text};
 
 use super::limits::FILE_BYTES_MAX;
-use super::{ScenarioError, canaries, lessons, library, nearest};
+use super::{CANARIES, LESSONS, ScenarioError, library, nearest};
 
 /// The file in which a run keeps its scenario.
 const RUN_SCENARIO: &str = "scenario.toml";
 
 /// A scenario's text and its name.
-#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Source {
     /// The name in the library, or the path.
     pub name_or_path: String,
-    /// Its content.
     pub text: String,
 }
 
 impl Source {
+    pub(super) fn new(name_or_path: &str, text: &str) -> Self {
+        Self { name_or_path: name_or_path.to_owned(), text: text.to_owned() }
+    }
+
     /// Finds a scenario: first by its name in the library, then as a path.
     ///
     /// # Errors
     /// When there is none, or the file is too large, empty, not text, or cannot be read.
     pub fn find(name_or_path: &str) -> Result<Self, ScenarioError> {
-        if let Some(embedded) = library().iter().chain(lessons()).chain(canaries()).find(|embedded| embedded.name == name_or_path) {
-            return Ok(Self { name_or_path: embedded.path.to_owned(), text: embedded.text.to_owned() });
+        if let Some(embedded) = library().iter().chain(LESSONS).chain(CANARIES).find(|embedded| embedded.name == name_or_path) {
+            return Ok(Self::new(embedded.path, embedded.text));
         }
         let looks_like_path = name_or_path.contains('/') || name_or_path.ends_with(".toml");
         if !looks_like_path && !Path::new(name_or_path).is_file() && !is_run(name_or_path) {
             return Err(unknown_name(name_or_path));
         }
-        Ok(Self { name_or_path: name_or_path.to_owned(), text: read(name_or_path)? })
+        Ok(Self::new(name_or_path, &read(name_or_path)?))
     }
 }
 
 fn unknown_name(name: &str) -> ScenarioError {
     let names = || library().iter().map(|embedded| embedded.name);
-    let hint = match nearest(name, names()) {
-        Some(near) => format!("did you mean `{near}`? "),
-        None => String::new(),
-    };
-    let list = names().collect::<Vec<_>>().join(", ");
-    ScenarioError::new(format!("there is no scenario `{name}`"))
-        .help(Some(format!("{hint}there are {list}; a scenario of your own is named by its path, such as ./mine.toml")))
+    let hint = nearest(name, names()).map(|near| format!("did you mean `{near}`? ")).unwrap_or_default();
+    let help = format!("{hint}there are {}; a scenario of your own is named by its path, such as ./mine.toml", names().join(", "));
+    ScenarioError::new(format!("there is no scenario `{name}`")).help(Some(help))
 }
 
 /// Whether this is the directory of a run, by the scenario it keeps.
@@ -56,9 +55,8 @@ fn is_run(path: &str) -> bool {
 
 fn read(path: &str) -> Result<String, ScenarioError> {
     let failed = |reason: String| ScenarioError::new(format!("cannot read the scenario {path}: {reason}"));
-    let kind = std::fs::metadata(path).map_err(|error| failed(io_reason(&error)))?;
     // A pipe is fine (`/dev/stdin`); a directory would only fail later and with less to say.
-    if kind.is_dir() {
+    if Path::new(path).is_dir() {
         let help = is_run(path).then(|| {
             let path = path.trim_end_matches('/');
             format!("it is a run's: `ticketcd rerun {path}` runs it again, and its scenario is {path}/{RUN_SCENARIO}")

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use ticketcd_judge::known_defects::KNOWN_DEFECTS;
 
 use super::units::{Rate, Span};
-use super::{Scenario, canaries, lessons, library, load, parse};
+use super::{CANARIES, LESSONS, Scenario, library, load, parse};
 use crate::testbed::PerMember;
 
 /// The error of a scenario that cannot be used.
@@ -33,7 +33,7 @@ fn every_scenario_of_the_library_is_right_and_has_its_files_name() {
 
 #[test]
 fn every_lesson_has_a_question_and_ends_as_it_says() {
-    for embedded in lessons() {
+    for embedded in LESSONS {
         let scenario = parse(embedded.name, embedded.text).unwrap_or_else(|error| panic!("{error}"));
         assert_eq!(scenario.name, embedded.name);
         assert!(scenario.lesson.is_some() && scenario.expect.is_some() && !scenario.description.is_empty(), "{}", embedded.name);
@@ -43,7 +43,8 @@ fn every_lesson_has_a_question_and_ends_as_it_says() {
 /// Each known defect has a canary, or a reason why it has none.
 #[test]
 fn every_known_defect_has_one_canary_or_a_reason() {
-    let shown: Vec<String> = canaries()
+    let shown: Vec<String> = CANARIES
+        .iter()
         .map(|embedded| {
             let scenario = parse(embedded.name, embedded.text).unwrap_or_else(|error| panic!("{error}"));
             assert!(scenario.name == embedded.name && !scenario.description.is_empty(), "{}", embedded.name);
@@ -59,7 +60,7 @@ fn every_known_defect_has_one_canary_or_a_reason() {
 #[test]
 fn what_is_written_out_is_read_back_the_same_and_fits_the_schema() {
     let validator = jsonschema::validator_for(&super::schema()).unwrap();
-    for embedded in library().iter().chain(lessons()).chain(canaries()) {
+    for embedded in library().iter().chain(LESSONS).chain(CANARIES) {
         let scenario = parse(embedded.name, embedded.text).unwrap();
         let text = scenario.to_toml();
         assert_eq!(parse("resolved", &text).unwrap(), scenario);
@@ -322,7 +323,7 @@ fn the_resolved_form_names_every_key_and_is_the_same_scenario() {
         let is_there = |path: &str| is_chosen(path) && !path.contains('[') && !path.split('.').any(unset);
         for section in sections().iter().filter(|section| !section.is_choice && is_there(&section.path)) {
             for key in section.keys.iter().filter(|key| matches!(key.kind, Kind::Plain(_))) {
-                assert!(set(&key.name) || unset(&key.name), "{}: `{}` is missing in\n{text}", embedded.name, key.path());
+                assert!(set(&key.name) || unset(&key.name), "{}: `{}` is missing in\n{text}", embedded.name, key.path);
             }
         }
         for (strategy, key) in [("hold", "abandon_percent"), ("naive", "pause"), ("batched", "max_txn_ops"), ("sharded", "shards")] {

@@ -5,14 +5,13 @@ use std::io::BufReader;
 use std::time::Instant;
 
 use serde_json::json;
-use ticketcd_judge::history::io_reason;
 use ticketcd_judge::history::text::TextReader;
 use ticketcd_judge::linearizability::import::{jepsen, json_lines};
 use ticketcd_judge::linearizability::register::{Judgement, judge};
 use ticketcd_judge::linearizability::{Answer, Limit};
 
 use super::{Args, Format};
-use crate::cli::{Exit, Failure, print, print_json};
+use crate::cli::{Exit, Failure, cannot, print_as};
 use crate::printable;
 use crate::report::RunVerdict;
 use crate::report::decide::unmet;
@@ -30,17 +29,16 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
         let reason = format!("--expect violation:{check} names a check of run directories; for an imported history use --expect violation");
         return Err(Failure::Usage(reason));
     }
-    let file = File::open(&args.path).map_err(|error| Failure::Usage(format!("cannot read {path}: {}", io_reason(&error))))?;
+    let file = File::open(&args.path).map_err(cannot(Failure::Usage, format!("read {path}")))?;
     let input = TextReader::new(BufReader::new(file));
     let registers = match args.format {
         Format::JepsenEtcd => jepsen::read(input),
         Format::Jsonl | Format::Run => json_lines::read(input),
     };
-    let registers = registers.map_err(|error| Failure::Usage(format!("{path}: {error}")))?;
-    let registers = match &args.initial {
-        Some(initial) => registers.starting_with(initial),
-        None => registers,
-    };
+    let mut registers = registers.map_err(|error| Failure::Usage(format!("{path}: {error}")))?;
+    if let Some(initial) = &args.initial {
+        registers = registers.starting_with(initial);
+    }
     let timeout = args.timeout.unwrap_or(TIMEOUT);
     let began = Instant::now();
     let mut judgement = judge(&registers, timeout.0);
@@ -55,20 +53,17 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
         Answer::Unknown(Limit::Steps) => (RunVerdict::Unknown, Some("steps")),
     };
     judgement.explanation.extend(next_step(&judgement, timeout, args.initial.as_deref()));
-    if args.judged.json {
-        print_json(&json!({
-            "verdict": word(verdict).replace(' ', "_"),
-            "undecided_by": undecided_by,
-            "operations": judgement.operations,
-            "operations_of_unknown_outcome": judgement.unknown,
-            "keys": judgement.keys,
-            "steps": judgement.steps,
-            "seconds": seconds,
-            "explanation": judgement.explanation,
-        }))?;
-    } else {
-        print(&as_text(&judgement, verdict, &printable::text(&path.to_string()), seconds, Screen::of_stdout()))?;
-    }
+    let json = json!({
+        "verdict": word(verdict).replace(' ', "_"),
+        "undecided_by": undecided_by,
+        "operations": judgement.operations,
+        "operations_of_unknown_outcome": judgement.unknown,
+        "keys": judgement.keys,
+        "steps": judgement.steps,
+        "seconds": seconds,
+        "explanation": judgement.explanation,
+    });
+    print_as(args.judged.json, &json, |_, screen| as_text(&judgement, verdict, &printable::text(&path.to_string()), seconds, screen))?;
     let Some(expectation) = &args.judged.expect else { return Ok(Exit(verdict.exit_code())) };
     let Some(surprise) = unmet(expectation, verdict, &[]) else { return Ok(Exit::PASS) };
     note(surprise);
@@ -110,12 +105,9 @@ fn word(verdict: RunVerdict) -> &'static str {
 }
 
 fn as_text(judgement: &Judgement, verdict: RunVerdict, path: &str, seconds: f64, screen: Screen) -> String {
-    let mut text: String = judgement.explanation.iter().map(|sentence| screen.wrapped("", &printable::text(sentence))).collect();
+    let text: String = judgement.explanation.iter().map(|sentence| screen.wrapped("", &printable::text(sentence))).collect();
     let Judgement { operations, unknown, keys, steps, .. } = judgement;
     let of = if *keys > 1 { format!(" of {keys} keys") } else { String::new() };
     let (operations, steps) = (counted(*operations, "operation"), counted(*steps, "step"));
-    let word = word(verdict);
-    let unknown = count(*unknown);
-    text.push_str(&format!("{word}: {operations}{of}, {unknown} of unknown outcome, {steps} in {seconds:.3} s: {path}\n"));
-    text
+    format!("{text}{}: {operations}{of}, {} of unknown outcome, {steps} in {seconds:.3} s: {path}\n", word(verdict), count(*unknown))
 }

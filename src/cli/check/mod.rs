@@ -7,6 +7,7 @@ use std::io::{Error, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use clap::{ValueEnum, ValueHint};
+use itertools::Itertools;
 use ticketcd_judge::history::reader::HistoryError;
 use ticketcd_judge::history::run_dir::{RunDir, RunDirError};
 
@@ -17,7 +18,7 @@ use super::memory::Memory;
 use super::output::{Judged, conclude};
 use super::{Exit, Failure};
 
-#[derive(Debug, clap::Args)]
+#[derive(clap::Args)]
 pub(super) struct Args {
     /// Run directory, such as reports/NAME-TIME, or a history file in another format
     #[arg(value_name = "RUN_DIR|FILE", value_hint = ValueHint::AnyPath)]
@@ -39,7 +40,7 @@ pub(super) struct Args {
 }
 
 /// What can be judged.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Format {
     /// A run directory
     Run,
@@ -53,16 +54,11 @@ pub(super) fn execute(args: Args) -> Result<Exit, Failure> {
     if args.format != Format::Run {
         return Memory::bound(args.memory, move || imported::execute(&args))?;
     }
-    for (is_given, what) in
-        [(args.timeout.is_some(), "--timeout limits the search"), (args.initial.is_some(), "--initial sets the registers")]
-    {
-        if is_given {
-            let text = format!("{what} of an imported history (--format jepsen-etcd or jsonl); omit it for a run directory");
-            return Err(Failure::Usage(text));
-        }
+    if let Some(what) = args.timeout.map(|_| "--timeout limits the search").or(args.initial.map(|_| "--initial sets the registers")) {
+        return Err(Failure::Usage(format!("{what} of an imported history (--format jepsen-etcd or jsonl); omit it for a run directory")));
     }
-    let refused = |error| Failure::Usage(format!("cannot check {}: {error}\n{}", args.path.display(), remedy(&args.path, &error)));
     let path = args.path.clone();
+    let refused = |error| Failure::Usage(format!("cannot check {}: {error}\n{}", args.path.display(), remedy(&args.path, &error)));
     let report = Memory::bound(args.memory, move || report::build(&path, scenario::terms))?.map_err(refused)?;
     // It is judged here and now: that the run was interrupted is part of what is reported, but no reason to fail.
     let result = RunResult { exit_code: report.result.verdict.exit_code(), ..report.result };
@@ -110,13 +106,14 @@ fn of_file(path: &Path, error: &Error) -> String {
     if run.run_info().is_file() && !run.history().exists() {
         return "Its history.zst is missing: copy the whole run directory again from its origin.".to_owned();
     }
-    let runs = runs_in(path);
+    let entries = fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path());
+    let runs = entries.filter(|entry| RunDir::new(entry).run_info().is_file()).sorted().collect_vec();
     if runs.is_empty() {
         "Pass a run directory, such as reports/NAME-TIME. A run that was killed before it recorded anything cannot be checked.".to_owned()
     } else {
         let more = if runs.len() > RUNS_MAX { format!(" and {} more", runs.len() - RUNS_MAX) } else { String::new() };
-        let named: Vec<String> = runs.iter().take(RUNS_MAX).map(|name| path.join(name).display().to_string()).collect();
-        format!("It is not a run directory but contains some; pass one of them: {}{more}.", named.join(", "))
+        let named = runs.iter().take(RUNS_MAX).map(|run| run.display()).join(", ");
+        format!("It is not a run directory but contains some; pass one of them: {named}{more}.")
     }
 }
 
@@ -129,15 +126,6 @@ fn of_other_than_directory(path: &Path) -> String {
         }
         None => "It is a file, not a run directory. For a history of another tool add --format jepsen-etcd or --format jsonl.".to_owned(),
     }
-}
-
-/// The names of the directories in this one that are of runs, in order.
-fn runs_in(path: &Path) -> Vec<String> {
-    let Ok(entries) = fs::read_dir(path) else { return Vec::new() };
-    let is_run = |entry: &fs::DirEntry| RunDir::new(entry.path()).run_info().is_file();
-    let mut names: Vec<String> = entries.flatten().filter(is_run).map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
-    names.sort();
-    names
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Subcommand;
+use itertools::Itertools;
 use nix::unistd::geteuid;
 use serde::{Deserialize, Serialize};
 use ticketcd_judge::history::{MemberIndex, io_reason};
@@ -32,7 +33,7 @@ const REQUEST_BYTES_MAX: u64 = 4096;
 /// How long the client waits for a reply: a start may take as long as an engine needs.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
 
-#[derive(Debug, clap::Args)]
+#[derive(clap::Args)]
 pub struct Args {
     #[command(subcommand)]
     action: Action,
@@ -41,7 +42,7 @@ pub struct Args {
     cluster: Option<u32>,
 }
 
-#[derive(Clone, Copy, Debug, Subcommand, Serialize, Deserialize)]
+#[derive(Clone, Copy, Subcommand, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Action {
     /// End a member's process at once
@@ -58,7 +59,7 @@ enum Action {
     Heal,
 }
 
-#[derive(Clone, Copy, Debug, clap::Args, Serialize, Deserialize)]
+#[derive(Clone, Copy, clap::Args, Serialize, Deserialize)]
 struct Member {
     /// Which member: m1, m2, …
     #[arg(value_parser = member)]
@@ -89,47 +90,36 @@ impl Action {
 }
 
 pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
-    let running = running();
-    let socket = match (args.cluster, running.as_slice()) {
-        (Some(pid), _) => running.iter().find(|(running, _)| *running == pid).map(|(_, socket)| socket),
-        (None, [(_, socket)]) => Some(socket),
-        (None, []) => None,
-        (None, several) => {
-            let pids = several.iter().map(|(pid, _)| pid.to_string()).collect::<Vec<_>>().join(", ");
-            return Err(Failure::Usage(format!("several clusters are up: name one with --cluster, of {pids}")));
-        }
+    let pid = match running().into_iter().filter(|pid| args.cluster.is_none_or(|wanted| wanted == *pid)).at_most_one() {
+        Ok(Some(pid)) => pid,
+        Ok(None) => return Err(Failure::not_carried_out("no such cluster is up: start one with `ticketcd cluster up`")),
+        Err(mut pids) => return Err(Failure::Usage(format!("several clusters are up: name one with --cluster, of {}", pids.join(", ")))),
     };
-    let none = || Failure::NotCarriedOut("no such cluster is up: start one with `ticketcd cluster up`".to_owned());
-    match ask(socket.ok_or_else(none)?, args.action) {
+    match ask(&socket_of(pid), args.action) {
         Ok(Ok(())) => print(&format!("{}\n", args.action.done())),
         Ok(Err(reason)) => Err(Failure::NotCarriedOut(reason)),
-        Err(error) if error.kind() == ErrorKind::UnexpectedEof => {
-            Err(Failure::NotCarriedOut("the cluster ended before it replied".to_owned()))
-        }
+        Err(error) if error.kind() == ErrorKind::UnexpectedEof => Err(Failure::not_carried_out("the cluster ended before it replied")),
         Err(error) => Err(Failure::NotCarriedOut(format!("the cluster does not answer: {}", io_reason(&error)))),
     }
 }
 
-/// The process ids of this user's clusters that are up, with their sockets. Removes sockets that nobody serves.
-fn running() -> Vec<(u32, PathBuf)> {
+/// The process ids of this user's clusters that are up. Removes sockets that nobody serves.
+fn running() -> Vec<u32> {
+    let is_served = |pid: &u32| {
+        let connected = BlockingStream::connect(socket_of(*pid));
+        if connected.as_ref().is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused) {
+            // It may be gone already.
+            let _ = fs::remove_file(socket_of(*pid));
+        }
+        connected.is_ok()
+    };
     let entries = fs::read_dir(directory()).into_iter().flatten().flatten();
-    let mut found: Vec<_> = entries
-        .filter_map(|entry| {
-            let path = entry.path();
-            let pid = path.file_name()?.to_str()?.strip_suffix(".sock")?.parse().ok()?;
-            match BlockingStream::connect(&path) {
-                Ok(_) => Some((pid, path)),
-                Err(error) if error.kind() == ErrorKind::ConnectionRefused => {
-                    // It may be gone already.
-                    let _ = fs::remove_file(&path);
-                    None
-                }
-                Err(_) => None,
-            }
-        })
-        .collect();
-    found.sort_unstable();
-    found
+    let pids = entries.filter_map(|entry| entry.file_name().to_str()?.strip_suffix(".sock")?.parse().ok());
+    pids.filter(is_served).sorted().collect()
+}
+
+fn socket_of(pid: u32) -> PathBuf {
+    directory().join(format!("{pid}.sock"))
 }
 
 /// Sends a request and waits for the reply: that it was carried out, or a sentence for the one who asked.
@@ -151,7 +141,6 @@ fn directory() -> PathBuf {
 }
 
 /// The control socket of a cluster. Dropping it removes the socket.
-#[derive(Debug)]
 pub(super) struct ControlSocket {
     path: PathBuf,
     _serving: AbortOnDropHandle<()>,
@@ -170,7 +159,7 @@ impl ControlSocket {
         if !metadata.is_dir() || metadata.uid() != geteuid().as_raw() || metadata.mode() & 0o077 != 0 {
             return Err(io::Error::new(ErrorKind::PermissionDenied, format!("{} does not belong to you alone", directory.display())));
         }
-        let path = directory.join(format!("{}.sock", std::process::id()));
+        let path = socket_of(std::process::id());
         // An earlier process of this id may have left one.
         let _ = fs::remove_file(&path);
         let serving = tokio::spawn(serve(UnixListener::bind(&path)?, Arc::clone(testbed)));

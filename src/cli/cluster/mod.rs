@@ -6,17 +6,17 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clap::{Parser, Subcommand};
+use clap::Subcommand;
 use ticketcd_judge::explain::Explain;
+use ticketcd_judge::history::MemberIndex;
 use ticketcd_judge::history::event::{Event, MemberChange};
-use ticketcd_judge::history::{MemberIndex, io_reason};
 use tokio_util::sync::CancellationToken;
 
 use super::run_flags::ClusterFlags;
-use super::{Exit, Failure, interruptible, print};
+use super::{Exit, Failure, cannot, interruptible, note_wrapped, print};
 use crate::etcd::Security;
 use crate::record::{Reader, Recorder, Sink};
-use crate::terminal::{Screen, note};
+use crate::terminal::note;
 use crate::testbed::{Cluster, Prepared, Route, StartOptions, Testbed, TestbedError};
 use fault::ControlSocket;
 
@@ -26,7 +26,7 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the members are given to form a cluster.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(60);
 
-#[derive(Debug, Subcommand)]
+#[derive(Subcommand)]
 pub(super) enum Command {
     /// Start a cluster, print its endpoints, and run it until Ctrl-C; then its data is removed
     Up(Up),
@@ -34,7 +34,7 @@ pub(super) enum Command {
     Fault(fault::Args),
 }
 
-#[derive(Debug, Parser)]
+#[derive(clap::Args)]
 pub struct Up {
     /// Number of members
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=7))]
@@ -72,24 +72,19 @@ pub(super) async fn execute(command: Command) -> Result<Exit, Failure> {
 }
 
 async fn run(up: Up) -> Result<Exit, Failure> {
-    let internal = |what: &str, error: std::io::Error| Failure::Internal(format!("cannot {what}: {}", io_reason(&error)));
-    let (interrupted, _) = interruptible("stopping the cluster")?;
+    let interrupted = interruptible("stopping the cluster")?;
     let settings = up.cluster.apply(Cluster { members: up.members, flags: up.flags, tls: up.tls, auth: up.auth, ..Cluster::default() });
     if let Some(advice) = settings.advice() {
-        note(Screen::of_stderr().message(&format!("note: {advice}")));
+        note_wrapped(&format!("note: {advice}"));
     }
-    let is_open = up.listen.is_some_and(|address| !address.is_loopback()) && !settings.tls && !settings.auth;
-    if is_open {
-        let text = "warning: everyone on the network can read and write this cluster; --tls and --auth restrict it";
-        note(Screen::of_stderr().message(text));
+    if up.listen.is_some_and(|address| !address.is_loopback()) && !settings.tls && !settings.auth {
+        note_wrapped("warning: everyone on the network can read and write this cluster; --tls and --auth restrict it");
     }
     let prepared = tokio::task::spawn_blocking(move || Prepared::new(&settings)).await??;
-    let supervisor = std::env::current_exe().map_err(|error| internal("find this program", error))?;
-    let (sink, recorder) = Recorder::start(vec![Box::new(ExitReporter)]).map_err(|error| internal("start the recorder", error))?;
+    let supervisor = std::env::current_exe().map_err(cannot(Failure::Internal, "find this program"))?;
+    let (sink, recorder) = Recorder::start(vec![Box::new(ExitReporter)]).map_err(cannot(Failure::Internal, "start the recorder"))?;
     let mut options = StartOptions { shape_peers: true, shape_clients: true, ..StartOptions::new(supervisor) };
-    if let Some(address) = up.listen {
-        options.listen = address;
-    }
+    options.listen = up.listen.unwrap_or(options.listen);
     let outcome = keep(&prepared, options, sink, &interrupted).await;
     // It ends when every sink is gone, and each member's goes with its process.
     tokio::task::spawn_blocking(|| recorder.finish()).await?.map_err(|error| Failure::Internal(error.to_string()))?;
@@ -120,7 +115,7 @@ async fn open_control(testbed: &Arc<Testbed>) -> Result<ControlSocket, Failure> 
         let status = client.status(STATUS_TIMEOUT).await.map_err(TestbedError::from)?;
         testbed.links().learn(status.member_id, member);
     }
-    ControlSocket::open(testbed).map_err(|error| Failure::NotCarriedOut(format!("cannot open the control socket: {}", io_reason(&error))))
+    ControlSocket::open(testbed).map_err(cannot(Failure::NotCarriedOut, "open the control socket"))
 }
 
 fn endpoints(testbed: &Testbed) -> String {

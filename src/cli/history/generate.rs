@@ -5,12 +5,11 @@ use std::path::PathBuf;
 use std::time::Instant;
 
 use clap::ValueHint;
-use ticketcd_judge::history::io_reason;
 use ticketcd_judge::history::run_dir::RunDir;
 use ticketcd_judge::history::run_info::RunInfo;
 use ticketcd_synth::{Mutation, Size, Strategy, run_info, run_info_of, write_run};
 
-use crate::cli::{Exit, Failure, offered, print};
+use crate::cli::{Exit, Failure, cannot, offered, print};
 use crate::report::numbers::{counted, seconds};
 use crate::report::synthetic;
 use crate::run::directory;
@@ -18,7 +17,7 @@ use crate::scenario::types::Strategy as PurchaseStrategy;
 use crate::scenario::{Scenario, nearest};
 use crate::terminal::{Screen, Table};
 
-#[derive(Debug, clap::Args)]
+#[derive(clap::Args)]
 pub struct Args {
     /// Number of requests
     #[arg(long, value_name = "N", default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..=1_000_000_000))]
@@ -50,32 +49,25 @@ pub(super) fn execute(args: Args) -> Result<Exit, Failure> {
         None => None,
     };
     let strategy = strategy(args.strategy.as_deref(), mutation)?;
-    let Some(out) = &args.out else { return Err(Failure::Usage("pass a new or empty directory with --out".to_owned())) };
-    let directory = directory::create(out).map_err(|error| Failure::Usage(error.to_string()))?;
+    let Some(out) = &args.out else { return Err(Failure::usage("pass a new or empty directory with --out")) };
+    let directory = directory::create(out).map_err(Failure::usage)?;
     let size = Size { operations: args.operations, tickets: args.tickets, buyers: args.buyers, seed: args.seed };
     let began = Instant::now();
 
     let scenario = scenario(&size, strategy, mutation).to_toml();
-    let unwritable = |error: std::io::Error| Failure::Usage(format!("cannot write to {}: {}", directory.display(), io_reason(&error)));
+    let unwritable = cannot(Failure::Usage, format!("write to {}", directory.display()));
     fs::write(RunDir::new(&directory).scenario(), &scenario).map_err(unwritable)?;
     let mut info = RunInfo { expect: run_info(&size, mutation).expect, ..run_info_of(&size, strategy) };
     info.scenario_sha256 = crate::scenario::fingerprint(&scenario);
     info.etcd.path = synthetic::origin(&command(&size, strategy, mutation));
-    let made = write_run(&directory, &info, &size, mutation).map_err(|error| Failure::Usage(error.to_string()))?;
+    let made = write_run(&directory, &info, &size, mutation).map_err(Failure::usage)?;
 
     let mutated =
         mutation.map_or_else(String::new, |mutation| format!(" with the mutation {mutation}, which {} must detect", mutation.check()));
-    print(&format!(
-        "{} in {} and {}, {} sold{mutated}: {} (seed {}, {})\nCheck it with: ticketcd check {}\n",
-        counted(made.operations, "operation"),
-        counted(made.events, "event"),
-        counted(made.revision.unsigned_abs(), "revision"),
-        counted(made.sold, "order"),
-        out.display(),
-        size.seed,
-        seconds(began.elapsed().as_secs_f64()),
-        out.display(),
-    ))
+    let size = format!("{} in {}", counted(made.operations, "operation"), counted(made.events, "event"));
+    let (revisions, orders) = (counted(made.revision.unsigned_abs(), "revision"), counted(made.sold, "order"));
+    let (out, seed, took) = (out.display(), args.seed, seconds(began.elapsed().as_secs_f64()));
+    print(&format!("{size} and {revisions}, {orders} sold{mutated}: {out} (seed {seed}, {took})\nCheck it with: ticketcd check {out}\n"))
 }
 
 /// The command that generates the same run again, without --out.

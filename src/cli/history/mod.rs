@@ -9,18 +9,17 @@ use std::path::PathBuf;
 use clap::builder::PossibleValuesParser;
 use clap::{Subcommand, ValueHint};
 use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::io_reason;
 use ticketcd_judge::history::reader::HistoryReader;
 use ticketcd_judge::history::run_dir::RunDir;
 use ticketcd_synth::guide::{self, GuideError};
 
 use super::memory::Memory;
-use super::{Exit, Failure, print};
+use super::{Exit, Failure, cannot, print};
 use crate::printable;
 use crate::report::flaws;
 use crate::terminal::note;
 
-#[derive(Debug, Subcommand)]
+#[derive(Subcommand)]
 pub(super) enum Command {
     /// Print recorded events as JSON lines
     Cat(Cat),
@@ -32,7 +31,7 @@ pub(super) enum Command {
     Anomalies,
 }
 
-#[derive(Debug, clap::Args)]
+#[derive(clap::Args)]
 pub struct Cat {
     /// Run directory
     #[arg(value_hint = ValueHint::DirPath)]
@@ -83,39 +82,35 @@ pub(super) fn execute(command: Command) -> Result<Exit, Failure> {
 }
 
 fn print_guide() -> Result<Exit, Failure> {
-    let scratch = tempfile::tempdir()
-        .map_err(|error| Failure::NotCarriedOut(format!("cannot create a directory for synthetic runs: {}", io_reason(&error))))?;
+    let scratch = tempfile::tempdir().map_err(cannot(Failure::NotCarriedOut, "create a directory for synthetic runs"))?;
     match guide::page(scratch.path()) {
         Ok(page) => print(&page),
         // A check that does not find what it is for: the page would teach something wrong.
         Err(error @ GuideError::NotFound { .. }) => Err(Failure::Internal(error.to_string())),
-        Err(error) => Err(Failure::NotCarriedOut(error.to_string())),
+        Err(error) => Err(Failure::not_carried_out(error)),
     }
 }
 
 fn cat_events(cat: &Cat) -> Result<Exit, Failure> {
-    let usage = |error: &dyn std::fmt::Display| Failure::Usage(error.to_string());
     let run = RunDir::new(&cat.run_dir);
     // A directory of a newer version is refused by its format version, before any event is read.
-    run.read_info().map_err(|error| usage(&error))?;
-    let mut history = HistoryReader::open(&run.history()).map_err(|error| usage(&error))?;
+    run.read_info().map_err(Failure::usage)?;
+    let mut history = HistoryReader::open(&run.history()).map_err(Failure::usage)?;
     let mut output = BufWriter::with_capacity(1 << 16, io::stdout().lock());
     let (mut ended_seen, mut written) = (false, Ok(()));
-    for event in &mut history {
-        let event = event.map_err(|error| usage(&error))?;
+    while written.is_ok()
+        && let Some(event) = history.next()
+    {
+        let event = event.map_err(Failure::usage)?;
         ended_seen |= matches!(event, Event::Ended(_));
         if cat.kind.is_empty() || cat.kind.contains(&kind_of(&event)) {
             written = writeln!(output, "{}", printable::json(&serde_json::to_string(&event)?));
         }
-        if written.is_err() {
-            break;
-        }
     }
     match written.and_then(|()| output.flush()) {
-        Ok(()) => {}
         // Its reader has read enough.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(Exit::PASS),
-        Err(error) => return Err(Failure::NotCarriedOut(format!("cannot write the events: {}", io_reason(&error)))),
+        written => written.map_err(cannot(Failure::NotCarriedOut, "write the events"))?,
     }
     for flaw in history.tail().flaws(&cat.run_dir) {
         note(format_args!("ticketcd: {}", flaws::describe(&flaw, ended_seen)));

@@ -12,11 +12,11 @@ use ticketcd_judge::history::run_info::RunInfo;
 use ticketcd_judge::history::text::{self, TextReader};
 use ticketcd_judge::history::writer::HistoryWriter;
 
-use crate::cli::{Exit, Failure, cannot_write, print};
+use crate::cli::{Exit, Failure, cannot, cannot_write, print};
 use crate::report::numbers::counted;
 use crate::run::directory;
 
-#[derive(Debug, clap::Args)]
+#[derive(clap::Args)]
 pub struct Args {
     /// JSON lines, one event each; `-` for standard input
     #[arg(value_hint = ValueHint::FilePath)]
@@ -34,20 +34,14 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
     let lines: Box<dyn BufRead> = if args.lines.as_os_str() == "-" {
         Box::new(io::stdin().lock())
     } else {
-        let file = File::open(&args.lines)
-            .map_err(|error| Failure::Usage(format!("cannot read {}: {}", args.lines.display(), io_reason(&error))))?;
+        let file = File::open(&args.lines).map_err(cannot(Failure::Usage, format!("read {}", args.lines.display())))?;
         Box::new(BufReader::with_capacity(1 << 16, file))
     };
-    let directory = directory::create(&args.out).map_err(|error| Failure::Usage(error.to_string()))?;
-    let run = RunDir::new(&directory);
-    run.write_info(&info).map_err(|error| Failure::NotCarriedOut(error.to_string()))?;
+    let run = RunDir::new(directory::create(&args.out).map_err(Failure::usage)?);
+    run.write_info(&info).map_err(Failure::not_carried_out)?;
     let events = pack(lines, &args.lines, &run)?;
-    print(&format!(
-        "{} packed into {}\nCheck it with: ticketcd check {}\n",
-        counted(events, "event"),
-        args.out.display(),
-        args.out.display()
-    ))
+    let out = args.out.display();
+    print(&format!("{} packed into {out}\nCheck it with: ticketcd check {out}\n", counted(events, "event")))
 }
 
 fn read_info(path: &Path) -> Result<RunInfo, Failure> {

@@ -1,21 +1,19 @@
 //! The load.
 
 use super::super::limits;
-use super::super::types::{
-    Arrivals, Boards, Cancellations, Cluster, Dataset, Housekeeping, Load, Mix, Queries, Scenario, Spike, Strategy, Workload,
-};
+use super::super::types::{Arrivals, Boards, Cancellations, Dataset, Housekeeping, Load, Queries, Scenario, Strategy, Workload};
 use super::super::units::Rate;
 use super::{Checked, Problem, between};
 use crate::settings::problem::{span, span_or_none, within_load};
 use crate::settings::workload::weights;
 use crate::shop::purchase::StrategyScope;
 
-pub(super) fn load(load: &Load, dataset: &Dataset, cluster: &Cluster) -> Checked {
+pub(super) fn load(Scenario { load, dataset, cluster, .. }: &Scenario) -> Checked {
     between("load.buyers", load.buyers, 1, limits::BUYERS_MAX)?;
     span("load.duration", load.duration, limits::SPAN_MAX)?;
     span_or_none("load.warm_up", load.warm_up, limits::SPAN_MAX)?;
     arrivals(load)?;
-    mix(&load.mix)?;
+    weights("load.mix", load.weights())?;
     cancel(load)?;
     between("load.quantity_max", load.quantity_max, 1, limits::QUANTITY_MAX)?;
     between("load.types_max", load.types_max, 1, limits::TICKET_TYPES_MAX.into())?;
@@ -48,13 +46,9 @@ pub(super) fn workload(scenario: &Scenario) -> Checked {
         ("load.quantity_max", load.quantity_max != default.quantity_max),
         ("load.types_max", load.types_max != default.types_max),
     ];
-    match of_the_shop.into_iter().find(|(_, is_set)| *is_set) {
-        Some((path, _)) => {
-            let message = format!("this has no effect, because the load does not sell tickets: its workload is {}", load.subject());
-            Err(Problem::new(path, message).help("remove it, or load.workload"))
-        }
-        None => Ok(()),
-    }
+    let Some((path, _)) = of_the_shop.into_iter().find(|(_, is_set)| *is_set) else { return Ok(()) };
+    let message = format!("this has no effect, because the load does not sell tickets: its workload is {}", load.subject());
+    Err(Problem::new(path, message).help("remove it, or load.workload"))
 }
 
 /// The settings of a strategy, which stand in the table with its name at `path`.
@@ -110,16 +104,14 @@ fn arrivals(load: &Load) -> Checked {
             rate("load.arrivals.ramp.to", ramp.to)?;
             if number(ramp.from) == 0.0 { positive("load.arrivals.ramp.to", ramp.to) } else { Ok(()) }
         }
-        Arrivals::Spike(spike) => self::spike(spike, load),
+        Arrivals::Spike(spike) => {
+            rate("load.arrivals.spike.base", spike.base)?;
+            positive("load.arrivals.spike.peak", spike.peak)?;
+            span("load.arrivals.spike.for", spike.lasts, limits::SPAN_MAX)?;
+            within_load("load.arrivals.spike.at", spike.at, load.duration)
+        }
         Arrivals::Search(search) => span("load.arrivals.search.step", search.step, limits::SPAN_MAX),
     }
-}
-
-fn spike(spike: &Spike, load: &Load) -> Checked {
-    rate("load.arrivals.spike.base", spike.base)?;
-    positive("load.arrivals.spike.peak", spike.peak)?;
-    span("load.arrivals.spike.for", spike.lasts, limits::SPAN_MAX)?;
-    within_load("load.arrivals.spike.at", spike.at, load.duration)
 }
 
 /// The number in a rate: operations per second, or the share.
@@ -144,19 +136,6 @@ fn rate(path: &str, rate: Rate) -> Checked {
 fn positive(path: &str, some: Rate) -> Checked {
     rate(path, some)?;
     if number(some) > 0.0 { Ok(()) } else { Err(Problem::new(path, "with a rate of 0 nothing would ever be sold")) }
-}
-
-fn mix(mix: &Mix) -> Checked {
-    let all = [
-        ("purchase", mix.purchase),
-        ("search", mix.search),
-        ("orders", mix.orders),
-        ("revenue", mix.revenue),
-        ("range_guard", mix.range_guard),
-        ("cancel", mix.cancel),
-        ("board", mix.board),
-    ];
-    weights("load.mix", all)
 }
 
 /// Cancellations guard their writes but take no lock. With a strategy that relies on locks alone, the run would report violations

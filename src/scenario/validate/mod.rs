@@ -21,7 +21,7 @@ pub(super) fn validate(scenario: &Scenario) -> Checked {
     scenario.cluster.check()?;
     load::workload(scenario)?;
     dataset(&scenario.dataset)?;
-    load::load(&scenario.load, &scenario.dataset, &scenario.cluster)?;
+    load::load(scenario)?;
     objectives::objectives(scenario)?;
     objectives::known(&scenario.known)?;
     // How many members an existing cluster has is known when it was looked at: one endpoint may lead to all of them.

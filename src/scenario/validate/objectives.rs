@@ -1,10 +1,11 @@
 //! Objectives, and known defects.
 
+use itertools::Itertools;
 use jiff::civil::Date;
 use ticketcd_judge::checks::{check_infos, check_names};
 use ticketcd_judge::known_defects::{KNOWN_DEFECTS, KnownDefect};
 
-use super::super::metric::{Metric, Unit, UnknownMetric};
+use super::super::metric::{Metric, Unit};
 use super::super::types::{Arrivals, Canary, Known, Objective, Scenario};
 use super::super::{limits, nearest};
 use super::{Checked, Problem, between};
@@ -14,19 +15,19 @@ pub(super) fn objectives(scenario: &Scenario) -> Checked {
 }
 
 fn check(path: &str, objective: &Objective, scenario: &Scenario) -> Checked {
-    let metric: Metric =
-        objective.metric.parse().map_err(|error: UnknownMetric| Problem::new(format!("{path}.metric"), error.to_string()))?;
-    phase(&format!("{path}.phase"), objective, metric, scenario)?;
+    let at = |key: &str| format!("{path}.{key}");
+    let metric = objective.metric.parse::<Metric>().map_err(|error| Problem::new(at("metric"), error.to_string()))?;
+    phase(&at("phase"), objective, metric, scenario)?;
     let is_of_a_step = objective.phase == "steady" && matches!(scenario.load.arrivals, Arrivals::Search(_));
     if is_of_a_step && matches!(metric, Metric::UnknownShare | Metric::ConflictShare) {
         let message = format!("`{metric}` is not known for each rate that a search tries");
-        return Err(Problem::new(format!("{path}.metric"), message).help("use `failed_share`"));
+        return Err(Problem::new(at("metric"), message).help("use `failed_share`"));
     }
     if let Some(operations) = objective.operations_min {
-        between(&format!("{path}.operations_min"), operations, 1, limits::OPERATIONS_MAX)?;
+        between(&at("operations_min"), operations, 1, limits::OPERATIONS_MAX)?;
     }
     if objective.abort && !(metric.is_watched() && objective.phase == "steady" && objective.below.is_some()) {
-        return Err(Problem::new(format!("{path}.abort"), format!("`{metric}` of this kind is known only after the load")).help(
+        return Err(Problem::new(at("abort"), format!("`{metric}` of this kind is known only after the load")).help(
             "the load can end for the latency of operations, `failed_share`, `unknown_share` and `conflict_share`, of the whole load, \
                  with `below`",
         ));
@@ -36,7 +37,7 @@ fn check(path: &str, objective: &Objective, scenario: &Scenario) -> Checked {
         (None, Some(bound)) => ("above", bound),
         _ => return Err(Problem::new(path, "exactly one of `below` and `above` is required")),
     };
-    let refused = |wanted: &str| Err(Problem::new(format!("{path}.{side}"), format!("the bound of `{metric}` is {wanted}, not {bound}")));
+    let refused = |wanted: &str| Err(Problem::new(at(side), format!("the bound of `{metric}` is {wanted}, not {bound}")));
     match (metric.unit(), metric.unit().of(bound)) {
         (Unit::Milliseconds, None) => refused("a time such as \"250ms\""),
         (Unit::PerSecond, None) => refused("a number such as 1000"),
@@ -60,10 +61,8 @@ fn phase(path: &str, objective: &Objective, metric: Metric, scenario: &Scenario)
         // Written as the windows are named: no zeros in front.
         .filter(|number| *number > 0 && name.ends_with(&format!(" {number}")));
     let Some(number) = number else {
-        return Err(Problem::new(
-            path,
-            format!("{name:?} is no part of a run: \"steady\", or \"before fault 1\", \"during fault 1\", \"after fault 1\""),
-        ));
+        let parts = r#""steady", or "before fault 1", "during fault 1", "after fault 1""#;
+        return Err(Problem::new(path, format!("{name:?} is no part of a run: {parts}")));
     };
     if !metric.has_parts() {
         return Err(Problem::new(path, format!("`{metric}` exists for the whole load only")).help("leave the phase out"));
@@ -97,22 +96,17 @@ pub(super) fn known(known: &[Known]) -> Checked {
 /// Whether there is such a defect, and whether the checks that may find it report such anomalies.
 pub(super) fn canary(canary: &Canary) -> Checked {
     let Some(defect) = KnownDefect::named(&canary.defect) else {
-        let names: Vec<&str> = KNOWN_DEFECTS.iter().map(|defect| defect.name).collect();
-        return Err(Problem::new("canary.defect", format!("{:?} is no known defect of etcd", canary.defect))
-            .help(format!("the known ones are {}", names.join(", "))));
+        let help = format!("the known ones are {}", KNOWN_DEFECTS.iter().map(|defect| defect.name).join(", "));
+        return Err(Problem::new("canary.defect", format!("{:?} is no known defect of etcd", canary.defect)).help(help));
     };
     let checks = check_infos().into_iter().filter(|info| defect.checks.contains(&info.name));
     let kinds: Vec<&str> = checks.flat_map(|info| info.kinds).map(|kind| kind.name).collect();
     if canary.anomalies.is_empty() {
         return Err(Problem::new("canary.anomalies", "is empty, so that nothing would show the defect"));
     }
-    match canary.anomalies.iter().enumerate().find(|(_, kind)| !kinds.contains(&kind.as_str())) {
-        Some((index, kind)) => {
-            let message = format!("{kind:?} is no anomaly that {} is found by", defect.name);
-            Err(Problem::new(format!("canary.anomalies.{index}"), message).help(format!("it is found by {}", kinds.join(", "))))
-        }
-        None => Ok(()),
-    }
+    let Some((index, kind)) = canary.anomalies.iter().find_position(|kind| !kinds.contains(&kind.as_str())) else { return Ok(()) };
+    let message = format!("{kind:?} is no anomaly that {} is found by", defect.name);
+    Err(Problem::new(format!("canary.anomalies.{index}"), message).help(format!("it is found by {}", kinds.join(", "))))
 }
 
 fn check_name(path: &str, name: &str) -> Checked {
