@@ -12,7 +12,7 @@ use crate::report::canary::{CanaryResult, CanaryRun, DefectResult, Outcome, rend
 use crate::report::numbers::seconds;
 use crate::run::directory::DEFAULT_PARENT;
 use crate::run::{self, RunOptions};
-use crate::scenario::{self, Scenario};
+use crate::scenario::canaries;
 use crate::terminal::note;
 use crate::testbed::local;
 
@@ -40,13 +40,10 @@ pub(super) struct Args {
 
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let etcd = resolve(args.etcd).await?;
-    let parsed = scenario::CANARIES.iter().map(|embedded| scenario::parse(embedded.name, embedded.text));
-    let canaries = parsed.collect::<Result<Vec<_>, _>>()?;
     let interrupted = interruptible("healing faults, checking the current run and printing what was shown")?;
     let mut defects = Vec::new();
     for defect in KNOWN_DEFECTS.iter().filter(|defect| args.only.is_empty() || args.only.contains(defect)) {
-        let canary = canaries.iter().find(|scenario| scenario.canary.as_ref().is_some_and(|canary| canary.defect == defect.name));
-        defects.push(look_for(defect, canary, &etcd, &interrupted).await?);
+        defects.push(look_for(defect, &etcd, &interrupted).await?);
     }
     let has_runs = defects.iter().any(|defect| !defect.runs.is_empty());
     let result = CanaryResult::new(etcd.version.to_string(), etcd.path.display().to_string(), interrupted.is_cancelled(), defects);
@@ -58,14 +55,10 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
 }
 
 /// Runs the canary of a defect until it shows something, or was tried often enough.
-async fn look_for(
-    defect: &KnownDefect,
-    canary: Option<&Scenario>,
-    etcd: &EtcdBinary,
-    interrupted: &CancellationToken,
-) -> Result<DefectResult, Failure> {
+async fn look_for(defect: &KnownDefect, etcd: &EtcdBinary, interrupted: &CancellationToken) -> Result<DefectResult, Failure> {
     let mut result = DefectResult::new(defect, &etcd.version.to_string());
-    let Some(canary @ Scenario { canary: Some(expected), .. }) = canary else { return Ok(result) };
+    let mut canaries = canaries().iter().filter_map(|scenario| Some((scenario, scenario.canary.as_ref()?)));
+    let Some((canary, expected)) = canaries.find(|(_, expected)| expected.defect == defect.name) else { return Ok(result) };
     let testbed = local::capabilities(&canary.cluster);
     if let Err(missing) = canary.faults.iter().try_for_each(|fault| fault.inject.available(&testbed)) {
         note_wrapped(&format!("{}: not run, because {missing}", defect.name));

@@ -1,4 +1,4 @@
-//! The command line: one file per command.
+//! The command line: one file per command; `manuals` has the three that describe the program.
 
 mod buy;
 mod canary;

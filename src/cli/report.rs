@@ -8,10 +8,8 @@ use std::process::{Command, Stdio};
 use clap::ValueHint;
 
 use crate::report::{self, export, index, matrix, matrix_page};
-use crate::scenario;
 
-use super::check::remedy;
-use super::memory::Memory;
+use super::check::judge;
 use super::{Exit, Failure, cannot_write, note_wrapped, print};
 
 /// The program that opens a file with the user's default application.
@@ -85,9 +83,7 @@ fn warn(failure: &Failure) {
 }
 
 fn write_report(args: &Args) -> Result<PathBuf, Failure> {
-    let refused = |error| Failure::Usage(format!("cannot report on {}: {error}\n{}", args.path.display(), remedy(&args.path, &error)));
-    let path = args.path.clone();
-    let report = Memory::bound(None, move || report::build(&path, scenario::terms))?.map_err(refused)?;
+    let report = judge(&args.path, None, "report on")?;
     report::write(&report, &args.path).map_err(|error| Failure::NotCarriedOut(format!("cannot write the report: {error}")))?;
     if let Some(path) = &args.csv {
         let written = File::create(path).and_then(|file| export::write_operations(&report, &mut BufWriter::new(file)));

@@ -55,16 +55,10 @@ pub(super) fn list(scenarios: &[Embedded]) -> Result<String, Failure> {
 
 fn metrics() -> String {
     let screen = Screen::of_stdout();
-    let mut text = String::new();
-    for (name, sentence) in Metric::descriptions() {
-        text.push_str(&format!("{name}\n{}", screen.wrapped("    ", &sentence)));
-    }
+    let described = Metric::descriptions().into_iter().map(|(name, sentence)| format!("{name}\n{}", screen.wrapped("    ", &sentence)));
     let rule = "An objective is met when its metric is below a time (\"250ms\"), above a number (1000) or below a share (\"5%\"), for \
                 example:";
-    text.push_str(&format!("\n{}\n", screen.wrapped("", rule)));
-    text.push_str(
-        "[[objective]]\nmetric = \"purchase.response.p99\"\nphase = \"after fault 1\"   # \"steady\", the whole load, when it is left out\n\
-         below = \"250ms\"\n",
-    );
-    text
+    let example = "[[objective]]\nmetric = \"purchase.response.p99\"\n\
+                   phase = \"after fault 1\"   # \"steady\", the whole load, when it is left out\nbelow = \"250ms\"\n";
+    format!("{}\n{}\n{example}", described.collect::<String>(), screen.wrapped("", rule))
 }

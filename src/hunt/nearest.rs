@@ -5,42 +5,25 @@
 
 use std::collections::BTreeSet;
 
-use ticketcd_judge::core::verdict::Finding;
 use ticketcd_judge::known_defects::KnownDefect;
 
 use super::features;
+use crate::report::RunResult;
 use crate::report::canary::is_shown_by;
-use crate::scenario::types::{Canary, Scenario};
-use crate::scenario::{self, CANARIES};
+use crate::scenario::{Scenario, canaries};
 
-/// What a run exercised, to be compared with the canaries of the defects that it can have met.
-pub struct Likeness {
-    canaries: Vec<(&'static KnownDefect, Canary, BTreeSet<String>)>,
-    exercised: BTreeSet<String>,
-}
-
-impl Likeness {
-    /// Of a run of this scenario on this version of etcd.
-    pub fn new(scenario: &Scenario, seed: u64, version: &str) -> Self {
-        let with_defect = |mut other: Scenario| {
-            let canary = other.canary.take()?;
-            let defect =
-                KnownDefect::named(&canary.defect).filter(|defect| defect.is_in(version) && features::can_meet(scenario, defect))?;
-            Some((defect, canary, exercised(&other, seed)))
-        };
-        let parsed = CANARIES.iter().filter_map(|embedded| scenario::parse(embedded.name, embedded.text).ok());
-        Self { canaries: parsed.filter_map(with_defect).collect(), exercised: exercised(scenario, seed) }
-    }
-
-    /// The defect that what a check found resembles most, if it resembles any. `all` are the findings of the run.
-    pub fn nearest(&self, check: &str, kind: &str, all: &[Finding]) -> Option<&'static KnownDefect> {
-        let alike = self.canaries.iter().filter(|(defect, canary, _)| is_shown_by(canary, defect, check, kind, all));
-        let in_common = |other: &BTreeSet<String>| {
-            let shared = self.exercised.intersection(other).count() as f64;
-            shared / self.exercised.union(other).count().max(1) as f64
-        };
-        alike.max_by(|(_, _, one), (_, _, other)| in_common(one).total_cmp(&in_common(other))).map(|(defect, _, _)| *defect)
-    }
+/// The defect that what a check found in a run of this scenario resembles most, if it resembles any.
+pub fn nearest(scenario: &Scenario, result: &RunResult, check: &str, kind: &str) -> Option<&'static KnownDefect> {
+    let own = exercised(scenario, result.seed);
+    let likeness = |other: &Scenario| {
+        let canary = other.canary.as_ref()?;
+        let defect = KnownDefect::named(&canary.defect)?;
+        let is_possible = defect.is_in(&result.etcd.version) && features::can_meet(scenario, defect);
+        let theirs = exercised(other, result.seed);
+        let in_common = own.intersection(&theirs).count() as f64 / own.union(&theirs).count().max(1) as f64;
+        (is_possible && is_shown_by(canary, defect, check, kind, &result.checks)).then_some((defect, in_common))
+    };
+    canaries().iter().filter_map(likeness).max_by(|(_, one), (_, other)| one.total_cmp(other)).map(|(defect, _)| defect)
 }
 
 /// The names of everything that a run exercises.
@@ -55,11 +38,17 @@ fn exercised(scenario: &Scenario, seed: u64) -> BTreeSet<String> {
 
 #[cfg(test)]
 mod tests {
+    use ticketcd_judge::history::run_info::RunInfo;
+
     use super::*;
+    use crate::report::build::describe;
+    use crate::scenario::{self, CANARIES};
 
     fn nearest(change: &str, version: &str, check: &str, kind: &str) -> Option<&'static str> {
         let scenario = scenario::parse("a test", &format!("name = \"a\"\n{change}")).unwrap();
-        Likeness::new(&scenario, 1, version).nearest(check, kind, &[]).map(|defect| defect.name)
+        let mut result = describe(RunInfo { seed: 1, ..RunInfo::default() });
+        result.etcd.version = version.to_owned();
+        super::nearest(&scenario, &result, check, kind).map(|defect| defect.name)
     }
 
     #[test]

@@ -1,6 +1,5 @@
 //! What is kept of a finished run: what it exercised, how it ended and what was found.
 
-use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -10,7 +9,7 @@ use ticketcd_judge::core::verdict::{Finding, Verdict};
 
 use super::draw::Drawn;
 use super::features;
-use super::nearest::Likeness;
+use super::nearest::nearest;
 use crate::report::result::causes;
 use crate::report::waivers::{self, WaiverResult, WaiverState};
 use crate::report::{RunResult, RunVerdict};
@@ -168,10 +167,9 @@ fn outcome(result: &RunResult) -> Outcome {
 
 /// What a run of this scenario found, with the known defects that it resembles.
 pub fn findings(result: &RunResult, scenario: &Scenario) -> Vec<Found> {
-    let likeness = LazyCell::new(|| Likeness::new(scenario, result.seed, &result.etcd.version));
     let mut findings = found(&result.checks, &result.known);
     for found in findings.iter_mut().filter(|found| found.issue.is_none()) {
-        found.resembles = likeness.nearest(&found.check, &found.kind, &result.checks).map(|defect| defect.name.to_owned());
+        found.resembles = nearest(scenario, result, &found.check, &found.kind).map(|defect| defect.name.to_owned());
     }
     findings
 }

@@ -23,6 +23,8 @@ mod resolved;
 mod source;
 mod validate;
 
+use std::sync::LazyLock;
+
 use sha2::{Digest, Sha256};
 
 use crate::report::terms::Terms;
@@ -60,6 +62,12 @@ pub fn load_adjusted(name_or_path: &str, overrides: &[String], adjust: impl FnOn
 /// When it is not TOML, does not fit the types, or does not make sense.
 pub fn parse(origin: &str, text: &str) -> Result<Scenario, ScenarioError> {
     overrides::load(&Source::new(origin, text), &[], |_| {})
+}
+
+/// The scenarios of the canaries, read once. A test shows that all of them are valid.
+pub fn canaries() -> &'static [Scenario] {
+    static READ: LazyLock<Vec<Scenario>> = LazyLock::new(|| CANARIES.iter().flat_map(|file| parse(file.name, file.text)).collect());
+    &READ
 }
 
 /// The JSON Schema of a scenario file, from the types: for editors that complete and check.

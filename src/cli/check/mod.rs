@@ -11,7 +11,7 @@ use itertools::Itertools;
 use ticketcd_judge::history::reader::HistoryError;
 use ticketcd_judge::history::run_dir::{RunDir, RunDirError};
 
-use crate::report::{self, ReportError, RunResult};
+use crate::report::{self, Report, ReportError, RunResult};
 use crate::scenario::{self, units::Span};
 
 use super::memory::Memory;
@@ -57,19 +57,24 @@ pub(super) fn execute(args: Args) -> Result<Exit, Failure> {
     if let Some(what) = args.timeout.map(|_| "--timeout limits the search").or(args.initial.map(|_| "--initial sets the registers")) {
         return Err(Failure::Usage(format!("{what} of an imported history (--format jepsen-etcd or jsonl); omit it for a run directory")));
     }
-    let path = args.path.clone();
-    let refused = |error| Failure::Usage(format!("cannot check {}: {error}\n{}", args.path.display(), remedy(&args.path, &error)));
-    let report = Memory::bound(args.memory, move || report::build(&path, scenario::terms))?.map_err(refused)?;
+    let report = judge(&args.path, args.memory, "check")?;
     // It is judged here and now: that the run was interrupted is part of what is reported, but no reason to fail.
     let result = RunResult { exit_code: report.result.verdict.exit_code(), ..report.result };
     conclude(&result, &args.path, &args.judged)
+}
+
+/// Judges a run directory within this much memory. `verb` is what a failure says cannot be done with it.
+pub(super) fn judge(directory: &Path, memory: Option<Memory>, verb: &str) -> Result<Report, Failure> {
+    let refused = |error| Failure::Usage(format!("cannot {verb} {}: {error}\n{}", directory.display(), remedy(directory, &error)));
+    let path = directory.to_owned();
+    Memory::bound(memory, move || report::build(&path, scenario::terms))?.map_err(refused)
 }
 
 /// Most runs that are listed; a directory may have hundreds.
 const RUNS_MAX: usize = 8;
 
 /// What to do when a run directory cannot be checked, in a sentence: each cause has its own remedy.
-pub(super) fn remedy(path: &Path, error: &ReportError) -> String {
+fn remedy(path: &Path, error: &ReportError) -> String {
     use ReportError::{History, RunDir};
     let remedy = match error {
         RunDir(RunDirError::Io { error, .. }) | History(HistoryError::Io { error, .. }) | ReportError::File { error, .. } => {
