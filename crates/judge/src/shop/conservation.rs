@@ -8,25 +8,20 @@
 //! Evaluated after all events of a revision, and for an event only once its record and its tickets have agreed: until then it
 //! is being seeded. An imbalance persists, so it is counted when it appears and when it changes.
 
-use super::stock::{self, Balance, EventStock, StockBook, StockCheck, StockRule, TicketStock};
-use crate::core::anomaly_kind::AnomalyKind;
-use crate::core::check::{Basis, CheckInfo, SequencedRevision};
-use crate::core::shared_cluster::SharedScope;
-use crate::core::verdict::Anomaly;
-use crate::shop::model::Keyspace;
-use crate::shop::replay;
-use ticketcd_history::seconds;
+use itertools::Itertools;
 
-/// What it is called, what it verifies, and what it can report.
+use super::stock::{Balance, Case, EventStock, StockBook, StockCheck, StockRule, TicketStock};
+use crate::core::anomaly_kind::AnomalyKind;
+use crate::core::check::CheckInfo;
+use crate::core::verdict::Anomaly;
+
 pub static CHECK: CheckInfo = CheckInfo {
     name: "conservation",
     promise: "At every revision, a ticket's total equals what is left, held and sold, and an event's counter equals the sum of its tickets.",
     source: "double-entry bookkeeping",
     kinds: &[&LOST_UPDATE, &VANISHED_TICKETS, &SURPLUS_TICKETS, &EVENT_COUNTER],
-    basis: Basis::OwnKeys,
-    view: Some(replay::view),
     online: true,
-    if_shared: SharedScope::Full("all keys of the shop are under the prefix"),
+    ..super::SHOP_CHECK
 };
 
 static LOST_UPDATE: AnomalyKind =
@@ -39,83 +34,53 @@ static EVENT_COUNTER: AnomalyKind = AnomalyKind::new("event_counter", "An event'
 /// The check of one run, until the first gap of the log: a sale may be in it.
 pub type Conservation = StockCheck<Balanced>;
 
-#[derive(Debug)]
 pub struct Balanced;
 
 impl StockRule for Balanced {
     const CHECK: &'static CheckInfo = &CHECK;
     const AFTER_GAPS: bool = false;
 
-    fn anomalies(keys: &Keyspace, event: &EventStock, revision: &SequencedRevision<'_>) -> Vec<(&'static AnomalyKind, Anomaly)> {
-        if !event.settled {
-            return Vec::new();
-        }
-        let changed = event.tickets.iter().filter(|ticket| ticket.revision == revision.revision);
-        let of_tickets = changed.filter_map(|ticket| judge_ticket(keys, event, ticket, revision));
-        of_tickets.chain(judge_event(keys, event, revision).map(|anomaly| (&EVENT_COUNTER, anomaly))).collect()
+    fn anomalies(case: &Case<'_>) -> Vec<(&'static AnomalyKind, Anomaly)> {
+        case.changed_tickets().filter_map(|ticket| judge_ticket(case, ticket)).chain(judge_event(case)).collect()
     }
 
-    fn counts(book: &StockBook, judged: u64) -> [(&'static str, u64); 2] {
-        [("events", book.events().len() as u64), ("judged", judged)]
+    fn counts(book: &StockBook) -> [(&'static str, u64); 2] {
+        [("events", book.events.len() as u64), ("judged", book.weighed)]
     }
 
     fn lacking(book: &StockBook) -> Option<String> {
         let sold = |event: &&EventStock| event.tickets.iter().any(|ticket| ticket.sold_on_record != 0);
-        let unsettled = book.events().iter().filter(sold).filter(|event| !event.settled).count();
+        let unsettled = book.events.iter().filter(sold).filter(|event| !event.settled).count();
         (unsettled > 0).then(|| {
             format!("For {unsettled} events with sales, the event's counter and its tickets never agreed, so they were not checked.")
         })
     }
 }
 
-fn judge_ticket(
-    keys: &Keyspace,
-    event: &EventStock,
-    ticket: &TicketStock,
-    revision: &SequencedRevision<'_>,
-) -> Option<(&'static AnomalyKind, Anomaly)> {
-    let (total, available, accounted) = (ticket.total?, ticket.available()?, ticket.accounted()?);
-    if !ticket.balance.is_newly_wrong() {
-        return None;
-    }
-    let Balance { before, now } = ticket.balance;
-    let mut anomaly = stock::anomaly(keys, event, Some(&ticket.kind), revision.revision);
-    anomaly.severity = now.abs_diff(before);
-    anomaly.orders = ticket.sales_of(revision.revision).map(|sale| sale.order.clone()).collect();
+fn judge_ticket(case: &Case<'_>, ticket: &TicketStock) -> Option<(&'static AnomalyKind, Anomaly)> {
+    let Balance { before, now } = ticket.balance.newly_wrong()?;
+    let (total, unsold, accounted) = (ticket.total?, unsold(ticket, ticket.available()?), ticket.accounted()?);
     let was = if before == 0 { String::new() } else { format!("; before it, the sum was {}", total.saturating_add(before)) };
-    anomaly.explanation.push(format!(
-        "At revision {} ({:.3} s), the {} ticket of {} has {} and {} sold: {accounted} instead of {total}{was}.",
-        revision.revision,
-        seconds(revision.at),
-        ticket.kind.to_text(),
-        event.name_in_words(),
-        unsold(ticket, available),
-        ticket.sold(),
-    ));
-    // Two buyers got the same tickets only if one of them is known to have overwritten the other.
-    let kind = match now > before {
-        true if ticket.erases_in(revision.revision) => &LOST_UPDATE,
-        true => &SURPLUS_TICKETS,
-        false => &VANISHED_TICKETS,
-    };
-    if ticket.conflicts_in(revision.revision) {
-        ticket.explain(&mut anomaly.explanation, &mut anomaly.orders);
-    } else {
-        anomaly.explanation.extend(stock::sales_in_words(ticket, revision.revision));
+    let what = format!("{} has {unsold} and {} sold: {accounted} instead of {total}{was}", case.name_of(ticket), ticket.sold());
+    let conflict = ticket.conflict.as_ref().filter(|conflict| conflict.by.revision == ticket.revision);
+    let mut anomaly = case.anomaly(ticket, now.abs_diff(before), &what, conflict);
+    if conflict.is_none() {
+        anomaly.explanation.extend(sales_in_words(ticket));
     }
-    let changed = match anomaly.severity {
-        1 => "1 ticket is".to_owned(),
-        some => format!("{some} tickets are"),
+    let (changed, were) = match anomaly.severity {
+        1 => ("1 ticket is".to_owned(), "was"),
+        some => (format!("{some} tickets are"), "were"),
     };
-    if *kind == VANISHED_TICKETS {
+    if now < before {
         anomaly.explanation.push(format!("{changed} neither left, held nor sold{}.", if before > 0 { " any more" } else { "" }));
-    } else if *kind == SURPLUS_TICKETS {
-        let were = if anomaly.severity == 1 { "was" } else { "were" };
+        Some((&VANISHED_TICKETS, anomaly))
+    } else if conflict.is_some_and(|conflict| conflict.erased.is_some()) {
+        // Two buyers got the same tickets only if one of them is known to have overwritten the other.
+        Some((&LOST_UPDATE, anomaly))
+    } else {
         anomaly.explanation.push(format!("{changed} counted that {were} not counted before."));
+        Some((&SURPLUS_TICKETS, anomaly))
     }
-    anomaly.orders.sort_unstable();
-    anomaly.orders.dedup();
-    Some((kind, anomaly))
 }
 
 /// The tickets that are not sold, by where they are.
@@ -127,23 +92,20 @@ fn unsold(ticket: &TicketStock, available: i64) -> String {
     }
 }
 
-fn judge_event(keys: &Keyspace, event: &EventStock, revision: &SequencedRevision<'_>) -> Option<Anomaly> {
-    let (current, left) = (event.current?, event.owed()?);
-    if !event.balance.is_newly_wrong() {
-        return None;
-    }
-    let mut anomaly = stock::anomaly(keys, event, None, revision.revision);
-    anomaly.severity = left.abs_diff(current);
-    let sales = event.tickets.iter().flat_map(|ticket| ticket.sales_of(revision.revision));
-    anomaly.orders = sales.map(|sale| sale.order.clone()).collect();
-    anomaly.orders.dedup();
-    anomaly.explanation.push(format!(
-        "At revision {} ({:.3} s), the counter of {} is {current}, but its tickets have {left} left.",
-        revision.revision,
-        seconds(revision.at),
-        event.name_in_words(),
-    ));
-    let sales = event.tickets.iter().flat_map(|ticket| stock::sales_in_words(ticket, revision.revision));
-    anomaly.explanation.extend(sales.collect::<Vec<_>>());
-    Some(anomaly)
+fn judge_event(case: &Case<'_>) -> Option<(&'static AnomalyKind, Anomaly)> {
+    case.event.balance.newly_wrong()?;
+    let (name, current, left) = (case.event.name_in_words(), case.event.current?, case.event.owed()?);
+    let mut explanation = vec![case.sentence(&format!("the counter of {name} is {current}, but its tickets have {left} left"))];
+    explanation.extend(case.changed_tickets().flat_map(sales_in_words));
+    let orders = case.changed_tickets().flat_map(TicketStock::last_sales).map(|sale| sale.order.clone()).dedup().collect();
+    let anomaly = super::anomaly(Some(case.revision.revision), &[case.keys.event(case.event.id.to_text())], orders, explanation);
+    Some((&EVENT_COUNTER, Anomaly { severity: left.abs_diff(current), ..anomaly }))
+}
+
+/// The effect of each order of the last revision on a ticket, a sentence each.
+fn sales_in_words(ticket: &TicketStock) -> impl Iterator<Item = String> {
+    ticket.last_sales().map(|sale| {
+        let ((verb, quantity), kind) = (sale.effect(), ticket.kind.to_text());
+        format!("Order {} of user {} wrote that revision: it {verb} {quantity} {kind}.", sale.order, sale.user.to_text())
+    })
 }

@@ -12,8 +12,25 @@ mod replay;
 pub mod revenue;
 mod stock;
 
-use crate::core::check::End;
+use crate::core::check::{Basis, CheckInfo, End};
+use crate::core::shared_cluster::SharedScope;
+use crate::core::verdict::Anomaly;
 use ticketcd_history::event::Event;
+use ticketcd_history::{Blob, Revision};
+
+/// What the checks of the shop have in common. Each has its own name, promise, source and kinds.
+const SHOP_CHECK: CheckInfo = CheckInfo {
+    name: "",
+    promise: "",
+    source: "",
+    kinds: &[],
+    basis: Basis::OwnKeys,
+    view: Some(replay::view),
+    online: false,
+    if_shared: SharedScope::Full("all keys of the shop are under the prefix"),
+};
+
+const NO_SINGLE_LOG: &str = "The members disagree about the content of a revision, so there is no single log to replay.";
 
 /// Whether a run had any purchase attempts. Searches alone do not test a promise about sales, but only a complete record shows
 /// that there was nothing else.
@@ -25,11 +42,8 @@ struct Demand {
 
 impl Demand {
     fn observe(&mut self, event: &Event) {
-        match event {
-            Event::OrderPlaced(_) | Event::CancelPlaced(_) => self.attempted = true,
-            Event::Ended(_) => self.ended = true,
-            _ => {}
-        }
+        self.attempted |= matches!(event, Event::OrderPlaced(_) | Event::CancelPlaced(_));
+        self.ended |= matches!(event, Event::Ended(_));
     }
 
     /// Whether there was, or may have been, a purchase attempt.
@@ -38,12 +52,25 @@ impl Demand {
     }
 }
 
+/// An anomaly of severity 1.
+fn anomaly(revision: Option<Revision>, keys: &[Blob], orders: Vec<String>, explanation: Vec<String>) -> Anomaly {
+    Anomaly { explanation, severity: 1, revision, keys: keys.iter().map(Blob::to_text).collect(), orders, ..Anomaly::default() }
+}
+
+/// The wanted item of a short list. It is added if there is none.
+fn find_or_add<Item>(items: &mut Vec<Item>, is_wanted: impl Fn(&Item) -> bool, new: impl FnOnce() -> Item) -> &mut Item {
+    match items.iter().position(is_wanted) {
+        Some(index) => &mut items[index],
+        None => items.push_mut(new()),
+    }
+}
+
 /// Why the log of revisions is not enough evidence about the shop. So many of its values could not be parsed.
 fn gaps(end: &End<'_>, malformed: u64) -> Vec<String> {
     let mut reasons = Vec::new();
     let mut when = |so: bool, reason: &str| reasons.extend(so.then(|| reason.to_owned()));
     when(end.log.missing > 0, "The log of revisions has a gap.");
-    when(end.log.diverged_from.is_some(), "The members disagree about the content of a revision, so there is no single log to replay.");
+    when(end.log.diverged_from.is_some(), NO_SINGLE_LOG);
     when(malformed > 0, &format!("{malformed} values of the shop could not be parsed."));
     when(!end.complete, "The record is incomplete: its end is missing.");
     reasons

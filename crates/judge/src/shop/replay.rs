@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
-use serde::de::DeserializeOwned;
 
 use super::model::records::{EventRecord, HoldRecord, Purchase, Shard, TextOf, Ticket, parse, parse_purchases};
 use super::model::{Keyspace, ShopKey};
@@ -13,68 +12,30 @@ use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::watch::WatchEvent;
 
 /// A change of one key of the shop. `before` is what the replay had; `after` is `None` when the key was deleted.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq)]
 pub enum ShopChange {
-    Ticket {
-        event: Blob,
-        kind: Blob,
-        before: Option<Ticket>,
-        after: Option<Ticket>,
-    },
-    Event {
-        event: Blob,
-        after: Option<EventState>,
-    },
+    /// The record of a ticket.
+    Ticket { event: Blob, kind: Blob, before: Option<Ticket>, after: Option<Ticket> },
+    /// The record of an event.
+    Event { event: Blob, after: Option<EventState> },
     /// The purchases of one user for one event.
-    Purchases {
-        user: Blob,
-        event: Blob,
-        added: Vec<Purchase>,
-        removed: Vec<Purchase>,
-    },
-    Hold {
-        event: Blob,
-        order: Blob,
-        before: Option<Arc<HoldRecord>>,
-        after: Option<Arc<HoldRecord>>,
-    },
+    Purchases { user: Blob, event: Blob, added: Vec<Purchase>, removed: Vec<Purchase> },
+    /// The record of a reservation.
+    Hold { event: Blob, order: Blob, before: Option<Arc<HoldRecord>>, after: Option<Arc<HoldRecord>> },
     /// The key that carries the lease of a reservation.
-    HoldAlive {
-        event: Blob,
-        order: Blob,
-        alive: bool,
-        /// The lease it is attached to; 0 if it was deleted.
-        lease: i64,
-    },
-    /// A part of a ticket's stock.
-    Shard {
-        event: Blob,
-        kind: Blob,
-        number: u32,
-        /// What it held; none when it did not exist.
-        before: Option<i64>,
-        /// What it holds; none when it was removed.
-        after: Option<i64>,
-    },
-    /// A key of a lock.
-    Lock {
-        /// The lock's name and the lease, as etcd writes them: `{event}/{lease}`.
-        name: Blob,
-        held: bool,
-        /// The lease it is attached to; 0 if it was deleted.
-        lease: i64,
-    },
-    /// A key of the shop whose value cannot be read.
-    Malformed {
-        key: Blob,
-        /// What is wrong with it.
-        error: String,
-    },
+    HoldAlive { event: Blob, order: Blob, alive: bool },
+    /// A part of a ticket's stock, by the tickets in it.
+    Shard { event: Blob, kind: Blob, number: u32, before: Option<i64>, after: Option<i64> },
+    /// A key of a lock, named as etcd names it: `{event}/{lease}`.
+    Lock { name: Blob, held: bool },
+    /// A key of the shop whose value cannot be read. It replaces nothing.
+    Malformed { key: Blob },
+    /// A key that no check follows.
     Other,
 }
 
 /// What the value of an event says that is judged.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq)]
 pub struct EventState {
     pub name: Blob,
     pub kind: Blob,
@@ -104,7 +65,7 @@ pub(super) struct ShopReplay {
     keys: Keyspace,
     tickets: FxHashMap<Blob, Ticket>,
     holds: FxHashMap<Blob, Arc<HoldRecord>>,
-    shards: FxHashMap<Blob, Shard>,
+    shards: FxHashMap<Blob, i64>,
     /// Kept serialized: there is one for every buyer of every event.
     purchases: FxHashMap<Blob, Blob>,
 }
@@ -112,60 +73,40 @@ pub(super) struct ShopReplay {
 impl ShopReplay {
     /// Applies the events of a revision and returns one change per event.
     fn apply(&mut self, events: &[WatchEvent]) -> Vec<ShopChange> {
-        events.iter().map(|event| self.change(event)).collect()
+        events.iter().map(|event| self.change(event).unwrap_or_else(|_| ShopChange::Malformed { key: event.kv.key.clone() })).collect()
     }
 
-    fn change(&mut self, change: &WatchEvent) -> ShopChange {
+    fn change(&mut self, change: &WatchEvent) -> Result<ShopChange, serde_json::Error> {
         let key = &change.kv.key;
         // The change is dropped with its event.
         let part = |text: &str| key.share_part(text.as_bytes());
         let value = (!change.deleted).then_some(&change.kv.value);
-        let applied = match self.keys.parse(key.as_bytes()) {
-            Some(ShopKey::Ticket { event, kind }) => replace::<Ticket, _>(&mut self.tickets, key, value)
-                .map(|(before, after)| ShopChange::Ticket { event: part(event), kind: part(kind), before, after }),
-            Some(ShopKey::Event(event)) => value.map(event_state).transpose().map(|after| ShopChange::Event { event: part(event), after }),
-            Some(ShopKey::Purchase { user, event }) => self.replace_purchases(key, value).map(|(added, removed)| ShopChange::Purchases {
-                user: part(user),
-                event: part(event),
-                added,
-                removed,
-            }),
-            Some(ShopKey::Hold { event, order }) => replace::<HoldRecord, _>(&mut self.holds, key, value)
-                .map(|(before, after)| ShopChange::Hold { event: part(event), order: part(order), before, after }),
+        let bytes = value.map(Blob::as_bytes);
+        Ok(match self.keys.parse(key.as_bytes()) {
+            Some(ShopKey::Ticket { event, kind }) => {
+                let after = bytes.map(parse::<Ticket>).transpose()?;
+                ShopChange::Ticket { event: part(event), kind: part(kind), before: replace(&mut self.tickets, key, after.clone()), after }
+            }
+            Some(ShopKey::Event(event)) => ShopChange::Event { event: part(event), after: value.map(event_state).transpose()? },
+            Some(ShopKey::Purchase { user, event }) => {
+                let (added, removed) = difference(self.purchases.get(key).map(Blob::as_bytes), bytes)?;
+                replace(&mut self.purchases, key, value.cloned());
+                ShopChange::Purchases { user: part(user), event: part(event), added, removed }
+            }
+            Some(ShopKey::Hold { event, order }) => {
+                let after = bytes.map(parse::<HoldRecord>).transpose()?.map(Arc::new);
+                ShopChange::Hold { event: part(event), order: part(order), before: replace(&mut self.holds, key, after.clone()), after }
+            }
             Some(ShopKey::HoldAlive { event, order }) => {
-                Ok(ShopChange::HoldAlive { event: part(event), order: part(order), alive: !change.deleted, lease: change.kv.lease })
+                ShopChange::HoldAlive { event: part(event), order: part(order), alive: !change.deleted }
             }
             Some(ShopKey::Shard { event, kind, number }) => {
-                replace::<Shard, _>(&mut self.shards, key, value).map(|(before, after): (Option<Shard>, _)| ShopChange::Shard {
-                    event: part(event),
-                    kind: part(kind),
-                    number,
-                    before: before.map(|shard| shard.current_quantity),
-                    after: after.map(|shard| shard.current_quantity),
-                })
+                let after = bytes.map(parse::<Shard>).transpose()?.map(|shard| shard.current_quantity);
+                ShopChange::Shard { event: part(event), kind: part(kind), number, before: replace(&mut self.shards, key, after), after }
             }
-            Some(ShopKey::Lock(name)) => Ok(ShopChange::Lock { name: part(name), held: !change.deleted, lease: change.kv.lease }),
-            _ => Ok(ShopChange::Other),
-        };
-        applied.unwrap_or_else(|error| ShopChange::Malformed { key: key.clone(), error: error.to_string() })
-    }
-
-    fn replace_purchases(&mut self, key: &Blob, value: Option<&Blob>) -> Result<(Vec<Purchase>, Vec<Purchase>), serde_json::Error> {
-        let before = self.purchases.get(key);
-        let difference = match (before, value) {
-            (None, None) => (Vec::new(), Vec::new()),
-            (None, Some(after)) => (parse_purchases(after.as_bytes())?, Vec::new()),
-            (Some(before), None) => (Vec::new(), parse_purchases(before.as_bytes())?),
-            (Some(before), Some(after)) => match appended(before.as_bytes(), after.as_bytes()) {
-                Some(added) => (added, Vec::new()),
-                None => difference(parse_purchases(before.as_bytes())?, parse_purchases(after.as_bytes())?),
-            },
-        };
-        match value {
-            Some(value) => drop(put(&mut self.purchases, key, value.clone())),
-            None => drop(self.purchases.remove(key)),
-        }
-        Ok(difference)
+            Some(ShopKey::Lock(name)) => ShopChange::Lock { name: part(name), held: !change.deleted },
+            _ => ShopChange::Other,
+        })
     }
 }
 
@@ -175,19 +116,9 @@ fn event_state(value: &Blob) -> Result<EventState, serde_json::Error> {
     Ok(EventState { name: part(name), kind: part(kind), current_quantity })
 }
 
-/// Replaces the previous value by the decoded one and returns both. A value that cannot be parsed replaces nothing.
-fn replace<Parsed: DeserializeOwned, Record: Clone + From<Parsed>>(
-    records: &mut FxHashMap<Blob, Record>,
-    key: &Blob,
-    value: Option<&Blob>,
-) -> Result<(Option<Record>, Option<Record>), serde_json::Error> {
-    let Some(value) = value else { return Ok((records.remove(key), None)) };
-    let after = Record::from(parse::<Parsed>(value.as_bytes())?);
-    Ok((put(records, key, after.clone()), Some(after)))
-}
-
-/// As `insert`, but without cloning a key that exists.
-fn put<Record>(records: &mut FxHashMap<Blob, Record>, key: &Blob, record: Record) -> Option<Record> {
+/// Replaces or removes the record of a key, and returns the previous one. A key that exists is not cloned.
+fn replace<Record>(records: &mut FxHashMap<Blob, Record>, key: &Blob, record: Option<Record>) -> Option<Record> {
+    let Some(record) = record else { return records.remove(key) };
     match records.get_mut(key) {
         Some(place) => Some(std::mem::replace(place, record)),
         None => records.insert(key.clone(), record),
@@ -197,26 +128,26 @@ fn put<Record>(records: &mut FxHashMap<Blob, Record>, key: &Blob, record: Record
 /// The entries that were appended, if the new array only extends the old one: this is nearly always the case, and avoids
 /// parsing a growing array from its start every time.
 fn appended(before: &[u8], after: &[u8]) -> Option<Vec<Purchase>> {
-    let kept = before.strip_suffix(b"]")?;
-    if !kept.ends_with(b"}") {
-        return None;
-    }
+    let kept = before.strip_suffix(b"]").filter(|kept| kept.ends_with(b"}"))?;
     let rest = after.strip_prefix(kept)?.strip_prefix(b",")?;
     parse(&[b"[", rest].concat()).ok()
 }
 
 /// The entries of `after` that are not in `before`, and those of `before` that are not in `after`.
-fn difference(mut before: Vec<Purchase>, after: Vec<Purchase>) -> (Vec<Purchase>, Vec<Purchase>) {
-    let shared = before.iter().zip(&after).take_while(|(old, new)| old == new).count();
-    before.drain(..shared);
-    let mut added = Vec::new();
-    for purchase in after.into_iter().skip(shared) {
-        match before.iter().position(|old| *old == purchase) {
-            Some(position) => drop(before.remove(position)),
-            None => added.push(purchase),
-        }
+fn difference(before: Option<&[u8]>, after: Option<&[u8]>) -> Result<(Vec<Purchase>, Vec<Purchase>), serde_json::Error> {
+    if let Some(added) = before.zip(after).and_then(|(before, after)| appended(before, after)) {
+        return Ok((added, Vec::new()));
     }
-    (added, before)
+    let entries = |value: Option<&[u8]>| value.map_or(Ok(Vec::new()), parse_purchases);
+    let (mut removed, mut added) = (entries(before)?, entries(after)?);
+    let shared = removed.iter().zip(&added).take_while(|(old, new)| old == new).count();
+    removed.drain(..shared);
+    added.drain(..shared);
+    added.retain(|new| {
+        let kept = removed.iter().position(|old| old == new).map(|position| removed.remove(position));
+        kept.is_none()
+    });
+    Ok((added, removed))
 }
 
 #[cfg(test)]

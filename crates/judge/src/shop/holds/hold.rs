@@ -5,17 +5,17 @@ use crate::core::anomaly_kind::AnomalyKind;
 use ticketcd_history::{Blob, Revision};
 
 /// A reservation of one order.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Hold {
     pub(super) event: Blob,
     pub(super) user: String,
     /// The revision that reserved it last.
     pub(super) reserved: Revision,
     /// Whether its record exists.
-    has_record: bool,
+    pub(super) is_reserved: bool,
     /// Whether the key with its lease exists, and the revision that deleted it last.
-    is_alive: bool,
-    gone: Revision,
+    pub(super) is_alive: bool,
+    pub(super) gone: Revision,
     /// How its last reservation ended, and where.
     pub(super) ending: Option<Ending>,
     ended: Revision,
@@ -23,7 +23,7 @@ pub(super) struct Hold {
     has_stock_back: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy)]
 pub(super) enum Ending {
     /// It became a purchase.
     Confirmed,
@@ -34,100 +34,54 @@ pub(super) enum Ending {
 }
 
 /// What a revision does to one reservation.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct HoldChanges {
-    pub(super) event: Option<Blob>,
-    pub(super) user: Option<String>,
     /// The record: created (true) or deleted.
     pub(super) record: Option<bool>,
     /// The key with its lease: written (true) or deleted.
     pub(super) alive: Option<bool>,
     /// Whether the purchase of its order is written.
     pub(super) bought: bool,
-    /// Whether any ticket's stock decreases.
-    pub(super) takes_stock: bool,
 }
 
 impl Hold {
-    /// Whether it is reserved now.
-    pub(super) fn is_reserved(&self) -> bool {
-        self.has_record
-    }
-
-    /// Whether the key with its lease exists now.
-    pub(super) fn is_alive(&self) -> bool {
-        self.is_alive
-    }
-
-    /// The revision that deleted that key last.
-    pub(super) fn gone(&self) -> Revision {
-        self.gone
-    }
-
-    /// Applies the changes of a revision. Returns a violation, if any: its kind, and in words.
-    pub(super) fn apply(&mut self, revision: Revision, changes: &HoldChanges) -> Option<(&'static AnomalyKind, String)> {
-        let (was_reserved, was_alive) = (self.has_record, self.is_alive);
-        if let Some(alive) = changes.alive {
-            self.is_alive = alive;
-            if was_alive && !alive {
-                self.gone = revision;
-            }
+    /// Applies the changes of a revision, in which the stock of some ticket may decrease. Returns a violation, if any: its kind, and in
+    /// words.
+    pub(super) fn apply(&mut self, revision: Revision, changes: &HoldChanges, takes_stock: bool) -> Option<(&'static AnomalyKind, String)> {
+        let Self { is_reserved: was_reserved, is_alive: was_alive, ending, ended, .. } = *self;
+        self.is_reserved = changes.record.unwrap_or(was_reserved);
+        self.is_alive = changes.alive.unwrap_or(was_alive);
+        if was_alive && !self.is_alive {
+            self.gone = revision;
         }
         if changes.record == Some(true) {
-            self.has_stock_back = self.ending.is_some_and(|ending| ending != Ending::Confirmed) && !changes.takes_stock;
-            (self.has_record, self.reserved) = (true, revision);
+            self.has_stock_back = matches!(ending, Some(Ending::GivenUp | Ending::Released)) && !takes_stock;
+            self.reserved = revision;
         }
         if changes.bought {
-            return self.buy(revision, changes, was_reserved, was_alive);
+            (self.ending, self.ended) = (Some(Ending::Confirmed), revision);
+            let (how, when) = match ending {
+                _ if was_reserved && was_alive => {
+                    let explanation = "it was bought, but its reservation still exists: its tickets are counted twice";
+                    return self.is_reserved.then(|| (&UNRELEASED_PURCHASE, explanation.to_owned()));
+                }
+                _ if was_reserved => ("had expired", self.gone),
+                Some(Ending::GivenUp) => ("had been given up", ended),
+                Some(Ending::Released) => ("had been released", ended),
+                // The ledger reports double purchases.
+                Some(Ending::Confirmed) | None => return None,
+            };
+            return Some((&CONFIRMED_AFTER_EXPIRY, format!("it was bought although its reservation {how} at revision {when}")));
         }
-        if changes.record != Some(false) || !was_reserved {
+        if self.is_reserved || !was_reserved {
             return None;
         }
-        let before = (self.ending, self.ended);
-        let ending = if was_alive { Ending::GivenUp } else { Ending::Released };
-        (self.has_record, self.ending, self.ended) = (false, Some(ending), revision);
-        if was_alive && changes.alive != Some(false) {
+        (self.ending, self.ended) = (Some(if was_alive { Ending::GivenUp } else { Ending::Released }), revision);
+        if was_alive && self.is_alive {
             let explanation = "its reservation was released before it expired: the key with its lease still existed";
             return Some((&EARLY_RELEASE, explanation.to_owned()));
         }
-        if let (true, (Some(_), earlier)) = (self.has_stock_back, before) {
-            let explanation =
-                format!("its tickets were returned at revision {earlier} and again now, although it had not taken any in between");
-            return Some((&DOUBLE_RELEASE, explanation));
-        }
-        None
-    }
-
-    fn buy(
-        &mut self,
-        revision: Revision,
-        changes: &HoldChanges,
-        was_reserved: bool,
-        was_alive: bool,
-    ) -> Option<(&'static AnomalyKind, String)> {
-        let ended = (self.ending, self.ended);
-        if changes.record == Some(false) {
-            self.has_record = false;
-        }
-        (self.ending, self.ended) = (Some(Ending::Confirmed), revision);
-        match (was_reserved, was_alive) {
-            (true, true) if self.has_record => {
-                Some((&UNRELEASED_PURCHASE, "it was bought, but its reservation still exists: its tickets are counted twice".to_owned()))
-            }
-            (true, true) => None,
-            (true, false) => {
-                let explanation = format!("it was bought although its reservation had expired at revision {}", self.gone);
-                Some((&CONFIRMED_AFTER_EXPIRY, explanation))
-            }
-            (false, _) => {
-                let how = match ended.0? {
-                    // The ledger reports double purchases.
-                    Ending::Confirmed => return None,
-                    Ending::GivenUp => "had been given up",
-                    Ending::Released => "had been released",
-                };
-                Some((&CONFIRMED_AFTER_EXPIRY, format!("it was bought although its reservation {how} at revision {}", ended.1)))
-            }
-        }
+        let twice = || format!("its tickets were returned at revision {ended} and again now, although it had not taken any in between");
+        self.has_stock_back.then(|| (&DOUBLE_RELEASE, twice()))
     }
 }

@@ -19,11 +19,10 @@ use std::collections::BTreeMap;
 use rustc_hash::FxHashMap;
 
 use self::hold::{Ending, Hold, HoldChanges};
-use super::gaps;
+use super::{anomaly, gaps};
 use crate::core::anomalies::{Anomalies, evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
-use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
-use crate::core::shared_cluster::SharedScope;
+use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
 use crate::core::verdict::{Anomaly, Finding};
 use crate::shop::model::Keyspace;
 use crate::shop::replay::{self, ShopChange};
@@ -33,33 +32,33 @@ use ticketcd_history::event::Event;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, Nanos, Revision, seconds};
 
-/// What it is called, what it verifies, and what it can report.
 pub static CHECK: CheckInfo = CheckInfo {
     name: "holds",
     promise: "Every reservation ends exactly once: confirmed, cancelled, or released after its lease expired.",
     source: "the shop's own rule, and etcd's guarantee that a lease lives for the time it was granted",
     kinds: &[&EARLY_RELEASE, &DOUBLE_RELEASE, &CONFIRMED_AFTER_EXPIRY, &UNRELEASED_PURCHASE, &LEAKED_HOLD],
-    basis: Basis::OwnKeys,
-    view: Some(replay::view),
     online: true,
-    if_shared: SharedScope::Full("all keys of the shop are under the prefix"),
+    ..super::SHOP_CHECK
 };
 
-pub(super) static EARLY_RELEASE: AnomalyKind = AnomalyKind::new("early_release", "A reservation was released while its lease was alive.");
-pub(super) static DOUBLE_RELEASE: AnomalyKind = AnomalyKind::new("double_release", "The tickets of a reservation were returned twice.");
-pub(super) static CONFIRMED_AFTER_EXPIRY: AnomalyKind =
+static EARLY_RELEASE: AnomalyKind = AnomalyKind::new("early_release", "A reservation was released while its lease was alive.");
+static DOUBLE_RELEASE: AnomalyKind = AnomalyKind::new("double_release", "The tickets of a reservation were returned twice.");
+static CONFIRMED_AFTER_EXPIRY: AnomalyKind =
     AnomalyKind::new("confirmed_after_expiry", "A reservation became a purchase after its lease had expired.");
-pub(super) static UNRELEASED_PURCHASE: AnomalyKind =
+static UNRELEASED_PURCHASE: AnomalyKind =
     AnomalyKind::new("unreleased_purchase", "A reservation became a purchase, and its record was not deleted.");
-pub(super) static LEAKED_HOLD: AnomalyKind = AnomalyKind::new("leaked_hold", "A reservation expired and was never released.");
+static LEAKED_HOLD: AnomalyKind = AnomalyKind::new("leaked_hold", "A reservation expired and was never released.");
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Holds {
     keys: Keyspace,
     /// By the order's id.
     holds: FxHashMap<Blob, Hold>,
     anomalies: Anomalies,
-    counts: Counts,
+    reserved: u64,
+    confirmed: u64,
+    given_up: u64,
+    released: u64,
     malformed: u64,
     /// Whether the last call of the expiry sweeper failed.
     release_failed: bool,
@@ -68,16 +67,7 @@ pub struct Holds {
     now: Nanos,
 }
 
-#[derive(Debug, Default)]
-struct Counts {
-    holds: u64,
-    confirmed: u64,
-    given_up: u64,
-    released: u64,
-}
-
 impl Holds {
-    /// The check of one run.
     pub fn new(info: &RunInfo) -> Self {
         Self { keys: Keyspace::new(info.prefix.as_str()), ..Self::default() }
     }
@@ -87,26 +77,38 @@ impl Holds {
         if revision.after_hole {
             return;
         }
+        let takes_stock = replay::changes(revision).iter().any(takes_stock);
         for (order, changes) in self.changes(revision) {
-            self.apply(revision, &order, &changes);
+            let hold = self.holds.entry(order.clone()).or_default();
+            if let Some((kind, explanation)) = hold.apply(revision.revision, &changes, takes_stock) {
+                self.anomalies.add(kind, revision.at, describe(&self.keys, &order, hold, revision.revision, revision.at, &explanation));
+            }
+            match (changes.record, hold.ending) {
+                (Some(true), _) => self.reserved += 1,
+                (Some(false), Some(Ending::Confirmed)) => self.confirmed += 1,
+                (Some(false), Some(Ending::GivenUp)) => self.given_up += 1,
+                (Some(false), Some(Ending::Released)) => self.released += 1,
+                _ => {}
+            }
         }
     }
 
-    /// The changes of a revision to each order with a current or past reservation.
+    /// The changes of a revision to each order with a current or past reservation. Notes their events and users.
     fn changes(&mut self, revision: &SequencedRevision<'_>) -> BTreeMap<Blob, HoldChanges> {
         let mut changes: BTreeMap<Blob, HoldChanges> = BTreeMap::new();
         for change in replay::changes(revision) {
             match change {
                 ShopChange::Hold { event, order, before, after } => {
-                    let changes = changes.entry(order.clone()).or_default();
-                    changes.event = Some(event.clone());
-                    changes.user = after.as_ref().map(|record| record.user.clone());
-                    changes.record = (before.is_some() != after.is_some()).then_some(after.is_some());
+                    let hold = self.holds.entry(order.clone()).or_default();
+                    hold.event = event.clone();
+                    if let Some(record) = after {
+                        hold.user.clone_from(&record.user);
+                    }
+                    changes.entry(order.clone()).or_default().record = (before.is_some() != after.is_some()).then_some(after.is_some());
                 }
-                ShopChange::HoldAlive { event, order, alive, .. } => {
-                    let changes = changes.entry(order.clone()).or_default();
-                    changes.event = Some(event.clone());
-                    changes.alive = Some(*alive);
+                ShopChange::HoldAlive { event, order, alive } => {
+                    self.holds.entry(order.clone()).or_default().event = event.clone();
+                    changes.entry(order.clone()).or_default().alive = Some(*alive);
                 }
                 ShopChange::Malformed { .. } => self.malformed += 1,
                 _ => {}
@@ -115,51 +117,12 @@ impl Holds {
         for change in replay::changes(revision) {
             let ShopChange::Purchases { added, .. } = change else { continue };
             for id in added.iter().filter_map(|purchase| purchase.id.as_deref()) {
-                if self.holds.contains_key(id.as_bytes()) || changes.contains_key(id.as_bytes()) {
+                if self.holds.contains_key(id.as_bytes()) {
                     changes.entry(id.into()).or_default().bought = true;
                 }
             }
         }
-        let takes = replay::changes(revision).iter().any(takes_stock);
-        changes.values_mut().for_each(|changes| changes.takes_stock = takes);
         changes
-    }
-
-    fn apply(&mut self, revision: &SequencedRevision<'_>, order: &Blob, changes: &HoldChanges) {
-        let (number, at) = (revision.revision, revision.at);
-        let hold = self.holds.entry(order.clone()).or_default();
-        if let Some(event) = &changes.event {
-            hold.event.clone_from(event);
-        }
-        if let Some(user) = &changes.user {
-            hold.user.clone_from(user);
-        }
-        let violation = hold.apply(number, changes);
-        match (changes.record, hold.ending) {
-            (Some(true), _) => self.counts.holds += 1,
-            (Some(false), Some(Ending::Confirmed)) => self.counts.confirmed += 1,
-            (Some(false), Some(Ending::GivenUp)) => self.counts.given_up += 1,
-            (Some(false), Some(Ending::Released)) => self.counts.released += 1,
-            _ => {}
-        }
-        if let Some((kind, explanation)) = violation {
-            let anomaly = describe(&self.keys, (order, hold), number, at, &explanation);
-            self.anomalies.add(kind, at, anomaly);
-        }
-    }
-
-    /// The remaining reservations, and of those the ones whose lease has not expired: an expiry may be late.
-    fn find_leaks(&mut self, end: &End<'_>) -> (u64, u64) {
-        let mut left: Vec<(&Blob, &Hold)> = self.holds.iter().filter(|(_, hold)| hold.is_reserved()).collect();
-        left.sort_unstable_by_key(|(order, hold)| (hold.reserved, *order));
-        let alive = left.iter().filter(|(_, hold)| hold.is_alive()).count() as u64;
-        let is_over = end.complete && !self.was_stopped && !self.release_failed && end.log.missing == 0;
-        for (order, hold) in left.iter().filter(|(_, hold)| is_over && !hold.is_alive()) {
-            let explanation =
-                format!("it was reserved at revision {}, expired at revision {} and was never released", hold.reserved, hold.gone());
-            self.anomalies.add(&LEAKED_HOLD, self.now, describe(&self.keys, (order, hold), hold.gone(), self.now, &explanation));
-        }
-        (left.len() as u64, alive)
     }
 }
 
@@ -187,7 +150,7 @@ impl Check for Holds {
     }
 
     fn applies(&self) -> bool {
-        self.counts.holds > 0 || !self.anomalies.is_empty()
+        self.reserved > 0 || !self.anomalies.is_empty()
     }
 
     fn alarm(&self) -> Option<String> {
@@ -195,18 +158,28 @@ impl Check for Holds {
     }
 
     fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
-        let (left, alive) = self.find_leaks(end);
+        let hindered = self.was_stopped || self.release_failed;
+        // One whose lease has not expired is no leak: an expiry may be late.
+        let (alive, mut expired): (Vec<_>, Vec<_>) =
+            self.holds.iter().filter(|(_, hold)| hold.is_reserved).partition(|(_, hold)| hold.is_alive);
+        let (left, alive) = (alive.len() + expired.len(), alive.len());
+        if end.complete && !hindered && end.log.missing == 0 {
+            expired.sort_unstable_by_key(|(order, hold)| (hold.reserved, *order));
+            for (order, hold @ Hold { reserved, gone, .. }) in expired {
+                let explanation = format!("it was reserved at revision {reserved}, expired at revision {gone} and was never released");
+                self.anomalies.add(&LEAKED_HOLD, self.now, describe(&self.keys, order, hold, *gone, self.now, &explanation));
+            }
+        }
         let mut reasons = gaps(end, self.malformed);
         let mut when = |so: bool, reason: String| reasons.extend(so.then_some(reason));
-        let hindered = self.was_stopped || self.release_failed;
         when(end.complete && hindered && left > 0, format!("{left} remaining reservations could not be released because of a failure."));
         when(end.complete && alive > 0, format!("{alive} remaining reservations have leases that have not expired."));
         let counts = evidence([
-            ("holds", self.counts.holds),
-            ("confirmed", self.counts.confirmed),
-            ("given_up", self.counts.given_up),
-            ("released", self.counts.released),
-            ("left_over", left),
+            ("holds", self.reserved),
+            ("confirmed", self.confirmed),
+            ("given_up", self.given_up),
+            ("released", self.released),
+            ("left_over", left as u64),
         ]);
         self.anomalies.into_finding(&CHECK, counts, one_reason(&reasons))
     }
@@ -214,23 +187,12 @@ impl Check for Holds {
 
 /// Whether a change lowers the available stock.
 fn takes_stock(change: &ShopChange) -> bool {
-    match change {
-        ShopChange::Ticket { before: Some(before), after: Some(after), .. } => after.current_quantity < before.current_quantity,
-        _ => false,
-    }
+    let ShopChange::Ticket { before: Some(before), after: Some(after), .. } = change else { return false };
+    after.current_quantity < before.current_quantity
 }
 
-fn describe(keys: &Keyspace, (order, hold): (&Blob, &Hold), revision: Revision, at: Nanos, explanation: &str) -> Anomaly {
+fn describe(keys: &Keyspace, order: &Blob, hold: &Hold, revision: Revision, at: Nanos, explanation: &str) -> Anomaly {
     let (order, event, user) = (order.to_text(), hold.event.to_text(), &hold.user);
-    Anomaly {
-        explanation: vec![format!(
-            "At revision {revision} ({:.3} s), order {order} of user {user} for event {event}: {explanation}.",
-            seconds(at)
-        )],
-        severity: 1,
-        revision: Some(revision),
-        keys: vec![keys.hold(&event, &order).to_text()],
-        orders: vec![order],
-        ..Anomaly::default()
-    }
+    let sentence = format!("At revision {revision} ({:.3} s), order {order} of user {user} for event {event}: {explanation}.", seconds(at));
+    anomaly(Some(revision), &[keys.hold(&event, &order)], vec![order], vec![sentence])
 }

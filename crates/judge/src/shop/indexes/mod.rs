@@ -18,26 +18,22 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use crate::core::anomalies::{Anomalies, evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::audits::{Audits, stage_name};
-use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
-use crate::core::shared_cluster::SharedScope;
+use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::verdict::{Anomaly, Finding};
 use crate::shop::model::records::EventRecord;
 use crate::shop::model::{Keyspace, ShopKey};
 use ticketcd_history::audit::{AuditClosed, AuditPage, AuditStage};
 use ticketcd_history::event::Event;
 use ticketcd_history::run_info::RunInfo;
-use ticketcd_history::{Blob, MemberIndex, Nanos, seconds};
+use ticketcd_history::{Blob, MemberIndex, seconds};
 
-/// What it is called, what it verifies, and what it can report.
 pub static CHECK: CheckInfo = CheckInfo {
     name: "indexes",
     promise: "A search by type, location and word returns all matching events, and only those.",
     source: "query 4 of the original TickETCD",
     kinds: &[&MISSING_ENTRY, &WRONG_ENTRY, &DANGLING_ENTRY],
-    basis: Basis::OwnKeys,
     view: None,
-    online: false,
-    if_shared: SharedScope::Full("all keys of the shop are under the prefix"),
+    ..super::SHOP_CHECK
 };
 
 static MISSING_ENTRY: AnomalyKind = AnomalyKind::new("missing_entry", "An index does not list an event that belongs in it.");
@@ -47,7 +43,7 @@ static DANGLING_ENTRY: AnomalyKind = AnomalyKind::new("dangling_entry", "An inde
 /// Shorter words are not in the index.
 const WORD_LETTERS_MIN: usize = 3;
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Indexes {
     keys: Keyspace,
     audits: Audits,
@@ -63,21 +59,13 @@ pub struct Indexes {
 }
 
 /// A member's events and indexes, as read.
-#[derive(Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Default, PartialEq, Eq, Hash)]
 struct Content {
     events: Vec<(Blob, Blob)>,
     indexes: Vec<(Blob, Blob)>,
 }
 
-/// An audited member, as the place of an anomaly.
-struct AuditedMember {
-    stage: AuditStage,
-    member: MemberIndex,
-    at: Nanos,
-}
-
 impl Indexes {
-    /// The check of one run.
     pub fn new(info: &RunInfo) -> Self {
         Self { keys: Keyspace::new(info.prefix.as_str()), ..Self::default() }
     }
@@ -96,21 +84,19 @@ impl Indexes {
     }
 
     fn closed(&mut self, closed: &AuditClosed) {
-        let AuditClosed { stage, member, at, .. } = *closed;
+        let AuditClosed { stage, member, .. } = *closed;
         let Some(content) = self.reading.remove(&(stage, member)) else { return };
         // Only a complete audit at rest counts as a content.
-        if !self.audits.facts(stage).any(|(read, _)| read == member) || self.judged.contains(&content) {
-            return;
+        if self.audits.facts(stage).any(|(read, _)| read == member) && !self.judged.contains(&content) {
+            self.judge(&content, closed);
+            self.judged.insert(content);
         }
-        self.judge(&content, &AuditedMember { stage, member, at });
-        self.judged.insert(content);
     }
 
-    fn judge(&mut self, content: &Content, audited: &AuditedMember) {
-        let keys = self.keys.clone();
+    fn judge(&mut self, content: &Content, audited: &AuditClosed) {
         let mut events: BTreeMap<&str, EventRecord> = BTreeMap::new();
         for (key, value) in &content.events {
-            match (keys.parse(key.as_bytes()), serde_json::from_slice(value.as_bytes())) {
+            match (self.keys.parse(key.as_bytes()), serde_json::from_slice(value.as_bytes())) {
                 (Some(ShopKey::Event(id)), Ok(record)) => drop(events.insert(id, record)),
                 _ => self.unreadable += 1,
             }
@@ -140,16 +126,14 @@ impl Indexes {
     }
 
     /// Judges an event that an index lists.
-    fn judge_entry(&mut self, audited: &AuditedMember, key: &Blob, id: &str, record: Option<&EventRecord>) {
+    fn judge_entry(&mut self, audited: &AuditClosed, key: &Blob, id: &str, record: Option<&EventRecord>) {
         let Some(record) = record else {
             return self.add(&DANGLING_ENTRY, audited, key, format!("lists event {id}, which does not exist"));
         };
         let is_right = match self.keys.parse(key.as_bytes()) {
             Some(ShopKey::SearchType(kind)) => record.kind == kind,
             Some(ShopKey::SearchLocation(location)) => record.location == location,
-            Some(ShopKey::SearchText(word)) => {
-                format!("{} {}", record.name, record.description).to_lowercase().contains(&word.to_lowercase())
-            }
+            Some(ShopKey::SearchText(word)) => searched_text(record).contains(&word.to_lowercase()),
             _ => true,
         };
         if !is_right {
@@ -160,11 +144,12 @@ impl Indexes {
     }
 
     /// Judges whether an event is listed wherever it belongs.
-    fn judge_event(&mut self, audited: &AuditedMember, id: &str, record: &EventRecord, indexes: &FxHashMap<&Blob, Vec<String>>) {
-        let words = words(record);
-        let by_word = words.iter().map(|word| self.keys.search_text(word));
-        let wanted: Vec<Blob> =
-            [self.keys.search_type(&record.kind), self.keys.search_location(&record.location)].into_iter().chain(by_word).collect();
+    fn judge_event(&mut self, audited: &AuditClosed, id: &str, record: &EventRecord, indexes: &FxHashMap<&Blob, Vec<String>>) {
+        let text = searched_text(record);
+        let words = text.split(|letter: char| !letter.is_alphanumeric());
+        let words: FxHashSet<&str> = words.filter(|word| word.chars().count() >= WORD_LETTERS_MIN).collect();
+        let mut wanted = vec![self.keys.search_type(&record.kind), self.keys.search_location(&record.location)];
+        wanted.extend(words.iter().map(|word| self.keys.search_text(word)));
         for key in wanted {
             let is_listed = indexes.get(&key).is_some_and(|ids| ids.iter().any(|listed| listed == id));
             if !is_listed {
@@ -173,16 +158,11 @@ impl Indexes {
         }
     }
 
-    fn add(&mut self, kind: &'static AnomalyKind, audited: &AuditedMember, key: &Blob, what: String) {
-        let AuditedMember { stage, member, at } = audited;
-        let anomaly = Anomaly {
-            explanation: vec![format!("At {}, {} ({:.3} s), {} {what}.", member.name(), stage_name(*stage), seconds(*at), key.to_text())],
-            severity: 1,
-            keys: vec![key.to_text()],
-            members: vec![member.name()],
-            ..Anomaly::default()
-        };
-        self.anomalies.add(kind, *at, anomaly);
+    fn add(&mut self, kind: &'static AnomalyKind, audited: &AuditClosed, key: &Blob, what: String) {
+        let AuditClosed { stage, member, at, .. } = *audited;
+        let sentence = format!("At {}, {} ({:.3} s), {} {what}.", member.name(), stage_name(stage), seconds(at), key.to_text());
+        let anomaly = super::anomaly(None, std::slice::from_ref(key), Vec::new(), vec![sentence]);
+        self.anomalies.add(kind, at, Anomaly { members: vec![member.name()], ..anomaly });
     }
 }
 
@@ -221,9 +201,7 @@ impl Check for Indexes {
     }
 }
 
-/// The words an event is found by.
-fn words(record: &EventRecord) -> FxHashSet<String> {
-    let text = format!("{} {}", record.name, record.description).to_lowercase();
-    let words = text.split(|letter: char| !letter.is_alphanumeric());
-    words.filter(|word| word.chars().count() >= WORD_LETTERS_MIN).map(str::to_owned).collect()
+/// The text whose words an event is found by.
+fn searched_text(record: &EventRecord) -> String {
+    format!("{} {}", record.name, record.description).to_lowercase()
 }

@@ -1,83 +1,129 @@
 //! What each member has at the end, purchase by purchase.
+//!
+//! Nearly always every member has the same value in every audit, so it is parsed once. Further members that have it are noted for the
+//! value, and added to its orders at the end.
 
-use super::order::Acknowledgement;
-use super::value_cache::{Noted, Update};
+use std::hash::BuildHasher;
+
+use rustc_hash::{FxBuildHasher, FxHashMap};
+
+use super::order::{Acknowledgement, ReplicaSet};
 use super::{DUPLICATE_ORDER, Ledger, Occurrence};
-use crate::core::audits::{MemberSet, members_of, set_of, stage_name};
+use crate::core::audits::{members_of, set_of, stage_name};
 use crate::shop::model::ShopKey;
 use crate::shop::model::records::parse_purchases;
 use ticketcd_history::audit::{AuditPage, AuditStage};
-use ticketcd_history::{MemberIndex, OrderKey};
+use ticketcd_history::{Blob, MemberIndex, OrderKey};
+
+/// The last correct value of each key.
+#[derive(Default)]
+pub(super) struct ValueCache {
+    values: Vec<ReadValue>,
+    /// By the hash of the key. Of two keys with the same hash only the first is found; the other is parsed each time.
+    positions: FxHashMap<u64, usize>,
+    /// Members are read in the order of the keys, so the next value is nearly always the one after the last.
+    next: usize,
+}
+
+/// A value with its orders of this run.
+struct ReadValue {
+    key: Blob,
+    value: Blob,
+    orders: Box<[OrderKey]>,
+    /// The members that have it; and those already added to its orders.
+    had: ReplicaSet,
+    added: ReplicaSet,
+}
+
+impl ValueCache {
+    fn find(&mut self, key: &Blob) -> Option<&mut ReadValue> {
+        let is_next = self.values.get(self.next).is_some_and(|read| read.key == *key);
+        let place = if is_next { self.next } else { *self.positions.get(&FxBuildHasher.hash_one(key))? };
+        self.next = place + 1;
+        self.values.get_mut(place).filter(|read| read.key == *key)
+    }
+
+    fn keep(&mut self, read: ReadValue) {
+        let place = *self.positions.entry(FxBuildHasher.hash_one(&read.key)).or_insert(self.values.len());
+        self.next = place + 1;
+        match self.values.get_mut(place) {
+            Some(earlier) if earlier.key == read.key => *earlier = read,
+            _ => self.values.push(read),
+        }
+    }
+}
 
 impl Ledger {
     pub(super) fn page(&mut self, page: &AuditPage) {
-        let keys = self.keys.clone();
+        let mut cache = std::mem::take(&mut self.values_read);
         for kv in &page.kvs {
-            let Some(ShopKey::Purchase { user, event }) = keys.parse(kv.key.as_bytes()) else { continue };
-            let (stage, member) = (page.stage, set_of(page.member));
-            match self.values_read.note(&kv.key, &kv.value, stage, member) {
-                Noted::Same => continue,
-                Noted::Other(update) => update.iter().for_each(|update| self.update_orders(update)),
+            let Some(ShopKey::Purchase { user, event }) = self.keys.parse(kv.key.as_bytes()) else { continue };
+            if let Some(read) = cache.find(&kv.key) {
+                // A value that the member had already is parsed again: its orders may be duplicates.
+                if read.value == kv.value && read.had.add(page.stage, set_of(page.member)) == 0 {
+                    continue;
+                }
+                self.update_orders(read);
             }
             let Ok(purchases) = parse_purchases(kv.value.as_bytes()) else {
                 self.unreadable_values += 1;
                 continue;
             };
-            let reported = self.reported;
+            let (reported, audit) = (self.reported, Some((page.stage, page.member)));
             for purchase in &purchases {
-                let occurrence = Occurrence { user: user.as_bytes(), event: event.as_bytes(), purchase, audit: Some((stage, member)) };
-                self.found(stage, member, &occurrence, page);
+                let Some(key) = self.order_key(purchase) else { continue };
+                self.found(page, &Occurrence { key, user: user.as_bytes(), event: event.as_bytes(), purchase, audit });
             }
             if self.reported == reported {
                 let orders = purchases.iter().filter_map(|purchase| self.order_key(purchase)).collect();
-                self.values_read.keep(&kv.key, &kv.value, orders, stage, member);
+                let mut had = ReplicaSet::default();
+                had.add(page.stage, set_of(page.member));
+                cache.keep(ReadValue { key: kv.key.clone(), value: kv.value.clone(), orders, had, added: had });
             }
         }
+        self.values_read = cache;
     }
 
     /// Adds the members of all cached values to their orders. Must be called before the orders are judged.
     pub(super) fn update_all_orders(&mut self) {
-        self.values_read.drain().for_each(|update| self.update_orders(&update));
+        std::mem::take(&mut self.values_read).values.iter_mut().for_each(|read| self.update_orders(read));
     }
 
-    fn update_orders(&mut self, update: &Update) {
-        for key in &update.orders {
-            for (stage, members) in update.members {
+    fn update_orders(&mut self, read: &mut ReadValue) {
+        for key in &read.orders {
+            for stage in ReplicaSet::STAGES {
                 let Some(order) = self.orders.get_mut(key) else { continue };
-                let again = order.replicas.add(stage, members);
-                members_of(again).for_each(|member| self.found_in_second_key(*key, stage, member, update));
+                let again = order.replicas.add(stage, read.had.of(stage) & !read.added.of(stage));
+                members_of(again).for_each(|member| self.found_in_second_key(*key, stage, member, read));
             }
         }
+        read.added = read.had;
     }
 
     /// A member has an order under two keys.
-    fn found_in_second_key(&mut self, key: OrderKey, stage: AuditStage, member: MemberIndex, update: &Update) {
-        let keys = self.keys.clone();
-        let Some(ShopKey::Purchase { user, event }) = keys.parse(update.key.as_bytes()) else { return };
-        let purchases = parse_purchases(update.value.as_bytes()).unwrap_or_default();
+    fn found_in_second_key(&mut self, key: OrderKey, stage: AuditStage, member: MemberIndex, read: &ReadValue) {
+        let Some(ShopKey::Purchase { user, event }) = self.keys.parse(read.key.as_bytes()) else { return };
+        let purchases = parse_purchases(read.value.as_bytes()).unwrap_or_default();
         let Some(purchase) = purchases.iter().find(|purchase| self.order_key(purchase) == Some(key)) else { return };
         if !self.audits.repeated(stage, member) {
-            let audit = Some((stage, set_of(member)));
-            let occurrence = Occurrence { user: user.as_bytes(), event: event.as_bytes(), purchase, audit };
-            let explanation = format!("{} has it more than once, {}", member.name(), stage_name(stage));
-            self.report(&DUPLICATE_ORDER, key, &occurrence, None, explanation);
+            let occurrence = Occurrence { key, user: user.as_bytes(), event: event.as_bytes(), purchase, audit: Some((stage, member)) };
+            self.report(&DUPLICATE_ORDER, &occurrence, None, format!("{} has it more than once, {}", member.name(), stage_name(stage)));
         }
     }
 
-    fn found(&mut self, stage: AuditStage, member: MemberSet, occurrence: &Occurrence<'_>, page: &AuditPage) {
-        let Some(key) = self.order_key(occurrence.purchase) else { return };
-        let now = self.now;
-        let order = self.orders.entry(key);
+    fn found(&mut self, page: &AuditPage, occurrence: &Occurrence<'_>) {
+        let AuditPage { stage, member, revision, .. } = *page;
+        let order = self.orders.entry(occurrence.key);
         if order.acknowledgement == Acknowledgement::Unplaced && order.at == 0 {
-            order.at = now;
+            order.at = self.now;
         }
-        let twice = order.replicas.add(stage, member) != 0;
+        let twice = order.replicas.add(stage, set_of(member)) != 0;
         // Pages of an audit that was restarted repeat those of the first attempt.
-        if twice && !self.audits.repeated(stage, page.member) {
-            let explanation = format!("{} has it more than once, {} (revision {})", page.member.name(), stage_name(stage), page.revision);
-            self.report(&DUPLICATE_ORDER, key, occurrence, Some(page.revision), explanation);
+        if twice && !self.audits.repeated(stage, member) {
+            let explanation = format!("{} has it more than once, {} (revision {revision})", member.name(), stage_name(stage));
+            self.report(&DUPLICATE_ORDER, occurrence, Some(revision), explanation);
         }
-        self.follow_cancel(page.revision, key, occurrence);
-        self.compare_content(key, occurrence, Some(page.revision), || format!("at {}, {},", page.member.name(), stage_name(stage)));
+        self.follow_cancel(revision, occurrence);
+        self.compare_content(revision, occurrence);
     }
 }

@@ -6,38 +6,25 @@ use rustc_hash::{FxHashMap, FxHasher};
 
 use crate::core::audits::MemberSet;
 use crate::shop::model::records::Purchase;
-use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::audit::AuditStage;
 use ticketcd_history::{Blob, Nanos, Revision};
 
 /// The outcome that the buyer received.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Acknowledgement {
     /// The record has no such order: only its id was found in the data.
     #[default]
     Unplaced,
-    /// Placed, and its outcome is not recorded: it may or may not have been applied.
-    Open,
     /// Bought.
     Sold,
     /// Not bought: sold out, rejected, or given up after conflicts.
     Refused,
-    /// It may or may not have been applied.
+    /// Its outcome is unknown, or not recorded: it may or may not have been applied.
     Unknown,
 }
 
-impl Acknowledgement {
-    pub(super) fn of(outcome: &OrderOutcome) -> Self {
-        match outcome {
-            OrderOutcome::Sold { .. } => Self::Sold,
-            OrderOutcome::SoldOut | OrderOutcome::Rejected { .. } | OrderOutcome::Conflict => Self::Refused,
-            OrderOutcome::Unknown => Self::Unknown,
-        }
-    }
-}
-
 /// The members that have an entry or a value, by audit.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct ReplicaSet([MemberSet; 2]);
 
 impl ReplicaSet {
@@ -62,7 +49,7 @@ impl ReplicaSet {
 }
 
 /// The state of one order: 56 bytes.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Default)]
 pub(super) struct Order {
     /// When it was placed, then when it was closed, or when its id was first seen.
     pub(super) at: Nanos,
@@ -80,8 +67,6 @@ pub(super) struct Order {
     pub(super) acknowledgement: Acknowledgement,
     /// Whether it exists at the current revision of the log.
     pub(super) in_log: bool,
-    /// Whether it is a cancellation.
-    pub(super) is_cancel: bool,
 }
 
 /// An order-independent fingerprint of the ordered lines; never 0.
@@ -96,18 +81,13 @@ pub(super) fn content<'lines>(lines: impl Iterator<Item = (&'lines [u8], i64)>) 
     lines.map(fingerprint).fold(0u64, u64::wrapping_add).max(1)
 }
 
-/// The fingerprint of what an entry buys or, if it is a cancellation, returns.
-pub(super) fn content_of(purchase: &Purchase) -> u64 {
-    content(purchase.tickets.iter().map(|line| (line.kind.as_bytes(), line.quantity)))
-}
-
-/// The fingerprint of the order that the entry of a cancellation cancels entirely.
-pub(super) fn content_taken_back_by(purchase: &Purchase) -> u64 {
-    content(purchase.tickets.iter().map(|line| (line.kind.as_bytes(), line.quantity.saturating_neg())))
+/// The fingerprint of an entry. With the sign -1, that of the order which it would cancel entirely.
+pub(super) fn content_of(purchase: &Purchase, sign: i64) -> u64 {
+    content(purchase.tickets.iter().map(|line| (line.kind.as_bytes(), line.quantity.saturating_mul(sign))))
 }
 
 /// Interned names: a number in each order takes less memory than a name.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Names {
     numbers: FxHashMap<Blob, u32>,
     names: Vec<Blob>,
@@ -127,14 +107,10 @@ impl Names {
 
     /// Whether a number is that of a name.
     pub(super) fn is(&self, number: u32, name: &[u8]) -> bool {
-        self.get(number).is_some_and(|known| known.as_bytes() == name)
+        self.names.get(number as usize).is_some_and(|known| known.as_bytes() == name)
     }
 
     pub(super) fn name(&self, number: u32) -> String {
-        self.get(number).map_or_else(String::new, Blob::to_text)
-    }
-
-    fn get(&self, number: u32) -> Option<&Blob> {
-        self.names.get(usize::try_from(number).ok()?)
+        self.names.get(number as usize).map_or_else(String::new, Blob::to_text)
     }
 }

@@ -8,7 +8,7 @@ use super::order::Order;
 use ticketcd_history::OrderKey;
 
 /// All orders, by their keys.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Orders {
     /// The orders of each buyer by sequence number; none if there is no such order.
     lists: FxHashMap<u32, Vec<Option<Order>>>,
@@ -43,8 +43,7 @@ impl Orders {
             list.resize(place + 1, None);
         }
         // It may have been stored apart before the list came near it.
-        let order = list.get_mut(place).unwrap_or_else(|| unreachable!("the list was made long enough"));
-        order.get_or_insert_with(|| if self.strays.is_empty() { Order::default() } else { self.strays.remove(&key).unwrap_or_default() })
+        list[place].get_or_insert_with(|| self.strays.remove(&key).unwrap_or_default())
     }
 
     /// Whether there is no order.

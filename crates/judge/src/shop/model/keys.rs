@@ -19,12 +19,8 @@ pub enum ShopKey<'key> {
     User(&'key str),
     /// `event:{id}`
     Event(&'key str),
-    /// `ticket:{event}:{type}`
-    Ticket {
-        event: &'key str,
-        /// The type: a colour.
-        kind: &'key str,
-    },
+    /// `ticket:{event}:{type}`, where the type is a colour
+    Ticket { event: &'key str, kind: &'key str },
     /// `purchase:{username}:{event}`
     Purchase { user: &'key str, event: &'key str },
     /// `search:type:{type}`
@@ -39,14 +35,8 @@ pub enum ShopKey<'key> {
     HoldAlive { event: &'key str, order: &'key str },
     /// `lock:…`
     Lock(&'key str),
-    /// `shard:{event}:{type}:{number}`, a part of a hot ticket's stock
-    Shard {
-        event: &'key str,
-        /// The type: a colour.
-        kind: &'key str,
-        /// Which part, from 0.
-        number: u32,
-    },
+    /// `shard:{event}:{type}:{number}`, a part of a hot ticket's stock, numbered from 0
+    Shard { event: &'key str, kind: &'key str, number: u32 },
     /// `meta:…`: data of the tool itself
     Meta(&'key str),
     /// Under the prefix, but not a key of the shop
@@ -70,17 +60,14 @@ impl Keyspace {
         Range { key, range_end: prefix_end(prefix), ..Range::default() }
     }
 
-    /// `user:{username}`
     pub fn user(&self, name: impl Display) -> Blob {
         format!("{}user:{name}", self.prefix).into()
     }
 
-    /// `event:{id}`
     pub fn event(&self, event: impl Display) -> Blob {
         format!("{}event:{event}", self.prefix).into()
     }
 
-    /// `ticket:{event}:{type}`
     pub fn ticket(&self, event: impl Display, kind: impl Display) -> Blob {
         format!("{}ticket:{event}:{kind}", self.prefix).into()
     }
@@ -90,7 +77,6 @@ impl Keyspace {
         format!("{}ticket:{event}:", self.prefix).into()
     }
 
-    /// `purchase:{username}:{event}`
     pub fn purchase(&self, user: impl Display, event: impl Display) -> Blob {
         format!("{}purchase:{user}:{event}", self.prefix).into()
     }
@@ -100,17 +86,14 @@ impl Keyspace {
         format!("{}purchase:{user}:", self.prefix).into()
     }
 
-    /// `search:type:{type}`
     pub fn search_type(&self, kind: impl Display) -> Blob {
         format!("{}search:type:{kind}", self.prefix).into()
     }
 
-    /// `search:location:{location}`
     pub fn search_location(&self, location: impl Display) -> Blob {
         format!("{}search:location:{location}", self.prefix).into()
     }
 
-    /// `search:text:{word}`
     pub fn search_text(&self, word: impl Display) -> Blob {
         format!("{}search:text:{word}", self.prefix).into()
     }
@@ -143,7 +126,6 @@ impl Keyspace {
         format!("{}lock:{event}", self.prefix).into()
     }
 
-    /// `shard:{event}:{type}:{number}`
     pub fn shard(&self, event: impl Display, kind: impl Display, number: u32) -> Blob {
         format!("{}shard:{event}:{kind}:{number:03}", self.prefix).into()
     }
@@ -173,51 +155,47 @@ impl Keyspace {
         let key = std::str::from_utf8(key).ok()?;
         // Most runs have no prefix, and comparing with nothing takes a call too.
         let rest = if self.prefix.is_empty() { key } else { key.strip_prefix(&*self.prefix)? };
-        // These are short, and millions are parsed: a search of their bytes ends before a general one for a letter has begun.
-        let colon = rest.bytes().position(|byte| byte == b':');
-        let (family, name) = colon.and_then(|colon| around(rest, colon)).unwrap_or((rest, ""));
-        let pair = || around(name, name.bytes().rposition(|byte| byte == b':')?);
-        Some(match family {
-            "user" => ShopKey::User(name),
-            "event" => ShopKey::Event(name),
-            "ticket" => match pair() {
-                Some((event, kind)) => ShopKey::Ticket { event, kind },
-                None => ShopKey::Other(rest),
-            },
-            // Event ids have no colon; user names of the original may.
-            "purchase" => match pair() {
-                Some((user, event)) => ShopKey::Purchase { user, event },
-                None => ShopKey::Other(rest),
-            },
-            "search" => match name.split_once(':') {
-                Some(("type", kind)) => ShopKey::SearchType(kind),
-                Some(("location", location)) => ShopKey::SearchLocation(location),
-                Some(("text", word)) => ShopKey::SearchText(word),
-                _ => ShopKey::Other(rest),
-            },
-            "hold" => match name.split_once(':').map(|(family, rest)| (family, rest.rsplit_once(':'))) {
-                Some(("record", Some((event, order)))) => ShopKey::Hold { event, order },
-                Some(("alive", Some((event, order)))) => ShopKey::HoldAlive { event, order },
-                _ => ShopKey::Other(rest),
-            },
-            "lock" => ShopKey::Lock(name),
-            "shard" => shard(name).unwrap_or(ShopKey::Other(rest)),
-            "meta" => ShopKey::Meta(name),
-            _ => ShopKey::Other(rest),
-        })
+        Some(shop_key(rest).unwrap_or(ShopKey::Other(rest)))
+    }
+}
+
+/// Parses what follows the prefix.
+fn shop_key(rest: &str) -> Option<ShopKey<'_>> {
+    // These are short, and millions are parsed: a search of their bytes ends before a general one for a letter has begun.
+    let colon = rest.bytes().position(|byte| byte == b':');
+    let (family, name) = colon.and_then(|colon| around(rest, colon)).unwrap_or((rest, ""));
+    let pair = || around(name, name.bytes().rposition(|byte| byte == b':')?);
+    match family {
+        "user" => Some(ShopKey::User(name)),
+        "event" => Some(ShopKey::Event(name)),
+        "ticket" => pair().map(|(event, kind)| ShopKey::Ticket { event, kind }),
+        // Event ids have no colon; user names of the original may.
+        "purchase" => pair().map(|(user, event)| ShopKey::Purchase { user, event }),
+        "search" => match name.split_once(':')? {
+            ("type", kind) => Some(ShopKey::SearchType(kind)),
+            ("location", location) => Some(ShopKey::SearchLocation(location)),
+            ("text", word) => Some(ShopKey::SearchText(word)),
+            _ => None,
+        },
+        "hold" => match name.split_once(':')? {
+            ("record", name) => name.rsplit_once(':').map(|(event, order)| ShopKey::Hold { event, order }),
+            ("alive", name) => name.rsplit_once(':').map(|(event, order)| ShopKey::HoldAlive { event, order }),
+            _ => None,
+        },
+        "lock" => Some(ShopKey::Lock(name)),
+        "shard" => {
+            let (ticket, number) = pair()?;
+            let (event, kind) = ticket.rsplit_once(':')?;
+            Some(ShopKey::Shard { event, kind, number: number.parse().ok()? })
+        }
+        "meta" => Some(ShopKey::Meta(name)),
+        _ => None,
     }
 }
 
 /// What is before a byte of a text, and what is behind it.
 fn around(text: &str, place: usize) -> Option<(&str, &str)> {
     Some((text.get(..place)?, text.get(place + 1..)?))
-}
-
-/// `{event}:{type}:{number}`
-fn shard(name: &str) -> Option<ShopKey<'_>> {
-    let (ticket, number) = name.rsplit_once(':')?;
-    let (event, kind) = ticket.rsplit_once(':')?;
-    Some(ShopKey::Shard { event, kind, number: number.parse().ok()? })
 }
 
 #[cfg(test)]

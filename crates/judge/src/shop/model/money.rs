@@ -1,7 +1,6 @@
 //! Exact money.
 
 use std::fmt;
-use std::iter::Sum;
 use std::str::FromStr;
 
 use serde::de::Error as _;
@@ -16,12 +15,6 @@ impl Cents {
     /// What `quantity` pieces at this price cost, in cents; it always fits.
     pub fn times(self, quantity: i64) -> i128 {
         i128::from(self.0) * i128::from(quantity)
-    }
-}
-
-impl Sum<Cents> for i128 {
-    fn sum<I: Iterator<Item = Cents>>(amounts: I) -> i128 {
-        amounts.map(|amount| i128::from(amount.0)).sum()
     }
 }
 
@@ -49,33 +42,25 @@ impl Serialize for Total {
     }
 }
 
-/// The text is not an amount of money.
-#[derive(Debug, thiserror::Error)]
-#[error("{0:?} is not an amount with at most two decimals")]
-pub struct NotMoney(String);
-
 impl FromStr for Cents {
-    type Err = NotMoney;
+    type Err = String;
 
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let parse = || {
-            let (negative, digits) = match text.strip_prefix('-') {
-                Some(digits) => (true, digits),
-                None => (false, text),
-            };
-            let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
-            let numeric = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
-            // Further decimals must be zeros: 12.500 is 12.50.
-            let (significant, rest) = fraction.split_at_checked(2).unwrap_or((fraction, ""));
-            let exact = !whole.is_empty() && numeric(whole) && numeric(fraction) && rest.bytes().all(|byte| byte == b'0');
-            exact.then_some(())?;
-            let digit = |place: usize| significant.as_bytes().get(place).map_or(0, |digit| i64::from(digit - b'0'));
-            let cents = digit(0) * 10 + digit(1);
-            let amount = whole.parse::<i64>().ok()?.checked_mul(100)?.checked_add(cents)?;
-            Some(Self(if negative { -amount } else { amount }))
-        };
-        parse().ok_or_else(|| NotMoney(text.to_owned()))
+    fn from_str(text: &str) -> Result<Self, String> {
+        parse_amount(text).ok_or_else(|| format!("{text:?} is not an amount with at most two decimals"))
     }
+}
+
+fn parse_amount(text: &str) -> Option<Cents> {
+    let (sign, digits) = text.strip_prefix('-').map_or((1, text), |digits| (-1, digits));
+    let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
+    // Further decimals must be zeros: 12.500 is 12.50.
+    let fraction = fraction.trim_end_matches('0');
+    if fraction.len() > 2 || !whole.bytes().chain(fraction.bytes()).all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    let digit = |place: usize| fraction.as_bytes().get(place).map_or(0, |digit| i64::from(digit - b'0'));
+    let amount = whole.parse::<i64>().ok()?.checked_mul(100)?.checked_add(digit(0) * 10 + digit(1))?;
+    Some(Cents(sign * amount))
 }
 
 /// Written as a JSON number with two decimals, without a float in between; in binary formats as cents.
@@ -94,8 +79,7 @@ impl<'de> Deserialize<'de> for Cents {
         if !deserializer.is_human_readable() {
             return i64::deserialize(deserializer).map(Self);
         }
-        let raw = <&RawValue>::deserialize(deserializer)?;
-        raw.get().trim_matches('"').parse().map_err(D::Error::custom)
+        <&RawValue>::deserialize(deserializer)?.get().trim_matches('"').parse().map_err(D::Error::custom)
     }
 }
 

@@ -18,14 +18,14 @@ mod tests;
 
 use std::collections::VecDeque;
 
+use itertools::Itertools;
 use rustc_hash::FxHashMap;
 
 use self::availability::Availability;
-use super::gaps;
+use super::{anomaly, gaps};
 use crate::core::anomalies::{Anomalies, evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
-use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
-use crate::core::shared_cluster::SharedScope;
+use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
 use crate::core::verdict::{Anomaly, Finding};
 use crate::shop::model::Keyspace;
 use crate::shop::replay::{self, ShopChange};
@@ -35,16 +35,12 @@ use ticketcd_history::event::Event;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, Nanos, OrderId, OrderKey, Revision, seconds};
 
-/// What it is called, what it verifies, and what it can report.
 pub static CHECK: CheckInfo = CheckInfo {
     name: "refusal",
     promise: "An order is refused as sold out only while that is true.",
     source: "the shop's own rule, applied to linearizable reads",
     kinds: &[&REFUSED_THOUGH_AVAILABLE],
-    basis: Basis::OwnKeys,
-    view: Some(replay::view),
-    online: false,
-    if_shared: SharedScope::Full("all keys of the shop are under the prefix"),
+    ..super::SHOP_CHECK
 };
 
 static REFUSED_THOUGH_AVAILABLE: AnomalyKind = AnomalyKind::new(
@@ -52,7 +48,7 @@ static REFUSED_THOUGH_AVAILABLE: AnomalyKind = AnomalyKind::new(
     "An order was refused as sold out while enough tickets were left at every moment of the attempt.",
 );
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Refusal {
     run_tag: Box<str>,
     keys: Keyspace,
@@ -63,32 +59,21 @@ pub struct Refusal {
     pending: VecDeque<Refused>,
     position: Revision,
     anomalies: Anomalies,
-    counts: Counts,
+    revisions: u64,
     malformed: u64,
-}
-
-#[derive(Debug, Default)]
-struct Counts {
     refused: u64,
-    judged: u64,
     unlisted: u64,
 }
 
-#[derive(Debug)]
 struct OpenOrder {
-    event: Blob,
-    items: Vec<(Blob, i64)>,
-    user: Blob,
-    sent: Nanos,
+    placed: OrderPlaced,
     /// The highest revision that any client had received before.
     from: Revision,
 }
 
 /// An order that was refused as sold out.
-#[derive(Debug)]
 struct Refused {
-    order: OrderKey,
-    placed_order: OpenOrder,
+    order: OpenOrder,
     /// The highest revision that any client had received by then.
     until: Revision,
     done: Nanos,
@@ -98,7 +83,7 @@ struct Refused {
 const KEPT: usize = 1 << 16;
 
 /// The highest revision of any response, over time.
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct RevisionFrontier {
     /// Each revision with the time at which it was received: both increase.
     steps: VecDeque<(Nanos, Revision)>,
@@ -129,105 +114,65 @@ impl RevisionFrontier {
 }
 
 impl Refusal {
-    /// The check of one run.
     pub fn new(info: &RunInfo) -> Self {
         Self { run_tag: info.run_tag.as_str().into(), keys: Keyspace::new(info.prefix.as_str()), ..Self::default() }
     }
 
-    fn placed(&mut self, placed: &OrderPlaced) {
-        let from = self.revealed.before(placed.sent);
-        let placed_order =
-            OpenOrder { event: placed.event.clone(), items: placed.items.clone(), user: placed.user.clone(), sent: placed.sent, from };
-        self.open.insert(placed.order, placed_order);
-    }
-
     fn closed(&mut self, closed: &OrderClosed) {
-        let Some(placed_order) = self.open.remove(&closed.order) else { return };
-        if closed.outcome != OrderOutcome::SoldOut {
-            return;
+        let Some(order) = self.open.remove(&closed.order) else { return };
+        if closed.outcome == OrderOutcome::SoldOut {
+            self.refused += 1;
+            self.pending.push_back(Refused { order, until: self.revealed.highest(), done: closed.done });
+            self.judge_reached();
         }
-        self.counts.refused += 1;
-        self.pending.push_back(Refused { order: closed.order, placed_order, until: self.revealed.highest(), done: closed.done });
-        self.judge_reached();
-    }
-
-    fn call(&mut self, returned: &Return) {
-        let CallOutcome::Ok(answer) = &returned.outcome else { return };
-        self.revealed.advance(returned.done, answer.revision);
     }
 
     fn revision(&mut self, revision: &SequencedRevision<'_>) {
-        if revision.after_hole {
-            return;
+        for change in replay::changes(revision) {
+            self.malformed += u64::from(matches!(change, ShopChange::Malformed { .. }));
+            self.available.apply(revision.revision, change);
         }
-        self.malformed += replay::changes(revision).iter().filter(|change| matches!(change, ShopChange::Malformed { .. })).count() as u64;
-        self.available.apply(revision);
+        self.revisions += 1;
         self.position = revision.revision;
         self.judge_reached();
     }
 
     fn judge_reached(&mut self) {
-        while self.pending.front().is_some_and(|refused| refused.until <= self.position) {
-            if let Some(refused) = self.pending.pop_front() {
-                self.judge(&refused);
-            }
+        while let Some(refused) = self.pending.pop_front_if(|refused| refused.until <= self.position) {
+            self.judge(refused);
         }
     }
 
-    fn judge(&mut self, refused: &Refused) {
-        let Refused { order, placed_order, until, done } = refused;
-        let mut least: Option<(&Blob, i64, i64)> = None;
-        for (kind, quantity) in &placed_order.items {
-            match self.available.least(&placed_order.event, kind, placed_order.from, *until, *quantity) {
-                None => {
-                    // A ticket that does not exist cannot be bought.
-                    self.counts.unlisted += 1;
-                    return;
-                }
-                Some(available) if available < *quantity => {
-                    self.counts.judged += 1;
-                    return;
-                }
-                Some(available) if least.is_none_or(|(_, spare, _)| available - quantity < spare) => {
-                    least = Some((kind, available - quantity, available));
-                }
-                Some(_) => {}
+    fn judge(&mut self, refused: Refused) {
+        let Refused { order: OpenOrder { placed, from }, until, done } = refused;
+        let mut enough = Vec::new();
+        for (kind, quantity) in &placed.items {
+            let Some(available) = self.available.least(&placed.event, kind, from, until, *quantity) else {
+                // A ticket that does not exist cannot be bought.
+                self.unlisted += 1;
+                return;
+            };
+            if available < *quantity {
+                return;
             }
+            enough.push((kind, available, available.abs_diff(*quantity)));
         }
-        self.counts.judged += 1;
-        let Some((kind, _, available)) = least else { return };
-        let id = OrderId { run: self.run_tag.clone(), key: *order }.to_string();
-        let ordered: Vec<String> = placed_order.items.iter().map(|(kind, quantity)| format!("{quantity} {}", kind.to_text())).collect();
+        let Some((kind, available, _)) = enough.into_iter().min_by_key(|(_, _, spare)| *spare) else { return };
+        let id = OrderId { run: self.run_tag.clone(), key: placed.order }.to_string();
+        let (user, event, kind) = (placed.user.to_text(), placed.event.to_text(), kind.to_text());
+        let ordered = placed.items.iter().map(|(kind, quantity)| format!("{quantity} {}", kind.to_text())).join(" + ");
         let explanation = vec![
+            format!("Order {id} of user {user} for {ordered} of event {event} was refused as sold out at {:.3} s.", seconds(done)),
             format!(
-                "Order {id} of user {} for {} of event {} was refused as sold out at {:.3} s.",
-                placed_order.user.to_text(),
-                ordered.join(" + "),
-                placed_order.event.to_text(),
-                seconds(*done)
-            ),
-            format!(
-                "It was placed at {:.3} s, when some client had already received revision {}; when it was refused, the highest revision that any client had \
-                 received was {until}. At every revision from the first to the second, enough tickets of each type were left, and never fewer than \
-                 {available} {}.",
-                seconds(placed_order.sent),
-                placed_order.from,
-                kind.to_text(),
+                "It was placed at {:.3} s, when some client had already received revision {from}; when it was refused, the highest \
+                 revision that any client had received was {until}. At every revision from the first to the second, enough tickets of \
+                 each type were left, and never fewer than {available} {kind}.",
+                seconds(placed.sent),
             ),
         ];
-        let anomaly = Anomaly {
-            explanation,
-            severity: available.unsigned_abs(),
-            revision: Some(*until),
-            keys: placed_order
-                .items
-                .iter()
-                .map(|(kind, _)| self.keys.ticket(placed_order.event.to_text(), kind.to_text()).to_text())
-                .collect(),
-            orders: vec![id],
-            ..Anomaly::default()
-        };
-        self.anomalies.add(&REFUSED_THOUGH_AVAILABLE, *done, anomaly);
+        let keys: Vec<Blob> = placed.items.iter().map(|(kind, _)| self.keys.ticket(&event, kind.to_text())).collect();
+        let anomaly = Anomaly { severity: available.unsigned_abs(), ..anomaly(Some(until), &keys, vec![id], explanation) };
+        self.anomalies.add(&REFUSED_THOUGH_AVAILABLE, done, anomaly);
     }
 }
 
@@ -243,10 +188,14 @@ impl Check for Refusal {
 
     fn observe(&mut self, observation: &Observation<'_>) {
         match observation {
-            Observation::Event(Event::OrderPlaced(placed)) => self.placed(placed),
+            Observation::Event(Event::OrderPlaced(placed)) => {
+                self.open.insert(placed.order, OpenOrder { placed: placed.clone(), from: self.revealed.before(placed.sent) });
+            }
             Observation::Event(Event::OrderClosed(closed)) => self.closed(closed),
-            Observation::Call(_, Some(returned)) => self.call(returned),
-            Observation::Revision(revision) => self.revision(revision),
+            Observation::Call(_, Some(Return { outcome: CallOutcome::Ok(answer), done, .. })) => {
+                self.revealed.advance(*done, answer.revision)
+            }
+            Observation::Revision(revision) if !revision.after_hole => self.revision(revision),
             _ => {}
         }
     }
@@ -263,13 +212,13 @@ impl Check for Refusal {
             reasons.push(format!("{beyond} refusals are beyond the last delivered revision {}.", self.position));
         }
         let counts = evidence([
-            ("refused", self.counts.refused),
-            ("judged", self.counts.judged),
-            ("of_unknown_tickets", self.counts.unlisted),
+            ("refused", self.refused),
+            ("judged", self.refused - self.unlisted - beyond),
+            ("of_unknown_tickets", self.unlisted),
             ("beyond_log", beyond),
-            ("revisions", self.available.revisions()),
+            ("revisions", self.revisions),
         ]);
-        let remark = (self.counts.refused == 0).then(|| "No order was refused as sold out.".to_owned());
+        let remark = (self.refused == 0).then(|| "No order was refused as sold out.".to_owned());
         let finding = self.anomalies.into_finding(&CHECK, counts, one_reason(&reasons));
         Finding { reason: finding.reason.or(remark), ..finding }
     }

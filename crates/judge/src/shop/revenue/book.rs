@@ -6,10 +6,10 @@ use crate::shop::model::records::{PurchasedTicket, Ticket};
 use ticketcd_history::Blob;
 
 /// The sums of one event, in cents.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Book {
-    pub(super) event_type: Option<Box<str>>,
-    pub(super) name: Box<str>,
+    pub(super) event_type: Option<String>,
+    pub(super) name: String,
     /// Tickets left, in records, shards and holds.
     pub(super) left: i64,
     /// Tickets sold by the purchase records.
@@ -21,9 +21,11 @@ pub(super) struct Book {
     pub(super) earned_before: i128,
     pub(super) records: i128,
     pub(super) receipts: i128,
+    /// The entries of orders with an unknown outcome, and those that are not of this run.
+    pub(super) unknown: i128,
     pub(super) other: i128,
     /// The price of each ticket.
-    pub(super) prices: Vec<(Blob, Cents)>,
+    prices: Vec<(Blob, Cents)>,
     /// The first order whose receipt differs from its entry, and the first entry with another price than the ticket's: the
     /// order's id, and the difference in words.
     pub(super) wrong_receipt: Option<(String, String)>,
@@ -31,21 +33,30 @@ pub(super) struct Book {
 }
 
 impl Book {
-    /// Tickets that are neither in their record nor sold.
-    pub(super) fn put_aside(&mut self, kind: &Blob, quantity: i64, price: Option<Cents>) {
-        self.left = self.left.saturating_add(quantity);
-        let listed = || self.prices.iter().find(|(of, _)| of == kind).map(|(_, price)| *price);
-        if let Some(price) = price.or_else(listed) {
-            self.counters -= price.times(quantity);
+    pub(super) fn write_ticket(&mut self, kind: &Blob, before: Option<&Ticket>, after: Option<&Ticket>) {
+        self.counters += after.map_or(0, earned) - before.map_or(0, earned);
+        let left = |ticket: Option<&Ticket>| ticket.map_or(0, |ticket| ticket.current_quantity);
+        self.left = self.left.saturating_add(left(after)).saturating_sub(left(before));
+        if let (None, Some(after)) = (before, after) {
+            self.earned_before += earned(after);
+            self.prices.push((kind.clone(), after.price));
         }
+    }
+
+    fn price(&self, kind: &[u8]) -> Option<Cents> {
+        self.prices.iter().find(|(of, _)| of.as_bytes() == kind).map(|(_, price)| *price)
+    }
+
+    /// Tickets that are neither in their record nor sold.
+    pub(super) fn put_aside(&mut self, kind: &[u8], quantity: i64, price: Option<Cents>) {
+        self.left = self.left.saturating_add(quantity);
+        self.counters -= price.or_else(|| self.price(kind)).map_or(0, |price| price.times(quantity));
     }
 
     /// Compares the price of a line with the ticket's.
     pub(super) fn compare_price(&mut self, order: &str, line: &PurchasedTicket) {
-        let listed = self.prices.iter().find(|(kind, _)| kind.as_bytes() == line.kind.as_bytes()).map(|(_, price)| *price);
-        if let (Some(paid), Some(listed), None) = (line.price, listed, &self.wrong_price)
-            && paid != listed
-        {
+        let (Some(paid), Some(listed)) = (line.price, self.price(line.kind.as_bytes())) else { return };
+        if paid != listed && self.wrong_price.is_none() {
             let what = format!("has an entry of {} {} at {paid} each, but the ticket costs {listed}", line.quantity, line.kind);
             self.wrong_price = Some((order.to_owned(), what));
         }
@@ -75,6 +86,6 @@ impl Book {
 }
 
 /// The revenue by the counters of a ticket, in cents.
-pub(super) fn sold(ticket: Option<&Ticket>) -> i128 {
-    ticket.map_or(0, |ticket| i128::from(ticket.price.0) * (i128::from(ticket.total_quantity) - i128::from(ticket.current_quantity)))
+fn earned(ticket: &Ticket) -> i128 {
+    ticket.price.times(ticket.total_quantity) - ticket.price.times(ticket.current_quantity)
 }

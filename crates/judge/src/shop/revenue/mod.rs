@@ -20,32 +20,26 @@ use std::collections::BTreeMap;
 
 use rustc_hash::FxHashMap;
 
-use self::book::{Book, sold};
-use super::Demand;
+use self::book::Book;
+use super::{Demand, anomaly};
 use crate::core::anomalies::{Anomalies, evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
-use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
-use crate::core::shared_cluster::SharedScope;
+use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
 use crate::core::verdict::{Anomaly, EventStock, Finding, RevenueRow};
-use crate::shop::model::Keyspace;
-use crate::shop::model::Total;
-use crate::shop::model::records::{HoldRecord, Purchase, Ticket};
+use crate::shop::model::records::Purchase;
+use crate::shop::model::{Keyspace, Total};
 use crate::shop::replay::{self, EventState, ShopChange};
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome};
 use ticketcd_history::event::{Event, Phase};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, Nanos, OrderId, OrderKey, Revision, seconds};
 
-/// What it is called, what it verifies, and what it can report.
 pub static CHECK: CheckInfo = CheckInfo {
     name: "revenue",
     promise: "By event type, the counters, the purchase records and the buyers' receipts agree to the cent.",
     source: "query 2 of the original TickETCD, and double-entry bookkeeping",
     kinds: &[&COUNTERS_DIFFER_FROM_RECORDS, &RECEIPTS_DIFFER_FROM_RECORDS],
-    basis: Basis::OwnKeys,
-    view: Some(replay::view),
-    online: false,
-    if_shared: SharedScope::Full("all keys of the shop are under the prefix"),
+    ..super::SHOP_CHECK
 };
 
 static COUNTERS_DIFFER_FROM_RECORDS: AnomalyKind =
@@ -61,9 +55,10 @@ const SECOND: Nanos = 1_000_000_000;
 /// The type of an event without a record.
 const NO_TYPE: &str = "(no event record)";
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Revenue {
     run_tag: Box<str>,
+    keys: Keyspace,
     books: FxHashMap<Blob, Book>,
     /// Orders that are open or whose outcome is unknown, and those whose receipts and entries differ so far.
     accounts: FxHashMap<OrderKey, Account>,
@@ -84,7 +79,6 @@ pub struct Revenue {
 }
 
 /// What an order cost its buyer, and what its entries in the data are worth, in cents.
-#[derive(Debug)]
 struct Account {
     event: Blob,
     /// Whether its buyer has not received an outcome, or an unknown one.
@@ -111,13 +105,6 @@ impl Account {
             (Some(paid), 0) => format!("has a receipt of {} and no entry", Total(paid)),
             (Some(paid), recorded) => format!("has a receipt of {} and an entry of {}", Total(paid), Total(recorded)),
         }
-    }
-}
-
-impl Revenue {
-    /// The check for this run.
-    pub fn new(info: &RunInfo) -> Self {
-        Self { run_tag: info.run_tag.as_str().into(), ..Self::default() }
     }
 }
 
@@ -150,10 +137,9 @@ impl Check for Revenue {
 
     fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
         self.name_first_mismatches();
-        let mut unknown: FxHashMap<&Blob, i128> = FxHashMap::default();
         let mut unknown_applied = 0;
         for account in self.accounts.values().filter(|account| account.is_uncertain && account.recorded != 0) {
-            *unknown.entry(&account.event).or_default() += account.recorded;
+            self.books.entry(account.event.clone()).and_modify(|book| book.unknown += account.recorded);
             unknown_applied += 1;
         }
         let mut reasons = self.reasons(end);
@@ -165,25 +151,23 @@ impl Check for Revenue {
         let mut events: Vec<(&Blob, &Book)> = self.books.iter().collect();
         events.sort_unstable_by_key(|(event, _)| *event);
         for (event, book) in &events {
-            let receipts = book.receipts + unknown.get(event).copied().unwrap_or(0) + book.other;
+            let receipts = book.receipts + book.unknown + book.other;
             if counted && !book.counters_agree() && book.earned_before != 0 {
                 unexplained += 1;
             } else if counted && !book.counters_agree() {
-                let (left, right) = (("the ticket counters", book.counters), ("the purchase records", book.records));
-                let mismatch = self.mismatch(end, event, (left, right), book.wrong_price.as_ref());
+                let mismatch = self.mismatch(event, "the ticket counters", book.counters, book.records, book.wrong_price.as_ref());
                 anomalies.add(&COUNTERS_DIFFER_FROM_RECORDS, self.now, mismatch);
             }
             if whole && receipts != book.records {
-                let (left, right) = (("the receipts and resolved orders", receipts), ("the purchase records", book.records));
-                let mismatch = self.mismatch(end, event, (left, right), book.wrong_receipt.as_ref());
+                let mismatch =
+                    self.mismatch(event, "the receipts and resolved orders", receipts, book.records, book.wrong_receipt.as_ref());
                 anomalies.add(&RECEIPTS_DIFFER_FROM_RECORDS, self.now, mismatch);
             }
         }
         if unexplained > 0 {
             reasons.push(format!("For {unexplained} events, tickets had been sold before the record began, and no purchases show which."));
         }
-        let rows = table(&events, &unknown, &mut reasons);
-        let stock = hot_events(&events);
+        let revenue = table(&events, &mut reasons);
         let counts = evidence([
             ("events", self.books.len() as u64),
             ("receipts", self.receipts),
@@ -191,11 +175,15 @@ impl Check for Revenue {
             ("unknown_applied", unknown_applied),
             ("revisions", self.revisions),
         ]);
-        Finding { revenue: rows, stock, ..anomalies.into_finding(&CHECK, counts, one_reason(&reasons)) }
+        Finding { revenue, stock: hot_events(&events), ..anomalies.into_finding(&CHECK, counts, one_reason(&reasons)) }
     }
 }
 
 impl Revenue {
+    pub fn new(info: &RunInfo) -> Self {
+        Self { run_tag: info.run_tag.as_str().into(), keys: Keyspace::new(info.prefix.as_str()), ..Self::default() }
+    }
+
     fn placed(&mut self, order: OrderKey, event: &Blob, sent: Nanos) {
         self.accounts.entry(order).or_insert_with(|| Account::new(event, false)).is_uncertain = true;
         self.now = self.now.max(sent);
@@ -204,10 +192,7 @@ impl Revenue {
     fn closed(&mut self, closed: &OrderClosed) {
         self.now = self.now.max(closed.done);
         let Some(account) = self.accounts.get_mut(&closed.order).filter(|account| account.is_uncertain) else { return };
-        if closed.outcome == OrderOutcome::Unknown {
-            return;
-        }
-        account.is_uncertain = false;
+        account.is_uncertain = closed.outcome == OrderOutcome::Unknown;
         if let OrderOutcome::Sold { revision } = closed.outcome {
             self.receipts += 1;
             self.refunds += u64::from(closed.paid_cents < 0);
@@ -234,62 +219,44 @@ impl Revenue {
             match change {
                 // The type is kept if the event is deleted, because its sales still count.
                 ShopChange::Event { event, after: Some(EventState { name, kind, .. }) } => {
-                    let book = self.books.entry(event.clone()).or_default();
+                    let book = self.book(event);
                     if book.event_type.as_ref().is_none_or(|known| known.as_bytes() != kind.as_bytes()) {
-                        book.event_type = Some(kind.to_text().into());
+                        book.event_type = Some(kind.to_text());
                     }
                     if book.name.as_bytes() != name.as_bytes() {
-                        book.name = name.to_text().into();
+                        book.name = name.to_text();
                     }
                 }
                 ShopChange::Ticket { event, kind, before, after } => {
-                    self.ticket(event, kind, before.as_ref(), after.as_ref()).note(second);
+                    self.repriced_tickets +=
+                        u64::from(matches!((before, after), (Some(before), Some(after)) if before.price != after.price));
+                    let book = self.book(event);
+                    book.write_ticket(kind, before.as_ref(), after.as_ref());
+                    book.note(second);
                 }
                 ShopChange::Shard { event, kind, before, after, .. } => {
                     let moved = after.unwrap_or(0).saturating_sub(before.unwrap_or(0));
                     let book = self.book(event);
-                    book.put_aside(kind, moved, None);
+                    book.put_aside(kind.as_bytes(), moved, None);
                     book.note(second);
                 }
                 ShopChange::Hold { event, before, after, .. } => {
-                    self.hold(event, before.as_deref(), -1);
-                    self.hold(event, after.as_deref(), 1);
-                    self.book(event).note(second);
+                    let book = self.book(event);
+                    for (record, sign) in [(before, -1), (after, 1)] {
+                        for line in record.iter().flat_map(|record| &record.tickets) {
+                            book.put_aside(line.kind.as_bytes(), line.quantity.saturating_mul(sign), line.price);
+                        }
+                    }
+                    book.note(second);
                 }
                 ShopChange::Purchases { event, added, removed, .. } => {
                     self.has_purchases = true;
-                    for purchase in added {
-                        self.record(event, purchase, 1);
-                    }
-                    for purchase in removed {
-                        self.record(event, purchase, -1);
-                    }
+                    added.iter().for_each(|purchase| self.record(event, purchase, 1));
+                    removed.iter().for_each(|purchase| self.record(event, purchase, -1));
                     self.book(event).note(second);
                 }
                 _ => {}
             }
-        }
-    }
-
-    fn ticket(&mut self, event: &Blob, kind: &Blob, before: Option<&Ticket>, after: Option<&Ticket>) -> &mut Book {
-        if let (Some(before), Some(after)) = (before, after) {
-            self.repriced_tickets += u64::from(before.price != after.price);
-        }
-        let book = self.book(event);
-        book.counters += sold(after) - sold(before);
-        let left = |ticket: Option<&Ticket>| ticket.map_or(0, |ticket| ticket.current_quantity);
-        book.left = book.left.saturating_add(left(after)).saturating_sub(left(before));
-        if let (None, Some(after)) = (before, after) {
-            book.earned_before += sold(Some(after));
-            book.prices.push((kind.clone(), after.price));
-        }
-        book
-    }
-
-    fn hold(&mut self, event: &Blob, record: Option<&HoldRecord>, sign: i64) {
-        let book = self.book(event);
-        for line in record.into_iter().flat_map(|record| &record.tickets) {
-            book.put_aside(&Blob::from(line.kind.as_str()), line.quantity.saturating_mul(sign), line.price);
         }
     }
 
@@ -298,13 +265,8 @@ impl Revenue {
     }
 
     fn record(&mut self, event: &Blob, purchase: &Purchase, sign: i128) {
-        let mut cents = 0;
-        for line in &purchase.tickets {
-            match line.price {
-                Some(price) => cents += sign * price.times(line.quantity),
-                None => self.unpriced_lines += 1,
-            }
-        }
+        let cents: i128 = purchase.tickets.iter().filter_map(|line| Some(sign * line.price?.times(line.quantity))).sum();
+        self.unpriced_lines += purchase.tickets.iter().filter(|line| line.price.is_none()).count() as u64;
         let book = self.books.entry(event.clone()).or_default();
         if sign > 0 {
             purchase.tickets.iter().for_each(|line| book.compare_price(purchase.id.as_deref().unwrap_or("without an id"), line));
@@ -338,11 +300,7 @@ impl Revenue {
 
     fn reasons(&self, end: &End<'_>) -> Vec<String> {
         let mut reasons = Vec::new();
-        let mut when = |so: bool, reason: &str| {
-            if so {
-                reasons.push(reason.to_owned());
-            }
-        };
+        let mut when = |so: bool, reason: &str| reasons.extend(so.then(|| reason.to_owned()));
         when(self.revisions == 0, "No revision was delivered.");
         when(self.receipts == 0, "No order was acknowledged.");
         when(end.log.missing > 0, "The log of revisions has a gap.");
@@ -353,34 +311,21 @@ impl Revenue {
         reasons
     }
 
-    fn mismatch(
-        &self,
-        end: &End<'_>,
-        event: &Blob,
-        ((one, left), (two, right)): ((&str, i128), (&str, i128)),
-        first: Option<&(String, String)>,
-    ) -> Anomaly {
-        let key = Keyspace::new(end.info.prefix.as_str()).event(event.to_text()).to_text();
-        let (more, less, difference) = if left > right { (one, two, left - right) } else { (two, one, right - left) };
+    /// The revenue of an event by some source differs from that by its purchase records.
+    fn mismatch(&self, event: &Blob, source: &str, cents: i128, records: i128, first: Option<&(String, String)>) -> Anomaly {
+        const RECORDS: &str = "the purchase records";
+        let key = self.keys.event(event.to_text());
+        let (more, less, difference) =
+            if cents > records { (source, RECORDS, cents - records) } else { (RECORDS, source, records - cents) };
+        let sums = format!("{} by {source} and {} by {RECORDS}", Total(cents), Total(records));
         let mut explanation = vec![
-            format!(
-                "At revision {} ({:.3} s), the revenue of {key} is {} by {one} and {} by {two}.",
-                self.last_revision,
-                seconds(self.now),
-                Total(left),
-                Total(right)
-            ),
+            format!("At revision {} ({:.3} s), the revenue of {} is {sums}.", self.last_revision, seconds(self.now), key.to_text()),
             format!("By {more}, it is {} higher than by {less}.", Total(difference)),
         ];
         explanation.extend(first.map(|(order, what)| format!("The first order that does not match is {order}: it {what}.")));
-        Anomaly {
-            explanation,
-            orders: first.map(|(order, _)| order.clone()).into_iter().collect(),
-            severity: u64::try_from(difference).unwrap_or(u64::MAX),
-            revision: Some(self.last_revision),
-            keys: vec![key],
-            ..Anomaly::default()
-        }
+        let orders = first.iter().map(|(order, _)| order.clone()).collect();
+        let severity = u64::try_from(difference).unwrap_or(u64::MAX);
+        Anomaly { severity, ..anomaly(Some(self.last_revision), &[key], orders, explanation) }
     }
 }
 
@@ -388,21 +333,16 @@ impl Revenue {
 fn hot_events(events: &[(&Blob, &Book)]) -> Vec<EventStock> {
     let mut sold: Vec<&(&Blob, &Book)> = events.iter().filter(|(_, book)| !book.seconds.is_empty()).collect();
     sold.sort_by_key(|(_, book)| std::cmp::Reverse(book.seconds.iter().map(|second| second.sold).max()));
-    let series = |(event, book): &(&Blob, &Book)| EventStock {
-        event: event.to_text(),
-        name: book.name.clone().into_string(),
-        seconds: book.seconds.clone(),
-    };
-    sold.into_iter().take(HOT_EVENTS).map(series).collect()
+    sold.truncate(HOT_EVENTS);
+    sold.iter().map(|(event, book)| EventStock { event: event.to_text(), name: book.name.clone(), seconds: book.seconds.clone() }).collect()
 }
 
 /// The sums by event type. Sums that are too large for the table are clamped, which makes the verdict unknown.
-fn table(events: &[(&Blob, &Book)], unknown: &FxHashMap<&Blob, i128>, reasons: &mut Vec<String>) -> Vec<RevenueRow> {
+fn table(events: &[(&Blob, &Book)], reasons: &mut Vec<String>) -> Vec<RevenueRow> {
     let mut sums: BTreeMap<&str, [i128; 5]> = BTreeMap::new();
-    for (event, book) in events {
-        let unknown = unknown.get(event).copied().unwrap_or(0);
+    for (_, book) in events {
         let row = sums.entry(book.event_type.as_deref().unwrap_or(NO_TYPE)).or_default();
-        for (sum, cents) in row.iter_mut().zip([book.counters, book.records, book.receipts, unknown, book.other]) {
+        for (sum, cents) in row.iter_mut().zip([book.counters, book.records, book.receipts, book.unknown, book.other]) {
             *sum += cents;
         }
     }
@@ -412,13 +352,9 @@ fn table(events: &[(&Blob, &Book)], unknown: &FxHashMap<&Blob, i128>, reasons: &
             if cents < 0 { i64::MIN } else { i64::MAX }
         })
     };
-    let mut row = |(event_type, [counters, records, receipts, unknown, other]): (&str, [i128; 5])| RevenueRow {
-        event_type: event_type.to_owned(),
-        counters_cents: fit(counters),
-        records_cents: fit(records),
-        receipts_cents: fit(receipts),
-        unknown_cents: fit(unknown),
-        other_cents: fit(other),
+    let row = |(event_type, sums): (&str, [i128; 5])| {
+        let [counters_cents, records_cents, receipts_cents, unknown_cents, other_cents] = sums.map(&mut fit);
+        RevenueRow { event_type: event_type.to_owned(), counters_cents, records_cents, receipts_cents, unknown_cents, other_cents }
     };
-    sums.into_iter().map(&mut row).collect()
+    sums.into_iter().map(row).collect()
 }

@@ -12,10 +12,12 @@ mod ticket;
 
 use std::marker::PhantomData;
 
+use itertools::Itertools;
 use rustc_hash::FxHashMap;
 
-pub(super) use self::ticket::{Balance, StockKey, TicketStock};
-use super::Demand;
+pub(super) use self::conflict::Conflict;
+pub(super) use self::ticket::{Balance, TicketStock};
+use super::{Demand, NO_SINGLE_LOG, anomaly, find_or_add};
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
@@ -24,7 +26,7 @@ use crate::shop::model::Keyspace;
 use crate::shop::model::records::{HoldRecord, Purchase};
 use crate::shop::replay::{self, ShopChange};
 use ticketcd_history::run_info::{RunInfo, StockLayout};
-use ticketcd_history::{Blob, Revision};
+use ticketcd_history::{Blob, Revision, seconds};
 
 /// What a check of the stock verifies of each event that a revision changed.
 pub trait StockRule: Send {
@@ -32,10 +34,10 @@ pub trait StockRule: Send {
     /// Whether revisions after a gap in the log are judged, too.
     const AFTER_GAPS: bool;
 
-    fn anomalies(keys: &Keyspace, event: &EventStock, revision: &SequencedRevision<'_>) -> Vec<(&'static AnomalyKind, Anomaly)>;
+    fn anomalies(case: &Case<'_>) -> Vec<(&'static AnomalyKind, Anomaly)>;
 
-    /// The evidence that only this check has. So many events were judged after they were completely seeded.
-    fn counts(book: &StockBook, judged: u64) -> [(&'static str, u64); 2];
+    /// The evidence that only this check has.
+    fn counts(book: &StockBook) -> [(&'static str, u64); 2];
 
     /// Why the evidence is not enough, apart from what all checks of the stock need.
     fn lacking(_book: &StockBook) -> Option<String> {
@@ -43,20 +45,52 @@ pub trait StockRule: Send {
     }
 }
 
+/// An event as a revision left it.
+pub struct Case<'run> {
+    pub(super) keys: &'run Keyspace,
+    pub(super) event: &'run EventStock,
+    pub(super) revision: &'run SequencedRevision<'run>,
+}
+
+impl Case<'_> {
+    pub(super) fn changed_tickets(&self) -> impl Iterator<Item = &TicketStock> {
+        self.event.tickets.iter().filter(|ticket| ticket.revision == self.revision.revision)
+    }
+
+    pub(super) fn name_of(&self, ticket: &TicketStock) -> String {
+        format!("the {} ticket of {}", ticket.kind.to_text(), self.event.name_in_words())
+    }
+
+    pub(super) fn sentence(&self, what: &str) -> String {
+        format!("At revision {} ({:.3} s), {what}.", self.revision.revision, seconds(self.revision.at))
+    }
+
+    /// An anomaly of a changed ticket, with the conflict that explains it.
+    pub(super) fn anomaly(&self, ticket: &TicketStock, severity: u64, what: &str, conflict: Option<&Conflict>) -> Anomaly {
+        let mut explanation = vec![self.sentence(what)];
+        explanation.extend(conflict.map(Conflict::in_words));
+        if conflict.is_some() && ticket.conflicts > 1 {
+            explanation.push(format!("So far, {} sales of this ticket wrote a wrong stock; this is the last of them.", ticket.conflicts));
+        }
+        let conflicting = conflict.into_iter().flat_map(|conflict| conflict.erased.iter().chain([&conflict.by]));
+        let orders = ticket.last_sales().chain(conflicting).map(|sale| sale.order.clone()).sorted_unstable().dedup().collect();
+        let key = self.keys.ticket(self.event.id.to_text(), ticket.kind.to_text());
+        Anomaly { severity, ..anomaly(Some(ticket.revision), &[key], orders, explanation) }
+    }
+}
+
 /// A check of the stock in one run.
-#[derive(Debug)]
 pub struct StockCheck<Rule> {
     keys: Keyspace,
     book: StockBook,
     anomalies: Anomalies,
-    judged: u64,
     rule: PhantomData<Rule>,
 }
 
 impl<Rule: StockRule> StockCheck<Rule> {
     pub fn new(info: &RunInfo) -> Self {
-        let (keys, book) = (Keyspace::new(info.prefix.as_str()), StockBook::new(info));
-        Self { keys, book, anomalies: Anomalies::new(), judged: 0, rule: PhantomData }
+        let book = StockBook { run_tag: info.run_tag.as_str().into(), ..StockBook::default() };
+        Self { keys: Keyspace::new(info.prefix.as_str()), book, anomalies: Anomalies::default(), rule: PhantomData }
     }
 }
 
@@ -74,9 +108,8 @@ impl<Rule: StockRule> Check for StockCheck<Rule> {
             Observation::Event(event) => self.book.demand.observe(event),
             Observation::Revision(revision) if Rule::AFTER_GAPS || !revision.after_hole => {
                 self.book.apply(revision);
-                for event in self.book.touched() {
-                    self.judged += u64::from(event.settled);
-                    for (kind, anomaly) in Rule::anomalies(&self.keys, event, revision) {
+                for touched in &self.book.touched {
+                    for (kind, anomaly) in Rule::anomalies(&Case { keys: &self.keys, event: &self.book.events[*touched], revision }) {
                         self.anomalies.add(kind, revision.at, anomaly);
                     }
                 }
@@ -96,29 +129,29 @@ impl<Rule: StockRule> Check for StockCheck<Rule> {
 
     fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
         let book = &self.book;
-        let [one, other] = Rule::counts(book, self.judged);
-        let counts = evidence([
+        let mut counts = evidence([
             ("revisions", book.revisions),
             ("sales", book.sales),
             ("cancellations", book.cancellations),
             ("holds", book.holds),
             ("shards", book.shards),
-            one,
-            other,
         ]);
+        counts.extend(evidence(Rule::counts(book)));
         let lacking = lacking(book, end).or_else(|| Rule::lacking(book));
         self.anomalies.into_finding(Rule::CHECK, counts, lacking)
     }
 }
 
 /// The stock of all events.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct StockBook {
     run_tag: Box<str>,
-    events: Vec<EventStock>,
+    pub(super) events: Vec<EventStock>,
     by_id: FxHashMap<Blob, usize>,
     /// The events that the last revision changed.
     touched: Vec<usize>,
+    /// How often a revision changed an event that was completely seeded.
+    pub(super) weighed: u64,
     revisions: u64,
     sales: u64,
     cancellations: u64,
@@ -128,7 +161,7 @@ pub struct StockBook {
     demand: Demand,
 }
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct EventStock {
     pub(super) id: Blob,
     pub(super) name: String,
@@ -142,11 +175,6 @@ pub struct EventStock {
 }
 
 impl StockBook {
-    /// The stock of a run.
-    fn new(info: &RunInfo) -> Self {
-        Self { run_tag: info.run_tag.as_str().into(), ..Self::default() }
-    }
-
     fn apply(&mut self, revision: &SequencedRevision<'_>) {
         self.revisions += 1;
         self.touched.clear();
@@ -154,137 +182,97 @@ impl StockBook {
             self.change(revision.revision, change);
         }
         for touched in &self.touched {
-            if let Some(event) = self.events.get_mut(*touched) {
-                event.close(revision.revision);
-            }
+            let event = &mut self.events[*touched];
+            event.close(revision.revision);
+            self.weighed += u64::from(event.settled);
         }
     }
 
     fn change(&mut self, revision: Revision, change: &ShopChange) {
         match change {
-            ShopChange::Ticket { event, kind, after, .. } => {
-                let (stock, _) = self.touch(event);
-                let ticket = stock.ticket(kind.as_bytes(), revision);
-                ticket.write_record(revision, after.as_ref());
-            }
+            ShopChange::Ticket { event, kind, after, .. } => self.ticket(event, kind.as_bytes(), revision).write_record(after.as_ref()),
             ShopChange::Shard { event, kind, number, before, after } => {
                 self.shards += u64::from(before.is_none() && after.is_some());
-                let (stock, _) = self.touch(event);
-                stock.ticket(kind.as_bytes(), revision).write_shard(revision, *number, *after);
+                self.ticket(event, kind.as_bytes(), revision).write_shard(*number, *after);
             }
             ShopChange::Event { event, after } => {
-                let (stock, _) = self.touch(event);
+                let stock = self.touch(event);
                 stock.current = after.as_ref().map(|after| after.current_quantity);
-                if let Some(after) = after
-                    && stock.name.as_bytes() != after.name.as_bytes()
-                {
+                if let Some(after) = after.as_ref().filter(|after| after.name.as_bytes() != stock.name.as_bytes()) {
                     stock.name = after.name.to_text();
                 }
             }
             ShopChange::Purchases { user, event, added, removed } => {
-                let cancellations = added.iter().filter(|purchase| purchase.cancels.is_some()).count() as u64;
-                self.cancellations += cancellations;
-                self.sales += (added.len() as u64).saturating_sub(cancellations);
-                let (stock, run_tag) = self.touch(event);
-                for purchase in removed {
-                    stock.count(revision, purchase, -1, run_tag);
-                }
-                for purchase in added {
-                    stock.count(revision, purchase, 1, run_tag);
-                    stock.note_purchase(revision, user, purchase);
-                }
+                let cancellations = added.iter().filter(|purchase| purchase.cancels.is_some()).count();
+                self.cancellations += cancellations as u64;
+                self.sales += (added.len() - cancellations) as u64;
+                self.touch(event);
+                removed.iter().for_each(|purchase| self.count_purchase(revision, event, user, purchase, -1));
+                added.iter().for_each(|purchase| self.count_purchase(revision, event, user, purchase, 1));
             }
             ShopChange::Hold { event, order, before, after } => {
                 self.holds += u64::from(before.is_none() && after.is_some());
-                let (stock, _) = self.touch(event);
-                for (record, sign) in [(before, -1), (after, 1)] {
-                    if let Some(record) = record {
-                        stock.note_hold(revision, order, record, sign);
-                    }
-                }
+                self.touch(event);
+                before.iter().for_each(|record| self.count_hold(revision, event, order, record, -1));
+                after.iter().for_each(|record| self.count_hold(revision, event, order, record, 1));
             }
             ShopChange::Malformed { .. } => self.malformed += 1,
             ShopChange::HoldAlive { .. } | ShopChange::Lock { .. } | ShopChange::Other => {}
         }
     }
 
-    /// The events that the last revision changed.
-    fn touched(&self) -> impl Iterator<Item = &EventStock> {
-        self.touched.iter().filter_map(|touched| self.events.get(*touched))
-    }
-
-    pub(super) fn events(&self) -> &[EventStock] {
-        &self.events
-    }
-
-    /// The event, about to be changed, and the tag of the run.
-    fn touch(&mut self, id: &Blob) -> (&mut EventStock, &str) {
-        let index = match self.by_id.get(id) {
-            Some(index) => *index,
-            None => {
-                self.events.push(EventStock { id: id.clone(), ..EventStock::default() });
-                self.by_id.insert(id.clone(), self.events.len() - 1);
-                self.events.len() - 1
-            }
-        };
+    /// The event, about to be changed.
+    fn touch(&mut self, id: &Blob) -> &mut EventStock {
+        let index = self.by_id.get(id).copied().unwrap_or(self.events.len());
+        if index == self.events.len() {
+            self.events.push(EventStock { id: id.clone(), ..EventStock::default() });
+            self.by_id.insert(id.clone(), index);
+        }
         if !self.touched.contains(&index) {
             self.touched.push(index);
         }
-        (&mut self.events[index], &self.run_tag)
+        &mut self.events[index]
     }
-}
 
-impl EventStock {
     /// The ticket of a type, about to be changed by a revision.
-    fn ticket(&mut self, kind: &[u8], revision: Revision) -> &mut TicketStock {
-        let index = self.tickets.iter().position(|ticket| ticket.kind.as_bytes() == kind).unwrap_or_else(|| {
-            self.tickets.push(TicketStock::new(kind));
-            self.tickets.len() - 1
-        });
-        let ticket = &mut self.tickets[index];
+    fn ticket(&mut self, event: &Blob, kind: &[u8], revision: Revision) -> &mut TicketStock {
+        let ticket = find_or_add(&mut self.touch(event).tickets, |ticket| ticket.kind.as_bytes() == kind, || TicketStock::new(kind));
         ticket.begin(revision);
         ticket
     }
 
-    fn count(&mut self, revision: Revision, purchase: &Purchase, sign: i64, run_tag: &str) {
+    fn count_purchase(&mut self, revision: Revision, event: &Blob, user: &Blob, purchase: &Purchase, sign: i64) {
         let id = purchase.id.as_deref();
-        let is_own = id.and_then(|id| id.strip_prefix(run_tag)).is_some_and(|rest| rest.starts_with('-'));
+        let is_own = id.and_then(|id| id.strip_prefix(&*self.run_tag)).is_some_and(|rest| rest.starts_with('-'));
         for line in &purchase.tickets {
-            self.ticket(line.kind.as_bytes(), revision).count_sold(line.quantity.saturating_mul(sign), is_own);
+            let ticket = self.ticket(event, line.kind.as_bytes(), revision);
+            ticket.count_sold(line.quantity.saturating_mul(sign), is_own);
+            if sign > 0 {
+                ticket.note(id, user, line.quantity, 0);
+            }
         }
     }
 
-    fn note_purchase(&mut self, revision: Revision, user: &Blob, purchase: &Purchase) {
-        for line in &purchase.tickets {
-            let ticket = self.ticket(line.kind.as_bytes(), revision);
-            ticket.note(revision, purchase.id.as_deref(), user, (line.quantity, 0));
-        }
-    }
-
-    fn note_hold(&mut self, revision: Revision, order: &Blob, record: &HoldRecord, sign: i64) {
+    fn count_hold(&mut self, revision: Revision, event: &Blob, order: &Blob, record: &HoldRecord, sign: i64) {
         let (order, user) = (order.to_text(), Blob::from(record.user.as_str()));
         for line in &record.tickets {
-            let quantity = line.quantity.saturating_mul(sign);
-            let ticket = self.ticket(line.kind.as_bytes(), revision);
-            ticket.count_held(quantity);
-            ticket.note(revision, Some(&order), &user, (0, quantity));
+            self.ticket(event, line.kind.as_bytes(), revision).note(Some(&order), &user, 0, line.quantity.saturating_mul(sign));
         }
     }
+}
 
+impl EventStock {
     /// After all changes of a revision: checks each sale against the stock it was computed from, and updates the balances.
     fn close(&mut self, revision: Revision) {
-        for ticket in self.tickets.iter_mut().filter(|ticket| ticket.revision == revision) {
-            ticket.close();
-        }
         let owed = self.owed();
         self.settled |= !self.tickets.is_empty() && self.current.is_some() && owed == self.current;
-        if !self.settled {
-            return;
-        }
         for ticket in self.tickets.iter_mut().filter(|ticket| ticket.revision == revision) {
-            ticket.weigh();
+            ticket.close();
+            if let (true, Some(total), Some(accounted)) = (self.settled, ticket.total, ticket.accounted()) {
+                ticket.balance.weigh(accounted.saturating_sub(total));
+            }
         }
-        if let (Some(owed), Some(current)) = (owed, self.current) {
+        if let (true, Some(owed), Some(current)) = (self.settled, owed, self.current) {
             self.balance.weigh(current.saturating_sub(owed));
         }
     }
@@ -305,33 +293,13 @@ impl EventStock {
     }
 }
 
-/// The effect of each order on a ticket in a revision, a sentence each.
-pub(super) fn sales_in_words(ticket: &TicketStock, revision: Revision) -> Vec<String> {
-    let sentences = ticket.sales_of(revision).map(|sale| {
-        let ((verb, quantity), kind) = (sale.effect(), ticket.kind.to_text());
-        format!("Order {} of user {} wrote that revision: it {verb} {quantity} {kind}.", sale.order, sale.user.to_text())
-    });
-    sentences.collect()
-}
-
-/// An anomaly with its revision and key.
-pub(super) fn anomaly(keys: &Keyspace, event: &EventStock, kind: Option<&Blob>, revision: Revision) -> Anomaly {
-    let key = match kind {
-        Some(kind) => keys.ticket(event.id.to_text(), kind.to_text()),
-        None => keys.event(event.id.to_text()),
-    };
-    Anomaly { revision: Some(revision), keys: vec![key.to_text()], ..Anomaly::default() }
-}
-
 /// Why a replay of the stock is not enough evidence.
 fn lacking(book: &StockBook, end: &End<'_>) -> Option<String> {
-    let reason = match (book.revisions, book.sales) {
+    Some(match (book.revisions, book.sales) {
         (0, _) => "No revision was recorded.".to_owned(),
         (_, 0) => "No purchase was seen.".to_owned(),
         _ if end.info.layout == StockLayout::Sharded && book.shards == 0 => "No shard was seen.".to_owned(),
-        _ if end.log.diverged_from.is_some() => {
-            "The members disagree about the content of a revision, so there is no single log to replay.".to_owned()
-        }
+        _ if end.log.diverged_from.is_some() => NO_SINGLE_LOG.to_owned(),
         _ if end.log.missing > 0 => {
             let revisions = if end.log.missing == 1 { "revision" } else { "revisions" };
             format!("The log lacks {} {revisions} and is complete only up to revision {}.", end.log.missing, end.log.unbroken_until)
@@ -339,6 +307,5 @@ fn lacking(book: &StockBook, end: &End<'_>) -> Option<String> {
         _ if book.malformed > 0 => format!("{} values of the shop could not be parsed.", book.malformed),
         _ if !end.complete => "The record is incomplete: its end is missing.".to_owned(),
         _ => return None,
-    };
-    Some(reason)
+    })
 }

@@ -2,22 +2,25 @@
 
 use std::collections::VecDeque;
 
+use itertools::Itertools;
+
 use super::conflict::{Conflict, Sale};
+use crate::shop::find_or_add;
 use crate::shop::model::records::Ticket;
 use ticketcd_history::{Blob, Revision};
 
 /// Sales that are kept per ticket, to find the two that conflict.
 const RECENT_SALES: usize = 64;
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(in crate::shop) struct TicketStock {
     pub(in crate::shop) kind: Blob,
     /// How many there were when the ticket was created.
     pub(in crate::shop) total: Option<i64>,
     /// The total in the current record.
-    total_on_record: i64,
+    pub(in crate::shop) total_on_record: i64,
     /// Whether the last revision changed that.
-    total_changed: bool,
+    pub(in crate::shop) total_changed: bool,
     pub(in crate::shop) own: StockKey,
     /// Its shards, in the order in which they were first seen. One that was removed stays, empty.
     pub(in crate::shop) shards: Vec<StockKey>,
@@ -34,15 +37,15 @@ pub(in crate::shop) struct TicketStock {
     /// Sales in the last revision that are not of this run.
     others_in_revision: i64,
     /// The last sales.
-    pub(super) sales: VecDeque<Sale>,
+    sales: VecDeque<Sale>,
     pub(super) conflicts: u64,
-    pub(super) conflict: Option<Conflict>,
+    pub(in crate::shop) conflict: Option<Conflict>,
     pub(in crate::shop) balance: Balance,
 }
 
 /// By how much the tickets that are left, held and sold exceed the total; negative if they fall short. Computed once its event
 /// is completely seeded.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Default)]
 pub(in crate::shop) struct Balance {
     pub(in crate::shop) before: i64,
     pub(in crate::shop) now: i64,
@@ -53,14 +56,14 @@ impl Balance {
         *self = Self { before: self.now, now };
     }
 
-    /// Whether the last revision caused or changed an imbalance.
-    pub(in crate::shop) fn is_newly_wrong(self) -> bool {
-        self.now != 0 && self.now != self.before
+    /// The balance, if the last revision caused or changed an imbalance.
+    pub(in crate::shop) fn newly_wrong(self) -> Option<Self> {
+        (self.now != 0 && self.now != self.before).then_some(self)
     }
 }
 
 /// One key with part of a ticket's stock.
-#[derive(Clone, Debug, Default)]
+#[derive(Default)]
 pub(in crate::shop) struct StockKey {
     /// The shard's number; none for the ticket's own record.
     pub(in crate::shop) number: Option<u32>,
@@ -94,8 +97,8 @@ impl TicketStock {
         }
     }
 
-    pub(super) fn write_record(&mut self, revision: Revision, after: Option<&Ticket>) {
-        self.own.write(revision, after.map(|after| after.current_quantity));
+    pub(super) fn write_record(&mut self, after: Option<&Ticket>) {
+        self.own.write(self.revision, after.map(|after| after.current_quantity));
         if let Some(after) = after {
             self.total_changed |= self.total.is_some() && self.total_on_record != after.total_quantity;
             self.total_on_record = after.total_quantity;
@@ -103,12 +106,9 @@ impl TicketStock {
         }
     }
 
-    pub(super) fn write_shard(&mut self, revision: Revision, number: u32, after: Option<i64>) {
-        let index = self.shards.iter().position(|shard| shard.number == Some(number)).unwrap_or_else(|| {
-            self.shards.push(StockKey { number: Some(number), ..StockKey::default() });
-            self.shards.len() - 1
-        });
-        self.shards[index].write(revision, after);
+    pub(super) fn write_shard(&mut self, number: u32, after: Option<i64>) {
+        let new = || StockKey { number: Some(number), ..StockKey::default() };
+        find_or_add(&mut self.shards, |shard| shard.number == Some(number), new).write(self.revision, after);
     }
 
     pub(super) fn count_sold(&mut self, quantity: i64, is_own: bool) {
@@ -119,31 +119,41 @@ impl TicketStock {
         }
     }
 
-    pub(super) fn count_held(&mut self, quantity: i64) {
-        self.held = self.held.saturating_add(quantity);
-        self.held_in_revision = self.held_in_revision.saturating_add(quantity);
-    }
-
     /// Records what an order bought or held. All changes of one revision for one order, such as turning its hold into a
     /// purchase, are one sale.
-    pub(super) fn note(&mut self, revision: Revision, order: Option<&str>, user: &Blob, (bought, held): (i64, i64)) {
-        let mut in_revision = self.sales.iter_mut().rev().take_while(|sale| sale.revision == revision);
-        if let Some(order) = order
-            && let Some(sale) = in_revision.find(|sale| sale.order == order)
-        {
+    pub(super) fn note(&mut self, order: Option<&str>, user: &Blob, bought: i64, held: i64) {
+        self.held = self.held.saturating_add(held);
+        self.held_in_revision = self.held_in_revision.saturating_add(held);
+        let mut in_revision = self.sales.iter_mut().rev().take_while(|sale| sale.revision == self.revision);
+        if let Some(sale) = order.and_then(|order| in_revision.find(|sale| sale.order == order)) {
             (sale.bought, sale.held) = (sale.bought.saturating_add(bought), sale.held.saturating_add(held));
             return;
         }
         let order = order.unwrap_or("without an id").to_owned();
-        self.sales.push_back(Sale { revision, order, user: user.clone(), bought, held, shard: None, before: None, left: None });
+        self.sales.push_back(Sale { revision: self.revision, order, user: user.clone(), bought, held, shard: None, before: None, left: 0 });
     }
 
     /// After all changes of a revision.
     pub(super) fn close(&mut self) {
         self.account_for_what_was_before();
         self.find_conflict();
-        while self.sales.len() > RECENT_SALES {
-            self.sales.pop_front();
+        self.sales.drain(..self.sales.len().saturating_sub(RECENT_SALES));
+    }
+
+    /// Checks whether the sale of the last revision was computed from the actual stock. Only a sale from a single key shows which
+    /// stock it had read; one that moves stock between keys does not.
+    fn find_conflict(&mut self) {
+        let Ok(&StockKey { number, before, current: Some(left), .. }) = self.written().exactly_one() else { return };
+        let mut sales = self.sales.iter_mut().rev().take_while(|sale| sale.revision == self.revision).filter(|sale| sale.taken() != 0);
+        let Some(sale) = sales.next() else { return };
+        (sale.shard, sale.before, sale.left) = (number, before, left);
+        let Some(really) = before else { return };
+        // Orders in one transaction cannot conflict with each other.
+        if sales.next().is_none() && sale.computed_from() != really {
+            let by = sale.clone();
+            let is_erased = |sale: &&Sale| sale.revision < by.revision && sale.shard == by.shard && sale.before == Some(by.computed_from());
+            self.conflict = Some(Conflict { erased: self.sales.iter().rfind(is_erased).cloned(), by, really });
+            self.conflicts += 1;
         }
     }
 
@@ -151,7 +161,7 @@ impl TicketStock {
     /// before, and a later purchase of another run that leaves the stock unchanged belongs to such a sale.
     fn account_for_what_was_before(&mut self) {
         let (Some(total), Some(accounted)) = (self.total, self.accounted()) else { return };
-        let is_untouched = self.held_in_revision == 0 && !self.stock_changed();
+        let is_untouched = self.held_in_revision == 0 && self.written().all(|key| key.before == key.current);
         if self.sold_before.is_none() {
             self.sold_before = Some(total.saturating_sub(accounted));
         } else if is_untouched {
@@ -160,26 +170,13 @@ impl TicketStock {
         }
     }
 
-    /// After all changes of a revision, once its event is completely seeded.
-    pub(super) fn weigh(&mut self) {
-        if let (Some(total), Some(accounted)) = (self.total, self.accounted()) {
-            self.balance.weigh(accounted.saturating_sub(total));
-        }
-    }
-
-    /// The original total and the total in its record, if the last revision changed the latter.
-    pub(in crate::shop) fn changed_total(&self) -> Option<(i64, i64)> {
-        let (total, on_record) = (self.total?, self.total_on_record);
-        (self.total_changed && total != on_record).then_some((total, on_record))
-    }
-
     /// Every key with part of its stock.
-    pub(super) fn keys(&self) -> impl Iterator<Item = &StockKey> {
+    fn keys(&self) -> impl Iterator<Item = &StockKey> {
         std::iter::once(&self.own).chain(&self.shards)
     }
 
     /// The keys of its stock that the last revision wrote.
-    pub(super) fn written(&self) -> impl Iterator<Item = &StockKey> {
+    pub(in crate::shop) fn written(&self) -> impl Iterator<Item = &StockKey> {
         self.keys().filter(|key| key.written == self.revision)
     }
 
@@ -198,16 +195,6 @@ impl TicketStock {
         self.own.current.map(|current| current.saturating_add(self.in_shards()))
     }
 
-    /// The keys of its stock that the last revision changed.
-    pub(in crate::shop) fn changed_keys(&self) -> impl Iterator<Item = &StockKey> {
-        self.written().filter(|key| key.before != key.current)
-    }
-
-    /// Whether the last revision changed or moved the available stock.
-    pub(in crate::shop) fn stock_changed(&self) -> bool {
-        self.changed_keys().next().is_some()
-    }
-
     /// How many are sold, by the purchases and before the first of them.
     pub(in crate::shop) fn sold(&self) -> i64 {
         self.sold_on_record.saturating_add(self.sold_before.unwrap_or(0))
@@ -215,9 +202,8 @@ impl TicketStock {
 
     /// The available stock before the last revision.
     pub(in crate::shop) fn available_before(&self) -> i64 {
-        let of = |number: Option<i64>| number.unwrap_or(0);
-        let before = |key: &StockKey| if key.written == self.revision { of(key.before) } else { of(key.current) };
-        self.keys().map(before).fold(0, i64::saturating_add)
+        let before = |key: &StockKey| if key.written == self.revision { key.before } else { key.current };
+        self.keys().filter_map(before).fold(0, i64::saturating_add)
     }
 
     /// What is left, held and sold.
@@ -225,7 +211,8 @@ impl TicketStock {
         Some(self.available()?.saturating_add(self.held).saturating_add(self.sold()))
     }
 
-    pub(in crate::shop) fn sales_of(&self, revision: Revision) -> impl Iterator<Item = &Sale> {
-        self.sales.iter().filter(move |sale| sale.revision == revision)
+    /// The sales of the last revision.
+    pub(in crate::shop) fn last_sales(&self) -> impl Iterator<Item = &Sale> {
+        self.sales.iter().filter(|sale| sale.revision == self.revision)
     }
 }
