@@ -1,7 +1,9 @@
 //! Faults: their actions, their effects, and how they ended.
 
+use itertools::Itertools;
+
 use super::quantity::{count, counted, duration};
-use super::{Explain, all_missing, joined, list};
+use super::{Explain, all_missing, list};
 use ticketcd_history::fault::{
     ActionFailure, ActionOutcome, ActionResult, DiskChange, FaultAction, FaultEffect, FaultTarget, Leadership, Link, LinkChange,
     MembershipChange, NoTarget, NotInjected, NotRecovered, ProcessAction, ProcessOperation, RaftMessage, TargetRole,
@@ -16,7 +18,7 @@ pub fn fault_name(kind: &str, members: &[MemberIndex], leader: Option<Leadership
     }
     let is_leader = |member: &MemberIndex| leader.is_some_and(|leader| leader.member == *member);
     let name = |member: &MemberIndex| format!("{}{}", member.name(), if is_leader(member) { " (leader)" } else { "" });
-    format!("{kind} of {}", joined(members.iter().map(name), ", "))
+    format!("{kind} of {}", members.iter().map(name).join(", "))
 }
 
 /// What an injection did, and whether it hit the leader.
@@ -39,7 +41,7 @@ pub fn not_recovered(actions: &[FaultAction], reason: &NotRecovered) -> String {
 
 /// Actions, and what came of them.
 fn followed(actions: &[FaultAction], end: String) -> String {
-    joined(actions.iter().map(Explain::in_words).chain([end]), "; ")
+    actions.iter().map(Explain::in_words).chain([end]).join("; ")
 }
 
 impl Explain for TargetRole {
@@ -61,7 +63,7 @@ impl Explain for FaultTarget {
         match self {
             Self::Members(role) => role.in_words(),
             Self::Isolate(role) => format!("{} isolated", role.in_words()),
-            Self::Split(groups) => joined(groups.iter().map(|group| list(group, "+")), " | "),
+            Self::Split(groups) => groups.iter().map(|group| list(group, "+")).join(" | "),
             Self::OneWay { from, to } => format!("{}→{}", from.in_words(), to.in_words()),
             Self::PeersOf(role) => format!("peers of {}", role.in_words()),
             Self::ClientsOf(role) => format!("clients of {}", role.in_words()),
@@ -98,13 +100,13 @@ impl Explain for FaultAction {
                     LinkChange::Congested { loss_percent, bytes_per_second } => {
                         let loss = (*loss_percent > 0).then(|| format!("losing {loss_percent}% of the packets"));
                         let limit = bytes_per_second.map(|limit| format!("delivering at most {} a second", counted(limit, "byte")));
-                        format!("{} {links}", joined(loss.into_iter().chain(limit), " and "))
+                        format!("{} {links}", loss.into_iter().chain(limit).join(" and "))
                     }
                     LinkChange::HoldingMessages { types, .. } if types.len() == RaftMessage::ALL.len() => {
                         format!("holding Raft messages {links}")
                     }
                     LinkChange::HoldingMessages { types, .. } => {
-                        format!("holding {} {links}", joined(types.iter().map(|kind| plural(*kind).to_owned()), ", "))
+                        format!("holding {} {links}", types.iter().map(|kind| plural(*kind)).join(", "))
                     }
                 }
             }
@@ -152,14 +154,9 @@ fn plural(message: RaftMessage) -> &'static str {
 
 impl Explain for ProcessAction {
     fn in_words(&self) -> String {
-        let who = match self.pid {
-            Some(pid) => format!("{} (pid {pid})", self.member.name()),
-            None => self.member.name(),
-        };
-        let who = match &self.etcd {
-            Some(etcd) => format!("{who} by {etcd}"),
-            None => who,
-        };
+        let mut who = self.member.name();
+        who.extend(self.pid.map(|pid| format!(" (pid {pid})")));
+        who.extend(self.etcd.as_ref().map(|etcd| format!(" by {etcd}")));
         let (verb, past) = match self.operation {
             ProcessOperation::Kill => ("kill", "killed"),
             ProcessOperation::Terminate => ("terminate", "terminated"),
@@ -214,12 +211,8 @@ impl Explain for FaultEffect {
             Self::TrafficStopped { bytes } => format!("{} not delivered on these links", counted(*bytes, "byte")),
             Self::TrafficDelivered { bytes } => format!("{} delivered on these links", counted(*bytes, "byte")),
             Self::SyncsDelayed { member, syncs } => format!("{} waited for {}", member.name(), counted(*syncs, "slow sync")),
-            Self::WritesRefused { member, writes } => {
-                format!("the disk of {} refused {}", member.name(), counted(*writes, "write"))
-            }
-            Self::UnsyncedLost { member, bytes } => {
-                format!("{} lost {} that it had not synced", member.name(), counted(*bytes, "byte"))
-            }
+            Self::WritesRefused { member, writes } => format!("the disk of {} refused {}", member.name(), counted(*writes, "write")),
+            Self::UnsyncedLost { member, bytes } => format!("{} lost {} that it had not synced", member.name(), counted(*bytes, "byte")),
             Self::MessagesHeld { messages } => format!("{} held on these links", counted(*messages, "message")),
             Self::TrafficStalled { stalls } => format!("{} on these links", counted(*stalls, "stall")),
             Self::MemberReplaced { member, id } => format!("{} joined with the new id {id:x}", member.name()),
@@ -249,9 +242,7 @@ impl Explain for NoTarget {
             Self::Down(member) => format!("{} is down", member.name()),
             Self::NoneLeft => "every member is down".to_owned(),
             Self::TooSmall { role, size } => format!("a cluster of {size} has no {}", role.in_words()),
-            Self::TooFewUp { role, needed, up } => {
-                format!("{} needs {needed} healthy members, and {up} are left", role.in_words())
-            }
+            Self::TooFewUp { role, needed, up } => format!("{} needs {needed} healthy members, and {up} are left", role.in_words()),
             Self::NoSuchLink => "a cluster of this size has no such link".to_owned(),
         }
     }

@@ -1,6 +1,8 @@
 //! The members: how their processes ended, why they are not healthy, and which releases they run.
 
-use super::{Explain, joined, list};
+use itertools::Itertools;
+
+use super::{Explain, list};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::fault::{HealthGap, ReportedLeader};
 use ticketcd_history::member::ProcessExit;
@@ -9,7 +11,7 @@ impl Explain for HealthGap {
     fn in_words(&self) -> String {
         match self {
             Self::NoLeader { members } => {
-                let reports = joined(members.iter().map(|(member, leader)| format!("{} {}", member.name(), leader.in_words())), ", ");
+                let reports = members.iter().map(|(member, leader)| format!("{} {}", member.name(), leader.in_words())).join(", ");
                 format!("no quorum has a leader ({reports})")
             }
             Self::NoSuchMember(member) => format!("there is no member {}", member.name()),
@@ -80,7 +82,7 @@ pub fn releases<'version>(members: impl IntoIterator<Item = (MemberIndex, Vec<&'
     }
     match &groups[..] {
         [(versions, _)] => versions.clone(),
-        groups => joined(groups.iter().map(|(versions, members)| format!("{versions} ({})", members.join(", "))), ", "),
+        groups => groups.iter().map(|(versions, members)| format!("{versions} ({})", members.join(", "))).join(", "),
     }
 }
 

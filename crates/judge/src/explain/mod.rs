@@ -9,6 +9,8 @@ mod member;
 mod order;
 pub mod quantity;
 
+use itertools::Itertools;
+
 pub use fault::{applied, fault_name, healed, not_recovered};
 pub use member::{all_missing, releases};
 pub use order::{call_name, order_names};
@@ -20,11 +22,6 @@ pub trait Explain {
 }
 
 /// Several facts in words, with a separator.
-fn list<'fact, T: Explain + 'fact>(facts: impl IntoIterator<Item = &'fact T>, separator: &str) -> String {
-    joined(facts.into_iter().map(Explain::in_words), separator)
-}
-
-/// Several things, with a separator.
-fn joined(items: impl IntoIterator<Item = String>, separator: &str) -> String {
-    items.into_iter().collect::<Vec<_>>().join(separator)
+fn list(facts: &[impl Explain], separator: &str) -> String {
+    facts.iter().map(Explain::in_words).join(separator)
 }

@@ -2,19 +2,24 @@
 
 use super::Operation;
 
-/// A position in the list. The first is the head.
+/// A position in the list: after the head, each operation has one for its call and the next for its return.
 pub(super) type Position = usize;
 
 /// The head of the list: before the first entry, and after the last.
 pub(super) const HEAD: Position = 0;
 
-/// One end of an operation.
+pub(super) fn call_of(operation: usize) -> Position {
+    2 * operation + 1
+}
+
+/// The operation of a call; `None` for a return and for the head.
+pub(super) fn called_at(position: Position) -> Option<usize> {
+    (position % 2 == 1).then_some(position / 2)
+}
+
+/// The neighbours of an entry. A return that never happened is its own neighbour, so taking it out changes nothing.
 #[derive(Clone, Copy)]
 struct Entry {
-    operation: usize,
-    /// For a call, the position of its return; [`HEAD`] for a return and for a call without one.
-    done: Position,
-    is_call: bool,
     before: Position,
     after: Position,
 }
@@ -26,71 +31,42 @@ pub(super) struct CallList {
 impl CallList {
     /// The ends of all operations, in the order of time.
     pub(super) fn new<Action>(operations: &[Operation<Action>]) -> Self {
-        let mut ends: Vec<(u64, bool, usize)> = Vec::with_capacity(operations.len() * 2);
+        let mut ends: Vec<(u64, Position)> = Vec::with_capacity(operations.len() * 2);
         for (index, operation) in operations.iter().enumerate() {
-            ends.push((operation.call, true, index));
-            ends.extend(operation.done.map(|done| (done, false, index)));
+            ends.push((operation.call, call_of(index)));
+            ends.extend(operation.done.map(|done| (done, call_of(index) + 1)));
         }
         // Of ends at the same moment calls come first: the operations overlap.
-        ends.sort_unstable_by_key(|(at, is_call, index)| (*at, !is_call, *index));
-        let mut entries = vec![Entry { operation: 0, done: HEAD, is_call: false, before: HEAD, after: HEAD }];
-        let mut calls = vec![HEAD; operations.len()];
-        for (_, is_call, operation) in ends {
-            let position = entries.len();
-            entries.push(Entry { operation, done: HEAD, is_call, before: position - 1, after: HEAD });
-            entries[position - 1].after = position;
-            if is_call {
-                calls[operation] = position;
-            } else {
-                entries[calls[operation]].done = position;
-            }
+        ends.sort_unstable_by_key(|(at, position)| (*at, called_at(*position).is_none(), *position));
+        let mut list = Self { entries: (0..=operations.len() * 2).map(|position| Entry { before: position, after: position }).collect() };
+        for (_, position) in ends {
+            list.link(list.entries[HEAD].before, position);
+            list.link(position, HEAD);
         }
-        Self { entries }
+        list
     }
 
-    /// The entry after a position.
-    pub(super) fn next(&self, position: Position) -> Option<Position> {
-        let after = self.entries[position].after;
-        (after != HEAD).then_some(after)
+    pub(super) fn after(&self, position: Position) -> Position {
+        self.entries[position].after
     }
 
-    /// The operation of a call; `None` when the position is a return.
-    pub(super) fn call(&self, position: Position) -> Option<usize> {
-        let entry = &self.entries[position];
-        entry.is_call.then_some(entry.operation)
-    }
-
-    pub(super) fn operation(&self, position: Position) -> usize {
-        self.entries[position].operation
-    }
-
-    /// Takes an operation out, given the position of its call.
-    pub(super) fn lift(&mut self, call: Position) {
-        self.unlink(call);
-        let done = self.entries[call].done;
-        if done != HEAD {
-            self.unlink(done);
+    /// Takes an operation out.
+    pub(super) fn lift(&mut self, operation: usize) {
+        for position in [call_of(operation), call_of(operation) + 1] {
+            self.link(self.entries[position].before, self.entries[position].after);
         }
     }
 
     /// Puts an operation back: the one that was taken out last.
-    pub(super) fn put_back(&mut self, call: Position) {
-        let done = self.entries[call].done;
-        if done != HEAD {
-            self.relink(done);
+    pub(super) fn put_back(&mut self, operation: usize) {
+        for position in [call_of(operation) + 1, call_of(operation)] {
+            self.link(self.entries[position].before, position);
+            self.link(position, self.entries[position].after);
         }
-        self.relink(call);
     }
 
-    fn unlink(&mut self, position: Position) {
-        let Entry { before, after, .. } = self.entries[position];
+    fn link(&mut self, before: Position, after: Position) {
         self.entries[before].after = after;
         self.entries[after].before = before;
-    }
-
-    fn relink(&mut self, position: Position) {
-        let Entry { before, after, .. } = self.entries[position];
-        self.entries[before].after = position;
-        self.entries[after].before = position;
     }
 }

@@ -58,10 +58,7 @@ pub(super) fn decide_all<M: Model>(model: &M, histories: &[History<M::Action>], 
         outcome.steps += steps;
         match answer {
             Answer::Linearizable => {}
-            Answer::NotLinearizable => {
-                (outcome.answer, outcome.history) = (answer, Some(index));
-                break;
-            }
+            Answer::NotLinearizable => return Outcome { answer, history: Some(index), ..outcome },
             Answer::Unknown(_) => (outcome.answer, outcome.history) = (answer, Some(index)),
         }
     }

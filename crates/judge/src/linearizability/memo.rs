@@ -1,8 +1,4 @@
-//! What the search has tried: sets of operations, with the state that each led to.
-
-use std::hash::Hash;
-
-use rustc_hash::FxHashSet;
+//! The sets of operations that the search has tried, in little memory.
 
 /// Bits of a word.
 const BITS: usize = 64;
@@ -49,38 +45,9 @@ impl Placed {
     }
 
     /// The set in few machine words. Different sets have different words.
-    fn words(&self) -> Box<[u64]> {
+    pub(super) fn words(&self) -> Box<[u64]> {
         let (unanswered, window) = (&self.words[..self.answered_from], &self.words[self.full..self.empty_from.max(self.full)]);
         [&[self.full as u64][..], unanswered, window].concat().into()
-    }
-}
-
-/// The sets and states that were tried.
-pub(super) struct Memo<State> {
-    tried: FxHashSet<(Box<[u64]>, State)>,
-    words: usize,
-}
-
-impl<State: Eq + Hash + Clone> Memo<State> {
-    pub(super) fn new() -> Self {
-        Self { tried: FxHashSet::default(), words: 0 }
-    }
-
-    /// Records that a set led to a state; `false` if it did before.
-    pub(super) fn is_new(&mut self, placed: &Placed, state: &State) -> bool {
-        let words = placed.words();
-        let count = words.len();
-        let is_new = self.tried.insert((words, state.clone()));
-        if is_new {
-            // The set and the state, and an estimate of what the table takes for them.
-            self.words += count + 8;
-        }
-        is_new
-    }
-
-    /// Words of memory in use.
-    pub(super) fn words(&self) -> usize {
-        self.words
     }
 }
 

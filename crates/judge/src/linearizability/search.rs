@@ -4,12 +4,15 @@ use std::time::{Duration, Instant};
 
 use rustc_hash::FxHashSet;
 
-use super::call_list::{CallList, HEAD, Position};
-use super::memo::{Memo, Placed};
+use super::call_list::{CallList, HEAD, call_of, called_at};
+use super::memo::Placed;
 use super::{Answer, Model, Operation};
 
 /// Steps between two readings of the clock.
 const STEPS_BETWEEN_CLOCK_READINGS: u64 = 4_096;
+
+/// An estimate of what the memo takes for a set beside its words: the state, and its place in the table.
+const MEMO_ENTRY_WORDS: usize = 8;
 
 /// The default limit of memory, in bytes.
 pub const MEMORY_BYTES_MAX: usize = 2 << 30;
@@ -79,63 +82,52 @@ pub(super) fn search<M: Model>(
     let answered = operations.iter().filter(|operation| operation.done.is_some()).count();
     let mut list = CallList::new(operations);
     let mut placed = Placed::new(answered, operations.len() - answered);
-    let mut memo = Memo::new();
-    let mut path: Vec<(Position, M::State)> = Vec::new();
+    // The sets of operations that were tried, each with the state that it led to.
+    let mut memo = FxHashSet::default();
+    let mut memo_words = 0;
+    let mut path: Vec<(usize, M::State)> = Vec::new();
     let mut state = model.initial();
     let mut left = answered;
     let mut found = Found { answer: Answer::Linearizable, steps: 0, refused_in: FxHashSet::default() };
-    let mut position = list.next(HEAD);
+    let mut position = list.after(HEAD);
     while left > 0 {
         found.steps += 1;
-        let reached = if memo.words() > limits.memory_bytes_max / size_of::<u64>() {
-            Some(Limit::Memory)
+        if memo_words > limits.memory_bytes_max / size_of::<u64>() {
+            return Found { answer: Answer::Unknown(Limit::Memory), ..found };
         } else if found.steps > limits.steps_max {
-            Some(Limit::Steps)
+            return Found { answer: Answer::Unknown(Limit::Steps), ..found };
         } else if found.steps.is_multiple_of(STEPS_BETWEEN_CLOCK_READINGS) && deadline.is_some_and(|deadline| Instant::now() >= deadline) {
-            Some(Limit::Time)
-        } else {
-            None
-        };
-        if let Some(limit) = reached {
-            found.answer = Answer::Unknown(limit);
-            return found;
+            return Found { answer: Answer::Unknown(Limit::Time), ..found };
         }
-        let call = position.and_then(|position| list.call(position).map(|operation| (position, operation)));
-        if let Some((here, operation)) = call {
-            let Operation { action, done, .. } = &operations[operation];
-            let is_answered = done.is_some();
-            match model.step(&state, action) {
-                Some(next) => {
-                    placed.insert(is_answered, numbers[operation]);
-                    if memo.is_new(&placed, &next) {
-                        path.push((here, std::mem::replace(&mut state, next)));
-                        list.lift(here);
-                        left -= usize::from(is_answered);
-                        position = list.next(HEAD);
-                        continue;
-                    }
-                    placed.remove(is_answered, numbers[operation]);
-                }
-                None if watched == Some(operation) => {
-                    found.refused_in.insert(state.clone());
-                }
-                None => {}
-            }
-            position = list.next(here);
+        let Some(operation) = called_at(position) else {
+            // A return, or the end: the operation that returns here has not been placed, so the last choice was wrong.
+            let Some((operation, before)) = path.pop() else { return Found { answer: Answer::NotLinearizable, ..found } };
+            let is_answered = operations[operation].done.is_some();
+            state = before;
+            list.put_back(operation);
+            placed.remove(is_answered, numbers[operation]);
+            left += usize::from(is_answered);
+            position = list.after(call_of(operation));
             continue;
-        }
-        // A return, or the end: the operation that returns here has not been placed, so the last choice was wrong.
-        let Some((here, before)) = path.pop() else {
-            found.answer = Answer::NotLinearizable;
-            return found;
         };
-        let operation = list.operation(here);
-        let is_answered = operations[operation].done.is_some();
-        state = before;
-        list.put_back(here);
-        placed.remove(is_answered, numbers[operation]);
-        left += usize::from(is_answered);
-        position = list.next(here);
+        position = list.after(position);
+        if let Some(next) = model.step(&state, &operations[operation].action) {
+            let is_answered = operations[operation].done.is_some();
+            placed.insert(is_answered, numbers[operation]);
+            let set = placed.words();
+            let words = set.len() + MEMO_ENTRY_WORDS;
+            if memo.insert((set, next.clone())) {
+                memo_words += words;
+                path.push((operation, std::mem::replace(&mut state, next)));
+                list.lift(operation);
+                left -= usize::from(is_answered);
+                position = list.after(HEAD);
+            } else {
+                placed.remove(is_answered, numbers[operation]);
+            }
+        } else if watched == Some(operation) {
+            found.refused_in.insert(state.clone());
+        }
     }
     found
 }

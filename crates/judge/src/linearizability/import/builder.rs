@@ -3,8 +3,8 @@
 use rustc_hash::FxHashMap;
 
 use super::{Function, ImportError};
-use crate::linearizability::register::{Action, NOTHING, Register, Registers, Value, Values};
-use crate::linearizability::{History, Model, Operation};
+use crate::linearizability::register::{Action, NOTHING, Registers, Value, Values};
+use crate::linearizability::{History, Operation};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum End {
@@ -21,23 +21,19 @@ pub(super) enum End {
 struct OpenCall {
     function: Function,
     history: usize,
-    /// Index of the operation in its history.
-    operation: usize,
+    arguments: [Value; 2],
     line: u64,
 }
-
-/// Operations of one register; `None` in place of those that constrain nothing, so that indices stay valid.
-type Slots = Vec<Option<Operation<Action>>>;
 
 /// A history that is being read. The moment of a call or an end is the number of its line.
 #[derive(Default)]
 pub(super) struct Builder {
     /// The number of the current line, from 1.
     pub(super) line: u64,
-    pub(super) calls: u64,
     pub(super) values: Values,
     keys: FxHashMap<String, usize>,
-    histories: Vec<(String, Slots)>,
+    /// The operations that have ended, without those that constrain nothing.
+    pub(super) histories: Vec<History<Action>>,
     /// By process.
     open: FxHashMap<String, OpenCall>,
 }
@@ -59,23 +55,11 @@ impl Builder {
                 "process {process} calls again, although its call on line {since} has not ended; a process makes one call at a time"
             )));
         }
-        let history = match self.keys.get(key) {
-            Some(history) => *history,
-            None => {
-                self.histories.push((key.to_owned(), Vec::new()));
-                self.keys.insert(key.to_owned(), self.histories.len() - 1);
-                self.histories.len() - 1
-            }
-        };
-        let action = match function {
-            Function::Read => Action::Read(NOTHING),
-            Function::Write => Action::Write(arguments[0]),
-            Function::CompareAndSet => Action::CompareAndSet { from: arguments[0], to: arguments[1], succeeded: None },
-        };
-        let operations = &mut self.histories[history].1;
-        operations.push(Some(Operation::unanswered(process, action, self.line)));
-        self.open.insert(process.to_owned(), OpenCall { function, history, operation: operations.len() - 1, line: self.line });
-        self.calls += 1;
+        let history = *self.keys.entry(key.to_owned()).or_insert_with(|| {
+            self.histories.push(History { key: key.to_owned(), operations: Vec::new() });
+            self.histories.len() - 1
+        });
+        self.open.insert(process.to_owned(), OpenCall { function, history, arguments, line: self.line });
         Ok(())
     }
 
@@ -95,45 +79,34 @@ impl Builder {
             let (called, ended) = (call.function.name(), function.name());
             return Err(self.error(format!("process {process} called {called}, but {ended} ends here")));
         }
-        let called = &self.histories[call.history].0;
+        let called = &self.histories[call.history].key;
         if let Some(ended) = key.filter(|key| key != called) {
             return Err(self.error(format!("process {process} called on key {called:?}, but a call on key {ended:?} ends here")));
         }
-        let slot = &mut self.histories[call.history].1[call.operation];
-        let Some(operation) = slot else { return Ok(()) };
-        let arguments = match operation.action {
-            Action::Read(_) => None,
-            Action::Write(value) => Some([value, NOTHING]),
-            Action::CompareAndSet { from, to, .. } => Some([from, to]),
-        };
-        if repeated.is_some() && repeated != arguments {
-            let function = function.name();
-            return Err(self.error(format!("process {process} called {function} with other values on line {}", call.line)));
+        if repeated.is_some_and(|repeated| repeated != call.arguments) {
+            return Err(self.error(format!("process {process} called {} with other values on line {}", function.name(), call.line)));
         }
-        let (action, done) = match (operation.action, end) {
-            (action, End::Unknown) => (Register::default().without_answer(&action), None),
-            (_, End::NotExecuted) | (Action::Read(_) | Action::Write(_), End::Mismatch) => (None, None),
-            (Action::Read(_), End::Ok(value)) => (Some(Action::Read(value)), Some(self.line)),
-            (Action::Write(value), End::Ok(_)) => (Some(Action::Write(value)), Some(self.line)),
-            (Action::CompareAndSet { from, to, .. }, End::Ok(_) | End::Mismatch) => {
-                (Some(Action::CompareAndSet { from, to, succeeded: Some(end != End::Mismatch) }), Some(self.line))
-            }
-        };
-        match action {
-            Some(action) => (operation.action, operation.done) = (action, done),
-            None => *slot = None,
-        }
+        self.add(process.to_owned(), &call, end);
         Ok(())
+    }
+
+    fn add(&mut self, process: String, call: &OpenCall, end: End) {
+        let done = (end != End::Unknown).then_some(self.line);
+        let action = match (call.function, call.arguments, end) {
+            (Function::Read, _, End::Ok(value)) => Action::Read(value),
+            (Function::Write, [value, _], End::Ok(_) | End::Unknown) => Action::Write(value),
+            (Function::Read | Function::Write, ..) | (.., End::NotExecuted) => return,
+            (Function::CompareAndSet, [from, to], _) => Action::CompareAndSet { from, to, succeeded: done.map(|_| end != End::Mismatch) },
+        };
+        self.histories[call.history].operations.push(Operation { process, action, call: call.line, done });
     }
 
     /// The histories. Calls that never ended have an unknown outcome.
     pub(super) fn finish(mut self) -> Registers {
-        for call in self.open.into_values() {
-            let slot = &mut self.histories[call.history].1[call.operation];
-            slot.take_if(|operation| Register::default().without_answer(&operation.action).is_none());
+        for (process, call) in std::mem::take(&mut self.open) {
+            self.add(process, &call, End::Unknown);
         }
-        let histories = self.histories.into_iter();
-        let histories = histories.map(|(key, operations)| History { key, operations: operations.into_iter().flatten().collect() });
-        Registers { histories: histories.collect(), values: self.values, initial: NOTHING }
+        self.histories.iter_mut().for_each(|history| history.operations.sort_unstable_by_key(|operation| operation.call));
+        Registers { histories: self.histories, values: self.values, initial: NOTHING }
     }
 }

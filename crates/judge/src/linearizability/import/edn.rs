@@ -3,6 +3,8 @@
 //! Tags (`#jepsen.history.Op{…}`, `#inst "…"`) are skipped, and the form after them is read. Sets, lists and vectors are all
 //! sequences here. Metadata and `#_` are not supported: Jepsen writes neither.
 
+use itertools::Itertools;
+
 /// The deepest nesting of forms; no operation is nested deeper.
 const DEPTH_MAX: u32 = 64;
 
@@ -82,38 +84,23 @@ impl<'text> Reader<'text> {
             '[' => Edn::Sequence(self.forms_until(1, ']', depth)?),
             '(' => Edn::Sequence(self.forms_until(1, ')', depth)?),
             '{' => {
-                let mut forms = self.forms_until(1, '}', depth)?.into_iter();
-                let mut entries = Vec::with_capacity(forms.len() / 2);
-                while let Some(key) = forms.next() {
-                    let Some(value) = forms.next() else {
-                        return Err(EdnError { at: key.at, problem: "expected a value for the last key of this map".to_owned() });
-                    };
-                    entries.push((key, value));
+                let forms = self.forms_until(1, '}', depth)?;
+                if let Some(key) = forms.last().filter(|_| forms.len() % 2 == 1) {
+                    return Err(EdnError { at: key.at, problem: "expected a value for the last key of this map".to_owned() });
                 }
-                Edn::Map(entries)
+                Edn::Map(forms.into_iter().tuples().collect())
             }
             '#' if characters.next() == Some('{') => Edn::Sequence(self.forms_until(2, '}', depth)?),
             '#' => {
-                self.at += 1;
                 self.word();
                 return self.form(depth + 1);
             }
             '"' => self.string()?,
-            ':' => {
-                self.at += 1;
-                let name = self.word();
-                if name.is_empty() {
-                    return self.error("expected a name after ':'");
-                }
-                Edn::Keyword(name.to_owned())
-            }
-            _ => {
-                let word = self.word();
-                if word.is_empty() {
-                    return self.error(format!("expected a form, found {first:?}"));
-                }
-                atom(word)
-            }
+            _ => match self.word() {
+                "" => return self.error(format!("expected a form, found {first:?}")),
+                ":" => return self.error("expected a name after ':'"),
+                word => atom(word),
+            },
         };
         Ok(Form { kind, at })
     }
@@ -173,16 +160,16 @@ impl<'text> Reader<'text> {
 }
 
 fn atom(word: &str) -> Edn {
+    if let Ok(number) = word.strip_suffix('N').unwrap_or(word).parse::<i128>() {
+        return Edn::Atom(number.to_string());
+    }
     match word {
         "nil" => Edn::Nil,
         "true" | "false" => Edn::Atom(word.to_owned()),
-        _ => match word.strip_suffix('N').unwrap_or(word).parse::<i128>() {
-            Ok(number) => Edn::Atom(number.to_string()),
-            Err(_) if word.parse::<f64>().is_ok() && word.starts_with(|first: char| first.is_ascii_digit() || first == '-') => {
-                Edn::Atom(word.to_owned())
-            }
-            Err(_) => Edn::Symbol(word.to_owned()),
-        },
+        _ if word.starts_with(|first: char| first.is_ascii_digit() || first == '-') && word.parse::<f64>().is_ok() => {
+            Edn::Atom(word.to_owned())
+        }
+        _ => word.strip_prefix(':').map_or_else(|| Edn::Symbol(word.to_owned()), |name| Edn::Keyword(name.to_owned())),
     }
 }
 

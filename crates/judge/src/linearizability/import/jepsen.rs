@@ -13,6 +13,8 @@
 
 use std::io::BufRead;
 
+use itertools::Itertools;
+
 use super::builder::{Builder, End};
 use super::edn::{Edn, EdnError, Form, read_form};
 use super::{Function, ImportError, Line, NEMESIS, read_lines};
@@ -58,11 +60,10 @@ pub fn read(input: impl BufRead) -> Result<Registers, ImportError> {
         if start == line.text.len() {
             return Ok(());
         }
-        let has_maps = match has_maps {
-            Some(has_maps) => has_maps,
-            None => *has_maps.insert(line.begins_maps(start)?),
-        };
-        let entry = if has_maps { entry_of_map(line, start)? } else { entry_of_log(line, start) };
+        if has_maps.is_none() {
+            has_maps = Some(line.begins_maps(start)?);
+        }
+        let entry = if has_maps == Some(true) { entry_of_map(line, start)? } else { entry_of_log(line, start) };
         entry.map_or(Ok(()), |entry| line.add_entry(builder, &entry))
     })
 }
@@ -150,26 +151,21 @@ impl<'text> Line<'text> {
             let at = value.map_or(*value_at, |value| value.at);
             self.error(at, format!("expected {expected}, found {}", shown(value)))
         };
+        // The values of a write or a compare-and-set, as its call has them and its end may repeat them.
+        let arguments = |builder: &mut Builder| match function {
+            Function::Read => Ok([NOTHING; 2]),
+            Function::Write => scalar(builder, value).map(|new| [new, NOTHING]).ok_or("a number, a string, true, false or nil to write"),
+            Function::CompareAndSet => pair(builder, value).ok_or("a pair of values, [from to]"),
+        };
         match stage.text {
             "invoke" => {
-                let arguments = match function {
-                    Function::Read => Some([NOTHING; 2]),
-                    Function::Write => scalar(builder, value).map(|written| [written, NOTHING]),
-                    Function::CompareAndSet => pair(builder, value),
-                };
-                let expected = match function {
-                    Function::CompareAndSet => "a pair of values, [from to]",
-                    Function::Read | Function::Write => "a number, a string, true, false or nil to write",
-                };
-                let arguments = arguments.ok_or_else(|| wrong_value(expected))?;
+                let arguments = arguments(builder).map_err(wrong_value)?;
                 builder.call(process, key.as_deref().unwrap_or_default(), function, arguments)
             }
             "ok" => {
-                let (read, repeated) = match function {
-                    Function::Read => (scalar(builder, value).ok_or_else(|| wrong_value("the value that was read"))?, None),
-                    Function::Write => (NOTHING, scalar(builder, value).map(|written| [written, NOTHING])),
-                    Function::CompareAndSet => (NOTHING, pair(builder, value)),
-                };
+                let read = if function == Function::Read { scalar(builder, value) } else { Some(NOTHING) };
+                let read = read.ok_or_else(|| wrong_value("the value that was read"))?;
+                let repeated = arguments(builder).ok();
                 builder.end(process, function, key.as_deref(), End::Ok(read), repeated)
             }
             "fail" => {
@@ -224,9 +220,7 @@ fn shown(form: Option<&Form>) -> String {
         Some(Edn::Atom(text) | Edn::Symbol(text)) => text.clone(),
         Some(Edn::Keyword(text)) => format!(":{text}"),
         Some(Edn::Text(text)) => format!("{text:?}"),
-        Some(Edn::Sequence(forms)) => {
-            format!("[{}]", forms.iter().map(|form| shown(Some(form))).collect::<Vec<_>>().join(" "))
-        }
+        Some(Edn::Sequence(forms)) => format!("[{}]", forms.iter().map(|form| shown(Some(form))).join(" ")),
         Some(Edn::Map(_)) => "a map".to_owned(),
     }
 }

@@ -15,7 +15,7 @@ use crate::linearizability::register::{NOTHING, Registers, Value};
 const EXAMPLE: &str = r#"{"process":0,"type":"invoke","f":"write","value":3}"#;
 
 /// The fields of a line.
-#[derive(Debug, Deserialize)]
+#[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Fields<'text> {
     #[serde(borrow)]
@@ -28,17 +28,14 @@ struct Fields<'text> {
     /// `null` is a value; a value that is left out is none.
     #[serde(default, borrow, deserialize_with = "present")]
     value: Option<&'text RawValue>,
-    #[serde(default)]
     time: Option<u64>,
     /// The index of the line in the history, as Jepsen counts it.
-    #[serde(default)]
     index: Option<u64>,
-    #[serde(default)]
     error: Option<IgnoredAny>,
 }
 
 /// Whose line it is. Lines of the nemesis have functions and fields of their own.
-#[derive(Debug, Deserialize)]
+#[derive(Deserialize)]
 struct Author<'text> {
     #[serde(borrow)]
     process: &'text RawValue,
@@ -49,7 +46,7 @@ fn is_nemesis(process: &RawValue) -> bool {
     process.get().trim_matches('"').trim_start_matches(':') == NEMESIS
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Stage {
     Invoke,
@@ -118,10 +115,7 @@ impl Line<'_> {
     fn add_fields(self, builder: &mut Builder, fields: &Fields<'_>) -> Result<(), ImportError> {
         let Fields { process, stage, f: function, key, value, error, .. } = fields;
         let process = self.name(process)?.ok_or_else(|| self.wrong_value(process, "a number or a string"))?;
-        let key = match key {
-            Some(key) => self.name(key)?,
-            None => None,
-        };
+        let key = key.map_or(Ok(None), |key| self.name(key))?;
         let no_value = |builder: &Builder, expected| Err(builder.error(format!("expected {expected}, found no value")));
         let end = match stage {
             Stage::Invoke => {

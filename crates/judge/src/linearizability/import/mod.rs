@@ -44,10 +44,9 @@ impl Line<'_> {
 
 /// What a process calls on a register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
 enum Function {
-    #[serde(rename = "read")]
     Read,
-    #[serde(rename = "write")]
     Write,
     #[serde(rename = "cas")]
     CompareAndSet,
@@ -81,7 +80,7 @@ fn read_lines(
         let line = line.map_err(|error| builder.error(format!("cannot read the file: {}", io_reason(&error))))?;
         add(&mut builder, number, &line)?;
     }
-    if builder.calls == 0 {
+    if builder.histories.is_empty() {
         builder.line = builder.line.max(1);
         return Err(builder.error(format!("no operation was found. Expected {expected}")));
     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use itertools::Itertools;
 use rustc_hash::FxHashSet;
 
 use super::unique_values::{self, Conflict};
@@ -64,9 +65,7 @@ fn other_initial(register: Register, history: &History<Action>, limits: &Limits)
         Action::Read(value) | Action::CompareAndSet { from: value, succeeded: Some(true), .. } => Some(value),
         Action::Write(_) | Action::CompareAndSet { .. } => None,
     });
-    let unwritten: FxHashSet<Value> = found.filter(|value| !written.contains(value)).collect();
-    let mut unwritten = unwritten.into_iter();
-    let (Some(initial), None) = (unwritten.next(), unwritten.next()) else { return None };
+    let initial = found.filter(|value| !written.contains(value)).all_equal_value().ok()?;
     let answer = check_within(&Register { initial }, std::slice::from_ref(history), limits);
     (answer == Answer::Linearizable).then_some(initial)
 }
@@ -106,8 +105,7 @@ fn explain_evidence(evidence: &Evidence<Register>, of: &str, registers: &Registe
         ),
         format!("It is {}.", describe(operation, values)),
     ];
-    let mut held: Vec<&str> = states.iter().map(|state| values.name(*state)).collect();
-    held.sort_unstable();
+    let held: Vec<&str> = states.iter().map(|state| values.name(*state)).sorted_unstable().collect();
     if !held.is_empty() {
         explanation.push(format!("Wherever it is placed, the register holds {} at that point.", held.join(" or ")));
     }
@@ -121,11 +119,9 @@ fn explain_evidence(evidence: &Evidence<Register>, of: &str, registers: &Registe
         [(known, "Overlapping operations"), (unknown, "Operations of unknown outcome, possible at any time after their call")]
     {
         if !others.is_empty() {
-            let mut named: Vec<String> = others.iter().rev().take(OVERLAPPING_MAX).rev().map(|other| describe(other, values)).collect();
-            if others.len() > OVERLAPPING_MAX {
-                named.insert(0, format!("{} more", others.len() - OVERLAPPING_MAX));
-            }
-            explanation.push(format!("{what}: {}.", named.join("; ")));
+            let unnamed = others.len().saturating_sub(OVERLAPPING_MAX);
+            let more = if unnamed > 0 { format!("{unnamed} more; ") } else { String::new() };
+            explanation.push(format!("{what}: {more}{}.", others[unnamed..].iter().map(|other| describe(other, values)).join("; ")));
         }
     }
     explanation
@@ -147,16 +143,11 @@ fn contradiction(conflict: Conflict, operations: &[Operation<Action>], initial: 
         }
         Conflict::EachBeforeTheOther { one_first, other_first } => {
             let (one, other) = (name(other_first.1), name(one_first.1));
-            let reason = match one_first.0 {
-                Some(earlier) => returned_before(earlier, one_first.1),
-                None => "the register initially held it".to_owned(),
-            };
+            let reason = one_first.0.map_or("the register initially held it".to_owned(), |earlier| returned_before(earlier, one_first.1));
+            let opposite = returned_before(other_first.0, other_first.1);
             vec![
                 format!("{one} precedes {other}, because {reason}."),
-                format!(
-                    "However, {other} precedes {one}, because {}: a contradiction, since each value was written once.",
-                    returned_before(other_first.0, other_first.1)
-                ),
+                format!("However, {other} precedes {one}, because {opposite}: a contradiction, since each value was written once."),
             ]
         }
     }
@@ -164,9 +155,16 @@ fn contradiction(conflict: Conflict, operations: &[Operation<Action>], initial: 
 
 fn describe(operation: &Operation<Action>, values: &Values) -> String {
     let Operation { process, action, call, done } = operation;
-    let lines = match done {
-        Some(done) => format!("lines {call} to {done}"),
-        None => format!("line {call}"),
+    let action = match *action {
+        Action::Read(value) => format!("read {}", values.name(value)),
+        Action::Write(value) => format!("write {}", values.name(value)),
+        Action::CompareAndSet { from, to, succeeded } => {
+            let outcome = succeeded.map_or("of unknown outcome", |succeeded| if succeeded { "which succeeded" } else { "which failed" });
+            format!("compare-and-set {} to {}, {outcome}", values.name(from), values.name(to))
+        }
     };
-    format!("process {process}: {} ({lines})", values.describe(*action))
+    match done {
+        Some(done) => format!("process {process}: {action} (lines {call} to {done})"),
+        None => format!("process {process}: {action} (line {call})"),
+    }
 }

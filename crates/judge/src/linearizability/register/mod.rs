@@ -5,8 +5,6 @@ mod unique_values;
 
 pub use explain::{Judgement, judge};
 
-use std::fmt;
-
 use rustc_hash::FxHashMap;
 
 use super::{History, Model, Operation};
@@ -123,21 +121,5 @@ impl Values {
 
     pub fn name(&self, number: Value) -> &str {
         (number as usize).checked_sub(1).and_then(|index| self.names.get(index)).map_or("nil", String::as_str)
-    }
-
-    /// An action in words.
-    pub fn describe(&self, action: Action) -> impl fmt::Display {
-        match action {
-            Action::Read(value) => format!("read {}", self.name(value)),
-            Action::Write(value) => format!("write {}", self.name(value)),
-            Action::CompareAndSet { from, to, succeeded } => {
-                let outcome = match succeeded {
-                    Some(true) => "which succeeded",
-                    Some(false) => "which failed",
-                    None => "of unknown outcome",
-                };
-                format!("compare-and-set {} to {}, {outcome}", self.name(from), self.name(to))
-            }
-        }
     }
 }

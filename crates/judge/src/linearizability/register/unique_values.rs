@@ -31,8 +31,9 @@ pub(super) enum Conflict {
 }
 
 /// A value with the operations on it.
-#[derive(Clone, Copy, Debug)]
 struct Zone {
+    /// Its write; `None` for the initial value.
+    write: Option<usize>,
     /// The first return, with its operation; `None` for the initial value, which the register holds from the start.
     first_done: (i128, Option<usize>),
     /// The last call, with its operation.
@@ -40,11 +41,7 @@ struct Zone {
 }
 
 impl Zone {
-    fn new(done: (i128, Option<usize>), operation: usize, call: u64) -> Self {
-        Self { first_done: done, last_call: (i128::from(call), operation) }
-    }
-
-    fn add<Any>(&mut self, index: usize, operation: &Operation<Any>) {
+    fn add(&mut self, index: usize, operation: &Operation<Action>) {
         let done = done(operation);
         if done < self.first_done.0 {
             self.first_done = (done, Some(index));
@@ -60,21 +57,15 @@ impl Zone {
     }
 }
 
-/// The write of a value that was read, and its zone.
-#[derive(Debug, Default)]
-struct ValueRead {
-    write: Option<usize>,
-    zone: Option<Zone>,
-}
-
 /// The moment by which an operation has returned; the end of time if that is unknown.
-fn done<Any>(operation: &Operation<Any>) -> i128 {
+fn done(operation: &Operation<Action>) -> i128 {
     operation.done.map_or(i128::MAX, i128::from)
 }
 
 /// Decides a history of a register that initially holds `initial`; `None` if that takes a search.
 pub(super) fn decide(operations: &[Operation<Action>], initial: Value) -> Option<Result<(), Conflict>> {
-    let mut values: FxHashMap<Value, ValueRead> = FxHashMap::default();
+    // The values that were read.
+    let mut values: FxHashMap<Value, Option<Zone>> = FxHashMap::default();
     for operation in operations {
         match operation.action {
             // A read without an answer constrains nothing.
@@ -86,10 +77,10 @@ pub(super) fn decide(operations: &[Operation<Action>], initial: Value) -> Option
     let mut zones = Vec::new();
     for (index, operation) in operations.iter().enumerate() {
         let Action::Write(value) = operation.action else { continue };
-        let zone = Zone::new((done(operation), Some(index)), index, operation.call);
+        let zone = Zone { write: Some(index), first_done: (done(operation), Some(index)), last_call: (operation.call.into(), index) };
         match values.get_mut(&value) {
-            Some(known) if known.write.is_some() || value == initial => return None,
-            Some(known) => (known.write, known.zone) = (Some(index), Some(zone)),
+            Some(known) if known.is_some() || value == initial => return None,
+            Some(known) => *known = Some(zone),
             None if operation.done.is_some() => zones.push(zone),
             None => {}
         }
@@ -97,16 +88,16 @@ pub(super) fn decide(operations: &[Operation<Action>], initial: Value) -> Option
     for (index, operation) in operations.iter().enumerate() {
         let (Action::Read(value), Some(_)) = (operation.action, operation.done) else { continue };
         let Some(known) = values.get_mut(&value) else { continue };
-        match (known.write, &mut known.zone) {
-            (Some(write), _) if done(operation) < i128::from(operations[write].call) => {
-                return Some(Err(Conflict::ReadBeforeWrite { read: index, write }));
-            }
-            (_, Some(zone)) => zone.add(index, operation),
-            (_, None) if value == initial => known.zone = Some(Zone::new((-1, None), index, operation.call)),
-            (_, None) => return Some(Err(Conflict::NeverWritten { read: index })),
+        if known.is_none() && value != initial {
+            return Some(Err(Conflict::NeverWritten { read: index }));
         }
+        let zone = known.get_or_insert(Zone { write: None, first_done: (-1, None), last_call: (operation.call.into(), index) });
+        if let Some(write) = zone.write.filter(|write| done(operation) < i128::from(operations[*write].call)) {
+            return Some(Err(Conflict::ReadBeforeWrite { read: index, write }));
+        }
+        zone.add(index, operation);
     }
-    zones.extend(values.into_values().filter_map(|known| known.zone));
+    zones.extend(values.into_values().flatten());
     Some(without_cycle(zones))
 }
 
@@ -123,20 +114,14 @@ fn without_cycle(zones: Vec<Zone>) -> Result<(), Conflict> {
     // In a forward zone, an operation on the value returned before another one on it was called.
     let (mut forward, backward): (Vec<Zone>, Vec<Zone>) = zones.into_iter().partition(|zone| zone.is_before(zone));
     forward.sort_unstable_by_key(|zone| zone.first_done.0);
-    for pair in forward.windows(2) {
-        // They are sorted by their first return, and earlier ones do not overlap, so neighbours suffice.
-        if let [one, other] = pair
-            && other.is_before(one)
-        {
-            return conflict(one, other);
-        }
+    // They are sorted by their first return, and earlier ones do not overlap, so neighbours suffice.
+    if let Some([one, other]) = forward.array_windows().find(|[one, other]| other.is_before(one)) {
+        return conflict(one, other);
     }
     for zone in &backward {
         // Of the forward zones that must precede it, the last one also ends last.
         let before = forward.partition_point(|other| other.is_before(zone));
-        if let Some(other) = before.checked_sub(1).map(|last| &forward[last])
-            && zone.is_before(other)
-        {
+        if let Some(other) = forward[..before].last().filter(|other| zone.is_before(other)) {
             return conflict(other, zone);
         }
     }
