@@ -37,15 +37,13 @@ pub fn lines(text: &str) -> Cow<'_, str> {
 
 /// A table's cell: one line of limited length.
 pub fn cell(value: &str) -> String {
-    let mut letters = value.chars();
-    // Only what may be shown is looked at: a value has a megabyte.
-    let shown: String = letters.by_ref().take(CELL_CHARACTERS_MAX).collect();
-    let is_cut = letters.next().is_some();
-    let mut cell = text(&shown).into_owned();
-    if is_cut || cell.chars().count() > CELL_CHARACTERS_MAX {
-        cell = cell.chars().take(CELL_CHARACTERS_MAX - 1).chain(['…']).collect();
+    // Only what may be shown is looked at, and one character more: a value has a megabyte.
+    let beginning: String = value.chars().take(CELL_CHARACTERS_MAX + 1).collect();
+    let cell = text(&beginning);
+    if cell.chars().count() <= CELL_CHARACTERS_MAX {
+        return cell.into_owned();
     }
-    cell
+    cell.chars().take(CELL_CHARACTERS_MAX - 1).chain(['…']).collect()
 }
 
 /// The same facts with every text in them as [`text`] shows it: what a reporter for people reads.
@@ -58,11 +56,7 @@ pub fn facts<T: Serialize + DeserializeOwned>(facts: &T) -> Option<T> {
 
 fn show(value: &mut Value) {
     match value {
-        Value::String(string) => {
-            if let Cow::Owned(shown) = text(string) {
-                *string = shown;
-            }
-        }
+        Value::String(string) => *string = text(string).into_owned(),
         Value::Array(values) => values.iter_mut().for_each(show),
         Value::Object(fields) => {
             if fields.keys().any(|name| name.chars().any(is_hidden)) {

@@ -30,27 +30,13 @@ impl Expectation {
     ];
 
     /// What may be written.
-    pub const FORMS: &str = "pass, violation, violation:CHECK (such as violation:oversell), unknown, objective_missed or invalid";
-}
-
-/// The text names no verdict that a run may be expected to end with.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ExpectationError {
-    /// There is no such verdict.
-    #[error("{text:?} is no verdict: one of {}{}", Expectation::FORMS, did_you_mean(*nearest))]
-    Verdict { text: String, nearest: Option<&'static str> },
-    /// There is no check of this name.
-    #[error("there is no check {text:?}; {}", match nearest {
-        Some(near) => format!("did you mean `violation:{near}`?"),
-        None => format!("the checks are {}", check_names().join(", ")),
-    })]
-    Check { text: String, nearest: Option<&'static str> },
+    const FORMS: &str = "pass, violation, violation:CHECK (such as violation:oversell), unknown, objective_missed or invalid";
 }
 
 impl FromStr for Expectation {
-    type Err = ExpectationError;
+    type Err = String;
 
-    fn from_str(text: &str) -> Result<Self, ExpectationError> {
+    fn from_str(text: &str) -> Result<Self, String> {
         if let Some((_, verdict)) = Self::WORDS.into_iter().find(|(word, _)| *word == text) {
             return Ok(verdict);
         }
@@ -59,19 +45,22 @@ impl FromStr for Expectation {
         }
         let word = text.split(':').next().unwrap_or(text);
         let nearest = super::nearest(word, Self::WORDS.map(|(word, _)| word)).filter(|near| *near != word);
-        Err(ExpectationError::Verdict { text: text.to_owned(), nearest })
+        Err(format!("{text:?} is no verdict: one of {}{}", Self::FORMS, did_you_mean(nearest)))
     }
 }
 
 /// The name of a check. A misspelt one would never be met, which only the end of a run would show.
-fn named_check(text: &str) -> Result<String, ExpectationError> {
+fn named_check(text: &str) -> Result<String, String> {
     let names = check_names();
     // As they are written in tables and on command lines.
     let name = text.replace([' ', '-'], "_");
     if names.contains(&name.as_str()) {
         return Ok(name);
     }
-    Err(ExpectationError::Check { text: text.to_owned(), nearest: super::nearest(&name, names.iter().copied()) })
+    match super::nearest(&name, names.iter().copied()) {
+        Some(near) => Err(format!("there is no check {text:?}; did you mean `violation:{near}`?")),
+        None => Err(format!("there is no check {text:?}; the checks are {}", names.join(", "))),
+    }
 }
 
 impl fmt::Display for Expectation {
@@ -102,11 +91,11 @@ mod tests {
         for text in ["violation:real time", "violation:real-time"] {
             assert_eq!(text.parse::<Expectation>().unwrap().to_string(), "violation:real_time");
         }
-        let error = "violation:reel-time".parse::<Expectation>().unwrap_err().to_string();
+        let error = "violation:reel-time".parse::<Expectation>().unwrap_err();
         assert!(error.contains("did you mean `violation:real_time`?"), "{error}");
-        let error = "violation:nonsense".parse::<Expectation>().unwrap_err().to_string();
+        let error = "violation:nonsense".parse::<Expectation>().unwrap_err();
         assert!(error.contains("the checks are divergence, "), "{error}");
-        let error = "violations:oversell".parse::<Expectation>().unwrap_err().to_string();
+        let error = "violations:oversell".parse::<Expectation>().unwrap_err();
         assert!(error.contains("did you mean `violation`?"), "{error}");
     }
 }

@@ -84,14 +84,7 @@ impl Statistic {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Metric {
     /// How long operations took.
-    Latency {
-        /// Which operations.
-        operation: Timed,
-        /// On which clock.
-        clock: Clock,
-        /// Which of their latencies.
-        statistic: Statistic,
-    },
+    Latency { operation: Timed, clock: Clock, statistic: Statistic },
     /// Orders sold per second.
     PurchasesPerSecond,
     /// Operations per second that succeeded, of all kinds.
@@ -278,7 +271,6 @@ impl Unit {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{text:?} is no metric: `ticketcd scenario metrics` lists them{}", did_you_mean(nearest.as_deref()))]
 pub struct UnknownMetric {
-    /// The text.
     pub text: String,
     /// The metric whose name is most like it.
     pub nearest: Option<String>,

@@ -201,10 +201,8 @@ impl Lesson {
         if (1..=self.guesses.len()).contains(&usize::from(self.answer)) {
             return Ok(());
         }
-        Err(Problem::new(
-            "lesson.answer",
-            format!("{} is none of the {} guesses, which are numbered from 1", self.answer, self.guesses.len()),
-        ))
+        let message = format!("{} is none of the {} guesses, which are numbered from 1", self.answer, self.guesses.len());
+        Err(Problem::new("lesson.answer", message))
     }
 }
 

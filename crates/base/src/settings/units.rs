@@ -13,32 +13,14 @@ use ticketcd_judge::history::fault::TargetRole;
 
 use super::suggest::did_you_mean;
 
-/// A text that is not the quantity that it should be.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum QuantityError {
-    /// It is of another kind.
-    #[error("{text:?} is not {expected}")]
-    Kind { text: String, expected: &'static str },
-    /// It is negative.
-    #[error("{text:?} is negative, which {quantity} cannot be")]
-    Negative { text: String, quantity: &'static str },
-    /// A number in it has a comma: for some it ends the whole part, for others it groups digits.
-    #[error("{text:?} has a comma in its number: write 1.5 for one and a half, and 1000 for a thousand")]
-    Comma { text: String },
-    /// It is a span of time that is longer than any run.
-    #[error("{0:?} is longer than a day")]
-    TooLong(String),
-    /// It is neither the role nor the name of a member.
-    #[error("{text:?} is no target: {}, or a member such as m1{}", Target::ROLES.map(|(word, _)| word).join(", "), did_you_mean(*nearest))]
-    Target { text: String, nearest: Option<&'static str> },
-}
-
-impl QuantityError {
-    fn kind(text: &str, expected: &'static str) -> Self {
-        let digits = |part: Option<char>| part.is_some_and(|letter| letter.is_ascii_digit());
-        let has_comma = text.split_once(',').is_some_and(|(before, after)| digits(before.chars().last()) && digits(after.chars().next()));
-        if has_comma { Self::Comma { text: text.to_owned() } } else { Self::Kind { text: text.to_owned(), expected } }
+/// Why a text is not the quantity that it should be.
+fn refusal(text: &str, expected: &str) -> String {
+    let is_digit = |letter: char| letter.is_ascii_digit();
+    // For some a comma ends the whole part, for others it groups digits.
+    if text.split_once(',').is_some_and(|(before, after)| before.ends_with(is_digit) && after.starts_with(is_digit)) {
+        return format!("{text:?} has a comma in its number: write 1.5 for one and a half, and 1000 for a thousand");
     }
+    format!("{text:?} is not {expected}")
 }
 
 const SPAN: &str = "a span of time such as \"250ms\", \"8s\" or \"1m30s\"";
@@ -98,13 +80,13 @@ impl Span {
 }
 
 impl FromStr for Span {
-    type Err = QuantityError;
+    type Err = String;
 
-    fn from_str(text: &str) -> Result<Self, QuantityError> {
-        let wrong = || QuantityError::kind(text, SPAN);
+    fn from_str(text: &str) -> Result<Self, String> {
+        let wrong = || refusal(text, SPAN);
         let mut rest = text.trim();
         if rest.starts_with('-') {
-            return Err(QuantityError::Negative { text: text.to_owned(), quantity: "a span of time" });
+            return Err(format!("{text:?} is negative, which a span of time cannot be"));
         }
         let mut seconds = 0.0;
         // One part after the other: `1m30s`.
@@ -122,7 +104,7 @@ impl FromStr for Span {
         }
         // A day is longer than any run; the bound keeps sums of spans from overflowing.
         if !(0.0..=86_400.0).contains(&seconds) {
-            return Err(QuantityError::TooLong(text.to_owned()));
+            return Err(format!("{text:?} is longer than a day"));
         }
         Ok(Self(Duration::from_secs_f64(seconds)))
     }
@@ -131,15 +113,11 @@ impl FromStr for Span {
 impl fmt::Display for Span {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let nanoseconds = self.0.as_nanos();
-        if nanoseconds.is_multiple_of(1_000_000_000) {
-            return write!(formatter, "{}s", nanoseconds / 1_000_000_000);
-        }
-        let (milliseconds, rest) = (nanoseconds / 1_000_000, nanoseconds % 1_000_000);
-        if rest == 0 {
-            write!(formatter, "{milliseconds}ms")
-        } else {
+        match (nanoseconds / 1_000_000, nanoseconds % 1_000_000) {
+            (milliseconds, 0) if milliseconds.is_multiple_of(1_000) => write!(formatter, "{}s", milliseconds / 1_000),
+            (milliseconds, 0) => write!(formatter, "{milliseconds}ms"),
             // Nothing is lost: the text is read back as the same span.
-            write!(formatter, "{milliseconds}.{}ms", format!("{rest:06}").trim_end_matches('0'))
+            (milliseconds, rest) => write!(formatter, "{milliseconds}.{}ms", format!("{rest:06}").trim_end_matches('0')),
         }
     }
 }
@@ -154,18 +132,17 @@ pub enum Rate {
 }
 
 impl FromStr for Rate {
-    type Err = QuantityError;
+    type Err = String;
 
-    fn from_str(text: &str) -> Result<Self, QuantityError> {
-        let (number, rate) = match text.parse() {
-            Ok(Bound::Number(number)) => (number, Self::PerSecond(number)),
-            Ok(Bound::Share(share)) => (share, Self::Share(share)),
-            _ => return Err(QuantityError::kind(text, RATE)),
-        };
-        if number < 0.0 {
-            return Err(QuantityError::Negative { text: text.to_owned(), quantity: "a rate" });
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text.parse() {
+            Ok(Bound::Number(number) | Bound::Share(number)) if number < 0.0 => {
+                Err(format!("{text:?} is negative, which a rate cannot be"))
+            }
+            Ok(Bound::Number(number)) => Ok(Self::PerSecond(number)),
+            Ok(Bound::Share(share)) => Ok(Self::Share(share)),
+            _ => Err(refusal(text, RATE)),
         }
-        Ok(rate)
     }
 }
 
@@ -193,10 +170,10 @@ pub enum Bound {
 }
 
 impl FromStr for Bound {
-    type Err = QuantityError;
+    type Err = String;
 
-    fn from_str(text: &str) -> Result<Self, QuantityError> {
-        let wrong = || QuantityError::kind(text, BOUND);
+    fn from_str(text: &str) -> Result<Self, String> {
+        let wrong = || refusal(text, BOUND);
         let number = |text: &str| text.trim().parse::<f64>().ok().filter(|number| number.is_finite());
         let size = |text: &str| {
             let (number, unit) = leading_number(text)?;
@@ -276,16 +253,16 @@ impl From<Target> for TargetRole {
 }
 
 impl FromStr for Target {
-    type Err = QuantityError;
+    type Err = String;
 
-    fn from_str(text: &str) -> Result<Self, QuantityError> {
+    fn from_str(text: &str) -> Result<Self, String> {
         if let Some((_, role)) = Self::ROLES.into_iter().find(|(word, _)| *word == text) {
             return Ok(role);
         }
         let number = text.strip_prefix('m').and_then(|number| number.parse::<u8>().ok());
-        number.and_then(|number| number.checked_sub(1)).map(Self::Member).ok_or_else(|| QuantityError::Target {
-            text: text.to_owned(),
-            nearest: super::nearest(text, Self::ROLES.map(|(word, _)| word)),
+        number.and_then(|number| number.checked_sub(1)).map(Self::Member).ok_or_else(|| {
+            let roles = Self::ROLES.map(|(word, _)| word);
+            format!("{text:?} is no target: {}, or a member such as m1{}", roles.join(", "), did_you_mean(super::nearest(text, roles)))
         })
     }
 }
@@ -317,11 +294,11 @@ impl ReleaseLine {
 }
 
 impl FromStr for ReleaseLine {
-    type Err = QuantityError;
+    type Err = String;
 
-    fn from_str(text: &str) -> Result<Self, QuantityError> {
+    fn from_str(text: &str) -> Result<Self, String> {
         let is_plain = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') && text.matches('.').count() == 1;
-        Self::of_version(text).filter(|_| is_plain).ok_or_else(|| QuantityError::kind(text, LINE))
+        Self::of_version(text).filter(|_| is_plain).ok_or_else(|| refusal(text, LINE))
     }
 }
 
@@ -337,7 +314,7 @@ struct TextVisitor<T> {
     marker: std::marker::PhantomData<T>,
 }
 
-impl<T: FromStr<Err = QuantityError>> Visitor<'_> for TextVisitor<T> {
+impl<T: FromStr<Err = String>> Visitor<'_> for TextVisitor<T> {
     type Value = T;
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(self.expected)
@@ -421,16 +398,16 @@ mod tests {
             }
         }
         for wrong in ["", "5", "s", "1m30", "5M", "5 parsecs", "1..5s", "1d"] {
-            assert!(matches!(wrong.parse::<Span>(), Err(QuantityError::Kind { .. })), "{wrong}");
+            assert_eq!(wrong.parse::<Span>(), Err(format!("{wrong:?} is not {SPAN}")));
         }
-        assert!(matches!("25h".parse::<Span>(), Err(QuantityError::TooLong(_))));
+        assert_eq!("25h".parse::<Span>().unwrap_err(), "\"25h\" is longer than a day");
     }
 
     #[test]
     fn a_comma_in_a_number_is_refused_because_it_means_two_things() {
         let errors = ["1,5s".parse::<Span>().unwrap_err(), "1,000".parse::<Rate>().unwrap_err(), "0,5%".parse::<Bound>().unwrap_err()];
-        assert!(errors.iter().all(|error| matches!(error, QuantityError::Comma { .. })), "{errors:?}");
-        let message = "1,5s".parse::<Span>().unwrap_err().to_string();
+        assert!(errors.iter().all(|error| error.contains("has a comma in its number")), "{errors:?}");
+        let message = "1,5s".parse::<Span>().unwrap_err();
         assert_eq!(message, "\"1,5s\" has a comma in its number: write 1.5 for one and a half, and 1000 for a thousand");
     }
 

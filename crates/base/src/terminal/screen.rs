@@ -5,6 +5,7 @@ use std::os::fd::AsFd;
 use anstream::stream::RawStream;
 use anstream::{AutoStream, ColorChoice};
 use anstyle::{AnsiColor, Style};
+use itertools::Itertools;
 use textwrap::core::display_width;
 use textwrap::{Options, WordSeparator, WordSplitter, WrapAlgorithm};
 
@@ -82,13 +83,14 @@ impl Screen {
 
     /// `text` behind `lead`, wrapped between words, with a line break at the end. A word that is longer than a line stays whole.
     pub fn wrapped(self, lead: &str, text: &str) -> String {
+        format!("{}\n", self.filled(lead, text).trim_end())
+    }
+
+    fn filled(self, lead: &str, text: &str) -> String {
         let indent = " ".repeat(display_width(lead));
         let options = between_words(self.columns()).initial_indent(lead).subsequent_indent(&indent);
         // Of an empty text it would leave nothing, not even the lead.
-        let mut filled = if text.is_empty() { lead.to_owned() } else { textwrap::fill(text, options) };
-        filled.truncate(filled.trim_end().len());
-        filled.push('\n');
-        filled
+        if text.is_empty() { lead.to_owned() } else { textwrap::fill(text, options) }
     }
 
     /// Parts behind `lead`, with `separator` between them, such as " · ", wrapped between parts only. A line that continues ends with
@@ -108,15 +110,10 @@ impl Screen {
         }
         let wrapped = |line: &str| {
             let (lead, text) = line.split_at(lead_length(line));
-            // A line of nothing else: an indent of no words would be lost.
-            if text.is_empty() {
-                return line.to_owned();
-            }
-            let indent = " ".repeat(display_width(lead));
-            textwrap::fill(text, between_words(self.columns()).initial_indent(lead).subsequent_indent(&indent))
+            self.filled(lead, text)
         };
         let end = if text.ends_with('\n') { "\n" } else { "" };
-        text.lines().map(wrapped).collect::<Vec<_>>().join("\n") + end
+        text.lines().map(wrapped).join("\n") + end
     }
 }
 

@@ -2,6 +2,7 @@
 
 use comfy_table::presets::NOTHING;
 use comfy_table::{CellAlignment, ColumnConstraint, ContentArrangement, Width};
+use itertools::Itertools;
 use textwrap::core::display_width;
 
 use super::Screen;
@@ -56,7 +57,7 @@ impl Table {
         if has_headings && space.is_some_and(|space| self.width_of_words() > space) {
             return self.blocks(screen);
         }
-        let gap = if space.is_none_or(|space| self.width(GAP) <= space) { GAP } else { 1 };
+        let gap = if space.is_none_or(|space| self.width() <= space) { GAP } else { 1 };
         let mut table = comfy_table::Table::new();
         table.load_style(NOTHING).set_content_arrangement(ContentArrangement::Disabled);
         if let Some(space) = space {
@@ -92,7 +93,7 @@ impl Table {
             };
             cells.map(line).collect::<String>()
         };
-        self.rows.iter().map(block).collect::<Vec<_>>().join("\n")
+        self.rows.iter().map(block).join("\n")
     }
 
     /// The cells of a column, its heading included.
@@ -112,9 +113,9 @@ impl Table {
     }
 
     /// The width of the table if no cell is wrapped.
-    fn width(&self, gap: usize) -> usize {
+    fn width(&self) -> usize {
         let width = |position| self.cells(position).map(display_width).max().unwrap_or(0);
-        (0..self.columns.len()).map(width).sum::<usize>() + gap * self.columns.len().saturating_sub(1)
+        (0..self.columns.len()).map(width).sum::<usize>() + GAP * self.columns.len().saturating_sub(1)
     }
 }
 
