@@ -38,7 +38,7 @@ const ETCD_CHECKS: [MakeCheck; 12] = [
     |info| Box::new(etcd::serializable::Serializable::new(info)),
     |info| Box::new(etcd::sessions::Sessions::new(info)),
     |info| Box::new(etcd::watch::Watch::new(info)),
-    |info| Box::new(etcd::leases::Leases::new(info)),
+    |_| Box::new(etcd::leases::Leases::default()),
     |info| Box::new(etcd::replicas::Replicas::new(info)),
     |_| Box::new(etcd::snapshot::Snapshot::default()),
     |_| Box::new(etcd::recovery::Recovery::default()),

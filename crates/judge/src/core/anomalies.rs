@@ -5,6 +5,8 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
+use itertools::Itertools;
+
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::CheckInfo;
 use crate::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
@@ -31,9 +33,8 @@ impl Anomalies {
         anomaly.at_seconds.get_or_insert(ticketcd_history::seconds(at));
         let Some((_, AnomalyGroup { count, first, worst, last, .. })) = self.groups.iter_mut().find(|(of, _)| *of == kind) else {
             let (first, worst) = (anomaly.clone(), anomaly.clone());
-            let name = kind.name.to_owned();
-            self.groups
-                .push((kind, AnomalyGroup { kind: name, count: 1, consequence_of: None, known_defect: None, first, worst, last: anomaly }));
+            let (name, last) = (kind.name.to_owned(), anomaly);
+            self.groups.push((kind, AnomalyGroup { kind: name, count: 1, consequence_of: None, known_defect: None, first, worst, last }));
             return;
         };
         *count += 1;
@@ -69,13 +70,9 @@ impl Anomalies {
 
     /// The groups, each counted as a violation: the kind that occurred first comes first.
     pub fn into_groups(mut self, check: &'static CheckInfo) -> Vec<AnomalyGroup> {
-        debug_assert!(
-            self.groups.iter().all(|(kind, _)| check.kinds.contains(kind)),
-            "{} reports a kind that it does not declare",
-            check.name
-        );
         self.groups.sort_by(|(_, one), (_, other)| by_time(&one.first, &other.first));
         let with_defect = |(kind, group): (&AnomalyKind, AnomalyGroup)| {
+            debug_assert!(check.kinds.contains(&kind), "{} reports a kind that it does not declare", check.name);
             let known_defect = KnownDefect::of(check.name, kind.name).map(|defect| defect.name.to_owned());
             AnomalyGroup { known_defect, ..group }
         };
@@ -90,15 +87,8 @@ impl Anomalies {
             (true, Some(_)) => Verdict::Unknown,
             (true, None) => Verdict::Pass,
         };
-        Finding {
-            name: check.name.to_owned(),
-            verdict,
-            reason: lacking,
-            evidence,
-            anomalies: self.into_groups(check),
-            revenue: Vec::new(),
-            stock: Vec::new(),
-        }
+        let anomalies = self.into_groups(check);
+        Finding { name: check.name.to_owned(), verdict, reason: lacking, evidence, anomalies, revenue: Vec::new(), stock: Vec::new() }
     }
 }
 
@@ -114,7 +104,7 @@ pub fn evidence<const N: usize>(counts: [(&str, u64); N]) -> BTreeMap<String, u6
 
 /// One reason out of several, each a sentence: the first three in full.
 pub fn one_reason(reasons: &[String]) -> Option<String> {
-    let first = reasons.iter().take(3).map(String::as_str).collect::<Vec<_>>().join(" ");
+    let first = reasons.iter().take(3).join(" ");
     match reasons.len() {
         0 => None,
         1..=3 => Some(first),

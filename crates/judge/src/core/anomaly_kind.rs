@@ -21,25 +21,17 @@ impl AnomalyKind {
         Self { name, meaning, explains: None, if_shared: SharedMeaning::Violation }
     }
 
-    /// A kind whose consequences are later findings with this basis.
-    pub const fn explaining(name: &'static str, meaning: &'static str, basis: Basis) -> Self {
-        Self { name, meaning, explains: Some(basis), if_shared: SharedMeaning::Violation }
+    /// Later findings with this basis are its consequences; of an ambiguous kind, only on a cluster that others use too.
+    pub const fn explaining(self, basis: Basis) -> Self {
+        Self { explains: Some(basis), ..self }
     }
 
     /// On a cluster that others use too, it may be the consequence of this, which is not recorded there.
-    #[must_use]
     pub const fn ambiguous_if_shared(self, cause: &'static str) -> Self {
-        Self { if_shared: SharedMeaning::Ambiguous { cause, disturbs: None }, ..self }
-    }
-
-    /// The same, and later findings with this basis may have the same cause.
-    #[must_use]
-    pub const fn disturbing_if_shared(self, cause: &'static str, basis: Basis) -> Self {
-        Self { if_shared: SharedMeaning::Ambiguous { cause, disturbs: Some(basis) }, ..self }
+        Self { if_shared: SharedMeaning::Ambiguous { cause }, ..self }
     }
 
     /// On a cluster that others use too it cannot be detected, for this reason.
-    #[must_use]
     pub const fn undetectable_if_shared(self, because: &'static str) -> Self {
         Self { if_shared: SharedMeaning::Undetectable { because }, ..self }
     }

@@ -67,11 +67,8 @@ impl Audits {
 
     fn page(&mut self, page: &AuditPage) {
         let audit = self.audits.entry((page.stage, page.member)).or_default();
-        let first = page.kvs.first().map(|kv| &kv.key);
-        let follows = match (&audit.last_key, first) {
-            (Some(last), Some(first)) => first > last && page.revision == audit.revision,
-            _ => true,
-        };
+        let seam = audit.last_key.as_ref().zip(page.kvs.first());
+        let follows = seam.is_none_or(|(last, first)| first.key > *last && page.revision == audit.revision);
         audit.repeated |= !follows || audit.outcome.is_some();
         audit.revision = page.revision;
         if let Some(last) = page.kvs.last() {
@@ -137,12 +134,12 @@ fn position(facts: &AuditFacts) -> (Revision, u64) {
 
 impl Audit {
     /// Why the audit is no evidence although the member responded.
-    fn trouble(&self, facts: &AuditFacts) -> Option<String> {
+    fn trouble(&self, facts: &AuditFacts) -> Option<&'static str> {
         let read_elsewhere = self.last_key.is_some() && self.revision != facts.content_revision();
         if self.repeated {
-            Some("was read twice, and the two readings cannot be separated,".to_owned())
+            Some("was read twice, and the two readings cannot be separated,")
         } else if (facts.read_at.is_none() && facts.before != facts.after) || read_elsewhere {
-            Some("was not at rest while it was read".to_owned())
+            Some("was not at rest while it was read")
         } else {
             None
         }

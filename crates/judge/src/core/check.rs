@@ -74,7 +74,7 @@ pub trait Check: Send {
 
     /// Whether it uses this kind of observation. It may receive it even if it does not.
     ///
-    /// There are three observations for every operation, and most checks use only one of them.
+    /// There are several observations for every operation, and most checks use only one of them.
     fn observes(&self, _kind: ObservationKind) -> bool {
         true
     }
@@ -103,9 +103,6 @@ pub type Viewed = Box<dyn Any + Send + Sync>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ObservationKind {
-    /// [`Observation::Event`] of a request or its response, except for requests to compact: those take effect before their
-    /// response, and are few.
-    Traffic,
     /// [`Observation::Event`] of the beginning or end of what a client is doing: an order, a cancellation, a query.
     Annotation,
     /// [`Observation::Event`] of anything else.
@@ -127,7 +124,8 @@ pub enum ObservationKind {
 /// An input of a check.
 #[derive(Clone, Copy, Debug)]
 pub enum Observation<'run> {
-    /// An event, in the order it was recorded.
+    /// An event, in the order it was recorded. Requests and responses come as calls only, except for requests to compact: those take
+    /// effect before their response.
     Event(&'run Event),
     /// A call that ended: its request and its return. Calls that never ended come last, without a return.
     Call(&'run Invoke, Option<&'run Return>),
@@ -145,8 +143,6 @@ pub enum Observation<'run> {
 impl Observation<'_> {
     pub fn kind(&self) -> ObservationKind {
         match self {
-            Self::Event(Event::Invoke(invoke)) if !matches!(invoke.request, Request::Compact(_)) => ObservationKind::Traffic,
-            Self::Event(Event::Return(_)) => ObservationKind::Traffic,
             Self::Event(Event::OrderPlaced(_) | Event::OrderClosed(_) | Event::CancelPlaced(_) | Event::QueryClosed(_)) => {
                 ObservationKind::Annotation
             }
@@ -235,11 +231,6 @@ impl End<'_> {
         let is_known = if self.info.is_shared() { self.audited_last } else { self.info.testbed.records_every_write() };
         let is_shown = is_whole && is_known && self.faults.iter().all(|fault| fault.survivable);
         is_shown.then(|| self.log.unbroken_until.max(self.audited))
-    }
-
-    /// The faults in force at a time, in words.
-    pub fn faults_at(&self, at: Nanos) -> Vec<String> {
-        self.faults.iter().filter(|fault| fault.is_in_force(at, at)).map(|fault| fault.name.clone()).collect()
     }
 }
 

@@ -1,15 +1,15 @@
 //! Compares of transactions, evaluated as etcd does.
 
-use std::cmp::Ordering;
+use itertools::Itertools;
 
-use ticketcd_history::Blob;
 use ticketcd_history::request::{Guard, GuardTarget, KeyValue, Relation};
+use ticketcd_history::{Blob, Revision};
 
 /// A compare that does not hold.
 pub(crate) struct Failed<'call> {
     pub(crate) guard: &'call Guard,
     /// The key it fails for; `None` if the range had none.
-    pub(crate) key: Option<KeyValue>,
+    key: Option<KeyValue>,
 }
 
 /// Evaluates a compare on the keys of its range; `None` if it holds.
@@ -34,15 +34,15 @@ fn holds(guard: &Guard, kv: &KeyValue) -> bool {
         GuardTarget::Lease(lease) => kv.lease.cmp(lease),
     };
     match guard.relation {
-        Relation::Equal => ordering == Ordering::Equal,
-        Relation::NotEqual => ordering != Ordering::Equal,
-        Relation::Greater => ordering == Ordering::Greater,
-        Relation::Less => ordering == Ordering::Less,
+        Relation::Equal => ordering.is_eq(),
+        Relation::NotEqual => ordering.is_ne(),
+        Relation::Greater => ordering.is_gt(),
+        Relation::Less => ordering.is_lt(),
     }
 }
 
 /// A compare in words: `the mod_revision of shop/ticket:e1:pink = 7`.
-pub(crate) fn described(guard: &Guard) -> String {
+fn described(guard: &Guard) -> String {
     let (what, value) = match &guard.target {
         GuardTarget::Version(version) => ("version", version.to_string()),
         GuardTarget::CreateRevision(revision) => ("create_revision", revision.to_string()),
@@ -63,21 +63,22 @@ pub(crate) fn described(guard: &Guard) -> String {
     format!("the {what} of {keys} {relation} {value}")
 }
 
-/// Why a compare failed, in words: the fields of the key that compares can refer to.
-pub(crate) fn state(failed: &Failed<'_>) -> String {
-    let Some(kv) = &failed.key else { return "the key did not exist".to_owned() };
-    let value = match failed.guard.target {
-        GuardTarget::Value(_) => format!(", and held {}", shown(&kv.value)),
-        _ => String::new(),
-    };
-    format!(
-        "{} was version {}, created at revision {}, last written at revision {}, with lease {:x}{value}",
-        kv.key.to_text(),
-        kv.version,
-        kv.create_revision,
-        kv.mod_revision,
-        kv.lease
-    )
+/// The first few compares, in words.
+pub(crate) fn some_described(guards: &[Guard]) -> String {
+    guards.iter().take(4).map(described).join("; ")
+}
+
+impl Failed<'_> {
+    /// The compare, and why it failed at a revision: the fields of the key that compares can refer to.
+    pub(crate) fn describe(&self, at: Revision) -> String {
+        let required = format!("required {}; at revision {at}", described(self.guard));
+        let Some(KeyValue { key, value, version, create_revision, mod_revision, lease }) = &self.key else {
+            return format!("{required} the key did not exist");
+        };
+        let written = format!("created at revision {create_revision}, last written at revision {mod_revision}");
+        let held = if matches!(self.guard.target, GuardTarget::Value(_)) { format!(", and held {}", shown(value)) } else { String::new() };
+        format!("{required} {} was version {version}, {written}, with lease {lease:x}{held}", key.to_text())
+    }
 }
 
 fn shown(value: &Blob) -> String {

@@ -1,4 +1,4 @@
-//! A short excerpt of a value around a position.
+//! A short excerpt of a value around a position, or of a list.
 
 /// Longer values are shortened to this many bytes.
 const SHOWN_BYTES: usize = 120;
@@ -14,6 +14,11 @@ pub(crate) fn excerpt(value: &[u8], around: usize) -> String {
 /// The first byte at which two values differ; their common length if one is a prefix of the other.
 pub(crate) fn first_difference(one: &[u8], other: &[u8]) -> usize {
     one.iter().zip(other).take_while(|(here, there)| here == there).count()
+}
+
+/// The first so many of some names, and how many more there are.
+pub(crate) fn first_few(names: &[String], shown: usize) -> String {
+    if names.len() > shown { format!("{} and {} more", names[..shown].join(", "), names.len() - shown) } else { names.join(", ") }
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use std::sync::{Mutex, PoisonError};
 
 use rustc_hash::FxHashMap;
 
+use crate::core::excerpt::first_difference;
 use ticketcd_history::request::KeyValue;
 use ticketcd_history::watch::WatchEvent;
 use ticketcd_history::{Blob, Revision};
@@ -48,9 +49,7 @@ pub struct Versions {
 struct Part {
     key: Blob,
     end: Blob,
-    /// The first revision that is known.
-    oldest: Revision,
-    /// The last [`WINDOW`] revisions: their numbers are not consecutive.
+    /// The first revision that is known, and at most [`WINDOW`] after it: their numbers are not consecutive.
     revisions: VecDeque<Revision>,
 }
 
@@ -58,7 +57,7 @@ impl Versions {
     /// The key space begins after this revision, not at its first one: there was no key in this range.
     pub(crate) fn begin(&mut self, key: &Blob, end: &Blob, revision: Revision) {
         self.newest = revision;
-        self.part = Some(Box::new(Part { key: key.clone(), end: end.clone(), oldest: revision, revisions: VecDeque::new() }));
+        self.part = Some(Box::new(Part { key: key.clone(), end: end.clone(), revisions: VecDeque::from([revision]) }));
     }
 
     /// Applies a revision. After a gap nothing is applied any more, because the effect of the missing revisions is unknown.
@@ -73,7 +72,10 @@ impl Versions {
             return;
         }
         if let Some(part) = &mut self.part {
-            part.advance(revision);
+            if part.is_full() {
+                part.revisions.pop_front();
+            }
+            part.revisions.push_back(revision);
         }
         self.newest = revision;
         let oldest = self.oldest();
@@ -138,8 +140,8 @@ impl Versions {
 
     /// The known versions of each key of a range, oldest first; a version of 0 is a deletion.
     pub fn chains<'versions>(&'versions self, range: KeyRange<'versions>) -> impl Iterator<Item = &'versions [KeyValue]> {
-        let single = if range.is_single() { self.chains.get(range.key) } else { None };
-        let several = if range.is_single() { Vec::new() } else { self.order.of_range(range, self.chains.keys()) };
+        let single = if range.end.is_empty() { self.chains.get(range.key) } else { None };
+        let several = if range.end.is_empty() { Vec::new() } else { self.order.of_range(range, self.chains.keys()) };
         single.into_iter().chain(several.into_iter().filter_map(|key| self.chains.get(&key))).map(Vec::as_slice)
     }
 
@@ -157,12 +159,12 @@ impl Versions {
     pub(crate) fn leaving(&self) -> Option<Revision> {
         match &self.part {
             None => Some(self.newest - WINDOW + 1),
-            Some(part) => part.revisions.front().copied().filter(|_| part.is_full()),
+            Some(part) => part.revisions.get(1).copied().filter(|_| part.is_full()),
         }
     }
 
     fn oldest(&self) -> Revision {
-        self.part.as_ref().map_or_else(|| self.newest.saturating_sub(WINDOW), |part| part.oldest)
+        self.part.as_ref().map_or_else(|| self.newest.saturating_sub(WINDOW), |part| part.revisions[0])
     }
 
     /// Drops versions that no revision within the window needs, without a look-up for each change.
@@ -181,17 +183,8 @@ impl Versions {
 }
 
 impl Part {
-    fn advance(&mut self, revision: Revision) {
-        if self.is_full()
-            && let Some(oldest) = self.revisions.pop_front()
-        {
-            self.oldest = oldest;
-        }
-        self.revisions.push_back(revision);
-    }
-
     fn is_full(&self) -> bool {
-        Revision::try_from(self.revisions.len()).is_ok_and(|count| count >= WINDOW)
+        Revision::try_from(self.revisions.len()).is_ok_and(|count| count > WINDOW)
     }
 }
 
@@ -228,27 +221,11 @@ impl<'key> KeyRange<'key> {
         other.key >= self.key && ends_within
     }
 
-    fn is_single(&self) -> bool {
-        self.end.is_empty()
-    }
-
     /// What all of its keys begin with.
     fn prefix(&self) -> &'key [u8] {
         // An end of the byte 0 is behind every key.
         let end = if self.end == [0] { &[] } else { self.end };
-        let shared = self.key.iter().zip(end).take_while(|(one, other)| one == other).count();
-        self.key.get(..shared).unwrap_or_default()
-    }
-
-    fn bounds(&self) -> (Bound<&'key [u8]>, Bound<&'key [u8]>) {
-        let first = Bound::Included(self.key);
-        match self.end {
-            [] => (first, Bound::Included(self.key)),
-            [0] => (first, Bound::Unbounded),
-            // A range that ends before its start is empty.
-            end if end <= self.key => (first, Bound::Excluded(self.key)),
-            end => (first, Bound::Excluded(end)),
-        }
+        &self.key[..first_difference(self.key, end)]
     }
 }
 
@@ -269,32 +246,25 @@ impl KeyOrder {
     /// The keys of a range, in order. `all` is every key there is: it is used when no range like this one was read before.
     fn of_range<'all>(&self, range: KeyRange<'_>, all: impl Iterator<Item = &'all Blob>) -> Vec<Blob> {
         let mut orders = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let prefix = range.prefix();
-        let in_range = |keys: &BTreeSet<Blob>| keys.range::<[u8], _>(range.bounds()).cloned().collect();
-        if let Some(order) = orders.iter().find(|order| prefix.starts_with(order.prefix.as_bytes())) {
-            return in_range(&order.keys);
-        }
-        orders.retain(|order| !order.prefix.as_bytes().starts_with(prefix));
-        let prefix = if orders.len() < PREFIXES_MAX {
-            prefix
-        } else {
-            orders.clear();
-            &[]
-        };
-        let keys = all.filter(|key| key.as_bytes().starts_with(prefix)).cloned().collect();
-        let found = in_range(&keys);
-        orders.push(Prefixed { prefix: prefix.into(), keys });
-        found
+        let mut prefix = range.prefix();
+        let place = orders.iter().position(|order| prefix.starts_with(order.prefix.as_bytes())).unwrap_or_else(|| {
+            if orders.iter().filter(|order| !order.prefix.as_bytes().starts_with(prefix)).count() >= PREFIXES_MAX {
+                prefix = &[];
+            }
+            orders.retain(|order| !order.prefix.as_bytes().starts_with(prefix));
+            orders.push(Prefixed { prefix: prefix.into(), keys: all.filter(|key| key.as_bytes().starts_with(prefix)).cloned().collect() });
+            orders.len() - 1
+        });
+        let from_start = orders[place].keys.range::<[u8], _>((Bound::Included(range.key), Bound::Unbounded));
+        from_start.take_while(|key| range.contains(key.as_bytes())).cloned().collect()
     }
 
-    /// Adds a key.
     fn insert(&mut self, key: &Blob) {
         for order in self.of_key(key) {
             order.keys.insert(key.clone());
         }
     }
 
-    /// Removes a key.
     fn remove(&mut self, key: &Blob) {
         for order in self.of_key(key) {
             order.keys.remove(key);

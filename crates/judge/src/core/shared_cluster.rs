@@ -4,8 +4,6 @@
 //! Other clients write between the revisions of a run, and nothing that they do is recorded. A finding that they may have caused
 //! is reported and makes the verdict unknown; it is never a violation.
 
-use crate::core::check::Basis;
-
 /// What a check verifies on a cluster that others use too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SharedScope {
@@ -36,21 +34,12 @@ impl SharedScope {
 }
 
 /// What an anomaly of a kind means on a cluster that others use too.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum SharedMeaning {
     /// The same as on a cluster that the run started: a violation.
-    #[default]
     Violation,
-    /// It may be the consequence of something that is not recorded there: the verdict is unknown.
-    Ambiguous {
-        /// What may have caused it, as a noun.
-        cause: &'static str,
-        /// Later findings with this basis may have the same cause.
-        disturbs: Option<Basis>,
-    },
-    /// It cannot be detected there.
-    Undetectable {
-        /// Why, as a clause.
-        because: &'static str,
-    },
+    /// It may be the consequence of something that is not recorded there, named by a noun: the verdict is unknown.
+    Ambiguous { cause: &'static str },
+    /// It cannot be detected there, for the reason in a clause.
+    Undetectable { because: &'static str },
 }

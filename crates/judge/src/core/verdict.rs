@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use ticketcd_history::MemberIndex;
+
 /// A verdict. A check that crashes or lacks evidence is unknown; a violation dominates everything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
@@ -137,4 +139,11 @@ pub struct Anomaly {
     pub watch: Option<u32>,
     /// The faults in force then, in words.
     pub faults: Vec<String>,
+}
+
+impl Anomaly {
+    /// One that is about a member, and as bad as any other of its kind.
+    pub(crate) fn of_member(member: MemberIndex, explanation: Vec<String>) -> Self {
+        Self { explanation, severity: 1, members: vec![member.name()], ..Self::default() }
+    }
 }

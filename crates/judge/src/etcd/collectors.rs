@@ -6,11 +6,8 @@ use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationK
 use crate::core::revision_log::{Irregularity, IrregularityKind};
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
-use ticketcd_history::event::Event;
 use ticketcd_history::seconds;
-use ticketcd_history::watch::WatchRole;
 
-/// What it is called, what it verifies, and what it can report.
 pub static CHECK: CheckInfo = CheckInfo {
     name: "collectors",
     promise: "The watches that the evidence comes from deliver every revision, whole and in order.",
@@ -35,11 +32,19 @@ static BEFORE_START: AnomalyKind = AnomalyKind::new("before_start", "A collector
 #[derive(Default)]
 pub struct Collectors {
     anomalies: Anomalies,
-    subscriptions: u64,
 }
 
-impl Collectors {
-    fn add(&mut self, irregularity: &Irregularity) {
+impl Check for Collectors {
+    fn info(&self) -> &'static CheckInfo {
+        &CHECK
+    }
+
+    fn observes(&self, kind: ObservationKind) -> bool {
+        kind == ObservationKind::Delivery
+    }
+
+    fn observe(&mut self, observation: &Observation<'_>) {
+        let Observation::Irregularity(irregularity) = observation else { return };
         let Irregularity { kind, member, subscription, revision, against, at } = irregularity;
         let who = format!("At {:.3} s {} delivered revision {revision} to watch {subscription}", seconds(*at), member.name());
         let distance = against.abs_diff(*revision);
@@ -53,37 +58,19 @@ impl Collectors {
                 (&GAP, format!("right after revision {against}: the revisions between were not delivered"), distance - 1)
             }
         };
-        let (explanation, members) = (vec![format!("{who}, {what}.")], vec![member.name()]);
-        self.anomalies.add(kind, *at, Anomaly { explanation, severity, revision: Some(*revision), members, ..Anomaly::default() });
-    }
-}
-
-impl Check for Collectors {
-    fn info(&self) -> &'static CheckInfo {
-        &CHECK
-    }
-
-    fn observes(&self, kind: ObservationKind) -> bool {
-        matches!(kind, ObservationKind::Event | ObservationKind::Delivery)
-    }
-
-    fn observe(&mut self, observation: &Observation<'_>) {
-        match observation {
-            Observation::Event(Event::WatchOpened(opened)) if opened.role == WatchRole::Collector => self.subscriptions += 1,
-            Observation::Irregularity(irregularity) => self.add(irregularity),
-            _ => {}
-        }
+        let explanation = vec![format!("{who}, {what}.")];
+        self.anomalies.add(kind, *at, Anomaly { severity, revision: Some(*revision), ..Anomaly::of_member(*member, explanation) });
     }
 
     fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
         let log = end.log;
         let counts = evidence([
-            ("subscriptions", self.subscriptions),
+            ("subscriptions", log.subscriptions),
             ("deliveries", log.deliveries),
             ("revisions", log.revisions),
             ("missing_revisions", log.missing),
         ]);
-        let lacking = match (self.subscriptions, log.revisions, log.first_missing) {
+        let lacking = match (log.subscriptions, log.revisions, log.first_missing) {
             (0, ..) => Some("No collector was opened.".to_owned()),
             (_, 0, _) => Some("No collector delivered a revision.".to_owned()),
             // It is unknown whether no collector delivered them, or the file lost them.

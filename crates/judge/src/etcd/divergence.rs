@@ -1,6 +1,8 @@
 //! Divergence: members that deliver different content for one revision. It is the root cause of every later finding.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+
+use itertools::Itertools;
 
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
@@ -12,7 +14,6 @@ use crate::core::verdict::{Anomaly, Finding};
 use ticketcd_history::watch::WatchEvent;
 use ticketcd_history::{MemberIndex, Revision, seconds};
 
-/// What it is called, what it verifies, and what it can report.
 pub static CHECK: CheckInfo = CheckInfo {
     name: "divergence",
     promise: "All members deliver the same content for the same revision.",
@@ -50,7 +51,7 @@ impl Divergence {
     fn add(&mut self, disagreement: &Disagreement) {
         let Disagreement { revision, member, .. } = *disagreement;
         if disagreement.others == [member] {
-            self.anomalies.add(&REVISION_REWRITTEN, disagreement.at, describe(disagreement, &[member], true));
+            self.anomalies.add(&REVISION_REWRITTEN, disagreement.at, describe(disagreement, &[member]));
             return;
         }
         let pending = self.pending.entry(revision).or_default();
@@ -62,20 +63,18 @@ impl Divergence {
                 self.pending_count += 1;
             }
         }
-        while self.pending_count > PENDING_MAX {
-            self.decide_first();
-        }
+        self.decide_beyond(PENDING_MAX);
     }
 
-    /// Reports the disagreements of the lowest pending revision. Returns false if there are none.
-    fn decide_first(&mut self) -> bool {
-        let Some((_, decided)) = self.pending.pop_first() else { return false };
-        self.pending_count -= decided.len();
-        for (disagreement, mut members) in decided {
-            members.sort_unstable();
-            self.anomalies.add(&MEMBERS_DISAGREE, disagreement.at, describe(&disagreement, &members, false));
+    /// Reports the disagreements of the lowest revisions until at most so many are pending.
+    fn decide_beyond(&mut self, count_max: usize) {
+        while self.pending_count > count_max {
+            for (disagreement, mut members) in self.pending.pop_first().unwrap_or_default().1 {
+                self.pending_count -= 1;
+                members.sort_unstable();
+                self.anomalies.add(&MEMBERS_DISAGREE, disagreement.at, describe(&disagreement, &members));
+            }
         }
-        true
     }
 }
 
@@ -95,13 +94,12 @@ impl Check for Divergence {
     }
 
     fn alarm(&self) -> Option<String> {
-        let pending =
-            || self.pending.values().flatten().next().map(|(first, members)| describe(first, members, false).explanation.join(" "));
+        let pending = || self.pending.values().flatten().next().map(|(first, members)| describe(first, members).explanation.join(" "));
         self.anomalies.alarm().or_else(pending)
     }
 
     fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
-        while self.decide_first() {}
+        self.decide_beyond(0);
         let log = end.log;
         let counts = evidence([("revisions", log.revisions), ("deliveries_compared", log.compared)]);
         let lacking = match (log.revisions, log.members, log.compared) {
@@ -116,10 +114,11 @@ impl Check for Divergence {
 }
 
 /// Describes who delivered what, and the differences.
-fn describe(disagreement: &Disagreement, members: &[MemberIndex], same_member: bool) -> Anomaly {
+fn describe(disagreement: &Disagreement, members: &[MemberIndex]) -> Anomaly {
     let Disagreement { revision, at, events, others, other_events, .. } = disagreement;
+    let names = |members: &[MemberIndex]| members.iter().map(|member| member.name()).join(" and ");
     let (moment, who, they) = (seconds(*at), names(members), names(others));
-    let (summary, there, here) = if same_member {
+    let (summary, there, here) = if *others == [disagreement.member] {
         let summary = format!("{who} delivered revision {revision} twice, the second time ({moment:.3} s) with different content.");
         (summary, "The first time".to_owned(), "The second time".to_owned())
     } else {
@@ -134,35 +133,21 @@ fn describe(disagreement: &Disagreement, members: &[MemberIndex], same_member: b
         }
         None => explanation.push(format!("On {who} it {}.", changes_in_words(events, &[]))),
     }
-    let keys: BTreeSet<String> = events.iter().chain(other_events.iter().flatten()).map(|event| event.kv.key.to_text()).collect();
-    let members: BTreeSet<MemberIndex> = others.iter().chain(members).copied().collect();
-    Anomaly {
-        explanation,
-        severity: keys.len() as u64,
-        revision: Some(*revision),
-        keys: keys.into_iter().collect(),
-        members: members.into_iter().map(MemberIndex::name).collect(),
-        ..Anomaly::default()
-    }
-}
-
-fn names(members: &[MemberIndex]) -> String {
-    let names: Vec<String> = members.iter().map(|member| member.name()).collect();
-    names.join(" and ")
+    let keys = events.iter().chain(other_events.iter().flatten()).map(|event| event.kv.key.to_text()).sorted().dedup().collect_vec();
+    let members = others.iter().chain(members).sorted().dedup().map(|member| member.name()).collect();
+    Anomaly { explanation, severity: keys.len() as u64, revision: Some(*revision), keys, members, ..Anomaly::default() }
 }
 
 /// The events that the other side lacks, in words.
 fn changes_in_words(events: &[WatchEvent], other: &[WatchEvent]) -> String {
     const SHOWN_MAX: usize = 3;
     let different: Vec<&WatchEvent> = events.iter().filter(|event| !other.contains(event)).collect();
-    if different.is_empty() {
-        return "contains no other change".to_owned();
+    let shown = different.iter().take(SHOWN_MAX).map(|event| in_words(event, other)).join(", ");
+    match different.len() {
+        0 => "contains no other change".to_owned(),
+        1..=SHOWN_MAX => shown,
+        all => format!("{shown}, {} more", all - SHOWN_MAX),
     }
-    let mut words: Vec<String> = different.iter().take(SHOWN_MAX).map(|event| in_words(event, other)).collect();
-    if different.len() > SHOWN_MAX {
-        words.push(format!("{} more", different.len() - SHOWN_MAX));
-    }
-    words.join(", ")
 }
 
 fn in_words(event: &WatchEvent, others: &[WatchEvent]) -> String {

@@ -2,6 +2,7 @@
 
 pub mod authorship;
 pub mod branch;
+mod calls;
 pub mod collectors;
 pub mod divergence;
 pub mod leases;

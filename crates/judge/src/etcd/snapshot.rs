@@ -16,7 +16,6 @@ use ticketcd_history::MemberIndex;
 use ticketcd_history::event::Event;
 use ticketcd_history::snapshot::{KeyState, SnapshotPage, SnapshotStage};
 
-/// What it is called, what it verifies, and what it can report.
 pub static CHECK: CheckInfo = CheckInfo {
     name: "snapshot",
     promise: "Every key that the cluster had before the run is unchanged afterwards, on every member.",
@@ -84,15 +83,14 @@ impl Snapshot {
     }
 
     fn differs(&mut self, page: &SnapshotPage, key: &KeyState, changes: Vec<String>) {
-        let (name, member) = (key.key.to_text().to_owned(), page.member.name());
+        let (name, member) = (key.key.to_text(), page.member.name());
         let when = match page.stage {
             SnapshotStage::Before => "before the load",
             SnapshotStage::After => "after the load",
         };
         let mut explanation = vec![format!("The key {name} of the snapshot is not the same on {member} {when}.")];
         explanation.extend(changes);
-        let revision = Some(key.mod_revision);
-        let anomaly = Anomaly { explanation, severity: 1, revision, keys: vec![name], members: vec![member], ..Anomaly::default() };
+        let anomaly = Anomaly { revision: Some(key.mod_revision), keys: vec![name], ..Anomaly::of_member(page.member, explanation) };
         self.anomalies.add(&DIFFERENT_KEY, page.at, anomaly);
     }
 }

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::batch::{CallRequest, Events, Fact, Implied, KeptEvent, LogEntry};
-use crate::core::check::{End, Observation, ObservationKind, ReplayedCall, SequencedRevision};
+use crate::core::check::{Check, End, Observation, ReplayedCall, SequencedRevision};
 use crate::core::key_space::Versions;
-use crate::core::panic_guard::PanicGuard;
+use crate::core::panic_guard::GuardedChecks;
 use crate::core::verdict::Finding;
 use ticketcd_history::Revision;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
@@ -13,7 +13,7 @@ use ticketcd_history::event::Event;
 use ticketcd_history::request::Request;
 
 pub(super) struct CheckGroup {
-    members: Members,
+    pub(super) checks: GuardedChecks,
     /// Whether a check compares responses with the key space. Otherwise it stays empty.
     replays: bool,
     versions: Versions,
@@ -22,35 +22,25 @@ pub(super) struct CheckGroup {
     waiting: BTreeMap<Revision, Vec<(KeptEvent, KeptEvent)>>,
 }
 
-/// The checks, and which observations each of them uses.
-struct Members {
-    checks: Vec<PanicGuard>,
-    /// The indexes of the checks that use a kind of observation, by kind; `None` before the first.
-    observed_by: [Option<Vec<usize>>; ObservationKind::Delivery as usize + 1],
-}
-
 impl CheckGroup {
-    pub(super) fn new(checks: Vec<PanicGuard>) -> Self {
-        let replays = checks.iter().any(PanicGuard::replays);
-        let members = Members { checks, observed_by: Default::default() };
-        Self { members, replays, versions: Versions::default(), waiting: BTreeMap::new() }
+    pub(super) fn new(checks: Vec<Box<dyn Check>>) -> Self {
+        let replays = checks.iter().any(|check| check.replays());
+        Self { checks: GuardedChecks::new(checks), replays, versions: Versions::default(), waiting: BTreeMap::new() }
     }
 
     /// Passes on a batch.
     pub(super) fn take(&mut self, events: Events<'_>, implied: &[Implied]) {
         for (index, fact) in implied {
-            let cause = events.as_slice().get(*index);
-            match fact {
-                Fact::Event => cause.into_iter().for_each(|event| self.members.show(&Observation::Event(event))),
-                Fact::Call(request) => self.call(request, *index, events),
-                Fact::KeySpaceStart => {
-                    if let Some(Event::WatchOpened(opened)) = cause {
-                        self.versions.begin(&opened.key, &opened.range_end, opened.start_revision - 1);
-                    }
+            match (fact, events.as_slice().get(*index)) {
+                (Fact::Event, Some(event)) => self.checks.show(&Observation::Event(event)),
+                (Fact::KeySpaceStart, Some(Event::WatchOpened(opened))) => {
+                    self.versions.begin(&opened.key, &opened.range_end, opened.start_revision - 1);
                 }
-                Fact::Revision(entry) => self.revision(entry, cause),
-                Fact::Irregularity(irregularity) => self.members.show(&Observation::Irregularity(irregularity)),
-                Fact::Disagreement(disagreement) => self.members.show(&Observation::Disagreement(disagreement)),
+                (Fact::Event | Fact::KeySpaceStart, _) => {}
+                (Fact::Call(request), _) => self.call(request, *index, events),
+                (Fact::Revision(entry), cause) => self.revision(entry, cause),
+                (Fact::Irregularity(irregularity), _) => self.checks.show(&Observation::Irregularity(irregularity)),
+                (Fact::Disagreement(disagreement), _) => self.checks.show(&Observation::Disagreement(disagreement)),
             }
         }
     }
@@ -59,12 +49,12 @@ impl CheckGroup {
     fn call(&mut self, request: &CallRequest, index: usize, events: Events<'_>) {
         let Some(invoke) = request.invoke(events.as_slice()) else { return };
         let returned = if let Some(Event::Return(returned)) = events.as_slice().get(index) { Some(returned) } else { None };
-        self.members.show(&Observation::Call(invoke, returned));
+        self.checks.show(&Observation::Call(invoke, returned));
         let Some(replayed) = returned.filter(|_| self.replays).and_then(|returned| replayed(invoke, returned, &self.versions)) else {
             return;
         };
         if replayed.answer.revision <= self.versions.newest() {
-            self.members.show(&Observation::Replayed(&replayed));
+            self.checks.show(&Observation::Replayed(&replayed));
         } else if self.versions.is_broken() {
             // The log never reaches its revision, nor those of the waiting ones.
             self.waiting.clear();
@@ -82,36 +72,21 @@ impl CheckGroup {
         }
         let versions = &self.versions;
         let sequenced = SequencedRevision { revision, at, events, view: entry.view.as_deref(), after_hole, versions };
-        self.members.show(&Observation::Revision(&sequenced));
+        self.checks.show(&Observation::Revision(&sequenced));
         while let Some(first) = self.waiting.first_entry().filter(|first| *first.key() <= versions.newest()) {
             for (request, returned) in first.remove() {
                 if let (Event::Invoke(invoke), Event::Return(returned)) = (request.get(), returned.get())
                     && let Some(replayed) = replayed(invoke, returned, versions)
                 {
-                    self.members.show(&Observation::Replayed(&replayed));
+                    self.checks.show(&Observation::Replayed(&replayed));
                 }
             }
         }
     }
 
-    /// What is wrong so far, in a sentence.
-    pub(super) fn alarm(&self) -> Option<String> {
-        self.members.checks.iter().find_map(PanicGuard::alarm)
-    }
-
     /// The record has ended: a finding of each check that applies.
     pub(super) fn finish(self, end: &End<'_>) -> Vec<Finding> {
-        let end = End { versions: &self.versions, ..*end };
-        self.members.checks.into_iter().filter_map(|check| check.finish(&end)).collect()
-    }
-}
-
-impl Members {
-    fn show(&mut self, observation: &Observation<'_>) {
-        let (kind, checks) = (observation.kind(), &self.checks);
-        let observing = || (0..checks.len()).filter(|index| checks[*index].observes(kind)).collect();
-        let observing = self.observed_by[kind as usize].get_or_insert_with(observing);
-        PanicGuard::observe(&mut self.checks, observing, observation);
+        self.checks.finish(&End { versions: &self.versions, ..*end })
     }
 }
 

@@ -1,5 +1,7 @@
 //! Consequences: a finding with a root cause elsewhere is reported, but does not count as a violation.
 
+use itertools::Itertools;
+
 use crate::core::anomalies::by_time;
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, CheckInfo, End};
@@ -13,7 +15,6 @@ use ticketcd_history::{Nanos, Revision};
 const RUN_INFO: &str = "run.json";
 
 /// What findings can be a consequence of.
-#[derive(Clone, Copy)]
 pub(super) struct Consequences<'run> {
     /// Every check that ran.
     pub(super) checks: &'run [&'static CheckInfo],
@@ -37,20 +38,16 @@ impl Consequences<'_> {
             impossible.is_none()
         });
         // The first write under the prefix that no recorded request explains.
-        let groups = findings.iter().flat_map(|finding| finding.anomalies.iter().map(move |group| (finding, group)));
-        let disturbances = groups.filter_map(|(finding, group)| match kind(self.info(finding)?, group)?.if_shared {
-            SharedMeaning::Ambiguous { disturbs: Some(basis), .. } => Some((basis, group.first.revision?, group.first.keys.join(", "))),
-            _ => None,
-        });
-        let disturbance = disturbances.min_by_key(|(_, revision, _)| *revision);
+        let writes = findings.iter().flat_map(|finding| self.causes(finding, Basis::OwnKeys));
+        let disturbance = writes.filter_map(|write| Some((write.revision?, write.keys.join(", ")))).min_by_key(|(revision, _)| *revision);
         for finding in findings {
             let Some(info) = self.info(finding) else { continue };
             for group in &mut finding.anomalies {
-                if let Some(SharedMeaning::Ambiguous { cause, .. }) = kind(info, group).map(|kind| kind.if_shared) {
+                if let Some(SharedMeaning::Ambiguous { cause }) = kind(info, group).map(|kind| kind.if_shared) {
                     group.consequence_of.get_or_insert_with(|| format!("{cause}, which is not recorded on a cluster that others use too"));
                 }
             }
-            if let Some((_, revision, keys)) = disturbance.as_ref().filter(|(basis, ..)| *basis == info.basis) {
+            if let (Basis::OwnKeys, Some((revision, keys))) = (info.basis, &disturbance) {
                 blame(finding, *revision, &format!("another client's write under the prefix, at revision {revision}"));
                 doubt(finding, format!("Another client wrote under the prefix: {keys}, at revision {revision}."));
             }
@@ -62,14 +59,10 @@ impl Consequences<'_> {
             if is_excused(finding) {
                 finding.verdict = Verdict::Unknown;
             }
-            if let SharedScope::WithinPrefix(_) = info.if_shared {
-                remark(
-                    finding,
-                    match self.end.info.prefix.as_str() {
-                        "" => "Checked from the beginning of the run on.".to_owned(),
-                        prefix => format!("Checked within the prefix {prefix}."),
-                    },
-                );
+            match (info.if_shared, self.end.info.prefix.as_str()) {
+                (SharedScope::WithinPrefix(_), "") => remark(finding, "Checked from the beginning of the run on.".to_owned()),
+                (SharedScope::WithinPrefix(_), prefix) => remark(finding, format!("Checked within the prefix {prefix}.")),
+                _ => {}
             }
         }
         left_out
@@ -104,36 +97,29 @@ impl Consequences<'_> {
         self.info(finding).map(|info| info.basis)
     }
 
-    /// Whether an anomaly of a finding is a response with a revision that never existed, so that later responses look old.
-    fn is_invention(&self, finding: &Finding, group: &AnomalyGroup) -> bool {
-        let kind = self.info(finding).and_then(|info| kind(info, group));
-        kind.is_some_and(|kind| kind.explains == Some(Basis::EarlierResponses))
-    }
-
-    /// The first anomaly of each such kind of a finding.
-    fn inventions<'found>(&self, finding: &'found Finding) -> impl Iterator<Item = &'found Anomaly> {
-        finding.anomalies.iter().filter(move |group| self.is_invention(finding, group)).map(|group| &group.first)
+    /// The first anomaly of each kind of a finding that explains later findings with this basis.
+    fn causes<'found>(&self, finding: &'found Finding, basis: Basis) -> impl Iterator<Item = &'found Anomaly> {
+        let info = self.info(finding);
+        finding.anomalies.iter().filter(move |group| info.is_some_and(|info| explains(info, group, basis))).map(|group| &group.first)
     }
 
     /// A response with a revision that never existed makes every later one look old: findings that compared with it are marked
     /// as its consequences, and it comes first.
     fn blame_invention(&self, findings: &mut [Finding]) {
-        let first = findings.iter().flat_map(|finding| self.inventions(finding)).min_by(|one, other| by_time(one, other));
+        let first =
+            findings.iter().flat_map(|finding| self.causes(finding, Basis::EarlierResponses)).min_by(|one, other| by_time(one, other));
         let Some((Some(since), Some(revision))) = first.map(|first| (first.at_seconds, first.revision)) else { return };
-        for finding in findings.iter_mut().filter(|finding| self.basis(finding) == Some(Basis::EarlierResponses)) {
-            let (mut inventions, mut others): (Vec<_>, Vec<_>) =
-                std::mem::take(&mut finding.anomalies).into_iter().partition(|group| self.is_invention(finding, group));
-            for group in others.iter_mut().filter(|group| group.first.at_seconds.is_some_and(|at| at >= since)) {
+        for finding in findings.iter_mut() {
+            let Some(info) = self.info(finding).filter(|info| info.basis == Basis::EarlierResponses) else { continue };
+            let is_other = |group: &AnomalyGroup| !explains(info, group, Basis::EarlierResponses);
+            finding.anomalies.sort_by_key(is_other);
+            for group in finding.anomalies.iter_mut().filter(|group| is_other(group) && group.first.at_seconds >= Some(since)) {
                 group.consequence_of.get_or_insert_with(|| format!("a response that named revision {revision}, which never existed"));
             }
-            inventions.append(&mut others);
-            finding.anomalies = inventions;
         }
         // Root causes stay in front of it.
         let roots = findings.iter().take_while(|finding| self.basis(finding) == Some(Basis::Deliveries)).count();
-        if let Some(others) = findings.get_mut(roots..) {
-            others.sort_by_key(|finding| self.inventions(finding).next().is_none());
-        }
+        findings[roots..].sort_by_key(|finding| self.causes(finding, Basis::EarlierResponses).next().is_none());
     }
 
     /// After a fault that etcd does not promise to survive, anomalies are consequences of the fault and not violations.
@@ -168,6 +154,10 @@ fn kind(info: &CheckInfo, group: &AnomalyGroup) -> Option<&'static AnomalyKind> 
     info.kinds.iter().find(|kind| kind.name == group.kind).copied()
 }
 
+fn explains(info: &CheckInfo, group: &AnomalyGroup, basis: Basis) -> bool {
+    kind(info, group).is_some_and(|kind| kind.explains == Some(basis))
+}
+
 /// Marks anomalies as consequences of a cause, unless they occurred before it or have one already.
 fn blame(finding: &mut Finding, from: Revision, cause: &str) {
     let later = |group: &&mut AnomalyGroup| group.first.revision.is_none_or(|revision| revision >= from);
@@ -189,10 +179,7 @@ fn doubt(finding: &mut Finding, reason: String) {
 
 /// Adds a sentence to the reason.
 fn remark(finding: &mut Finding, sentence: String) {
-    finding.reason = Some(match finding.reason.take() {
-        Some(reason) => format!("{reason} {sentence}"),
-        None => sentence,
-    });
+    finding.reason = Some(finding.reason.take().into_iter().chain([sentence]).join(" "));
 }
 
 /// Adds the faults in force to each anomaly.
@@ -200,7 +187,8 @@ fn name_faults(finding: &mut Finding, end: &End<'_>) {
     for anomaly in finding.anomalies.iter_mut().flat_map(AnomalyGroup::shown_mut) {
         if let (Some(at), true) = (anomaly.at_seconds, anomaly.faults.is_empty()) {
             // Rounded up, so that an anomaly at the time of an injection counts as under the fault.
-            anomaly.faults = end.faults_at((at * 1e9).round() as Nanos);
+            let at = (at * 1e9).round() as Nanos;
+            anomaly.faults = end.faults.iter().filter(|fault| fault.is_in_force(at, at)).map(|fault| fault.name.clone()).collect();
         }
     }
 }

@@ -5,13 +5,14 @@ use rustc_hash::FxHashMap;
 
 use super::batch::{CallRequest, EntryEvents, Events, Fact, Implied, LogEntry};
 use crate::core::audits::{MemberSet, set_of};
-use crate::core::check::{FaultWindow, Observation, ObservationKind, View};
+use crate::core::check::{FaultWindow, View};
 use crate::core::revision_log::{Offer, RevisionLog};
 use crate::explain::fault_name;
 use ticketcd_history::Revision;
-use ticketcd_history::call::{CallId, CallOutcome, Return};
+use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Event, FaultEvent, FaultStage};
 use ticketcd_history::fault::{DiskChange, FaultAction};
+use ticketcd_history::request::Request;
 use ticketcd_history::watch::{WatchBatch, WatchBody};
 
 /// What is known of a record so far.
@@ -19,14 +20,15 @@ use ticketcd_history::watch::{WatchBatch, WatchBody};
 pub(super) struct Follower {
     /// The number of events.
     pub(super) events: u64,
-    /// Whether any check observes requests and their responses by themselves. Two thirds of all events are nothing else.
-    shows_traffic: bool,
     /// The requests without a response.
     open_calls: FxHashMap<CallId, CallRequest>,
     pub(super) log: RevisionLog,
     /// The view of a revision beside its events.
     view: Option<Box<dyn View>>,
-    pub(super) faults: FaultTimeline,
+    /// The kind of each planned fault, and whether etcd promises to survive it.
+    planned: FxHashMap<u32, (String, bool)>,
+    /// The faults so far, in the order they were injected.
+    pub(super) faults: Vec<FaultWindow>,
     /// Whether the record has its last event.
     pub(super) complete: bool,
     /// The highest revision of an acknowledged write.
@@ -39,18 +41,20 @@ pub(super) struct Follower {
 }
 
 impl Follower {
-    pub(super) fn new(view: Option<Box<dyn View>>, shows_traffic: bool) -> Self {
-        Self { view, shows_traffic, ..Self::default() }
+    pub(super) fn new(view: Option<Box<dyn View>>) -> Self {
+        Self { view, ..Self::default() }
     }
 
     /// Processes the next events, and adds what they imply.
     pub(super) fn follow(&mut self, events: Events<'_>, implied: &mut Vec<Implied>) {
         for (index, event) in events.as_slice().iter().enumerate() {
             self.events += 1;
-            if self.shows_traffic || Observation::Event(event).kind() != ObservationKind::Traffic {
-                implied.push((index, Fact::Event));
-            }
             let mut imply = |fact| implied.push((index, fact));
+            // Two thirds of all events are requests and responses, which checks observe as calls.
+            let is_traffic = matches!(event, Event::Invoke(_) | Event::Return(_));
+            if !is_traffic || matches!(event, Event::Invoke(Invoke { request: Request::Compact(_), .. })) {
+                imply(Fact::Event);
+            }
             match event {
                 Event::Invoke(invoke) => drop(self.open_calls.insert(invoke.id, CallRequest::Current(index))),
                 Event::Return(returned) => {
@@ -65,8 +69,8 @@ impl Follower {
                         imply(Fact::KeySpaceStart);
                     }
                 }
-                Event::WatchBatch(batch) if self.log.is_collector(batch) => self.collect(batch, &mut imply),
-                Event::Fault(fault) => self.faults.observe(fault),
+                Event::WatchBatch(batch) => self.collect(batch, &mut imply),
+                Event::Fault(fault) => self.fault(fault),
                 Event::AuditPage(page) => self.log.compare(page),
                 Event::AuditClosed(closed) => {
                     self.log.audited(closed);
@@ -112,16 +116,12 @@ impl Follower {
     }
 
     fn collect(&mut self, batch: &WatchBatch, imply: &mut impl FnMut(Fact)) {
-        let WatchBody::Events(events) = &batch.body else {
-            self.log.note(batch);
-            return;
-        };
+        let WatchBody::Events(events) = &batch.body else { return self.log.note(batch) };
         let mut end = 0;
         for events in events.chunk_by(|one, next| one.kv.mod_revision == next.kv.mod_revision) {
-            let begin = end;
+            let (begin, revision) = (end, events[0].kv.mod_revision);
             end += events.len();
-            let Some(revision) = events.first().map(|event| event.kv.mod_revision) else { continue };
-            let Some(offer) = self.log.offer(batch.subscription, batch.at, revision, events) else { continue };
+            let Some(offer) = self.log.offer(batch.subscription, batch.at, revision, events) else { return };
             let Offer { is_next, irregularity, disagreement } = offer;
             irregularity.map(Box::new).map(Fact::Irregularity).into_iter().for_each(&mut *imply);
             disagreement.map(Box::new).map(Fact::Disagreement).into_iter().for_each(&mut *imply);
@@ -144,42 +144,25 @@ impl Follower {
             imply(Fact::Revision(Box::new(LogEntry { revision, at: held.at, events, view, missing_before, after_hole })));
         }
     }
-}
 
-/// The faults of a run, as recorded.
-#[derive(Default)]
-pub(super) struct FaultTimeline {
-    /// The kind of each planned fault, and whether etcd promises to survive it.
-    planned: FxHashMap<u32, (String, bool)>,
-    /// The faults so far, in the order they were injected.
-    pub(super) windows: Vec<FaultWindow>,
-}
-
-impl FaultTimeline {
     /// Processes an event of a fault. A fault that was not recovered from stays in force.
-    fn observe(&mut self, event: &FaultEvent) {
+    fn fault(&mut self, event: &FaultEvent) {
+        let FaultEvent { fault, at, .. } = *event;
         match &event.stage {
-            FaultStage::Planned { kind, survivable, .. } => drop(self.planned.insert(event.fault, (kind.clone(), *survivable))),
+            FaultStage::Planned { kind, survivable, .. } => drop(self.planned.insert(fault, (kind.clone(), *survivable))),
             FaultStage::Injected { actions, members, leader } => {
                 // A record that was truncated before its plan excuses nothing.
-                let (kind, survivable) = self.planned.get(&event.fault).map_or(("fault", true), |(kind, survivable)| (kind, *survivable));
+                let (kind, survivable) = self.planned.get(&fault).map_or(("fault", true), |(kind, survivable)| (kind, *survivable));
                 let refusing_disks = actions.iter().filter_map(|action| match action {
                     FaultAction::Disk { member, change: DiskChange::Full | DiskChange::Failing } => Some(*member),
                     _ => None,
                 });
-                self.windows.push(FaultWindow {
-                    fault: event.fault,
-                    name: fault_name(kind, members, *leader),
-                    members: members.clone(),
-                    refusing_disks: refusing_disks.collect(),
-                    from: event.at,
-                    until: None,
-                    survivable,
-                });
+                let (name, refusing_disks) = (fault_name(kind, members, *leader), refusing_disks.collect());
+                self.faults.push(FaultWindow { fault, name, members: members.clone(), refusing_disks, from: at, until: None, survivable });
             }
             FaultStage::Healed { .. } => {
-                for window in self.windows.iter_mut().filter(|window| window.fault == event.fault && window.until.is_none()) {
-                    window.until = Some(event.at);
+                for window in self.faults.iter_mut().filter(|window| window.fault == fault && window.until.is_none()) {
+                    window.until = Some(at);
                 }
             }
             FaultStage::NotInjected(_) | FaultStage::Effect(_) | FaultStage::NotRecovered { .. } => {}

@@ -10,9 +10,8 @@ use std::thread::{self, JoinHandle};
 
 use super::batch::{Events, Implied};
 use super::check_group::CheckGroup;
-use crate::core::check::End;
 use crate::core::check::ObservationKind::{Annotation, Call, Read};
-use crate::core::panic_guard::PanicGuard;
+use crate::core::check::{Check, End};
 use crate::core::verdict::Finding;
 use ticketcd_history::SHARED_FRAME_BYTES_MAX;
 use ticketcd_history::byte_budget::{ByteBudget, Held};
@@ -42,13 +41,13 @@ impl Groups {
     /// As many groups as there are processors. With only two, the checks that replay the key space share a group, because each
     /// group keeps its own key space. Those that observe no calls are with them: they are busy only during the audits, when those that
     /// replay have nothing to do.
-    pub(super) fn new(checks: Vec<PanicGuard>) -> Self {
+    pub(super) fn new(checks: Vec<Box<dyn Check>>) -> Self {
         let processors = thread::available_parallelism().map_or(1, NonZero::get);
         let count = processors.clamp(1, checks.len().max(1));
         let half = (count / 2).max(1);
-        let observes_calls = |check: &PanicGuard| [Annotation, Read, Call].into_iter().any(|kind| check.observes(kind));
-        let (first, others): (Vec<_>, Vec<_>) = checks.into_iter().partition(|check| check.replays() || !observes_calls(check));
-        let mut shares: Vec<Vec<PanicGuard>> = (0..count).map(|_| Vec::new()).collect();
+        let observes_calls = |check: &dyn Check| [Annotation, Read, Call].into_iter().any(|kind| check.observes(kind));
+        let (first, others): (Vec<_>, Vec<_>) = checks.into_iter().partition(|check| check.replays() || !observes_calls(check.as_ref()));
+        let mut shares: Vec<Vec<Box<dyn Check>>> = (0..count).map(|_| Vec::new()).collect();
         first.into_iter().zip((0..half).cycle()).for_each(|(check, share)| shares[share].push(check));
         others.into_iter().zip((count - half..count).cycle()).for_each(|(check, share)| shares[share].push(check));
         let start = |checks| {

@@ -14,9 +14,8 @@ use self::check_group::CheckGroup;
 use self::consequences::Consequences;
 use self::follower::Follower;
 use self::groups::Groups;
-use crate::core::check::{Check, CheckInfo, End, FaultWindow, ObservationKind};
+use crate::core::check::{Check, CheckInfo, End, FaultWindow};
 use crate::core::key_space::Versions;
-use crate::core::panic_guard::PanicGuard;
 use crate::core::verdict::{Finding, Verdict};
 use ticketcd_history::Revision;
 use ticketcd_history::event::Event;
@@ -76,16 +75,10 @@ impl Judge {
         Self::with(info, checks, |checks| Dispatch::Apart(Groups::new(checks)))
     }
 
-    fn with(info: &RunInfo, checks: Vec<Box<dyn Check>>, dispatch: impl FnOnce(Vec<PanicGuard>) -> Dispatch) -> Self {
-        let checks: Vec<PanicGuard> = checks.into_iter().map(PanicGuard::new).collect();
-        let view = checks.iter().find_map(|check| check.info.view).map(|make| make(info));
-        let shows_traffic = checks.iter().any(|check| check.observes(ObservationKind::Traffic));
-        Self {
-            info: info.clone(),
-            checks: checks.iter().map(|check| check.info).collect(),
-            dispatch: dispatch(checks),
-            follower: Follower::new(view, shows_traffic),
-        }
+    fn with(info: &RunInfo, checks: Vec<Box<dyn Check>>, dispatch: fn(Vec<Box<dyn Check>>) -> Dispatch) -> Self {
+        let infos: Vec<_> = checks.iter().map(|check| check.info()).collect();
+        let view = infos.iter().find_map(|check| check.view).map(|make| make(info));
+        Self { info: info.clone(), checks: infos, dispatch: dispatch(checks), follower: Follower::new(view) }
     }
 
     /// Processes the next event of the record.
@@ -111,7 +104,7 @@ impl Judge {
     /// The first violation so far, in a sentence after the name of its check: polled during the load.
     pub fn violation(&self) -> Option<String> {
         match &self.dispatch {
-            Dispatch::Here(group, _) => group.alarm(),
+            Dispatch::Here(group, _) => group.checks.alarm(),
             Dispatch::Apart(_) => None,
         }
     }
@@ -141,7 +134,7 @@ impl Judge {
         let end = End {
             info: &self.info,
             directory,
-            faults: &faults.windows,
+            faults: &faults,
             log: &log,
             audited,
             audited_last: everyone && !was_used_after_audit,
@@ -168,7 +161,7 @@ impl Judge {
             last_revision: log.unbroken_until,
             complete: end.complete,
             flaws,
-            faults: faults.windows,
+            faults,
         }
     }
 }

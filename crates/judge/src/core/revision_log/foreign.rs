@@ -8,7 +8,6 @@
 //! * at the end, every key has on each member the version that was delivered last.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::Bound;
 
 use rustc_hash::FxHashMap;
 
@@ -34,7 +33,6 @@ pub(super) struct ForeignRevisions {
 }
 
 /// The last version of a key that was delivered.
-#[derive(Clone, Copy)]
 struct Version {
     create_revision: Revision,
     mod_revision: Revision,
@@ -71,21 +69,15 @@ impl ForeignRevisions {
 
     /// The first delivered revision between two others.
     pub(super) fn between(&self, after: Revision, before: Revision) -> Option<Revision> {
-        if after.saturating_add(1) >= before {
-            return None;
-        }
-        self.indexes.range((Bound::Excluded(after), Bound::Excluded(before))).next().map(|(revision, _)| *revision)
+        self.indexes.range(after.checked_add(1)?..).next().map(|(revision, _)| *revision).filter(|revision| *revision < before)
     }
 
     /// The log goes on with these events. Returns whether a change of one of their keys is missing before them.
     pub(super) fn follow(&mut self, events: &[WatchEvent]) -> bool {
         let mut is_missing = false;
         for WatchEvent { deleted, kv, .. } in events {
-            let last = self.chains.get_mut(&kv.key);
-            let unknown = last.is_none() && !self.began_empty;
             if *deleted {
-                is_missing |= last.is_none() && !unknown;
-                self.chains.remove(&kv.key);
+                is_missing |= self.chains.remove(&kv.key).is_none() && self.began_empty;
                 if self.deleted.len() == DELETED_MAX {
                     self.deleted.pop_front();
                 }
@@ -93,16 +85,10 @@ impl ForeignRevisions {
                 continue;
             }
             let KeyValue { create_revision, mod_revision, version, .. } = *kv;
-            let follows = match &last {
-                Some(last) => version == last.version.saturating_add(1) && create_revision == last.create_revision,
-                None => unknown || (version == 1 && create_revision == mod_revision),
+            is_missing |= match self.chains.insert(kv.key.clone(), Version { create_revision, mod_revision, version }) {
+                Some(last) => version != last.version.saturating_add(1) || create_revision != last.create_revision,
+                None => self.began_empty && (version != 1 || create_revision != mod_revision),
             };
-            is_missing |= !follows;
-            let now = Version { create_revision, mod_revision, version };
-            match last {
-                Some(last) => *last = now,
-                None => drop(self.chains.insert(kv.key.clone(), now)),
-            }
         }
         is_missing
     }
@@ -120,10 +106,7 @@ impl ForeignRevisions {
                 // Older than what was delivered: the member is behind, or has lost it. That is not the log's fault.
                 Some(last) if last.mod_revision >= kv.mod_revision => {}
                 None if gone_since(&kv.key) => {}
-                _ => {
-                    let first = comparison.undelivered.get_or_insert(kv.mod_revision);
-                    *first = kv.mod_revision.min(*first);
-                }
+                _ => super::lower(&mut comparison.undelivered, kv.mod_revision),
             }
         }
     }
@@ -131,11 +114,10 @@ impl ForeignRevisions {
     /// The end of a member's content. `None` if it shows nothing.
     pub(super) fn audited(&mut self, closed: &AuditClosed) -> Option<Audited> {
         let comparison = self.audits.remove(&closed.member).unwrap_or_default();
-        let facts = closed.outcome.as_ref().ok()?;
+        let facts = closed.outcome.as_ref().ok().filter(|_| self.began_empty)?;
         match comparison.undelivered {
-            Some(revision) if self.began_empty => Some(Audited::Undelivered(revision)),
-            None if self.began_empty && comparison.equal == self.chains.len() => Some(Audited::Complete(facts.content_revision())),
-            _ => None,
+            Some(revision) => Some(Audited::Undelivered(revision)),
+            None => (comparison.equal == self.chains.len()).then(|| Audited::Complete(facts.content_revision())),
         }
     }
 }

@@ -15,8 +15,10 @@ use std::hash::BuildHasher;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use self::foreign::{Audited, ForeignRevisions};
+use crate::core::audits::members_of;
 use crate::core::key_space::FIRST_REVISION;
 use ticketcd_history::audit::{AuditClosed, AuditPage};
+use ticketcd_history::request::KeyValue;
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchEvent, WatchOpened, WatchRole};
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 
@@ -37,8 +39,6 @@ pub struct RevisionLog {
     held: BTreeMap<Revision, Held>,
     /// The events of the last revisions.
     recent: Recent,
-    /// Whether a collector was opened.
-    has_begun: bool,
     /// Set where no collector watches everything: revisions of others are then not delivered.
     foreign: Option<Box<ForeignRevisions>>,
     /// The log is known to be complete up to this revision, because members had that content.
@@ -61,6 +61,8 @@ pub struct LogSummary {
     pub deliveries: u64,
     /// Deliveries that were compared with another of the same revision, and agreed.
     pub compared: u64,
+    /// Collectors that were opened.
+    pub subscriptions: u64,
     /// Members with a collector.
     pub members: usize,
     /// The lowest revision of which members delivered different content: the root cause of every finding there or later.
@@ -140,7 +142,7 @@ pub struct Offer {
 }
 
 /// A delivery that violates the guarantees of a watch on the whole key space.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub struct Irregularity {
     pub kind: IrregularityKind,
     pub member: MemberIndex,
@@ -193,7 +195,7 @@ impl RevisionLog {
         // Only such a watch delivers every revision.
         let whole_key_space = opened.is_of_everything();
         let mut began_empty = false;
-        if !std::mem::replace(&mut self.has_begun, true) {
+        if self.collectors.is_empty() {
             began_empty = opened.keys_before == Some(0) && opened.start_revision > 0;
             self.so_far.keys_before = opened.keys_before;
             self.foreign = (!whole_key_space).then(|| Box::new(ForeignRevisions::new(began_empty)));
@@ -205,16 +207,12 @@ impl RevisionLog {
         let (member, start) = (opened.member, opened.start_revision);
         let collector = Collector { member, start, lowest: start, last: None, whole_key_space, disagreement: None };
         self.collectors.insert(opened.subscription, collector);
+        self.so_far.subscriptions += 1;
         self.reached.entry(opened.member).or_default();
         if opened.start_revision > 0 {
             self.begin_at(opened.start_revision);
         }
         began_empty
-    }
-
-    /// Whether a message belongs to a collector.
-    pub fn is_collector(&self, batch: &WatchBatch) -> bool {
-        self.collectors.contains_key(&batch.subscription)
     }
 
     /// A message of a collector without events. A collector from "now" must deliver everything after the revision of its
@@ -284,13 +282,12 @@ impl RevisionLog {
                     self.so_far.compared += 1;
                     self.mark(slot, hash, member);
                 } else {
-                    disagreement = Some(self.disagreement(revision, at, member, events, deliverers));
+                    let others = members_of(deliverers.into()).collect();
+                    let other_events = self.recent.get(revision);
+                    disagreement = Some(Disagreement { revision, at, member, events: events.to_vec(), others, other_events });
                 }
-                if self.foreign.is_some()
-                    && is_connected
-                    && let Some(held) = self.held.get_mut(&revision)
-                {
-                    held.is_connected = true;
+                if let Some(held) = self.held.get_mut(&revision) {
+                    held.is_connected |= is_connected;
                 }
             } else if revision > position {
                 self.mark(slot, hash, member);
@@ -410,13 +407,11 @@ impl RevisionLog {
     /// Another collector went past a revision without delivering it.
     fn skipping(&self, deliverer: u32, skipped: Revision, at: Nanos) -> Option<Irregularity> {
         let compacted = |member: &MemberIndex| self.compacted.get(member).copied().unwrap_or(0);
-        let went_past = self.collectors.iter().filter_map(|(subscription, collector)| {
-            let (last, _) = collector.last.filter(|(last, _)| *last > skipped)?;
-            let must = collector.start.max(compacted(&collector.member).saturating_add(1)) <= skipped && *subscription != deliverer;
-            must.then_some((*subscription, collector.member, last))
-        });
-        let (subscription, member, revision) = went_past.min()?;
-        Some(Irregularity { kind: IrregularityKind::Skipped, member, subscription, revision, against: skipped, at })
+        self.collectors.iter().find_map(|(&subscription, &Collector { member, start, last, .. })| {
+            let (revision, _) = last.filter(|(last, _)| *last > skipped)?;
+            let must = start.max(compacted(&member).saturating_add(1)) <= skipped && subscription != deliverer;
+            must.then_some(Irregularity { kind: IrregularityKind::Skipped, member, subscription, revision, against: skipped, at })
+        })
     }
 
     /// The index of a revision. `None` if it is before the log, or implausibly far ahead of it.
@@ -438,12 +433,10 @@ impl RevisionLog {
         let Some(collector) = self.collectors.get_mut(&subscription) else { return };
         let Some(disagreement) = &mut collector.disagreement else { return };
         disagreement.events.extend_from_slice(rest);
-        let hash = content_hash(&disagreement.events);
-        if self.hashes.get(slot) == Some(&hash) {
-            let member = collector.member;
+        if self.hashes[slot] == content_hash(&disagreement.events) {
             collector.disagreement = None;
             self.so_far.compared += 1;
-            self.mark(slot, hash, member);
+            self.delivered_by[slot] |= bit(collector.member);
         }
     }
 
@@ -457,9 +450,7 @@ impl RevisionLog {
         let mut events = self.recent.get(revision).unwrap_or_default();
         events.extend_from_slice(rest);
         self.recent.remember(revision, &events);
-        if let Some(kept) = self.hashes.get_mut(slot) {
-            *kept = kept.wrapping_add(content_hash(rest));
-        }
+        self.hashes[slot] = self.hashes[slot].wrapping_add(content_hash(rest));
     }
 
     fn mark(&mut self, slot: usize, hash: u64, member: MemberIndex) {
@@ -469,11 +460,6 @@ impl RevisionLog {
         }
         self.hashes[slot] = hash;
         self.delivered_by[slot] |= bit(member);
-    }
-
-    fn disagreement(&self, revision: Revision, at: Nanos, member: MemberIndex, events: &[WatchEvent], deliverers: u16) -> Disagreement {
-        let others = (0..16).map(MemberIndex).filter(|other| deliverers & bit(*other) != 0).collect();
-        Disagreement { revision, at, member, events: events.to_vec(), others, other_events: self.recent.get(revision) }
     }
 }
 
@@ -485,21 +471,16 @@ impl Collector {
 
     /// How a delivery is irregular within this subscription.
     fn irregularity(&self, revision: Revision, hash: u64, compacted: Revision) -> Option<(IrregularityKind, Revision)> {
-        if revision < self.lowest {
-            return Some((IrregularityKind::BeforeStart, self.lowest));
-        }
+        let first = self.start.max(FIRST_REVISION);
         match self.last {
+            _ if revision < self.lowest => Some((IrregularityKind::BeforeStart, self.lowest)),
             Some((last, content)) if revision == last && content == hash => Some((IrregularityKind::Duplicate, last)),
             Some((last, _)) if revision == last => Some((IrregularityKind::Split, last)),
             Some((last, _)) if revision < last => Some((IrregularityKind::OutOfOrder, last)),
-            Some((last, _)) if self.whole_key_space && revision > last.saturating_add(1) => Some((IrregularityKind::Gap, last)),
+            _ if !self.whole_key_space => None,
+            Some((last, _)) if revision > last.saturating_add(1) => Some((IrregularityKind::Gap, last)),
             // Deletions at the compacted revision are not delivered: then the revision after it is the first.
-            None if self.whole_key_space
-                && self.start > 0
-                && revision > self.start.max(FIRST_REVISION).max(compacted.saturating_add(1)) =>
-            {
-                Some((IrregularityKind::Gap, self.start.max(FIRST_REVISION) - 1))
-            }
+            None if self.start > 0 && revision > first.max(compacted.saturating_add(1)) => Some((IrregularityKind::Gap, first - 1)),
             _ => None,
         }
     }
@@ -515,12 +496,12 @@ fn bit(member: MemberIndex) -> u16 {
     1 << member.0.min(15)
 }
 
-/// An order-independent hash of the events of a revision: the hash of a whole is the sum of the hashes of its parts. Of a
-/// deletion only key and revision count.
+/// An order-independent hash of the events of a revision: the hash of a whole is the sum of the hashes of its parts.
 fn content_hash(events: &[WatchEvent]) -> u64 {
-    let hash_of = |WatchEvent { deleted, kv, .. }: &WatchEvent| match deleted {
-        true => FxBuildHasher.hash_one((true, &kv.key, kv.mod_revision)),
-        false => FxBuildHasher.hash_one((false, kv)),
-    };
-    events.iter().fold(events.len() as u64, |sum, event| sum.wrapping_add(hash_of(event)))
+    events.iter().fold(events.len() as u64, |sum, event| sum.wrapping_add(event_hash(event.deleted, &event.kv)))
+}
+
+/// A hash of an event. Of a deletion only key and revision count.
+pub(crate) fn event_hash(deleted: bool, kv: &KeyValue) -> u64 {
+    if deleted { FxBuildHasher.hash_one((true, &kv.key, kv.mod_revision)) } else { FxBuildHasher.hash_one((false, kv)) }
 }

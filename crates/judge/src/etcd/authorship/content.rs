@@ -2,6 +2,7 @@
 
 use std::hash::{BuildHasher, Hash, Hasher};
 
+use itertools::Itertools;
 use rustc_hash::FxBuildHasher;
 
 use crate::core::excerpt::{excerpt, first_difference};
@@ -25,7 +26,6 @@ pub(super) fn difference_to_answered(
 }
 
 /// A way in which a request can be executed.
-#[derive(Clone)]
 pub(super) struct Way {
     /// Whether it is the way when all compares hold. A request without compares has only this one.
     pub(super) guards_held: bool,
@@ -37,24 +37,17 @@ const WAYS_MAX: usize = 64;
 
 /// The ways to execute a request that write; `None` if there are too many.
 pub(super) fn ways(request: &Request) -> Option<Vec<Way>> {
-    let single = |operation| vec![Way { guards_held: true, operations: vec![operation] }];
-    let lock = |name, lease| Put { key: lock_key(name, lease), value: Blob::default(), lease, ..Put::default() };
-    let mut ways = match request {
+    let single = |operation| (vec![vec![operation]], Vec::new());
+    let (if_held, otherwise) = match request {
         Request::Put(put) => single(TxnOp::Put(put.clone())),
         Request::Delete(delete) => single(TxnOp::Delete(delete.clone())),
-        Request::Txn(txn) => {
-            let of = |guards_held: bool| {
-                let branches = branches(txn.branch(guards_held))?;
-                Some(branches.into_iter().map(move |operations| Way { guards_held, operations }))
-            };
-            of(true)?.chain(of(false)?).collect()
-        }
-        Request::Lock { name, lease } => single(TxnOp::Put(lock(name, *lease))),
+        Request::Txn(txn) => (branches(&txn.success)?, branches(&txn.failure)?),
+        Request::Lock { name, lease } => single(TxnOp::Put(Put { key: lock_key(name, *lease), lease: *lease, ..Put::default() })),
         Request::Unlock { key } => single(TxnOp::Delete(Delete { key: key.clone(), ..Delete::default() })),
-        _ => Vec::new(),
+        _ => return Some(Vec::new()),
     };
-    ways.retain(|way| !way.operations.is_empty());
-    Some(ways)
+    let ways = |guards_held, branches: Vec<_>| branches.into_iter().map(move |operations| Way { guards_held, operations });
+    Some(ways(true, if_held).chain(ways(false, otherwise)).filter(|way| !way.operations.is_empty()).collect())
 }
 
 /// What operations may write, for each combination of branches of their nested transactions; `None` if there are too many.
@@ -69,8 +62,7 @@ fn branches(operations: &[TxnOp]) -> Option<Vec<Vec<TxnOp>>> {
                 if ways.len() * nested.len() > WAYS_MAX {
                     return None;
                 }
-                let followed = |way: &Vec<TxnOp>| nested.iter().map(|next| [way.as_slice(), next].concat()).collect::<Vec<_>>();
-                ways = ways.iter().flat_map(followed).collect();
+                ways = ways.iter().cartesian_product(&nested).map(|(way, next)| [way.as_slice(), next].concat()).collect();
             }
         }
     }
@@ -89,19 +81,15 @@ pub(super) fn difference<'sent>(
         match operation {
             TxnOp::Range(_) | TxnOp::Txn(_) => {}
             TxnOp::Put(put) => {
-                let Some(event) = events.next() else {
-                    return Some(format!("the put of {} is missing", put.key.to_text()));
-                };
+                let Some(event) = events.next() else { return Some(format!("the put of {} is missing", put.key.to_text())) };
                 if let Some(difference) = put_difference(put, event, before) {
                     return Some(difference);
                 }
             }
             TxnOp::Delete(delete) => {
                 let range = KeyRange::new(&delete.key, &delete.range_end);
-                let mut deleted = Vec::new();
-                while let Some(event) = events.next_if(|event| event.deleted && range.contains(event.kv.key.as_bytes())) {
-                    deleted.push(&event.kv.key);
-                }
+                let deletions = events.peeking_take_while(|event| event.deleted && range.contains(event.kv.key.as_bytes()));
+                let deleted: Vec<&Blob> = deletions.map(|event| &event.kv.key).collect();
                 let Some((versions, revision)) = before else { continue };
                 let mut existing = versions.range(range, revision).map(|kv| &kv.key);
                 if let Some(kept) = existing.find(|key| !deleted.contains(key)) {

@@ -28,25 +28,25 @@ mod tests;
 use std::collections::BTreeMap;
 
 use answered::{Answered, AnsweredRevisions};
-use attempts::{Attempts, Delivered, Unclaimed};
+use attempts::{Attempts, Contradiction, Delivered, Unclaimed};
 use content::{content_hash, difference_to_answered};
 
+use super::calls::Call;
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind, ReplayedCall, SequencedRevision};
+use crate::core::excerpt::first_few;
 use crate::core::key_space::FIRST_REVISION;
-
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
-use crate::explain::{call_name, order_names};
+use crate::explain::order_names;
 use ticketcd_history::audit::AuditClosed;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{AnswerBody, Request};
 use ticketcd_history::run_info::RunInfo;
-use ticketcd_history::{MemberIndex, Nanos, OrderKey, Revision, seconds};
+use ticketcd_history::{Nanos, Revision, seconds};
 
-/// What it is called, what it verifies, and what it can report.
 pub static CHECK: CheckInfo = CheckInfo {
     name: "authorship",
     promise: "Every revision has exactly one author, and contains exactly what that author sent.",
@@ -59,7 +59,8 @@ pub static CHECK: CheckInfo = CheckInfo {
 };
 
 static UNAUTHORED: AnomalyKind = AnomalyKind::new("unauthored", "A revision was written by no recorded call and by no expired lease.")
-    .disturbing_if_shared("a write of another client", Basis::OwnKeys);
+    .ambiguous_if_shared("a write of another client")
+    .explaining(Basis::OwnKeys);
 static ALTERED: AnomalyKind = AnomalyKind::new("altered", "A revision differs from what its author sent.");
 static TWICE_APPLIED: AnomalyKind = AnomalyKind::new("twice_applied", "A request was applied twice.");
 static TWO_AUTHORS: AnomalyKind = AnomalyKind::new("two_authors", "Two writes were acknowledged with the same revision.");
@@ -71,50 +72,19 @@ static REFUSED_BUT_WRITTEN: AnomalyKind =
 #[derive(Default)]
 pub struct Authorship {
     records_every_write: bool,
-    is_shared: bool,
     run_tag: String,
     /// Revisions that are not matched to an acknowledged write yet.
-    unclaimed: BTreeMap<Revision, Delivered>,
+    unclaimed: Unclaimed,
     /// The acknowledged write of each revision.
     answered: AnsweredRevisions,
     /// Acknowledged writes whose revision the log has not reached, and when they were acknowledged.
-    awaited: BTreeMap<Revision, (Author, Nanos)>,
+    awaited: BTreeMap<Revision, (Call, Nanos)>,
     attempts: Attempts,
     /// The revision of each member at an audit.
     audited: Vec<(Nanos, Revision)>,
     revisions: u64,
     acknowledged: u64,
     anomalies: Anomalies,
-}
-
-/// A call that wrote, or may have written.
-#[derive(Clone, Copy)]
-struct Author {
-    call: CallId,
-    member: MemberIndex,
-    order: Option<OrderKey>,
-}
-
-impl Author {
-    fn new(invoke: &Invoke) -> Self {
-        Self { call: invoke.id, member: invoke.member, order: invoke.orders.first().copied() }
-    }
-
-    fn describe(&self, run_tag: &str) -> String {
-        format!("call {} at {}", call_name(self.call, run_tag, self.order), self.member.name())
-    }
-}
-
-impl Authorship {
-    /// The check of a run.
-    pub fn new(info: &RunInfo) -> Self {
-        Self {
-            records_every_write: info.records_every_write(),
-            is_shared: info.is_shared(),
-            run_tag: info.run_tag.clone(),
-            ..Self::default()
-        }
-    }
 }
 
 impl Check for Authorship {
@@ -147,37 +117,32 @@ impl Check for Authorship {
     }
 
     fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
-        let mut attempts = std::mem::take(&mut self.attempts);
         let (mut by_attempt, mut by_lease, mut unexplained) = (0, 0, 0);
-        let revisions = std::mem::take(&mut self.unclaimed);
-        let unclaimed = Unclaimed { revisions: &revisions, versions: end.versions };
-        for (&revision, delivered) in &revisions {
+        for delivered in self.unclaimed.values() {
             if delivered.lease.is_some() {
                 by_lease += 1;
                 continue;
             }
-            let Err(contradiction) = attempts.claim(revision, unclaimed, &self.run_tag) else {
+            if self.attempts.find_author(delivered.revision, &self.unclaimed, end.versions) {
                 by_attempt += 1;
                 continue;
-            };
+            }
+            let contradiction = self.attempts.closest(delivered, end.versions, &self.run_tag);
             // The record was truncated, so its last requests are unknown.
             if !end.complete && contradiction.as_ref().is_none_or(|(kind, ..)| **kind == UNAUTHORED) {
                 unexplained += 1;
                 continue;
             }
-            let (kind, author, explanation) = match contradiction {
-                Some((kind, author, explanation)) => (kind, Some(author), explanation),
-                None => self.without_author(delivered),
-            };
+            let (kind, author, explanation) = contradiction.unwrap_or_else(|| self.without_author(delivered));
             // Another client may write what the run has written, too, unless it is unique to the run.
-            let kind = if self.is_shared && !self.is_of_run(delivered) { &UNAUTHORED } else { kind };
-            self.anomalies.add(kind, delivered.at, self.anomaly(revision, delivered, author, explanation));
+            let kind = if end.info.is_shared() && !self.is_of_run(delivered) { &UNAUTHORED } else { kind };
+            self.anomalies.add(kind, delivered.at, self.anomaly(delivered, author, explanation));
         }
         self.add_absent(end);
         let counts = evidence([
             ("revisions", self.revisions),
             ("acknowledged", self.acknowledged),
-            ("attempts_without_response", attempts.len() as u64),
+            ("attempts_without_response", self.attempts.len() as u64),
             ("resolved_attempts", by_attempt),
             ("leases_ended", by_lease),
         ]);
@@ -192,6 +157,10 @@ impl Check for Authorship {
 }
 
 impl Authorship {
+    pub fn new(info: &RunInfo) -> Self {
+        Self { records_every_write: info.records_every_write(), run_tag: info.run_tag.clone(), ..Self::default() }
+    }
+
     fn delivered(&mut self, sequenced: &SequencedRevision<'_>) {
         let SequencedRevision { revision, at, events, versions, .. } = *sequenced;
         if !versions.covers(revision) {
@@ -206,7 +175,7 @@ impl Authorship {
             // Keeps no buffer of the record any longer, only its own bytes.
             delivered.events = delivered.events.clone();
             if delivered.lease.is_none() {
-                delivered.keep(self.attempts.guarded_keys(delivered), versions, leaving - 1);
+                delivered.keep(self.attempts.guarded_keys(delivered), versions);
             }
         }
     }
@@ -218,59 +187,51 @@ impl Authorship {
             // A lock has put its key, unless the key was there.
             Some((_, CallOutcome::Ok(answer))) if matches!(answer.body, AnswerBody::Lock { .. }) => self.attempts.add(invoke, false),
             Some((_, CallOutcome::Ok(_))) => {}
-            Some((_, CallOutcome::Refused { .. })) => {
-                // A lock call puts its key before it waits: an error does not show whether it did.
-                let refused = !matches!(invoke.request, Request::Lock { .. });
-                self.attempts.add(invoke, refused);
-            }
+            // A lock call puts its key before it waits: an error does not show whether it did.
+            Some((_, CallOutcome::Refused { .. })) => self.attempts.add(invoke, !matches!(invoke.request, Request::Lock { .. })),
             Some((_, CallOutcome::Unknown { .. })) | None => self.attempts.add(invoke, false),
         }
     }
 
     fn acknowledge(&mut self, invoke: &Invoke, revision: Revision, done: Nanos) {
-        let author = Author::new(invoke);
+        let author = Call::new(invoke);
         if revision < FIRST_REVISION {
             let why = "That is the revision of an empty key space: the write is lost.";
             self.lost(&ACKNOWLEDGED_BUT_ABSENT, author, (revision, ""), done, why.to_owned());
-            return;
-        }
-        let answered = self.answered.at(revision);
-        if let Some(Answered { call: CallId { worker, sequence }, .. }) = answered {
+        } else if let Some(Answered { call: CallId { worker, sequence }, .. }) = self.answered.at(revision) {
             let twice = format!(", which had already been acknowledged to call {worker}/{sequence}");
             let why = "Every write has a revision of its own: one of the two writes is lost.";
             self.lost(&TWO_AUTHORS, author, (revision, &twice), done, why.to_owned());
-            return;
+        } else {
+            *self.answered.at(revision) = Some(Answered { call: invoke.id, content: 0 });
+            self.awaited.insert(revision, (author, done));
         }
-        *answered = Some(Answered { call: invoke.id, content: 0 });
-        self.awaited.insert(revision, (author, done));
     }
 
     /// Compares an acknowledged write with its revision once both are known.
     fn meet(&mut self, call: &ReplayedCall<'_>) {
         let ReplayedCall { invoke, returned, answer, versions } = *call;
         let revision = answer.revision;
-        if !answer.wrote() || self.awaited.get(&revision).is_none_or(|(author, _)| author.call != invoke.id) {
+        if !answer.wrote() || self.awaited.get(&revision).is_none_or(|(author, _)| author.id != invoke.id) {
             return;
         }
         // On a cluster that others use too, the log goes past a revision that does not exist under the prefix.
         let Some(delivered) = self.unclaimed.remove(&revision) else { return };
         self.awaited.remove(&revision);
         self.acknowledged += 1;
-        if let Some(answered) = self.answered.at(revision) {
-            answered.content = content_hash(&delivered.events);
-        }
+        *self.answered.at(revision) = Some(Answered { call: invoke.id, content: content_hash(&delivered.events) });
         let before = versions.covers(revision - 1).then_some((versions, revision - 1));
         if let Some(difference) = difference_to_answered(&invoke.request, answer, &delivered.events, before) {
-            let author = Author::new(invoke);
-            let who = author.describe(&self.run_tag);
-            let explanation = format!("At {:.3} s {who} was acknowledged with this revision, but {difference}.", seconds(returned.done));
-            self.anomalies.add(&ALTERED, delivered.at, self.anomaly(revision, &delivered, Some(author), explanation));
+            let author = Call::new(invoke);
+            let (at, who) = (seconds(returned.done), author.describe(&self.run_tag));
+            let explanation = format!("At {at:.3} s call {who} was acknowledged with this revision, but {difference}.");
+            self.anomalies.add(&ALTERED, delivered.at, self.anomaly(&delivered, Some(author), explanation));
         }
     }
 
     /// Acknowledged writes whose revision no member had reached at the end.
     fn add_absent(&mut self, end: &End<'_>) {
-        let complete_until = if self.is_shared && end.log.missing == 0 { end.log.unbroken_until } else { 0 };
+        let complete_until = if end.info.is_shared() && end.log.missing == 0 { end.log.unbroken_until } else { 0 };
         for (revision, (author, done)) in std::mem::take(&mut self.awaited) {
             let why = if revision <= complete_until {
                 format!("The log of the prefix is complete up to revision {complete_until} and does not contain it: the write is lost.")
@@ -284,37 +245,22 @@ impl Authorship {
     }
 
     /// A write was acknowledged with a revision, about which there may be a remark, and is lost.
-    fn lost(&mut self, kind: &'static AnomalyKind, author: Author, (revision, remark): (Revision, &str), done: Nanos, why: String) {
+    fn lost(&mut self, kind: &'static AnomalyKind, author: Call, (revision, remark): (Revision, &str), done: Nanos, why: String) {
         let who = author.describe(&self.run_tag);
-        let acknowledged = format!("At {:.3} s {who} was acknowledged with revision {revision}{remark}.", seconds(done));
-        let anomaly = Anomaly {
-            explanation: vec![acknowledged, why],
-            severity: 1,
-            revision: Some(revision),
-            orders: order_names(&self.run_tag, author.order.as_slice()),
-            members: vec![author.member.name()],
-            ..Anomaly::default()
-        };
-        self.anomalies.add(kind, done, anomaly);
+        let acknowledged = format!("At {:.3} s call {who} was acknowledged with revision {revision}{remark}.", seconds(done));
+        self.anomalies.add(kind, done, author.anomaly(&self.run_tag, revision, vec![acknowledged, why]));
     }
 
     /// What a revision is without an acknowledged write or a candidate attempt, with an explanation.
-    fn without_author(&self, delivered: &Delivered) -> (&'static AnomalyKind, Option<Author>, String) {
+    fn without_author(&self, delivered: &Delivered) -> Contradiction {
         let content = content_hash(&delivered.events);
         let twin = self.answered.iter().filter(|(_, answered)| answered.content == content).min_by_key(|(revision, _)| *revision);
-        match twin {
-            Some((first, Answered { call: CallId { worker, sequence }, .. })) => {
-                let explanation = format!(
-                    "Its content equals that of revision {first}, which was acknowledged to call {worker}/{sequence}; no call sent it a second time."
-                );
-                (&TWICE_APPLIED, None, explanation)
-            }
-            None => {
-                let explanation =
-                    "It was acknowledged to no call, no call with an unknown outcome sent it, and it is not the end of a lease.";
-                (&UNAUTHORED, None, explanation.to_owned())
-            }
-        }
+        let Some((first, Answered { call: CallId { worker, sequence }, .. })) = twin else {
+            let explanation = "It was acknowledged to no call, no call with an unknown outcome sent it, and it is not the end of a lease.";
+            return (&UNAUTHORED, None, explanation.to_owned());
+        };
+        let twin = format!("revision {first}, which was acknowledged to call {worker}/{sequence}");
+        (&TWICE_APPLIED, None, format!("Its content equals that of {twin}; no call sent it a second time."))
     }
 
     /// Whether a revision contains an id of this run.
@@ -324,11 +270,10 @@ impl Authorship {
         delivered.events.iter().any(|event| has_tag(event.kv.key.as_bytes()) || has_tag(event.kv.value.as_bytes()))
     }
 
-    fn anomaly(&self, revision: Revision, delivered: &Delivered, author: Option<Author>, explanation: String) -> Anomaly {
+    fn anomaly(&self, delivered: &Delivered, author: Option<Call>, explanation: String) -> Anomaly {
         let keys: Vec<String> = delivered.events.iter().map(|event| event.kv.key.to_text()).collect();
-        let some = keys.iter().take(4).map(String::as_str).collect::<Vec<_>>().join(", ");
-        let more = if keys.len() > 4 { format!(" and {} more", keys.len() - 4) } else { String::new() };
-        let seen = format!("At {:.3} s revision {revision} was delivered: it changes {some}{more}.", seconds(delivered.at));
+        let (revision, some) = (delivered.revision, first_few(&keys, 4));
+        let seen = format!("At {:.3} s revision {revision} was delivered: it changes {some}.", seconds(delivered.at));
         let orders = order_names(&self.run_tag, author.and_then(|author| author.order).as_slice());
         Anomaly { explanation: vec![seen, explanation], severity: 1, revision: Some(revision), keys, orders, ..Anomaly::default() }
     }

@@ -10,21 +10,20 @@
 #[cfg(test)]
 mod tests;
 
+use super::calls::Call;
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind, ReplayedCall};
-use crate::core::compare::{Failed, described, failed, state};
+use crate::core::compare::{Failed, failed, some_described};
 use crate::core::key_space::KeyRange;
-
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
-use crate::explain::{call_name, order_names};
+use crate::explain::order_names;
 use ticketcd_history::call::{CallOutcome, Return};
 use ticketcd_history::request::{AnswerBody, Guard, Request, Txn, TxnAnswer, TxnAnswerBody, TxnOp};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Revision, seconds};
 
-/// What it is called, what it verifies, and what it can report.
 pub static CHECK: CheckInfo = CheckInfo {
     name: "branch",
     promise: "Every transaction takes the branch that its compares determine.",
@@ -52,13 +51,6 @@ pub struct Branch {
     compares: u64,
     too_old: u64,
     anomalies: Anomalies,
-}
-
-impl Branch {
-    /// The check of a run.
-    pub fn new(info: &RunInfo) -> Self {
-        Self { records_every_write: info.records_every_write(), run_tag: info.run_tag.clone(), ..Self::default() }
-    }
 }
 
 impl Check for Branch {
@@ -104,6 +96,10 @@ impl Check for Branch {
 }
 
 impl Branch {
+    pub fn new(info: &RunInfo) -> Self {
+        Self { records_every_write: info.records_every_write(), run_tag: info.run_tag.clone(), ..Self::default() }
+    }
+
     fn judge(&mut self, call: &ReplayedCall<'_>, txn: &Txn, succeeded: bool) {
         if txn.guards.is_empty() && succeeded {
             return;
@@ -117,10 +113,8 @@ impl Branch {
         self.compares += txn.guards.len() as u64;
         *(if succeeded { &mut self.succeeded } else { &mut self.failed }) += 1;
         let first = txn.guards.iter().find_map(|guard| failed(guard, call.versions.range(KeyRange::new(&guard.key, &guard.range_end), at)));
-        match (first, succeeded) {
-            (Some(failed), true) => self.add(&GUARD_IGNORED, call, at, Some(&failed), txn),
-            (None, false) => self.add(&GUARDS_HELD, call, at, None, txn),
-            (Some(_), false) | (None, true) => {}
+        if first.is_some() == succeeded {
+            self.add(call, at, first, txn);
         }
     }
 
@@ -134,30 +128,20 @@ impl Branch {
         }
     }
 
-    fn add(&mut self, kind: &'static AnomalyKind, call: &ReplayedCall<'_>, at: Revision, failed: Option<&Failed<'_>>, txn: &Txn) {
-        let (invoke, done) = (call.invoke, call.returned.done);
-        let call_name = call_name(invoke.id, &self.run_tag, invoke.orders.first().copied());
-        let branch = if failed.is_some() { "its compares held" } else { "its compares did not hold" };
-        let mut explanation = vec![format!(
-            "At {:.3} s the response to transaction {call_name} at {}, at revision {}, reported that {branch}.",
-            seconds(done),
-            invoke.member.name(),
-            call.answer.revision,
-        )];
-        let keys = match failed {
-            Some(failed) => {
-                explanation.push(format!("It required {}; at revision {at} {}.", described(failed.guard), state(failed)));
-                vec![failed.guard.key.to_text()]
-            }
+    /// The response contradicts a compare that failed, or else all of them.
+    fn add(&mut self, call: &ReplayedCall<'_>, at: Revision, failed: Option<Failed<'_>>, txn: &Txn) {
+        let (kind, reported, guards, however) = match failed {
+            Some(failed) => (&GUARD_IGNORED, "held", std::slice::from_ref(failed.guard), format!("It {}.", failed.describe(at))),
             None => {
-                let guards: Vec<String> = txn.guards.iter().take(4).map(described).collect();
-                explanation.push(format!("At revision {at} all of its compares held: {}.", guards.join("; ")));
-                txn.guards.iter().map(|guard| guard.key.to_text()).collect()
+                let however = format!("At revision {at} all of its compares held: {}.", some_described(&txn.guards));
+                (&GUARDS_HELD, "did not hold", txn.guards.as_slice(), however)
             }
         };
-        let (revision, orders) = (Some(call.answer.revision), order_names(&self.run_tag, &invoke.orders));
-        let anomaly =
-            Anomaly { explanation, severity: 1, revision, keys, orders, members: vec![invoke.member.name()], ..Anomaly::default() };
-        self.anomalies.add(kind, done, anomaly);
+        let (named, revision, done) = (Call::new(call.invoke), call.answer.revision, call.returned.done);
+        let response = format!("the response to transaction {}, at revision {revision}", named.describe(&self.run_tag));
+        let explanation = vec![format!("At {:.3} s {response}, reported that its compares {reported}.", seconds(done)), however];
+        let keys = guards.iter().map(|guard| guard.key.to_text()).collect();
+        let orders = order_names(&self.run_tag, &call.invoke.orders);
+        self.anomalies.add(kind, done, Anomaly { revision: Some(revision), keys, orders, ..Anomaly::of_member(named.member, explanation) });
     }
 }

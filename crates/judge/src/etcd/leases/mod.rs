@@ -26,12 +26,10 @@ use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
 use crate::explain::call_name;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
-use ticketcd_history::event::Event;
-use ticketcd_history::request::{Answer, AnswerBody, Delete, Request, Txn, TxnOp, lock_key};
-use ticketcd_history::run_info::RunInfo;
+use ticketcd_history::event::{Event, MemberSample};
+use ticketcd_history::request::{Answer, AnswerBody, Delete, Put, Request, Txn, TxnOp, lock_key};
 use ticketcd_history::{Blob, MemberIndex, Nanos, Revision, seconds};
 
-/// What it is called, what it verifies, and what it can report.
 pub static CHECK: CheckInfo = CheckInfo {
     name: "leases",
     promise: "A lease, and every key attached to it, lives at least for the time that was granted.",
@@ -58,8 +56,6 @@ const NOT_FOUND: &str = "NotFound";
 /// The leases of a run.
 #[derive(Default)]
 pub struct Leases {
-    records_every_write: bool,
-    is_shared: bool,
     leases: FxHashMap<i64, Lease>,
     /// The keys that are attached to a lease.
     attached: FxHashMap<Blob, i64>,
@@ -81,7 +77,6 @@ pub struct Leases {
     keys_attached: u64,
 }
 
-#[derive(Clone, Copy)]
 struct Lease {
     /// The renewal with the latest expiry.
     renewal: Renewal,
@@ -112,13 +107,6 @@ struct Denial {
     renewal: Renewal,
 }
 
-impl Leases {
-    /// The check of one run.
-    pub fn new(info: &RunInfo) -> Self {
-        Self { records_every_write: info.testbed.records_every_write(), is_shared: info.is_shared(), ..Self::default() }
-    }
-}
-
 impl Check for Leases {
     fn info(&self) -> &'static CheckInfo {
         &CHECK
@@ -128,11 +116,7 @@ impl Check for Leases {
         match observation {
             Observation::Call(invoke, returned) => self.call(invoke, *returned),
             Observation::Revision(revision) => self.revision(revision),
-            Observation::Event(Event::Sample(sample)) => {
-                if let Some(status) = &sample.status {
-                    self.terms.seen(status.raft_term, sample.at);
-                }
-            }
+            Observation::Event(Event::Sample(MemberSample { status: Some(status), at, .. })) => self.terms.seen(status.raft_term, *at),
             _ => {}
         }
     }
@@ -148,12 +132,13 @@ impl Check for Leases {
     }
 
     fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
+        let records_every_write = end.info.testbed.records_every_write();
         let (mut anomalies, mut judged, mut across_leader_change) = (Anomalies::new(), 0, 0);
         let deletions = self.deletions.iter().flat_map(|(revision, deletions)| deletions.iter().map(|deletion| (*revision, deletion)));
         let mut ended_early = |kind, renewal: Renewal, at: Nanos, anomaly: Anomaly| {
             if self.terms.may_change_within(renewal.sent, at) {
                 across_leader_change += 1;
-            } else {
+            } else if records_every_write || end.info.is_shared() {
                 anomalies.add(kind, at, anomaly);
             }
         };
@@ -169,11 +154,8 @@ impl Check for Leases {
                 ended_early(&LOST_LEASE, denial.renewal, denial.done, denial.describe());
             }
         }
-        if !self.records_every_write && !self.is_shared {
-            anomalies = Anomalies::new();
-        }
         let reasons = [
-            (!self.records_every_write, "Clients that are not recorded may have revoked leases or deleted keys."),
+            (!records_every_write, "Clients that are not recorded may have revoked leases or deleted keys."),
             (end.log.missing > 0, "The log of revisions has a gap."),
             (end.log.diverged_from.is_some(), "The members disagree about the content of a revision, so there is no single log to replay."),
         ];
@@ -215,13 +197,7 @@ impl Leases {
                 Ok(ttl) if ttl > 0 => self.renewed(*id, ttl, invoke, done),
                 _ => self.denied(*id, invoke, done),
             },
-            (Request::LeaseTimeToLive { .. }, AnswerBody::LeaseTimeToLive { id, ttl, .. }) => {
-                if *ttl < 0 {
-                    self.denied(*id, invoke, done);
-                } else {
-                    self.responses += 1;
-                }
-            }
+            (Request::LeaseTimeToLive { .. }, AnswerBody::LeaseTimeToLive { id, ttl: ..0, .. }) => self.denied(*id, invoke, done),
             // Its response does not show whether it deleted the key.
             (Request::Unlock { .. }, _) => self.note_uncertain(invoke),
             (request, _) => self.responses += u64::from(named_lease(request).is_some()),
@@ -256,13 +232,10 @@ impl Leases {
     /// What a request may have deleted, whatever its outcome.
     fn note_uncertain(&mut self, invoke: &Invoke) {
         // etcd itself removes a lock call that was given up from the queue: it deletes the key.
-        let key = match &invoke.request {
-            Request::Lock { name, lease } => Some(lock_key(name, *lease)),
-            Request::Unlock { key } => Some(key.clone()),
-            _ => None,
-        };
-        if let Some(key) = key {
-            note_first(&mut self.uncertain_keys, key, invoke.sent);
+        match &invoke.request {
+            Request::Lock { name, lease } => note_first(&mut self.uncertain_keys, lock_key(name, *lease), invoke.sent),
+            Request::Unlock { key } => note_first(&mut self.uncertain_keys, key.clone(), invoke.sent),
+            _ => {}
         }
         for delete in deletions(&invoke.request) {
             if delete.range_end.is_empty() {
@@ -282,9 +255,7 @@ impl Leases {
         for event in revision.events {
             let key = &event.kv.key;
             if event.deleted {
-                if let Some(lease) = self.attached.remove(key)
-                    && !authored
-                {
+                if let Some(lease) = self.attached.remove(key).filter(|_| !authored) {
                     let deletion = Deletion { key: key.clone(), lease, at: revision.at };
                     self.deletions.entry(revision.revision).or_default().push(deletion);
                 }
@@ -319,12 +290,10 @@ impl Renewal {
     /// The anomaly that its lease ended at a time when it still had to live, with what shows that.
     fn missed(&self, at: Nanos, shown_by: String) -> Anomaly {
         let missing = self.owed_until.saturating_sub(at);
-        let owed = format!(
-            "The last acknowledged grant or keep-alive of the lease was sent at {:.3} s, so the lease could not expire before {:.3} s: it ended {:.3} s too early, without a change of leader.",
-            seconds(self.sent),
-            seconds(self.owed_until),
-            seconds(missing),
-        );
+        let [sent, until, early] = [self.sent, self.owed_until, missing].map(seconds);
+        let renewed = format!("The last acknowledged grant or keep-alive of the lease was sent at {sent:.3} s");
+        let ended = format!("it ended {early:.3} s too early, without a change of leader");
+        let owed = format!("{renewed}, so the lease could not expire before {until:.3} s: {ended}.");
         // The severity is in milliseconds.
         Anomaly { explanation: vec![shown_by, owed], severity: missing / 1_000_000, ..Anomaly::default() }
     }
@@ -388,8 +357,7 @@ fn note_first<Key: Eq + Hash>(times: &mut FxHashMap<Key, Nanos>, key: Key, at: N
 fn named_lease(request: &Request) -> Option<i64> {
     match request {
         Request::LeaseKeepAlive { id } | Request::LeaseTimeToLive { id, .. } => Some(*id),
-        Request::Put(put) => Some(put.lease).filter(|lease| *lease != 0),
-        Request::Lock { lease, .. } => Some(*lease).filter(|lease| *lease != 0),
+        Request::Put(Put { lease, .. }) | Request::Lock { lease, .. } => Some(*lease).filter(|lease| *lease != 0),
         _ => None,
     }
 }
@@ -402,8 +370,5 @@ fn deletions(request: &Request) -> impl Iterator<Item = &Delete> {
         _ => (None, None),
     };
     let of_txn = txn.into_iter().flat_map(Txn::operations);
-    single.into_iter().chain(of_txn.filter_map(|operation| match operation {
-        TxnOp::Delete(delete) => Some(delete),
-        TxnOp::Range(_) | TxnOp::Put(_) | TxnOp::Txn(_) => None,
-    }))
+    single.into_iter().chain(of_txn.filter_map(|operation| if let TxnOp::Delete(delete) = operation { Some(delete) } else { None }))
 }

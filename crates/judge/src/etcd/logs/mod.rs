@@ -27,7 +27,6 @@ use ticketcd_history::member::LOG_CUT;
 use ticketcd_history::run_file::{self, MEMBER_LOG_BYTES_MAX};
 use ticketcd_history::{MemberIndex, Nanos};
 
-/// What it is called, what it verifies, and what it can report.
 pub static CHECK: CheckInfo = CheckInfo {
     name: "logs",
     promise: "No member logs a panic, a fatal error or corruption.",
@@ -36,20 +35,20 @@ pub static CHECK: CheckInfo = CheckInfo {
     basis: Basis::MemberLogs,
     view: None,
     online: false,
-    if_shared: SharedScope::NotPossible("the log files of the members are not available"),
+    if_shared: SharedScope::NotPossible(NO_LOGS),
 };
 
-static PANIC: AnomalyKind =
-    AnomalyKind::new("panic", "A member's log contains a panic.").undetectable_if_shared("the log files of the members are not available");
+const NO_LOGS: &str = "the log files of the members are not available";
+
+static PANIC: AnomalyKind = AnomalyKind::new("panic", "A member's log contains a panic.").undetectable_if_shared(NO_LOGS);
 static PANIC_WHILE_REMOVED: AnomalyKind = AnomalyKind::new(
     "panic_while_removed",
     "A member panicked because it was asked for its status while it was removed from the cluster. This is etcd issue 21966, which affects every release. A scenario can waive it by that name.",
 )
-.undetectable_if_shared("the log files of the members are not available");
-static FATAL: AnomalyKind = AnomalyKind::new("fatal", "A member's log contains a fatal error.")
-    .undetectable_if_shared("the log files of the members are not available");
-static CORRUPTION: AnomalyKind = AnomalyKind::new("corruption", "A member reports corrupt data, in its log or by an alarm.")
-    .undetectable_if_shared("the log files of the members are not available");
+.undetectable_if_shared(NO_LOGS);
+static FATAL: AnomalyKind = AnomalyKind::new("fatal", "A member's log contains a fatal error.").undetectable_if_shared(NO_LOGS);
+static CORRUPTION: AnomalyKind =
+    AnomalyKind::new("corruption", "A member reports corrupt data, in its log or by an alarm.").undetectable_if_shared(NO_LOGS);
 
 /// Lines are read up to this many bytes; the rest of a longer one is skipped.
 const LINE_BYTES_MAX: usize = 64 * 1024;
@@ -92,7 +91,6 @@ const LOGGED_AGAIN: &str = "\"execute job failed\"";
 /// How long after a panic that may be.
 const LOGGED_AGAIN_WITHIN: Nanos = 1_000_000_000;
 
-/// The check.
 #[derive(Default)]
 pub struct Logs {
     /// When the first phase began: all members were then up.
@@ -112,9 +110,7 @@ impl Check for Logs {
 
     fn observe(&mut self, observation: &Observation<'_>) {
         match observation {
-            Observation::Event(Event::Phase(began)) => {
-                self.up.get_or_insert(began.at);
-            }
+            Observation::Event(Event::Phase(began)) => self.up = self.up.or(Some(began.at)),
             Observation::Event(Event::Sample(sample)) => {
                 let errors = sample.status.iter().flat_map(|status| &status.errors);
                 for alarm in errors.filter(|error| error.contains(CORRUPT_ALARM)) {
@@ -129,37 +125,33 @@ impl Check for Logs {
     }
 
     fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
-        let mut scan = Scan::new(end, self.up);
-        let mut reasons = scan.all();
+        let mut scan = Scan::all(end, self.up);
         for (member, at, alarm) in &self.alarms {
-            let member = member.name();
-            let explanation = vec![format!("The status of {member} shows an alarm of corrupt data: {}", shown(alarm))];
-            scan.anomalies.add(&CORRUPTION, *at, Anomaly { explanation, severity: 1, members: vec![member], ..Anomaly::default() });
+            let explanation = vec![format!("The status of {} shows an alarm of corrupt data: {}", member.name(), shown(alarm))];
+            scan.anomalies.add(&CORRUPTION, *at, Anomaly::of_member(*member, explanation));
         }
-        reasons.extend(scan.machine_trouble.into_iter().map(|(_, trouble)| trouble));
-        reasons.append(&mut scan.cut);
-        reasons.append(&mut scan.not_started);
+        let reasons = [scan.unread, scan.machine_trouble.into_values().collect(), scan.cut, scan.not_started].concat();
         scan.anomalies.into_finding(&CHECK, scan.counts, one_reason(&reasons))
     }
 }
 
 /// The members that failed because of their machine (a full disk, no memory), a sentence each, without those whose disk a fault of the run
 /// had filled or broken.
-pub(super) fn machine_trouble(end: &End<'_>) -> Vec<(MemberIndex, String)> {
-    let mut scan = Scan::new(end, None);
-    // Logs that cannot be read are reported by the check of the logs.
-    let _ = scan.all();
-    scan.machine_trouble
+pub(super) fn machine_trouble(end: &End<'_>) -> BTreeMap<MemberIndex, String> {
+    Scan::all(end, None).machine_trouble
 }
 
+#[derive(Default)]
 struct Scan<'run> {
-    end: &'run End<'run>,
+    faults: &'run [FaultWindow],
     began: Option<Timestamp>,
     /// When all members were up; `None` if they never were, as far as is known.
     up: Option<Nanos>,
     anomalies: Anomalies,
     /// Members that failed because of their machine, a sentence each.
-    machine_trouble: Vec<(MemberIndex, String)>,
+    machine_trouble: BTreeMap<MemberIndex, String>,
+    /// Logs that could not be scanned, a sentence each.
+    unread: Vec<String>,
     /// Logs of which a part was left out, a sentence each.
     cut: Vec<String>,
     /// Members that exited before all were up, a sentence each: they were started wrongly.
@@ -169,48 +161,34 @@ struct Scan<'run> {
 
 /// The fields of a zap line that are used here.
 #[derive(Default, Deserialize)]
+#[serde(default)]
 struct Line<'line> {
-    #[serde(default)]
     level: &'line str,
-    #[serde(default)]
     ts: &'line str,
 }
 
 impl<'run> Scan<'run> {
-    fn new(end: &'run End<'run>, up: Option<Nanos>) -> Self {
-        Self {
-            end,
-            began: end.info.started.parse().ok(),
-            up,
-            anomalies: Anomalies::new(),
-            machine_trouble: Vec::new(),
-            cut: Vec::new(),
-            not_started: Vec::new(),
-            counts: BTreeMap::new(),
-        }
-    }
-
-    /// Scans the logs of all members; what could not be scanned, a sentence each.
-    fn all(&mut self) -> Vec<String> {
-        let (end, mut reasons) = (self.end, Vec::new());
+    /// Scans the logs of all members.
+    fn all(end: &End<'run>, up: Option<Nanos>) -> Self {
+        let mut scan = Self { faults: end.faults, began: end.info.started.parse().ok(), up, ..Self::default() };
         for (member, info) in (0..=u8::MAX).map(MemberIndex).zip(&end.info.members) {
             let scanned = match end.directory.zip(info.log.as_deref()) {
                 None => Err("the file does not exist".to_owned()),
                 Some((directory, log)) => run_file::open(directory, log, MEMBER_LOG_BYTES_MAX)
                     .map_err(io::Error::from)
-                    .and_then(|(file, _)| self.file(member, BufReader::new(file.take(MEMBER_LOG_BYTES_MAX))))
+                    .and_then(|(file, _)| scan.file(member, BufReader::new(file.take(MEMBER_LOG_BYTES_MAX))))
                     .map_err(|error| error.to_string()),
             };
             match scanned {
-                Err(error) => reasons.push(format!("The log of {} could not be read: {error}.", info.name)),
-                Ok(0) => reasons.push(format!("The log of {} is empty.", info.name)),
+                Err(error) => scan.unread.push(format!("The log of {} could not be read: {error}.", info.name)),
+                Ok(0) => scan.unread.push(format!("The log of {} is empty.", info.name)),
                 Ok(_) => {}
             }
         }
         if end.info.members.is_empty() {
-            reasons.push("No member has a log.".to_owned());
+            scan.unread.push("No member has a log.".to_owned());
         }
-        reasons
+        scan
     }
 
     /// Scans one member's log; gives the number of lines.
@@ -218,11 +196,7 @@ impl<'run> Scan<'run> {
         let mut line = Vec::new();
         let (mut lines, mut bytes, mut at, mut trace, mut is_cut) = (0u64, 0u64, None, false, false);
         let mut last_panic: Option<Nanos> = None;
-        loop {
-            let read = read_line(&mut log, &mut line)?;
-            if read == 0 {
-                break;
-            }
+        while let read @ 1.. = read_line(&mut log, &mut line)? {
             (lines, bytes) = (lines + 1, bytes + read);
             let text = String::from_utf8_lossy(&line);
             if text.starts_with(LOG_CUT) {
@@ -259,9 +233,9 @@ impl<'run> Scan<'run> {
         // A moment that is not known is any moment.
         let refuses = |fault: &FaultWindow| fault.refusing_disks.contains(&member) && at.is_none_or(|at| fault.is_in_force(at, at));
         if MACHINE_TROUBLE.iter().any(|words| text.contains(words)) {
-            if !self.end.faults.iter().any(refuses) && self.machine_trouble.iter().all(|(of, _)| *of != member) {
+            if !self.faults.iter().any(refuses) {
                 let trouble = format!("Member {name} failed because of its machine (line {line} of its log): {shown}.");
-                self.machine_trouble.push((member, trouble));
+                self.machine_trouble.entry(member).or_insert(trouble);
             }
         } else if *kind == FATAL && at.is_some_and(|at| self.up.is_none_or(|up| at < up)) {
             self.not_started.push(format!("Member {name} did not start (line {line} of its log): {shown}."));
@@ -272,8 +246,7 @@ impl<'run> Scan<'run> {
                 _ => "reported corrupt data",
             };
             let explanation = vec![format!("{name} {what} (line {line} of its log): {shown}")];
-            let anomaly = Anomaly { explanation, severity: 1, members: vec![name], ..Anomaly::default() };
-            self.anomalies.add(kind, at.unwrap_or(0), anomaly);
+            self.anomalies.add(kind, at.unwrap_or(0), Anomaly::of_member(member, explanation));
         }
     }
 
@@ -286,21 +259,17 @@ impl<'run> Scan<'run> {
 
 /// The kind of anomaly that a line is, if any.
 fn judge(line: &Line<'_>, text: &str) -> Option<&'static AnomalyKind> {
+    let corruption = || CORRUPTION_WORDS.iter().any(|words| text.contains(words)).then_some(&CORRUPTION);
     match line.level {
         // A line of Go's runtime or the race detector; etcd 3.4 without zap marks critical lines with a C.
         "" if text.starts_with("panic: ") || text.starts_with("fatal error: ") || text.contains("WARNING: DATA RACE") => Some(&PANIC),
         "" if text.get(26..).is_some_and(|rest| rest.starts_with(" C | ")) => Some(&FATAL),
-        "" => None,
+        "" | "debug" | "info" => None,
         "panic" if text.contains(REMOVED) => Some(&PANIC_WHILE_REMOVED),
-        "panic" | "dpanic" => Some(if corrupt(text) { &CORRUPTION } else { &PANIC }),
-        "fatal" => Some(if corrupt(text) { &CORRUPTION } else { &FATAL }),
-        "debug" | "info" => None,
-        _ => corrupt(text).then_some(&CORRUPTION),
+        "panic" | "dpanic" => corruption().or(Some(&PANIC)),
+        "fatal" => corruption().or(Some(&FATAL)),
+        _ => corruption(),
     }
-}
-
-fn corrupt(text: &str) -> bool {
-    CORRUPTION_WORDS.iter().any(|words| text.contains(words))
 }
 
 /// Reads a line without its end into `line`, at most [`LINE_BYTES_MAX`] of it; gives the bytes consumed, 0 at the end.

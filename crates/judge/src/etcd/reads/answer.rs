@@ -15,20 +15,18 @@ use ticketcd_history::{Blob, Revision};
 pub(super) struct View<'call> {
     /// The revision of the response.
     pub(super) revision: Revision,
-    /// The operations before it in its own transaction with their answers, if that transaction wrote the revision.
-    pub(super) own_writes: &'call [(&'call TxnOp, &'call TxnAnswer)],
-    /// Whether its own transaction wrote the revision: then only those operations are visible.
-    pub(super) is_own: bool,
+    /// If its own transaction wrote the revision: the operations before it, with their answers. Only those are visible.
+    pub(super) own_writes: Option<&'call [(&'call TxnOp, &'call TxnAnswer)]>,
 }
 
 impl View<'_> {
     /// The key space at a revision.
     pub(super) fn at(revision: Revision) -> Self {
-        Self { revision, own_writes: &[], is_own: false }
+        Self { revision, own_writes: None }
     }
 
     pub(super) fn is_covered(&self, versions: &Versions) -> bool {
-        versions.covers(self.revision) && (!self.is_own || versions.covers(self.revision - 1))
+        versions.covers(self.revision) && (self.own_writes.is_none() || versions.covers(self.revision - 1))
     }
 
     /// The revision at which it sees a key.
@@ -38,7 +36,7 @@ impl View<'_> {
             TxnOp::Delete(delete) => KeyRange::new(&delete.key, &delete.range_end).contains(key.as_bytes()),
             TxnOp::Range(_) | TxnOp::Txn(_) => false,
         };
-        if self.is_own && !self.own_writes.iter().any(writes) { self.revision - 1 } else { self.revision }
+        if self.own_writes.is_some_and(|own| !own.iter().any(writes)) { self.revision - 1 } else { self.revision }
     }
 }
 
@@ -53,9 +51,9 @@ pub(super) struct Mismatch {
 }
 
 impl Mismatch {
-    /// Other keys of the same response match its revision, so this one is of another.
-    pub(super) fn beside_right_ones(mut self) -> Self {
-        if *self.kind == WRONG_VALUE && self.is_real {
+    /// If other keys of the same response match its revision, this one is of another.
+    pub(super) fn beside(mut self, others_agree: bool) -> Self {
+        if others_agree && *self.kind == WRONG_VALUE && self.is_real {
             self.kind = &TORN_READ;
             self.what.push_str("; other keys of the same response match that revision");
         }
@@ -66,49 +64,29 @@ impl Mismatch {
 /// The first difference between a response and the key space; `None` if there is none.
 pub(super) fn mismatch(range: &Range, found: &RangeAnswer, view: View<'_>, versions: &Versions) -> Option<Mismatch> {
     let limit = usize::try_from(range.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
+    let mut expected = versions.range_by(KeyRange::new(&range.key, &range.range_end), |key| view.revision_of(key)).fuse();
     if range.sort != Sort::default() || range.revision_filter() != RevisionFilter::default() {
-        return sorted_mismatch(range, found, view, versions);
+        return sorted_mismatch(range, found, expected.collect(), limit, versions);
     }
-    let keys = KeyRange::new(&range.key, &range.range_end);
-    let mut expected = versions.range_by(keys, |key| view.revision_of(key)).fuse();
-    let (mut count, mut agreeing) = (0_i64, 0_u64);
-    let shown = if range.count_only { 0 } else { limit };
-    let mut answered = found.kvs.iter().peekable();
-    let mut wrong = None;
-    for right in expected.by_ref() {
-        count += 1;
-        if usize::try_from(count).is_ok_and(|count| count > shown) || wrong.is_some() {
-            continue;
-        }
-        match answered.peek().map(|kv| (kv.key.cmp(&right.key), *kv)) {
-            Some((Ordering::Equal, kv)) => {
-                answered.next();
-                if same(kv, right, range.keys_only) {
-                    agreeing += 1;
-                } else {
-                    wrong = Some((kv, Some(right)));
-                }
-            }
-            Some((Ordering::Less, kv)) => wrong = Some((kv, None)),
-            Some((Ordering::Greater, _)) | None => {
-                return Some(missing(right));
+    let mut answered = found.kvs.iter();
+    for (agreeing, right) in expected.by_ref().take(if range.count_only { 0 } else { limit }).enumerate() {
+        let Some(kv) = answered.next() else { return Some(missing(right)) };
+        match kv.key.cmp(&right.key) {
+            Ordering::Less => return Some(differing(kv, None, versions)),
+            Ordering::Greater => return Some(missing(right)),
+            Ordering::Equal if same(kv, right, range.keys_only) => {}
+            Ordering::Equal => {
+                let stored = |kv: &KeyValue| versions.get(kv.key.as_bytes(), view.revision_of(&kv.key));
+                let others_agree = agreeing > 0 || answered.any(|kv| stored(kv).is_some_and(|right| same(kv, right, range.keys_only)));
+                return Some(differing(kv, Some(right), versions).beside(others_agree));
             }
         }
-    }
-    if let Some((kv, right)) = wrong {
-        let others_agree = agreeing > 0
-            || answered.any(|kv| {
-                let right = versions.get(kv.key.as_bytes(), view.revision_of(&kv.key));
-                right.is_some_and(|right| same(kv, right, range.keys_only))
-            });
-        let mismatch = differing(kv, right, versions);
-        return Some(if others_agree { mismatch.beside_right_ones() } else { mismatch });
     }
     if let Some(kv) = answered.next() {
         return Some(differing(kv, None, versions));
     }
-    let more = !range.count_only && usize::try_from(count).is_ok_and(|count| count > limit);
-    wrong_count(range, found, count, more)
+    let count = found.kvs.len() + expected.count();
+    wrong_count(range, found, count, !range.count_only && count > limit)
 }
 
 /// A key that a response lacks.
@@ -119,8 +97,8 @@ fn missing(right: &KeyValue) -> Mismatch {
 }
 
 /// A difference in the counts of a response whose keys are right.
-fn wrong_count(range: &Range, found: &RangeAnswer, count: i64, more: bool) -> Option<Mismatch> {
-    let what = match (found.count == count, found.more == more) {
+fn wrong_count(range: &Range, found: &RangeAnswer, count: usize, more: bool) -> Option<Mismatch> {
+    let what = match (usize::try_from(found.count) == Ok(count), found.more == more) {
         (false, _) => format!("the response counts {} keys instead of {count}", found.count),
         (true, false) if more => "the response does not report that more keys follow after its limit".to_owned(),
         (true, false) => "the response reports that more keys follow, and none do".to_owned(),
@@ -158,32 +136,26 @@ fn shown(value: &Blob) -> String {
     value.to_text().chars().take(120).collect()
 }
 
-/// The same, of a sorted or filtered range.
+/// The first difference between the response to a sorted or filtered range and `all` keys of that range.
 ///
 /// etcd reads the whole range, applies the filter, sorts, and applies the limit last; the count is that of the whole range
 /// (`Range` in etcd's `server/etcdserver/txn`). With a limit, but neither a direction nor a filter, etcd reads only one key
 /// more than the limit, in the order of the keys, and sorts those. Its sort is not stable: keys that compare as equal may come
 /// in any order, and the limit may fall between any of them.
-fn sorted_mismatch(range: &Range, found: &RangeAnswer, view: View<'_>, versions: &Versions) -> Option<Mismatch> {
-    let keys = KeyRange::new(&range.key, &range.range_end);
+fn sorted_mismatch(range: &Range, found: &RangeAnswer, all: Vec<&KeyValue>, limit: usize, versions: &Versions) -> Option<Mismatch> {
     let filter = range.revision_filter();
-    let all: Vec<&KeyValue> = versions.range_by(keys, |key| view.revision_of(key)).collect();
     let mut expected: Vec<&KeyValue> = all.iter().copied().filter(|kv| passes(&filter, kv)).collect();
-    let limit = usize::try_from(range.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
     if range.sort.order == SortOrder::None && filter == RevisionFilter::default() {
         expected.truncate(limit.saturating_add(1));
     }
     expected.sort_by(|one, other| compare(range, one, other));
     let by_key: FxHashMap<&[u8], &KeyValue> = expected.iter().map(|kv| (kv.key.as_bytes(), *kv)).collect();
     let shown = if range.count_only { 0 } else { expected.len().min(limit) };
-    for kv in &found.kvs {
-        match by_key.get(kv.key.as_bytes()) {
-            Some(right) if same(kv, right, range.keys_only) => {}
-            right => return Some(differing(kv, right.copied(), versions)),
-        }
+    let right = |kv: &KeyValue| by_key.get(kv.key.as_bytes()).copied();
+    if let Some(wrong) = found.kvs.iter().find(|kv| right(kv).is_none_or(|right| !same(kv, right, range.keys_only))) {
+        return Some(differing(wrong, right(wrong), versions));
     }
     // Each key is correct: what remains are their number and their order.
-    let right = |kv: &KeyValue| by_key.get(kv.key.as_bytes()).copied();
     let mut places = found.kvs.iter().filter_map(right).zip(&expected);
     if let Some((kv, place)) = places.find(|(kv, place)| compare(range, kv, place) != Ordering::Equal) {
         let what = format!("the response has {} where {} belongs", kv.key.to_text(), place.key.to_text());
@@ -200,8 +172,7 @@ fn sorted_mismatch(range: &Range, found: &RangeAnswer, view: View<'_>, versions:
     if found.kvs.len() < shown {
         return expected.iter().find(|kv| !seen.contains(kv.key.as_bytes())).map(|kv| missing(kv));
     }
-    let count = i64::try_from(all.len()).unwrap_or(i64::MAX);
-    wrong_count(range, found, count, !range.count_only && expected.len() > limit)
+    wrong_count(range, found, all.len(), !range.count_only && expected.len() > limit)
 }
 
 fn passes(filter: &RevisionFilter, kv: &KeyValue) -> bool {
@@ -218,8 +189,5 @@ fn compare(range: &Range, one: &KeyValue, other: &KeyValue) -> Ordering {
         SortTarget::ModRevision => one.mod_revision.cmp(&other.mod_revision),
         SortTarget::Value => one.value.cmp(&other.value),
     };
-    match range.sort.order {
-        SortOrder::None | SortOrder::Ascend => upwards,
-        SortOrder::Descend => upwards.reverse(),
-    }
+    if range.sort.order == SortOrder::Descend { upwards.reverse() } else { upwards }
 }

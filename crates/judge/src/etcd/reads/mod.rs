@@ -20,7 +20,6 @@ use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind, ReplayedCall};
 use crate::core::key_space::KeyRange;
-
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
 use crate::explain::{call_name, order_names};
@@ -28,7 +27,6 @@ use ticketcd_history::request::{AnswerBody, Delete, KeyValue, Range, RangeAnswer
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, Revision, seconds};
 
-/// What it is called, what it verifies, and what it can report.
 pub static CHECK: CheckInfo = CheckInfo {
     name: "reads",
     promise: "Every value that a read returns was current at the revision of its header.",
@@ -60,13 +58,6 @@ pub struct Reads {
     serializable: u64,
     too_old: u64,
     anomalies: Anomalies,
-}
-
-impl Reads {
-    /// The check of a run.
-    pub fn new(info: &RunInfo) -> Self {
-        Self { records_every_write: info.records_every_write(), run_tag: info.run_tag.clone(), ..Self::default() }
-    }
 }
 
 impl Check for Reads {
@@ -126,18 +117,20 @@ fn asked(range: &Range, newest: Revision) -> Revision {
 }
 
 impl Reads {
+    pub fn new(info: &RunInfo) -> Self {
+        Self { records_every_write: info.records_every_write(), run_tag: info.run_tag.clone(), ..Self::default() }
+    }
+
     fn transaction(&mut self, call: &ReplayedCall<'_>, operations: &[(&TxnOp, &TxnAnswer)]) {
         let own = call.answer.wrote().then_some(call.answer.revision);
         let (mut right, mut wrong) = (false, Vec::new());
         for (index, (operation, response)) in operations.iter().enumerate() {
             let (TxnOp::Range(range), TxnAnswerBody::Range(found)) = (operation, &response.body) else { continue };
-            let view = match own {
-                Some(own) if range.revision == 0 && response.revision == own => {
-                    View { revision: own, own_writes: &operations[..index], is_own: true }
-                }
+            let view = match (range.revision, response.revision) {
+                (0, revision) if own == Some(revision) => View { revision, own_writes: Some(&operations[..index]) },
                 // A sub-header without a revision is ignored.
-                _ if range.revision == 0 && response.revision == 0 => continue,
-                _ => View::at(asked(range, response.revision)),
+                (0, 0) => continue,
+                (_, revision) => View::at(asked(range, revision)),
             };
             match self.range(call, range, found, view) {
                 Some(mismatch) => wrong.push((view.revision, mismatch)),
@@ -145,7 +138,7 @@ impl Reads {
             }
         }
         for (revision, mismatch) in wrong {
-            self.add(call, revision, &if right { mismatch.beside_right_ones() } else { mismatch });
+            self.add(call, revision, &mismatch.beside(right));
         }
     }
 
@@ -197,9 +190,8 @@ impl Reads {
             format!("At {:.3} s {how} {call_name} received from {} a response for revision {at}.", seconds(done), invoke.member.name()),
             format!("However, {}.", mismatch.what),
         ];
-        let (keys, members) = (vec![mismatch.key.to_text()], vec![invoke.member.name()]);
-        let orders = order_names(&self.run_tag, &invoke.orders);
-        let anomaly = Anomaly { explanation, severity: 1, revision: Some(at), keys, orders, members, ..Anomaly::default() };
+        let (keys, orders) = (vec![mismatch.key.to_text()], order_names(&self.run_tag, &invoke.orders));
+        let anomaly = Anomaly { revision: Some(at), keys, orders, ..Anomaly::of_member(invoke.member, explanation) };
         self.anomalies.add(mismatch.kind, done, anomaly);
     }
 }

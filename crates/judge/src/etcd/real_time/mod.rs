@@ -20,18 +20,20 @@ mod tests;
 
 use std::ops::Range;
 
+use itertools::Itertools;
+
+use super::calls::{Call, revision_read};
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
-use crate::explain::{call_name, order_names};
+use crate::explain::order_names;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
-use ticketcd_history::request::{Answer, AnswerBody, CarriedOut, Request, TxnAnswerBody, TxnOp, carried_out};
+use ticketcd_history::request::{Answer, Request};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{MemberIndex, Nanos, OrderKey, Revision, seconds};
 
-/// What it is called, what it verifies, and what it can report.
 pub static CHECK: CheckInfo = CheckInfo {
     name: "real_time",
     promise: "An operation sees everything that was acknowledged before it was sent.",
@@ -48,11 +50,11 @@ static STALE_READ: AnomalyKind =
 static WRITE_WENT_BACK: AnomalyKind =
     AnomalyKind::new("write_went_back", "A write was acknowledged with a revision that was known before it was sent.");
 /// A response with a revision that never existed: later responses look old in comparison.
-pub(super) static BEYOND_WHAT_EXISTS: AnomalyKind = AnomalyKind::explaining(
+pub(super) static BEYOND_WHAT_EXISTS: AnomalyKind = AnomalyKind::new(
     "beyond_what_exists",
     "A response carries a revision that no member had reached by the end of the run. Later responses look stale in comparison and are reported as its consequences.",
-    Basis::EarlierResponses,
-);
+)
+.explaining(Basis::EarlierResponses);
 
 #[derive(Default)]
 pub struct RealTime {
@@ -66,13 +68,6 @@ pub struct RealTime {
     operations: u64,
     compared: u64,
     anomalies: Anomalies,
-}
-
-impl RealTime {
-    /// The check of a run.
-    pub fn new(info: &RunInfo) -> Self {
-        Self { run_tag: info.run_tag.clone(), ..Self::default() }
-    }
 }
 
 /// An operation at one of its ends.
@@ -112,16 +107,12 @@ impl Mark {
         (self.packed >> 11) as Revision
     }
 
-    fn member(self) -> MemberIndex {
-        MemberIndex((self.packed >> 3) as u8)
+    fn call(self) -> Call {
+        Call { id: self.call, member: MemberIndex((self.packed >> 3) as u8), order: (self.order != NO_ORDER).then_some(self.order) }
     }
 
     fn kind(self) -> (&'static str, bool) {
         KINDS[(self.packed & 7) as usize]
-    }
-
-    fn order(self) -> Option<OrderKey> {
-        (self.order != NO_ORDER).then_some(self.order)
     }
 
     /// The highest revision that may have been known before it: a write has its own revision.
@@ -135,34 +126,34 @@ impl Mark {
 
     fn describe(self, run_tag: &str) -> String {
         let (what, _) = self.kind();
-        format!("{what} {} at {}", call_name(self.call, run_tag, self.order()), self.member().name())
+        format!("{what} {}", self.call().describe(run_tag))
     }
 }
 
-/// Marks in the order of time, each with a higher step than the ones before it. There are never more than revisions.
+/// Marks in the order of time, each higher than the ones before it. There are never more than revisions.
 #[derive(Default)]
 struct Frontier {
     marks: Vec<Mark>,
 }
 
 impl Frontier {
-    /// Adds a mark, unless one that is as early has as high a step. Removes later ones that are not higher.
-    fn add_earliest(&mut self, mark: Mark, step: fn(&Mark) -> Revision) {
+    /// Adds a mark, unless one that is as early has as high a revision. Removes later ones that are not higher.
+    fn add_earliest(&mut self, mark: Mark) {
         let place = self.place_after(mark.at);
-        if place.checked_sub(1).and_then(|last| self.marks.get(last)).is_some_and(|before| step(before) >= step(&mark)) {
+        if place.checked_sub(1).and_then(|last| self.marks.get(last)).is_some_and(|before| before.revision() >= mark.revision()) {
             return;
         }
-        let useless = self.marks.iter().skip(place).take_while(|later| step(later) <= step(&mark)).count();
+        let useless = self.marks.iter().skip(place).take_while(|later| later.revision() <= mark.revision()).count();
         self.replace(place..place + useless, mark);
     }
 
-    /// Adds a mark, unless one that is as late has as low a step. Removes earlier ones that are not lower.
-    fn add_latest(&mut self, mark: Mark, step: fn(&Mark) -> Revision) {
+    /// Adds a mark, unless one that is as late has as low a bound. Removes earlier ones that are not lower.
+    fn add_latest(&mut self, mark: Mark) {
         let place = self.place_after(mark.at);
-        if self.marks.get(place).is_some_and(|later| step(later) <= step(&mark)) {
+        if self.marks.get(place).is_some_and(|later| later.bound_max() <= mark.bound_max()) {
             return;
         }
-        let useless = self.marks.iter().take(place).rev().take_while(|before| step(before) >= step(&mark)).count();
+        let useless = self.marks.iter().take(place).rev().take_while(|before| before.bound_max() >= mark.bound_max()).count();
         self.replace(place - useless..place, mark);
     }
 
@@ -181,23 +172,18 @@ impl Frontier {
         self.marks.get(place.checked_sub(1)?).copied()
     }
 
-    /// Removes the marks after a time whose step is below a revision.
-    fn take_lower_after(&mut self, at: Nanos, below: Revision, step: fn(&Mark) -> Revision) -> Vec<Mark> {
+    /// Removes the marks after a time whose bound is below a revision.
+    fn take_lower_after(&mut self, at: Nanos, below: Revision) -> Vec<Mark> {
         let place = self.place_after(at);
-        let lower = self.marks.iter().skip(place).take_while(|mark| step(mark) < below).count();
+        let lower = self.marks.iter().skip(place).take_while(|mark| mark.bound_max() < below).count();
         self.marks.splice(place..place + lower, []).collect()
     }
 
     /// The index after the marks up to and at a time. It is nearly always one of the last.
     fn place_after(&self, at: Nanos) -> usize {
         const NEAR: usize = 32;
-        let near = self.marks.len().saturating_sub(NEAR);
-        let (early, late) = self.marks.split_at(near);
-        if early.last().is_some_and(|last| last.at > at) {
-            early.partition_point(|mark| mark.at <= at)
-        } else {
-            near + late.partition_point(|mark| mark.at <= at)
-        }
+        let skipped = self.marks.len().checked_sub(NEAR).filter(|near| self.marks[*near].at <= at).unwrap_or(0);
+        skipped + self.marks[skipped..].partition_point(|mark| mark.at <= at)
     }
 }
 
@@ -225,7 +211,10 @@ impl Check for RealTime {
         if let (Some(highest), Some(exists)) = (self.highest, end.last_that_existed())
             && highest.revision() > exists
         {
-            self.anomalies.add(&BEYOND_WHAT_EXISTS, highest.at, invention(highest, exists, &self.run_tag));
+            let (what, revision) = (highest.describe(&self.run_tag), highest.revision());
+            let sent = format!("At {:.6} s {what} was sent. Its response carried revision {revision}.", seconds(highest.at));
+            let anomaly = highest.call().anomaly(&self.run_tag, revision, vec![sent, never_existed(exists)]);
+            self.anomalies.add(&BEYOND_WHAT_EXISTS, highest.at, Anomaly { severity: revision.abs_diff(exists), ..anomaly });
         }
         let unknown = (self.compared == 0).then(|| "No operation started after another had completed.".to_owned());
         let counts = evidence([("operations_judged", self.operations), ("operations_compared", self.compared)]);
@@ -234,6 +223,10 @@ impl Check for RealTime {
 }
 
 impl RealTime {
+    pub fn new(info: &RunInfo) -> Self {
+        Self { run_tag: info.run_tag.clone(), ..Self::default() }
+    }
+
     /// The revision of any response existed at that time.
     fn learn(&mut self, invoke: &Invoke, returned: &Return, answer: &Answer) {
         // Nearly always another one showed as much, and no later.
@@ -241,10 +234,10 @@ impl RealTime {
             return;
         }
         let mark = Mark::new(returned.done, answer.revision, kind_of(&invoke.request, answer.wrote()), invoke);
-        for late in self.judged.take_lower_after(mark.at, mark.revision(), Mark::bound_max) {
+        for late in self.judged.take_lower_after(mark.at, mark.revision()) {
             self.accuse(mark, late);
         }
-        self.known.add_earliest(mark, |mark| mark.revision());
+        self.known.add_earliest(mark);
     }
 
     /// Compares an operation with what was known when it was sent.
@@ -257,13 +250,24 @@ impl RealTime {
         self.compared += u64::from(bound.is_some());
         match bound {
             Some(bound) if bound.revision() > judged.bound_max() => self.accuse(bound, judged),
-            _ => self.judged.add_latest(judged, Mark::bound_max),
+            _ => self.judged.add_latest(judged),
         }
     }
 
     fn accuse(&mut self, known: Mark, judged: Mark) {
-        let kind = if judged.wrote() { &WRITE_WENT_BACK } else { &STALE_READ };
-        self.anomalies.add(kind, judged.at, contradiction(known, judged, &self.run_tag));
+        let (kind, must) = if judged.wrote() { (&WRITE_WENT_BACK, "greater than") } else { (&STALE_READ, "at least") };
+        let (bound, revision) = (known.revision(), judged.revision());
+        let meaning = "it does not include what had already been acknowledged";
+        let explanation = vec![
+            format!("At {:.6} s {} completed with revision {bound}.", seconds(known.at), known.describe(&self.run_tag)),
+            format!("At {:.6} s, after that, {} was sent.", seconds(judged.at), judged.describe(&self.run_tag)),
+            format!("The revision of its response must be {must} {bound}, but is {revision}: {meaning}."),
+        ];
+        let calls = [known.call(), judged.call()];
+        let orders = order_names(&self.run_tag, &calls.iter().filter_map(|call| call.order).collect_vec());
+        let members = calls.iter().map(|call| call.member.name()).dedup().collect();
+        let (severity, revision) = (bound.abs_diff(revision), Some(revision));
+        self.anomalies.add(kind, judged.at, Anomaly { explanation, severity, revision, orders, members, ..Anomaly::default() });
     }
 
     fn judge(&mut self, invoke: &Invoke, answer: &Answer) {
@@ -272,19 +276,15 @@ impl RealTime {
         }
         let wrote = answer.wrote();
         let kind = kind_of(&invoke.request, wrote);
-        match lowest_range(&invoke.request, answer) {
+        match revision_read(&invoke.request, answer, wrote) {
+            Some(read) if !wrote => self.hold(Mark::new(invoke.sent, read, kind, invoke)),
             // A range before the write in its transaction has the revision before the write's; anything lower is stale.
-            Some(lowest) if wrote && lowest + 1 < answer.revision => {
-                self.hold(Mark::new(invoke.sent, lowest, TRANSACTION, invoke));
-            }
-            Some(lowest) if !wrote => {
-                self.hold(Mark::new(invoke.sent, lowest.min(answer.revision), kind, invoke));
-                return;
-            }
-            None if !wrote && only_explicit_revisions(&invoke.request, answer) => return,
+            Some(read) if read + 1 < answer.revision => self.hold(Mark::new(invoke.sent, read, TRANSACTION, invoke)),
             _ => {}
         }
-        self.hold(Mark::new(invoke.sent, answer.revision, kind, invoke));
+        if wrote {
+            self.hold(Mark::new(invoke.sent, answer.revision, kind, invoke));
+        }
     }
 }
 
@@ -300,69 +300,7 @@ fn kind_of(request: &Request, wrote: bool) -> u64 {
     }
 }
 
-/// The executed operations, if the request is a transaction.
-fn operations<'call>(request: &'call Request, answer: &'call Answer) -> Option<CarriedOut<'call>> {
-    match (request, &answer.body) {
-        (Request::Txn(txn), AnswerBody::Txn { succeeded, responses }) => Some(carried_out(txn, *succeeded, responses)),
-        _ => None,
-    }
-}
-
-/// The lowest revision of the ranges of a transaction that read the newest state.
-pub(super) fn lowest_range(request: &Request, answer: &Answer) -> Option<Revision> {
-    let newest = |operation: &TxnOp| matches!(operation, TxnOp::Range(range) if range.revision == 0);
-    let ranges =
-        operations(request, answer)?.filter(|(operation, response)| newest(operation) && matches!(response.body, TxnAnswerBody::Range(_)));
-    // A sub-header without a revision is ignored.
-    ranges.map(|(_, response)| response.revision).filter(|revision| *revision > 0).min()
-}
-
-pub(super) fn only_explicit_revisions(request: &Request, answer: &Answer) -> bool {
-    let mut operations = operations(request, answer).into_iter().flatten().map(|(operation, _)| operation).peekable();
-    operations.peek().is_some() && operations.all(|operation| matches!(operation, TxnOp::Range(range) if range.revision != 0))
-}
-
 /// Why the revision of a response never existed, in a sentence.
 pub(super) fn never_existed(last: Revision) -> String {
     format!("The last revision of the log and of every audited member is {last}: no such state ever existed.")
-}
-
-fn invention(mark: Mark, exists: Revision, run_tag: &str) -> Anomaly {
-    let (what, revision) = (mark.describe(run_tag), mark.revision());
-    Anomaly {
-        explanation: vec![
-            format!("At {:.6} s {what} was sent. Its response carried revision {revision}.", seconds(mark.at)),
-            never_existed(exists),
-        ],
-        severity: revision.abs_diff(exists),
-        revision: Some(revision),
-        orders: order_names(run_tag, mark.order().as_slice()),
-        members: vec![mark.member().name()],
-        ..Anomaly::default()
-    }
-}
-
-fn contradiction(known: Mark, judged: Mark, run_tag: &str) -> Anomaly {
-    let (first, second) = (known.describe(run_tag), judged.describe(run_tag));
-    let must = if judged.wrote() { "greater than" } else { "at least" };
-    let orders: Vec<OrderKey> = [known, judged].into_iter().filter_map(Mark::order).collect();
-    let mut members = vec![known.member().name(), judged.member().name()];
-    members.dedup();
-    Anomaly {
-        explanation: vec![
-            format!("At {:.6} s {first} completed with revision {}.", seconds(known.at), known.revision()),
-            format!("At {:.6} s, after that, {second} was sent.", seconds(judged.at)),
-            format!(
-                "The revision of its response must be {must} {}, but is {}: it does not include what had already been acknowledged.",
-                known.revision(),
-                judged.revision()
-            ),
-        ],
-        severity: (known.revision() - judged.revision()).unsigned_abs(),
-        revision: Some(judged.revision()),
-        at_seconds: Some(seconds(judged.at)),
-        orders: order_names(run_tag, &orders),
-        members,
-        ..Anomaly::default()
-    }
 }

@@ -15,7 +15,7 @@ use crate::core::anomalies::{Anomalies, evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, FaultWindow, Observation, ObservationKind};
 use crate::core::shared_cluster::SharedScope;
-use crate::core::verdict::{Anomaly, Finding, Verdict};
+use crate::core::verdict::{Anomaly, Finding};
 use crate::etcd::logs::machine_trouble;
 use crate::explain::Explain;
 use ticketcd_history::call::CallOutcome;
@@ -24,7 +24,6 @@ use ticketcd_history::fault::FaultEffect;
 use ticketcd_history::member::ProcessExit;
 use ticketcd_history::{MemberIndex, Nanos, Revision, seconds};
 
-/// What it is called, what it verifies, and what it can report.
 pub static CHECK: CheckInfo = CheckInfo {
     name: "recovery",
     promise: "A member exits only when it is stopped, a learner has no vote until it is promoted, and after a fault is healed the cluster makes progress.",
@@ -118,29 +117,23 @@ impl Check for Recovery {
         let mut violations = Anomalies::new();
         let mut loud = Anomalies::new();
         let mut reasons = Vec::new();
-        let machine_trouble = if self.crashes.is_empty() { Vec::new() } else { machine_trouble(end) };
+        let machine_trouble = if self.crashes.is_empty() { BTreeMap::new() } else { machine_trouble(end) };
         for (member, at, exit) in &self.crashes {
             // The members of a run share a machine, and on a full disk a failing member may not log the reason.
-            let trouble = machine_trouble.iter().find(|(of, _)| of == member).or(machine_trouble.first());
+            let trouble = machine_trouble.get(member).or(machine_trouble.values().next());
+            let (name, when, how) = (member.name(), seconds(*at), exit.in_words());
             if exit.is_from_outside() {
-                reasons.push(format!("Member {} was killed from outside at {:.1} s ({}).", member.name(), seconds(*at), exit.in_words()));
-            } else if let Some((_, trouble)) = trouble {
-                reasons.push(format!(
-                    "Member {} exited at {:.1} s ({}) after its machine had failed. {trouble}",
-                    member.name(),
-                    seconds(*at),
-                    exit.in_words()
-                ));
+                reasons.push(format!("Member {name} was killed from outside at {when:.1} s ({how})."));
+            } else if let Some(trouble) = trouble {
+                reasons.push(format!("Member {name} exited at {when:.1} s ({how}) after its machine had failed. {trouble}"));
             } else {
-                let what = format!("the process of {} exited unexpectedly: {}.", member.name(), exit.in_words());
-                let explanation = vec![format!("At {:.3} s {what}", seconds(*at))];
-                violations.add(&CRASHED, *at, Anomaly { explanation, severity: 1, members: vec![member.name()], ..Anomaly::default() });
+                let what = format!("At {when:.3} s the process of {name} exited unexpectedly: {how}.");
+                violations.add(&CRASHED, *at, Anomaly::of_member(*member, vec![what]));
             }
         }
         for (member, at) in &self.voters {
             let what = format!("At {:.3} s the cluster listed {} with a vote, and it was still a learner.", seconds(*at), member.name());
-            let anomaly = Anomaly { explanation: vec![what], severity: 1, members: vec![member.name()], ..Anomaly::default() };
-            violations.add(&VOTE_WITHOUT_PROMOTION, *at, anomaly);
+            violations.add(&VOTE_WITHOUT_PROMOTION, *at, Anomaly::of_member(*member, vec![what]));
         }
         for (fault, aftermath) in &self.faults {
             let Some(fault) = end.faults.iter().find(|window| window.fault == *fault && window.survivable) else { continue };
@@ -174,12 +167,8 @@ impl Check for Recovery {
             ("samples_unanswered", self.samples_unanswered),
             ("unexpected_exits", self.crashes.len() as u64),
         ]);
-        let is_violation = !violations.is_empty();
         let mut finding = violations.into_finding(&CHECK, counts, one_reason(&reasons));
         finding.anomalies.extend(loud.into_groups(&CHECK));
-        if !is_violation && !reasons.is_empty() {
-            finding.verdict = Verdict::Unknown;
-        }
         finding
     }
 }
@@ -228,24 +217,18 @@ impl Recovery {
             return Some((Some(*at), format!("The cluster did not recover from {name}: {reason}.")));
         }
         let Some(healed) = aftermath.healed else { return Some((None, format!("The record does not show that {name} was healed."))) };
-        // An overlapping fault that was healed later delays the recovery.
-        let overlapping = || faults.iter().filter(|fault| fault.from <= healed.saturating_add(RECOVERY_MAX));
-        let waited = |until: Nanos| {
-            let free_since = overlapping().filter_map(|fault| fault.until).filter(|end| *end <= until).fold(healed, Nanos::max);
-            until.saturating_sub(free_since)
-        };
         let until = aftermath.progress.or(self.drained).unwrap_or(self.now);
-        let (is_late, seconds) = (waited(until) > RECOVERY_MAX, seconds(waited(until)));
-        match aftermath.progress {
-            Some(_) if !is_late => None,
-            Some(_) => {
-                Some((Some(healed), format!("After {name} was healed, the first response that needs a majority took {seconds:.1} s.")))
-            }
-            None if is_late => Some((
-                Some(healed),
-                format!("In the {seconds:.1} s after {name} was healed, no operation that needs a majority completed."),
-            )),
-            None => Some((None, format!("After {name} was healed, no operation that needs a majority completed."))),
-        }
+        // An overlapping fault that was healed later delays the recovery.
+        let overlapping = faults.iter().filter(|fault| fault.from <= healed.saturating_add(RECOVERY_MAX));
+        let free_since = overlapping.filter_map(|fault| fault.until).filter(|end| *end <= until).fold(healed, Nanos::max);
+        let waited = until.saturating_sub(free_since);
+        let (is_late, seconds) = (waited > RECOVERY_MAX, seconds(waited));
+        let reason = match (aftermath.progress, is_late) {
+            (Some(_), false) => return None,
+            (Some(_), true) => format!("After {name} was healed, the first response that needs a majority took {seconds:.1} s."),
+            (None, true) => format!("In the {seconds:.1} s after {name} was healed, no operation that needs a majority completed."),
+            (None, false) => format!("After {name} was healed, no operation that needs a majority completed."),
+        };
+        Some((is_late.then_some(healed), reason))
     }
 }

@@ -17,13 +17,15 @@
 #[cfg(test)]
 mod tests;
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use itertools::Itertools;
 use rustc_hash::FxHashMap;
 
 use crate::core::anomalies::{Anomalies, evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
-use crate::core::audits::{Audits, MemberSet, members_of, set_of, stage_name};
+use crate::core::audits::{Audits, MemberSet, set_of, stage_name};
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::excerpt::{excerpt, first_difference};
 use crate::core::shared_cluster::SharedScope;
@@ -34,7 +36,6 @@ use ticketcd_history::request::KeyValue;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, MemberIndex, Nanos, Revision, seconds};
 
-/// What it is called, what it verifies, and what it can report.
 pub static CHECK: CheckInfo = CheckInfo {
     name: "replicas",
     promise: "At rest, and again after a restart of all members, every member has the same content.",
@@ -57,7 +58,6 @@ static DIFFERENT_LEASES: AnomalyKind = AnomalyKind::new("different_leases", "Mem
 static LOST_AFTER_RESTART: AnomalyKind = AnomalyKind::new("lost_after_restart", "A member lost data when all members were restarted.")
     .undetectable_if_shared("the members are not restarted for a second audit");
 
-/// The check.
 #[derive(Default)]
 pub struct Replicas {
     audits: Audits,
@@ -71,23 +71,12 @@ pub struct Replicas {
     is_alone: bool,
 }
 
-/// A member with the facts of its audit.
-type Audited<'audits> = (MemberIndex, &'audits AuditFacts);
-
 /// What was found, and why not everything could be compared.
 #[derive(Default)]
 struct Comparisons {
     count: u64,
     anomalies: Anomalies,
     reasons: Vec<String>,
-}
-
-impl Replicas {
-    /// The check of one run.
-    pub fn new(info: &RunInfo) -> Self {
-        let is_alone = !info.testbed.restarts_for_audit && (info.members.len() == 1 || info.testbed.gateway.is_some());
-        Self { is_alone, ..Self::default() }
-    }
 }
 
 impl Check for Replicas {
@@ -105,20 +94,19 @@ impl Check for Replicas {
 
     fn observe(&mut self, observation: &Observation<'_>) {
         match observation {
-            Observation::Event(event) => {
+            Observation::Event(event @ Event::AuditPage(page)) => {
                 self.audits.observe(event);
-                match event {
-                    Event::AuditPage(page) => self.page(page),
-                    Event::AuditClosed(closed) => self.now = self.now.max(closed.at),
-                    _ => {}
-                }
+                self.page(page);
+            }
+            Observation::Event(event @ Event::AuditClosed(closed)) => {
+                self.audits.observe(event);
+                self.now = self.now.max(closed.at);
             }
             Observation::Revision(revision) => {
                 self.now = self.now.max(revision.at);
                 if self.auditing {
-                    for event in revision.events.iter().filter(|event| event.deleted) {
-                        self.deleted.insert(event.kv.key.clone(), revision.revision);
-                    }
+                    let deletions = revision.events.iter().filter(|event| event.deleted);
+                    self.deleted.extend(deletions.map(|event| (event.kv.key.clone(), revision.revision)));
                 }
             }
             _ => {}
@@ -152,6 +140,11 @@ impl Check for Replicas {
 }
 
 impl Replicas {
+    pub fn new(info: &RunInfo) -> Self {
+        let is_alone = !info.testbed.restarts_for_audit && (info.members.len() == 1 || info.testbed.gateway.is_some());
+        Self { is_alone, ..Self::default() }
+    }
+
     fn page(&mut self, page: &AuditPage) {
         self.auditing = true;
         for kv in &page.kvs {
@@ -164,26 +157,24 @@ impl Replicas {
         }
     }
 
-    /// Compares every member with the one that is furthest ahead.
+    /// The complete audits of a stage.
+    fn readings(&self, stage: AuditStage) -> impl Iterator<Item = Reading<'_>> {
+        self.audits.facts(stage).map(move |(member, facts)| Reading { member, stage, revision: facts.content_revision(), facts })
+    }
+
+    /// Compares every member with the first of those that are furthest ahead.
     fn compare_members(&self, stage: AuditStage, found: &mut Comparisons) {
-        let audited: Vec<Audited<'_>> = self.audits.facts(stage).collect();
-        let position = |(_, facts): &&Audited<'_>| (facts.read_at, facts.after.applied_index, facts.after.revision);
-        let Some(&reference) = audited.iter().rev().max_by_key(position) else { return };
-        let others: Vec<_> = audited.into_iter().filter(|(member, _)| *member != reference.0).collect();
-        for other in &others {
-            self.compare_positions(stage, reference, *other, found);
-        }
+        let position = |facts: &AuditFacts| (facts.read_at, facts.after.applied_index, facts.after.revision);
+        let Some(ours) = self.readings(stage).min_by_key(|reading| Reverse(position(reading.facts))) else { return };
+        let others = self.readings(stage).filter(|other| other.member != ours.member).collect_vec();
+        others.iter().for_each(|theirs| self.compare_positions(ours, *theirs, found));
         found.count += others.len() as u64;
-        let all = others.iter().fold(set_of(reference.0), |set, (member, _)| set | set_of(*member));
+        let all = self.audits.complete(stage);
         // Healthy members do not differ, so this comparison usually suffices.
         let versions = self.differing(|replicas| replicas[stage as usize] & all != 0 && replicas[stage as usize] & all != all);
-        let side = |(member, facts): Audited<'_>| Side { member, stage, revision: facts.content_revision() };
-        for other in others {
-            let same_position = match (other.1.read_at, reference.1.read_at) {
-                (None, None) => other.1.after.applied_index == reference.1.after.applied_index,
-                (one, other) => one == other,
-            };
-            let (ours, theirs) = (side(reference), side(other));
+        for theirs in others {
+            let same_index = ours.facts.after.applied_index == theirs.facts.after.applied_index;
+            let same_position = ours.facts.read_at == theirs.facts.read_at && (ours.facts.read_at.is_some() || same_index);
             for (key, replicas) in &versions {
                 let (here, there) = (ours.version_of(replicas), theirs.version_of(replicas));
                 // At different positions a key may have been written since; only what is older than both must be equal.
@@ -195,41 +186,34 @@ impl Replicas {
         }
     }
 
-    fn compare_positions(&self, stage: AuditStage, first: Audited<'_>, other: Audited<'_>, found: &mut Comparisons) {
-        let ((first, first_facts), (other, other_facts)) = (first, other);
-        let (a, b) = (&first_facts.after, &other_facts.after);
-        let Comparisons { anomalies, reasons, .. } = found;
+    fn compare_positions(&self, first: Reading<'_>, other: Reading<'_>, Comparisons { anomalies, reasons, .. }: &mut Comparisons) {
+        let (a, b) = (&first.facts.after, &other.facts.after);
+        let (one, two, when) = (first.member.name(), other.member.name(), stage_name(first.stage));
         let mut add = |kind, severity, sentence: String| {
-            let explanation = vec![format!("{sentence}, {} (at {:.1} s).", stage_name(stage), seconds(self.now))];
-            let members = vec![first.name(), other.name()];
+            let explanation = vec![format!("{sentence}, {when} (at {:.1} s).", seconds(self.now))];
+            let members = vec![one.clone(), two.clone()];
             anomalies.add(kind, self.now, Anomaly { explanation, severity, members, revision: Some(b.revision), ..Anomaly::default() });
         };
-        let (one, two) = (first.name(), other.name());
-        if let (Some(one_revision), Some(two_revision)) = (first_facts.read_at, other_facts.read_at) {
+        if let (Some(one_revision), Some(two_revision)) = (first.facts.read_at, other.facts.read_at) {
             if one_revision != two_revision {
                 reasons.push(format!("{one} was read at revision {one_revision} and {two} at revision {two_revision}."));
             }
             return;
         }
-        if a.applied_index == b.applied_index {
-            let index = a.applied_index;
+        let index = a.applied_index;
+        if index == b.applied_index {
             if a.revision != b.revision {
                 let sentence =
                     format!("Both have applied index {index}, but {one} is at revision {} and {two} at {}", a.revision, b.revision);
                 add(&DIFFERENT_REVISION, a.revision.abs_diff(b.revision), sentence);
             }
-            if first_facts.leases != other_facts.leases {
-                let leases = |facts: &AuditFacts| facts.leases.iter().map(|lease| format!("{lease:x}")).collect::<Vec<_>>().join(" ");
-                let sentence = format!("{one} has the leases [{}] and {two} has [{}]", leases(first_facts), leases(other_facts));
-                add(&DIFFERENT_LEASES, 1, sentence);
+            if first.facts.leases != other.facts.leases {
+                let [ours, theirs] = [first, other].map(|reading| reading.facts.leases.iter().format(" "));
+                add(&DIFFERENT_LEASES, 1, format!("{one} has the leases [{ours:x}] and {two} has [{theirs:x}]"));
             }
         } else {
-            reasons.push(format!(
-                "Member {two} had applied index {} and {one} index {}, {}: at least one was not at rest.",
-                b.applied_index,
-                a.applied_index,
-                stage_name(stage)
-            ));
+            let applied = format!("Member {two} had applied index {} and {one} index {index}", b.applied_index);
+            reasons.push(format!("{applied}, {when}: at least one was not at rest."));
         }
         let comparable = a.revision == b.revision && a.compact_revision == b.compact_revision && a.revision > a.compact_revision;
         if comparable && a.hash != b.hash {
@@ -239,47 +223,31 @@ impl Replicas {
     }
 
     /// Compares each member with itself before the restart.
-    fn compare_restarts(&self, end: &End<'_>, found: &mut Comparisons) {
+    fn compare_restarts(&self, end: &End<'_>, Comparisons { count, anomalies, reasons }: &mut Comparisons) {
         let both = self.audits.complete(AuditStage::Healed) & self.audits.complete(AuditStage::Restarted);
-        found.count += u64::from(both.count_ones());
         let versions = self.differing(|[healed, restarted]| (healed ^ restarted) & both != 0);
-        for member in members_of(both) {
-            let side = |stage| Side { member, stage, revision: self.audits.revision_of(stage, set_of(member)) };
-            let (before, after) = (side(AuditStage::Healed), side(AuditStage::Restarted));
-            if after.revision < before.revision {
-                let (name, from, to) = (member.name(), before.revision, after.revision);
-                let explanation =
-                    vec![format!("{name} was at revision {from} before all members were restarted, and at revision {to} afterwards.")];
-                let anomaly =
-                    Anomaly { explanation, severity: from.abs_diff(to), revision: Some(to), members: vec![name], ..Anomaly::default() };
-                found.anomalies.add(&LOST_AFTER_RESTART, self.now, anomaly);
+        for before in self.readings(AuditStage::Healed) {
+            let Some(after) = self.readings(AuditStage::Restarted).find(|after| after.member == before.member) else { continue };
+            *count += 1;
+            let (name, from, to) = (before.member.name(), before.revision, after.revision);
+            if to < from {
+                let what = format!("{name} was at revision {from} before all members were restarted, and at revision {to} afterwards.");
+                let anomaly = Anomaly { severity: from.abs_diff(to), revision: Some(to), ..Anomaly::of_member(before.member, vec![what]) };
+                anomalies.add(&LOST_AFTER_RESTART, self.now, anomaly);
             }
             let mut unexplained = 0u64;
             for (key, replicas) in &versions {
-                let (old, new) = (before.version_of(replicas), after.version_of(replicas));
-                if old == new {
-                    continue;
-                }
-                let deleted_since = self.deleted.get(*key).is_some_and(|revision| *revision > before.revision);
-                let lost = match new {
+                match (before.version_of(replicas), after.version_of(replicas)) {
+                    (old, new) if old == new => {}
                     // Written since: the newer value is evidence enough.
-                    Some(kv) => kv.mod_revision <= before.revision,
-                    None if deleted_since => false,
-                    None if after.revision <= before.revision || end.log.unbroken_until >= after.revision => true,
-                    None => {
-                        unexplained += 1;
-                        false
-                    }
-                };
-                if lost {
-                    found.anomalies.add(&LOST_AFTER_RESTART, self.now, compare(key, (before, old), (after, new)));
+                    (_, Some(new)) if new.mod_revision > from => {}
+                    (_, None) if self.deleted.get(*key).is_some_and(|deleted| *deleted > from) => {}
+                    (_, None) if to > from && to > end.log.unbroken_until => unexplained += 1,
+                    (old, new) => anomalies.add(&LOST_AFTER_RESTART, self.now, compare(key, (before, old), (after, new))),
                 }
             }
             if unexplained > 0 {
-                found.reasons.push(format!(
-                    "Member {} lacks {unexplained} keys since the restart, and no recorded revision deleted them.",
-                    member.name()
-                ));
+                reasons.push(format!("Member {name} lacks {unexplained} keys since the restart, and no recorded revision deleted them."));
             }
         }
     }
@@ -301,16 +269,17 @@ impl Replicas {
 
 /// An audit of a member's content.
 #[derive(Clone, Copy)]
-struct Side {
+struct Reading<'audits> {
     member: MemberIndex,
     stage: AuditStage,
     revision: Revision,
+    facts: &'audits AuditFacts,
 }
 
 /// A key-value, and the members that have it, by the stage of the audit.
 type Replicated<'run> = (&'run KeyValue, [MemberSet; 2]);
 
-impl Side {
+impl Reading<'_> {
     /// What the member had of a key, of which these are all versions.
     fn version_of<'run>(self, versions: &[Replicated<'run>]) -> Option<&'run KeyValue> {
         versions.iter().find(|(_, replicas)| replicas[self.stage as usize] & set_of(self.member) != 0).map(|(kv, _)| *kv)
@@ -318,50 +287,29 @@ impl Side {
 }
 
 /// The anomaly that a key differs between two audits. The more revisions between them, the worse.
-fn compare(key: &[u8], (left, ours): (Side, Option<&KeyValue>), (right, theirs): (Side, Option<&KeyValue>)) -> Anomaly {
+fn compare(key: &[u8], (left, ours): (Reading<'_>, Option<&KeyValue>), (right, theirs): (Reading<'_>, Option<&KeyValue>)) -> Anomaly {
     let name = String::from_utf8_lossy(key).into_owned();
+    let place = |side: Reading<'_>| format!("{} {} (revision {})", side.member.name(), stage_name(side.stage), side.revision);
     let mut explanation = vec![format!("{name} differs between {} and {}.", place(left), place(right))];
     match (ours, theirs) {
         (Some(ours), Some(theirs)) => explanation.extend(fields(left, ours, right, theirs)),
         (ours, theirs) => explanation.extend([has(left, ours), has(right, theirs)]),
     }
-    let written = |kv: Option<&KeyValue>| kv.map_or(0, |kv| kv.mod_revision);
-    let mut members = vec![left.member.name(), right.member.name()];
-    members.dedup();
-    Anomaly {
-        explanation,
-        severity: written(ours).abs_diff(written(theirs)),
-        revision: Some(written(ours).max(written(theirs))),
-        keys: vec![name],
-        members,
-        ..Anomaly::default()
-    }
+    let [here, there] = [ours, theirs].map(|kv| kv.map_or(0, |kv| kv.mod_revision));
+    let members = [left, right].iter().map(|side| side.member.name()).dedup().collect();
+    let (severity, revision) = (here.abs_diff(there), Some(here.max(there)));
+    Anomaly { explanation, severity, revision, keys: vec![name], members, ..Anomaly::default() }
 }
 
-fn place(side: Side) -> String {
-    format!("{} {} (revision {})", side.member.name(), stage_name(side.stage), side.revision)
+fn has(side: Reading<'_>, kv: Option<&KeyValue>) -> String {
+    let (member, when) = (side.member.name(), stage_name(side.stage));
+    let Some(KeyValue { version, mod_revision, value, .. }) = kv else { return format!("{member} does not have it {when}.") };
+    format!("{member} has version {version} {when}, last written at revision {mod_revision}: {}", excerpt(value.as_bytes(), 0))
 }
 
-fn has(side: Side, kv: Option<&KeyValue>) -> String {
-    let member = side.member.name();
-    match kv {
-        None => format!("{member} does not have it {}.", stage_name(side.stage)),
-        Some(kv) => format!(
-            "{member} has version {} {}, last written at revision {}: {}",
-            kv.version,
-            stage_name(side.stage),
-            kv.mod_revision,
-            excerpt(kv.value.as_bytes(), 0)
-        ),
-    }
-}
-
-fn fields(left: Side, ours: &KeyValue, right: Side, theirs: &KeyValue) -> Vec<String> {
-    let (one, two) = if left.member == right.member {
-        (stage_name(left.stage).to_owned(), stage_name(right.stage).to_owned())
-    } else {
-        (left.member.name(), right.member.name())
-    };
+fn fields(left: Reading<'_>, ours: &KeyValue, right: Reading<'_>, theirs: &KeyValue) -> Vec<String> {
+    let name = |side: Reading<'_>| if left.member == right.member { stage_name(side.stage).to_owned() } else { side.member.name() };
+    let (one, two) = (name(left), name(right));
     let numbers = [
         ("version", ours.version, theirs.version),
         ("create revision", ours.create_revision, theirs.create_revision),

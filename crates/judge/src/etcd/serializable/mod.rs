@@ -17,23 +17,22 @@ mod tests;
 
 use rustc_hash::FxHashMap;
 
+use super::calls::{Call, revision_read};
 use super::reached::{Mark, Reached};
-use super::real_time::{BEYOND_WHAT_EXISTS, lowest_range, never_existed, only_explicit_revisions};
+use super::real_time::{BEYOND_WHAT_EXISTS, never_existed};
 use super::responders::Responders;
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
-use crate::explain::call_name;
 use crate::explain::quantity::duration;
-use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
+use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{Answer, Request};
 use ticketcd_history::run_info::{Gateway, RunInfo};
-use ticketcd_history::{MemberIndex, Nanos, Revision, seconds};
+use ticketcd_history::{Nanos, Revision, seconds};
 
-/// What it is called, what it verifies, and what it can report.
 pub static CHECK: CheckInfo = CheckInfo {
     name: "serializable",
     promise: "A read that may be stale returns a state that existed, and a member never goes back.",
@@ -52,32 +51,21 @@ static MEMBER_WENT_BACK: AnomalyKind =
 /// Revisions that are remembered of each member.
 const MARKS_MAX: usize = 1 << 16;
 
-/// A call, and the member that it was sent to.
-type Named = (CallId, MemberIndex);
-
-/// The check.
 #[derive(Default)]
 pub struct Serializable {
     responders: Responders,
     /// What the process of each member was known to have reached, and since when it has run.
-    reached: FxHashMap<u64, (Nanos, Reached<Named>)>,
+    reached: FxHashMap<u64, (Nanos, Reached<Call>)>,
     /// The same of the whole cluster.
     shown: Reached,
     stale: u64,
     /// The longest time for which a stale read's member had missed a write.
     stalest: Nanos,
     /// The highest revision of a serializable read.
-    highest: Option<Mark<Named>>,
+    highest: Option<Mark<Call>>,
     judged: u64,
     compared: u64,
     anomalies: Anomalies,
-}
-
-impl Serializable {
-    /// The check of one run.
-    pub fn new(info: &RunInfo) -> Self {
-        Self { responders: Responders::new(info), ..Self::default() }
-    }
 }
 
 impl Check for Serializable {
@@ -92,11 +80,7 @@ impl Check for Serializable {
     fn observe(&mut self, observation: &Observation<'_>) {
         match observation {
             Observation::Event(Event::Member(event)) => self.responders.observe(event),
-            Observation::Call(invoke, Some(returned)) => {
-                if let CallOutcome::Ok(answer) = &returned.outcome {
-                    self.answered(invoke, returned, answer);
-                }
-            }
+            Observation::Call(invoke, Some(Return { done, outcome: CallOutcome::Ok(answer), .. })) => self.answered(invoke, *done, answer),
             _ => {}
         }
     }
@@ -113,19 +97,20 @@ impl Check for Serializable {
             let explanation = vec![received(&read, 3), never_existed(exists)];
             self.anomalies.add(&BEYOND_WHAT_EXISTS, read.at, anomaly(explanation, &read, exists));
         }
-        let lacking = (self.judged == 0).then(|| "No serializable read completed.".to_owned());
         let counts = evidence([("reads_judged", self.judged), ("reads_compared", self.compared), ("reads_stale", self.stale)]);
         let remark = (self.stale > 0).then(|| format!("The stalest read missed a write that was {} old.", duration(self.stalest)));
-        let finding = self.anomalies.into_finding(&CHECK, counts, lacking);
-        Finding { reason: finding.reason.or(remark), ..finding }
+        Finding { reason: remark, ..self.anomalies.into_finding(&CHECK, counts, None) }
     }
 }
 
 impl Serializable {
-    fn answered(&mut self, invoke: &Invoke, returned: &Return, answer: &Answer) {
-        let (at, source, responder) = (returned.done, (invoke.id, invoke.member), self.responders.of(invoke, answer));
-        if is_serializable(&invoke.request, answer) {
-            let revision = lowest_range(&invoke.request, answer).unwrap_or(answer.revision).min(answer.revision);
+    pub fn new(info: &RunInfo) -> Self {
+        Self { responders: Responders::new(info), ..Self::default() }
+    }
+
+    fn answered(&mut self, invoke: &Invoke, at: Nanos, answer: &Answer) {
+        let (source, responder) = (Call { order: None, ..Call::new(invoke) }, self.responders.of(invoke, answer));
+        if let Some(revision) = serializable_read(&invoke.request, answer) {
             let read = Mark { at, revision, source };
             self.judged += 1;
             if self.highest.is_none_or(|highest| revision > highest.revision) {
@@ -139,10 +124,10 @@ impl Serializable {
             if let Some(before) = reached.and_then(|(_, reached)| reached.by(invoke.sent - 1)) {
                 self.compared += 1;
                 if revision < before.revision {
-                    let (sent, who) = (seconds(invoke.sent), describe(source));
+                    let (sent, who) = (seconds(invoke.sent), source.describe(""));
                     let explanation = vec![
                         received(before, 6),
-                        format!("At {sent:.6} s, after that and with no restart between, {who} was sent to the same member."),
+                        format!("At {sent:.6} s, after that and with no restart between, call {who} was sent to the same member."),
                         format!("The response carried the older revision {revision}: the member went back."),
                     ];
                     self.anomalies.add(&MEMBER_WENT_BACK, at, anomaly(explanation, &read, before.revision));
@@ -164,27 +149,20 @@ impl Serializable {
     }
 }
 
-/// Whether the response may be stale: a serializable range, or a transaction that contains nothing else.
-fn is_serializable(request: &Request, answer: &Answer) -> bool {
-    match request {
+/// The revision of a response that may be stale: to a serializable range, or to a transaction that contains nothing else.
+fn serializable_read(request: &Request, answer: &Answer) -> Option<Revision> {
+    let is_serializable = match request {
         Request::Range(range) => range.serializable && range.revision == 0,
-        Request::Txn(txn) => {
-            let has_operations = !txn.success.is_empty() || !txn.failure.is_empty();
-            has_operations && !request.is_linearizable() && !only_explicit_revisions(request, answer)
-        }
+        Request::Txn(txn) => (!txn.success.is_empty() || !txn.failure.is_empty()) && !request.is_linearizable(),
         _ => false,
-    }
+    };
+    if is_serializable { revision_read(request, answer, false) } else { None }
 }
 
-fn describe((call, member): Named) -> String {
-    format!("call {} at {}", call_name(call, "", None), member.name())
+fn received(mark: &Mark<Call>, digits: usize) -> String {
+    format!("At {:.digits$} s call {} received a response with revision {}.", seconds(mark.at), mark.source.describe(""), mark.revision)
 }
 
-fn received(mark: &Mark<Named>, digits: usize) -> String {
-    format!("At {:.digits$} s {} received a response with revision {}.", seconds(mark.at), describe(mark.source), mark.revision)
-}
-
-fn anomaly(explanation: Vec<String>, read: &Mark<Named>, other: Revision) -> Anomaly {
-    let (revision, members) = (Some(read.revision), vec![read.source.1.name()]);
-    Anomaly { explanation, severity: read.revision.abs_diff(other), revision, members, ..Anomaly::default() }
+fn anomaly(explanation: Vec<String>, read: &Mark<Call>, other: Revision) -> Anomaly {
+    Anomaly { severity: read.revision.abs_diff(other), ..read.source.anomaly("", read.revision, explanation) }
 }

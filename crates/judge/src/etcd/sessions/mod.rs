@@ -17,8 +17,8 @@ mod tests;
 
 use rustc_hash::FxHashMap;
 
+use super::calls::revision_read;
 use super::reached::Mark;
-use super::real_time::{lowest_range, only_explicit_revisions};
 use super::responders::Responders;
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
@@ -26,13 +26,12 @@ use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationK
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
 use crate::explain::order_names;
-use ticketcd_history::call::{CallOutcome, Invoke, Return};
+use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{Answer, Request};
 use ticketcd_history::run_info::RunInfo;
-use ticketcd_history::{Revision, seconds};
+use ticketcd_history::{Nanos, Revision, seconds};
 
-/// What it is called, what it verifies, and what it can report.
 pub static CHECK: CheckInfo = CheckInfo {
     name: "sessions",
     promise: "Each client's reads never go back in time, and include its own writes.",
@@ -54,7 +53,6 @@ static WRITES_OUT_OF_ORDER: AnomalyKind =
 static WRITE_BEFORE_READ: AnomalyKind =
     AnomalyKind::new("write_before_read", "A client's write was acknowledged with a revision that the client had read before.");
 
-/// The check.
 #[derive(Default)]
 pub struct Sessions {
     run_tag: String,
@@ -76,13 +74,6 @@ struct Session {
 /// The newest revision of a call of the session, with its sequence number.
 type Seen = Mark<u32>;
 
-impl Sessions {
-    /// The check of a run.
-    pub fn new(info: &RunInfo) -> Self {
-        Self { run_tag: info.run_tag.clone(), responders: Responders::new(info), ..Self::default() }
-    }
-}
-
 impl Check for Sessions {
     fn info(&self) -> &'static CheckInfo {
         &CHECK
@@ -95,11 +86,7 @@ impl Check for Sessions {
     fn observe(&mut self, observation: &Observation<'_>) {
         match observation {
             Observation::Event(Event::Member(event)) => self.responders.observe(event),
-            Observation::Call(invoke, Some(returned)) => {
-                if let CallOutcome::Ok(answer) = &returned.outcome {
-                    self.answered(invoke, returned, answer);
-                }
-            }
+            Observation::Call(invoke, Some(Return { done, outcome: CallOutcome::Ok(answer), .. })) => self.answered(invoke, *done, answer),
             _ => {}
         }
     }
@@ -112,84 +99,70 @@ impl Check for Sessions {
 }
 
 impl Sessions {
-    fn answered(&mut self, invoke: &Invoke, returned: &Return, answer: &Answer) {
+    pub fn new(info: &RunInfo) -> Self {
+        Self { run_tag: info.run_tag.clone(), responders: Responders::new(info), ..Self::default() }
+    }
+
+    fn answered(&mut self, invoke: &Invoke, done: Nanos, answer: &Answer) {
         let wrote = answer.wrote();
-        let explicit = match &invoke.request {
-            Request::Range(range) => range.revision > 0,
-            Request::Txn(_) => !wrote && only_explicit_revisions(&invoke.request, answer),
-            Request::Put(_) | Request::Delete(_) => false,
-            _ => return,
-        };
-        // A read at an explicit revision is as old as requested.
-        if explicit {
+        let read = revision_read(&invoke.request, answer, wrote);
+        let is_about_keys = matches!(invoke.request, Request::Range(_) | Request::Put(_) | Request::Delete(_) | Request::Txn(_));
+        if !is_about_keys || (read.is_none() && !wrote) {
             return;
         }
-        let lowest = lowest_range(&invoke.request, answer);
-        let read = if wrote { lowest } else { Some(lowest.unwrap_or(answer.revision).min(answer.revision)) };
         let responder = self.responders.of(invoke, answer);
         let session = self.workers.entry(invoke.id.worker).or_default();
-        let seen = |revision| Seen { at: returned.done, revision, source: invoke.id.sequence };
+        let seen = Seen { at: done, revision: answer.revision, source: invoke.id.sequence };
         let before = |seen: &Option<Seen>| seen.filter(|seen| seen.at <= invoke.sent);
-        let mut broken: Vec<(&'static AnomalyKind, Seen, Revision)> = Vec::new();
-        // A revision that must be this one at least.
-        let mut require = |kind, last: Option<Seen>, revision, least: fn(Seen) -> Revision| {
-            broken.extend(last.filter(|last| revision < least(*last)).map(|last| (kind, last, revision)));
+        // A revision must be so far ahead of the last one, at least.
+        let mut require = |kind, last: Option<Seen>, revision, ahead: Revision| {
+            if let Some(last) = last.filter(|last| revision < last.revision + ahead) {
+                self.anomalies.add(kind, done, anomaly(kind, last, revision, invoke, &self.run_tag));
+            }
         };
         if invoke.request.is_linearizable() {
             let (last_read, last_written) = (before(&session.read), before(&session.written));
             self.compared += u64::from(last_read.is_some() || last_written.is_some());
             // A range before the write in its transaction has the revision before the write's.
             if let Some(read) = read {
-                require(&READ_WENT_BACK, last_read, read, |last| last.revision);
-                require(&OWN_WRITE_MISSED, last_written, read, |last| last.revision);
+                require(&READ_WENT_BACK, last_read, read, 0);
+                require(&OWN_WRITE_MISSED, last_written, read, 0);
             }
             if wrote {
-                require(&WRITES_OUT_OF_ORDER, last_written, answer.revision, |last| last.revision + 1);
-                require(&WRITE_BEFORE_READ, last_read, answer.revision, |last| last.revision + 1);
+                require(&WRITES_OUT_OF_ORDER, last_written, answer.revision, 1);
+                require(&WRITE_BEFORE_READ, last_read, answer.revision, 1);
             }
             let newest = if wrote { &mut session.written } else { &mut session.read };
             if newest.is_none_or(|newest| answer.revision > newest.revision) {
-                *newest = Some(seen(answer.revision));
+                *newest = Some(seen);
             }
         } else if let (Some(read), Some((responder, since))) = (read, responder) {
             let there = session.members.iter().find(|(member, last)| *member == responder && last.at > since);
             let last = before(&there.map(|(_, last)| *last));
             self.compared += u64::from(last.is_some());
-            require(&SERIALIZABLE_READ_WENT_BACK, last, read, |last| last.revision);
+            require(&SERIALIZABLE_READ_WENT_BACK, last, read, 0);
         }
         if let Some((responder, since)) = responder {
-            let newest = seen(answer.revision);
             match session.members.iter_mut().find(|(member, _)| *member == responder) {
                 // The state of a previous process does not bind this one.
-                Some((_, last)) if last.at > since && last.revision > newest.revision => {}
-                Some((_, last)) => *last = newest,
-                None => session.members.push((responder, newest)),
+                Some((_, last)) if last.at > since && last.revision > seen.revision => {}
+                Some((_, last)) => *last = seen,
+                None => session.members.push((responder, seen)),
             }
         }
-        for (kind, last, revision) in broken {
-            self.add(kind, last, revision, invoke, returned);
-        }
     }
+}
 
-    fn add(&mut self, kind: &'static AnomalyKind, last: Seen, revision: Revision, invoke: &Invoke, returned: &Return) {
-        let worker = invoke.id.worker;
-        let had = if *kind == OWN_WRITE_MISSED || *kind == WRITES_OUT_OF_ORDER { "written" } else { "seen" };
-        let wrote = *kind == WRITES_OUT_OF_ORDER || *kind == WRITE_BEFORE_READ;
-        let (then, must) = if wrote { ("wrote", "more than") } else { ("read", "at least") };
-        let orders = order_names(&self.run_tag, &invoke.orders);
-        let explanation = vec![
-            format!("By {:.6} s worker {worker} had {had} revision {} (call {worker}/{}).", seconds(last.at), last.revision, last.source),
-            format!(
-                "At {:.6} s it sent call {worker}/{} to {}, which {then} at revision {revision}: that must be {must} {}.",
-                seconds(invoke.sent),
-                invoke.id.sequence,
-                invoke.member.name(),
-                last.revision
-            ),
-        ];
-        let severity = (last.revision - revision).unsigned_abs().max(1);
-        let members = vec![invoke.member.name()];
-        let anomaly = Anomaly { explanation, severity, revision: Some(revision), orders, members, ..Anomaly::default() };
-        self.anomalies.add(kind, returned.done, anomaly);
-    }
+fn anomaly(kind: &AnomalyKind, last: Seen, revision: Revision, invoke: &Invoke, run_tag: &str) -> Anomaly {
+    let CallId { worker, sequence } = invoke.id;
+    let had = if *kind == OWN_WRITE_MISSED || *kind == WRITES_OUT_OF_ORDER { "written" } else { "seen" };
+    let wrote = *kind == WRITES_OUT_OF_ORDER || *kind == WRITE_BEFORE_READ;
+    let (then, must) = if wrote { ("wrote", "more than") } else { ("read", "at least") };
+    let sent = format!("At {:.6} s it sent call {worker}/{sequence} to {}", seconds(invoke.sent), invoke.member.name());
+    let explanation = vec![
+        format!("By {:.6} s worker {worker} had {had} revision {} (call {worker}/{}).", seconds(last.at), last.revision, last.source),
+        format!("{sent}, which {then} at revision {revision}: that must be {must} {}.", last.revision),
+    ];
+    let (severity, orders) = (last.revision.abs_diff(revision).max(1), order_names(run_tag, &invoke.orders));
+    Anomaly { severity, revision: Some(revision), orders, ..Anomaly::of_member(invoke.member, explanation) }
 }

@@ -2,15 +2,16 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use super::watched_ranges::{Change, Previous, WatchedRange, event_hash, kv_hash};
+use super::watched_ranges::{Change, Previous, WatchedRange};
 use super::{
-    ALTERED_EVENT, BELOW_START, BOOKMARK_BROKEN, DUPLICATED_EVENT, MISSED_EVENT, PREVIOUS_MISSING_AT_CREATION, SPLIT_REVISION, STALLED,
-    UNORDERED, WRONG_PREVIOUS,
+    ALTERED_EVENT, BELOW_START, BOOKMARK_BROKEN, DUPLICATED_EVENT, MISSED_EVENT, PATIENCE, PREVIOUS_MISSING_AT_CREATION, SPLIT_REVISION,
+    STALLED, UNORDERED, WRONG_PREVIOUS,
 };
 use crate::core::anomaly_kind::AnomalyKind;
-use crate::core::excerpt::excerpt;
+use crate::core::excerpt::{excerpt, first_few};
+use crate::core::revision_log::event_hash;
 use ticketcd_history::watch::{WatchEvent, WatchOpened};
-use ticketcd_history::{Blob, Nanos, Revision};
+use ticketcd_history::{Blob, Nanos, Revision, seconds};
 
 /// How long after the confirmation a message may arrive that etcd had prepared before it: nanoseconds.
 const RIGHT_BEHIND: Nanos = 100_000_000;
@@ -31,17 +32,13 @@ pub(super) struct ClientWatch {
     pub(super) overtaken: usize,
     /// Messages that wait for the log, in order.
     pub(super) waiting: VecDeque<Message>,
-    /// Whether it is in the list of watches with waiting messages.
-    pub(super) is_listed: bool,
     /// The revision up to which it received everything, as its owner counts: it resumes after this.
     pub(super) received: Revision,
     pub(super) range: Option<usize>,
     /// Whether it has received a previous value.
     has_previous: bool,
-    /// Whether the current message may lack previous values because of a known defect of etcd.
-    is_unprepared: bool,
     /// Whether `received` is only the revision of the `created` header: a watch from "now" that has received nothing yet.
-    is_start_unknown: bool,
+    pub(super) is_start_unknown: bool,
     /// The first revision that it may receive. For a watch from "now": the one above what its member was known to have reached
     /// when it was opened.
     lowest: Revision,
@@ -77,17 +74,7 @@ pub(super) struct Report {
     pub(super) violations: Vec<Violation>,
 }
 
-/// The events of one revision in a message.
-#[derive(Clone, Copy)]
-struct Delivery<'message> {
-    at: Nanos,
-    revision: Revision,
-    events: &'message [WatchEvent],
-    /// The highest revision whose compaction had been requested by then.
-    compacted: Revision,
-}
-
-/// A revision of which only some events were received.
+/// The last revision that was received, with the changes that it lacked: usually none.
 struct Partial {
     revision: Revision,
     at: Nanos,
@@ -109,6 +96,10 @@ impl Violation {
     /// A violation of a watch as a whole.
     pub(super) fn new(kind: &'static AnomalyKind, at: Nanos, revision: Revision, what: String) -> Self {
         Self { kind, at, revision, key: None, what, read_until: None }
+    }
+
+    fn about(self, key: &Blob) -> Self {
+        Self { key: Some(key.clone()), ..self }
     }
 }
 
@@ -134,11 +125,9 @@ impl ClientWatch {
             created: None,
             overtaken,
             waiting: VecDeque::new(),
-            is_listed: false,
             received: (start - 1).max(0),
             range: None,
             has_previous: false,
-            is_unprepared: false,
             is_start_unknown: start == 0,
             lowest: if start > 0 { start } else { had + 1 },
             first: (start > 0).then_some(start),
@@ -165,41 +154,29 @@ impl ClientWatch {
         self.is_start_unknown = false;
     }
 
-    /// A progress notification: it received everything up to the revision.
-    pub(super) fn bookmarked(&mut self, revision: Revision) {
-        self.received = revision.max(self.received);
-        self.is_start_unknown = false;
-    }
-
     /// Processes the next message, now that the log has reached it.
     pub(super) fn take(&mut self, message: Message, range: &WatchedRange, report: &mut Report) {
         self.next = self.next.or(self.first).map(|next| next.max(range.known_from));
         match message {
             Message::Events(at, events, compacted) => {
-                // etcd holds such messages back until the watch is confirmed, and sends them directly afterwards.
                 self.has_previous |= events.iter().any(|event| event.previous.is_some());
-                self.is_unprepared = !self.has_previous && self.created.is_some_and(|created| at < created + RIGHT_BEHIND);
                 let mut last = 0;
                 for events in events.chunk_by(|one, next| one.kv.mod_revision == next.kv.mod_revision) {
-                    let Some(revision) = events.first().map(|event| event.kv.mod_revision) else { continue };
+                    let revision = events[0].kv.mod_revision;
                     if revision < last {
                         let what = format!("it received revision {revision} after revision {last}, in one message.");
                         report.violations.push(Violation::new(&UNORDERED, at, revision, what));
                     }
                     last = last.max(revision);
-                    self.revision(Delivery { at, revision, events, compacted }, range, report);
+                    self.revision(at, events, compacted, range, report);
                 }
             }
             Message::Bookmark(at, revision) => self.bookmark(at, revision, range, report),
             Message::Closed { at, read_until, owed } => {
                 self.give_up_partial(report);
                 if let Some(change) = self.owed(owed, range).first() {
-                    let what = format!(
-                        "its owner closed it before it had received revision {}, which changed {}: the member had delivered that to its collector more than {} s earlier.",
-                        change.revision,
-                        change.key.to_text(),
-                        super::PATIENCE / 1_000_000_000
-                    );
+                    let delivered = format!("the member had delivered that to its collector more than {} s earlier", seconds(PATIENCE));
+                    let what = format!("its owner closed it before it had received {}: {delivered}.", change.describe());
                     report.violations.push(Violation { read_until: Some(read_until), ..change.violation(&STALLED, at, what) });
                 }
             }
@@ -207,36 +184,30 @@ impl ClientWatch {
         }
     }
 
-    fn revision(&mut self, delivery: Delivery<'_>, range: &WatchedRange, report: &mut Report) {
-        let Delivery { at, revision, events, .. } = delivery;
+    /// Judges the events of one revision in a message: at least one. `compacted` is as in [`Message::Events`].
+    fn revision(&mut self, at: Nanos, events: &[WatchEvent], compacted: Revision, range: &WatchedRange, report: &mut Report) {
+        let revision = events[0].kv.mod_revision;
         report.events += events.len() as u64;
-        let key = events.first().map(|event| event.kv.key.clone());
-        let mut violation = |kind, what| report.violations.push(Violation { key: key.clone(), ..Violation::new(kind, at, revision, what) });
+        let is_missing = |change: &Change| events.iter().all(|event| event.kv.key != change.key);
+        let mut violation = |kind, what| report.violations.push(Violation::new(kind, at, revision, what).about(&events[0].kv.key));
         if self.first.is_none() {
-            violation(&BELOW_START, format!("it received revision {revision} before the member had confirmed the watch."));
-            return;
+            return violation(&BELOW_START, format!("it received revision {revision} before the member had confirmed the watch."));
         }
         if revision < self.lowest {
             let although = match self.opened.start_revision {
                 start @ 1.. => format!("it starts at revision {start}"),
                 _ => format!("the member had already reached revision {} when the watch was opened", self.lowest - 1),
             };
-            violation(&BELOW_START, format!("it received revision {revision}, although {although}."));
-            return;
+            return violation(&BELOW_START, format!("it received revision {revision}, although {although}."));
         }
         if revision < range.known_from {
             report.too_old += 1;
             self.last_event = self.last_event.max(revision);
             return;
         }
-        if let Some(partial) = self.partial.as_mut().filter(|partial| partial.revision == revision) {
-            let before = partial.missing.len();
-            partial.missing.retain(|change| events.iter().all(|event| event.kv.key != change.key));
-            if partial.missing.len() < before {
-                violation(&SPLIT_REVISION, format!("it received the events of revision {revision} in more than one message."));
-                self.partial.take_if(|partial| partial.missing.is_empty());
-                return;
-            }
+        if let Some(partial) = self.partial.as_mut().filter(|part| part.revision == revision && !part.missing.iter().all(is_missing)) {
+            partial.missing.retain(is_missing);
+            return violation(&SPLIT_REVISION, format!("it received the events of revision {revision} in more than one message."));
         }
         if revision <= self.last_event.max(self.bookmark) {
             let (last, bookmark) = (self.last_event, self.bookmark);
@@ -253,87 +224,48 @@ impl ClientWatch {
             return;
         }
         self.give_up_partial(report);
-        self.skip_to(at, revision, range, report);
-        self.compare(delivery, range, report);
+        for changes in self.owed(revision - 1, range).chunk_by(|one, other| one.revision == other.revision) {
+            let skipped = &changes[0];
+            let what = format!("it received revision {revision} without revision {}, which changed {}.", skipped.revision, keys(changes));
+            report.violations.push(skipped.violation(&MISSED_EVENT, at, what));
+            self.miss(skipped.revision);
+        }
+        let expected = range.between(revision, revision);
+        for event in events {
+            let wrong = match logged(event, expected) {
+                Err(received) => Some((&ALTERED_EVENT, format!("it received {received}."))),
+                Ok(change) if self.opened.options.previous => {
+                    report.previous += u64::from(event.previous.is_some());
+                    self.wrong_previous(at, event, change, compacted)
+                }
+                Ok(_) => None,
+            };
+            report.violations.extend(wrong.map(|(kind, what)| Violation::new(kind, at, revision, what).about(&event.kv.key)));
+        }
+        self.partial = Some(Partial { revision, at, missing: expected.iter().filter(|change| is_missing(change)).cloned().collect() });
+        self.next = Some(revision + 1);
         self.last_event = revision;
     }
 
-    /// Reports the revisions before this one that were not received.
-    fn skip_to(&mut self, at: Nanos, revision: Revision, range: &WatchedRange, report: &mut Report) {
-        let Some(next) = self.next else { return };
-        let skipped = range.from(next).iter().take_while(|change| change.revision < revision);
-        for changes in skipped.collect::<Vec<_>>().chunk_by(|one, other| one.revision == other.revision) {
-            let Some(change) = changes.first() else { continue };
-            let what = format!("it received revision {revision} without revision {}, which changed {}.", change.revision, keys(changes));
-            report.violations.push(change.violation(&MISSED_EVENT, at, what));
-            self.miss(change.revision);
+    /// What is wrong with the previous value of an event.
+    fn wrong_previous(&self, at: Nanos, event: &WatchEvent, of: &Change, compacted: Revision) -> Option<(&'static AnomalyKind, String)> {
+        match (&event.previous, of.previous) {
+            (Some(received), Previous::Some(before)) if event_hash(false, received) == before => None,
+            (None, Previous::None) | (_, Previous::Forgotten) => None,
+            // A previous value that was compacted cannot be sent.
+            (None, Previous::Some(_)) if of.revision <= compacted => None,
+            (None, Previous::Some(_)) => {
+                // etcd holds such messages back until the watch is confirmed, and sends them directly afterwards.
+                let is_unprepared = !self.has_previous && self.created.is_some_and(|created| at < created + RIGHT_BEHIND);
+                let kind = if is_unprepared { &PREVIOUS_MISSING_AT_CREATION } else { &WRONG_PREVIOUS };
+                let although = "although there was one and no compaction had removed it";
+                Some((kind, format!("it requested previous values and received none for {}, {although}.", name(event))))
+            }
+            (Some(received), _) => {
+                let received = format!("version {} of revision {}", received.version, received.mod_revision);
+                Some((&WRONG_PREVIOUS, format!("it received {received} as the previous value of {}, which is wrong.", name(event))))
+            }
         }
-        self.next = Some(revision);
-    }
-
-    /// Compares the events of a revision with the log.
-    fn compare(&mut self, delivery: Delivery<'_>, range: &WatchedRange, report: &mut Report) {
-        let Delivery { at, revision, events, compacted } = delivery;
-        let expected = range.at(revision);
-        for event in events {
-            let name = event.kv.key.to_text();
-            let mut violation = |kind, what| {
-                report.violations.push(Violation { key: Some(event.kv.key.clone()), ..Violation::new(kind, at, revision, what) })
-            };
-            let is_creation = event.kv.create_revision == event.kv.mod_revision;
-            if !event.deleted && (event.kv.version == 1) != is_creation {
-                let (version, created) = (event.kv.version, event.kv.create_revision);
-                let received = format!("version {version} of {name} in revision {revision}, created at revision {created}");
-                violation(&ALTERED_EVENT, format!("it received {received}: that is impossible."));
-                continue;
-            }
-            let Some(change) = expected.iter().find(|change| change.key == event.kv.key) else {
-                let what = if event.deleted { "deletion" } else { "put" };
-                let received = format!("a {what} of {name} in revision {revision}");
-                violation(&ALTERED_EVENT, format!("it received {received}, which the log does not contain."));
-                continue;
-            };
-            if event_hash(event.deleted, &event.kv) != change.content {
-                let what = match event.deleted {
-                    true => "a deletion".to_owned(),
-                    false => format!("version {} `{}`", event.kv.version, excerpt(event.kv.value.as_bytes(), 0)),
-                };
-                let received = format!("{what} of {name} in revision {revision}");
-                violation(&ALTERED_EVENT, format!("it received {received}, which differs from what the collectors delivered."));
-                continue;
-            }
-            if !self.opened.options.previous {
-                continue;
-            }
-            match (&event.previous, change.previous) {
-                (Some(received), Previous::Some(before)) if kv_hash(received) == before => {}
-                (None, Previous::None) | (_, Previous::Forgotten) => {}
-                // A previous value that was compacted cannot be sent.
-                (None, Previous::Some(_)) if revision <= compacted => {}
-                (None, Previous::Some(_)) => {
-                    let kind = if self.is_unprepared { &PREVIOUS_MISSING_AT_CREATION } else { &WRONG_PREVIOUS };
-                    let although = "although there was one and no compaction had removed it";
-                    violation(
-                        kind,
-                        format!("it requested previous values and received none for {name} in revision {revision}, {although}."),
-                    );
-                }
-                (Some(received), _) => {
-                    let received = format!("version {} of revision {}", received.version, received.mod_revision);
-                    violation(
-                        &WRONG_PREVIOUS,
-                        format!("it received {received} as the previous value of {name} in revision {revision}, which is wrong."),
-                    );
-                }
-            }
-            report.previous += u64::from(event.previous.is_some());
-        }
-        let missing = expected.iter().filter(|change| events.iter().all(|event| event.kv.key != change.key));
-        let missing: Vec<Change> = missing.cloned().collect();
-        if !missing.is_empty() {
-            self.partial = Some(Partial { revision, at, missing });
-        }
-        self.next = Some(revision + 1);
     }
 
     fn bookmark(&mut self, at: Nanos, revision: Revision, range: &WatchedRange, report: &mut Report) {
@@ -345,11 +277,8 @@ impl ClientWatch {
         if let (Some(first), Some(last)) = (owed.first(), owed.last()) {
             let more =
                 if first.revision < last.revision { format!(", nor later ones up to revision {}", last.revision) } else { String::new() };
-            let what = format!(
-                "it received a progress notification for revision {revision}, but had not received revision {}, which changed {}{more}.",
-                first.revision,
-                first.key.to_text()
-            );
+            let lacking = first.describe();
+            let what = format!("it received a progress notification for revision {revision}, but had not received {lacking}{more}.");
             report.violations.push(first.violation(&BOOKMARK_BROKEN, at, what));
             owed.iter().for_each(|change| self.miss(change.revision));
         }
@@ -359,17 +288,14 @@ impl ClientWatch {
 
     /// What it should have received up to a revision and did not.
     fn owed<'range>(&self, revision: Revision, range: &'range WatchedRange) -> &'range [Change] {
-        let changes = self.next.map_or(&[][..], |next| range.from(next));
-        let count = changes.partition_point(|change| change.revision <= revision);
-        changes.get(..count).unwrap_or_default()
+        self.next.map_or(&[], |next| range.between(next, revision))
     }
 
     fn give_up_partial(&mut self, report: &mut Report) {
         let Some(Partial { revision, at, missing }) = self.partial.take() else { return };
-        let key = missing.first().map(|change| change.key.clone());
-        let what =
-            format!("it received only a part of revision {revision}, without the change of {}.", keys(&missing.iter().collect::<Vec<_>>()));
-        report.violations.push(Violation { key, ..Violation::new(&MISSED_EVENT, at, revision, what) });
+        let Some(first) = missing.first() else { return };
+        let what = format!("it received only a part of revision {revision}, without the change of {}.", keys(&missing));
+        report.violations.push(first.violation(&MISSED_EVENT, at, what));
     }
 
     fn miss(&mut self, revision: Revision) {
@@ -383,12 +309,33 @@ impl ClientWatch {
 impl Change {
     /// That it was not received, or not in time.
     fn violation(&self, kind: &'static AnomalyKind, at: Nanos, what: String) -> Violation {
-        Violation { key: Some(self.key.clone()), ..Violation::new(kind, at, self.revision, what) }
+        Violation::new(kind, at, self.revision, what).about(&self.key)
+    }
+
+    fn describe(&self) -> String {
+        format!("revision {}, which changed {}", self.revision, self.key.to_text())
     }
 }
 
-fn keys(changes: &[&Change]) -> String {
-    let some: Vec<String> = changes.iter().take(3).map(|change| change.key.to_text()).collect();
-    let more = if changes.len() > 3 { format!(" and {} more", changes.len() - 3) } else { String::new() };
-    format!("{}{more}", some.join(", "))
+/// The change that an event is, among those of its revision; or what was received instead.
+fn logged<'log>(event: &WatchEvent, changes: &'log [Change]) -> Result<&'log Change, String> {
+    let WatchEvent { deleted, kv, .. } = event;
+    if !deleted && (kv.version == 1) != (kv.create_revision == kv.mod_revision) {
+        return Err(format!("version {} of {}, created at revision {}: that is impossible", kv.version, name(event), kv.create_revision));
+    }
+    let differs = |what: &str| format!("{what} of {}, which differs from what the collectors delivered", name(event));
+    match changes.iter().find(|change| change.key == kv.key) {
+        Some(change) if event_hash(*deleted, kv) == change.content => Ok(change),
+        Some(_) if *deleted => Err(differs("a deletion")),
+        Some(_) => Err(differs(&format!("version {} `{}`", kv.version, excerpt(kv.value.as_bytes(), 0)))),
+        None => Err(format!("a {} of {}, which the log does not contain", if *deleted { "deletion" } else { "put" }, name(event))),
+    }
+}
+
+fn name(event: &WatchEvent) -> String {
+    format!("{} in revision {}", event.kv.key.to_text(), event.kv.mod_revision)
+}
+
+fn keys(changes: &[Change]) -> String {
+    first_few(&changes.iter().map(|change| change.key.to_text()).collect::<Vec<_>>(), 3)
 }

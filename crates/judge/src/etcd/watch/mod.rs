@@ -52,7 +52,6 @@ use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchClosed, WatchOpened, WatchRole};
 use ticketcd_history::{MemberIndex, Nanos, Revision, seconds};
 
-/// What it is called, what it verifies, and what it can report.
 pub static CHECK: CheckInfo = CheckInfo {
     name: "watch",
     promise: "A watch receives every event of its range once, in order, whole and unaltered.",
@@ -78,36 +77,34 @@ pub static CHECK: CheckInfo = CheckInfo {
     if_shared: SharedScope::Full("the run watches only keys under the prefix"),
 };
 
-pub(super) static MISSED_EVENT: AnomalyKind = AnomalyKind::new("missed_event", "A watch received a later event without this one.");
-pub(super) static UNORDERED: AnomalyKind = AnomalyKind::new("unordered", "A watch received an event after a later one.");
-pub(super) static DUPLICATED_EVENT: AnomalyKind = AnomalyKind::new("duplicated_event", "A watch received an event twice.");
-pub(super) static BOOKMARK_BROKEN: AnomalyKind = AnomalyKind::new(
+static MISSED_EVENT: AnomalyKind = AnomalyKind::new("missed_event", "A watch received a later event without this one.");
+static UNORDERED: AnomalyKind = AnomalyKind::new("unordered", "A watch received an event after a later one.");
+static DUPLICATED_EVENT: AnomalyKind = AnomalyKind::new("duplicated_event", "A watch received an event twice.");
+static BOOKMARK_BROKEN: AnomalyKind = AnomalyKind::new(
     "bookmark_broken",
     "A watch received a progress notification for a revision whose events it had not received, or an event below one.",
 );
-pub(super) static BELOW_START: AnomalyKind = AnomalyKind::new("below_start", "A watch received an event below its start revision.");
-pub(super) static SPLIT_REVISION: AnomalyKind = AnomalyKind::new(
+static BELOW_START: AnomalyKind = AnomalyKind::new("below_start", "A watch received an event below its start revision.");
+static SPLIT_REVISION: AnomalyKind = AnomalyKind::new(
     "split_revision",
     "A watch received the events of one revision in more than one message, which were not marked as fragments.",
 );
-pub(super) static WRONG_PREVIOUS: AnomalyKind =
+static WRONG_PREVIOUS: AnomalyKind =
     AnomalyKind::new("wrong_previous", "A watch received a previous value that is not the one that was replaced.");
-pub(super) static PREVIOUS_MISSING_AT_CREATION: AnomalyKind = AnomalyKind::new(
+static PREVIOUS_MISSING_AT_CREATION: AnomalyKind = AnomalyKind::new(
     "previous_missing_at_creation",
     "The first events of a watch lack the previous values that it requested: every release of etcd looks them up before it has registered that they are requested. A scenario can waive it as `etcd/prev-kv-at-creation`.",
 ).undetectable_if_shared("another client may have compacted the previous values");
-pub(super) static ALTERED_EVENT: AnomalyKind =
-    AnomalyKind::new("altered_event", "A watch received an event that differs from what was committed.");
-pub(super) static STALLED: AnomalyKind =
-    AnomalyKind::new("stalled", "An open watch received nothing although events of its range were committed.")
-        .ambiguous_if_shared("a disturbance of the network");
-pub(super) static STARVED: AnomalyKind = AnomalyKind::new(
+static ALTERED_EVENT: AnomalyKind = AnomalyKind::new("altered_event", "A watch received an event that differs from what was committed.");
+static STALLED: AnomalyKind = AnomalyKind::new("stalled", "An open watch received nothing although events of its range were committed.")
+    .ambiguous_if_shared("a disturbance of the network");
+static STARVED: AnomalyKind = AnomalyKind::new(
     "starved",
     "A watch from an old revision received nothing within its time, or was not cancelled, on a member that had more than 512 unsynced watches while compactions ran. This is etcd issue 22294, which affects every release. A scenario can waive it by that name.",
 ).ambiguous_if_shared("a disturbance of the network");
-pub(super) static RESUMED_ELSEWHERE: AnomalyKind =
+static RESUMED_ELSEWHERE: AnomalyKind =
     AnomalyKind::new("resumed_elsewhere", "A watch was resumed after a revision that it had not received.");
-pub(super) static COMPACTION_IGNORED: AnomalyKind =
+static COMPACTION_IGNORED: AnomalyKind =
     AnomalyKind::new("compaction_ignored", "A watch that starts below the compacted revision was not cancelled.")
         .ambiguous_if_shared("a restart of the member");
 
@@ -229,7 +226,6 @@ impl Check for Watch {
 }
 
 impl Watch {
-    /// The check of one run.
     pub fn new(info: &RunInfo) -> Self {
         Self { version: info.etcd.version.clone(), is_shared: info.is_shared(), ..Self::default() }
     }
@@ -251,16 +247,13 @@ impl Watch {
                 if let Some(unanswered) = self.unanswered.get_mut(&progress.stream) {
                     unanswered.pop_front();
                 }
-                let watches = self.streams.get(&progress.stream).cloned().unwrap_or_default();
-                for subscription in watches {
+                for subscription in self.streams.get(&progress.stream).cloned().unwrap_or_default() {
                     let Some(watch) = self.watches.get_mut(&subscription) else { continue };
                     // Progress responses come in the order of the requests, also before the watch is confirmed.
                     if watch.overtaken > 0 {
                         watch.overtaken -= 1;
                     } else if watch.created.is_some() {
-                        watch.bookmarked(progress.revision);
-                        self.unsynced.received(subscription, progress.revision, progress.at);
-                        self.push(subscription, Message::Bookmark(progress.at, progress.revision));
+                        self.bookmark(subscription, progress.at, progress.revision);
                     }
                 }
             }
@@ -335,11 +328,7 @@ impl Watch {
                 }
                 Message::Events(batch.at, events.clone(), possible)
             }
-            WatchBody::Progress => {
-                watch.bookmarked(batch.revision);
-                self.unsynced.received(batch.subscription, batch.revision, batch.at);
-                Message::Bookmark(batch.at, batch.revision)
-            }
+            WatchBody::Progress => return self.bookmark(batch.subscription, batch.at, batch.revision),
             WatchBody::Cancelled { compact_revision, .. } => {
                 watch.cancelled = true;
                 watch.compacted = None;
@@ -353,6 +342,15 @@ impl Watch {
             }
         };
         self.push(batch.subscription, message);
+    }
+
+    /// A progress notification: a watch received everything up to the revision.
+    fn bookmark(&mut self, subscription: u32, at: Nanos, revision: Revision) {
+        let Some(watch) = self.watches.get_mut(&subscription) else { return };
+        watch.received = revision.max(watch.received);
+        watch.is_start_unknown = false;
+        self.unsynced.received(subscription, revision, at);
+        self.push(subscription, Message::Bookmark(at, revision));
     }
 
     fn close(&mut self, closed: &WatchClosed) {
@@ -378,11 +376,10 @@ impl Watch {
                 self.report(&opened, Violation { read_until: Some(until), ..violation });
                 Message::Broken
             }
-            None if had_time => {
-                let owed = self.members.of(opened.member).collected.revision_by(until.saturating_sub(PATIENCE));
+            _ => {
+                let owed = if had_time { self.members.of(opened.member).collected.revision_by(until.saturating_sub(PATIENCE)) } else { 0 };
                 Message::Closed { at: closed.at, read_until: until, owed }
             }
-            _ => Message::Closed { at: closed.at, read_until: until, owed: 0 },
         };
         self.push(closed.subscription, message);
     }
@@ -414,11 +411,11 @@ impl Watch {
 
     fn push(&mut self, subscription: u32, message: Message) {
         let Some(watch) = self.watches.get_mut(&subscription) else { return };
-        watch.waiting.push_back(message);
-        if !watch.is_listed {
-            watch.is_listed = true;
+        // With waiting messages it is listed or held already.
+        if watch.waiting.is_empty() {
             self.listed.push(subscription);
         }
+        watch.waiting.push_back(message);
     }
 
     /// Judges the waiting messages that the log has reached.
@@ -427,21 +424,14 @@ impl Watch {
             let Some(watch) = self.watches.get_mut(&subscription) else { continue };
             if !versions.includes(KeyRange::new(&watch.opened.key, &watch.opened.range_end)) {
                 watch.waiting.clear();
-                watch.is_listed = false;
                 continue;
             }
             let index = *watch.range.get_or_insert_with(|| self.ranges.of(&watch.opened.key, &watch.opened.range_end, versions));
-            let Some(range) = self.ranges.get(index) else { continue };
-            watch.is_listed = false;
-            while let Some(message) = watch.waiting.front() {
-                let needs = message.needs();
-                if needs > self.newest {
-                    watch.is_listed = true;
-                    self.held.entry(needs).or_default().push(subscription);
-                    break;
-                }
-                let Some(message) = watch.waiting.pop_front() else { break };
-                watch.take(message, range, &mut self.received);
+            while let Some(message) = watch.waiting.pop_front_if(|message| message.needs() <= self.newest) {
+                watch.take(message, self.ranges.get(index), &mut self.received);
+            }
+            if let Some(next) = watch.waiting.front() {
+                self.held.entry(next.needs()).or_default().push(subscription);
             }
             if !self.received.violations.is_empty() {
                 let opened = watch.opened.clone();
