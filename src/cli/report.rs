@@ -43,7 +43,11 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
     let page = match (is_several, args.path.join(matrix::MATRIX).exists()) {
         (false, _) => write_report(args)?,
         (true, false) => write_index(&args.path)?,
-        (true, true) => write_matrix(&args.path).and_then(|page| write_index(&args.path).and(Ok(page)))?,
+        (true, true) => {
+            let page = write_matrix(&args.path)?;
+            write_index(&args.path)?;
+            page
+        }
     };
     let exit = print(&format!("{}\n", page.display()))?;
     if args.open {

@@ -55,6 +55,8 @@ pub(super) async fn watch(found: Vec<FoundMember>, mut view: watch::Receiver<Vie
             // Large values may fill the reserve between two samples.
             let soon = database_bytes + 2 * database_bytes.saturating_sub(before);
             if soon >= limit(quota_bytes) {
+                // The sampler must not wait for standard error.
+                drop(view);
                 let state = format!("The database of {} has {} of its quota of {}", member.name(), size(database_bytes), size(quota_bytes));
                 note(Screen::of_stderr().message(&format!("\n{state}. Stopping the load before the cluster refuses writes.")));
                 // Nothing else sets it.

@@ -25,7 +25,11 @@ impl Scenario {
 
     fn leave_out(&mut self, check: impl Fn(&Inject) -> Result<(), Unavailable>) -> Vec<(&'static str, Unavailable)> {
         let mut left_out = Vec::new();
-        let mut is_available = |inject: &Inject| check(inject).map_err(|why| left_out.push((inject.name(), why))).is_ok();
+        let mut is_available = |inject: &Inject| {
+            let Err(why) = check(inject) else { return true };
+            left_out.push((inject.name(), why));
+            false
+        };
         self.faults.retain(|fault| is_available(&fault.inject));
         if let Some(random) = &mut self.random_faults {
             random.pool.retain(&mut is_available);

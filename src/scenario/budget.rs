@@ -16,7 +16,7 @@ const START: Duration = Duration::from_secs(6);
 /// Keys of the dataset that are written and verified in a second, on a slow machine.
 const KEYS_PER_SECOND: u64 = 3_000;
 
-/// What a calibration takes: see `load/calibrate.rs`.
+/// What a calibration takes: see `load/drive.rs`.
 const CALIBRATION: Duration = Duration::from_secs(3);
 
 /// What follows the load on a slow machine: requests in flight end (etcd gives up after 5 s and two elections), every member is

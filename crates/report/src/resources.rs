@@ -162,13 +162,19 @@ impl Samples {
         let statuses: Vec<_> = self.statuses.iter().filter(|status| status.member == member && window.contains(status.at)).collect();
         let samples = self.members.iter().filter(|sample| sample.member == member && window.contains(sample.at));
         let read: Vec<_> = samples.filter_map(|sample| Some((sample, sample.metrics.as_deref()?))).collect();
-        // Totals begin anew with each start.
-        let pairs = || read.iter().tuple_windows().filter(|((then, _), (now, _))| then.incarnation == now.incarnation);
-        let seconds = pairs().map(|((then, _), (now, _))| now.at - then.at).sum::<Nanos>() as f64 / 1e9;
+        let (mut nanos, mut pairs) = (0, Vec::new());
+        for (&(earlier, then), &(later, now)) in read.iter().tuple_windows() {
+            // Totals begin anew with each start.
+            if earlier.incarnation == later.incarnation {
+                nanos += later.at - earlier.at;
+                pairs.push((then, now));
+            }
+        }
+        let seconds = nanos as f64 / 1e9;
         if seconds == 0.0 {
             return None;
         }
-        let growth = |total: Figure<'_, u64>| -> u64 { pairs().map(|((_, then), (_, now))| total(now).saturating_sub(total(then))).sum() };
+        let growth = |total: Figure<'_, u64>| -> u64 { pairs.iter().map(|(then, now)| total(now).saturating_sub(total(then))).sum() };
         let timer = |of: Figure<'_, Timer>| Timer { count: growth(&|all| of(all).count), sum_us: growth(&|all| of(all).sum_us) };
         let most_mib = |bytes: Figure<'_, u64>| read.iter().map(|(_, metrics)| bytes(metrics)).max().unwrap_or(0) as f64 / MIB;
         let (fsync, backend_commit) = (timer(&|metrics| metrics.fsync), timer(&|metrics| metrics.backend_commit));

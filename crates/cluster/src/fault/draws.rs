@@ -52,7 +52,7 @@ impl Inject {
         DRAWN.iter().filter(|(_, members_min, _)| members >= *members_min).map(|(name, ..)| *name).collect()
     }
 
-    /// One of these faults with random settings, for a cluster of the size that `draws` knows. All that fit it are alike likely.
+    /// One of these faults with random settings, for a cluster of the size that `draws` knows. All that fit it are equally likely.
     pub fn draw_among(draws: &mut Draws<'_>, names: &[&str]) -> Self {
         let fitting: Vec<_> = DRAWN.iter().filter(|(name, members_min, _)| names.contains(name) && draws.members >= *members_min).collect();
         let (.., draw) = draws.values.one_of(&fitting, &DRAWN[0]);

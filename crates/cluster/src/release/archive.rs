@@ -169,9 +169,10 @@ mod tests {
         }
         for url in ["http://example.com", "http://127.0.0.1.example.com", "http://localhost@example.com", "ftp:x"] {
             assert!(!is_on_this_machine(url), "{url}");
-            let fetched = fetch(url, &Version::new(3, 5, 30), "etcd", std::path::Path::new("/nowhere"));
-            assert!(fetched.unwrap_err().to_string().contains("without encryption"), "{url}");
         }
+        // It does not count as this machine, and still would not leave it.
+        let fetched = fetch("http://127.1:1", &Version::new(3, 5, 30), "etcd", std::path::Path::new("/nowhere"));
+        assert!(fetched.unwrap_err().to_string().contains("without encryption"));
     }
 
     #[test]

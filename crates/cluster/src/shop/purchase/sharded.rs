@@ -212,33 +212,43 @@ enum Move {
     Fold,
 }
 
-/// Moves the stock of the events, one ticket in each step. A step without an answer is safe to repeat: the guards of the lost one
-/// fail once the new one is written, and the new one is not needed if the lost one was written.
+/// Moves the stock of the events, one ticket in each step.
 async fn move_stock(keys: &Keyspace, caller: &mut RecordingClient, events: &[String], to: Move) -> Result<(), StrategyError> {
     for event in events {
         let tickets = read(keys, caller, event).await?.tickets;
-        'tickets: for (position, kind) in tickets.keys().enumerate() {
-            let mut reason = format!("other clients wrote it in each of {MOVES_MAX} attempts");
-            for _ in 0..MOVES_MAX {
-                let stock = read(keys, caller, event).await?;
-                let step = match to {
-                    Move::Split(shards) => split_ticket(keys, event, kind, shards, &stock),
-                    Move::Fold => fold_ticket(keys, event, kind, position + 1 == tickets.len(), &stock),
-                };
-                let Some(txn) = step else { continue 'tickets };
-                match CallError::answer(caller.call(Purpose::Settle, &[], Request::Txn(txn)).await) {
-                    Ok(Answer { body: AnswerBody::Txn { succeeded: true, .. }, .. }) => continue 'tickets,
-                    Ok(_) => {}
-                    Err(error) => {
-                        reason = error.to_string();
-                        caller.rotate();
-                    }
-                }
-            }
-            return Err(format!("event {event}: the stock could not be moved: {reason}").into());
+        for (position, kind) in tickets.keys().enumerate() {
+            let plan = |stock: &Stock| match to {
+                Move::Split(shards) => split_ticket(keys, event, kind, shards, stock),
+                Move::Fold => fold_ticket(keys, event, kind, position + 1 == tickets.len(), stock),
+            };
+            step(keys, caller, event, plan).await?;
         }
     }
     Ok(())
+}
+
+/// Writes what `plan` makes of the stock. A step without an answer is safe to repeat: the guards of the lost one fail once the new one is
+/// written, and the new one is not needed if the lost one was written.
+async fn step(
+    keys: &Keyspace,
+    caller: &mut RecordingClient,
+    event: &str,
+    plan: impl Fn(&Stock) -> Option<Txn>,
+) -> Result<(), StrategyError> {
+    let mut reason = format!("other clients wrote it in each of {MOVES_MAX} attempts");
+    for _ in 0..MOVES_MAX {
+        let stock = read(keys, caller, event).await?;
+        let Some(txn) = plan(&stock) else { return Ok(()) };
+        match CallError::answer(caller.call(Purpose::Settle, &[], Request::Txn(txn)).await) {
+            Ok(Answer { body: AnswerBody::Txn { succeeded: true, .. }, .. }) => return Ok(()),
+            Ok(_) => {}
+            Err(error) => {
+                reason = error.to_string();
+                caller.rotate();
+            }
+        }
+    }
+    Err(format!("event {event}: the stock could not be moved: {reason}").into())
 }
 
 /// Everything of an event at one revision, without purchases.

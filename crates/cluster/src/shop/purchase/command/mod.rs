@@ -118,6 +118,12 @@ struct Sent {
     unanswered: bool,
 }
 
+/// What a script reports about an order.
+enum Reported {
+    Sold,
+    NotSold(OrderOutcome),
+}
+
 impl ActiveStrategy for Command {
     fn buy<'a>(&'a self, checkout: &'a mut Checkout<'_>) -> Buying<'a> {
         Box::pin(async move {
@@ -127,10 +133,10 @@ impl ActiveStrategy for Command {
             let reported = self.serve(checkout, &mut sent).await.map_err(|reason| self.failed(checkout, reason));
             // What was written decides, and then what the script reports.
             match (reported, sent.written) {
-                (Ok(None) | Err(_), Some(sale)) => Ok(sale),
+                (Ok(Reported::Sold) | Err(_), Some(sale)) => Ok(sale),
                 (_, None) if sent.unanswered => Err(OrderOutcome::Unknown),
-                (Ok(None), None) => Err(rejected(RejectionCause::ScriptFailed, WROTE_NOTHING)),
-                (Ok(Some(outcome)), _) | (Err(outcome), None) => Err(outcome),
+                (Ok(Reported::Sold), None) => Err(rejected(RejectionCause::ScriptFailed, WROTE_NOTHING)),
+                (Ok(Reported::NotSold(outcome)), _) | (Err(outcome), None) => Err(outcome),
             }
         })
     }
@@ -166,9 +172,9 @@ impl Command {
         rejected(RejectionCause::ScriptFailed, reason)
     }
 
-    /// Runs the requests of a script until it reports the outcome of the order: `None` for a sale. A script that fails is stopped, and
+    /// Runs the requests of a script until it reports the outcome of the order. A script that fails is stopped, and
     /// another process serves the next order.
-    async fn serve(&self, checkout: &mut Checkout<'_>, sent: &mut Sent) -> Result<Option<OrderOutcome>, String> {
+    async fn serve(&self, checkout: &mut Checkout<'_>, sent: &mut Sent) -> Result<Reported, String> {
         let deadline = Instant::now() + self.settings.timeout.0;
         let idle = self.idle().pop();
         let mut script = idle.map_or_else(|| self.program.start(), Ok)?;
@@ -177,10 +183,10 @@ impl Command {
             let outcome = match script.receive(deadline).await? {
                 ScriptMessage::Range(range) => checkout.caller.read(Purpose::Purchase, Request::Range(range.into_range())).await,
                 ScriptMessage::Txn(txn) => self.transact(checkout, txn.into_txn(), sent).await?,
-                ScriptMessage::Sold(_) => break None,
-                ScriptMessage::SoldOut(_) => break Some(OrderOutcome::SoldOut),
-                ScriptMessage::Rejected(reason) => break Some(rejected(RejectionCause::Script, reason)),
-                ScriptMessage::Conflict(_) => break Some(OrderOutcome::Conflict),
+                ScriptMessage::Sold(_) => break Reported::Sold,
+                ScriptMessage::SoldOut(_) => break Reported::NotSold(OrderOutcome::SoldOut),
+                ScriptMessage::Rejected(reason) => break Reported::NotSold(rejected(RejectionCause::Script, reason)),
+                ScriptMessage::Conflict(_) => break Reported::NotSold(OrderOutcome::Conflict),
             };
             script.send(&reply(&outcome), deadline).await?;
         };

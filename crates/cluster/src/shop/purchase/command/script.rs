@@ -141,8 +141,11 @@ fn find(program: &str, path: impl Iterator<Item = PathBuf>) -> Result<(), Errno>
     let candidates: Vec<PathBuf> =
         if program.contains('/') { vec![PathBuf::from(program)] } else { path.map(|directory| directory.join(program)).collect() };
     let files = candidates.iter().filter_map(|candidate| candidate.metadata().ok()).filter(std::fs::Metadata::is_file);
-    let modes = files.map(|file| file.permissions().mode()).reduce(|modes, mode| modes | mode).ok_or(Errno::ENOENT)?;
-    if modes & 0o111 == 0 { Err(Errno::EACCES) } else { Ok(()) }
+    let modes: Vec<u32> = files.map(|file| file.permissions().mode()).collect();
+    if modes.is_empty() {
+        return Err(Errno::ENOENT);
+    }
+    if modes.iter().any(|mode| mode & 0o111 != 0) { Ok(()) } else { Err(Errno::EACCES) }
 }
 
 #[cfg(test)]
