@@ -71,11 +71,9 @@ recorded!(number Purpose {
 /// An order, recorded before the first request is sent for it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OrderPlaced {
-    /// Which order.
     pub order: OrderKey,
     /// The user it is for.
     pub user: Blob,
-    /// The event.
     pub event: Blob,
     /// Ticket type and quantity, each type once.
     pub items: Vec<(Blob, i64)>,
@@ -97,7 +95,6 @@ pub struct CancelPlaced {
     pub cancels: OrderKey,
     /// The user it is for.
     pub user: Blob,
-    /// The event.
     pub event: Blob,
     /// What the cancelled order bought, each type once, with the quantities negated, as in its entry.
     pub items: Vec<(Blob, i64)>,
@@ -112,11 +109,8 @@ recorded!(CancelPlaced { order, cancels, user, event, items, due, sent });
 /// The outcome of an order, as its buyer received it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OrderClosed {
-    /// Which order.
     pub order: OrderKey,
-    /// When.
     pub done: Nanos,
-    /// The outcome.
     pub outcome: OrderOutcome,
     /// What was paid, in cents: the receipt. Zero unless sold; negative for a cancellation, which is refunded.
     pub paid_cents: i64,
@@ -137,7 +131,6 @@ pub enum OrderOutcome {
     Rejected {
         /// The details, such as the message of an error.
         reason: String,
-        /// Why.
         #[serde(default)]
         cause: RejectionCause,
     },
@@ -197,7 +190,6 @@ recorded!(number RejectionCause {
 pub struct QueryClosed {
     /// The worker that ran it.
     pub worker: u32,
-    /// Its purpose.
     pub purpose: Purpose,
     /// When it was meant to start.
     pub due: Nanos,
@@ -205,7 +197,6 @@ pub struct QueryClosed {
     pub sent: Nanos,
     /// When it ended.
     pub done: Nanos,
-    /// Whether it was answered.
     pub answered: bool,
 }
 

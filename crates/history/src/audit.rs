@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::coding::{ARRAY, Input, Output, Recorded, Sink, UNSIGNED, recorded};
+use crate::coding::{ARRAY, Input, Output, Recorded, UNSIGNED, recorded};
 use crate::request::KeyValue;
 use crate::{MemberIndex, Nanos, Revision};
 
@@ -62,7 +62,7 @@ pub enum AuditFailure {
 recorded!(enum AuditFailure { 0 => NotAtRest { before, after }, 1 => NotAnswered { detail } });
 
 impl Recorded for Result<AuditFacts, AuditFailure> {
-    fn encode(&self, output: &mut Output<impl Sink>) {
+    fn encode(&self, output: &mut Output) {
         output.head(ARRAY, 2);
         output.head(UNSIGNED, self.is_err().into());
         match self {
@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn a_failure_that_was_recorded_as_text_is_read() {
-        let decode = |recorded: Output<Vec<u8>>| {
+        let decode = |recorded: Output| {
             let buffer = Arc::new(recorded.bytes);
             AuditClosed::decode(&mut Input::new(&buffer, buffer.len(), &mut Read::default()))
         };

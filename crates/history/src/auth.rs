@@ -69,9 +69,7 @@ recorded!(Permission { access, key, range_end });
 pub enum Access {
     #[default]
     Read,
-    /// Writing.
     Write,
-    /// Both.
     ReadWrite,
 }
 

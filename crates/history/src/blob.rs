@@ -16,7 +16,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 /// Longer ones of an event that was read from a file are a part of the buffer they were decoded from, so that decoding copies
 /// nothing. A clone owns its bytes: what a check keeps does not keep a whole buffer. Clones of a clone share them.
 ///
-/// In a human-readable format they are a string where they are UTF-8, and `{"hex": "00ff"}` where they are not.
+/// In JSON they are a string where they are UTF-8, and `{"hex": "00ff"}` where they are not. In a binary format, in which the judge
+/// keeps recent revisions, they are bytes.
 pub struct Blob(Bytes);
 
 /// Names, numbers and the keys of users are no longer than this; a key with the id of an event usually is. No more would fit beside
@@ -75,12 +76,9 @@ impl Blob {
     pub fn share_part(&self, part: &[u8]) -> Self {
         let Bytes::Part { buffer, start, length } = &self.0 else { return part.into() };
         let offset = part.as_ptr().addr().wrapping_sub(self.as_bytes().as_ptr().addr());
-        let range = || {
-            let start = (*start as usize).checked_add(offset)?;
-            let end = offset.checked_add(part.len()).filter(|end| *end <= *length as usize).map(|_| start + part.len())?;
-            Self::part(buffer, start..end)
-        };
-        range().unwrap_or_else(|| part.into())
+        let is_within = offset.saturating_add(part.len()) <= *length as usize;
+        let start = is_within.then(|| *start as usize + offset);
+        start.and_then(|start| Self::part(buffer, start..start + part.len())).unwrap_or_else(|| part.into())
     }
 
     #[inline]
@@ -186,7 +184,7 @@ impl std::borrow::Borrow<[u8]> for Blob {
     }
 }
 
-/// Bytes that are no text, in a human-readable format.
+/// Bytes that are no text, in JSON.
 #[derive(Serialize, Deserialize)]
 struct Hex {
     hex: String,
@@ -195,11 +193,8 @@ struct Hex {
 /// The bytes that digits stand for, two digits each.
 fn from_hex(digits: &str) -> Option<Vec<u8>> {
     let digit = |byte: u8| char::from(byte).to_digit(16).and_then(|digit| u8::try_from(digit).ok());
-    let pairs = digits.as_bytes().chunks(2).map(|pair| match pair {
-        [high, low] => Some(digit(*high)? << 4 | digit(*low)?),
-        _ => None,
-    });
-    pairs.collect()
+    let (pairs, []) = digits.as_bytes().as_chunks() else { return None };
+    pairs.iter().map(|[high, low]| Some(digit(*high)? << 4 | digit(*low)?)).collect()
 }
 
 impl Serialize for Blob {

@@ -33,56 +33,48 @@ const NULL: u8 = 0xf6;
 
 /// Something that events consist of.
 pub(crate) trait Recorded: Sized {
-    fn encode(&self, output: &mut Output<impl Sink>);
+    fn encode(&self, output: &mut Output);
 
     /// `None` when something else comes next.
     fn decode(input: &mut Input<'_>) -> Option<Self>;
 }
 
-/// Where encoded bytes go.
-pub(crate) trait Sink {
-    fn put(&mut self, bytes: &[u8]);
-}
-
-impl Sink for Vec<u8> {
-    /// Nearly everything that is written has one to nine bytes: a call for each would take a quarter of the time.
-    #[inline(always)]
-    fn put(&mut self, bytes: &[u8]) {
-        self.extend_from_slice(bytes);
-    }
-}
-
-/// Counts bytes without keeping them.
-impl Sink for u64 {
-    fn put(&mut self, bytes: &[u8]) {
-        *self += bytes.len() as u64;
-    }
-}
-
 /// What a frame has so far.
-#[derive(Debug, Default)]
-pub(crate) struct Output<Bytes> {
-    pub(crate) bytes: Bytes,
+#[derive(Default)]
+pub(crate) struct Output {
+    pub(crate) bytes: Vec<u8>,
     pub(crate) written: Written,
+    /// Where something is only measured: the bytes of its strings, which are counted and not written.
+    counted: Option<u64>,
 }
 
-impl<Bytes: Sink> Output<Bytes> {
+/// The bytes that something takes without any reference.
+pub(crate) fn bytes_in_full(value: &impl Recorded) -> u64 {
+    let mut output = Output { bytes: Vec::new(), written: Written::nothing(), counted: Some(0) };
+    value.encode(&mut output);
+    output.bytes.len() as u64 + output.counted.unwrap_or(0)
+}
+
+impl Output {
     /// Writes a major type with its argument, in as few bytes as possible.
     pub(crate) fn head(&mut self, major: u8, argument: u64) {
         let major = major << 5;
         let [a, b, c, d, e, f, g, h] = argument.to_be_bytes();
         match argument {
-            0..=0x17 => self.bytes.put(&[major | h]),
-            0x18..=0xff => self.bytes.put(&[major | 0x18, h]),
-            0x100..=0xffff => self.bytes.put(&[major | 0x19, g, h]),
-            0x1_0000..=0xffff_ffff => self.bytes.put(&[major | 0x1a, e, f, g, h]),
-            _ => self.bytes.put(&[major | 0x1b, a, b, c, d, e, f, g, h]),
+            0..=0x17 => self.bytes.push(major | h),
+            0x18..=0xff => self.bytes.extend_from_slice(&[major | 0x18, h]),
+            0x100..=0xffff => self.bytes.extend_from_slice(&[major | 0x19, g, h]),
+            0x1_0000..=0xffff_ffff => self.bytes.extend_from_slice(&[major | 0x1a, e, f, g, h]),
+            _ => self.bytes.extend_from_slice(&[major | 0x1b, a, b, c, d, e, f, g, h]),
         }
     }
 
     fn string(&mut self, major: u8, bytes: &[u8]) {
         self.head(major, bytes.len() as u64);
-        self.bytes.put(bytes);
+        match &mut self.counted {
+            Some(counted) => *counted += bytes.len() as u64,
+            None => self.bytes.extend_from_slice(bytes),
+        }
     }
 }
 
@@ -238,7 +230,7 @@ pub(crate) fn is_default<Field: Default + PartialEq>(field: &Field) -> bool {
 macro_rules! recorded {
     (number $name:ident { $($number:literal => $variant:ident),+ $(,)? }) => {
         impl $crate::coding::Recorded for $name {
-            fn encode(&self, output: &mut $crate::coding::Output<impl $crate::coding::Sink>) {
+            fn encode(&self, output: &mut $crate::coding::Output) {
                 output.head($crate::coding::UNSIGNED, match self { $(Self::$variant => $number),+ });
             }
 
@@ -254,7 +246,7 @@ macro_rules! recorded {
         $($field:ident),* $(; $optional:ident)? $(+ $added:ident)?
     })?),+ $(,)? }) => {
         impl $crate::coding::Recorded for $name {
-            fn encode(&self, output: &mut $crate::coding::Output<impl $crate::coding::Sink>) {
+            fn encode(&self, output: &mut $crate::coding::Output) {
                 output.head($crate::coding::ARRAY, 2);
                 match self {
                     $(Self::$variant $(($value))? $({ $($field,)* $($optional,)? $($added,)? })? => {
@@ -280,7 +272,7 @@ macro_rules! recorded {
     };
     ($name:ident { $($field:ident),* $(,)? $(; $($optional:ident),+)? $(+ $added:ident)? }) => {
         impl $crate::coding::Recorded for $name {
-            fn encode(&self, output: &mut $crate::coding::Output<impl $crate::coding::Sink>) {
+            fn encode(&self, output: &mut $crate::coding::Output) {
                 let Self { $($field,)* $($($optional,)+)? $($added,)? } = self;
                 $crate::coding::encode_fields!(output: $($field),* $(; $($optional),+)? $(+ $added)?);
             }
@@ -296,29 +288,17 @@ macro_rules! recorded {
 /// Writes the array of the fields that these variables refer to.
 macro_rules! encode_fields {
     ($output:ident: $($field:ident),* $(; $($optional:ident),+)? $(+ $added:ident)?) => {
-        let always = <[&str]>::len(&[$(stringify!($field),)* $(stringify!($added))?]) as u64;
-        #[allow(unused_mut, reason = "most types have no optional fields")]
-        let mut count = always;
-        $(
-            let mut place = always;
-            $(
-                place += 1;
-                if !$crate::coding::is_default($optional) {
-                    count = place;
-                }
-            )+
-        )?
-        $output.head($crate::coding::ARRAY, count);
+        let always = <[&str]>::len(&[$(stringify!($field),)* $(stringify!($added))?]);
+        let are_default: &[bool] = &[$($($crate::coding::is_default($optional)),+)?];
+        let optional = are_default.iter().rposition(|is_default| !is_default).map_or(0, |last| last + 1);
+        $output.head($crate::coding::ARRAY, (always + optional) as u64);
         $($crate::coding::Recorded::encode($field, $output);)*
         $($crate::coding::Recorded::encode($added, $output);)?
         $(
-            let mut place = always;
-            $(
-                place += 1;
-                if place <= count {
-                    $crate::coding::Recorded::encode($optional, $output);
-                }
-            )+
+            let mut places = 0..optional;
+            $(if places.next().is_some() {
+                $crate::coding::Recorded::encode($optional, $output);
+            })+
         )?
     };
 }
@@ -342,7 +322,7 @@ pub(crate) use {decode_fields, encode_fields, recorded};
 recorded!(OrderKey { buyer, sequence });
 
 impl Recorded for u64 {
-    fn encode(&self, output: &mut Output<impl Sink>) {
+    fn encode(&self, output: &mut Output) {
         output.head(UNSIGNED, *self);
     }
 
@@ -353,7 +333,7 @@ impl Recorded for u64 {
 }
 
 impl Recorded for i64 {
-    fn encode(&self, output: &mut Output<impl Sink>) {
+    fn encode(&self, output: &mut Output) {
         match u64::try_from(*self) {
             Ok(number) => output.head(UNSIGNED, number),
             // -1 is 0, -2 is 1.
@@ -374,7 +354,7 @@ impl Recorded for i64 {
 macro_rules! recorded_as {
     ($($narrow:ty => $wide:ty),+) => {$(
         impl Recorded for $narrow {
-            fn encode(&self, output: &mut Output<impl Sink>) {
+            fn encode(&self, output: &mut Output) {
                 <$wide>::from(*self).encode(output);
             }
 
@@ -389,8 +369,8 @@ macro_rules! recorded_as {
 recorded_as!(u8 => u64, u32 => u64, i32 => i64);
 
 impl Recorded for bool {
-    fn encode(&self, output: &mut Output<impl Sink>) {
-        output.bytes.put(&[if *self { TRUE } else { FALSE }]);
+    fn encode(&self, output: &mut Output) {
+        output.bytes.push(if *self { TRUE } else { FALSE });
     }
 
     #[inline(always)]
@@ -400,7 +380,7 @@ impl Recorded for bool {
 }
 
 impl Recorded for MemberIndex {
-    fn encode(&self, output: &mut Output<impl Sink>) {
+    fn encode(&self, output: &mut Output) {
         self.0.encode(output);
     }
 
@@ -410,7 +390,7 @@ impl Recorded for MemberIndex {
 }
 
 impl Recorded for String {
-    fn encode(&self, output: &mut Output<impl Sink>) {
+    fn encode(&self, output: &mut Output) {
         output.string(TEXT, self.as_bytes());
     }
 
@@ -421,7 +401,7 @@ impl Recorded for String {
 
 /// A hash.
 impl Recorded for [u8; 32] {
-    fn encode(&self, output: &mut Output<impl Sink>) {
+    fn encode(&self, output: &mut Output) {
         output.string(BYTES, self);
     }
 
@@ -431,10 +411,10 @@ impl Recorded for [u8; 32] {
 }
 
 impl<Value: Recorded> Recorded for Option<Value> {
-    fn encode(&self, output: &mut Output<impl Sink>) {
+    fn encode(&self, output: &mut Output) {
         match self {
             Some(value) => value.encode(output),
-            None => output.bytes.put(&[NULL]),
+            None => output.bytes.push(NULL),
         }
     }
 
@@ -444,7 +424,7 @@ impl<Value: Recorded> Recorded for Option<Value> {
 }
 
 impl<Value: Recorded> Recorded for Box<Value> {
-    fn encode(&self, output: &mut Output<impl Sink>) {
+    fn encode(&self, output: &mut Output) {
         Value::encode(self, output);
     }
 
@@ -454,7 +434,7 @@ impl<Value: Recorded> Recorded for Box<Value> {
 }
 
 impl<First: Recorded, Second: Recorded> Recorded for (First, Second) {
-    fn encode(&self, output: &mut Output<impl Sink>) {
+    fn encode(&self, output: &mut Output) {
         let (first, second) = self;
         encode_fields!(output: first, second);
     }
@@ -466,7 +446,7 @@ impl<First: Recorded, Second: Recorded> Recorded for (First, Second) {
 }
 
 impl<Element: Recorded> Recorded for Vec<Element> {
-    fn encode(&self, output: &mut Output<impl Sink>) {
+    fn encode(&self, output: &mut Output) {
         output.head(ARRAY, self.len() as u64);
         self.iter().for_each(|element| element.encode(output));
     }
@@ -489,7 +469,7 @@ impl<Element: Recorded> Recorded for Vec<Element> {
 }
 
 impl Recorded for Blob {
-    fn encode(&self, output: &mut Output<impl Sink>) {
+    fn encode(&self, output: &mut Output) {
         match output.written.blob(self) {
             Some(back) => output.head(NEGATIVE, back.into()),
             None => output.string(BYTES, self.as_bytes()),
@@ -503,7 +483,7 @@ impl Recorded for Blob {
 }
 
 impl Recorded for KeyValue {
-    fn encode(&self, output: &mut Output<impl Sink>) {
+    fn encode(&self, output: &mut Output) {
         if let Some(back) = output.written.key_value(self) {
             return output.head(NEGATIVE, back.into());
         }

@@ -117,9 +117,7 @@ recorded!(number Phase { 0 => Seed, 1 => Calibration, 2 => WarmUp, 3 => Steady, 
 /// A phase began; the one before it ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PhaseBegan {
-    /// When.
     pub at: Nanos,
-    /// Which.
     pub phase: Phase,
 }
 
@@ -128,7 +126,6 @@ recorded!(PhaseBegan { at, phase });
 /// How a member is.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberSample {
-    /// Which member.
     pub member: MemberIndex,
     /// When it answered, or was given up.
     pub at: Nanos,
@@ -144,11 +141,9 @@ recorded!(MemberSample { member, at; status, took });
 /// The status that a member reports.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberStatus {
-    /// Its id.
     pub member_id: u64,
     /// The id of the leader it follows; 0 for none.
     pub leader_id: u64,
-    /// Raft term.
     pub raft_term: u64,
     /// The last raft entry it applied.
     pub applied_index: u64,
@@ -190,7 +185,6 @@ recorded!(MemberVersions { etcd; storage, downgrade_target });
 /// How the load went since the last sample.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoadSample {
-    /// When.
     pub at: Nanos,
     /// Operations that were due.
     pub offered: u64,
@@ -212,7 +206,6 @@ recorded!(LoadSample { at, offered, started, shed, in_flight, recorder_wait + wa
 /// The closed-loop rate that shares of a rate refer to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Calibrated {
-    /// When.
     pub at: Nanos,
     /// Operations a second, times 1000.
     pub millihertz: u64,
@@ -244,9 +237,7 @@ recorded!(RateStep { from, until, millihertz, offered, shed, started, answered }
 pub struct TokensRenewed {
     /// By when.
     pub at: Nanos,
-    /// The member.
     pub member: MemberIndex,
-    /// How many tokens.
     pub tokens: u32,
 }
 
@@ -255,7 +246,6 @@ recorded!(TokensRenewed { at, member, tokens });
 /// A worker ended cleanly.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WorkerClosed {
-    /// Which worker.
     pub worker: u32,
     /// The sequence number of its last call; 0 when it made none.
     pub last_sequence: u32,
@@ -266,7 +256,6 @@ recorded!(WorkerClosed { worker, last_sequence });
 /// The run is over.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ended {
-    /// When.
     pub at: Nanos,
     /// Whether it was interrupted by Ctrl-C.
     pub interrupted: bool,

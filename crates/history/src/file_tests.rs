@@ -152,7 +152,7 @@ fn an_event_that_ends_its_frame_refers_to_nothing_in_it() {
 #[test]
 fn an_existing_file_is_never_overwritten() {
     let written = Written::new(10);
-    assert_eq!(HistoryWriter::create(&written.path()).unwrap_err().kind(), std::io::ErrorKind::AlreadyExists);
+    assert_eq!(HistoryWriter::create(&written.path()).err().unwrap().kind(), std::io::ErrorKind::AlreadyExists);
 }
 
 #[test]

@@ -15,7 +15,6 @@
 //! Up to format version 4 each frame is a zstd frame of its own, whose checksum it has, and is nothing but that behind its header; and
 //! it carries the SHA-256 of the hash of the frame before it, and of that frame.
 
-use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use crate::coding::recorded;
@@ -56,7 +55,6 @@ pub(crate) const RECORDS_MAX: u32 = 1 << 14;
 pub(crate) type Chain = [u8; CHAIN_BYTES];
 
 /// What stands before the compressed bytes of a frame.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FrameHeader {
     /// Compressed bytes that follow, with the checksum.
     pub(crate) compressed_bytes: u32,
@@ -71,7 +69,7 @@ pub(crate) struct FrameHeader {
 }
 
 /// The content of the last frame of a finished history.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Closing {
     /// Events in all frames.
     pub events: u64,
@@ -82,7 +80,7 @@ pub struct Closing {
 recorded!(Closing { events, files });
 
 /// A file that belongs to a history.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BoundFile {
     /// Its path, relative to the run directory.
     pub name: String,
@@ -94,10 +92,7 @@ recorded!(BoundFile { name, sha256 });
 
 /// The hash of a frame, which the next one carries, from format version 5 on.
 pub(crate) fn frame_hash(header: &[u8], compressed: &[u8]) -> Chain {
-    let mut hash = blake3::Hasher::new();
-    hash.update(header);
-    hash.update(compressed);
-    hash.finalize().into()
+    blake3::Hasher::new().update(header).update(compressed).finalize().into()
 }
 
 /// The hash that the first frame carries.
@@ -111,7 +106,7 @@ pub(crate) fn older_chain(header: &FrameHeader, compressed: &[u8]) -> Chain {
 }
 
 impl FrameHeader {
-    pub(crate) fn encode(self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         let numbers = [self.compressed_bytes, self.bytes, self.records, self.number].map(u32::to_le_bytes);
         [numbers.as_flattened(), &self.chain].concat()
     }

@@ -89,15 +89,11 @@ impl BoundFile {
 pub fn sha256(file: File) -> io::Result<[u8; 32]> {
     let mut file = BufReader::with_capacity(1 << 18, file);
     let mut hash = Sha256::new();
-    loop {
-        let bytes = file.fill_buf()?;
-        if bytes.is_empty() {
-            return Ok(hash.finalize().into());
-        }
-        hash.update(bytes);
-        let count = bytes.len();
-        file.consume(count);
+    while !file.fill_buf()?.is_empty() {
+        hash.update(file.buffer());
+        file.consume(file.buffer().len());
     }
+    Ok(hash.finalize().into())
 }
 
 impl Tail {

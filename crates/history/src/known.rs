@@ -7,9 +7,9 @@
 //! A reference counts mentions backwards: -1 is what was mentioned last, in full or by a reference, -2 what was mentioned before it.
 //! So one purchase is written much like the next, whatever it is about, and a history compresses well.
 
-use std::hash::{Hash, Hasher};
+use std::hash::BuildHasher as _;
 
-use rustc_hash::{FxHashMap, FxHasher};
+use rustc_hash::{FxBuildHasher, FxHashMap};
 use serde::{Deserialize, Serialize};
 
 use crate::{Blob, Revision};
@@ -47,7 +47,7 @@ const KNOWN_BYTES_MIN: usize = 8;
 const KEPT_BYTES_MAX: usize = 1 << 20;
 
 /// What the writer of a frame has mentioned.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Written {
     /// The keys and values, one after the other. The events that had them are gone, and would have to be looked for in memory.
     bytes: Vec<u8>,
@@ -58,7 +58,7 @@ pub(crate) struct Written {
 }
 
 /// Things by their hash, each with the number of its last mention.
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct Mentioned<Thing> {
     last: FxHashMap<u64, (Thing, u32)>,
     mentions: u32,
@@ -103,7 +103,8 @@ impl Written {
             return None;
         }
         let blob = blob.as_bytes();
-        self.blobs.mention(hash(&blob), &mut self.bytes, |known, bytes| known.of(bytes) == blob, |bytes| Span::append(bytes, blob))
+        let hash = FxBuildHasher.hash_one(blob);
+        self.blobs.mention(hash, &mut self.bytes, |known, bytes| known.of(bytes) == blob, |bytes| Span::append(bytes, blob))
     }
 
     /// The same for a key-value.
@@ -122,7 +123,7 @@ impl Written {
             KeyValueSpans { key, value, create_revision, mod_revision, version, lease }
         };
         // This distinguishes nearly all key-values of a run.
-        let hash = hash(&(mod_revision, key));
+        let hash = FxBuildHasher.hash_one((mod_revision, key));
         let back = self.key_values.mention(hash, &mut self.bytes, is_same, keep);
         self.references += u32::from(back.is_some());
         back
@@ -138,14 +139,8 @@ impl Written {
     }
 }
 
-fn hash(thing: &impl Hash) -> u64 {
-    let mut hasher = FxHasher::default();
-    thing.hash(&mut hasher);
-    hasher.finish()
-}
-
 /// What the reader of a frame has come across: where it is, not the things themselves, which would be counted by each of their owners.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Read {
     /// Each mentioned blob.
     blobs: Vec<Span>,
@@ -156,7 +151,7 @@ pub(crate) struct Read {
 }
 
 /// Where the bytes of a blob are among others.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Default)]
 pub(crate) struct Span {
     pub(crate) start: u32,
     pub(crate) end: u32,
@@ -176,7 +171,7 @@ impl Span {
 }
 
 /// A key-value whose bytes are among others.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Default)]
 pub(crate) struct KeyValueSpans {
     pub(crate) key: Span,
     pub(crate) value: Span,
@@ -197,7 +192,7 @@ impl Read {
 
     /// A blob that was mentioned before.
     pub(crate) fn blob(&mut self, back: u64) -> Option<Span> {
-        let blob = *from_the_end(&self.blobs, back)?;
+        let blob = *self.blobs.iter().nth_back(back.try_into().ok()?)?;
         self.blobs.push(blob);
         Some(blob)
     }
@@ -210,7 +205,7 @@ impl Read {
 
     /// One that was mentioned before. `None` when there is none, or the frame has had its references.
     pub(crate) fn key_value(&mut self, back: u64) -> Option<KeyValueSpans> {
-        let place = *from_the_end(&self.mentions, back)?;
+        let place = *self.mentions.iter().nth_back(back.try_into().ok()?)?;
         self.mentions.push(place);
         self.key_value_at(place.into())
     }
@@ -228,11 +223,6 @@ impl Read {
         self.mentions.clear();
         self.references = 0;
     }
-}
-
-/// The last one, or another one so many places before it.
-fn from_the_end<Thing>(things: &[Thing], back: u64) -> Option<&Thing> {
-    things.get(things.len().checked_sub(usize::try_from(back).ok()?.checked_add(1)?)?)
 }
 
 #[cfg(test)]

@@ -140,7 +140,6 @@ pub struct MaintenanceStatus {
     pub database_bytes: i64,
     /// Of these in use, bytes.
     pub database_in_use_bytes: i64,
-    /// Whether it is a learner.
     pub is_learner: bool,
     /// Alarms and other complaints.
     pub errors: Vec<String>,

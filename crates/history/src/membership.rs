@@ -33,7 +33,6 @@ pub struct ClusterMember {
     /// Where its peers reach it.
     pub peer_urls: Vec<String>,
     pub client_urls: Vec<String>,
-    /// Whether it is a learner.
     pub is_learner: bool,
 }
 

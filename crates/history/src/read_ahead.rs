@@ -9,11 +9,10 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread::{self, JoinHandle};
 
 use crate::byte_budget::{ByteBudget, Held};
-use crate::coding::{Output, Recorded as _};
+use crate::coding::bytes_in_full;
 use crate::event::Event;
 use crate::frame::SHARED_FRAME_BYTES_MAX;
 use crate::integrity::Tail;
-use crate::known::Written;
 use crate::reader::{HistoryError, HistoryReader};
 use crate::spares::Spares;
 
@@ -26,11 +25,7 @@ pub const BYTES_AHEAD_MAX: u64 = 24 * SHARED_FRAME_BYTES_MAX as u64;
 /// The most bytes that the frame of these events has. A frame of several records is small; one of a single record is measured.
 pub fn encoded_bytes_max(events: &[Event]) -> u64 {
     match events {
-        [event] => {
-            let mut counted = Output { bytes: 0, written: Written::nothing() };
-            event.encode(&mut counted);
-            counted.bytes
-        }
+        [event] => bytes_in_full(event),
         _ => SHARED_FRAME_BYTES_MAX as u64,
     }
 }
@@ -38,7 +33,7 @@ pub fn encoded_bytes_max(events: &[Event]) -> u64 {
 /// The events of a history file, in the order they were recorded, in batches: each the events of a frame.
 #[derive(Debug)]
 pub struct ReadAhead {
-    batches: Option<Receiver<(Arc<Vec<Event>>, Held)>>,
+    batches: Receiver<(Arc<Vec<Event>>, Held)>,
     /// That of the batch that was given last: it counts until the next one is asked for.
     held: Option<Held>,
     /// It ends with what is wrong, or how the file ends.
@@ -76,25 +71,12 @@ impl ReadAhead {
             }
             Ok(reader.tail().clone())
         };
-        Self { batches: Some(receiver), held: None, decoder: Some(thread::spawn(decode)), tail: Tail::NotClosed }
+        Self { batches: receiver, held: None, decoder: Some(thread::spawn(decode)), tail: Tail::NotClosed }
     }
 
     /// How the file ends; known after the last event.
     pub fn tail(&self) -> &Tail {
         &self.tail
-    }
-
-    /// The decoder has sent its last batch: what it ended with.
-    fn end(&mut self) -> Option<HistoryError> {
-        self.batches = None;
-        match self.decoder.take()?.join() {
-            Ok(Ok(tail)) => {
-                self.tail = tail;
-                None
-            }
-            Ok(Err(error)) => Some(error),
-            Err(panic) => std::panic::resume_unwind(panic),
-        }
     }
 }
 
@@ -103,13 +85,17 @@ impl Iterator for ReadAhead {
 
     fn next(&mut self) -> Option<Self::Item> {
         self.held = None;
-        match self.batches.as_ref()?.recv() {
-            Ok((batch, held)) => {
-                self.held = Some(held);
-                Some(Ok(batch))
-            }
-            Err(_) => self.end().map(Err),
+        if let Ok((batch, held)) = self.batches.recv() {
+            self.held = Some(held);
+            return Some(Ok(batch));
         }
+        // The decoder has sent its last batch.
+        match self.decoder.take()?.join() {
+            Ok(Ok(tail)) => self.tail = tail,
+            Ok(Err(error)) => return Some(Err(error)),
+            Err(panic) => std::panic::resume_unwind(panic),
+        }
+        None
     }
 }
 

@@ -146,44 +146,35 @@ impl HistoryReader {
     /// after it.
     pub fn next_batch(&mut self, events: &mut Vec<Event>) -> Result<bool, HistoryError> {
         events.clear();
-        while events.is_empty() {
-            if std::mem::replace(&mut self.ended, true) {
-                return self.malformed.take().map_or(Ok(false), Err);
-            }
-            let Some(frame) = self.next_frame()? else { return Ok(false) };
-            frame.decode(events, &mut self.known);
-            self.events += events.len() as u64;
-            self.ended = events.len() < frame.records as usize;
-            if self.ended {
-                self.malformed = Some(HistoryError::Malformed { path: self.path.clone(), number: self.events + 1 });
-            }
-            if frame.bytes <= SPARE_BYTES_MAX {
-                self.buffers.remember(&frame.buffer);
+        if !std::mem::replace(&mut self.ended, true) && self.left > 0 {
+            match self.read_frame() {
+                Ok(Ok(frame)) if frame.records == 0 => self.tail = self.close(&frame),
+                Ok(Ok(frame)) => self.decode(&frame, events),
+                Ok(Err(broken)) => self.tail = Tail::Broken { frame: self.frames, broken },
+                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => self.tail = Tail::CutOff { bytes: self.left },
+                Err(error) => return Err(HistoryError::Io { path: self.path.clone(), error }),
             }
         }
-        Ok(true)
+        if events.is_empty() { self.malformed.take().map_or(Ok(false), Err) } else { Ok(true) }
     }
 
-    /// Reads the next frame. `None` when there is none that is whole.
-    fn next_frame(&mut self) -> Result<Option<Frame>, HistoryError> {
-        if self.left == 0 {
-            return Ok(None);
+    /// Adds the events of a frame. One that is malformed ends the history.
+    fn decode(&mut self, frame: &Frame, events: &mut Vec<Event>) {
+        events.reserve(frame.records as usize);
+        let mut input = Input::new(&frame.buffer, frame.bytes, &mut self.known);
+        while let Some(end) = frame.record_end(input.position) {
+            input.position += RECORD_HEADER_BYTES;
+            match Event::decode(&mut input) {
+                // A record that says it is longer than it is ends elsewhere than at its end.
+                Some(event) if input.position == end => events.push(event),
+                _ => break,
+            }
         }
-        match self.read_frame() {
-            Ok(Ok(frame)) if frame.records == 0 => {
-                self.tail = self.close(&frame);
-                Ok(None)
-            }
-            Ok(Ok(frame)) => Ok(Some(frame)),
-            Ok(Err(broken)) => {
-                self.tail = Tail::Broken { frame: self.frames, broken };
-                Ok(None)
-            }
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
-                self.tail = Tail::CutOff { bytes: self.left };
-                Ok(None)
-            }
-            Err(error) => Err(HistoryError::Io { path: self.path.clone(), error }),
+        self.events += events.len() as u64;
+        self.ended = events.len() < frame.records as usize;
+        self.malformed = self.ended.then(|| HistoryError::Malformed { path: self.path.clone(), number: self.events + 1 });
+        if frame.bytes <= SPARE_BYTES_MAX {
+            self.buffers.remember(&frame.buffer);
         }
     }
 
@@ -218,11 +209,13 @@ impl HistoryReader {
         if header.chain != self.chain {
             return Ok(Err(ChainBreak::Hash));
         }
-        let mut buffer = unused(&mut self.buffers, bytes);
+        let spare = self.buffers.take().filter(|spare| spare.len() >= bytes);
+        // A little more, so that the next frame, of about the same size, fits too.
+        let mut buffer = spare.unwrap_or_else(|| Arc::new(vec![0; bytes + bytes / 16 + 1]));
         let target = Arc::get_mut(&mut buffer).and_then(|buffer| buffer.get_mut(..bytes));
-        let is_decompressed = target.is_some_and(|target| decompress(&mut self.decompressor, content, target).is_some());
+        target.and_then(|target| decompress(&mut self.decompressor, content, target)).ok_or_else(cut_off)?;
         let frame = Frame { buffer, bytes, records: header.records };
-        if !is_decompressed || (header.records > 0 && frame.count_records() != Some(header.records)) {
+        if header.records > 0 && !frame.is_filled_exactly() {
             return Err(cut_off());
         }
         self.chain = chain;
@@ -236,47 +229,27 @@ impl Iterator for HistoryReader {
     type Item = Result<Event, HistoryError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        loop {
-            if let Some(event) = self.batch.next() {
-                return Some(Ok(event));
-            }
+        if self.batch.as_slice().is_empty() {
             let mut events = Vec::new();
-            match self.next_batch(&mut events) {
-                Ok(true) => self.batch = events.into_iter(),
-                Ok(false) => return None,
-                Err(error) => return Some(Err(error)),
+            if let Err(error) = self.next_batch(&mut events) {
+                return Some(Err(error));
             }
+            self.batch = events.into_iter();
         }
+        self.batch.next().map(Ok)
     }
 }
 
 impl Frame {
-    fn content(&self) -> &[u8] {
-        self.buffer.get(..self.bytes).unwrap_or_default()
+    /// Where the record ends that begins at a position, by its header.
+    fn record_end(&self, position: usize) -> Option<usize> {
+        let length = u32::from_le_bytes(*self.buffer.get(position..self.bytes)?.first_chunk()?);
+        (position + RECORD_HEADER_BYTES).checked_add(length as usize)
     }
 
-    /// How many records it holds; `None` when they do not fill it exactly.
-    fn count_records(&self) -> Option<u32> {
-        let (mut position, mut records) = (0, 0);
-        while position < self.bytes {
-            (_, position) = record_at(self.content(), position)?;
-            records += 1;
-        }
-        Some(records)
-    }
-
-    /// Adds its events, up to the first that is malformed.
-    fn decode(&self, events: &mut Vec<Event>, known: &mut known::Read) {
-        events.reserve(self.records as usize);
-        let mut input = Input::new(&self.buffer, self.bytes, known);
-        while let Some((record, next)) = record_at(self.content(), input.position) {
-            input.position = next - record.len();
-            match Event::decode(&mut input) {
-                // A record that says it is longer than it is ends elsewhere than at its end.
-                Some(event) if input.position == next => events.push(event),
-                _ => break,
-            }
-        }
+    /// Whether it consists of as many records as its header counts, and of nothing else.
+    fn is_filled_exactly(&self) -> bool {
+        (0..self.records).try_fold(0, |position, _| self.record_end(position)) == Some(self.bytes)
     }
 }
 
@@ -303,25 +276,4 @@ fn decompress(decompressor: &mut Decompressor<'_>, content: &[u8], target: &mut 
         }
     }
     Some(())
-}
-
-/// A buffer of at least so many bytes that has no other owner.
-fn unused(spares: &mut Spares<Vec<u8>>, bytes: usize) -> Arc<Vec<u8>> {
-    let spare = spares.take().filter(|spare| spare.len() >= bytes);
-    // A little more, so that the next frame, of about the same size, fits too.
-    spare.unwrap_or_else(|| Arc::new(vec![0; bytes + bytes / 16 + 1]))
-}
-
-impl std::fmt::Debug for HistoryReader {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.debug_struct("HistoryReader").field("path", &self.path).field("events", &self.events).finish_non_exhaustive()
-    }
-}
-
-/// The record at a position, and the position behind it.
-fn record_at(frame: &[u8], position: usize) -> Option<(&[u8], usize)> {
-    let begin = position.checked_add(RECORD_HEADER_BYTES)?;
-    let length: [u8; RECORD_HEADER_BYTES] = frame.get(position..begin)?.try_into().ok()?;
-    let end = begin.checked_add(u32::from_le_bytes(length) as usize)?;
-    Some((frame.get(begin..end)?, end))
 }

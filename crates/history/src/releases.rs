@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use itertools::Itertools as _;
+
 use crate::event::{MemberSample, MemberStatus};
 use crate::{MemberIndex, Nanos};
 
@@ -43,9 +45,7 @@ impl MemberReleases {
 
     /// Whether more than one version ran, at the same time or one after the other.
     pub fn differ(&self) -> bool {
-        let mut versions = self.0.values().flatten().map(|period| &period.version);
-        let first = versions.next();
-        versions.any(|version| Some(version) != first)
+        !self.0.values().flatten().map(|period| &period.version).all_equal()
     }
 }
 

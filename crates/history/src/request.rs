@@ -374,21 +374,15 @@ recorded!(RangeAnswer { kvs, more, count });
 /// The end of the range of all keys that begin with `prefix`, as etcd counts ranges: the first key after them, or the single
 /// byte 0 ("to the end of the key space") if there is none.
 pub fn prefix_end(prefix: &[u8]) -> Blob {
-    let mut end = prefix.to_vec();
-    while let Some(last) = end.pop() {
-        if last < 0xff {
-            end.push(last + 1);
-            return end.into();
-        }
+    match prefix.iter().rposition(|byte| *byte < 0xff) {
+        Some(last) => [&prefix[..last], &[prefix[last] + 1]].concat().into(),
+        None => Blob::from([0]),
     }
-    Blob::from(&[0u8][..])
 }
 
 /// The key by which etcd's lock service holds a lock, or waits for it: the name, and the lease in hexadecimal.
 pub fn lock_key(name: &Blob, lease: i64) -> Blob {
-    let mut key = name.as_bytes().to_vec();
-    key.extend_from_slice(format!("/{lease:x}").as_bytes());
-    key.into()
+    [name.as_bytes(), format!("/{lease:x}").as_bytes()].concat().into()
 }
 
 impl Request {

@@ -134,13 +134,11 @@ impl RunDir {
         let text = run_file::read(&self.path, "run.json", RUN_INFO_BYTES_MAX)?;
         let malformed = |error| RunDirError::Malformed { path: path.clone(), error };
         let version: Version = serde_json::from_slice(&text).map_err(malformed)?;
-        if version.format_version > FORMAT_VERSION {
-            return Err(RunDirError::TooNew { path, found: version.format_version });
+        match version.format_version {
+            found @ ..OLDEST_FORMAT_VERSION => Err(RunDirError::TooOld { path, found }),
+            OLDEST_FORMAT_VERSION..=FORMAT_VERSION => serde_json::from_slice(&text).map_err(malformed),
+            found => Err(RunDirError::TooNew { path, found }),
         }
-        if version.format_version < OLDEST_FORMAT_VERSION {
-            return Err(RunDirError::TooOld { path, found: version.format_version });
-        }
-        serde_json::from_slice(&text).map_err(malformed)
     }
 
     /// Writes `run.json`.

@@ -66,32 +66,25 @@ pub fn open(directory: &Path, name: &str, bytes_max: u64) -> Result<(File, u64),
     let failed = |error: io::Error| RunFileError::Io { path: path.clone(), error };
     let refused = |error: Errno| match error {
         Errno::ELOOP => RunFileError::Link { path: path.clone() },
+        // A socket cannot be opened at all.
+        Errno::ENXIO => RunFileError::NotRegular { path: path.clone() },
         error => failed(error.into()),
     };
-    let mut parts = Vec::new();
-    for component in Path::new(name).components() {
-        match component {
-            Component::Normal(part) => parts.push(part),
-            _ => return Err(RunFileError::Outside { name: name.to_owned() }),
-        }
-    }
-    let Some((last, above)) = parts.split_last() else { return Err(RunFileError::Outside { name: name.to_owned() }) };
+    let parts: Vec<Component<'_>> = Path::new(name).components().collect();
+    let is_inside = parts.iter().all(|part| matches!(part, Component::Normal(_)));
+    let (last, above) = parts.split_last().filter(|_| is_inside).ok_or_else(|| RunFileError::Outside { name: name.to_owned() })?;
     let always = OFlag::O_RDONLY | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
     let mut parent: OwnedFd = File::open(directory).map_err(failed)?.into();
     for part in above {
-        parent = openat(&parent, *part, always | OFlag::O_DIRECTORY, Mode::empty()).map_err(|error| {
+        parent = openat(&parent, part.as_os_str(), always | OFlag::O_DIRECTORY, Mode::empty()).map_err(|error| {
             // With both flags the kernel reports a link as something that is not a directory.
             let is_link = directory.join(part).symlink_metadata().is_ok_and(|metadata| metadata.is_symlink());
             if is_link { RunFileError::Link { path: path.clone() } } else { refused(error) }
         })?;
     }
     // Without waiting: a pipe is opened when somebody writes to it, and that may be never.
-    let file = openat(&parent, *last, always | OFlag::O_NONBLOCK | OFlag::O_NOCTTY, Mode::empty());
-    let file = match file {
-        // A socket cannot be opened at all.
-        Err(Errno::ENXIO) => return Err(RunFileError::NotRegular { path }),
-        file => File::from(file.map_err(refused)?),
-    };
+    let file = openat(&parent, last.as_os_str(), always | OFlag::O_NONBLOCK | OFlag::O_NOCTTY, Mode::empty());
+    let file = File::from(file.map_err(refused)?);
     let metadata = file.metadata().map_err(failed)?;
     if !metadata.is_file() {
         return Err(RunFileError::NotRegular { path });

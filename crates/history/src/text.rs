@@ -4,7 +4,7 @@
 //! the first line ends with a carriage return alone, as on old Macs, every line does. Anything else stays as it is, so that positions are
 //! those of the file.
 
-use std::io::{self, BufRead, ErrorKind, Read};
+use std::io::{self, BufRead, Cursor, ErrorKind, Read};
 
 /// Bytes that are decoded at a time.
 const CHUNK_BYTES: u64 = 64 << 10;
@@ -15,14 +15,12 @@ const CHUNK_BYTES: u64 = 64 << 10;
 pub struct TextReader<R> {
     inner: R,
     encoding: Option<Encoding>,
-    line_end: Option<LineEnd>,
-    /// Decoded text, and how much of it has been consumed.
-    text: Vec<u8>,
-    consumed: usize,
-    /// Bytes at the end of a chunk that are not a whole character.
+    /// Whether the first line ends with a carriage return alone, once it has ended.
+    has_lone_returns: Option<bool>,
+    /// The last chunk, decoded.
+    text: Cursor<Vec<u8>>,
+    /// The end of that chunk, where its meaning depends on what follows: half of a character, or a carriage return.
     rest: Vec<u8>,
-    /// Whether a chunk ended with the first carriage return, so that what follows it decides how lines end.
-    is_return_held: bool,
     is_over: bool,
 }
 
@@ -30,13 +28,6 @@ pub struct TextReader<R> {
 enum Encoding {
     Utf8,
     Utf16 { is_big_endian: bool },
-}
-
-/// How the first line ends.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum LineEnd {
-    LineFeed,
-    CarriageReturn,
 }
 
 /// The whole text of a file.
@@ -52,68 +43,47 @@ pub fn decode(bytes: &[u8]) -> io::Result<Vec<u8>> {
 impl<R: BufRead> TextReader<R> {
     /// Reads what `inner` reads, from its beginning.
     pub fn new(inner: R) -> Self {
-        let (text, rest) = (Vec::new(), Vec::new());
-        Self { inner, encoding: None, line_end: None, text, consumed: 0, rest, is_return_held: false, is_over: false }
+        Self { inner, encoding: None, has_lone_returns: None, text: Cursor::default(), rest: Vec::new(), is_over: false }
     }
 
-    /// Decodes the next chunks, until there is some text or the end.
-    fn decode_more(&mut self) -> io::Result<()> {
-        self.text.clear();
-        self.consumed = 0;
-        while self.text.is_empty() && !self.is_over {
-            let mut bytes = std::mem::take(&mut self.rest);
-            let read = (&mut self.inner).take(CHUNK_BYTES).read_to_end(&mut bytes)?;
-            self.is_over = (read as u64) < CHUNK_BYTES;
-            let encoding = match self.encoding {
-                Some(encoding) => encoding,
-                None => *self.encoding.insert(detect(&mut bytes)?),
-            };
-            match encoding {
-                Encoding::Utf8 => self.text = bytes,
-                Encoding::Utf16 { is_big_endian } => self.decode_utf16(&bytes, is_big_endian)?,
-            }
-            self.end_lines();
+    /// Decodes the next chunk. Only the last one may be empty.
+    fn next_chunk(&mut self) -> io::Result<Vec<u8>> {
+        let mut bytes = std::mem::take(&mut self.rest);
+        let read = (&mut self.inner).take(CHUNK_BYTES).read_to_end(&mut bytes)?;
+        self.is_over = (read as u64) < CHUNK_BYTES;
+        let encoding = match self.encoding {
+            Some(encoding) => encoding,
+            None => *self.encoding.insert(detect(&mut bytes)?),
+        };
+        let rest_bytes = match (encoding, bytes.as_slice()) {
+            _ if self.is_over => 0,
+            (Encoding::Utf8, [.., b'\r']) => 1,
+            (Encoding::Utf16 { is_big_endian: true }, [.., 0, b'\r'] | [.., 0xD8..0xDC, _]) => 2,
+            (Encoding::Utf16 { is_big_endian: false }, [.., b'\r', 0] | [.., _, 0xD8..0xDC]) => 2,
+            _ => 0,
+        };
+        self.rest = bytes.split_off(bytes.len() - rest_bytes);
+        let mut text = match encoding {
+            Encoding::Utf8 => bytes,
+            Encoding::Utf16 { is_big_endian } => from_utf16(&bytes, is_big_endian)?,
+        };
+        if self.has_lone_returns.is_none() {
+            let line_end = text.iter().position(|byte| matches!(byte, b'\r' | b'\n'));
+            self.has_lone_returns = line_end.map(|end| text[end] == b'\r' && text.get(end + 1) != Some(&b'\n'));
         }
-        Ok(())
+        if self.has_lone_returns == Some(true) {
+            text.iter_mut().filter(|byte| **byte == b'\r').for_each(|byte| *byte = b'\n');
+        }
+        Ok(text)
     }
+}
 
-    fn decode_utf16(&mut self, bytes: &[u8], is_big_endian: bool) -> io::Result<()> {
-        let (pairs, odd) = bytes.as_chunks::<2>();
-        let unit = if is_big_endian { u16::from_be_bytes } else { u16::from_le_bytes };
-        let mut units: Vec<u16> = pairs.iter().map(|pair| unit(*pair)).collect();
-        // The first half of a character, whose second half is in the next chunk.
-        let halves = usize::from(!self.is_over && units.last().is_some_and(|last| (0xD800..0xDC00).contains(last)));
-        units.truncate(units.len() - halves);
-        self.rest = bytes[units.len() * 2..].to_vec();
-        let broken = || io::Error::new(ErrorKind::InvalidData, "it begins as UTF-16 text and is not; save it as UTF-8");
-        if self.is_over && !odd.is_empty() {
-            return Err(broken());
-        }
-        let text: String = char::decode_utf16(units).collect::<Result<_, _>>().map_err(|_| broken())?;
-        self.text = text.into_bytes();
-        Ok(())
-    }
-
-    fn end_lines(&mut self) {
-        if std::mem::take(&mut self.is_return_held) {
-            self.text.insert(0, b'\r');
-        }
-        if self.line_end.is_none()
-            && let Some(first) = self.text.iter().position(|byte| matches!(byte, b'\r' | b'\n'))
-        {
-            let is_return = self.text[first] == b'\r';
-            if is_return && first + 1 == self.text.len() && !self.is_over {
-                self.text.pop();
-                self.is_return_held = true;
-                return;
-            }
-            let is_alone = is_return && self.text.get(first + 1) != Some(&b'\n');
-            self.line_end = Some(if is_alone { LineEnd::CarriageReturn } else { LineEnd::LineFeed });
-        }
-        if self.line_end == Some(LineEnd::CarriageReturn) {
-            self.text.iter_mut().filter(|byte| **byte == b'\r').for_each(|byte| *byte = b'\n');
-        }
-    }
+fn from_utf16(bytes: &[u8], is_big_endian: bool) -> io::Result<Vec<u8>> {
+    let broken = || io::Error::new(ErrorKind::InvalidData, "it begins as UTF-16 text and is not; save it as UTF-8");
+    let (pairs, []) = bytes.as_chunks() else { return Err(broken()) };
+    let unit = if is_big_endian { u16::from_be_bytes } else { u16::from_le_bytes };
+    let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
+    text.map(String::into_bytes).map_err(|_| broken())
 }
 
 /// The encoding of a text by its first bytes. A mark is removed.
@@ -135,22 +105,21 @@ fn detect(bytes: &mut Vec<u8>) -> io::Result<Encoding> {
 
 impl<R: BufRead> BufRead for TextReader<R> {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
-        if self.consumed >= self.text.len() {
-            self.decode_more()?;
+        if self.text.fill_buf()?.is_empty() && !self.is_over {
+            self.text = Cursor::new(self.next_chunk()?);
         }
-        Ok(self.text.get(self.consumed..).unwrap_or_default())
+        self.text.fill_buf()
     }
 
     fn consume(&mut self, amount: usize) {
-        self.consumed += amount;
+        self.text.consume(amount);
     }
 }
 
 impl<R: BufRead> Read for TextReader<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let read = self.fill_buf()?.read(buffer)?;
-        self.consume(read);
-        Ok(read)
+        self.fill_buf()?;
+        self.text.read(buffer)
     }
 }
 
@@ -194,6 +163,12 @@ mod tests {
         for before in (CHUNK_BYTES as usize / 2 - 3)..=(CHUNK_BYTES as usize / 2 + 1) {
             let text = format!("{}𝄞é\n", "a".repeat(before));
             assert_eq!(decode(&marked(b"\xFF\xFE", utf16(&text, u16::to_le_bytes))).unwrap(), text.as_bytes());
+            let line = "a".repeat(before);
+            for (end, decoded) in [("𝄞", "𝄞"), ("\r\nb\r", "\r\nb\r"), ("\r\rb", "\n\nb")] {
+                for order in [u16::to_le_bytes, u16::to_be_bytes] {
+                    assert_eq!(decode(&utf16(&format!("{line}{end}"), order)).unwrap(), format!("{line}{decoded}").as_bytes());
+                }
+            }
         }
         for before in (CHUNK_BYTES as usize - 2)..=(CHUNK_BYTES as usize + 1) {
             let line = "a".repeat(before);

@@ -29,7 +29,7 @@ const COMPRESSION_LEVEL: i32 = 1;
 pub struct HistoryWriter {
     file: File,
     compressor: Encoder<'static, Vec<u8>>,
-    frame: Output<Vec<u8>>,
+    frame: Output,
     records: u32,
     began: Option<Instant>,
     /// Frames written, the hash of everything written, and events in it.
@@ -49,7 +49,8 @@ impl HistoryWriter {
         file.write_all(&header)?;
         let mut compressor = Encoder::new(Vec::new(), COMPRESSION_LEVEL)?;
         compressor.window_log(WINDOW_LOG)?;
-        let frame = Output { bytes: Vec::with_capacity(FRAME_BYTES + (16 << 10)), ..Output::default() };
+        let mut frame = Output::default();
+        frame.bytes.reserve(FRAME_BYTES + (16 << 10));
         let chain = first_chain(FORMAT_VERSION, &header);
         Ok(Self { file, compressor, frame, records: 0, began: None, frames: 0, chain, events: 0 })
     }
@@ -59,40 +60,24 @@ impl HistoryWriter {
     /// # Errors
     /// When the file cannot be written, or the event is larger than a frame may be.
     pub fn append(&mut self, event: &Event) -> io::Result<()> {
-        let shares_frame = self.records > 0;
-        let mut end = self.encode(event)?;
-        if shares_frame && end > SHARED_FRAME_BYTES_MAX {
-            // It may fit into a frame of its own.
-            end = self.encode(event)?;
-        }
-        if end > FRAME_BYTES_MAX {
-            let bytes = end - RECORD_HEADER_BYTES;
-            return Err(io::Error::new(io::ErrorKind::InvalidData, format!("an event of {bytes} bytes is too large to be recorded")));
-        }
-        self.records += 1;
-        if self.began.is_none() {
-            self.began = Some(Instant::now());
-        }
-        if self.frame.bytes.len() >= FRAME_BYTES || self.records == RECORDS_MAX { self.flush() } else { Ok(()) }
-    }
-
-    /// Adds the record of an event to the frame. Returns where the record ends, or would end if the frame could have it: then the frame
-    /// ends without it, for what comes next may not refer to it.
-    fn encode(&mut self, event: &Event) -> io::Result<usize> {
+        let is_alone = self.records == 0;
         let start = self.frame.bytes.len();
         self.frame.bytes.extend_from_slice(&[0; RECORD_HEADER_BYTES]);
         event.encode(&mut self.frame);
-        let end = self.frame.bytes.len();
-        let bytes_max = if self.records > 0 { SHARED_FRAME_BYTES_MAX } else { FRAME_BYTES_MAX };
-        if end > bytes_max {
+        let bytes = self.frame.bytes.len() - start - RECORD_HEADER_BYTES;
+        if self.frame.bytes.len() > if is_alone { FRAME_BYTES_MAX } else { SHARED_FRAME_BYTES_MAX } {
+            // The frame ends without it, for what comes next may not refer to it. It may fit into a frame of its own.
             self.frame.bytes.truncate(start);
             self.flush()?;
             self.frame.written.clear();
-        } else if let Some(place) = self.frame.bytes.get_mut(start..start + RECORD_HEADER_BYTES) {
-            let length = u32::try_from(end - start - RECORD_HEADER_BYTES).map_err(io::Error::other)?;
-            place.copy_from_slice(&length.to_le_bytes());
+            let too_large = || io::Error::new(io::ErrorKind::InvalidData, format!("an event of {bytes} bytes is too large to be recorded"));
+            return if is_alone { Err(too_large()) } else { self.append(event) };
         }
-        Ok(end)
+        // A frame is far smaller than 4 GiB.
+        self.frame.bytes[start..start + RECORD_HEADER_BYTES].copy_from_slice(&(bytes as u32).to_le_bytes());
+        self.records += 1;
+        self.began.get_or_insert_with(Instant::now);
+        if self.frame.bytes.len() >= FRAME_BYTES || self.records == RECORDS_MAX { self.flush() } else { Ok(()) }
     }
 
     /// Ends the frame when its first event has waited for 200 ms. Call it every 50 ms: it costs a look at the clock.
@@ -100,10 +85,7 @@ impl HistoryWriter {
     /// # Errors
     /// When the file cannot be written.
     pub fn flush_if_due(&mut self) -> io::Result<()> {
-        match self.began {
-            Some(began) if began.elapsed() >= FRAME_AGE => self.flush(),
-            _ => Ok(()),
-        }
+        if self.began.is_some_and(|began| began.elapsed() >= FRAME_AGE) { self.flush() } else { Ok(()) }
     }
 
     /// Ends the frame: everything appended so far can be read from the file.
@@ -154,11 +136,5 @@ impl HistoryWriter {
         Closing { events: self.events, files }.encode(&mut self.frame);
         self.write_frame()?;
         self.file.sync_all()
-    }
-}
-
-impl std::fmt::Debug for HistoryWriter {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.debug_struct("HistoryWriter").field("file", &self.file).field("records", &self.records).finish_non_exhaustive()
     }
 }
