@@ -4,33 +4,32 @@
 //! In the input everything happens one after the other. In the output responses are later: a later response promises less, so a
 //! valid record stays valid.
 
-use std::collections::VecDeque;
-
 use crate::draw::Draw;
+use crate::event_writer::EventWriter;
 use ticketcd_history::Nanos;
 use ticketcd_history::call::{CallOutcome, Return};
 use ticketcd_history::event::Event;
+use ticketcd_history::watch::WatchBatch;
 
 /// Other events that something is held back for, at most.
 const HELD_EVENTS_MAX: u64 = 7;
 
 /// Events that are held back.
-#[derive(Debug)]
 pub(crate) struct Delays {
-    held: VecDeque<Held>,
+    held: Vec<Held>,
     draw: Draw,
     now: Nanos,
 }
 
-#[derive(Debug)]
 struct Held {
     line: Line,
+    /// Other events that it is still held back for.
     left: u64,
     event: Event,
 }
 
 /// Whose events keep their order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Line {
     Worker(u32),
     Collector(u32),
@@ -38,88 +37,51 @@ enum Line {
 
 impl Delays {
     pub(crate) fn new(seed: u64) -> Self {
-        Self { held: VecDeque::new(), draw: Draw::new(seed, 4), now: 0 }
+        Self { held: Vec::new(), draw: Draw::new(seed, 4), now: 0 }
     }
 
-    /// Takes in an event; gives those that arrive now.
-    pub(crate) fn take(&mut self, event: Event, emit: &mut impl FnMut(&Event)) {
-        let line = line(&event);
+    /// Takes in an event; writes those that arrive now.
+    pub(crate) fn take(&mut self, event: Event, writer: &mut EventWriter<'_>) {
+        let Some((line, at)) = origin(&event) else {
+            // What concerns more than one worker or collector comes after everything that was held back.
+            self.release(|_| true, writer);
+            return writer.write(&event);
+        };
         // Who receives no response gives up at once: what it sent may be executed later.
-        let is_held = matches!(&event, Event::WatchBatch(_) | Event::Return(Return { outcome: CallOutcome::Ok(_), .. }));
-        if let Some(line) = line.filter(|_| is_held) {
-            let left = 1 + self.draw.below(HELD_EVENTS_MAX);
-            self.held.push_back(Held { line, left, event });
-            return;
+        if matches!(&event, Event::WatchBatch(_) | Event::Return(Return { outcome: CallOutcome::Ok(_), .. })) {
+            // It does not overtake an earlier one of its line.
+            let earlier = self.held.iter().rfind(|held| held.line == line).map_or(0, |held| held.left);
+            let left = self.draw.between(1, HELD_EVENTS_MAX).max(earlier);
+            return self.held.push(Held { line, left, event });
         }
-        // What concerns more than one worker or collector comes after everything that was held back.
-        self.let_go(|held| line.is_none_or(|line| line == held.line), emit);
-        self.now = self.now.max(at(&event));
-        emit(&event);
-        self.held.iter_mut().for_each(|held| held.left = held.left.saturating_sub(1));
-        let mut waiting: Vec<Line> = Vec::new();
-        self.let_go(
-            |held| {
-                let goes = held.left == 0 && !waiting.contains(&held.line);
-                if !goes {
-                    waiting.push(held.line);
-                }
-                goes
-            },
-            emit,
-        );
+        self.release(|held| held.line == line, writer);
+        self.now = self.now.max(at);
+        writer.write(&event);
+        self.held.iter_mut().for_each(|held| held.left -= 1);
+        self.release(|held| held.left == 0, writer);
     }
 
-    fn let_go(&mut self, mut goes: impl FnMut(&Held) -> bool, emit: &mut impl FnMut(&Event)) {
-        let now = &mut self.now;
-        self.held.retain_mut(|held| {
-            let goes = goes(held);
-            if goes {
-                let at = match &mut held.event {
-                    Event::Return(returned) => &mut returned.done,
-                    Event::WatchBatch(batch) => &mut batch.at,
-                    _ => return false,
-                };
-                *now = (*at).max(*now);
-                *at = *now;
-                emit(&held.event);
+    fn release(&mut self, is_due: impl FnMut(&mut Held) -> bool, writer: &mut EventWriter<'_>) {
+        for Held { mut event, .. } in self.held.extract_if(.., is_due) {
+            if let Event::Return(Return { done: at, .. }) | Event::WatchBatch(WatchBatch { at, .. }) = &mut event {
+                self.now = self.now.max(*at);
+                *at = self.now;
             }
-            !goes
-        });
+            writer.write(&event);
+        }
     }
 }
 
-/// Whose event it is, where it concerns one worker or collector.
-fn line(event: &Event) -> Option<Line> {
+/// Whose event it is and when it happens, where it concerns one worker or collector.
+fn origin(event: &Event) -> Option<(Line, Nanos)> {
     Some(match event {
-        Event::Invoke(invoke) => Line::Worker(invoke.id.worker),
-        Event::Return(returned) => Line::Worker(returned.id.worker),
-        Event::OrderPlaced(placed) => Line::Worker(placed.order.buyer),
-        Event::CancelPlaced(placed) => Line::Worker(placed.order.buyer),
-        Event::OrderClosed(closed) => Line::Worker(closed.order.buyer),
-        Event::QueryClosed(closed) => Line::Worker(closed.worker),
-        Event::WatchBatch(batch) => Line::Collector(batch.subscription),
+        Event::Invoke(invoke) => (Line::Worker(invoke.id.worker), invoke.sent),
+        Event::Return(returned) => (Line::Worker(returned.id.worker), returned.done),
+        Event::OrderPlaced(placed) => (Line::Worker(placed.order.buyer), placed.sent),
+        Event::CancelPlaced(placed) => (Line::Worker(placed.order.buyer), placed.sent),
+        Event::OrderClosed(closed) => (Line::Worker(closed.order.buyer), closed.done),
+        Event::QueryClosed(closed) => (Line::Worker(closed.worker), closed.done),
+        Event::WatchBatch(batch) => (Line::Collector(batch.subscription), batch.at),
         _ => return None,
     })
-}
-
-/// When an event that is not held back happens; 0 for those that are recorded elsewhere.
-fn at(event: &Event) -> Nanos {
-    match event {
-        Event::Invoke(invoke) => invoke.sent,
-        Event::Return(returned) => returned.done,
-        Event::OrderPlaced(placed) => placed.sent,
-        Event::CancelPlaced(placed) => placed.sent,
-        Event::OrderClosed(closed) => closed.done,
-        Event::QueryClosed(closed) => closed.done,
-        Event::Load(sample) => sample.at,
-        Event::Phase(began) => began.at,
-        Event::Member(event) => event.at,
-        Event::Sample(sample) => sample.at,
-        Event::Fault(event) => event.at,
-        Event::WatchOpened(opened) => opened.at,
-        Event::WatchClosed(closed) => closed.at,
-        Event::AuditClosed(closed) => closed.at,
-        Event::Ended(ended) => ended.at,
-        _ => 0,
-    }
 }

@@ -8,44 +8,35 @@ use ticketcd_history::event::Event;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_judge::model::Keyspace;
 
+/// What receives the events of a run, one after the other.
+pub(crate) type Sink<'sink> = &'sink mut dyn FnMut(&Event) -> io::Result<()>;
+
 /// Writes events to the sink.
 pub(crate) struct EventWriter<'sink> {
     pub(crate) plan: MutationPlan,
     pub(crate) events: u64,
     watches: ClientWatches,
-    /// The events of client watches; kept to reuse the memory.
-    follow_ups: Vec<Event>,
-    sink: &'sink mut dyn FnMut(&Event) -> io::Result<()>,
+    sink: Sink<'sink>,
     failure: Option<io::Error>,
     /// Whether the processes of the members are observed: those of a cluster that others use too are not.
     has_processes: bool,
 }
 
 impl<'sink> EventWriter<'sink> {
-    pub(crate) fn new(info: &RunInfo, mutation: Option<Mutation>, sink: &'sink mut dyn FnMut(&Event) -> io::Result<()>) -> Self {
+    pub(crate) fn new(info: &RunInfo, mutation: Option<Mutation>, sink: Sink<'sink>) -> Self {
         let watches = ClientWatches::new(info.seed, Keyspace::new(info.prefix.as_str()));
         let (plan, has_processes) = (MutationPlan { mutation, ..MutationPlan::default() }, !info.is_shared());
-        Self { plan, events: 0, watches, follow_ups: Vec::new(), sink, failure: None, has_processes }
+        Self { plan, events: 0, watches, sink, failure: None, has_processes }
     }
 
     /// Writes an event, and what client watches receive after it.
     pub(crate) fn write(&mut self, event: &Event) {
-        self.append(event);
-        let mut follow_ups = std::mem::take(&mut self.follow_ups);
+        let mut follow_ups = Vec::new();
         self.watches.after(event, &mut self.plan, &mut follow_ups);
-        follow_ups.drain(..).for_each(|event| self.append(&event));
-        self.follow_ups = follow_ups;
-    }
-
-    fn append(&mut self, event: &Event) {
-        if matches!(event, Event::Member(_)) && !self.has_processes {
-            return;
-        }
-        self.events += 1;
-        if self.failure.is_none()
-            && let Err(error) = (self.sink)(event)
-        {
-            self.failure = Some(error);
+        let is_observed = self.has_processes || !matches!(event, Event::Member(_));
+        if is_observed && self.failure.is_none() {
+            self.events += 1 + follow_ups.len() as u64;
+            self.failure = std::iter::once(event).chain(&follow_ups).try_for_each(&mut self.sink).err();
         }
     }
 

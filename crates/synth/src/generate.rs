@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use crate::event_writer::{EventWriter, Sink};
 use crate::mutation::Mutation;
-use crate::run::{BROKEN, Generated, MEMBERS, Size, run_info_of};
+use crate::run::{BROKEN, Generated, MEMBERS, Size, run_info};
 use crate::sale::Sale;
 use crate::strategy::Strategy;
-use ticketcd_history::event::Event;
 use ticketcd_history::fault_lines::FaultLines;
 use ticketcd_history::run_dir::{RunDir, RunDirError};
 use ticketcd_history::run_info::RunInfo;
@@ -19,49 +19,28 @@ use ticketcd_history::{MemberIndex, io_reason};
 ///
 /// # Errors
 /// When the sink fails, or when the run is too small for the mutation.
-pub fn generate(size: &Size, mutation: Option<Mutation>, sink: &mut dyn FnMut(&Event) -> io::Result<()>) -> io::Result<Generated> {
-    generate_of(size, mutation.map(Mutation::strategy).unwrap_or_default(), mutation, sink)
-}
-
-/// Generates a run of a strategy and gives its events to `sink`, one after the other.
-///
-/// # Errors
-/// When the sink fails, when the run is too small for the mutation, or when the mutation needs another strategy.
-pub fn generate_of(
-    size: &Size,
-    strategy: Strategy,
-    mutation: Option<Mutation>,
-    sink: &mut dyn FnMut(&Event) -> io::Result<()>,
-) -> io::Result<Generated> {
-    generate_run(&run_info_of(size, strategy), size, mutation, sink)
+pub fn generate(size: &Size, mutation: Option<Mutation>, sink: Sink<'_>) -> io::Result<Generated> {
+    generate_run(&run_info(size, mutation), size, mutation, sink)
 }
 
 /// Generates the run that its `run.json` describes: its strategy, its prefix, and whether others use the cluster too. Gives its events
 /// to `sink`, one after the other.
 ///
 /// # Errors
-/// As for [`generate_of`], and when there are no synthetic runs of the strategy.
-pub fn generate_run(
-    info: &RunInfo,
-    size: &Size,
-    mutation: Option<Mutation>,
-    sink: &mut dyn FnMut(&Event) -> io::Result<()>,
-) -> io::Result<Generated> {
+/// As for [`generate`], and when there are no synthetic runs of the strategy or the mutation needs another one.
+pub fn generate_run(info: &RunInfo, size: &Size, mutation: Option<Mutation>, sink: Sink<'_>) -> io::Result<Generated> {
     let strategy: Strategy = info.strategy.parse().map_err(io::Error::other)?;
     if let Some(mutation) = mutation.filter(|mutation| mutation.strategy() != strategy) {
         let needed = mutation.strategy();
         return Err(io::Error::other(format!("the mutation {mutation} needs the strategy {needed}, not {strategy}")));
     }
-    Sale::new(info, size, strategy, mutation, sink).run()
+    Sale::new(info, size, strategy, EventWriter::new(info, mutation, sink)).run()
 }
 
 /// A run could not be written.
 #[derive(Debug, thiserror::Error)]
 pub enum GenerateError {
     /// A file cannot be written.
-    #[error("{}: {}", path.display(), io_reason(error))]
-    Io { path: PathBuf, error: io::Error },
-    /// `run.json` cannot be written.
     #[error(transparent)]
     RunDir(#[from] RunDirError),
     /// The run could not be generated or written.
@@ -78,7 +57,7 @@ pub fn write_run(directory: &Path, info: &RunInfo, size: &Size, mutation: Option
     let run = RunDir::new(directory);
     // Before any file is written.
     info.strategy.parse::<Strategy>().map_err(|error| GenerateError::Generate(io::Error::other(error)))?;
-    let io = |path: PathBuf| move |error| GenerateError::Io { path, error };
+    let io = |path: PathBuf| move |error| RunDirError::Io { path, error };
     run.write_info(info)?;
     fs::create_dir_all(run.members()).map_err(io(run.members()))?;
     // The logs of a cluster that others use too are not available.
@@ -102,15 +81,11 @@ pub fn write_run(directory: &Path, info: &RunInfo, size: &Size, mutation: Option
 /// A log without anything unusual, or with the mutation.
 fn member_log(mutation: Option<Mutation>, member: MemberIndex) -> String {
     let line = |level: &str, words: &str| format!("{{\"level\":\"{level}\",\"ts\":\"2026-05-01T20:00:01.000Z\",\"msg\":\"{words}\"}}\n");
-    let mut log = line("info", "ready to serve client requests");
     let worst = match mutation.filter(|_| member == BROKEN) {
-        Some(Mutation::LogPanic) => Some(("panic", "unexpected error during txn")),
-        Some(Mutation::LogFatal) => Some(("fatal", "failed to find database snapshot file")),
-        Some(Mutation::LogCorruption) => Some(("error", "data corruption detected")),
-        _ => None,
+        Some(Mutation::LogPanic) => line("panic", "unexpected error during txn"),
+        Some(Mutation::LogFatal) => line("fatal", "failed to find database snapshot file"),
+        Some(Mutation::LogCorruption) => line("error", "data corruption detected"),
+        _ => String::new(),
     };
-    if let Some((level, words)) = worst {
-        log.push_str(&line(level, words));
-    }
-    log
+    line("info", "ready to serve client requests") + &worst
 }

@@ -11,7 +11,7 @@
 //! detected.
 //!
 //! * `cluster`: the simulated cluster that executes every request.
-//! * `simulation`: the shop on it, operated step by step.
+//! * `simulation`: its members and the shop on it, operated step by step.
 //! * `sale`: what buyers do, one file for each strategy.
 //! * `client_watches`: the watches that clients open beside.
 //! * `mutation`: the violations, each with the check that must detect it.
@@ -34,7 +34,7 @@ pub mod testing;
 #[cfg(test)]
 mod tests;
 
-pub use generate::{GenerateError, generate, generate_of, generate_run, write_run};
-pub use mutation::{Mutation, UnknownMutation};
+pub use generate::{GenerateError, generate, generate_run, write_run};
+pub use mutation::Mutation;
 pub use run::{Generated, SYNTHETIC, Size, run_info, run_info_of, shared};
-pub use strategy::{Strategy, UnknownStrategy};
+pub use strategy::Strategy;

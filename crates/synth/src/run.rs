@@ -1,6 +1,5 @@
 //! What every synthetic run has in common: its size, its `run.json`, its constants.
 
-use crate::cluster::member_id;
 use crate::mutation::Mutation;
 use crate::strategy::Strategy;
 use ticketcd_history::run_dir::RunDir;
@@ -81,4 +80,9 @@ pub fn shared(mut info: RunInfo) -> RunInfo {
     info.testbed = TestbedInfo::default();
     info.members.iter_mut().for_each(|member| member.log = None);
     info
+}
+
+/// etcd's id of a simulated member.
+pub(crate) fn member_id(member: MemberIndex) -> u64 {
+    0x1000 + u64::from(member.0)
 }

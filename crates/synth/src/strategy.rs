@@ -6,7 +6,7 @@ use std::str::FromStr;
 use ticketcd_history::run_info::StockLayout;
 
 /// A purchase strategy; it determines where the stock is kept.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Strategy {
     /// One guarded transaction an order, from the ticket's own record.
     #[default]
@@ -19,11 +19,6 @@ pub enum Strategy {
     /// Under a lock, guarded by its key.
     FencedLock,
 }
-
-/// The text names no strategy of synthetic runs.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is not a strategy of synthetic runs")]
-pub struct UnknownStrategy(pub String);
 
 impl Strategy {
     pub const ALL: [Self; 5] = [Self::Optimistic, Self::Sharded, Self::Hold, Self::Lock, Self::FencedLock];
@@ -56,9 +51,12 @@ impl fmt::Display for Strategy {
 }
 
 impl FromStr for Strategy {
-    type Err = UnknownStrategy;
+    type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        Self::ALL.into_iter().find(|strategy| strategy.name() == text).ok_or_else(|| UnknownStrategy(text.to_owned()))
+        Self::ALL
+            .into_iter()
+            .find(|strategy| strategy.name() == text)
+            .ok_or_else(|| format!("{text:?} is not a strategy of synthetic runs"))
     }
 }

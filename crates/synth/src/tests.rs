@@ -131,7 +131,7 @@ fn in_order(strategy: Strategy) {
         events.push(event.clone());
         Ok(())
     };
-    generate_of(&size(5_000, 3), strategy, None, &mut sink).unwrap();
+    generate_run(&run_info_of(&size(5_000, 3), strategy), &size(5_000, 3), None, &mut sink).unwrap();
     let (mut last, mut sequences) = (0, BTreeMap::new());
     for event in &events {
         let at = match event {

@@ -8,7 +8,7 @@ use ticketcd_history::run_info::RunInfo;
 use ticketcd_judge::checks::{online_checks, standard_checks};
 use ticketcd_judge::core::engine::{Judge, Judgement};
 use ticketcd_judge::core::verdict::Verdict;
-use ticketcd_synth::{Mutation, Size, Strategy, generate, generate_of, run_info, run_info_of};
+use ticketcd_synth::{Mutation, Size, Strategy, generate, generate_run, run_info, run_info_of};
 
 const SIZE: Size = Size { operations: 600, tickets: 3, buyers: 12, seed: 5 };
 
@@ -58,7 +58,7 @@ fn a_valid_run_raises_no_alarm_at_any_moment() {
         let size = Size { seed, ..SIZE };
         let info = run_info_of(&size, strategy);
         let mut judge = Judge::new(&info, online_checks(&info));
-        generate_of(&size, strategy, None, &mut |event| {
+        generate_run(&run_info_of(&size, strategy), &size, None, &mut |event| {
             judge.observe(event);
             assert_eq!(judge.violation(), None, "{strategy}, seed {seed}");
             Ok(())

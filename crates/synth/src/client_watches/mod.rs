@@ -9,18 +9,20 @@ mod watch;
 
 use rustc_hash::FxHashMap;
 
-use self::watch::{ClientWatch, FIRST_SUBSCRIPTION, Watched, range};
-use crate::cluster::member_id;
+use self::watch::ClientWatch;
 use crate::draw::Draw;
 use crate::mutation::{Mutation, MutationPlan};
+use crate::run::member_id;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Event, Phase};
-use ticketcd_history::maintenance::MaintenanceAnswer;
-use ticketcd_history::request::{Answer, AnswerBody, KeyValue, Request};
-use ticketcd_history::watch::{ProgressRequested, StreamProgress, WatchBatch, WatchBody, WatchEvent, WatchOpened, WatchOptions, WatchRole};
+use ticketcd_history::request::{Answer, AnswerBody, KeyValue, Request, prefix_end};
+use ticketcd_history::watch::{ProgressRequested, StreamProgress, WatchBatch, WatchBody, WatchEnd, WatchEvent, WatchOpened, WatchRole};
 use ticketcd_history::{Blob, MemberIndex, Nanos, Revision};
 use ticketcd_judge::model::Keyspace;
+
+/// Client watches are numbered from here, so that none has the number of a collector.
+const FIRST_SUBSCRIPTION: u32 = 1_000;
 
 /// The members with client watches. The mutations of a collector are at the third.
 const MEMBERS_WITH_WATCHES: usize = 2;
@@ -33,7 +35,6 @@ const STREAM_BOOKMARK_EVERY: u64 = 64;
 const HOUSEKEEPER: u32 = 2_000_000;
 
 /// The watches of a run.
-#[derive(Debug)]
 pub(crate) struct ClientWatches {
     draw: Draw,
     keys: Keyspace,
@@ -44,11 +45,12 @@ pub(crate) struct ClientWatches {
     members: [MemberWatches; MEMBERS_WITH_WATCHES],
     /// Keys of tickets, in the order in which they were first seen.
     tickets: Vec<Blob>,
+    /// The subscription that was opened last.
     opened: u32,
 }
 
 /// The watches of one member, one at a time.
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct MemberWatches {
     collector: Option<u32>,
     /// What its collector has delivered.
@@ -74,7 +76,7 @@ impl ClientWatches {
             is_open: false,
             members: Default::default(),
             tickets: Vec::new(),
-            opened: 0,
+            opened: FIRST_SUBSCRIPTION,
         }
     }
 
@@ -84,43 +86,31 @@ impl ClientWatches {
             Event::Phase(began) if began.phase == Phase::Steady => self.is_open = true,
             Event::Phase(began) if began.phase == Phase::Drain => {
                 self.is_open = false;
-                for state in &mut self.members {
-                    if let Some(watch) = state.watch.take() {
-                        watch.close(began.at, out);
-                    }
+                for mut watch in self.members.iter_mut().filter_map(|state| state.watch.take()) {
+                    watch.end(began.at, WatchEnd::Closed, out);
                 }
             }
             Event::Return(Return { outcome: CallOutcome::Ok(answer), .. }) => {
                 let numbered = self.members.iter_mut().zip(0_u8..).map(|(state, index)| (member_id(MemberIndex(index)), state));
                 for (_, state) in numbered.filter(|(id, _)| *id == answer.member_id) {
-                    let is_kv = !matches!(
-                        answer.body,
-                        AnswerBody::Compact
-                            | AnswerBody::Lease { .. }
-                            | AnswerBody::Lock { .. }
-                            | AnswerBody::Maintenance(MaintenanceAnswer::Defragmented)
-                    );
+                    let is_kv = !matches!(answer.body, AnswerBody::Lease { .. } | AnswerBody::Lock { .. });
                     state.known = state.known.max(if is_kv { answer.revision } else { 0 });
                     state.shown = state.shown.max(answer.revision);
                 }
             }
-            Event::Member(event) => {
-                if let Some(state) = self.members.get_mut(event.member.index()) {
-                    state.known = 0;
-                }
-            }
+            Event::Member(event) if event.member.index() < MEMBERS_WITH_WATCHES => self.members[event.member.index()].known = 0,
             Event::WatchOpened(opened) => self.subscribed(opened, out),
             Event::WatchClosed(closed) => {
                 let numbered = self.members.iter_mut().filter(|state| state.collector == Some(closed.subscription));
                 for watch in numbered.filter_map(|state| state.watch.as_mut()) {
-                    watch.break_off(closed.at, out);
+                    watch.end(closed.at, WatchEnd::EndedByMember, out);
                 }
             }
             Event::WatchBatch(WatchBatch { subscription, at, body: WatchBody::Events(events), .. }) => {
-                let index = self.members.iter().position(|state| state.collector == Some(*subscription));
-                if let Some(index) = index {
-                    self.delivered(index, *at, events, plan, out);
-                }
+                let Some(index) = self.members.iter().position(|state| state.collector == Some(*subscription)) else { return };
+                let matching = self.delivered(index, events);
+                self.show(index, *at, matching, plan, out);
+                self.change_watches(index, *at, plan, out);
             }
             _ => {}
         }
@@ -133,50 +123,44 @@ impl ClientWatches {
         state.watch.take_if(|watch| watch.is_unconfirmed);
         if let (Some(watch), true) = (&mut state.watch, self.is_open) {
             self.opened += 1;
-            watch.resume(self.opened, watch.next(), Some(watch.opened.subscription), opened.at, out);
+            watch.reopen(WatchEnd::EndedByMember, self.opened, watch.received + 1, opened.at, out);
         }
     }
 
-    fn delivered(&mut self, index: usize, at: Nanos, events: &[WatchEvent], plan: &mut MutationPlan, out: &mut Vec<Event>) {
-        let mut groups = Vec::new();
+    /// A member's collector has delivered events. Returns those that the member's watch must receive.
+    fn delivered(&mut self, index: usize, events: &[WatchEvent]) -> Vec<WatchEvent> {
+        let mut matching = Vec::new();
         let state = &mut self.members[index];
-        for group in events.chunk_by(|one, next| one.kv.mod_revision == next.kv.mod_revision) {
-            let mut matching = Vec::new();
-            for WatchEvent { deleted, kv, .. } in group {
-                let before = state.last.get(&kv.key);
-                if let Some(watch) = state.watch.as_ref().filter(|watch| watch.receives(kv)) {
-                    let previous = before.filter(|_| watch.opened.options.previous).cloned().map(Box::new);
-                    matching.push(WatchEvent { deleted: *deleted, kv: kv.clone(), previous });
-                }
-                if !kv.key.as_bytes().starts_with(self.ticket_prefix.as_bytes()) {
-                    continue;
-                }
-                if before.is_none() && index == 0 {
-                    self.tickets.push(kv.key.clone());
-                }
-                state.last.insert(kv.key.clone(), kv.clone());
+        for WatchEvent { deleted, kv, .. } in events {
+            let is_ticket = kv.key.as_bytes().starts_with(self.ticket_prefix.as_bytes());
+            let before = if is_ticket { state.last.insert(kv.key.clone(), kv.clone()) } else { None };
+            if is_ticket && before.is_none() && index == 0 {
+                self.tickets.push(kv.key.clone());
             }
-            if !matching.is_empty() {
-                groups.push(matching);
+            if let Some(watch) = state.watch.as_ref().filter(|watch| watch.receives(kv)) {
+                let previous = before.filter(|_| watch.opened.options.previous).map(Box::new);
+                matching.push(WatchEvent { deleted: *deleted, kv: kv.clone(), previous });
             }
         }
         state.delivered = events.last().map_or(state.delivered, |event| event.kv.mod_revision);
         state.shown = state.shown.max(state.delivered);
         state.known = state.known.max(state.delivered - 1);
-        self.show(index, at, groups, plan, out);
-        self.change_watches(index, at, plan, out);
+        matching
     }
 
     /// A watch receives events, and now and then a progress notification.
-    fn show(&mut self, index: usize, at: Nanos, groups: Vec<Vec<WatchEvent>>, plan: &mut MutationPlan, out: &mut Vec<Event>) {
-        let MemberWatches { watch, delivered, shown, .. } = &mut self.members[index];
-        let Some(watch) = watch else { return };
+    fn show(&mut self, index: usize, at: Nanos, mut events: Vec<WatchEvent>, plan: &mut MutationPlan, out: &mut Vec<Event>) {
+        let MemberWatches { watch: Some(watch), delivered, shown, .. } = &mut self.members[index] else { return };
         watch.deliveries += 1;
         if watch.is_unconfirmed {
             watch.confirm(at, *shown, out);
         }
-        let messages = if groups.is_empty() { Vec::new() } else { mutate::messages(watch, groups, plan) };
-        for body in messages {
+        let mutated = plan.due().and_then(|mutation| mutate::messages(mutation, watch, &mut events));
+        // In flight is a watch that should have been refused: the violation is that it receives events.
+        if mutated.is_some() || (plan.is_in_flight && !events.is_empty()) {
+            plan.done();
+        }
+        for body in mutated.unwrap_or_else(|| vec![WatchBody::Events(events)]) {
             watch.receive(at, *delivered, body, out);
         }
         // A progress notification confirms that everything was received.
@@ -194,89 +178,89 @@ impl ClientWatches {
     /// Closes a watch that was open long enough, or opens the next.
     fn change_watches(&mut self, index: usize, at: Nanos, plan: &mut MutationPlan, out: &mut Vec<Event>) {
         // A mutation of a watch needs an open one.
-        let is_needed = plan.mutation.is_some_and(|mutation| mutation.check() == "watch") && !plan.is_done;
+        let is_needed = plan.is_of_a_watch() && !plan.is_done;
         let state = &mut self.members[index];
-        if let Some(watch) = &mut state.watch {
-            if plan.allows(Mutation::SkippedResume) {
+        match (&mut state.watch, plan.due()) {
+            (Some(watch), Some(Mutation::SkippedResume)) => {
                 plan.done();
                 self.opened += 1;
-                let skipping = watch.next() + 3;
-                watch.break_off(at, out);
-                watch.resume(self.opened, skipping, Some(watch.opened.subscription), at, out);
-            } else if plan.allows(Mutation::UnservedWatch) {
+                watch.reopen(WatchEnd::EndedByMember, self.opened, watch.received + 4, at, out);
+            }
+            (Some(watch), Some(Mutation::UnservedWatch)) => {
                 plan.done();
                 self.opened += 1;
-                watch.reopen(self.opened, state.delivered, at, out);
+                watch.reopen(WatchEnd::Closed, self.opened, state.delivered, at, out);
                 watch.is_stalled = true;
-            } else if plan.allows(Mutation::IgnoredCompaction) {
+            }
+            (Some(watch), Some(Mutation::IgnoredCompaction)) => {
                 plan.is_in_flight = true;
-                self.compact_and_reopen(index, at, out);
-            } else if watch.deliveries > watch.span && watch.owes_nothing() && !is_needed {
+                self.opened += 1;
+                compact(watch.opened.member, state.delivered, at, out);
+                watch.reopen(WatchEnd::Closed, self.opened, state.delivered - 1, at, out);
+            }
+            (Some(watch), _) if watch.deliveries > watch.span && watch.owes_nothing() && !is_needed => {
+                watch.end(at, WatchEnd::Closed, out);
+                state.watch = None;
                 state.rest = self.draw.between(5, 60);
-                if let Some(watch) = state.watch.take() {
-                    watch.close(at, out);
+            }
+            (Some(_), _) => {}
+            (None, _) => {
+                state.rest = state.rest.saturating_sub(1);
+                if self.is_open && !self.tickets.is_empty() && (state.rest == 0 || is_needed) {
+                    self.open(index, at, plan, out);
                 }
             }
-            return;
-        }
-        state.rest = state.rest.saturating_sub(1);
-        if self.is_open && !self.tickets.is_empty() && (state.rest == 0 || is_needed) {
-            self.open(index, at, plan, out);
         }
     }
 
     fn open(&mut self, index: usize, at: Nanos, plan: &MutationPlan, out: &mut Vec<Event>) {
         self.opened += 1;
-        let ticket = self.tickets[self.draw.popular(self.tickets.len())].clone();
-        let watched = match self.draw.below(5) {
+        let mut opened = WatchOpened { role: WatchRole::Client, ..WatchOpened::collector(self.opened, MemberIndex(index as u8), 0, at) };
+        let ticket = &self.tickets[self.draw.popular(self.tickets.len())];
+        let under = |prefix: &[u8]| (Blob::from(prefix), prefix_end(prefix));
+        // Events, purchases, search indexes and tickets.
+        let whole_shop = (self.keys.key("event:"), prefix_end(self.ticket_prefix.as_bytes()));
+        (opened.key, opened.range_end) = match self.draw.below(5) {
             // Only a watch of the whole shop receives several keys with every sale.
-            _ if plan.mutation == Some(Mutation::SplitEvent) => Watched::Shop,
+            _ if plan.mutation == Some(Mutation::SplitEvent) => whole_shop,
             // A mutation needs a ticket that is not sold out.
-            _ if plan.mutation.is_some_and(|mutation| mutation.check() == "watch") => Watched::Tickets,
-            0 => Watched::Shop,
-            1 => Watched::Event,
-            _ => Watched::Ticket,
+            _ if plan.is_of_a_watch() => under(self.ticket_prefix.as_bytes()),
+            0 => whole_shop,
+            // The tickets of one event.
+            1 => under(ticket.to_text().trim_end_matches(|letter| letter != ':').as_bytes()),
+            _ => (ticket.clone(), Blob::default()),
         };
+        // Previous values are kept of tickets only.
+        opened.options.previous = opened.key >= self.ticket_prefix;
+        opened.options.progress = true;
         let is_from_now = self.draw.permille(300);
         let is_raced = is_from_now && self.draw.permille(500);
         let (is_from_now, is_raced) = match plan.mutation {
             Some(Mutation::EventBelowNow) => (true, true),
             Some(Mutation::EventBelowStart) => (false, false),
             // A watch that may receive a revision need not: only from its header on is something missed.
-            Some(mutation) if mutation.check() == "watch" => (is_from_now, false),
+            _ if plan.is_of_a_watch() => (is_from_now, false),
             _ => (is_from_now, is_raced),
         };
-        let span = self.draw.between(20, 80);
         let state = &mut self.members[index];
-        let start = if is_from_now { 0 } else { state.delivered + 1 };
-        let member = MemberIndex(index as u8);
+        opened.start_revision = if is_from_now { 0 } else { state.delivered + 1 };
+        out.push(Event::WatchOpened(opened.clone()));
         // What a watch from now must not receive.
-        let known = state.known;
-        let is_known = |kv: &&KeyValue| !is_from_now || kv.mod_revision <= known;
-        let before = state.last.get(&ticket).filter(is_known).or_else(|| state.last.values().find(is_known)).cloned();
-        let ((key, range_end), subscription) = (range(&self.keys, &ticket, watched), FIRST_SUBSCRIPTION + self.opened);
-        let opened = WatchOpened {
-            stream: subscription,
-            role: WatchRole::Client,
-            key,
-            range_end,
-            options: WatchOptions { previous: watched != Watched::Shop, progress: true, ..WatchOptions::default() },
-            ..WatchOpened::collector(subscription, member, start, at)
-        };
-        state.watch = Some(ClientWatch::open(opened, state.shown, is_raced, (before, span), out));
+        let is_known = |kv: &&KeyValue| !is_from_now || kv.mod_revision <= state.known;
+        let before = state.last.get(ticket).filter(is_known).or_else(|| state.last.values().find(is_known)).cloned();
+        let watch = state.watch.insert(ClientWatch::new(opened, state.shown, before, self.draw.between(20, 80)));
+        // One that is raced is confirmed together with its first delivery.
+        if !is_raced {
+            watch.confirm(at, state.shown, out);
+        }
     }
+}
 
-    /// Mutation: the member has compacted its history and accepts a watch that starts below the compaction.
-    fn compact_and_reopen(&mut self, index: usize, at: Nanos, out: &mut Vec<Event>) {
-        let member = MemberIndex(index as u8);
-        let MemberWatches { watch, delivered, .. } = &mut self.members[index];
-        let Some(watch) = watch else { return };
-        let (id, revision) = (CallId { worker: HOUSEKEEPER, sequence: 1 }, *delivered);
-        let (purpose, request) = (Purpose::Housekeeping, Request::compact(revision));
-        out.push(Event::Invoke(Invoke { id, member, sent: at, purpose, orders: Vec::new(), request }));
-        let answer = Answer { member_id: member_id(member), revision, raft_term: 2, body: AnswerBody::Compact };
-        out.push(Event::Return(Return { id, done: at, outcome: CallOutcome::Ok(answer) }));
-        self.opened += 1;
-        watch.reopen(self.opened, revision - 1, at, out);
-    }
+/// A member compacts its history.
+fn compact(member: MemberIndex, revision: Revision, at: Nanos, out: &mut Vec<Event>) {
+    let id = CallId { worker: HOUSEKEEPER, sequence: 1 };
+    let (purpose, request) = (Purpose::Housekeeping, Request::compact(revision));
+    out.push(Event::Invoke(Invoke { id, member, sent: at, purpose, orders: Vec::new(), request }));
+    let answer = Answer { member_id: member_id(member), revision, raft_term: 2, body: AnswerBody::Compact };
+    out.push(Event::Return(Return { id, done: at, outcome: CallOutcome::Ok(answer) }));
 }

@@ -3,175 +3,148 @@
 use super::{Cluster, Lease};
 use ticketcd_history::maintenance::MaintenanceAnswer;
 use ticketcd_history::request::{
-    AnswerBody, Guard, GuardTarget, KeyValue, Range, RangeAnswer, Relation, Request, RevisionFilter, Sort, SortOrder, SortTarget, Txn,
-    TxnAnswer, TxnAnswerBody, TxnOp, lock_key,
+    AnswerBody, Delete, Guard, GuardTarget, KeyValue, Put, Range, RangeAnswer, Relation, Request, RevisionFilter, SortOrder, SortTarget,
+    Txn, TxnAnswer, TxnAnswerBody, TxnOp, lock_key,
 };
 use ticketcd_history::{Blob, Nanos, Revision};
 
-/// The response to a request: the revision of the header, and the body.
-pub(crate) type Executed = (Revision, AnswerBody);
-
 impl Cluster {
     /// Executes a request; `now` is the time by which the cluster counts leases.
-    pub(crate) fn execute(&mut self, request: &Request, now: Nanos) -> Executed {
+    pub(crate) fn execute(&mut self, request: &Request, now: Nanos) -> AnswerBody {
         self.let_others_write();
-        match request {
+        let body = match request {
             Request::Range(_) => self.execute_at(request, self.revision()),
-            Request::Put(_) | Request::Delete(_) => {
-                let (revision, mut responses) = self.operations(std::slice::from_ref(&operation(request)));
-                let body = match responses.pop().map(|response| response.body) {
-                    Some(TxnAnswerBody::Delete { deleted, prev_kvs }) => AnswerBody::Delete { deleted, prev_kvs },
-                    Some(TxnAnswerBody::Put { prev_kv }) => AnswerBody::Put { prev_kv },
-                    _ => AnswerBody::Put { prev_kv: None },
-                };
-                (revision, body)
+            Request::Put(put) => AnswerBody::Put { prev_kv: self.put(put) },
+            Request::Delete(delete) => {
+                let (deleted, prev_kvs) = self.delete(delete);
+                AnswerBody::Delete { deleted, prev_kvs }
             }
-            Request::Txn(txn) => self.execute_branch(txn, self.succeeds(txn)),
-            Request::Compact(_) => (self.revision(), AnswerBody::Compact),
-            Request::LeaseGrant { id, ttl } => {
-                let id = self.grant(*id, *ttl, now);
-                (self.revision(), AnswerBody::Lease { id, ttl: *ttl })
+            Request::Txn(txn) => self.execute_branch(txn, self.succeeds(txn, self.revision())),
+            Request::Compact(_) => AnswerBody::Compact,
+            &Request::LeaseGrant { id, ttl } => {
+                let id = if id == 0 { self.next_lease } else { id };
+                self.next_lease += 1;
+                self.leases.insert(id, Lease { ttl, renewed: now });
+                AnswerBody::Lease { id, ttl }
             }
-            Request::LeaseKeepAlive { id } => {
-                let kept = self.leases.get_mut(id);
-                let ttl = kept.map_or(0, |lease| {
-                    lease.renewed = now;
-                    lease.ttl
-                });
-                (self.revision(), AnswerBody::Lease { id: *id, ttl })
+            &Request::LeaseKeepAlive { id } => {
+                self.leases.entry(id).and_modify(|lease| lease.renewed = now);
+                AnswerBody::Lease { id, ttl: self.leases.get(&id).map_or(0, |lease| lease.ttl) }
             }
-            Request::LeaseRevoke { id } => {
-                self.end_lease(*id);
-                (self.revision(), AnswerBody::Lease { id: *id, ttl: 0 })
+            &Request::LeaseRevoke { id } => {
+                self.end_lease(id);
+                AnswerBody::Lease { id, ttl: 0 }
             }
             Request::Lock { name, lease } => {
                 let key = lock_key(name, *lease);
-                if self.keys.get(key.as_bytes()).is_none() {
+                if self.keys.get(&key).is_none() {
                     self.keys.put(&key, Blob::default(), *lease);
-                    self.commit();
                 }
-                (self.revision(), AnswerBody::Lock { key })
+                AnswerBody::Lock { key }
             }
             Request::Unlock { key } => {
                 self.keys.delete(key);
-                self.commit();
-                (self.revision(), AnswerBody::Unlock)
+                AnswerBody::Unlock
             }
-            Request::LeaseTimeToLive { id, keys } => {
-                let (ttl, granted) = self.leases.get(id).map_or((-1, 0), |lease| (lease.ttl, lease.ttl));
-                let attached = if *keys {
-                    self.content().into_iter().filter(|kv| kv.lease == *id).map(|kv| kv.key.clone()).collect()
-                } else {
-                    Vec::new()
-                };
-                (self.revision(), AnswerBody::LeaseTimeToLive { id: *id, ttl, granted, keys: attached })
+            &Request::LeaseTimeToLive { id, keys } => {
+                let (ttl, granted) = self.leases.get(&id).map_or((-1, 0), |lease| (lease.ttl, lease.ttl));
+                let attached = self.keys.all().into_iter().filter(|kv| keys && kv.lease == id);
+                AnswerBody::LeaseTimeToLive { id, ttl, granted, keys: attached.map(|kv| kv.key).collect() }
             }
-            Request::Leases => (self.revision(), AnswerBody::Leases(self.lease_ids())),
+            Request::Leases => AnswerBody::Leases(self.lease_ids()),
             // Nothing else changes the key space, and no check judges its response.
-            Request::Maintenance(_) | Request::Membership(_) | Request::Auth(_) => {
-                (self.revision(), AnswerBody::Maintenance(MaintenanceAnswer::Defragmented))
-            }
-        }
+            Request::Maintenance(_) | Request::Membership(_) | Request::Auth(_) => AnswerBody::Maintenance(MaintenanceAnswer::Defragmented),
+        };
+        self.keys.commit();
+        body
     }
 
     /// Answers a request that only reads, as a member would that is at this revision.
-    pub(crate) fn execute_at(&self, request: &Request, revision: Revision) -> Executed {
-        let body = match request {
+    pub(crate) fn execute_at(&self, request: &Request, revision: Revision) -> AnswerBody {
+        match request {
             Request::Range(range) => AnswerBody::Range(self.read(range, revision)),
             Request::Txn(txn) => {
-                let succeeded = txn.guards.iter().all(|guard| self.holds(guard, revision));
-                let branch = if succeeded { &txn.success } else { &txn.failure };
+                let succeeded = self.succeeds(txn, revision);
                 let read = |operation: &TxnOp| match operation {
                     TxnOp::Range(range) => Some(TxnAnswer { revision, body: TxnAnswerBody::Range(self.read(range, revision)) }),
                     _ => None,
                 };
-                AnswerBody::Txn { succeeded, responses: branch.iter().filter_map(read).collect() }
+                AnswerBody::Txn { succeeded, responses: txn.branch(succeeded).iter().filter_map(read).collect() }
             }
             _ => AnswerBody::Compact,
-        };
-        (revision, body)
+        }
     }
 
-    /// Whether the compares of a transaction hold.
-    pub(crate) fn succeeds(&self, txn: &Txn) -> bool {
-        txn.guards.iter().all(|guard| self.holds(guard, self.revision()))
+    /// Whether the compares of a transaction hold at a revision: each for every key of its range, or for a key that does not exist.
+    pub(crate) fn succeeds(&self, txn: &Txn, revision: Revision) -> bool {
+        txn.guards.iter().all(|guard| match self.keys.range_at(&guard.key, &guard.range_end, revision).as_slice() {
+            // etcd compares a key that does not exist as one with zeros; its value is never equal nor different.
+            [] => !matches!(guard.target, GuardTarget::Value(_)) && compares(guard, &KeyValue::default()),
+            found => found.iter().all(|kv| compares(guard, kv)),
+        })
     }
 
     /// Executes one branch of a transaction, whatever its compares.
-    pub(crate) fn execute_branch(&mut self, txn: &Txn, succeeded: bool) -> Executed {
+    pub(crate) fn execute_branch(&mut self, txn: &Txn, succeeded: bool) -> AnswerBody {
         self.let_others_write();
-        let (revision, responses) = self.operations(if succeeded { &txn.success } else { &txn.failure });
-        (revision, AnswerBody::Txn { succeeded, responses })
+        let responses = txn.branch(succeeded).iter().map(|operation| self.apply(operation)).collect();
+        self.keys.commit();
+        AnswerBody::Txn { succeeded, responses }
     }
 
-    /// Answers a transaction as if it had been executed, and executes nothing.
-    pub(crate) fn pretend(&self, txn: &Txn) -> Executed {
-        let revision = self.revision() + 1;
+    /// Answers a transaction of puts and deletions as if it had written the next revision, and executes nothing.
+    pub(crate) fn pretend(&self, txn: &Txn) -> AnswerBody {
         let body = |operation: &TxnOp| match operation {
-            TxnOp::Range(range) => TxnAnswerBody::Range(self.read(range, revision)),
-            TxnOp::Put(_) => TxnAnswerBody::Put { prev_kv: None },
             TxnOp::Delete(delete) => {
                 let deleted = self.keys.range(&delete.key, &delete.range_end).len() as i64;
                 TxnAnswerBody::Delete { deleted, prev_kvs: Vec::new() }
             }
-            TxnOp::Txn(_) => TxnAnswerBody::Txn { succeeded: true, responses: Vec::new() },
+            _ => TxnAnswerBody::Put { prev_kv: None },
         };
-        let responses = txn.success.iter().map(|operation| TxnAnswer { revision, body: body(operation) }).collect();
-        (revision, AnswerBody::Txn { succeeded: true, responses })
+        let responses = txn.success.iter().map(|operation| TxnAnswer { revision: self.revision() + 1, body: body(operation) }).collect();
+        AnswerBody::Txn { succeeded: true, responses }
     }
 
-    /// Operations of one transaction, in their order: each sees what those before it wrote.
-    fn operations(&mut self, operations: &[TxnOp]) -> (Revision, Vec<TxnAnswer>) {
-        let responses = self.branch(operations, self.revision());
-        self.commit();
-        (self.revision(), responses)
+    /// One operation of a transaction. It sees what those before it wrote; the compares of a nested transaction do not.
+    fn apply(&mut self, operation: &TxnOp) -> TxnAnswer {
+        let body = match operation {
+            TxnOp::Range(range) => TxnAnswerBody::Range(self.read(range, Revision::MAX)),
+            TxnOp::Put(put) => TxnAnswerBody::Put { prev_kv: self.put(put) },
+            TxnOp::Delete(delete) => {
+                let (deleted, prev_kvs) = self.delete(delete);
+                TxnAnswerBody::Delete { deleted, prev_kvs }
+            }
+            TxnOp::Txn(txn) => {
+                let succeeded = self.succeeds(txn, self.revision());
+                TxnAnswerBody::Txn { succeeded, responses: txn.branch(succeeded).iter().map(|operation| self.apply(operation)).collect() }
+            }
+        };
+        // A read before the first write names the revision before it.
+        TxnAnswer { revision: self.revision() + Revision::from(self.keys.has_changes()), body }
     }
 
-    /// Operations of a branch, in a transaction that began at this revision.
-    fn branch(&mut self, operations: &[TxnOp], before: Revision) -> Vec<TxnAnswer> {
-        let mut responses = Vec::with_capacity(operations.len());
-        for operation in operations {
-            let body = match operation {
-                TxnOp::Range(range) => TxnAnswerBody::Range(self.read(range, Revision::MAX)),
-                TxnOp::Put(put) => {
-                    let previous = self.keys.get(put.key.as_bytes());
-                    let kept = |ignore: bool| previous.filter(|_| ignore);
-                    let value = kept(put.ignore_value).map_or(&put.value, |kv| &kv.value).clone();
-                    let lease = kept(put.ignore_lease).map_or(put.lease, |kv| kv.lease);
-                    let prev_kv = kept(put.prev_kv).map(|kv| Box::new(kv.clone()));
-                    self.keys.put(&put.key, value, lease);
-                    TxnAnswerBody::Put { prev_kv }
-                }
-                TxnOp::Delete(delete) => {
-                    let kvs: Vec<KeyValue> = self.keys.range(&delete.key, &delete.range_end).into_iter().cloned().collect();
-                    kvs.iter().for_each(|kv| {
-                        self.keys.delete(&kv.key);
-                    });
-                    let deleted = kvs.len() as i64;
-                    TxnAnswerBody::Delete { deleted, prev_kvs: if delete.prev_kv { kvs } else { Vec::new() } }
-                }
-                TxnOp::Txn(txn) => {
-                    let succeeded = txn.guards.iter().all(|guard| self.holds(guard, before));
-                    TxnAnswerBody::Txn { succeeded, responses: self.branch(txn.branch(succeeded), before) }
-                }
-            };
-            // A read before the first write names the revision before it.
-            responses.push(TxnAnswer { revision: before + Revision::from(self.keys.has_changes()), body });
-        }
-        responses
+    /// Returns the key as it was before, where that is requested.
+    fn put(&mut self, put: &Put) -> Option<Box<KeyValue>> {
+        let previous = |is_needed: bool| if is_needed { self.keys.get(&put.key) } else { None };
+        let value = previous(put.ignore_value).map_or(&put.value, |kv| &kv.value).clone();
+        let lease = previous(put.ignore_lease).map_or(put.lease, |kv| kv.lease);
+        let prev_kv = previous(put.prev_kv).cloned().map(Box::new);
+        self.keys.put(&put.key, value, lease);
+        prev_kv
+    }
+
+    /// Returns how many keys were deleted and, where that is requested, what they were before.
+    fn delete(&mut self, delete: &Delete) -> (i64, Vec<KeyValue>) {
+        let kvs: Vec<KeyValue> = self.keys.range(&delete.key, &delete.range_end).into_iter().cloned().collect();
+        kvs.iter().for_each(|kv| self.keys.delete(&kv.key));
+        (kvs.len() as i64, if delete.prev_kv { kvs } else { Vec::new() })
     }
 
     fn read(&self, range: &Range, revision: Revision) -> RangeAnswer {
         let revision = if range.revision == 0 { revision } else { range.revision };
-        let mut kvs: Vec<KeyValue> = if range.range_end.is_empty() {
-            self.keys.get_at(&range.key, revision).cloned().into_iter().collect()
-        } else {
-            self.keys.range_at(&range.key, &range.range_end, revision).into_iter().cloned().collect()
-        };
+        let mut kvs: Vec<KeyValue> = self.keys.range_at(&range.key, &range.range_end, revision).into_iter().cloned().collect();
         let count = kvs.len() as i64;
-        if range.sort != Sort::default() || range.revision_filter() != RevisionFilter::default() {
-            sort_and_filter(&mut kvs, range);
-        }
+        sort_and_filter(&mut kvs, range);
         let more = range.limit > 0 && kvs.len() as i64 > range.limit && !range.count_only;
         if more {
             kvs.truncate(range.limit as usize);
@@ -183,25 +156,6 @@ impl Cluster {
             kvs.clear();
         }
         RangeAnswer { kvs, more, count }
-    }
-
-    /// Whether a compare holds at a revision: for every key of its range, or for a key that does not exist.
-    fn holds(&self, guard: &Guard, revision: Revision) -> bool {
-        if guard.range_end.is_empty() {
-            return match self.keys.get_at(&guard.key, revision) {
-                Some(kv) => compares(guard, kv),
-                None => holds_without_key(guard),
-            };
-        }
-        let found = self.keys.range_at(&guard.key, &guard.range_end, revision);
-        if found.is_empty() { holds_without_key(guard) } else { found.into_iter().all(|kv| compares(guard, kv)) }
-    }
-
-    fn grant(&mut self, id: i64, ttl: i64, now: Nanos) -> i64 {
-        let id = if id == 0 { self.next_lease } else { id };
-        self.next_lease += 1;
-        self.leases.insert(id, Lease { ttl, renewed: now });
-        id
     }
 }
 
@@ -226,11 +180,6 @@ fn sort_and_filter(kvs: &mut Vec<KeyValue>, range: &Range) {
     }
 }
 
-fn holds_without_key(guard: &Guard) -> bool {
-    // etcd compares a key that does not exist as one with zeros; its value is never equal nor different.
-    !matches!(guard.target, GuardTarget::Value(_)) && compares(guard, &KeyValue::default())
-}
-
 fn compares(guard: &Guard, kv: &KeyValue) -> bool {
     let ordering = match &guard.target {
         GuardTarget::Version(version) => kv.version.cmp(version),
@@ -247,19 +196,10 @@ fn compares(guard: &Guard, kv: &KeyValue) -> bool {
     }
 }
 
-/// A put or a deletion as an operation of a transaction.
-fn operation(request: &Request) -> TxnOp {
-    match request {
-        Request::Put(put) => TxnOp::Put(put.clone()),
-        Request::Delete(delete) => TxnOp::Delete(delete.clone()),
-        _ => TxnOp::Range(Range::default()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ticketcd_history::request::{Delete, Put};
+    use ticketcd_history::run_info::RunInfo;
 
     fn put(key: &str, value: &str) -> TxnOp {
         TxnOp::Put(Put { key: key.into(), value: value.into(), ..Put::default() })
@@ -271,13 +211,13 @@ mod tests {
 
     #[test]
     fn operations_of_a_transaction_see_what_those_before_them_wrote() {
-        let mut cluster = Cluster::new(1, 1, usize::MAX);
+        let mut cluster = Cluster::new(&RunInfo::default(), usize::MAX);
         let delete = TxnOp::Delete(Delete { key: "a".into(), range_end: Blob::default(), ..Delete::default() });
         let read = || TxnOp::Range(range("a", "z"));
         let txn = Txn { success: vec![read(), put("b", "1"), read(), put("a", "1"), delete, read()], ..Txn::default() };
-        let (revision, body) = cluster.execute(&Request::Txn(txn), 0);
+        let body = cluster.execute(&Request::Txn(txn), 0);
         let AnswerBody::Txn { succeeded, responses } = body else { panic!("{body:?}") };
-        assert!(succeeded && revision == 2);
+        assert!(succeeded && cluster.revision() == 2);
         assert_eq!(responses.iter().map(|response| response.revision).collect::<Vec<_>>(), [1, 2, 2, 2, 2, 2]);
         let counts = responses.iter().filter_map(|response| match &response.body {
             TxnAnswerBody::Range(range) => Some(range.count),
@@ -288,11 +228,11 @@ mod tests {
 
     #[test]
     fn a_guard_on_a_range_must_hold_for_every_key_and_on_a_missing_key_compares_zeros() {
-        let mut cluster = Cluster::new(1, 1, usize::MAX);
+        let mut cluster = Cluster::new(&RunInfo::default(), usize::MAX);
         cluster.execute_branch(&Txn { success: vec![put("a", "1"), put("b", "2")], ..Txn::default() }, true);
         let guard =
             |key: &str, range_end: &str, target| Guard { key: key.into(), range_end: range_end.into(), target, relation: Relation::Equal };
-        let holds = |guard: Guard| cluster.succeeds(&Txn { guards: vec![guard], ..Txn::default() });
+        let holds = |guard: Guard| cluster.succeeds(&Txn { guards: vec![guard], ..Txn::default() }, cluster.revision());
         assert!(holds(guard("a", "c", GuardTarget::ModRevision(2))));
         assert!(!holds(guard("a", "c", GuardTarget::Value("1".into()))));
         assert!(holds(guard("x", "", GuardTarget::CreateRevision(0))));
@@ -301,13 +241,13 @@ mod tests {
 
     #[test]
     fn the_keys_of_a_lease_end_with_it() {
-        let mut cluster = Cluster::new(1, 1, usize::MAX);
-        let (_, body) = cluster.execute(&Request::LeaseGrant { id: 0, ttl: 5 }, 1_000);
+        let mut cluster = Cluster::new(&RunInfo::default(), usize::MAX);
+        let body = cluster.execute(&Request::LeaseGrant { id: 0, ttl: 5 }, 1_000);
         let AnswerBody::Lease { id, .. } = body else { panic!("{body:?}") };
         assert_eq!(cluster.expires(id), Some(5_000_001_000));
         cluster.execute(&Request::Lock { name: "lock".into(), lease: id }, 0);
-        assert_eq!((cluster.revision(), cluster.content().len(), cluster.lease_ids().len()), (2, 1, 1));
+        assert_eq!((cluster.revision(), cluster.keys.all().len(), cluster.lease_ids().len()), (2, 1, 1));
         cluster.execute(&Request::LeaseRevoke { id }, 0);
-        assert_eq!((cluster.revision(), cluster.content().len(), cluster.lease_ids().len()), (3, 0, 0));
+        assert_eq!((cluster.revision(), cluster.keys.all().len(), cluster.lease_ids().len()), (3, 0, 0));
     }
 }

@@ -3,26 +3,28 @@
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 use ticketcd_history::request::KeyValue;
 use ticketcd_history::watch::WatchEvent;
 use ticketcd_history::{Blob, Revision};
 
 /// Keys with their values: the current ones, and those that the last writes replaced.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct KeySpace {
-    revision: Revision,
+    /// The revision of the last write that was committed.
+    pub(super) revision: Revision,
     current: FxHashMap<Blob, KeyValue>,
     /// The current keys in order, from the first range on: most runs read single keys only.
     order: OnceCell<BTreeSet<Blob>>,
     /// The keys that were attached to a lease, by lease. Some may be attached to another one by now.
-    attached: FxHashMap<i64, Vec<Blob>>,
+    attached: FxHashMap<i64, BTreeSet<Blob>>,
     /// What writes replaced, in the order of the writes.
     replaced: VecDeque<Replaced>,
     /// How many replaced values are kept.
     retained: usize,
-    /// The changes of the revision that is being written.
-    changes: Vec<WatchEvent>,
+    /// The changes that not every collector has delivered yet; last those of the revision that is being written.
+    changes: VecDeque<WatchEvent>,
 }
 
 /// What a write replaced.
@@ -38,29 +40,16 @@ struct Replaced {
 impl KeySpace {
     /// An empty key space, which keeps so many replaced values.
     pub(crate) fn new(retained: usize) -> Self {
-        Self {
-            revision: 1,
-            current: FxHashMap::default(),
-            order: OnceCell::new(),
-            attached: FxHashMap::default(),
-            replaced: VecDeque::new(),
-            retained,
-            changes: Vec::new(),
-        }
-    }
-
-    /// The revision of the last write that was committed.
-    pub(crate) fn revision(&self) -> Revision {
-        self.revision
+        Self { revision: 1, retained, ..Self::default() }
     }
 
     /// Whether the transaction that is being executed has written anything.
     pub(crate) fn has_changes(&self) -> bool {
-        !self.changes.is_empty()
+        self.changes.back().is_some_and(|change| change.kv.mod_revision > self.revision)
     }
 
     /// The current value of a key, writes of the transaction that is being executed included.
-    pub(crate) fn get(&self, key: &[u8]) -> Option<&KeyValue> {
+    pub(crate) fn get(&self, key: &Blob) -> Option<&KeyValue> {
         self.current.get(key)
     }
 
@@ -90,92 +79,75 @@ impl KeySpace {
             return self.get_at(key, revision).into_iter().collect();
         }
         let within = |of: &Blob| of >= key && (range_end.as_bytes() == [0] || of < range_end);
-        let mut found: BTreeMap<&Blob, Option<&KeyValue>> = BTreeMap::new();
-        for key in self.order().range(key.clone()..).take_while(|key| within(key)) {
-            found.insert(key, self.current.get(key));
-        }
+        let order = self.order.get_or_init(|| self.current.keys().cloned().collect());
+        let keys = order.range(key.clone()..).take_while(|key| within(key));
+        let mut found: BTreeMap<&Blob, Option<&KeyValue>> = keys.map(|key| (key, self.get(key))).collect();
         for replaced in self.since(revision).filter(|replaced| within(&replaced.key)) {
             found.insert(&replaced.key, replaced.before.as_ref());
         }
         found.into_values().flatten().collect()
     }
 
-    pub(crate) fn all(&self) -> Vec<&KeyValue> {
-        let mut kvs: Vec<&KeyValue> = self.current.values().collect();
-        kvs.sort_unstable_by(|left, right| left.key.cmp(&right.key));
-        kvs
+    /// All current keys, in order.
+    pub(crate) fn all(&self) -> Vec<KeyValue> {
+        self.current.values().sorted_unstable_by(|left, right| left.key.cmp(&right.key)).cloned().collect()
     }
 
-    /// The keys that are attached to a lease, in order.
-    pub(crate) fn attached(&self, lease: i64) -> Vec<Blob> {
-        let mut keys = self.attached.get(&lease).cloned().unwrap_or_default();
-        keys.retain(|key| self.current.get(key).is_some_and(|kv| kv.lease == lease));
-        keys.sort_unstable();
-        keys.dedup();
-        keys
-    }
-
-    /// Nothing is attached to a lease any more.
-    pub(crate) fn forget_lease(&mut self, lease: i64) {
-        self.attached.remove(&lease);
+    /// Deletes the keys that are attached to a lease, as part of the next revision.
+    pub(crate) fn delete_attached(&mut self, lease: i64) {
+        for key in self.attached.remove(&lease).unwrap_or_default() {
+            if self.get(&key).is_some_and(|kv| kv.lease == lease) {
+                self.delete(&key);
+            }
+        }
     }
 
     /// Writes a key, as part of the next revision.
     pub(crate) fn put(&mut self, key: &Blob, value: Blob, lease: i64) {
         let mod_revision = self.revision + 1;
         if lease != 0 {
-            self.attached.entry(lease).or_default().push(key.clone());
+            self.attached.entry(lease).or_default().insert(key.clone());
         }
         let mut kv = KeyValue { key: key.clone(), value, create_revision: mod_revision, mod_revision, version: 1, lease };
-        let before = match self.current.get_mut(key) {
-            Some(current) => {
-                (kv.create_revision, kv.version) = (current.create_revision, current.version + 1);
-                Some(std::mem::replace(current, kv.clone()))
-            }
-            None => {
-                if let Some(order) = self.order.get_mut() {
-                    order.insert(key.clone());
-                }
-                self.current.insert(key.clone(), kv.clone());
-                None
-            }
-        };
-        self.changes.push(WatchEvent::new(false, kv));
-        self.replaced(key.clone(), before);
+        if let Some(current) = self.get(key) {
+            (kv.create_revision, kv.version) = (current.create_revision, current.version + 1);
+        } else if let Some(order) = self.order.get_mut() {
+            order.insert(key.clone());
+        }
+        let before = self.current.insert(key.clone(), kv.clone());
+        self.changed(WatchEvent::new(false, kv), before);
     }
 
-    /// Deletes a key, as part of the next revision. Says whether there was one.
-    pub(crate) fn delete(&mut self, key: &Blob) -> bool {
-        let Some(before) = self.current.remove(key) else { return false };
+    /// Deletes a key, if there is one, as part of the next revision.
+    pub(crate) fn delete(&mut self, key: &Blob) {
+        let Some(before) = self.current.remove(key) else { return };
         if let Some(order) = self.order.get_mut() {
             order.remove(key);
         }
-        self.changes.push(WatchEvent::new(true, KeyValue { key: key.clone(), mod_revision: self.revision + 1, ..KeyValue::default() }));
-        self.replaced(key.clone(), Some(before));
-        true
+        let kv = KeyValue { key: key.clone(), mod_revision: self.revision + 1, ..KeyValue::default() };
+        self.changed(WatchEvent::new(true, kv), Some(before));
     }
 
-    /// So many revisions write other keys.
-    pub(crate) fn write_elsewhere(&mut self, revisions: Revision) {
-        self.revision += revisions;
+    /// Ends the revision that is being written. Without changes there is no new revision.
+    pub(crate) fn commit(&mut self) {
+        self.revision += Revision::from(self.has_changes());
     }
 
-    /// Ends the revision that is being written: its changes. Without any there is no new revision.
-    pub(crate) fn commit(&mut self) -> Vec<WatchEvent> {
-        let changes = std::mem::take(&mut self.changes);
-        self.revision += Revision::from(!changes.is_empty());
-        changes
+    pub(crate) fn changes_after(&self, revision: Revision) -> Vec<WatchEvent> {
+        self.changes.range(self.changes.partition_point(|change| change.kv.mod_revision <= revision)..).cloned().collect()
     }
 
-    fn order(&self) -> &BTreeSet<Blob> {
-        self.order.get_or_init(|| self.current.keys().cloned().collect())
+    /// Every collector has delivered the changes up to a revision.
+    pub(crate) fn forget_changes(&mut self, revision: Revision) {
+        self.changes.drain(..self.changes.partition_point(|change| change.kv.mod_revision <= revision));
     }
 
-    fn replaced(&mut self, key: Blob, before: Option<KeyValue>) {
+    fn changed(&mut self, change: WatchEvent, before: Option<KeyValue>) {
         if self.replaced.len() >= self.retained {
             self.replaced.pop_front();
         }
-        self.replaced.push_back(Replaced { revision: self.revision + 1, key, before });
+        self.replaced.push_back(Replaced { revision: self.revision + 1, key: change.kv.key.clone(), before });
+        self.changes.push_back(change);
     }
 
     /// What writes after a revision replaced, the last write first.
@@ -198,14 +170,16 @@ mod tests {
         let (a, b) = (Blob::from("a"), Blob::from("b"));
         keys.put(&a, "1".into(), 0);
         keys.put(&b, "1".into(), 7);
-        assert_eq!(keys.commit().len(), 2);
+        keys.commit();
+        assert_eq!(keys.changes_after(1).len(), 2);
         keys.put(&a, "2".into(), 0);
         keys.commit();
         keys.delete(&b);
         keys.commit();
         keys.put(&b, "3".into(), 0);
-        assert!(!keys.commit().is_empty() && keys.commit().is_empty());
-        assert_eq!(keys.revision(), 5);
+        keys.commit();
+        keys.commit();
+        assert_eq!((keys.revision, keys.changes_after(4).len()), (5, 1));
         let at = |revision| text(&keys.range_at(&a, &"c".into(), revision));
         let of = |key: &str, value: &str, version| (key.to_owned(), value.to_owned(), version);
         assert_eq!(at(1), []);
@@ -216,7 +190,8 @@ mod tests {
         assert_eq!(keys.get_at(&b, 3).map(|kv| kv.version), Some(1));
         assert_eq!(keys.get_at(&b, 4), None);
         assert_eq!(keys.previous(&a).map(|kv| kv.value.to_text()), Some("1".to_owned()));
-        assert_eq!((keys.previous(&b), keys.attached(7)), (None, Vec::new()));
+        keys.delete_attached(7);
+        assert_eq!((keys.previous(&b), keys.has_changes()), (None, false));
     }
 
     #[test]

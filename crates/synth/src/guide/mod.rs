@@ -8,18 +8,17 @@ mod shared_clusters;
 mod tests;
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::path::Path;
+
+use itertools::Itertools as _;
 
 pub use self::shared_clusters::shared_cluster_differences;
 use crate::generate::{GenerateError, write_run};
 use crate::mutation::Mutation;
 use crate::run::{Size, run_info};
 use ticketcd_judge::checks::{CheckError, check_infos, check_run};
-use ticketcd_judge::core::anomaly_kind::AnomalyKind;
 use ticketcd_judge::core::check::CheckInfo;
 use ticketcd_judge::core::engine::Judgement;
-use ticketcd_judge::core::verdict::Anomaly;
 
 /// How the page begins.
 const OPENING: &str = "\
@@ -41,35 +40,38 @@ In the sentences, `g1-2-7` is the seventh order of buyer 2 in the run with the t
 worker 2; `m3` is the third member; times count from the start of the run.
 ";
 
-/// A kind that is reported beside another one: the mutation breaks two promises, or one in two ways.
-struct Beside {
+/// Small runs, with few operations to read.
+const SIZE: Size = Size { operations: 300, tickets: 2, buyers: 5, seed: 1 };
+
+/// A kind of anomaly that a check reports in the run of a mutation, and what it means for a shop.
+struct Example {
     check: &'static str,
     kind: &'static str,
     mutation: Mutation,
     meaning: &'static str,
 }
 
-/// Kinds that are reported beside others.
-const BESIDE: [Beside; 4] = [
-    Beside {
+/// Kinds that are reported beside others: the mutation breaks two promises, or one in two ways.
+const BESIDE: [Example; 4] = [
+    Example {
         check: "oversell",
         kind: "oversold",
         mutation: Mutation::Oversell,
         meaning: "By the purchases, more tickets were sold than exist: the same error, seen from the other side of the books.",
     },
-    Beside {
+    Example {
         check: "conservation",
         kind: "surplus_tickets",
         mutation: Mutation::DoubleRelease,
         meaning: "By the books there are more tickets than the total, and no write overwrote another: the shop will sell them.",
     },
-    Beside {
+    Example {
         check: "authorship",
         kind: "two_authors",
         mutation: Mutation::LostOrder,
         meaning: "Two purchases were acknowledged with the same revision: one of the buyers has nothing.",
     },
-    Beside {
+    Example {
         check: "authorship",
         kind: "refused_but_written",
         mutation: Mutation::RefusedButApplied,
@@ -91,13 +93,7 @@ pub enum GuideError {
     Io(#[from] std::io::Error),
     /// The mutation was not detected: a check is broken.
     #[error("the check {check} did not report {kind} in a run with the mutation {mutation}")]
-    NotFound {
-        mutation: Mutation,
-        /// The check that should have reported it.
-        check: &'static str,
-        /// The kind that it should have reported.
-        kind: &'static str,
-    },
+    NotFound { mutation: Mutation, check: &'static str, kind: &'static str },
 }
 
 /// Generates the page. Its runs are written into a scratch directory, which must be empty.
@@ -106,25 +102,15 @@ pub enum GuideError {
 /// When a run cannot be generated or judged, or when a mutation is not detected.
 pub fn page(scratch: &Path) -> Result<String, GuideError> {
     let mut page = format!("{OPENING}\n{}", index());
+    let own = |mutation: Mutation| Example { check: mutation.check(), kind: mutation.anomaly(), mutation, meaning: mutation.meaning() };
+    let examples = Mutation::all().map(own).chain(BESIDE).into_group_map_by(|example| (example.check, example.kind));
     for check in check_infos() {
-        section(&mut page, check);
+        page += &format!("\n## {}\n\n{} Source: {}.\n", check.name, check.promise, check.source);
         for kind in check.kinds {
-            heading(&mut page, kind);
-            let mut is_shown = false;
-            for mutation in Mutation::all().filter(|mutation| mutation.check() == check.name && mutation.anomaly() == kind.name) {
-                let anomaly = found(scratch, mutation, check.name, kind.name)?;
-                example(&mut page, &format!("`--mutation {mutation}`"), mutation.sentence(), &anomaly, mutation.meaning());
-                is_shown = true;
-            }
-            for beside in BESIDE.iter().filter(|beside| beside.check == check.name && beside.kind == kind.name) {
-                let anomaly = found(scratch, beside.mutation, beside.check, beside.kind)?;
-                let origin = format!("`--mutation {}`, beside `{}`", beside.mutation, beside.mutation.anomaly());
-                example(&mut page, &origin, beside.mutation.sentence(), &anomaly, beside.meaning);
-                is_shown = true;
-            }
-            if !is_shown {
-                // Writing to a string does not fail.
-                let _ = writeln!(page, "\n*Without a mutation.*");
+            page += &format!("\n### {}\n\n{}\n", kind.name, kind.meaning);
+            match examples.get(&(check.name, kind.name)) {
+                Some(examples) => examples.iter().try_for_each(|example| show(&mut page, scratch, example))?,
+                None => page += "\n*Without a mutation.*\n",
             }
         }
     }
@@ -142,56 +128,34 @@ fn index() -> String {
     };
     for CheckInfo { name, promise, kinds, .. } in check_infos() {
         let check = link(name);
-        let kinds: Vec<String> = kinds.iter().map(|kind| link(kind.name)).collect();
-        // Writing to a string does not fail.
-        let _ = writeln!(table, "| {check} | {promise} | {} |", kinds.join(", "));
+        table += &format!("| {check} | {promise} | {} |\n", kinds.iter().map(|kind| link(kind.name)).join(", "));
     }
     table
-}
-
-/// Small runs, with few operations to read.
-fn size() -> Size {
-    Size { operations: 300, tickets: 2, buyers: 5, seed: 1 }
-}
-
-/// The first anomaly of a kind that a check reports in the run of a mutation.
-fn found(scratch: &Path, mutation: Mutation, check: &'static str, kind: &'static str) -> Result<Anomaly, GuideError> {
-    let judgement = judged(scratch, mutation)?;
-    let finding = judgement.findings.into_iter().find(|finding| finding.name == check);
-    let group = finding.and_then(|finding| finding.anomalies.into_iter().find(|group| group.kind == kind));
-    group.map(|group| group.first).ok_or(GuideError::NotFound { mutation, check, kind })
 }
 
 fn judged(scratch: &Path, mutation: Mutation) -> Result<Judgement, GuideError> {
     let directory = scratch.join(mutation.name());
     if !directory.exists() {
         std::fs::create_dir(&directory)?;
-        write_run(&directory, &run_info(&size(), Some(mutation)), &size(), Some(mutation))?;
+        write_run(&directory, &run_info(&SIZE, Some(mutation)), &SIZE, Some(mutation))?;
     }
     Ok(check_run(&directory)?)
 }
 
-fn section(page: &mut String, CheckInfo { name, promise, source, .. }: &CheckInfo) {
-    let _ = writeln!(page, "\n## {name}\n\n{promise} Source: {source}.");
-}
-
-fn heading(page: &mut String, AnomalyKind { name, meaning, .. }: &AnomalyKind) {
-    let _ = writeln!(page, "\n### {name}\n\n{meaning}");
-}
-
-fn example(page: &mut String, origin: &str, what: &str, anomaly: &Anomaly, meaning: &str) {
-    let _ = writeln!(page, "\n*Example* ({origin}). {what}\n\n*How it looks.*\n");
-    for sentence in &anomaly.explanation {
-        let _ = writeln!(page, "> {}", sentence.replace('\n', " "));
-    }
+/// Adds an example: the first anomaly of its kind that the check reports in the run of its mutation.
+fn show(page: &mut String, scratch: &Path, &Example { check, kind, mutation, meaning }: &Example) -> Result<(), GuideError> {
+    let finding = judged(scratch, mutation)?.findings.into_iter().find(|finding| finding.name == check);
+    let group = finding.and_then(|finding| finding.anomalies.into_iter().find(|group| group.kind == kind));
+    let anomaly = group.ok_or(GuideError::NotFound { mutation, check, kind })?.first;
+    let beside = if kind == mutation.anomaly() { String::new() } else { format!(", beside `{}`", mutation.anomaly()) };
+    *page += &format!("\n*Example* (`--mutation {mutation}`{beside}). {}\n\n*How it looks.*\n\n", mutation.sentence());
+    page.extend(anomaly.explanation.iter().map(|sentence| format!("> {}\n", sentence.replace('\n', " "))));
     let lists = [("orders", &anomaly.orders), ("keys", &anomaly.keys), ("members", &anomaly.members)];
-    let mut about: Vec<String> = anomaly.revision.map(|revision| format!("revision {revision}")).into_iter().collect();
-    let named = lists.iter().filter(|(_, names)| !names.is_empty());
-    about.extend(
-        named.map(|(what, names)| format!("{what} {}", names.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", "))),
-    );
+    let named = lists.iter().filter(|(_, names)| !names.is_empty()).map(|(what, names)| format!("{what} `{}`", names.join("`, `")));
+    let about = anomaly.revision.iter().map(|revision| format!("revision {revision}")).chain(named).join("; ");
     if !about.is_empty() {
-        let _ = writeln!(page, "\nIt shows in: {}.", about.join("; "));
+        *page += &format!("\nIt shows in: {about}.\n");
     }
-    let _ = writeln!(page, "\n*For a shop.* {meaning}");
+    *page += &format!("\n*For a shop.* {meaning}\n");
+    Ok(())
 }

@@ -1,8 +1,6 @@
 //! The table of `docs/your-cluster.md`: which checks cover less on a cluster that others use too, and which anomalies are no
 //! violations there. It is made from what the checks declare; a test compares the page with it.
 
-use std::fmt::Write as _;
-
 use crate::mutation::Mutation;
 use ticketcd_judge::checks::check_infos;
 use ticketcd_judge::core::shared_cluster::{SharedMeaning, SharedScope};
@@ -11,8 +9,7 @@ use ticketcd_judge::core::shared_cluster::{SharedMeaning, SharedScope};
 pub fn shared_cluster_differences() -> String {
     let mut table = "| check | anomaly | result | because |\n|---|---|---|---|\n".to_owned();
     let mut row = |check: &str, anomaly: &str, result: &str, because: &str| {
-        // Writing to a string does not fail.
-        let _ = writeln!(table, "| {} | {anomaly} | {result} | {because} |", check.replace('_', " "));
+        table += &format!("| {} | {anomaly} | {result} | {because} |\n", check.replace('_', " "));
     };
     for check in check_infos() {
         if !matches!(check.if_shared, SharedScope::Full(_)) {

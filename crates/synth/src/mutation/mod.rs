@@ -5,65 +5,11 @@ mod table;
 use std::fmt;
 use std::str::FromStr;
 
-use self::table::KINDS;
 pub use self::table::Mutation;
-use crate::strategy::Strategy;
 use ticketcd_judge::checks::check_infos;
 use ticketcd_judge::core::shared_cluster::{SharedMeaning, SharedScope};
 
-/// A row of the table.
-struct Kind {
-    mutation: Mutation,
-    strategy: Strategy,
-    name: &'static str,
-    check: &'static str,
-    anomaly: &'static str,
-    sentence: &'static str,
-    meaning: &'static str,
-}
-
-/// The text names no mutation.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is not a mutation")]
-pub struct UnknownMutation(pub String);
-
 impl Mutation {
-    /// All mutations, in the order of the table.
-    pub fn all() -> impl Iterator<Item = Self> {
-        KINDS.iter().map(|kind| kind.mutation)
-    }
-
-    /// Its name on the command line.
-    pub fn name(self) -> &'static str {
-        self.kind().name
-    }
-
-    /// The check that must detect it.
-    pub fn check(self) -> &'static str {
-        self.kind().check
-    }
-
-    /// The kind of anomaly that this check must report.
-    pub fn anomaly(self) -> &'static str {
-        self.kind().anomaly
-    }
-
-    /// What happens, in a sentence.
-    pub fn sentence(self) -> &'static str {
-        // It is written as a comment, behind a space.
-        self.kind().sentence.trim_start()
-    }
-
-    /// What it means for the owner of a shop.
-    pub(crate) fn meaning(self) -> &'static str {
-        self.kind().meaning
-    }
-
-    /// The strategy of its runs: only some have what it breaks.
-    pub fn strategy(self) -> Strategy {
-        self.kind().strategy
-    }
-
     /// Whether it happens in what buyers do, not in what a watch or a collector delivers.
     pub(crate) fn is_in_a_step(self) -> bool {
         !self.is_at_start_or_end() && !matches!(self.check(), "watch" | "collectors" | "divergence")
@@ -96,11 +42,6 @@ impl Mutation {
             (_, SharedMeaning::Violation) => None,
         }
     }
-
-    fn kind(self) -> &'static Kind {
-        // The table has a row for each, in the order of the variants.
-        &KINDS[self as usize]
-    }
 }
 
 impl fmt::Display for Mutation {
@@ -110,10 +51,10 @@ impl fmt::Display for Mutation {
 }
 
 impl FromStr for Mutation {
-    type Err = UnknownMutation;
+    type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        KINDS.iter().find(|kind| kind.name == text).map(|kind| kind.mutation).ok_or_else(|| UnknownMutation(text.to_owned()))
+        Self::all().find(|mutation| mutation.name() == text).ok_or_else(|| format!("{text:?} is not a mutation"))
     }
 }
 
@@ -129,14 +70,14 @@ pub(crate) struct MutationPlan {
 }
 
 impl MutationPlan {
-    /// Whether a mutation happens at the next occasion.
-    pub(crate) fn allows(&self, mutation: Mutation) -> bool {
-        self.mutation == Some(mutation) && self.is_due && !self.is_done && !self.is_in_flight
+    /// Whether the run has a mutation of a client's watch.
+    pub(crate) fn is_of_a_watch(&self) -> bool {
+        self.mutation.is_some_and(|mutation| mutation.check() == "watch")
     }
 
     /// The mutation that happens at the next occasion.
     pub(crate) fn due(&self) -> Option<Mutation> {
-        self.mutation.filter(|mutation| self.allows(*mutation))
+        self.mutation.filter(|_| self.is_due && !self.is_done && !self.is_in_flight)
     }
 
     pub(crate) fn done(&mut self) {

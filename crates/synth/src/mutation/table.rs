@@ -1,6 +1,5 @@
 //! The table of mutations, in the order of the checks.
 
-use super::Kind;
 use crate::strategy::Strategy;
 
 /// Declares each mutation: what happens; the strategy of its runs, its name on the command line, the check that must detect it and the
@@ -8,20 +7,48 @@ use crate::strategy::Strategy;
 macro_rules! mutations {
     ($(#[doc = $sentence:literal] $mutation:ident: $strategy:ident, $name:literal, $check:literal, $anomaly:literal, $meaning:literal;)+) => {
         /// The one violation of a run that is valid otherwise.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Mutation {
             $(#[doc = $sentence] $mutation,)+
         }
 
-        pub(super) const KINDS: &[Kind] = &[$(Kind {
-            mutation: Mutation::$mutation,
-            strategy: Strategy::$strategy,
-            name: $name,
-            check: $check,
-            anomaly: $anomaly,
-            sentence: $sentence,
-            meaning: $meaning,
-        }),+];
+        impl Mutation {
+            /// All mutations, in the order of the table.
+            pub fn all() -> impl Iterator<Item = Self> {
+                [$(Self::$mutation),+].into_iter()
+            }
+
+            /// Its name on the command line.
+            pub fn name(self) -> &'static str {
+                match self { $(Self::$mutation => $name),+ }
+            }
+
+            /// The check that must detect it.
+            pub fn check(self) -> &'static str {
+                match self { $(Self::$mutation => $check),+ }
+            }
+
+            /// The kind of anomaly that this check must report.
+            pub fn anomaly(self) -> &'static str {
+                match self { $(Self::$mutation => $anomaly),+ }
+            }
+
+            /// What happens, in a sentence.
+            pub fn sentence(self) -> &'static str {
+                // It is written as a comment, behind a space.
+                match self { $(Self::$mutation => $sentence.trim_start()),+ }
+            }
+
+            /// What it means for the owner of a shop.
+            pub(crate) fn meaning(self) -> &'static str {
+                match self { $(Self::$mutation => $meaning),+ }
+            }
+
+            /// The strategy of its runs: only some have what it breaks.
+            pub fn strategy(self) -> Strategy {
+                match self { $(Self::$mutation => Strategy::$strategy),+ }
+            }
+        }
     };
 }
 

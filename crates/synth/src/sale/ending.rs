@@ -38,15 +38,13 @@ impl Sale<'_> {
         if self.writer.plan.mutation != Some(Mutation::SnapshotKey) {
             return;
         }
-        for member in self.shop.etcd.cluster.indices() {
+        for member in self.shop.etcd.indices() {
             let is_altered = stage == SnapshotStage::After && member == BROKEN;
             let (key, value_hash) = (Blob::from("/registry/settings"), 1 + u64::from(is_altered));
             let keys = vec![KeyState { key, create_revision: 1, mod_revision: 1, version: 1, lease: 0, value_hash }];
             self.shop.etcd.record(|at| Event::SnapshotPage(SnapshotPage { stage, member, at, keys, is_last: true }));
-            if is_altered {
-                self.writer.plan.done();
-            }
         }
+        self.writer.plan.done();
     }
 
     /// The end: faults are healed, deliveries drained, and every member is audited, restarted, and audited again.
@@ -59,10 +57,10 @@ impl Sale<'_> {
         self.write_barrier();
         self.shop.close_workers();
         let delivered = self.deliver_rest();
-        let is_shared = self.shop.etcd.cluster.is_shared();
+        let is_shared = self.shop.etcd.info.is_shared();
         if is_shared && self.writer.plan.mutation == Some(Mutation::DeliveryBelowStart) {
             // No restart makes the collectors open their watches again: a broken connection does.
-            self.shop.stop(BROKEN, None);
+            self.shop.etcd.stop(BROKEN, None);
             self.restart(BROKEN, &delivered);
         }
         self.shop.wait(SECOND);
@@ -71,9 +69,9 @@ impl Sale<'_> {
         self.read_snapshot(SnapshotStage::After);
         self.audit(AuditStage::Healed);
         if !is_shared {
-            let up = self.shop.etcd.cluster.up();
+            let up = self.shop.etcd.up();
             for member in &up {
-                self.shop.stop(*member, Some(MemberChange::Exited { exit: ProcessExit::Code(0), expected: true }));
+                self.shop.etcd.stop(*member, Some(MemberChange::Exited { exit: ProcessExit::Code(0), expected: true }));
             }
             up.iter().for_each(|member| self.restart(*member, &delivered));
             self.audit(AuditStage::Restarted);
@@ -85,7 +83,7 @@ impl Sale<'_> {
 
     /// Writes once at every member: when all have responded, everything before it is there.
     fn write_barrier(&mut self) {
-        let up = self.shop.etcd.cluster.up();
+        let up = self.shop.etcd.up();
         for member in &up {
             let worker = BARRIER + u32::from(member.0);
             let key = self.shop.keys().meta(format_args!("barrier:g{}:{}", self.size.seed, member.name()));
@@ -104,7 +102,7 @@ impl Sale<'_> {
 
     /// Every collector delivers what is pending: what that of the broken member did.
     fn deliver_rest(&mut self) -> Vec<WatchEvent> {
-        self.shop.etcd.cluster.indices().for_each(|member| self.shop.etcd.deliver(member));
+        self.shop.etcd.indices().for_each(|member| self.shop.etcd.deliver(member));
         match self.shop.etcd.events.last() {
             Some(Event::WatchBatch(WatchBatch { body: WatchBody::Events(events), .. })) => events.clone(),
             _ => Vec::new(),
@@ -113,21 +111,21 @@ impl Sale<'_> {
 
     /// A member starts again. Its collector may repeat what it delivered before, where that is the mutation.
     fn restart(&mut self, member: MemberIndex, delivered: &[WatchEvent]) {
-        self.shop.start(member);
+        self.shop.etcd.start(member);
         if member == BROKEN && self.writer.plan.mutation == Some(Mutation::DeliveryBelowStart) {
-            let at = self.shop.etcd.tick();
-            let batch = self.shop.etcd.cluster.delivery(member, at, delivered.to_vec());
-            self.shop.etcd.events.push(Event::WatchBatch(batch));
+            self.shop.etcd.notify_collector(member, WatchBody::Events(delivered.to_vec()));
             self.writer.plan.done();
         }
     }
 
     fn audit(&mut self, stage: AuditStage) {
-        let content = self.shop.begin_audit();
+        self.shop.etcd.cluster.others_have_written();
+        // Where others write meanwhile, every member is read at the revision of now.
+        let (content, revision) = (self.shop.etcd.cluster.keys.all(), self.shop.revision());
         let is_purchase = |key: &&Blob| key.to_text().contains("purchase:");
         let purchase = content.iter().rev().map(|kv| &kv.key).find(is_purchase).cloned().unwrap_or_default();
-        for member in self.shop.etcd.cluster.indices() {
-            self.shop.audit(stage, member, &content);
+        for member in self.shop.etcd.indices() {
+            self.shop.etcd.audit(stage, member, &content, revision);
             let mutation = self.writer.plan.mutation.filter(|_| member == BROKEN);
             if mutation.is_some_and(|mutation| mutate_audit(mutation, stage, &purchase, &mut self.shop.etcd.events)) {
                 self.writer.plan.done();
@@ -139,32 +137,25 @@ impl Sale<'_> {
 
 /// Mutates the audit of a member, where that is the mutation; one of the orders in it is lost.
 fn mutate_audit(mutation: Mutation, stage: AuditStage, purchase: &Blob, events: &mut [Event]) -> bool {
-    let mut is_mutated = false;
-    for event in events {
-        match (mutation, event) {
-            (Mutation::ReplicaRevision, Event::AuditPage(page)) => page.revision -= 1,
-            (Mutation::ReplicaContent, Event::AuditPage(page)) => {
-                let event = page.kvs.iter_mut().find(|kv| kv.key.to_text().contains("event:"));
-                event.into_iter().for_each(|kv| kv.value = kv.value.to_text().replace("20:00", "22:00").into());
-            }
-            (Mutation::DivergentOrder, Event::AuditPage(page)) => page.kvs.retain(|kv| kv.key != *purchase),
-            (Mutation::LostAfterRestart, Event::AuditPage(page)) if stage == AuditStage::Restarted => {
-                page.kvs.retain(|kv| kv.key != *purchase);
-            }
-            (_, Event::AuditClosed(AuditClosed { outcome: Ok(facts), .. })) => {
-                match mutation {
-                    Mutation::ReplicaHash => facts.after.hash ^= 1,
-                    Mutation::ReplicaRevision => facts.after.revision -= 1,
-                    Mutation::ReplicaLeases => facts.leases.push(0x7fff),
-                    _ => {}
-                }
-                is_mutated = matches!(mutation.check(), "replicas") || mutation == Mutation::DivergentOrder;
-                if is_mutated && facts.read_at.is_none() {
-                    facts.before = facts.after.clone();
-                }
-            }
-            _ => {}
+    let Some((Event::AuditClosed(AuditClosed { outcome: Ok(facts), .. }), pages)) = events.split_last_mut() else { return false };
+    let pages = pages.iter_mut().filter_map(|event| if let Event::AuditPage(page) = event { Some(page) } else { None });
+    match mutation {
+        Mutation::ReplicaHash => facts.after.hash ^= 1,
+        Mutation::ReplicaLeases => facts.leases.push(0x7fff),
+        Mutation::ReplicaRevision => {
+            pages.for_each(|page| page.revision -= 1);
+            facts.after.revision -= 1;
         }
+        Mutation::ReplicaContent => {
+            let events = pages.filter_map(|page| page.kvs.iter_mut().find(|kv| kv.key.to_text().contains("event:")));
+            events.for_each(|kv| kv.value = kv.value.to_text().replace("20:00", "22:00").into());
+        }
+        Mutation::LostAfterRestart if stage == AuditStage::Healed => {}
+        Mutation::LostAfterRestart | Mutation::DivergentOrder => pages.for_each(|page| page.kvs.retain(|kv| kv.key != *purchase)),
+        _ => return false,
     }
-    is_mutated
+    if facts.read_at.is_none() {
+        facts.before = facts.after.clone();
+    }
+    true
 }

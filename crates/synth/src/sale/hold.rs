@@ -70,7 +70,8 @@ impl Sale<'_> {
                 let all = [(items[0].0, self.left(&event, items[0].0) + 1)];
                 let basket = self.shop.read_carelessly(buyer, &user, &event, &all);
                 // The reservation is not used again.
-                return self.shop.reserve_seen(&basket, TTL_SECONDS).is_ok();
+                self.shop.reserve_seen(&basket, TTL_SECONDS);
+                return true;
             }
             _ => {}
         }

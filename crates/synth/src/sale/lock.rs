@@ -8,6 +8,9 @@ use crate::run::SECOND;
 const TTL_SECONDS: i64 = 10;
 const WAITING_TTL_SECONDS: i64 = 60;
 
+/// Of a thousand orders so many receive no response.
+const UNKNOWN_PERMILLE: u64 = 10;
+
 impl Sale<'_> {
     pub(super) fn sell_under_lock(&mut self) {
         let is_fenced = self.strategy == Strategy::FencedLock;
@@ -16,10 +19,7 @@ impl Sale<'_> {
         // The waiting client is another worker: a worker makes one call at a time.
         let waiter = buyer + self.size.buyers;
         let waiting = self.draw.permille(150).then(|| self.shop.ask_for_lock(waiter, &event, WAITING_TTL_SECONDS));
-        let outcome = match self.draw.below(100) {
-            0 => RequestOutcome::UnknownApplied,
-            _ => RequestOutcome::Answered,
-        };
+        let outcome = if self.draw.permille(UNKNOWN_PERMILLE) { RequestOutcome::UnknownApplied } else { RequestOutcome::Answered };
         let order = match self.shop.read(buyer, &user, &event, &items) {
             Ok(basket) => {
                 // Without a fence the write would be applied: that would not be a valid run.
@@ -58,9 +58,8 @@ impl Sale<'_> {
         let waiter = buyer + self.size.buyers;
         let waiting = self.shop.ask_for_lock(waiter, &event, TTL_SECONDS);
         self.shop.grant_lock(&waiting);
-        let bought = self.shop.read(waiter, &user, &event, &items).map(|basket| {
-            self.shop.commit(basket.fenced_by(&waiting), false, RequestOutcome::Answered);
-        });
+        let basket = self.shop.read(waiter, &user, &event, &items);
+        let bought = basket.map(|basket| self.shop.commit(basket.fenced_by(&waiting), false, RequestOutcome::Answered));
         self.shop.unlock(buyer, &lock);
         self.shop.unlock(waiter, &waiting);
         bought.is_ok()

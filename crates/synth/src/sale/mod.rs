@@ -60,9 +60,8 @@ pub(crate) struct Sale<'sink> {
     users: u64,
     /// Reservations that have not ended yet.
     held: Vec<HeldOrder>,
-    /// The fault in force and when it began, or that there was one.
+    /// The fault in force and when it began.
     fault: Option<(u32, Nanos)>,
-    had_fault: bool,
     /// When the load was sampled last, and the operations since then.
     sampled: Nanos,
     begun: u64,
@@ -77,13 +76,7 @@ struct Demand {
 }
 
 impl<'sink> Sale<'sink> {
-    pub(crate) fn new(
-        info: &RunInfo,
-        size: &Size,
-        strategy: Strategy,
-        mutation: Option<Mutation>,
-        sink: &'sink mut dyn FnMut(&Event) -> io::Result<()>,
-    ) -> Self {
+    pub(crate) fn new(info: &RunInfo, size: &Size, strategy: Strategy, writer: EventWriter<'sink>) -> Self {
         let kinds = if size.tickets.is_multiple_of(2) { &KINDS[..] } else { &KINDS[..1] };
         let events = size.tickets / kinds.len() as u32;
         // Calls for each order, and tickets that it takes, on average: the tickets are sold out when some four fifths of the calls are made.
@@ -97,14 +90,14 @@ impl<'sink> Sale<'sink> {
         let shape = Shape { events, kinds: kinds.iter().map(|kind| (*kind).to_owned()).collect(), stock, ..Shape::default() };
         let mut shop = Simulation::of(info.clone(), &shape);
         shop.etcd.pace = PACE;
-        shop.etcd.prompt.clear();
+        shop.etcd.prompt_collectors = 0;
         Self {
             size: *size,
             strategy,
             shop,
             draw: Draw::new(size.seed, 2),
             delays: Delays::new(size.seed),
-            writer: EventWriter::new(info, mutation, sink),
+            writer,
             made: Generated::default(),
             events: (1..=events).map(|number| format!("e{number}")).collect(),
             kinds,
@@ -112,7 +105,6 @@ impl<'sink> Sale<'sink> {
             users: (size.operations / 20).max(u64::from(size.buyers)).max(10),
             held: Vec::new(),
             fault: None,
-            had_fault: false,
             sampled: 0,
             begun: 0,
         }
@@ -121,7 +113,7 @@ impl<'sink> Sale<'sink> {
     pub(crate) fn run(mut self) -> io::Result<Generated> {
         self.mutate_dataset();
         if self.strategy == Strategy::Sharded {
-            self.open_shards();
+            self.events.iter().for_each(|event| self.shop.open(event, sharded::SHARDS));
         }
         while !self.is_over() {
             let mutation = self.writer.plan.due().filter(|mutation| mutation.is_in_a_step());
@@ -142,7 +134,7 @@ impl<'sink> Sale<'sink> {
         self.flush();
         self.sample_load();
         if self.strategy == Strategy::Sharded {
-            self.settle_shards();
+            self.events.iter().for_each(|event| self.shop.settle(event));
         }
         self.close();
         self.writer.finish()?;
@@ -177,24 +169,20 @@ impl<'sink> Sale<'sink> {
 
     /// Writes what was recorded since the last time.
     fn flush(&mut self) {
-        let mut events = std::mem::take(&mut self.shop.etcd.events);
-        for event in events.drain(..) {
+        for event in self.shop.etcd.events.drain(..) {
             self.made.operations += u64::from(matches!(&event, Event::Invoke(invoke) if invoke.id.worker < 2 * self.size.buyers));
             self.begun += u64::from(matches!(&event, Event::OrderClosed(_) | Event::QueryClosed(_)));
             if let Event::OrderClosed(closed) = &event {
                 self.made.sold += u64::from(matches!(closed.outcome, OrderOutcome::Sold { .. }) && closed.paid_cents > 0);
             }
-            let writer = &mut self.writer;
-            self.delays.take(event, &mut |event: &Event| writer.write(event));
+            self.delays.take(event, &mut self.writer);
         }
-        // Its memory is used again.
-        self.shop.etcd.events = events;
         self.writer.plan.is_due = self.made.operations >= self.size.operations / 2;
     }
 
     /// Collectors deliver at their own pace.
     fn deliver(&mut self) {
-        for member in self.shop.etcd.cluster.indices() {
+        for member in self.shop.etcd.indices() {
             if self.draw.permille(DELIVERED_PERMILLE) {
                 self.shop.etcd.deliver(member);
             }
@@ -204,7 +192,7 @@ impl<'sink> Sale<'sink> {
 
     /// Mutates what the collector of the broken member has just delivered.
     fn mutate_delivery(&mut self) {
-        let subscription = self.shop.etcd.cluster.member(BROKEN).subscription;
+        let subscription = self.shop.etcd.member(BROKEN).subscription;
         let Some(mutation) = self.writer.plan.due() else { return };
         let Some(Event::WatchBatch(batch)) = self.shop.etcd.events.last_mut() else { return };
         let (true, WatchBody::Events(events)) = (batch.subscription == subscription, &mut batch.body) else { return };
@@ -229,9 +217,8 @@ impl<'sink> Sale<'sink> {
     fn break_member(&mut self) {
         let (made, fifth, now) = (self.made.operations, self.size.operations / 5, self.shop.etcd.now);
         let least = if self.strategy == Strategy::Optimistic { SEARCHES_WITH_FAULT } else { OPERATIONS_WITH_FAULT };
-        if !self.had_fault && self.size.operations >= least && made >= 2 * fifth {
+        if self.shop.faults == 0 && self.size.operations >= least && made >= 2 * fifth {
             self.fault = Some((self.shop.inject("kill", KILLED), now));
-            self.had_fault = true;
         } else if self.fault.is_some_and(|(_, began)| made >= 3 * fifth || now >= began + OUTAGE_MAX) {
             self.heal();
         }
@@ -257,7 +244,7 @@ impl<'sink> Sale<'sink> {
 
     /// How many are left by the record of a ticket.
     fn left(&self, event: &str, kind: &str) -> i64 {
-        self.shop.etcd.cluster.get(&self.shop.keys().ticket(event, kind)).map_or(0, quantity)
+        self.shop.etcd.cluster.keys.get(&self.shop.keys().ticket(event, kind)).map_or(0, quantity)
     }
 
     /// Another buyer, with a user of its own.

@@ -2,10 +2,11 @@
 
 use super::{Demand, RequestOutcome, Sale};
 use crate::mutation::Mutation;
-use ticketcd_history::Blob;
+use crate::simulation::{Caller, reads};
 use ticketcd_history::annotation::{Purpose, QueryClosed};
 use ticketcd_history::event::Event;
-use ticketcd_history::request::{Answer, AnswerBody, KeyValue, Range, RangeAnswer, Request, Txn, TxnAnswerBody, TxnOp};
+use ticketcd_history::request::{Answer, AnswerBody, KeyValue, Range, RangeAnswer, Request, TxnAnswerBody};
+use ticketcd_history::{Blob, Revision};
 
 /// Reads of one search.
 const READS: u8 = 4;
@@ -59,12 +60,11 @@ impl Sale<'_> {
     /// last sale.
     fn read_page(&mut self, buyer: u32, event: &str) -> &mut Answer {
         let (keys, is_stale) = (self.tickets_of(event), self.draw.permille(STALE_PERMILLE));
-        let cluster = &mut self.shop.etcd.cluster;
-        let before = keys.iter().map(|key| cluster.written(key)).max().unwrap_or(0) - 1;
-        let member = cluster.serving(buyer);
-        let is_stale = is_stale && cluster.member(member).answered <= before;
-        let revision = if is_stale { before } else { cluster.revision() };
-        self.shop.etcd.request_at(searching(buyer), reads(keys, true), revision)
+        let etcd = &mut self.shop.etcd;
+        let before = keys.iter().map(|key| etcd.cluster.written(key)).max().unwrap_or(0) - 1;
+        let is_stale = is_stale && etcd.member(etcd.serving(buyer)).answered <= before;
+        let revision = if is_stale { before } else { etcd.revision() };
+        etcd.request_at(searching(buyer), reads(&keys, true), revision)
     }
 
     fn tickets_of(&self, event: &str) -> Vec<Blob> {
@@ -90,53 +90,45 @@ impl Sale<'_> {
                 self.shop.etcd.request_at(searching(reader), request, before);
             }
             Mutation::LocalReadWentBack | Mutation::MemberWentBack => {
-                self.shop.etcd.request_at(searching(reader), reads(self.tickets_of(event), true), before);
+                self.shop.etcd.request_at(searching(reader), reads(&self.tickets_of(event), true), before);
             }
             Mutation::BeyondWhatExists => {
                 let answer = self.read_page(reader, event);
-                answer.revision += BEYOND;
-                if let AnswerBody::Txn { responses, .. } = &mut answer.body {
-                    responses.iter_mut().for_each(|response| response.revision += BEYOND);
-                }
+                name_revision(answer, answer.revision + BEYOND);
             }
             Mutation::TornRead => {
-                let request = reads(vec![key, self.shop.keys().event(event)], false);
+                let request = reads(&[key, self.shop.keys().event(event)], false);
                 if let AnswerBody::Txn { responses, .. } = &mut self.shop.etcd.request(searching(reader), request).body {
                     responses[0].body = TxnAnswerBody::Range(found(earlier));
                 }
             }
             Mutation::PhantomKey => {
-                let (key, revision) = (self.shop.keys().purchase("nobody", event), self.shop.revision());
-                let kv = KeyValue {
-                    key: key.clone(),
-                    value: "[]".into(),
-                    create_revision: revision,
-                    mod_revision: revision,
-                    version: 1,
-                    lease: 0,
-                };
-                self.read(reader, key).body = AnswerBody::Range(found(Some(kv)));
+                let (key, written) = (self.shop.keys().purchase("nobody", event), self.shop.revision());
+                let kv = KeyValue { key, value: "[]".into(), create_revision: written, mod_revision: written, version: 1, lease: 0 };
+                let answer = self.read(reader, kv.key.clone());
+                answer.body = AnswerBody::Range(found(Some(kv)));
             }
-            _ => {
-                let answer = self.read(reader, key);
-                match (mutation, &mut answer.body) {
-                    (Mutation::WrongCount, AnswerBody::Range(range)) => range.count += 1,
-                    (Mutation::MissingKey, body) => *body = AnswerBody::Range(found(None)),
-                    (_, body) => *body = AnswerBody::Range(found(earlier)),
+            Mutation::WrongCount => {
+                if let AnswerBody::Range(range) = &mut self.read(reader, key).body {
+                    range.count += 1;
                 }
             }
+            Mutation::MissingKey => self.read(reader, key).body = AnswerBody::Range(found(None)),
+            _ => self.read(reader, key).body = AnswerBody::Range(found(earlier)),
         }
     }
 }
 
-fn searching(buyer: u32) -> crate::simulation::Caller {
-    (buyer, Purpose::Search, Vec::new())
+/// Makes a response name another revision, in all its headers.
+pub(super) fn name_revision(answer: &mut Answer, revision: Revision) {
+    answer.revision = revision;
+    if let AnswerBody::Txn { responses, .. } = &mut answer.body {
+        responses.iter_mut().for_each(|response| response.revision = revision);
+    }
 }
 
-/// Reads several keys at one revision.
-fn reads(keys: Vec<Blob>, serializable: bool) -> Request {
-    let range = |key| TxnOp::Range(Range { key, serializable, ..Range::default() });
-    Request::Txn(Txn { success: keys.into_iter().map(range).collect(), ..Txn::default() })
+fn searching(buyer: u32) -> Caller {
+    (buyer, Purpose::Search, Vec::new())
 }
 
 /// A range that found at most one key.

@@ -3,20 +3,12 @@
 use super::{Demand, RequestOutcome, Sale};
 use crate::mutation::Mutation;
 
-const SHARDS: u32 = 4;
+pub(super) const SHARDS: u32 = 4;
 
 /// Of a thousand orders so many lose a race.
 const RACES_PERMILLE: u64 = 100;
 
 impl Sale<'_> {
-    pub(super) fn open_shards(&mut self) {
-        self.events.iter().for_each(|event| self.shop.open(event, SHARDS));
-    }
-
-    pub(super) fn settle_shards(&mut self) {
-        self.events.iter().for_each(|event| self.shop.settle(event));
-    }
-
     pub(super) fn sell_from_shards(&mut self) {
         let Demand { buyer, user, event, items } = self.demand();
         let (shard, outcome) = (self.draw.below(u64::from(SHARDS)) as u32, self.outcome());

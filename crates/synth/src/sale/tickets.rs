@@ -1,5 +1,6 @@
 //! A sale by guarded transactions from the tickets' own records: buyers order, lose races and cancel. `reads` is what they search.
 
+use super::reads::name_revision;
 use super::{Demand, RequestOutcome, Sale};
 use crate::mutation::Mutation;
 use crate::run::BROKEN;
@@ -8,7 +9,7 @@ use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::call::Invoke;
 use ticketcd_history::event::{Event, MemberChange};
 use ticketcd_history::member::ProcessExit;
-use ticketcd_history::request::{AnswerBody, Put, Request, Txn, TxnOp};
+use ticketcd_history::request::{Request, Txn, TxnOp};
 
 /// Of a thousand orders so many lose a race.
 const RACES_PERMILLE: u64 = 150;
@@ -40,9 +41,9 @@ impl Sale<'_> {
     /// Mutates a member, a read, or an order, if this is the occasion.
     pub(super) fn mutate_sale(&mut self, mutation: Mutation) -> bool {
         if mutation == Mutation::Crash {
-            self.shop.stop(BROKEN, Some(MemberChange::Exited { exit: ProcessExit::Code(2), expected: false }));
+            self.shop.etcd.stop(BROKEN, Some(MemberChange::Exited { exit: ProcessExit::Code(2), expected: false }));
             // What it misses is not kept: it never comes back.
-            self.shop.etcd.cluster.member(BROKEN).delivered = Revision::MAX;
+            self.shop.etcd.member(BROKEN).delivered = Revision::MAX;
             return true;
         }
         let mut demand = self.demand();
@@ -87,7 +88,6 @@ impl Sale<'_> {
             }
             _ => self.shop.read_carelessly(*buyer, user, event, items),
         };
-        let mut outcome = RequestOutcome::Answered;
         match mutation {
             Mutation::FalseRefusal => return self.shop.refuse(basket.order),
             Mutation::StockAboveTotal => basket.takes[0].1 = -self.stock,
@@ -97,8 +97,6 @@ impl Sale<'_> {
                 basket.takes[0].1 += 1;
                 basket.items[0].1 += 1;
             }
-            Mutation::LostOrder | Mutation::LostCancellation => outcome = RequestOutcome::AnsweredNotApplied,
-            Mutation::RefusedButApplied => outcome = RequestOutcome::RefusedButApplied,
             Mutation::LostUpdate | Mutation::WrongBranch => {
                 self.shop.buy(rival, &other, event, items, RequestOutcome::Answered);
             }
@@ -110,9 +108,12 @@ impl Sale<'_> {
             }
             _ => {}
         }
-        if matches!(mutation, Mutation::WrongBranch | Mutation::IgnoredSuccess) {
-            outcome = RequestOutcome::WrongBranch;
-        }
+        let outcome = match mutation {
+            Mutation::LostOrder | Mutation::LostCancellation => RequestOutcome::AnsweredNotApplied,
+            Mutation::RefusedButApplied => RequestOutcome::RefusedButApplied,
+            Mutation::WrongBranch | Mutation::IgnoredSuccess => RequestOutcome::WrongBranch,
+            _ => RequestOutcome::Answered,
+        };
         let guards = if mutation == Mutation::LostUpdate { Vec::new() } else { basket.guards() };
         // The ticket, the event, and the purchases.
         let mut changes = self.shop.changes(&basket);
@@ -122,19 +123,25 @@ impl Sale<'_> {
             Mutation::WrongPrice => replace_last(&mut changes[2], "49.90", "49.91"),
             _ => {}
         }
-        self.shop.write_order(&basket, guards, changes, outcome, 1);
+        let outcome = self.shop.transact(basket.caller(), guards, changes, outcome);
+        self.shop.close_after(&basket, outcome, 1);
         self.mutate_record(mutation, earlier);
     }
 
     /// Mutates what the record contains of the last order, or what came of it.
     fn mutate_record(&mut self, mutation: Mutation, earlier: Revision) {
         let is_annotation = |event: &Event| matches!(event, Event::OrderPlaced(_) | Event::OrderClosed(_));
-        let ghost = self.shop.keys().meta("ghost");
         let etcd = &mut self.shop.etcd;
+        let Some(Event::OrderClosed(closed)) = etcd.events.last_mut() else { return };
         match mutation {
+            Mutation::WrongReceipt => closed.paid_cents += 1,
+            Mutation::LostRefund => closed.paid_cents = 0,
+            _ if is_named_wrongly(mutation) => {
+                closed.outcome = OrderOutcome::Sold { revision: earlier };
+                name_revision(etcd.last_answer(), earlier);
+            }
             Mutation::UnauthoredWrite => {
-                let put = Put { value: "written without a request".into(), ..Put::default() };
-                etcd.write(vec![(ghost, Some(put))]);
+                self.shop.write(vec![(self.shop.keys().meta("ghost"), Some("written without a request".into()))]);
             }
             Mutation::PhantomOrder => etcd.events.retain(|event| !is_annotation(event)),
             Mutation::TwiceApplied => {
@@ -145,21 +152,6 @@ impl Sale<'_> {
                 let sent = etcd.events.iter_mut().rev().find_map(sent);
                 sent.and_then(|txn| txn.success.last_mut()).into_iter().for_each(|entry| replace_last(entry, "20:00", "20:01"));
             }
-            _ => {}
-        }
-        if is_named_wrongly(mutation) {
-            etcd.edit_answer(|answer| {
-                answer.revision = earlier;
-                if let AnswerBody::Txn { responses, .. } = &mut answer.body {
-                    responses.iter_mut().for_each(|response| response.revision = earlier);
-                }
-            });
-        }
-        let Some(Event::OrderClosed(closed)) = etcd.events.last_mut() else { return };
-        match mutation {
-            Mutation::WrongReceipt => closed.paid_cents += 1,
-            Mutation::LostRefund => closed.paid_cents = 0,
-            _ if is_named_wrongly(mutation) => closed.outcome = OrderOutcome::Sold { revision: earlier },
             _ => {}
         }
     }

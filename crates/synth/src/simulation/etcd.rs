@@ -2,14 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use super::members::Member;
 use super::{Record, Shape, run_info};
 use crate::cluster::Cluster;
-use crate::run::MILLISECOND;
+use crate::run::{MILLISECOND, member_id};
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::audit::AuditStage;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Ended, Event, MemberChange, MemberEvent};
 use ticketcd_history::request::{Answer, AnswerBody, KeyValue, Put, Request};
+use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, MemberIndex, Nanos, OrderKey, Revision};
 
 /// The worker of a call, its purpose and its orders.
@@ -21,33 +23,39 @@ pub(crate) type Caller = (u32, Purpose, Vec<OrderKey>);
 pub struct Etcd {
     /// The record so far. Tests edit it to break a promise.
     pub events: Vec<Event>,
+    pub(crate) info: RunInfo,
     pub(crate) cluster: Cluster,
+    pub(super) members: Vec<Member>,
+    pub(super) raft_term: u64,
+    /// The watches that collectors have opened.
+    pub(super) subscriptions: u32,
     pub(crate) now: Nanos,
     /// The time between two events.
     pub(crate) pace: Nanos,
-    /// The members whose collectors deliver every revision at once.
-    pub(crate) prompt: Vec<MemberIndex>,
-    calls: BTreeMap<u32, u32>,
+    /// The collectors of the first members, so many, deliver every revision at once.
+    pub(crate) prompt_collectors: usize,
+    /// How many calls each worker made.
+    pub(super) calls: BTreeMap<u32, u32>,
 }
 
 impl Default for Etcd {
     fn default() -> Self {
-        let mut etcd = Self::new(Cluster::new(3, 1, usize::MAX));
-        for member in etcd.cluster.indices() {
+        let mut etcd = Self { prompt_collectors: 1, ..Self::new(run_info(&Shape::default()), usize::MAX) };
+        for member in etcd.indices() {
             etcd.record(|at| Event::Member(MemberEvent { member, at, change: MemberChange::Started { incarnation: 1, pid: 1 } }));
         }
-        let (at, collected) = (etcd.tick(), MemberIndex(0));
-        let (opened, _) = etcd.cluster.subscribe(collected, at);
-        etcd.events.push(Event::WatchOpened(opened));
-        etcd.prompt.push(collected);
+        etcd.subscribe(MemberIndex(0));
         etcd
     }
 }
 
 impl Etcd {
-    /// A cluster without collectors.
-    pub(crate) fn new(cluster: Cluster) -> Self {
-        Self { events: Vec::new(), cluster, now: 0, pace: MILLISECOND, prompt: Vec::new(), calls: BTreeMap::new() }
+    /// The cluster of a run before its members start. It keeps so many replaced values.
+    pub(super) fn new(info: RunInfo, retained: usize) -> Self {
+        let cluster = Cluster::new(&info, retained);
+        let members = vec![Member { delivered: cluster.revision(), ..Member::default() }; info.members.len()];
+        let (events, calls, prompt_collectors) = (Vec::new(), BTreeMap::new(), members.len());
+        Self { events, info, cluster, members, raft_term: 2, subscriptions: 0, now: 0, pace: MILLISECOND, prompt_collectors, calls }
     }
 
     /// The revision of the last write.
@@ -86,7 +94,14 @@ impl Etcd {
 
     /// Writes that no request asked for; `None` deletes.
     pub fn write(&mut self, writes: Vec<(Blob, Option<Put>)>) -> Revision {
-        self.cluster.write(writes);
+        self.cluster.let_others_write();
+        for (key, put) in writes {
+            match put {
+                Some(put) => self.cluster.keys.put(&key, put.value, put.lease),
+                None => self.cluster.keys.delete(&key),
+            }
+        }
+        self.cluster.keys.commit();
         self.deliver_at_once();
         self.revision()
     }
@@ -107,27 +122,22 @@ impl Etcd {
 
     /// Edits the last response.
     pub fn edit_answer(&mut self, edit: impl FnOnce(&mut Answer)) {
-        if let Some(answer) = self.last_answer() {
-            edit(answer);
-        }
+        edit(self.last_answer());
     }
 
-    /// The last response.
-    pub(crate) fn last_answer(&mut self) -> Option<&mut Answer> {
-        self.events.iter_mut().rev().find_map(|event| match event {
+    pub(crate) fn last_answer(&mut self) -> &mut Answer {
+        let answer = self.events.iter_mut().rev().find_map(|event| match event {
             Event::Return(Return { outcome: CallOutcome::Ok(answer), .. }) => Some(answer),
             _ => None,
-        })
+        });
+        answer.expect("a response was recorded")
     }
 
     /// The last audit, and the end of the record.
     pub fn finish(mut self) -> Record {
-        for member in self.cluster.indices() {
-            let at = self.tick();
-            self.events.extend(self.cluster.audit(AuditStage::Healed, member, at, &[], 1));
-        }
+        self.indices().for_each(|member| self.audit(AuditStage::Healed, member, &[], self.revision()));
         self.record(|at| Event::Ended(Ended { at, interrupted: false, stopped: None }));
-        Record { info: run_info(&Shape::default()), events: self.events }
+        Record { info: self.info, events: self.events }
     }
 
     /// The next moment.
@@ -139,28 +149,27 @@ impl Etcd {
     /// Executes a request: the recorded response.
     pub(crate) fn request(&mut self, caller: Caller, request: Request) -> &mut Answer {
         let id = self.invoke(caller, request.clone());
-        let (revision, body) = self.execute(&request);
-        self.answer(id, revision, body)
+        let body = self.execute(&request);
+        self.answer(id, self.revision(), body)
     }
 
     /// The same of a request that only reads, at a member that is behind.
     pub(crate) fn request_at(&mut self, caller: Caller, request: Request, revision: Revision) -> &mut Answer {
         let id = self.invoke(caller, request.clone());
-        let (revision, body) = self.cluster.execute_at(&request, revision);
-        self.answer(id, revision, body)
+        self.answer(id, revision, self.cluster.execute_at(&request, revision))
     }
 
     pub(crate) fn invoke(&mut self, (worker, purpose, orders): Caller, request: Request) -> CallId {
         let sequence = self.calls.entry(worker).or_default();
         *sequence += 1;
         let id = CallId { worker, sequence: *sequence };
-        let member = self.cluster.serving(worker);
+        let member = self.serving(worker);
         self.record(|sent| Event::Invoke(Invoke { id, member, sent, purpose, orders, request }));
         id
     }
 
     /// Executes a request between its sending and its response.
-    pub(crate) fn execute(&mut self, request: &Request) -> (Revision, AnswerBody) {
+    pub(crate) fn execute(&mut self, request: &Request) -> AnswerBody {
         let executed = self.cluster.execute(request, self.now + self.pace / 2);
         self.deliver_at_once();
         executed
@@ -168,43 +177,18 @@ impl Etcd {
 
     /// The response to a call.
     pub(crate) fn answer(&mut self, id: CallId, revision: Revision, body: AnswerBody) -> &mut Answer {
-        let member = self.cluster.serving(id.worker);
-        let answered = &mut self.cluster.member(member).answered;
+        let member = self.serving(id.worker);
+        let answered = &mut self.member(member).answered;
         *answered = revision.max(*answered);
-        self.end(id, self.cluster.answer(member, revision, body));
-        match self.events.last_mut() {
-            Some(Event::Return(Return { outcome: CallOutcome::Ok(answer), .. })) => answer,
-            _ => unreachable!("a response was recorded"),
-        }
+        self.end(id, CallOutcome::Ok(Answer { member_id: member_id(member), revision, raft_term: self.raft_term, body }));
+        self.last_answer()
     }
 
     pub(crate) fn end(&mut self, id: CallId, outcome: CallOutcome) {
         self.record(|done| Event::Return(Return { id, done, outcome }));
     }
 
-    /// How many calls each worker made.
-    pub(crate) fn calls(&self) -> Vec<(u32, u32)> {
-        self.calls.iter().map(|(worker, count)| (*worker, *count)).collect()
-    }
-
-    /// A member's collector delivers what it has not delivered yet.
-    pub(crate) fn deliver(&mut self, member: MemberIndex) {
-        if !self.cluster.member(member).is_up {
-            return;
-        }
-        let events = self.cluster.undelivered(member);
-        if !events.is_empty() {
-            let at = self.tick();
-            let batch = self.cluster.delivery(member, at, events);
-            self.events.push(Event::WatchBatch(batch));
-        }
-    }
-
-    pub(crate) fn deliver_at_once(&mut self) {
-        self.prompt.clone().into_iter().for_each(|member| self.deliver(member));
-    }
-
-    fn without_answer(&mut self, worker: u32, request: &Request, applied: bool, outcome: CallOutcome) {
+    pub(super) fn without_answer(&mut self, worker: u32, request: &Request, applied: bool, outcome: CallOutcome) {
         let id = self.invoke((worker, Purpose::Purchase, Vec::new()), request.clone());
         if applied {
             self.execute(request);

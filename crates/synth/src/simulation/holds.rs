@@ -1,6 +1,6 @@
 //! A sale with reservations: reserve, then confirm, cancel, or let the lease run out.
 
-use super::orders::{Basket, Done, delete, lines, put, unchanged};
+use super::orders::{Basket, delete, lines, put, unchanged};
 use super::records::json;
 use super::{RequestOutcome, SEEDER, Simulation};
 use ticketcd_history::annotation::{OrderOutcome, Purpose, RejectionCause};
@@ -34,11 +34,11 @@ impl Simulation {
     /// Reserves: stock goes down, the record and the key with the lease are written. `Err` when it is sold out.
     pub fn reserve(&mut self, buyer: u32, user: &str, event: &str, items: &[(&str, i64)], ttl: i64) -> Result<HeldOrder, OrderKey> {
         let basket = self.read(buyer, user, event, items)?;
-        self.reserve_seen(&basket, ttl)
+        Ok(self.reserve_seen(&basket, ttl))
     }
 
-    /// Reserves what was seen, whether it is enough or not.
-    pub(crate) fn reserve_seen(&mut self, basket: &Basket, ttl: i64) -> Result<HeldOrder, OrderKey> {
+    /// Reserves what was seen just now, whether it is enough or not.
+    pub(crate) fn reserve_seen(&mut self, basket: &Basket, ttl: i64) -> HeldOrder {
         let order = basket.order;
         let lease = self.grant(order.buyer, ttl);
         let id = self.order_id(order);
@@ -48,13 +48,8 @@ impl Simulation {
         let mut changes = self.stock_changes(basket);
         changes.push(put(record.clone(), hold_record(basket)));
         changes.push(TxnOp::Put(Put { key: alive.clone(), lease, ..Put::default() }));
-        match self.transact(basket.caller(), guards, changes, RequestOutcome::Answered) {
-            Done::Written(reserved) => Ok(HeldOrder { order, lease, record, alive, reserved }),
-            done => {
-                self.close_after(order, done, &basket.items, 1);
-                Err(order)
-            }
-        }
+        self.transact(basket.caller(), guards, changes, RequestOutcome::Answered);
+        HeldOrder { order, lease, record, alive, reserved: self.revision() }
     }
 
     /// Confirms a reservation: it becomes a purchase, unless it is over.
@@ -80,8 +75,8 @@ impl Simulation {
         let mut changes: Vec<TxnOp> = deleted.iter().map(|key| delete(key)).collect();
         changes.push(self.entry(&basket));
         match self.transact(basket.caller(), guards, changes, outcome) {
-            Done::Failed => self.reject(held.order, "the hold expired"),
-            done => self.close_after(held.order, done, &basket.items, 1),
+            Some(OrderOutcome::Conflict) => self.reject(held.order, "the hold expired"),
+            outcome => _ = self.close_after(&basket, outcome, 1),
         }
     }
 

@@ -1,123 +1,158 @@
-//! The members of the simulated cluster: what the record contains of them.
+//! The members of the simulated cluster: which are up, which serve whom, what they deliver and report.
 
-use super::Simulation;
-use ticketcd_history::MemberIndex;
-use ticketcd_history::audit::AuditStage;
-use ticketcd_history::event::{Event, FaultEvent, FaultStage, MemberChange, MemberEvent};
-use ticketcd_history::fault::{ActionOutcome, ActionResult, FaultAction, FaultTarget, ProcessAction, ProcessOperation, TargetRole};
-use ticketcd_history::member::ProcessExit;
-use ticketcd_history::request::KeyValue;
-use ticketcd_history::watch::{WatchClosed, WatchEnd};
+use super::Etcd;
+use crate::run::member_id;
+use ticketcd_history::audit::{AuditClosed, AuditFacts, AuditFailure, AuditPage, AuditStage, AuditStatus};
+use ticketcd_history::event::{Event, MemberChange, MemberEvent, MemberSample, MemberStatus};
+use ticketcd_history::fault::{ActionOutcome, ActionResult, FaultAction, ProcessAction, ProcessOperation};
+use ticketcd_history::request::{KeyValue, prefix_end};
+use ticketcd_history::watch::{WatchBatch, WatchBody, WatchClosed, WatchEnd, WatchOpened};
+use ticketcd_history::{MemberIndex, Revision};
+
+/// The member that leads.
+const LEADER: MemberIndex = MemberIndex(0);
 
 /// Keys of a page of an audit, at most.
 const PAGE_KEYS: usize = 1_000;
 
-impl Simulation {
-    /// A fault hits a member: it delivers nothing until the fault is healed.
-    pub fn inject(&mut self, kind: &str, member: MemberIndex) -> u32 {
-        let fault = self.faults;
-        self.faults += 1;
-        let target = FaultTarget::Members(TargetRole::Member(member));
-        self.fault(fault, FaultStage::Planned { kind: kind.to_owned(), target, due: 0, survivable: true });
-        let is_killed = kind == "kill";
-        let actions = is_killed.then(|| self.process(member, ProcessOperation::Kill)).into_iter().collect();
-        self.fault(fault, FaultStage::Injected { members: vec![member], actions, leader: None });
-        self.stop(member, is_killed.then_some(MemberChange::Exited { exit: ProcessExit::Signal(9), expected: true }));
-        fault
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Member {
+    pub(crate) is_down: bool,
+    /// How often it was started.
+    pub(crate) incarnation: u32,
+    /// The watch of its collector.
+    pub(crate) subscription: u32,
+    /// The last revision its collector delivered.
+    pub(crate) delivered: Revision,
+    /// The highest revision that it named in a response.
+    pub(crate) answered: Revision,
+}
+
+impl Etcd {
+    pub(crate) fn indices(&self) -> impl Iterator<Item = MemberIndex> + use<> {
+        (0..self.members.len()).map(|index| MemberIndex(index as u8))
     }
 
-    /// The fault is healed: the member delivers what it missed to a new watch.
-    pub fn heal(&mut self, fault: u32, member: MemberIndex) {
-        self.start(member);
-        self.etcd.deliver(member);
-        let actions = vec![self.process(member, ProcessOperation::Start)];
-        self.fault(fault, FaultStage::Healed { actions, recovered_after: 0 });
+    pub(crate) fn member(&mut self, member: MemberIndex) -> &mut Member {
+        &mut self.members[member.index()]
+    }
+
+    /// The members that are up, in order.
+    pub(crate) fn up(&self) -> Vec<MemberIndex> {
+        self.indices().filter(|member| !self.members[member.index()].is_down).collect()
+    }
+
+    /// The member that serves a worker: its own, or the first that is up.
+    pub(crate) fn serving(&self, worker: u32) -> MemberIndex {
+        let home = MemberIndex((worker as usize % self.members.len()) as u8);
+        if self.members[home.index()].is_down { self.up().first().copied().unwrap_or(LEADER) } else { home }
+    }
+
+    /// A member's process starts and catches up, and its collector opens a watch.
+    pub(crate) fn start(&mut self, member: MemberIndex) {
+        let state = &mut self.members[member.index()];
+        state.answered = self.cluster.revision();
+        state.is_down = false;
+        state.incarnation += 1;
+        let change = MemberChange::Started { incarnation: state.incarnation, pid: self.pid(member) };
+        self.record(|at| Event::Member(MemberEvent { member, at, change }));
+        self.subscribe(member);
+        self.notify_collector(member, WatchBody::Created);
     }
 
     /// A member no longer responds, and the watch of its collector ends. Its process may have exited.
     pub(crate) fn stop(&mut self, member: MemberIndex, exited: Option<MemberChange>) {
-        let state = self.etcd.cluster.member(member);
-        state.is_up = false;
-        let subscription = state.subscription;
-        self.etcd.record(|at| Event::WatchClosed(WatchClosed { subscription, at, read_until: at, end: WatchEnd::EndedByMember }));
+        self.member(member).is_down = true;
+        let subscription = self.member(member).subscription;
+        self.record(|at| Event::WatchClosed(WatchClosed { subscription, at, read_until: at, end: WatchEnd::EndedByMember }));
         if let Some(change) = exited {
-            self.etcd.record(|at| Event::Member(MemberEvent { member, at, change }));
+            self.record(|at| Event::Member(MemberEvent { member, at, change }));
         }
-    }
-
-    /// Its process starts again, and its collector opens another watch.
-    pub(crate) fn start(&mut self, member: MemberIndex) {
-        let incarnation = self.etcd.cluster.restart(member);
-        let change = MemberChange::Started { incarnation, pid: pid(member, incarnation) };
-        self.etcd.record(|at| Event::Member(MemberEvent { member, at, change }));
-        self.subscribe(member);
-    }
-
-    /// Samples the status of every member; those that are down do not respond.
-    pub fn sample(&mut self) {
-        for member in self.etcd.cluster.indices() {
-            let at = self.etcd.tick();
-            self.etcd.events.push(Event::Sample(self.etcd.cluster.sample(member, at)));
-        }
-    }
-
-    /// Audits every member.
-    pub(super) fn audit_all(&mut self, stage: AuditStage) {
-        let content = self.begin_audit();
-        self.etcd.cluster.indices().for_each(|member| self.audit(stage, member, &content));
-    }
-
-    /// An audit begins: what the members contain.
-    pub(crate) fn begin_audit(&mut self) -> Vec<KeyValue> {
-        self.etcd.cluster.begin_audit();
-        self.etcd.cluster.content()
-    }
-
-    /// Audits a member: its content, in two pages or more, and its position. One that is down cannot be audited.
-    pub(crate) fn audit(&mut self, stage: AuditStage, member: MemberIndex, content: &[KeyValue]) {
-        let at = self.etcd.tick();
-        let audit = self.etcd.cluster.audit(stage, member, at, content, content.len().div_ceil(2).min(PAGE_KEYS));
-        self.etcd.events.extend(audit);
-    }
-
-    /// The members elect another leader: the raft term rises, which the next sample shows.
-    pub fn change_leader(&mut self) {
-        self.etcd.cluster.raft_term += 1;
-    }
-
-    /// A lease expires when its time is over, which passes now.
-    pub fn expire(&mut self, lease: i64) {
-        if let Some(expires) = self.etcd.cluster.expires(lease) {
-            self.etcd.now = self.etcd.now.max(expires);
-        }
-        self.expire_at_once(lease);
-    }
-
-    /// A lease expires now, its time over or not.
-    pub fn expire_at_once(&mut self, lease: i64) {
-        self.etcd.expire(lease);
-    }
-
-    pub(crate) fn subscribe(&mut self, member: MemberIndex) {
-        let at = self.etcd.tick();
-        let (opened, mut created) = self.etcd.cluster.subscribe(member, at);
-        self.etcd.events.push(Event::WatchOpened(opened));
-        created.at = self.etcd.tick();
-        self.etcd.events.push(Event::WatchBatch(created));
-    }
-
-    fn fault(&mut self, fault: u32, stage: FaultStage) {
-        self.etcd.record(|at| Event::Fault(FaultEvent { fault, at, stage }));
     }
 
     /// What a fault does to the process of a member.
-    fn process(&mut self, member: MemberIndex, operation: ProcessOperation) -> FaultAction {
-        let pid = Some(pid(member, self.etcd.cluster.member(member).incarnation));
-        FaultAction::Process(ProcessAction { member, pid, operation, result: ActionResult::Succeeded(ActionOutcome::Done), etcd: None })
+    pub(super) fn action(&self, member: MemberIndex, operation: ProcessOperation) -> FaultAction {
+        let result = ActionResult::Succeeded(ActionOutcome::Done);
+        FaultAction::Process(ProcessAction { member, pid: Some(self.pid(member)), operation, result, etcd: None })
     }
-}
 
-/// The process of a member after so many starts.
-pub(super) fn pid(member: MemberIndex, incarnation: u32) -> u32 {
-    3_000 + 1_000 * incarnation + u32::from(member.0)
+    fn pid(&self, member: MemberIndex) -> u32 {
+        3_000 + 1_000 * self.members[member.index()].incarnation + u32::from(member.0)
+    }
+
+    /// What a member reports of itself; one that is down reports nothing.
+    pub(super) fn sample(&mut self, member: MemberIndex) {
+        let status = (!self.member(member).is_down).then(|| MemberStatus {
+            member_id: member_id(member),
+            leader_id: member_id(LEADER),
+            raft_term: self.raft_term,
+            applied_index: self.position().applied_index,
+            revision: self.revision(),
+            database_bytes: 1 << 20,
+            ..MemberStatus::default()
+        });
+        self.record(|at| Event::Sample(MemberSample { member, at, status, took: 0 }));
+    }
+
+    /// A member's collector opens a watch after the last revision it delivered.
+    pub(super) fn subscribe(&mut self, member: MemberIndex) {
+        let state = &mut self.members[member.index()];
+        state.subscription = self.subscriptions;
+        self.subscriptions += 1;
+        let start_revision = state.delivered + i64::from(state.delivered > 1);
+        let mut opened = WatchOpened::collector(state.subscription, member, start_revision, self.tick());
+        if self.info.is_shared() {
+            let prefix = self.info.prefix.as_bytes();
+            (opened.key, opened.range_end, opened.keys_before) = (prefix.into(), prefix_end(prefix), Some(0));
+        }
+        self.events.push(Event::WatchOpened(opened));
+    }
+
+    /// A member's collector delivers what it has not delivered yet.
+    pub(crate) fn deliver(&mut self, member: MemberIndex) {
+        let state = &mut self.members[member.index()];
+        if state.is_down {
+            return;
+        }
+        let events = self.cluster.keys.changes_after(state.delivered);
+        state.delivered = self.cluster.revision();
+        self.cluster.keys.forget_changes(self.members.iter().map(|member| member.delivered).min().unwrap_or(0));
+        if !events.is_empty() {
+            self.notify_collector(member, WatchBody::Events(events));
+        }
+    }
+
+    pub(super) fn deliver_at_once(&mut self) {
+        self.indices().take(self.prompt_collectors).for_each(|member| self.deliver(member));
+    }
+
+    /// A member's collector receives a message.
+    pub(crate) fn notify_collector(&mut self, member: MemberIndex, body: WatchBody) {
+        let (subscription, revision) = (self.member(member).subscription, self.revision());
+        self.record(|at| Event::WatchBatch(WatchBatch { subscription, at, revision, body }));
+    }
+
+    /// Audits a member: its content at a revision, in two pages or more, its position and the leases it knows. One that is down cannot be
+    /// audited.
+    pub(crate) fn audit(&mut self, stage: AuditStage, member: MemberIndex, content: &[KeyValue], revision: Revision) {
+        let outcome = if self.member(member).is_down {
+            Err(AuditFailure::NotAnswered { detail: "connection refused".to_owned() })
+        } else {
+            let pages = content.chunks(content.len().div_ceil(2).clamp(1, PAGE_KEYS));
+            self.events.extend(pages.map(|kvs| Event::AuditPage(AuditPage { stage, member, revision, kvs: kvs.to_vec() })));
+            let before = self.position();
+            self.cluster.let_others_write();
+            let leases = if self.info.is_shared() { Vec::new() } else { self.cluster.lease_ids() };
+            Ok(AuditFacts { before, after: self.position(), leases, read_at: self.info.is_shared().then_some(revision) })
+        };
+        self.record(|at| Event::AuditClosed(AuditClosed { stage, member, at, outcome }));
+    }
+
+    /// The position of every member that is up.
+    fn position(&self) -> AuditStatus {
+        let revision = self.revision();
+        // Of a cluster that others use too there is no common hash.
+        let hash = if self.info.is_shared() { 0 } else { (self.info.seed ^ revision.unsigned_abs().rotate_left(7)) as u32 };
+        AuditStatus { applied_index: revision.unsigned_abs() + 10, revision, hash, compact_revision: 0 }
+    }
 }

@@ -17,18 +17,21 @@ pub(crate) use self::etcd::Caller;
 pub use self::etcd::Etcd;
 pub use self::holds::HeldOrder;
 pub use self::locks::LockHolder;
-pub use self::orders::Basket;
-pub(crate) use self::orders::put;
-pub(crate) use self::records::{json, quantity};
-pub use crate::cluster::RequestOutcome;
-use crate::cluster::{Cluster, RETAINED};
+use self::orders::put;
+pub(crate) use self::orders::reads;
+pub use self::orders::{Basket, RequestOutcome};
+use self::records::json;
+pub(crate) use self::records::quantity;
+use crate::cluster::RETAINED;
 use crate::run::healthy;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::audit::AuditStage;
-use ticketcd_history::event::{Ended, Event, MemberChange, MemberEvent, Phase, PhaseBegan, WorkerClosed};
+use ticketcd_history::event::{Ended, Event, MemberChange, Phase, PhaseBegan, WorkerClosed};
+use ticketcd_history::fault::{FaultEvent, FaultStage, FaultTarget, ProcessOperation, TargetRole};
+use ticketcd_history::member::ProcessExit;
 use ticketcd_history::request::{Put, Request, Txn};
 use ticketcd_history::run_info::{RunInfo, StockLayout};
-use ticketcd_history::{Blob, Nanos, OrderKey, Revision};
+use ticketcd_history::{Blob, MemberIndex, Nanos, OrderKey, Revision};
 use ticketcd_judge::model::records::{EventRecord, Ticket};
 use ticketcd_judge::model::{Cents, Keyspace};
 
@@ -37,9 +40,6 @@ const PRICE: Cents = Cents(4_990);
 
 /// The worker that seeds, opens, releases and settles; buyers are workers by their own numbers.
 pub(crate) const SEEDER: u32 = 1_000_000;
-
-/// What was ordered: user, event, items.
-type OrderRequest = (String, String, Vec<(String, i64)>);
 
 /// The size of a simulated shop.
 #[derive(Clone, Debug)]
@@ -85,12 +85,12 @@ pub struct Record {
 #[derive(Debug)]
 pub struct Simulation {
     pub(crate) etcd: Etcd,
-    info: RunInfo,
     keys: Keyspace,
     order_counts: BTreeMap<u32, u32>,
-    faults: u32,
-    /// What each order is for.
-    requests: BTreeMap<OrderKey, OrderRequest>,
+    /// How many faults were injected.
+    pub(crate) faults: u32,
+    /// What each order is for: its basket, before anything was seen.
+    placed: BTreeMap<OrderKey, Basket>,
 }
 
 impl Simulation {
@@ -101,20 +101,10 @@ impl Simulation {
 
     /// The same with another `run.json`.
     pub(crate) fn of(info: RunInfo, shape: &Shape) -> Self {
-        let mut simulation = Self {
-            keys: Keyspace::new(info.prefix.as_str()),
-            etcd: Etcd::new(Cluster::of(&info, RETAINED)),
-            order_counts: BTreeMap::new(),
-            faults: 0,
-            requests: BTreeMap::new(),
-            info,
-        };
-        for member in simulation.etcd.cluster.indices() {
-            let change = MemberChange::Started { incarnation: 1, pid: members::pid(member, 1) };
-            simulation.etcd.record(|at| Event::Member(MemberEvent { member, at, change }));
-            simulation.subscribe(member);
-            simulation.etcd.prompt.push(member);
-        }
+        let keys = Keyspace::new(info.prefix.as_str());
+        let mut etcd = Etcd::new(info, RETAINED);
+        etcd.indices().for_each(|member| etcd.start(member));
+        let mut simulation = Self { etcd, keys, order_counts: BTreeMap::new(), faults: 0, placed: BTreeMap::new() };
         simulation.phase(Phase::Seed);
         simulation.seed(shape);
         simulation.phase(Phase::Steady);
@@ -172,6 +162,41 @@ impl Simulation {
         self.etcd.wait(span);
     }
 
+    /// A fault hits a member: it delivers nothing until the fault is healed.
+    pub fn inject(&mut self, kind: &str, member: MemberIndex) -> u32 {
+        let fault = self.faults;
+        self.faults += 1;
+        let target = FaultTarget::Members(TargetRole::Member(member));
+        self.fault(fault, FaultStage::Planned { kind: kind.to_owned(), target, due: 0, survivable: true });
+        let is_killed = kind == "kill";
+        let actions = is_killed.then(|| self.etcd.action(member, ProcessOperation::Kill)).into_iter().collect();
+        self.fault(fault, FaultStage::Injected { members: vec![member], actions, leader: None });
+        self.etcd.stop(member, is_killed.then_some(MemberChange::Exited { exit: ProcessExit::Signal(9), expected: true }));
+        fault
+    }
+
+    /// The fault is healed: the member delivers what it missed to a new watch.
+    pub fn heal(&mut self, fault: u32, member: MemberIndex) {
+        self.etcd.start(member);
+        self.etcd.deliver(member);
+        let actions = vec![self.etcd.action(member, ProcessOperation::Start)];
+        self.fault(fault, FaultStage::Healed { actions, recovered_after: 0 });
+    }
+
+    fn fault(&mut self, fault: u32, stage: FaultStage) {
+        self.etcd.record(|at| Event::Fault(FaultEvent { fault, at, stage }));
+    }
+
+    /// Samples the status of every member; those that are down do not respond.
+    pub fn sample(&mut self) {
+        self.etcd.indices().for_each(|member| self.etcd.sample(member));
+    }
+
+    /// The members elect another leader: the raft term rises, which the next sample shows.
+    pub fn change_leader(&mut self) {
+        self.etcd.raft_term += 1;
+    }
+
     /// One write of several keys (`None` deletes) that no request asked for, delivered by every member that can.
     pub fn write(&mut self, writes: Vec<(Blob, Option<Blob>)>) -> Revision {
         let put = |value| Put { value, ..Put::default() };
@@ -180,7 +205,7 @@ impl Simulation {
 
     /// The current value of a key.
     pub fn value(&self, key: &Blob) -> Option<&Blob> {
-        self.etcd.cluster.get(key).map(|kv| &kv.value)
+        self.etcd.cluster.keys.get(key).map(|kv| &kv.value)
     }
 
     /// Changes the ticket's record by force: a write that no buyer asked for.
@@ -194,7 +219,7 @@ impl Simulation {
 
     /// Nothing more will be done with an order.
     pub(crate) fn forget(&mut self, order: OrderKey) {
-        self.requests.remove(&order);
+        self.placed.remove(&order);
     }
 
     /// The drain, both audits, and the end of the record.
@@ -203,17 +228,18 @@ impl Simulation {
         self.close_workers();
         self.phase(Phase::Audit);
         self.sample();
-        self.audit_all(AuditStage::Healed);
-        self.audit_all(AuditStage::Restarted);
+        let content = self.etcd.cluster.keys.all();
+        for stage in [AuditStage::Healed, AuditStage::Restarted] {
+            self.etcd.indices().for_each(|member| self.etcd.audit(stage, member, &content, self.revision()));
+        }
         self.end();
         self.cut()
     }
 
     /// No worker makes another call.
     pub(crate) fn close_workers(&mut self) {
-        let closed = |(worker, last_sequence)| Event::WorkerClosed(WorkerClosed { worker, last_sequence });
-        let workers = self.etcd.calls().into_iter().map(closed);
-        self.etcd.events.extend(workers);
+        let closed = |(&worker, &last_sequence)| Event::WorkerClosed(WorkerClosed { worker, last_sequence });
+        self.etcd.events.extend(self.etcd.calls.iter().map(closed));
     }
 
     /// The last sample, and the end of the record.
@@ -224,6 +250,6 @@ impl Simulation {
 
     /// The record as it is when the harness is killed now.
     pub fn cut(self) -> Record {
-        Record { info: self.info, events: self.etcd.events }
+        Record { info: self.etcd.info, events: self.etcd.events }
     }
 }

@@ -5,35 +5,42 @@ use std::collections::BTreeMap;
 use super::etcd::Caller;
 use super::locks::LockHolder;
 use super::records::{append, quantity, with_quantity};
-use super::{OrderRequest, PRICE, RequestOutcome, Simulation};
+use super::{PRICE, Simulation};
 use ticketcd_history::annotation::{CancelPlaced, OrderClosed, OrderOutcome, OrderPlaced, Purpose, RejectionCause};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
-use ticketcd_history::request::{
-    Answer, AnswerBody, Delete, Guard, GuardTarget, KeyValue, Put, Range, Relation, Request, Txn, TxnAnswerBody, TxnOp,
-};
+use ticketcd_history::request::{Delete, Guard, GuardTarget, KeyValue, Put, Range, Relation, Request, Txn, TxnOp};
 use ticketcd_history::{Blob, OrderKey, Revision};
 use ticketcd_judge::model::records::{Purchase, PurchasedTicket};
 
-/// How a transaction ended for its caller.
+/// What becomes of the transaction of an order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Done {
-    /// It completed, at this revision.
-    Written(Revision),
-    /// A compare did not hold.
-    Failed,
-    /// It may have been executed.
-    Unknown,
+pub enum RequestOutcome {
+    /// It is executed, and the response arrives.
+    Answered,
+    /// It is executed, and the response is lost.
+    UnknownApplied,
+    /// It is lost on its way, and the buyer does not know.
+    UnknownNotApplied,
+    /// It is executed after its sender gave up.
+    UnknownLate,
+    /// It is refused with a definite error.
     Refused,
-    /// The record ends before.
-    Open,
+    /// The record ends before the response.
+    NeverEnded,
+    /// Violation: it is refused with a definite error, and executed.
+    RefusedButApplied,
+    /// Violation: it is acknowledged, and not executed.
+    AnsweredNotApplied,
+    /// Violation: the branch is executed that its compares do not choose.
+    WrongBranch,
 }
 
 /// What a buyer has seen when it decides.
 #[derive(Clone, Debug)]
 pub struct Basket {
     pub order: OrderKey,
-    pub(super) purpose: Purpose,
+    purpose: Purpose,
     pub(super) user: String,
     pub(super) event: String,
     /// The items of its entry.
@@ -41,18 +48,15 @@ pub struct Basket {
     /// Where it takes its tickets from, and how many.
     pub(crate) takes: Vec<(Blob, i64)>,
     cancels: Option<OrderKey>,
-    pub(super) seen: BTreeMap<Blob, Option<KeyValue>>,
+    seen: BTreeMap<Blob, Option<KeyValue>>,
     /// The lock that its write is guarded by, instead of what was seen.
-    fence: Option<LockHolder>,
+    fence: Option<Guard>,
 }
 
 impl Simulation {
     /// An order, bought safely: read, decide, one guarded transaction.
     pub fn buy(&mut self, buyer: u32, user: &str, event: &str, items: &[(&str, i64)], outcome: RequestOutcome) -> OrderKey {
-        match self.read(buyer, user, event, items) {
-            Ok(basket) => self.commit(basket, true, outcome),
-            Err(order) => order,
-        }
+        self.read(buyer, user, event, items).map_or_else(|sold_out| sold_out, |basket| self.commit(basket, true, outcome))
     }
 
     /// The first half of an order: it is placed and the stock in the tickets is read. `Err` with the order when it is sold out.
@@ -84,7 +88,8 @@ impl Simulation {
         let items: Vec<(String, i64)> = items.iter().map(|(kind, quantity)| ((*kind).to_owned(), *quantity)).collect();
         let placed = OrderPlaced { order, user: user.into(), event: event.into(), items: blobs(&items), due: 0, sent: 0 };
         self.etcd.record(|sent| Event::OrderPlaced(OrderPlaced { due: sent, sent, ..placed }));
-        self.requests.insert(order, (user.to_owned(), event.to_owned(), items));
+        self.placed
+            .insert(order, Basket { user: user.to_owned(), event: event.to_owned(), items, ..Basket::new(order, Purpose::Purchase) });
         order
     }
 
@@ -110,59 +115,36 @@ impl Simulation {
     /// The second half of an order: what was decided is written, guarded by what was seen or, naively, not.
     pub fn commit(&mut self, basket: Basket, guarded: bool, outcome: RequestOutcome) -> OrderKey {
         let guards = match (&basket.fence, guarded) {
-            (Some(lock), _) => vec![lock.guard()],
+            (Some(fence), _) => vec![fence.clone()],
             (None, true) => basket.guards(),
             (None, false) => Vec::new(),
         };
-        let changes = self.changes(&basket);
-        self.write_order(&basket, guards, changes, outcome, 1)
+        let outcome = self.transact(basket.caller(), guards, self.changes(&basket), outcome);
+        self.close_after(&basket, outcome, 1)
     }
 
     /// The same by a buyer that tries once more when it loses a race, with what the response contained.
     pub(crate) fn commit_again(&mut self, mut basket: Basket, outcome: RequestOutcome) -> OrderKey {
-        let changes = self.changes(&basket);
-        let done = self.transact(basket.caller(), basket.guards(), changes, outcome);
-        if done != Done::Failed {
-            self.close_after(basket.order, done, &basket.items, 1);
-            return basket.order;
+        let first = self.transact(basket.caller(), basket.guards(), self.changes(&basket), outcome);
+        if first != Some(OrderOutcome::Conflict) {
+            return self.close_after(&basket, first, 1);
         }
-        let found = self.etcd.last_answer().map(|answer| found(answer)).unwrap_or_default();
-        basket.seen.values_mut().zip(found).for_each(|(seen, found)| *seen = found);
+        basket.seen.iter_mut().for_each(|(key, seen)| *seen = self.etcd.cluster.keys.get(key).cloned());
         if !basket.is_in_stock() {
-            self.close(basket.order, OrderOutcome::SoldOut, 0, 1);
-            return basket.order;
+            return self.close_after(&basket, Some(OrderOutcome::SoldOut), 1);
         }
-        let changes = self.changes(&basket);
-        self.write_order(&basket, basket.guards(), changes, RequestOutcome::Answered, 2)
+        let second = self.transact(basket.caller(), basket.guards(), self.changes(&basket), RequestOutcome::Answered);
+        self.close_after(&basket, second, 2)
     }
 
-    /// Writes the changes of an order, and closes it by the outcome.
-    pub(crate) fn write_order(
-        &mut self,
-        basket: &Basket,
-        guards: Vec<Guard>,
-        changes: Vec<TxnOp>,
-        outcome: RequestOutcome,
-        attempts: u32,
-    ) -> OrderKey {
-        let done = self.transact(basket.caller(), guards, changes, outcome);
-        self.close_after(basket.order, done, &basket.items, attempts);
+    /// An order is closed by the outcome of its transaction, if that has ended.
+    pub(crate) fn close_after(&mut self, basket: &Basket, outcome: Option<OrderOutcome>, attempts: u32) -> OrderKey {
+        if let Some(outcome) = outcome {
+            let tickets: i64 = basket.items.iter().map(|(_, quantity)| quantity).sum();
+            let paid_cents = if matches!(outcome, OrderOutcome::Sold { .. }) { PRICE.0.saturating_mul(tickets) } else { 0 };
+            self.close(basket.order, outcome, paid_cents, attempts);
+        }
         basket.order
-    }
-
-    /// An order is closed by the outcome of its transaction.
-    pub(super) fn close_after(&mut self, order: OrderKey, done: Done, items: &[(String, i64)], attempts: u32) {
-        let (outcome, paid) = match done {
-            Done::Written(revision) => {
-                let tickets: i64 = items.iter().map(|(_, quantity)| quantity).sum();
-                (OrderOutcome::Sold { revision }, PRICE.0.saturating_mul(tickets))
-            }
-            Done::Failed => (OrderOutcome::Conflict, 0),
-            Done::Unknown => (OrderOutcome::Unknown, 0),
-            Done::Refused => (OrderOutcome::Rejected { reason: "refused".to_owned(), cause: RejectionCause::RefusedByEtcd }, 0),
-            Done::Open => return,
-        };
-        self.close(order, outcome, paid, attempts);
     }
 
     pub(super) fn close(&mut self, order: OrderKey, outcome: OrderOutcome, paid_cents: i64, attempts: u32) {
@@ -171,7 +153,7 @@ impl Simulation {
 
     /// Whether the entry of an order is there.
     pub fn has_bought(&self, order: OrderKey) -> bool {
-        let Some((user, event, _)) = self.requests.get(&order) else { return false };
+        let Some(Basket { user, event, .. }) = self.placed.get(&order) else { return false };
         let id = format!("\"id\":\"{}\"", self.order_id(order));
         self.value(&self.keys.purchase(user, event)).is_some_and(|purchases| purchases.to_text().contains(&id))
     }
@@ -208,17 +190,15 @@ impl Simulation {
 
     /// A basket for an order that was placed, empty of what was seen.
     pub(super) fn basket(&self, order: OrderKey) -> Basket {
-        Basket::new(order, self.requests.get(&order).cloned().expect("the order was placed"))
+        self.placed.get(&order).cloned().expect("the order was placed")
     }
 
     /// Reads together, at one revision, where a basket takes its tickets from, and other keys.
     pub(super) fn fill(&mut self, mut basket: Basket, others: impl IntoIterator<Item = Blob>, serializable: bool) -> Basket {
         let mut keys: Vec<Blob> = basket.takes.iter().map(|(place, _)| place.clone()).collect();
         keys.extend(others);
-        let range = |key: &Blob| TxnOp::Range(Range { key: key.clone(), serializable, ..Range::default() });
-        let request = Request::Txn(Txn { success: keys.iter().map(range).collect(), ..Txn::default() });
-        let found = found(self.etcd.request(basket.caller(), request));
-        basket.seen.extend(keys.into_iter().zip(found));
+        self.etcd.request(basket.caller(), reads(&keys, serializable));
+        basket.seen.extend(keys.iter().map(|key| (key.clone(), self.etcd.cluster.keys.get(key).cloned())));
         basket
     }
 
@@ -232,11 +212,7 @@ impl Simulation {
     /// What an order takes from, or returns to, the stock.
     pub(super) fn stock_changes(&self, basket: &Basket) -> Vec<TxnOp> {
         let counter = (self.keys.event(&basket.event), basket.takes.iter().map(|(_, quantity)| quantity).sum());
-        let changed = |(key, taken): &(Blob, i64)| {
-            let kv = basket.seen.get(key)?.as_ref()?;
-            Some(put(key.clone(), with_quantity(kv, quantity(kv) - taken)))
-        };
-        basket.takes.iter().chain([&counter]).filter_map(changed).collect()
+        basket.takes.iter().chain([&counter]).filter_map(|(key, taken)| basket.with_left(key, basket.left(key)? - taken)).collect()
     }
 
     /// The purchases with the order's entry appended.
@@ -253,7 +229,7 @@ impl Simulation {
     }
 
     pub(super) fn order_id(&self, order: OrderKey) -> String {
-        format!("{}-{}-{}", self.info.run_tag, order.buyer, order.sequence)
+        format!("{}-{}-{}", self.etcd.info.run_tag, order.buyer, order.sequence)
     }
 
     fn next_order(&mut self, buyer: u32) -> OrderKey {
@@ -262,62 +238,62 @@ impl Simulation {
         OrderKey { buyer, sequence: *count }
     }
 
-    /// A guarded transaction, with its outcome.
-    pub(super) fn transact(&mut self, caller: Caller, guards: Vec<Guard>, success: Vec<TxnOp>, outcome: RequestOutcome) -> Done {
+    /// A guarded transaction: what it means for its order. `None` when the record ends before the response.
+    pub(crate) fn transact(
+        &mut self,
+        caller: Caller,
+        guards: Vec<Guard>,
+        success: Vec<TxnOp>,
+        outcome: RequestOutcome,
+    ) -> Option<OrderOutcome> {
         let failure = guards.iter().map(|guard| TxnOp::Range(Range { key: guard.key.clone(), ..Range::default() })).collect();
         let txn = Txn { guards, success, failure };
-        let id = self.etcd.invoke(caller, Request::Txn(txn.clone()));
-        let holds = self.etcd.cluster.succeeds(&txn);
-        let unavailable = "Unavailable".to_owned();
-        match outcome {
+        let request = Request::Txn(txn.clone());
+        let id = self.etcd.invoke(caller, request.clone());
+        if matches!(outcome, RequestOutcome::UnknownApplied | RequestOutcome::RefusedButApplied | RequestOutcome::NeverEnded) {
+            self.etcd.execute(&request);
+        }
+        let code = "Unavailable".to_owned();
+        Some(match outcome {
+            RequestOutcome::AnsweredNotApplied if self.etcd.cluster.succeeds(&txn, self.revision()) => {
+                let answer = self.etcd.answer(id, self.revision() + 1, self.etcd.cluster.pretend(&txn));
+                OrderOutcome::Sold { revision: answer.revision }
+            }
             RequestOutcome::Answered | RequestOutcome::AnsweredNotApplied | RequestOutcome::WrongBranch => {
-                let succeeds = holds != (outcome == RequestOutcome::WrongBranch);
-                let (revision, body) = match outcome {
-                    RequestOutcome::AnsweredNotApplied if holds => self.etcd.cluster.pretend(&txn),
-                    _ => self.etcd.cluster.execute_branch(&txn, succeeds),
-                };
+                let succeeds = self.etcd.cluster.succeeds(&txn, self.revision()) != (outcome == RequestOutcome::WrongBranch);
+                let body = self.etcd.cluster.execute_branch(&txn, succeeds);
                 self.etcd.deliver_at_once();
-                self.etcd.answer(id, revision, body);
-                if succeeds { Done::Written(revision) } else { Done::Failed }
+                let answer = self.etcd.answer(id, self.revision(), body);
+                if succeeds { OrderOutcome::Sold { revision: answer.revision } } else { OrderOutcome::Conflict }
             }
             RequestOutcome::UnknownApplied | RequestOutcome::UnknownNotApplied | RequestOutcome::UnknownLate => {
-                let request = Request::Txn(txn);
-                if outcome == RequestOutcome::UnknownApplied {
-                    self.etcd.execute(&request);
-                }
-                self.etcd.end(id, CallOutcome::Unknown { code: unavailable, message: "etcdserver: request timed out".to_owned() });
+                self.etcd.end(id, CallOutcome::Unknown { code, message: "etcdserver: request timed out".to_owned() });
                 if outcome == RequestOutcome::UnknownLate {
                     self.etcd.execute(&request);
                 }
-                Done::Unknown
+                OrderOutcome::Unknown
             }
             RequestOutcome::Refused | RequestOutcome::RefusedButApplied => {
-                if outcome == RequestOutcome::RefusedButApplied {
-                    self.etcd.execute(&Request::Txn(txn));
-                }
-                self.etcd.end(id, CallOutcome::Refused { code: unavailable, message: "tcp connect error".to_owned() });
-                Done::Refused
+                self.etcd.end(id, CallOutcome::Refused { code, message: "tcp connect error".to_owned() });
+                OrderOutcome::Rejected { reason: "refused".to_owned(), cause: RejectionCause::RefusedByEtcd }
             }
-            RequestOutcome::NeverEnded => {
-                self.etcd.execute(&Request::Txn(txn));
-                Done::Open
-            }
-        }
+            RequestOutcome::NeverEnded => return None,
+        })
     }
 }
 
 impl Basket {
-    pub(super) fn new(order: OrderKey, (user, event, items): OrderRequest) -> Self {
-        let purpose = Purpose::Purchase;
-        Self { order, purpose, user, event, items, takes: Vec::new(), cancels: None, seen: BTreeMap::new(), fence: None }
+    pub(super) fn new(order: OrderKey, purpose: Purpose) -> Self {
+        let (user, event) = (String::new(), String::new());
+        Self { order, purpose, user, event, items: Vec::new(), takes: Vec::new(), cancels: None, seen: BTreeMap::new(), fence: None }
     }
 
     /// The same, to be written on the condition that a lock is still held.
     pub fn fenced_by(self, lock: &LockHolder) -> Self {
-        Self { fence: Some(lock.clone()), ..self }
+        Self { fence: Some(lock.fence.clone()), ..self }
     }
 
-    pub(super) fn caller(&self) -> Caller {
+    pub(crate) fn caller(&self) -> Caller {
         // Orders are numbered from 1: moving stock between keys is none.
         (self.order.buyer, self.purpose, (self.order.sequence > 0).then_some(self.order).into_iter().collect())
     }
@@ -325,6 +301,11 @@ impl Basket {
     /// What was left there, in a ticket or a shard.
     pub(crate) fn left(&self, place: &Blob) -> Option<i64> {
         self.seen.get(place)?.as_ref().map(quantity)
+    }
+
+    /// Writes a record again with so many left.
+    pub(super) fn with_left(&self, key: &Blob, left: i64) -> Option<TxnOp> {
+        Some(put(key.clone(), with_quantity(self.seen.get(key)?.as_ref()?, left)))
     }
 
     /// Whether there was enough wherever it takes its tickets from.
@@ -338,14 +319,10 @@ impl Basket {
     }
 }
 
-/// The values that a transaction of single reads returned.
-fn found(answer: &Answer) -> Vec<Option<KeyValue>> {
-    let AnswerBody::Txn { responses, .. } = &answer.body else { return Vec::new() };
-    let value = |body: &TxnAnswerBody| match body {
-        TxnAnswerBody::Range(range) => range.kvs.first().cloned(),
-        _ => None,
-    };
-    responses.iter().map(|response| value(&response.body)).collect()
+/// Reads several keys at one revision.
+pub(crate) fn reads(keys: &[Blob], serializable: bool) -> Request {
+    let range = |key: &Blob| TxnOp::Range(Range { key: key.clone(), serializable, ..Range::default() });
+    Request::Txn(Txn { success: keys.iter().map(range).collect(), ..Txn::default() })
 }
 
 pub(crate) fn put(key: Blob, value: Blob) -> TxnOp {

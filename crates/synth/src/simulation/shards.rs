@@ -1,18 +1,17 @@
 //! A sale out of shards: stock is moved there before it and folded back behind it.
 
 use super::orders::{Basket, delete, put};
-use super::records::{json, with_quantity};
+use super::records::json;
 use super::{RequestOutcome, SEEDER, Simulation};
 use ticketcd_history::annotation::Purpose;
-use ticketcd_history::request::{KeyValue, TxnOp};
+use ticketcd_history::request::{TxnOp, prefix_end};
 use ticketcd_history::{Blob, OrderKey, Revision};
-use ticketcd_judge::model::keys::prefix_end;
 use ticketcd_judge::model::records::Shard;
 
 impl Simulation {
     /// Moves the stock of every ticket of an event into so many shards.
     pub fn open(&mut self, event: &str, shards: u32) {
-        let tickets = self.tickets_of(event);
+        let tickets = self.under(self.keys.tickets_of(event));
         let basket = self.look_as_settler(tickets.iter().map(|(_, key)| key.clone()));
         let mut changes = Vec::new();
         for (kind, key) in &tickets {
@@ -28,7 +27,7 @@ impl Simulation {
 
     /// Returns what is left in the shards of an event back into its tickets, and updates its record.
     pub fn settle(&mut self, event: &str) {
-        let (tickets, shards) = (self.tickets_of(event), self.shards_of(event));
+        let (tickets, shards) = (self.under(self.keys.tickets_of(event)), self.under(self.keys.shards_of(event)));
         let counter = self.keys.event(event);
         let basket = self.look_as_settler(tickets.iter().chain(&shards).map(|(_, key)| key.clone()).chain([counter.clone()]));
         let mut changes: Vec<TxnOp> = shards.iter().map(|(_, key)| delete(key)).collect();
@@ -53,10 +52,7 @@ impl Simulation {
         shard: u32,
         outcome: RequestOutcome,
     ) -> OrderKey {
-        match self.read_shard(buyer, user, event, items, shard) {
-            Ok(basket) => self.commit(basket, true, outcome),
-            Err(order) => order,
-        }
+        self.read_shard(buyer, user, event, items, shard).map_or_else(|sold_out| sold_out, |basket| self.commit(basket, true, outcome))
     }
 
     /// The first half of an order out of one shard. `Err` when all shards and tickets together have too few.
@@ -66,7 +62,7 @@ impl Simulation {
             return Ok(basket);
         }
         basket.takes.clear();
-        let places: Vec<(String, Blob)> = self.tickets_of(event).into_iter().chain(self.shards_of(event)).collect();
+        let places = [self.under(self.keys.tickets_of(event)), self.under(self.keys.shards_of(event))].concat();
         let keys = places.iter().map(|(_, key)| key.clone()).chain([self.keys.purchase(user, event)]);
         let mut basket = self.fill(basket, keys, false);
         for (kind, quantity) in basket.items.clone() {
@@ -112,38 +108,17 @@ impl Simulation {
     }
 
     fn look_as_settler(&mut self, keys: impl IntoIterator<Item = Blob>) -> Basket {
-        let mut basket = Basket::new(OrderKey { buyer: SEEDER, sequence: 0 }, Default::default());
-        basket.purpose = Purpose::Settle;
-        self.fill(basket, keys, false)
+        self.fill(Basket::new(OrderKey { buyer: SEEDER, sequence: 0 }, Purpose::Settle), keys, false)
     }
 
     fn settle_as(&mut self, basket: &Basket, changes: Vec<TxnOp>) {
         self.transact(basket.caller(), basket.guards(), changes, RequestOutcome::Answered);
     }
 
-    /// The tickets of an event: type and key.
-    fn tickets_of(&self, event: &str) -> Vec<(String, Blob)> {
-        self.under(&self.keys.tickets_of(event))
-    }
-
-    fn shards_of(&self, event: &str) -> Vec<(String, Blob)> {
-        self.under(&self.keys.shards_of(event))
-    }
-
-    /// The keys under a prefix, each with the part of its name that follows.
-    fn under(&self, prefix: &Blob) -> Vec<(String, Blob)> {
-        let named = |kv: &KeyValue| {
-            let rest = kv.key.as_bytes().strip_prefix(prefix.as_bytes()).unwrap_or_default();
-            let kind = String::from_utf8_lossy(rest);
-            (kind.split(':').next().unwrap_or_default().to_owned(), kv.key.clone())
-        };
-        self.etcd.cluster.keys.range(prefix, &prefix_end(prefix.as_bytes())).into_iter().map(named).collect()
-    }
-}
-
-impl Basket {
-    /// Writes a record again with so many left.
-    fn with_left(&self, key: &Blob, left: i64) -> Option<TxnOp> {
-        Some(put(key.clone(), with_quantity(self.seen.get(key)?.as_ref()?, left)))
+    /// The tickets or the shards under the prefix of an event: type and key.
+    fn under(&self, prefix: Blob) -> Vec<(String, Blob)> {
+        let kind = |key: &Blob| key.to_text()[prefix.len()..].split(':').next().unwrap_or_default().to_owned();
+        let found = self.etcd.cluster.keys.range(&prefix, &prefix_end(prefix.as_bytes()));
+        found.iter().map(|kv| (kind(&kv.key), kv.key.clone())).collect()
     }
 }

@@ -69,10 +69,8 @@ impl Record {
         for position in (0..self.events.len()).rev() {
             let Event::WatchBatch(batch) = &mut self.events[position] else { continue };
             let WatchBody::Events(events) = &mut batch.body else { continue };
-            let within = |pair: &[WatchEvent]| pair[0].kv.mod_revision == pair[1].kv.mod_revision;
-            if let (true, Some(last)) =
-                (subscriptions.contains(&batch.subscription), events.windows(2).collect::<Vec<_>>().iter().rposition(|pair| within(pair)))
-            {
+            let last = events.array_windows().rposition(|[one, next]| one.kv.mod_revision == next.kv.mod_revision);
+            if let Some(last) = last.filter(|_| subscriptions.contains(&batch.subscription)) {
                 let rest = WatchBatch { body: WatchBody::Events(events.split_off(last + 1)), ..batch.clone() };
                 self.events.insert(position + 1, Event::WatchBatch(rest));
                 return;
