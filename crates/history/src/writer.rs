@@ -65,7 +65,8 @@ impl HistoryWriter {
         self.frame.bytes.extend_from_slice(&[0; RECORD_HEADER_BYTES]);
         event.encode(&mut self.frame);
         let bytes = self.frame.bytes.len() - start - RECORD_HEADER_BYTES;
-        if self.frame.bytes.len() > if is_alone { FRAME_BYTES_MAX } else { SHARED_FRAME_BYTES_MAX } {
+        let bytes_max = if is_alone { FRAME_BYTES_MAX } else { SHARED_FRAME_BYTES_MAX };
+        if self.frame.bytes.len() > bytes_max {
             // The frame ends without it, for what comes next may not refer to it. It may fit into a frame of its own.
             self.frame.bytes.truncate(start);
             self.flush()?;

@@ -72,9 +72,16 @@ pub(super) struct Remote {
 
 impl Remote {
     pub(super) fn new(endpoint: &Endpoint, security: &Security) -> Arc<Self> {
-        let (endpoint, security) = (endpoint.clone(), security.clone());
-        let (tokens, turn, cluster, public_status, has_answered, failure) = Default::default();
-        Arc::new(Self { endpoint, security, tokens, turn, cluster, public_status, has_answered, failure })
+        Arc::new(Self {
+            endpoint: endpoint.clone(),
+            security: security.clone(),
+            tokens: AtomicU32::new(0),
+            turn: AtomicUsize::new(0),
+            cluster: AtomicU64::new(0),
+            public_status: PublicStatus::default(),
+            has_answered: AtomicBool::new(false),
+            failure: Mutex::new(None),
+        })
     }
 
     /// Waits for the answer to a call that is not part of the record.

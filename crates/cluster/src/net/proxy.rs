@@ -80,7 +80,9 @@ impl Proxy {
     /// Forwards new connections to another address: a member may be reached elsewhere after a restart. Connections to the old one are cut,
     /// since nothing will come from there any more.
     pub fn redirect(&self, address: Endpoint) {
-        self.route.upstream.send_if_modified(|upstream| std::mem::replace(upstream, address) != *upstream);
+        if *self.route.upstream.borrow() != address {
+            self.route.upstream.send_replace(address);
+        }
     }
 }
 

@@ -144,8 +144,9 @@ fn difference(before: Option<&[u8]>, after: Option<&[u8]>) -> Result<(Vec<Purcha
     removed.drain(..shared);
     added.drain(..shared);
     added.retain(|new| {
-        let kept = removed.iter().position(|old| old == new).map(|position| removed.remove(position));
-        kept.is_none()
+        let Some(position) = removed.iter().position(|old| old == new) else { return true };
+        removed.remove(position);
+        false
     });
     Ok((added, removed))
 }

@@ -231,7 +231,7 @@ impl ClientWatches {
             _ => (ticket.clone(), Blob::default()),
         };
         // Previous values are kept of tickets only.
-        opened.options.previous = opened.key >= self.ticket_prefix;
+        opened.options.previous = opened.key.as_bytes().starts_with(self.ticket_prefix.as_bytes());
         opened.options.progress = true;
         let is_from_now = self.draw.permille(300);
         let is_raced = is_from_now && self.draw.permille(500);

@@ -331,10 +331,12 @@ impl WatchManager {
     async fn process(&mut self, StreamEvent { stream, at, message }: StreamEvent) {
         // Messages of a stream that was closed meanwhile are discarded.
         let Some(index) = self.streams.iter().position(|open| open.number == stream) else { return };
-        match message.map(|(id, revision, body)| self.streams[index].receive(id, at, revision, body)) {
-            Ok(Some(event)) => self.sink.record(event).await,
-            Ok(None) => {}
-            Err(end) => self.close_stream(index, at, end).await,
+        let (id, revision, body) = match message {
+            Ok(message) => message,
+            Err(end) => return self.close_stream(index, at, end).await,
+        };
+        if let Some(event) = self.streams[index].receive(id, at, revision, body) {
+            self.sink.record(event).await;
         }
     }
 

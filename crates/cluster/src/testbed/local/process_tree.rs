@@ -85,8 +85,9 @@ impl ProcessTree {
     fn select(self, all: Vec<Process>) -> Vec<Process> {
         let mut below = HashSet::from([self.supervisor]);
         // A child may be listed before its parent.
-        let mut is_new_child = |process: &&Process| below.contains(&process.parent) && below.insert(process.pid);
-        while all.iter().filter(&mut is_new_child).count() > 0 {}
+        while let Some(child) = all.iter().find(|process| below.contains(&process.parent) && !below.contains(&process.pid)) {
+            below.insert(child.pid);
+        }
         let is_ours = |process: &Process| process.pid != self.supervisor && (process.group == self.group || below.contains(&process.pid));
         all.into_iter().filter(is_ours).collect()
     }

@@ -231,6 +231,14 @@ impl ClientWatch {
             self.miss(skipped.revision);
         }
         let expected = range.between(revision, revision);
+        self.compare(at, events, expected, compacted, report);
+        self.partial = Some(Partial { revision, at, missing: expected.iter().filter(|change| is_missing(change)).cloned().collect() });
+        self.next = Some(revision + 1);
+        self.last_event = revision;
+    }
+
+    /// Compares the events of a revision with what the log has of it.
+    fn compare(&self, at: Nanos, events: &[WatchEvent], expected: &[Change], compacted: Revision, report: &mut Report) {
         for event in events {
             let wrong = match logged(event, expected) {
                 Err(received) => Some((&ALTERED_EVENT, format!("it received {received}."))),
@@ -240,11 +248,8 @@ impl ClientWatch {
                 }
                 Ok(_) => None,
             };
-            report.violations.extend(wrong.map(|(kind, what)| Violation::new(kind, at, revision, what).about(&event.kv.key)));
+            report.violations.extend(wrong.map(|(kind, what)| Violation::new(kind, at, event.kv.mod_revision, what).about(&event.kv.key)));
         }
-        self.partial = Some(Partial { revision, at, missing: expected.iter().filter(|change| is_missing(change)).cloned().collect() });
-        self.next = Some(revision + 1);
-        self.last_event = revision;
     }
 
     /// What is wrong with the previous value of an event.

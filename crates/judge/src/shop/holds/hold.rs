@@ -60,11 +60,11 @@ impl Hold {
         }
         if changes.bought {
             (self.ending, self.ended) = (Some(Ending::Confirmed), revision);
+            if was_reserved && was_alive {
+                let explanation = "it was bought, but its reservation still exists: its tickets are counted twice";
+                return self.is_reserved.then(|| (&UNRELEASED_PURCHASE, explanation.to_owned()));
+            }
             let (how, when) = match ending {
-                _ if was_reserved && was_alive => {
-                    let explanation = "it was bought, but its reservation still exists: its tickets are counted twice";
-                    return self.is_reserved.then(|| (&UNRELEASED_PURCHASE, explanation.to_owned()));
-                }
                 _ if was_reserved => ("had expired", self.gone),
                 Some(Ending::GivenUp) => ("had been given up", ended),
                 Some(Ending::Released) => ("had been released", ended),

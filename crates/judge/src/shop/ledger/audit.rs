@@ -90,6 +90,9 @@ impl Ledger {
     }
 
     fn update_orders(&mut self, read: &mut ReadValue) {
+        if read.had == read.added {
+            return;
+        }
         for key in &read.orders {
             for stage in ReplicaSet::STAGES {
                 let Some(order) = self.orders.get_mut(key) else { continue };

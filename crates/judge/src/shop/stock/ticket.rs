@@ -119,8 +119,8 @@ impl TicketStock {
         }
     }
 
-    /// Records what an order bought or held. All changes of one revision for one order, such as turning its hold into a
-    /// purchase, are one sale.
+    /// Records what an order bought or held, and counts what it held. All changes of one revision for one order, such as turning its hold
+    /// into a purchase, are one sale.
     pub(super) fn note(&mut self, order: Option<&str>, user: &Blob, bought: i64, held: i64) {
         self.held = self.held.saturating_add(held);
         self.held_in_revision = self.held_in_revision.saturating_add(held);

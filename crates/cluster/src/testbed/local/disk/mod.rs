@@ -183,7 +183,8 @@ pub(super) fn unmount_below(directory: &Path) {
     let mounts = list.lines().filter_map(|line| line.split(' ').nth(1)).map(|path| PathBuf::from(path.replace("\\040", " ")));
     for mount in mounts.filter(|mount| mount.starts_with(directory)) {
         let unmounts = |helper| Command::new(helper).args(["-u", "-z"]).arg(&mount).output().is_ok_and(|output| output.status.success());
-        // One that stays is noticed when its directory cannot be removed.
-        let _ = umount2(&mount, MntFlags::MNT_DETACH).is_ok() || MOUNT_HELPERS.into_iter().any(unmounts);
+        if umount2(&mount, MntFlags::MNT_DETACH).is_err() && !MOUNT_HELPERS.into_iter().any(unmounts) {
+            tracing::debug!("{} stays mounted", mount.display());
+        }
     }
 }
