@@ -214,7 +214,6 @@ fn user(text: &str, password: Option<String>) -> Result<(String, String), Failur
 
 /// A shop and a client of its cluster.
 pub(super) struct ShopSession {
-    /// The shop's keys.
     pub(super) keys: Keyspace,
     pub(super) caller: RecordingClient,
     members: usize,

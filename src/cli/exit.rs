@@ -91,9 +91,6 @@ pub enum Failure {
 }
 
 /// Does the work of a command. A panic in it is an internal error, as any other.
-///
-/// # Errors
-/// As those of the work.
 pub fn guarded(work: impl FnOnce() -> Result<Exit, Failure>) -> Result<Exit, Failure> {
     // Nothing that the work changed is looked at afterwards.
     std::panic::catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {

@@ -92,7 +92,6 @@ fn write(command: &Command, directory: &Path) -> io::Result<usize> {
     Ok(pages)
 }
 
-/// The page of a command.
 fn page(command: &Command) -> io::Result<Vec<u8>> {
     let mut page = Vec::new();
     Man::new(command.clone()).render(&mut page)?;

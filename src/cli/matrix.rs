@@ -33,7 +33,6 @@ pub(super) struct PlannedRun {
     pub(super) seed: u64,
 }
 
-/// The runs that were made.
 pub(super) struct Made {
     pub(super) matrix: MatrixResult,
     pub(super) directory: PathBuf,

@@ -49,9 +49,6 @@ impl Memory {
 
     /// Does work within this much memory, or within what is available. When it needs more, the command ends, and the process with
     /// it: the work is not waited for.
-    ///
-    /// # Errors
-    /// When it needs more.
     pub(super) fn bound<T: Send + 'static>(limit: Option<Self>, work: impl FnOnce() -> T + Send + 'static) -> Result<T, Failure> {
         // The sender is dropped when the work ends, however it does.
         let (working, ended) = channel::<()>();

@@ -211,9 +211,6 @@ impl Cli {
 
 /// The runtime of all commands, with a thread for every second processor. The recorder has one of its own, and the members of a local
 /// cluster need the rest: with more threads, tasks wake each other across processors and take time from the members.
-///
-/// # Errors
-/// When the operating system refuses it.
 pub fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     tokio::runtime::Builder::new_multi_thread().worker_threads(processors.div_ceil(2)).enable_all().build()

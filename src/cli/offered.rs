@@ -59,12 +59,10 @@ pub(super) fn verdict() -> Offered<impl TypedValueParser<Value = Expectation>> {
     Offered { parser: Expectation::from_str, values }
 }
 
-/// The name of a mutation.
 pub(super) fn mutation() -> Offered<StringValueParser> {
     text(|| Mutation::all().map(|mutation| mutation.name().to_owned()).chain(["list".to_owned()]).collect())
 }
 
-/// A strategy of synthetic runs.
 pub(super) fn synthetic_strategy() -> Offered<StringValueParser> {
     text(|| ticketcd_synth::Strategy::ALL.map(|strategy| strategy.name().to_owned()).into())
 }

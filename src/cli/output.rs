@@ -24,7 +24,6 @@ pub(super) fn print(text: &str) -> Result<Exit, Failure> {
     }
 }
 
-/// Prints a result as JSON.
 pub(super) fn print_json(value: &impl Serialize) -> Result<Exit, Failure> {
     print(&to_json(value)?)
 }

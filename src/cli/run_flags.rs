@@ -215,7 +215,6 @@ impl RunFlags {
         Ok(scenario)
     }
 
-    /// A run of a scenario with these flags.
     pub(super) fn options(&self, scenario: Scenario, seed: u64) -> RunOptions {
         let (skip_unavailable_faults, fail_fast) = (self.skip_unavailable_faults, self.fail_fast);
         RunOptions { scenario, seed, directory: self.out.clone(), skip_unavailable_faults, fail_fast, only_checks: None, page: None }

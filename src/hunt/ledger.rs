@@ -124,9 +124,6 @@ impl Ledger {
     }
 
     /// Appends a line, such as a finished run, through to the disk.
-    ///
-    /// # Errors
-    /// When it cannot be written.
     pub fn append(&mut self, line: &impl Serialize) -> Result<(), RunError> {
         let mut line = serde_json::to_vec(line).map_err(|error| failed(&self.path, &error.into()))?;
         line.push(b'\n');

@@ -47,7 +47,6 @@ pub struct HuntOptions {
     pub limit: Limit,
     /// How many scenarios run at the same time.
     pub jobs: u8,
-    /// The etcd that is hunted.
     pub etcd: EtcdBinary,
     /// Its name as given to `--etcd`, for the commands that rerun something.
     pub etcd_name: String,
@@ -78,7 +77,6 @@ pub enum HuntError {
     Run { run: u32, error: RunError },
 }
 
-/// A hunt in progress.
 pub struct Hunt {
     options: HuntOptions,
     ledger: Ledger,

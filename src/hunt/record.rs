@@ -68,7 +68,6 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    /// Its name in the output.
     pub fn name(self) -> &'static str {
         match self {
             Self::Violation => "VIOLATION",

@@ -93,9 +93,6 @@ impl Tried {
 impl Shrinking {
     /// The scenario to begin with. Where few runs show the violation, each run repeats the scenario: too few runs would show whether a shorter
     /// one still has it.
-    ///
-    /// # Errors
-    /// When a run could not be carried out.
     pub async fn begin(&self, scenario: Scenario) -> Result<Tried, RunError> {
         let once = self.count(with_timetable(scenario, self.seed)).await?;
         if once.is_reliable() {

@@ -3,7 +3,6 @@
 use super::picture::Picture;
 use super::state::MemberState;
 
-/// All figures.
 pub(super) fn text(picture: &Picture, is_violated: bool) -> String {
     let mut text = String::new();
     let mut add = |name: &str, kind: &str, help: &str, values: &[(String, f64)]| {

@@ -79,7 +79,6 @@ pub(super) struct OnSale {
 }
 
 impl OnSale {
-    /// Everything in a catalogue.
     pub(super) fn all_of(catalogue: &Catalogue) -> Vec<Self> {
         let kinds = (1..).zip(&catalogue.events).flat_map(|(number, event)| event.kinds.iter().map(move |kind| (number, event, kind)));
         let on_sale = kinds.map(|(number, event, kind)| {

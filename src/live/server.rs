@@ -35,9 +35,6 @@ pub struct Address {
 }
 
 /// Begins to serve a page.
-///
-/// # Errors
-/// When nobody can listen there.
 pub async fn open(address: Address) -> std::io::Result<(Page, JoinHandle<()>)> {
     let listener = TcpListener::bind(address.listen).await?;
     let listen = listener.local_addr()?;

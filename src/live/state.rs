@@ -44,7 +44,6 @@ struct Member {
     has_restarted: bool,
 }
 
-/// How a member is doing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum MemberState {

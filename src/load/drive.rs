@@ -46,7 +46,6 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 /// The random streams of the arrivals before the steps of a search: those of the load itself.
 const STREAMS_BEFORE: u32 = 2;
 
-/// The load of a run.
 pub struct Load {
     workload: Arc<dyn Workload>,
     workers: Vec<Running>,
@@ -288,7 +287,6 @@ impl Counters {
 pub struct Counts {
     /// Operations that were due.
     pub offered: u64,
-    /// Operations that were started.
     pub started: u64,
     /// Operations that were due but not started.
     pub shed: u64,

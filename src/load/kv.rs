@@ -36,7 +36,6 @@ pub struct KvWorkload {
     popularity: Option<Popularity>,
 }
 
-/// One client.
 struct KvWorker {
     shared: Arc<KvWorkload>,
     client: RecordingClient,

@@ -24,7 +24,6 @@ pub trait Workload: Send + Sync {
 
 /// One worker: it does one operation at a time, and each is recorded from beginning to end.
 pub trait Worker: Send + Sync {
-    /// The client of its requests.
     fn client(&mut self) -> &mut RecordingClient;
 
     /// Runs one operation that was due at `due`. Returns whether it was answered: an operation that was rejected or whose

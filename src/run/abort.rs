@@ -40,7 +40,6 @@ pub(super) struct Abort {
     orders: Ended,
 }
 
-/// How operations ended.
 #[derive(Clone, Copy, Debug, Default)]
 struct Ended {
     all: u64,
@@ -61,9 +60,6 @@ struct Watched {
 
 impl Abort {
     /// Watches those objectives that end the load; `None` when there is none.
-    ///
-    /// # Errors
-    /// When a histogram cannot be made.
     pub(super) fn new(objectives: &[Objective], stop: CancellationToken) -> io::Result<Option<Self>> {
         let mut watched = Vec::new();
         for objective in objectives.iter().filter(|objective| objective.abort) {

@@ -39,9 +39,6 @@ const CALM_AFTER_FAULTS: Duration = Duration::from_secs(2);
 
 /// Conducts a run, which `interrupted` ends if it is one of many; else it watches for Ctrl-C by itself. What goes wrong on the way is part
 /// of the record: it makes the run invalid.
-///
-/// # Errors
-/// When the record could not be kept.
 pub(super) async fn conduct(setup: &Setup, interrupted: Option<CancellationToken>) -> Result<(), RunError> {
     let unrecordable =
         |error: io::Error| RunError::NotCarriedOut(format!("cannot record in {}: {}", setup.directory.display(), io_reason(&error)));

@@ -151,12 +151,10 @@ impl RunContext<'_> {
         RecordingClient::new(self.direct.clone(), MemberIndex(0), timeout, self.sink.clone())
     }
 
-    /// The clients of the load.
     pub(super) async fn connect(&self) -> Result<Vec<Client>, InvalidReason> {
         self.testbed.clients(Route::Load, self.scenario.load.channels).await.map_err(failed(RunStep::Connect))
     }
 
-    /// Stops everything.
     pub(super) async fn stop(self) {
         if let Some(watches) = self.watches {
             watches.close(0, Duration::ZERO).await;

@@ -12,7 +12,6 @@ pub const DEFAULT_PARENT: &str = "reports";
 /// The directory cannot be used for a run. The text names what to do next.
 #[derive(Debug, thiserror::Error)]
 pub enum DirectoryError {
-    /// There is something in it.
     #[error("{} is not empty; pass a new or empty directory with --out", .0.display())]
     NotEmpty(PathBuf),
     /// It is something else.

@@ -91,9 +91,6 @@ fn warn<T>(what: &str, result: Result<T, impl std::fmt::Display>) {
 }
 
 /// Brings the stock back to the tickets, also while a member is down.
-///
-/// # Errors
-/// Why it could not.
 async fn restore_stock(context: &RunContext<'_>, opened: &OpenShop) -> Result<(), NotAtRest> {
     warn("before restoring the stock", worth_waiting(context, context.sampler.await_all_healthy(HEALTH_TIMEOUT)).await);
     let mut caller = context.caller(SETTLE_TIMEOUT);

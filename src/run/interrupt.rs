@@ -10,9 +10,6 @@ const EXIT_INTERRUPTED: i32 = 130;
 
 /// Cancels the token on the first SIGINT or SIGTERM, and prints what happens next. On the second the process exits; members end
 /// with it, because each is supervised.
-///
-/// # Errors
-/// When the signals cannot be watched.
 pub fn watch(token: CancellationToken, what_happens_now: &'static str) -> std::io::Result<tokio::task::AbortHandle> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;

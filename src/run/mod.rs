@@ -41,7 +41,6 @@ pub(crate) use setup::{base36, purchase_date};
 pub struct RunOptions {
     /// The scenario, overrides applied.
     pub scenario: Scenario,
-    /// The seed of the plan.
     pub seed: u64,
     /// Where to write; `reports/NAME-TIME` when it is not given.
     pub directory: Option<PathBuf>,

@@ -134,7 +134,6 @@ impl Preflight {
         Ok(Some(Self { members: members.to_vec(), lines }))
     }
 
-    /// Describes it, for a screen.
     pub fn render(&self, screen: Screen) -> String {
         let mut table = Table::new(&["MEMBER", "NAME", "ENDPOINT", "ETCD", "ROLE", "#RESPONSE", "#DATABASE", "#QUOTA"]);
         for member in &self.members {

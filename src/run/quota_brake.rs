@@ -37,7 +37,6 @@ pub(super) fn limit(quota: u64) -> u64 {
     quota - quota / RESERVE_PARTS
 }
 
-/// A size in MiB.
 pub(super) fn size(bytes: u64) -> String {
     mebibytes(bytes as f64 / f64::from(1 << 20))
 }

@@ -33,7 +33,6 @@ fn boxed(reader: impl Reader + 'static) -> Box<dyn Reader> {
     Box::new(reader)
 }
 
-/// The files of the record.
 struct Files {
     run: RunDir,
     /// Every event.

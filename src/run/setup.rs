@@ -37,7 +37,6 @@ pub enum RunError {
     /// The run could not be started or recorded.
     #[error("{0}")]
     NotCarriedOut(String),
-    /// An internal error.
     #[error("{0}")]
     Internal(String),
 }
@@ -109,7 +108,6 @@ impl Setup {
         Ok(setup)
     }
 
-    /// Writes `run.json`.
     pub(super) fn write_info(&self, info: &RunInfo) -> Result<(), RunError> {
         let path = RunDir::new(&self.directory).run_info();
         let text = serde_json::to_vec_pretty(info).map_err(|error| RunError::Internal(error.to_string()))?;
@@ -118,9 +116,6 @@ impl Setup {
 }
 
 /// Whether a testbed can carry out the faults and the maintenance of a scenario.
-///
-/// # Errors
-/// The first that it cannot.
 pub(super) fn check_capabilities(scenario: &Scenario, seed: u64, capabilities: &Capabilities) -> Result<(), RunError> {
     scenario.fault_plan(seed).check(capabilities)?;
     scenario.check_faults().map_err(|problem| RunError::Refused(problem.sentence()))?;

@@ -18,7 +18,6 @@ pub struct ScenarioError {
     place: Option<Box<Place>>,
 }
 
-/// A place in a file.
 #[derive(Debug)]
 struct Place {
     origin: String,

@@ -74,7 +74,6 @@ struct Walk<'schema> {
 }
 
 impl Walk<'_> {
-    /// A table with properties.
     fn table(&mut self, path: &str, node: &Value, description: &str) {
         let is_required = |name: &str| node["required"].as_array().is_some_and(|required| required.iter().any(|key| key == name));
         let properties = node["properties"].as_object().into_iter().flatten().sorted_by_key(|(name, _)| (rank(name), *name));

@@ -72,7 +72,6 @@ recorded!(number Purpose {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OrderPlaced {
     pub order: OrderKey,
-    /// The user it is for.
     pub user: Blob,
     pub event: Blob,
     /// Ticket type and quantity, each type once.
@@ -91,9 +90,7 @@ recorded!(OrderPlaced { order, user, event, items, due, sent });
 pub struct CancelPlaced {
     /// The cancellation's own key.
     pub order: OrderKey,
-    /// The order it cancels.
     pub cancels: OrderKey,
-    /// The user it is for.
     pub user: Blob,
     pub event: Blob,
     /// What the cancelled order bought, each type once, with the quantities negated, as in its entry.
@@ -120,7 +117,6 @@ pub struct OrderClosed {
 
 recorded!(OrderClosed { order, done, outcome, paid_cents, attempts });
 
-/// How an order ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OrderOutcome {
     /// Bought, by the transaction with this revision.
@@ -188,7 +184,6 @@ recorded!(number RejectionCause {
 /// A query (anything that is not an order), recorded when it ends.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueryClosed {
-    /// The worker that ran it.
     pub worker: u32,
     pub purpose: Purpose,
     /// When it was meant to start.

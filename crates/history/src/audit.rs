@@ -91,7 +91,6 @@ impl Recorded for Result<AuditFacts, AuditFailure> {
 pub struct AuditFacts {
     /// Before the content was read.
     pub before: AuditStatus,
-    /// After it was read.
     pub after: AuditStatus,
     /// Ids of the leases the member knows, in order. They are not requested on a cluster that others use too.
     pub leases: Vec<i64>,

@@ -75,7 +75,6 @@ pub enum Access {
 
 recorded!(number Access { 0 => Read, 1 => Write, 2 => ReadWrite });
 
-/// What the auth service answered.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AuthAnswer {

@@ -11,7 +11,6 @@ use crate::{MemberIndex, Nanos, OrderKey};
 /// its calls follow each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct CallId {
-    /// The worker's number.
     pub worker: u32,
     /// The worker's own count, from 1, without gaps.
     pub sequence: u32,
@@ -26,7 +25,6 @@ pub struct Invoke {
     /// The member it is sent to.
     pub member: MemberIndex,
     pub sent: Nanos,
-    /// An annotation: what for.
     pub purpose: Purpose,
     /// An annotation: the orders it would carry out. None for a read, several for a batch.
     pub orders: Vec<OrderKey>,

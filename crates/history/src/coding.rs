@@ -399,7 +399,6 @@ impl Recorded for String {
     }
 }
 
-/// A hash.
 impl Recorded for [u8; 32] {
     fn encode(&self, output: &mut Output) {
         output.string(BYTES, self);

@@ -22,13 +22,9 @@ use crate::{MemberIndex, Nanos, Revision};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Event {
-    /// A phase began.
     Phase(PhaseBegan),
-    /// A buyer placed an order.
     OrderPlaced(OrderPlaced),
-    /// The order ended.
     OrderClosed(OrderClosed),
-    /// A query ended.
     QueryClosed(QueryClosed),
     /// A request is about to be sent.
     Invoke(Invoke),
@@ -48,7 +44,6 @@ pub enum Event {
     Fault(FaultEvent),
     /// Something happened to a member's process.
     Member(MemberEvent),
-    /// A member's status was sampled.
     Sample(MemberSample),
     /// How the load went in the last second.
     Load(LoadSample),
@@ -123,7 +118,6 @@ pub struct PhaseBegan {
 
 recorded!(PhaseBegan { at, phase });
 
-/// How a member is.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberSample {
     pub member: MemberIndex,
@@ -188,11 +182,9 @@ pub struct LoadSample {
     pub at: Nanos,
     /// Operations that were due.
     pub offered: u64,
-    /// Operations that were started.
     pub started: u64,
     /// Operations that were due but not started: every buyer was busy.
     pub shed: u64,
-    /// Operations in flight.
     pub in_flight: u32,
     /// Nanoseconds that producers waited because the recorder was behind: the load was limited by us.
     pub recorder_wait: Nanos,
@@ -224,7 +216,6 @@ pub struct RateStep {
     pub offered: u64,
     /// Operations that were due but not started: every buyer was busy.
     pub shed: u64,
-    /// Operations that were started.
     pub started: u64,
     /// Operations that ended with an answer.
     pub answered: u64,
@@ -266,7 +257,6 @@ pub struct Ended {
 
 recorded!(Ended { at, interrupted; stopped });
 
-/// Why a load was stopped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LoadStopped {

@@ -18,11 +18,9 @@ pub struct FaultEvent {
 
 recorded!(FaultEvent { fault, at, stage });
 
-/// What happened to a fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FaultStage {
-    /// It is in the plan.
     Planned {
         /// The name of the fault, as scenarios write it: `kill`, `partition`, …
         kind: String,
@@ -55,14 +53,12 @@ recorded!(enum FaultStage {
 #[serde(rename_all = "snake_case")]
 pub enum TargetRole {
     Leader,
-    /// One that follows.
     Follower,
     Any,
     /// As many as can fail without the loss of a majority.
     Minority,
     /// The fewest that are a majority.
     Majority,
-    /// Every one.
     All,
     Member(MemberIndex),
 }
@@ -94,15 +90,12 @@ recorded!(enum FaultTarget {
 /// A leader and the term it leads in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Leadership {
-    /// The leader.
     pub member: MemberIndex,
-    /// The raft term.
     pub term: u64,
 }
 
 recorded!(Leadership { member, term });
 
-/// A directed link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Link {
@@ -179,7 +172,6 @@ pub struct ProcessAction {
     /// Its process id, where it has one on this machine: before an operation that ends it, after one that starts it.
     pub pid: Option<u32>,
     pub operation: ProcessOperation,
-    /// What came of it.
     pub result: ActionResult,
     /// The version of etcd that was to run from then on, where that was changed: `3.6.17`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -216,7 +208,6 @@ recorded!(number ProcessOperation {
     0 => Kill, 1 => Terminate, 2 => Pause, 3 => Resume, 4 => Start, 5 => Disconnect, 6 => Reconnect, 7 => Replace, 8 => StartEmpty,
 });
 
-/// What came of an action.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ActionResult {

@@ -22,9 +22,6 @@ impl FaultLines {
     }
 
     /// Writes the event when it is one of a fault. It is in the file when this returns.
-    ///
-    /// # Errors
-    /// When the file cannot be written.
     pub fn append(&mut self, event: &Event) -> io::Result<()> {
         let Event::Fault(fault) = event else { return Ok(()) };
         let mut line = serde_json::to_vec(fault)?;

@@ -27,10 +27,8 @@ pub(crate) const FILE_HEADER_BYTES: usize = MAGIC.len() + 4;
 /// Bytes before the compressed bytes of a frame.
 pub(crate) const FRAME_HEADER_BYTES: usize = 16 + CHAIN_BYTES;
 
-/// Bytes of a hash.
 const CHAIN_BYTES: usize = 32;
 
-/// Bytes before a record.
 pub(crate) const RECORD_HEADER_BYTES: usize = 4;
 
 /// Bytes behind the compressed bytes of a frame: its hash begins with them.
@@ -71,7 +69,6 @@ pub(crate) struct FrameHeader {
 /// The content of the last frame of a finished history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Closing {
-    /// Events in all frames.
     pub events: u64,
     /// The files that belong to the history, as they were when it was finished.
     pub files: Vec<BoundFile>,

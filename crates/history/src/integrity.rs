@@ -83,9 +83,6 @@ impl BoundFile {
 }
 
 /// SHA-256 of a file.
-///
-/// # Errors
-/// When it cannot be read.
 pub fn sha256(file: File) -> io::Result<[u8; 32]> {
     let mut file = BufReader::with_capacity(1 << 18, file);
     let mut hash = Sha256::new();

@@ -48,7 +48,6 @@ recorded!(enum InvalidReason {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NeverHealthy {
-    /// A member exited.
     Exited {
         member: MemberIndex,
         exit: ProcessExit,
@@ -71,11 +70,8 @@ recorded!(enum NeverHealthy {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RunStep {
-    /// Starting the testbed.
     Start,
-    /// Connecting to members.
     Connect,
-    /// Describing the run in `run.json`.
     Describe,
     /// Writing and verifying the dataset.
     Seed,

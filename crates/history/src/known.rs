@@ -19,7 +19,6 @@ use crate::{Blob, Revision};
 pub struct KeyValue {
     pub key: Blob,
     pub value: Blob,
-    /// Revision of its creation.
     pub create_revision: Revision,
     /// Revision of its last write.
     pub mod_revision: Revision,
@@ -107,7 +106,6 @@ impl Written {
         self.blobs.mention(hash, &mut self.bytes, |known, bytes| known.of(bytes) == blob, |bytes| Span::append(bytes, blob))
     }
 
-    /// The same for a key-value.
     pub(crate) fn key_value(&mut self, key_value: &KeyValue) -> Option<u32> {
         if self.references == REFERENCES_MAX || self.forgets {
             return None;

@@ -38,14 +38,12 @@ recorded!(enum MaintenanceRequest {
 pub enum AlarmAction {
     #[default]
     List,
-    /// One is raised.
     Raise,
     Disarm,
 }
 
 recorded!(number AlarmAction { 0 => List, 1 => Raise, 2 => Disarm });
 
-/// A request about alarms.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AlarmRequest {
     pub action: AlarmAction,
@@ -54,7 +52,6 @@ pub struct AlarmRequest {
 
 recorded!(AlarmRequest { action, alarm });
 
-/// An alarm of a member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Alarm {
     /// The id of the member; 0 in a request for every one.
@@ -78,7 +75,6 @@ pub enum AlarmKind {
 
 recorded!(number AlarmKind { 0 => Any, 1 => NoSpace, 2 => Corrupt });
 
-/// A step of a downgrade.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DowngradeAction {
@@ -92,7 +88,6 @@ pub enum DowngradeAction {
 
 recorded!(number DowngradeAction { 0 => Validate, 1 => Enable, 2 => Cancel });
 
-/// What the maintenance service answered.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MaintenanceAnswer {
@@ -127,7 +122,6 @@ recorded!(enum MaintenanceAnswer {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MaintenanceStatus {
-    /// The version of its release.
     pub version: String,
     /// The id of the leader that it follows; 0 for none.
     pub leader_id: u64,
@@ -138,7 +132,6 @@ pub struct MaintenanceStatus {
     pub applied_index: u64,
     /// Size of its database file, bytes.
     pub database_bytes: i64,
-    /// Of these in use, bytes.
     pub database_in_use_bytes: i64,
     pub is_learner: bool,
     /// Alarms and other complaints.

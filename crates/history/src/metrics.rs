@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 use crate::coding::{is_default, recorded};
 use crate::{MemberIndex, Nanos};
 
-/// The metrics of one member, from its `/metrics`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberMetrics {
     /// `etcd_disk_wal_fsync_duration_seconds`: calls, and microseconds in all.

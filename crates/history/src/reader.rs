@@ -80,7 +80,6 @@ pub struct HistoryReader {
     ended: bool,
 }
 
-/// A frame, decompressed.
 struct Frame {
     /// It begins here, and may be longer than the frame.
     buffer: Arc<Vec<u8>>,

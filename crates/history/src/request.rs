@@ -10,7 +10,6 @@ use crate::{Blob, Revision};
 
 pub use crate::known::KeyValue;
 
-/// A request to one member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
     /// A read of a key or a range.
@@ -113,22 +112,18 @@ pub enum SortOrder {
     /// As etcd keeps them: upwards by key.
     #[default]
     None,
-    /// Upwards.
     Ascend,
-    /// Downwards.
     Descend,
 }
 
 recorded!(number SortOrder { 0 => None, 1 => Ascend, 2 => Descend });
 
-/// What keys are sorted by.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum SortTarget {
     #[default]
     Key,
     Version,
-    /// The revision of its creation.
     CreateRevision,
     /// The revision of its last write.
     ModRevision,
@@ -445,7 +440,6 @@ pub fn carried_out<'call>(txn: &'call Txn, succeeded: bool, responses: &'call [T
     CarriedOut { innermost: (txn.branch(succeeded).iter(), responses.iter()), outer: Vec::new() }
 }
 
-/// See [`carried_out`].
 #[derive(Clone, Debug)]
 pub struct CarriedOut<'call> {
     innermost: Left<'call>,

@@ -100,9 +100,6 @@ impl RunDir {
 
     /// The files that belong to the history and do not change any more when the members have stopped: `run.json` and the
     /// members' logs.
-    ///
-    /// # Errors
-    /// When one cannot be read.
     pub fn bound_files(&self) -> io::Result<Vec<BoundFile>> {
         let mut names = vec!["run.json".to_owned()];
         match std::fs::read_dir(self.members()) {
@@ -142,9 +139,6 @@ impl RunDir {
     }
 
     /// Writes `run.json`.
-    ///
-    /// # Errors
-    /// When it cannot be written.
     pub fn write_info(&self, info: &RunInfo) -> Result<(), RunDirError> {
         let path = self.run_info();
         let mut text = serde_json::to_vec_pretty(info).map_err(|error| RunDirError::Malformed { path: path.clone(), error })?;

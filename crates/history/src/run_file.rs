@@ -26,7 +26,6 @@ pub enum RunFileError {
     /// Its name leads out of the run directory.
     #[error("{name:?} is not the name of a file inside of the run directory")]
     Outside { name: String },
-    /// It is a link, or is reached through one.
     #[error("{} is a symbolic link or is reached through one; only regular files are read", path.display())]
     Link { path: PathBuf },
     /// It is a pipe, a device, a socket or a directory.

@@ -16,11 +16,9 @@ pub const OLDEST_FORMAT_VERSION: u32 = 3;
 pub struct RunInfo {
     /// [`FORMAT_VERSION`] of the writer.
     pub format_version: u32,
-    /// Name of the scenario.
     pub scenario: String,
     /// SHA-256 of the resolved scenario, hexadecimal.
     pub scenario_sha256: String,
-    /// The seed of the plan.
     pub seed: u64,
     /// The tag that begins every order id of this run.
     pub run_tag: String,
@@ -37,13 +35,11 @@ pub struct RunInfo {
     pub started: String,
     /// Version of the tool that wrote this.
     pub tool_version: String,
-    /// The etcd that was run.
     pub etcd: EtcdInfo,
     /// The members, in the order of their indices.
     pub members: Vec<MemberInfo>,
     /// What the record can show, because of where the run took place.
     pub testbed: TestbedInfo,
-    /// The machine.
     pub host: HostInfo,
     /// The verdict the scenario expects, as in `--expect`.
     pub expect: Option<String>,
@@ -148,12 +144,10 @@ impl TestbedInfo {
     }
 }
 
-/// A member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberInfo {
     /// `m1`, …
     pub name: String,
-    /// etcd's id of it.
     pub member_id: u64,
     /// Where clients reach it.
     pub endpoint: String,

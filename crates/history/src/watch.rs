@@ -51,7 +51,6 @@ recorded!(number WatchRole { 0 => Collector, 1 => Client });
 /// The options of a watch: the fields of etcd's `WatchCreateRequest`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WatchOptions {
-    /// Previous values.
     pub previous: bool,
     /// Progress notifications from time to time.
     pub progress: bool,

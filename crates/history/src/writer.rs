@@ -82,17 +82,11 @@ impl HistoryWriter {
     }
 
     /// Ends the frame when its first event has waited for 200 ms. Call it every 50 ms: it costs a look at the clock.
-    ///
-    /// # Errors
-    /// When the file cannot be written.
     pub fn flush_if_due(&mut self) -> io::Result<()> {
         if self.began.is_some_and(|began| began.elapsed() >= FRAME_AGE) { self.flush() } else { Ok(()) }
     }
 
     /// Ends the frame: everything appended so far can be read from the file.
-    ///
-    /// # Errors
-    /// When the file cannot be written.
     pub fn flush(&mut self) -> io::Result<()> {
         if self.records == 0 {
             return Ok(());
@@ -129,9 +123,6 @@ impl HistoryWriter {
 
     /// Ends the last frame, adds the closing one, and has the file on disk. `files` are those that belong to the history and
     /// do not change any more.
-    ///
-    /// # Errors
-    /// When the file cannot be written.
     pub fn finish(mut self, files: Vec<BoundFile>) -> io::Result<()> {
         self.flush()?;
         Closing { events: self.events, files }.encode(&mut self.frame);

@@ -10,7 +10,6 @@ use ticketcd_history::reader::{HistoryError, HistoryReader};
 use ticketcd_history::run_dir::{RunDir, RunDirError};
 use ticketcd_history::run_info::{RunInfo, WorkloadKind};
 
-/// Makes a check for a run.
 type MakeCheck = fn(&RunInfo) -> Box<dyn Check>;
 
 /// The checks that find root causes: a new check is one line in one of these tables.

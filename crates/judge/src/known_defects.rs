@@ -6,14 +6,12 @@
 
 use Condition::{Compaction, Defragmentation, EarlierReads, OneMember, SeveralMembers};
 
-/// A defect of etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KnownDefect {
     /// How a scenario's `[[known]]` names it: by its number among etcd's issues where it has one.
     pub name: &'static str,
     /// What is wrong, as a clause without a full stop.
     pub title: &'static str,
-    /// How bad it is.
     pub severity: Severity,
     /// The checks that may find it.
     pub checks: &'static [&'static str],
@@ -234,7 +232,6 @@ impl KnownDefect {
         KNOWN_DEFECTS.iter().find(|defect| defect.kind == Some(kind) && defect.checks.contains(&check))
     }
 
-    /// The defect with this name.
     pub fn named(name: &str) -> Option<&'static Self> {
         KNOWN_DEFECTS.iter().find(|defect| defect.name == name)
     }

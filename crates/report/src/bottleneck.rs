@@ -106,7 +106,6 @@ pub struct Pressure {
     pub members_on_this_host: bool,
 }
 
-/// Decides what limited the run.
 pub fn decide(resources: &ResourcesResult, pressure: &Pressure) -> LimitResult {
     if resources.members.is_empty() && resources.host.is_none() {
         return LimitResult::default();

@@ -34,12 +34,7 @@ use crate::{capacity, flaws, objectives, series, upgrade};
 pub enum ReportError {
     /// A file is missing or cannot be read or written.
     #[error("{}: {}", .path.display(), io_reason(.error))]
-    File {
-        /// The file.
-        path: PathBuf,
-        /// What is wrong.
-        error: std::io::Error,
-    },
+    File { path: PathBuf, error: std::io::Error },
     /// It is no run directory, or one of another format.
     #[error(transparent)]
     RunDir(#[from] RunDirError),

@@ -146,7 +146,6 @@ impl DefectResult {
         }
     }
 
-    /// Adds a run.
     pub fn add(&mut self, run: CanaryRun) {
         self.outcome = self.outcome.min(run.outcome);
         self.runs.push(run);

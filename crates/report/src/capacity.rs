@@ -51,7 +51,6 @@ impl<'run> CapacityFile<'run> {
     }
 }
 
-/// The JSON Schema of `capacity.json`.
 pub fn capacity_schema() -> serde_json::Value {
     schemars::schema_for!(CapacityFile).to_value()
 }

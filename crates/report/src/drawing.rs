@@ -15,7 +15,6 @@ const NAME_COLUMNS: usize = 22;
 /// Lanes, at most: a class looks at two or three buyers.
 const LANES_MAX: usize = 5;
 
-/// The heights of a bar.
 const BARS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
 /// Draws the first anomaly whose requests are known, of this check or of any, else the sales of each second. Nothing where there is neither.

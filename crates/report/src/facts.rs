@@ -133,7 +133,6 @@ pub(super) fn load(result: &RunResult) -> Vec<(&'static str, Vec<String>)> {
     lines
 }
 
-/// The same as a table.
 pub(super) fn load_table(result: &RunResult) -> Table {
     Table::new(&["", "counted load"]).with(load(result).into_iter().map(|(label, parts)| [label.to_owned(), parts.join(" · ")]))
 }
@@ -284,7 +283,6 @@ pub(super) fn group_title(group: &AnomalyGroup) -> String {
     format!("{}, {times}{at}{consequence}", group.kind.replace('_', " "))
 }
 
-/// Explains one anomaly.
 pub(super) fn explanation(anomaly: &Anomaly, screen: Screen) -> String {
     sentences(anomaly, EXPLANATION_LINES_MAX).iter().map(|sentence| screen.wrapped("    ", sentence)).collect()
 }

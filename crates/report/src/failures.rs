@@ -58,7 +58,6 @@ pub struct Failures {
 }
 
 impl Failures {
-    /// Takes in an event.
     pub fn observe(&mut self, event: &Event) {
         match event {
             Event::Invoke(invoke) if !invoke.orders.is_empty() => {
@@ -121,12 +120,10 @@ impl RequestError {
     }
 }
 
-/// Counts the errors of requests.
 #[derive(Debug, Default)]
 pub(super) struct RequestErrors(BTreeMap<(String, String), u64>);
 
 impl RequestErrors {
-    /// Counts how a request ended.
     pub(super) fn count(&mut self, outcome: &CallOutcome) {
         let (CallOutcome::Refused { code, message } | CallOutcome::Unknown { code, message }) = outcome else { return };
         let error = (code.clone(), message.clone());

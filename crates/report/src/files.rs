@@ -17,7 +17,6 @@ use crate::markdown::markdown;
 use crate::result::for_people;
 use crate::surroundings;
 
-/// The page for people.
 pub const PAGE: &str = "report.html";
 
 /// Writes all files into the run directory, the verdict first.

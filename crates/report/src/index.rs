@@ -35,17 +35,11 @@ struct Page {
 
 /// The page over the runs in a directory, and those of the matrices in it; the newest come first. Directories without a readable
 /// `result.json` are left out: they are runs that still go on, or something else.
-///
-/// # Errors
-/// When the directory cannot be read.
 pub fn index(directory: &Path) -> Result<String, ReportError> {
     Ok(printable::lines(&page(directory)?.to_string()).into_owned())
 }
 
 /// Writes the page into the directory. Two that write at once leave a whole page of one of them.
-///
-/// # Errors
-/// When the directory cannot be read or written.
 pub fn write_index(directory: &Path) -> Result<PathBuf, ReportError> {
     write_html(directory.join(INDEX), &page(directory)?)
 }

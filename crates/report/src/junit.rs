@@ -86,7 +86,6 @@ fn objective(objective: &ObjectiveResult) -> Case {
     Case { class: "objective", name: format!("{} ({})", objective.metric, objective.phase), problem }
 }
 
-/// The run as a whole.
 fn run(result: &RunResult) -> Case {
     let element = match result.verdict {
         RunVerdict::Pass => None,
@@ -100,7 +99,6 @@ fn run(result: &RunResult) -> Case {
 }
 
 impl Problem {
-    /// One that a sentence explains.
     fn new(element: &'static str, kind: &str, sentence: &str) -> Self {
         Self { element, kind: kind.to_owned(), message: sentence.to_owned(), text: sentence.to_owned() }
     }

@@ -30,7 +30,6 @@ pub struct Sample {
     pub service_us: u32,
     /// From due to done, microseconds.
     pub response_us: u32,
-    /// What it was.
     pub purpose: Purpose,
     /// Whether it was an order that was sold.
     pub sold: bool,
@@ -44,7 +43,6 @@ impl Sample {
         self.due.saturating_add(u64::from(self.response_us) * 1000)
     }
 
-    /// Whether it is one of these operations.
     pub fn is_of(&self, operation: Timed) -> bool {
         match operation {
             Timed::SoldPurchase => self.sold && self.purpose == Purpose::Purchase,
@@ -111,7 +109,6 @@ pub struct LatencyFigure {
 }
 
 impl LatencyLine {
-    /// One of its statistics.
     pub fn figure(&self, statistic: Statistic) -> LatencyFigure {
         let ms = match statistic {
             Statistic::P50 => self.p50_ms,
@@ -174,7 +171,6 @@ pub fn measure(samples: &[Sample], windows: &[Window]) -> (Vec<LatencyLine>, Vec
     (lines, spectra)
 }
 
-/// The latency of an operation in one phase, on one clock.
 pub(super) fn line_of<'lines>(lines: &'lines [LatencyLine], operation: Timed, phase: &str, clock: Clock) -> Option<&'lines LatencyLine> {
     lines.iter().find(|line| line.operation == operation && line.phase == phase && line.clock == clock)
 }
@@ -240,9 +236,6 @@ pub(super) fn tag(operation: Timed, clock: Clock) -> String {
 
 /// Writes the histograms of each second of the counted load as an HDR interval log, tagged `operation.clock`, in microseconds. An
 /// operation belongs to the second in which it was due. Histograms are compressed, because HdrHistogram's own tools read no others.
-///
-/// # Errors
-/// When it cannot be written.
 pub fn write_log(mut output: impl Write, samples: &[Sample], load: Option<&Window>) -> std::io::Result<()> {
     let mut serializer = V2DeflateSerializer::new();
     let mut log = IntervalLogWriterBuilder::new()

@@ -126,7 +126,6 @@ impl MatrixResult {
         Self { schema_version: SCHEMA_VERSION, scenario, seed, repetitions, interrupted: false, rows, variants, not_run }
     }
 
-    /// Adds a run.
     pub fn add(&mut self, row: MatrixRow) {
         let variant = row.variant.clone();
         self.rows.push(row);
@@ -140,7 +139,6 @@ impl MatrixResult {
 }
 
 impl MatrixRow {
-    /// A row from a run's result.
     pub fn new(result: &RunResult, directory: String) -> Self {
         let steady = result.steady_main(Clock::Response);
         let shows_something = result.verdict != RunVerdict::Invalid && !result.interrupted;
@@ -278,7 +276,6 @@ pub(super) fn medians(variants: &[VariantResult]) -> Table {
     Table::new(&["metric", "variant", "#runs", "#median", "#interval", "#confidence"]).with(rows)
 }
 
-/// The JSON Schema of `matrix.json`.
 pub fn matrix_schema() -> serde_json::Value {
     schemars::schema_for!(MatrixResult).to_value()
 }

@@ -4,7 +4,6 @@ use ticketcd_base::settings::metric::Unit;
 
 pub use ticketcd_judge::explain::quantity::{count, counted, duration};
 
-/// Bytes of a MiB.
 pub const MIB: f64 = 1_048_576.0;
 
 /// A rate: `270/s`, `0.5/s`.

@@ -21,7 +21,6 @@ pub(super) struct Outages {
 }
 
 impl Outages {
-    /// Takes in an event.
     pub(super) fn observe(&mut self, event: &Event) {
         match event {
             Event::Fault(FaultEvent { stage: FaultStage::Planned { kind, .. }, .. }) => {

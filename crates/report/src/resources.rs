@@ -100,7 +100,6 @@ pub struct HostResources {
     pub own_late_share: f64,
 }
 
-/// The samples of a run.
 #[derive(Default)]
 pub struct Samples {
     members: Vec<MetricsSample>,
@@ -122,7 +121,6 @@ struct StatusSample {
 }
 
 impl Samples {
-    /// Takes in an event.
     pub fn observe(&mut self, event: &Event) {
         match event {
             Event::Metrics(sample) => self.members.push(sample.clone()),
@@ -203,7 +201,6 @@ impl Samples {
     }
 }
 
-/// One of a member's metrics.
 type Figure<'closure, Value> = &'closure dyn Fn(&MemberMetrics) -> Value;
 
 /// What nine of ten answers took at most, in milliseconds. Records of earlier builds do not say.

@@ -65,7 +65,6 @@ pub fn spreads<'run>(runs: impl Iterator<Item = &'run BTreeMap<String, f64>> + C
 /// The median of some measurements, and an interval for the median of all that could be made.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Median {
-    /// The median of these.
     pub median: f64,
     /// Lower end of the interval.
     pub low: f64,

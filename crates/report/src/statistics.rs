@@ -200,7 +200,6 @@ impl StartLateness {
         Some(Self { p50_ms: at(0.5), p99_ms: at(0.99), max_ms: at(1.0), waited_for_buyer, cause })
     }
 
-    /// In a sentence.
     pub fn sentence(&self) -> String {
         let cause = match self.cause {
             LatenessCause::BuyersBusy => format!("{} waited for a free buyer", counted(self.waited_for_buyer, "operation")),
@@ -215,9 +214,7 @@ impl StartLateness {
 pub struct Leader {
     /// When it was first named.
     pub at: Nanos,
-    /// Its raft term.
     pub term: u64,
-    /// Its id.
     pub member_id: u64,
 }
 
@@ -226,7 +223,6 @@ pub struct Leader {
 pub struct Ended {
     /// With any outcome.
     pub all: u64,
-    /// Failed ones.
     pub failed: u64,
 }
 
@@ -259,7 +255,6 @@ pub struct Statistics {
     pub(super) load: Vec<LoadSample>,
     /// The leaders that members named, in the order of their terms.
     pub leaders: Vec<Leader>,
-    /// The releases that members ran.
     pub releases: MemberReleases,
     /// What members and machine were busy with.
     pub resources: Samples,
@@ -280,7 +275,6 @@ pub struct Statistics {
 }
 
 impl Statistics {
-    /// Takes in an event.
     pub fn observe(&mut self, event: &Event) {
         self.timeline.observe(event);
         self.resources.observe(event);
@@ -411,7 +405,6 @@ impl Statistics {
         self.timeline.began(Phase::Steady).is_some_and(|steady| due >= steady)
     }
 
-    /// The load as a whole.
     pub fn load(&self) -> LoadResult {
         let seconds = self.timeline.load().map_or(0.0, |load| load.seconds());
         let rate = |count: u64| if seconds > 0.0 { count as f64 / seconds } else { 0.0 };

@@ -160,7 +160,6 @@ impl Summary<'_> {
         self.table(&capacity.table());
     }
 
-    /// The steps of an upgrade.
     fn upgrade(&mut self) {
         let steps = &self.result.upgrade;
         if steps.is_empty() {

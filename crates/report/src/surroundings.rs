@@ -44,7 +44,6 @@ const DELIVERIES_MAX: usize = 4;
 /// What a call does to the key space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CallKind {
-    /// It only reads.
     Read,
     /// It may write.
     Write,
@@ -85,11 +84,9 @@ pub type Change = Option<KeyValue>;
 pub enum Source {
     /// A collector delivered it.
     Delivery,
-    /// An audit read it.
     Audit(AuditStage),
 }
 
-/// A version of a key.
 #[derive(Debug)]
 pub struct Version {
     /// The key-value; none when it is deleted, or not there.
@@ -121,7 +118,6 @@ pub struct DeliveryFact {
 /// What is around one anomaly.
 #[derive(Debug, Default)]
 pub struct Surroundings {
-    /// The check that found it.
     pub check: String,
     pub kind: String,
     anomaly: Anomaly,
@@ -131,13 +127,11 @@ pub struct Surroundings {
     pub calls: Vec<CallFact>,
     /// The versions of its keys, where members have different ones.
     pub versions: BTreeMap<String, Vec<Version>>,
-    /// The audits that were read.
     audited: Vec<(MemberIndex, Source)>,
     /// What the watch received that it is about.
     pub deliveries: Option<WatchDeliveries>,
 }
 
-/// The calls of one client.
 pub struct Lane<'calls> {
     /// The buyer, where one of the calls is for an order.
     pub name: String,
@@ -146,9 +140,6 @@ pub struct Lane<'calls> {
 
 /// What is around what was found in a run. The record is read once more, because what to look for is known only afterwards; not
 /// at all where nothing was found.
-///
-/// # Errors
-/// When the history cannot be read.
 pub fn gather(directory: &Path, findings: &[Finding]) -> Result<Vec<Surroundings>, HistoryError> {
     // The first anomaly of each kind that counts in its own right.
     let causes = groups(findings).filter(|(_, group)| group.consequence_of.is_none());

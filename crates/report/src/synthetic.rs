@@ -8,7 +8,6 @@ pub fn origin(command: &str) -> String {
     format!("{SYNTHETIC}: {command}")
 }
 
-/// Whether a run is synthetic.
 pub fn is_synthetic(etcd: &EtcdInfo) -> bool {
     etcd.path == SYNTHETIC || command(etcd).is_some()
 }

@@ -82,7 +82,6 @@ impl Table {
         Self { class, ..self }
     }
 
-    /// The same with these rows.
     pub(super) fn with<Cells: IntoIterator<Item = String>>(mut self, rows: impl IntoIterator<Item = Cells>) -> Self {
         rows.into_iter().for_each(|cells| self.row("", String::new(), cells));
         self

@@ -140,7 +140,6 @@ impl UpgradeStepResult {
         }
     }
 
-    /// The cells of its row.
     fn cells(&self, number: u64) -> [String; 8] {
         let time = |value: Option<f64>| value.map(seconds).unwrap_or_default();
         let latency = |value: Option<f64>| value.map(milliseconds).unwrap_or_default();

@@ -59,7 +59,6 @@ impl WaiverResult {
         known.iter().map(judge).collect()
     }
 
-    /// Its state in a sentence.
     pub fn sentence(&self) -> String {
         let Self { issue, check, until, state } = self;
         match state {

@@ -36,7 +36,6 @@ pub struct FaultResult {
     pub trouble: Option<String>,
 }
 
-/// A fault, by the record.
 #[derive(Default)]
 pub struct FaultHistory {
     /// What is reported of it, times apart.
@@ -89,7 +88,6 @@ impl Window {
 }
 
 impl Timeline {
-    /// Takes in an event.
     pub fn observe(&mut self, event: &Event) {
         match event {
             Event::Phase(began) => self.phases.push((began.phase, began.at)),

@@ -11,7 +11,6 @@ use ticketcd_judge::model::Keyspace;
 /// What receives the events of a run, one after the other.
 pub(crate) type Sink<'sink> = &'sink mut dyn FnMut(&Event) -> io::Result<()>;
 
-/// Writes events to the sink.
 pub(crate) struct EventWriter<'sink> {
     pub(crate) plan: MutationPlan,
     pub(crate) events: u64,

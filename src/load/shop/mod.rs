@@ -34,7 +34,6 @@ pub struct ShopWorkload {
     /// Draws their orders and queries.
     orders: OrderGenerator,
     mix: Weights,
-    /// How purchases read the stock.
     purchase_reads: ReadMode,
     query_reads: ReadMode,
     /// The watches of the load, if there are any.

@@ -69,7 +69,6 @@ impl OrderGenerator {
         (!items.is_empty()).then_some((event.id.as_str(), items))
     }
 
-    /// Draws an event type.
     pub fn draw_type(&self, random: &mut ChaCha8Rng) -> Option<&str> {
         draw(&self.catalogue.types, random)
     }

@@ -42,9 +42,6 @@ fn faults(scenario: &Scenario, members: u8) -> Checked {
 
 impl Scenario {
     /// Whether the faults make sense on the cluster, now that its members are known.
-    ///
-    /// # Errors
-    /// The first that does not.
     pub fn check_faults(&self) -> Checked {
         faults(self, self.cluster.members)
     }

@@ -14,7 +14,6 @@ pub struct Draws<'a> {
 }
 
 impl<'a> Draws<'a> {
-    /// Draws from a stream.
     pub fn new(random: &'a mut ChaCha8Rng) -> Self {
         Self { random }
     }

@@ -20,7 +20,6 @@ pub enum Expectation {
 }
 
 impl Expectation {
-    /// The words for verdicts.
     const WORDS: [(&str, Self); 5] = [
         ("pass", Self::Pass),
         ("violation", Self::Violation(None)),

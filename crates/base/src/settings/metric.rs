@@ -236,7 +236,6 @@ impl Metric {
         }
     }
 
-    /// Its unit.
     pub fn unit(self) -> Unit {
         match self {
             Self::Latency { .. } => Unit::Milliseconds,
@@ -267,7 +266,6 @@ impl Unit {
     }
 }
 
-/// The text names no metric.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{text:?} is no metric: `ticketcd scenario metrics` lists them{}", did_you_mean(nearest.as_deref()))]
 pub struct UnknownMetric {

@@ -17,7 +17,6 @@ pub struct Problem {
 pub type Checked = Result<(), Problem>;
 
 impl Problem {
-    /// A problem at a path.
     pub fn new(path: impl Into<String>, message: impl Into<String>) -> Self {
         Self { path: path.into(), message: message.into(), help: None }
     }
@@ -36,9 +35,6 @@ impl Problem {
 }
 
 /// A whole number within bounds, both included.
-///
-/// # Errors
-/// When it is outside of them.
 pub fn between(path: &str, number: u32, least: u32, most: u32) -> Checked {
     if (least..=most).contains(&number) {
         return Ok(());
@@ -58,9 +54,6 @@ pub fn span(path: &str, span: Span, most: Duration) -> Checked {
 }
 
 /// A span that may be nothing.
-///
-/// # Errors
-/// When it is too long.
 pub fn span_or_none(path: &str, span: Span, most: Duration) -> Checked {
     if span.0 <= most {
         return Ok(());

@@ -159,13 +159,11 @@ impl fmt::Display for Rate {
 /// The bound of an objective: a time, a share, a size, or a number. Written `"250ms"`, `"5%"`, `"500MB"` or `1000`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Bound {
-    /// A time.
     Time(Span),
     /// A share; 1.0 is all of it.
     Share(f64),
     /// A size, bytes.
     Size(f64),
-    /// A number.
     Number(f64),
 }
 
@@ -216,13 +214,11 @@ pub enum Target {
     Leader,
     /// One that is not the leader.
     Follower,
-    /// Any one.
     Any,
     /// As many as can be lost.
     Minority,
     /// One more than can be lost.
     Majority,
-    /// All.
     All,
 }
 

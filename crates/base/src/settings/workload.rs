@@ -164,7 +164,6 @@ impl KubernetesSettings {
         between(&at("watches_max"), self.watches_max, 1, limits::BOARDS_MAX)
     }
 
-    /// The watches that it opens.
     pub fn watches(&self) -> Boards {
         Boards { open_max: self.watches_max, ..Boards::default() }
     }

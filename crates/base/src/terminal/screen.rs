@@ -16,7 +16,6 @@ pub const GOOD: Style = AnsiColor::Green.on_default().bold();
 pub const BAD: Style = AnsiColor::Red.on_default().bold();
 /// An outcome that shows nothing, or something to look at.
 pub const WARNING: Style = AnsiColor::Yellow.on_default().bold();
-/// The title of a section.
 pub const TITLE: Style = Style::new().bold();
 
 /// Holds words together; shown as a blank.

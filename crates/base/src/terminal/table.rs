@@ -42,7 +42,6 @@ impl Table {
         self
     }
 
-    /// One more row.
     pub fn row(&mut self, cells: impl IntoIterator<Item = String>) {
         self.rows.push(cells.into_iter().map(|cell| printable::cell(&cell)).collect());
     }

@@ -35,7 +35,6 @@ pub struct Entry {
 /// A shop's data before the first sale. Cloning shares the entries.
 #[derive(Clone, Debug)]
 pub struct Dataset {
-    /// What it was made from.
     pub spec: types::Dataset,
     pub seed: u64,
     pub keys: Keyspace,
@@ -50,7 +49,6 @@ pub struct Dataset {
 pub struct Catalogue {
     /// Events in order of popularity: the first is the hottest.
     pub events: Vec<CatalogueEvent>,
-    /// User names.
     pub users: Vec<String>,
     /// Types of events that occur, in order.
     pub types: Vec<String>,
@@ -60,7 +58,6 @@ pub struct Catalogue {
     pub words: Vec<String>,
 }
 
-/// An event on sale.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CatalogueEvent {
     /// Its id: a UUID.

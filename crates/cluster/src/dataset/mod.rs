@@ -49,7 +49,6 @@ pub struct Target {
 pub struct Progress {
     /// Keys that are done.
     pub done: usize,
-    /// Keys that there are.
     pub total: usize,
 }
 
@@ -59,19 +58,11 @@ pub enum DatasetError {
     /// A dataset of this size or shape cannot be made.
     #[error("{0}")]
     Unsuitable(String),
-    /// There are keys under the prefix already, and nothing was changed.
     #[error(
         "there are {keys} keys under the prefix {prefix:?} already ({what}); nothing was changed. \
              Choose another prefix, remove them with `ticketcd dataset clean`, or replace them with --force"
     )]
-    NotEmpty {
-        prefix: String,
-        /// How many keys there are.
-        keys: i64,
-        /// What is known of them.
-        what: String,
-    },
-    /// A key of the dataset is there with another value; it was left as it is.
+    NotEmpty { prefix: String, keys: i64, what: String },
     #[error(
         "the key {} has another value than the dataset gives it, and was left as it is; \
              the shop has been used, or written by another client. Replace it with --force",
@@ -94,7 +85,6 @@ pub enum DatasetError {
         /// The message of the last answer.
         message: String,
     },
-    /// The answer to a request does not fit the request.
     #[error(
         "the answer to the request to {what} does not fit the request: {misfit}. \
              Is this endpoint an etcd? Compare its answer with etcdctl's"
@@ -130,7 +120,6 @@ pub enum DatasetError {
     Interrupted {
         /// Keys that are done.
         done: usize,
-        /// Keys that there are.
         total: usize,
     },
 }

@@ -63,7 +63,6 @@ struct Comparison<'dataset> {
     missing: usize,
     different: usize,
     unexpected: usize,
-    /// The first difference.
     first: Option<String>,
 }
 

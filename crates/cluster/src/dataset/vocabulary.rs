@@ -7,7 +7,6 @@ pub(super) const TICKET_TYPES: [&str; 12] =
 pub(super) const EVENT_TYPES: [&str; 10] =
     ["concert", "theatre", "opera", "festival", "comedy", "sport", "exhibition", "cinema", "dance", "lecture"];
 
-/// Cities.
 #[rustfmt::skip]
 pub(super) const LOCATIONS: [&str; 20] = [
     "Amsterdam", "Athens", "Barcelona", "Berlin", "Bologna", "Copenhagen", "Dublin", "Florence", "Hamburg", "Helsinki", "Lisbon",

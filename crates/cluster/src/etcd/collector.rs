@@ -135,7 +135,6 @@ impl Collectors {
         Self { progress: CollectorProgress { collectors, compacted: Arc::default() }, tasks, stop: stop.drop_guard() }
     }
 
-    /// The progress of all of them.
     pub fn collector_progress(&self) -> CollectorProgress {
         self.progress.clone()
     }

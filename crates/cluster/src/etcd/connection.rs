@@ -64,7 +64,6 @@ pub(super) struct Remote {
     /// The id of its cluster; 0 until it is known.
     pub(super) cluster: AtomicU64,
     pub(super) public_status: PublicStatus,
-    /// Whether it has ever answered.
     has_answered: AtomicBool,
     /// Why the last connection ended without an answer, if it did.
     failure: Mutex<Option<ConnectFailure>>,
@@ -184,7 +183,6 @@ async fn connect(remote: Arc<Remote>) -> Result<TokioIo<FirstAnswer>, ConnectFai
     Ok(TokioIo::new(FirstAnswer { stream: Box::new(stream), waiting: Some(remote), tls: Some(tls) }))
 }
 
-/// The host of an endpoint.
 pub(super) fn host(endpoint: &Endpoint) -> &str {
     endpoint.parts().map_or(LOCAL_HOST, |parts| parts.host)
 }

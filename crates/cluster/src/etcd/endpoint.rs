@@ -105,7 +105,6 @@ fn split_port(authority: &str) -> (&str, Option<&str>) {
 /// The parts of an endpoint's URL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UrlParts<'url> {
-    /// Whether it is `https`.
     pub with_tls: bool,
     /// The host, an IPv6 address without its brackets.
     pub host: &'url str,
@@ -124,9 +123,7 @@ impl fmt::Display for Endpoint {
 /// Credentials for a cluster we did not start. Files are PEM.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Security {
-    /// Certificate authority.
     pub ca_certificate: Option<PathBuf>,
-    /// Client certificate.
     pub certificate: Option<PathBuf>,
     pub key: Option<PathBuf>,
     /// Whether a member's certificate is accepted whoever issued it, and for whatever name.

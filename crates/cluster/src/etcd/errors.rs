@@ -270,7 +270,6 @@ fn sources(status: &Status) -> impl Iterator<Item = &(dyn std::error::Error + 's
 pub struct CallError {
     /// Name of the gRPC code.
     pub code: String,
-    /// The message of the error.
     pub message: String,
 }
 

@@ -32,9 +32,6 @@ pub enum Misfit {
 }
 
 /// Whether an answer with this revision in its header fits a range.
-///
-/// # Errors
-/// How it does not.
 pub fn range(asked: &Range, revision: Revision, found: &RangeAnswer) -> Result<(), Misfit> {
     if revision < asked.revision {
         return Err(Misfit::Revision);
@@ -76,9 +73,6 @@ fn contains(asked: &Range, key: &[u8]) -> bool {
 
 /// Whether an answer with this revision in its header fits a transaction: as many parts as the branch has operations, each of its
 /// operation's kind.
-///
-/// # Errors
-/// How it does not.
 pub fn txn(asked: &Txn, revision: Revision, succeeded: bool, responses: &[TxnAnswer]) -> Result<(), Misfit> {
     let branch = asked.branch(succeeded);
     if branch.len() != responses.len() {
@@ -93,9 +87,6 @@ pub fn txn(asked: &Txn, revision: Revision, succeeded: bool, responses: &[TxnAns
 }
 
 /// The keys of an answer to a range.
-///
-/// # Errors
-/// When it does not fit.
 pub fn range_answer(asked: &Range, revision: Revision, body: AnswerBody) -> Result<RangeAnswer, Misfit> {
     let AnswerBody::Range(found) = body else { return Err(Misfit::Kind) };
     range(asked, revision, &found).map(|()| found)

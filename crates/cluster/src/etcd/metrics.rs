@@ -26,7 +26,6 @@ const PAGE_BYTES_MAX: u64 = 4 << 20;
 /// A member to read.
 pub struct Source {
     pub endpoint: Endpoint,
-    /// With which certificates.
     pub security: Security,
     /// How often it has been started so far.
     pub incarnation: Box<dyn Fn() -> u32 + Send + Sync>,

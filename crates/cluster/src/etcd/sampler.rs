@@ -85,14 +85,12 @@ async fn poll(member: MemberIndex, client: Client, sink: Sink, publisher: watch:
     }
 }
 
-/// The state of one member.
 #[derive(Clone, Debug, Default)]
 pub struct MemberView {
     /// The status that it reported last, if it ever did; it may have stopped responding since.
     pub status: Option<MemberStatus>,
     /// When the latest request was sent whose outcome is known.
     pub asked_at: Option<Nanos>,
-    /// Whether that request was answered.
     pub answering: bool,
 }
 
@@ -162,9 +160,6 @@ impl View {
     }
 
     /// Whether all members follow one leader, by answers to requests sent since that moment.
-    ///
-    /// # Errors
-    /// What is missing.
     pub fn all_healthy(&self, since: Nanos) -> Result<(), Vec<HealthGap>> {
         let everyone: Vec<_> = self.each().map(|(index, _)| index).collect();
         self.healthy(&everyone, since)
@@ -172,9 +167,6 @@ impl View {
 
     /// Whether these members follow one leader, by answers to requests sent since that moment. On a cluster that exists already it may be
     /// a member that is not among those here.
-    ///
-    /// # Errors
-    /// What is missing.
     pub fn healthy(&self, members: &[MemberIndex], since: Nanos) -> Result<(), Vec<HealthGap>> {
         let leadership = self.leadership();
         let followed = match leadership.and_then(|leader| self.member(leader.member)?.current()) {

@@ -21,7 +21,6 @@ pub struct WatchRange {
     pub start_revision: Revision,
 }
 
-/// An open watch.
 pub struct Watch(WatchStream);
 
 impl Watch {
@@ -35,9 +34,6 @@ impl Watch {
     }
 
     /// Asks for a bookmark, which comes as a message. A member that has not caught up may not answer.
-    ///
-    /// # Errors
-    /// When the stream is broken.
     pub async fn request_progress(&mut self) -> Result<(), WatchEnd> {
         self.0.request_progress().await.map_err(failed)
     }
@@ -67,7 +63,6 @@ pub async fn uses_requested_watch_id(client: &Client, key: &str) -> Option<bool>
     (response.created() && !response.canceled()).then(|| response.watch_id() == ID)
 }
 
-/// The end of a watch with an error.
 pub(super) fn failed(error: impl Display) -> WatchEnd {
     WatchEnd::Failed { error: error.to_string() }
 }

@@ -19,15 +19,11 @@ pub type Injected = Result<Injection, Vec<FaultAction>>;
 /// A fault, as it is written in a scenario.
 pub trait Fault: Send + Sync {
     /// Whether its settings make sense.
-    ///
-    /// # Errors
-    /// The first that does not.
     fn check(&self, scope: &Scope<'_>) -> Checked;
 
     /// What is known of it before it is injected.
     fn facts(&self) -> Facts<'_>;
 
-    /// What it aims at.
     fn aim(&self) -> Aim<'_> {
         self.facts().aim
     }
@@ -53,7 +49,6 @@ pub trait Fault: Send + Sync {
         testbed.syncs_writes || !matches!(self.aim(), Aim::Down(_))
     }
 
-    /// Injects it.
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected>;
 
     /// Whether the effects that were recorded when it was healed show that it did something. Otherwise the run is invalid.
@@ -62,9 +57,6 @@ pub trait Fault: Send + Sync {
     }
 
     /// Waits for what it was injected for, beyond the time that it lasts. It may be dropped at any moment.
-    ///
-    /// # Errors
-    /// What did not come about.
     fn settle(&self, _executor: FaultExecutor) -> Pending<'_, Result<(), NotRecovered>> {
         Box::pin(std::future::ready(Ok(())))
     }
@@ -72,7 +64,6 @@ pub trait Fault: Send + Sync {
 
 /// What is known of a fault before it is injected.
 pub struct Facts<'a> {
-    /// What it aims at.
     pub aim: Aim<'a>,
     /// How long it is active before it is healed. Zero for a fault that needs no healing.
     pub lasts: Duration,
@@ -82,9 +73,7 @@ pub struct Facts<'a> {
 
 /// A fault that was injected.
 pub struct Injection {
-    /// The members it hits.
     pub members: Vec<MemberIndex>,
-    /// What was done.
     pub actions: Vec<FaultAction>,
     /// What it caused at once.
     pub effects: Vec<FaultEffect>,
@@ -99,10 +88,8 @@ impl Injection {
     }
 }
 
-/// A fault that was healed.
 #[derive(Default)]
 pub struct Healing {
-    /// What was done.
     pub actions: Vec<FaultAction>,
     /// What the fault had caused by then.
     pub effects: Vec<FaultEffect>,

@@ -164,7 +164,6 @@ impl<'a> Draws<'a> {
         Direction { from, to }
     }
 
-    /// Links of the cluster.
     fn links(&mut self) -> LinkSet {
         if self.members == 1 || self.values.percent(35) {
             return LinkSet::Clients(self.target());

@@ -23,7 +23,6 @@ const REPLACEMENT_GRACE: Duration = Duration::from_secs(15);
 /// The operations of one fault. Cloning shares what the faults of a testbed share.
 #[derive(Clone, Debug)]
 pub struct FaultExecutor {
-    /// The number of the fault.
     pub(super) fault: u32,
     pub(super) testbed: Arc<Testbed>,
     pub(super) links: Arc<Links>,
@@ -46,9 +45,6 @@ impl FaultExecutor {
     }
 
     /// Chooses what the fault hits, and claims it.
-    ///
-    /// # Errors
-    /// Why there is nothing to hit.
     pub(super) fn resolve(&self, aim: Aim<'_>, view: &View, order: Vec<MemberIndex>) -> Result<ResolvedTarget, NoTarget> {
         // Locked until the target is claimed, so that two faults do not choose the same member.
         let mut ownership = lock(&self.ownership);

@@ -46,7 +46,6 @@ pub struct Ends {
 pub enum Intervention {
     /// Break something now. It is healed when the load ends, at the latest.
     Inject {
-        /// What breaks.
         inject: Inject,
         /// Gets its number in the record, or why there is nothing to break.
         answer: oneshot::Sender<Result<u32, NoTarget>>,

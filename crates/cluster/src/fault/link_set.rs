@@ -34,9 +34,6 @@ pub struct Direction {
 
 impl LinkSet {
     /// Whether the cluster has such links. They are the setting `on` of a fault.
-    ///
-    /// # Errors
-    /// When it has none.
     pub fn check(&self, scope: &Scope<'_>) -> Checked {
         if !matches!(self, Self::Clients(_)) {
             scope.has_peers(&scope.at("on"))?;
@@ -66,9 +63,6 @@ impl Direction {
     }
 
     /// Whether the cluster has such links. They are the setting `key` of a fault.
-    ///
-    /// # Errors
-    /// When it has none.
     pub fn check(&self, scope: &Scope<'_>, key: &str) -> Checked {
         scope.target(&format!("{key}.from"), self.from)?;
         scope.target(&format!("{key}.to"), self.to)?;

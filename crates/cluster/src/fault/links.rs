@@ -19,7 +19,6 @@ pub fn splitting(groups: &[Vec<MemberIndex>], size: usize) -> Vec<Link> {
     peers(size, |from, to| group_of(from) != group_of(to))
 }
 
-/// The links from these members to those.
 pub fn one_way(from: &[MemberIndex], to: &[MemberIndex], size: usize) -> Vec<Link> {
     peers(size, |sender, receiver| from.contains(sender) && to.contains(receiver))
 }
@@ -70,7 +69,6 @@ impl Links {
         Self { table, demands: Mutex::default() }
     }
 
-    /// Demands a state of these links for a fault.
     pub fn demand(&self, fault: u32, links: &[Link], state: LinkState) {
         let mut demands = lock(&self.demands);
         for link in links {
@@ -80,7 +78,6 @@ impl Links {
         }
     }
 
-    /// Withdraws what a fault demanded.
     pub fn withdraw(&self, fault: u32) {
         lock(&self.demands).retain(|link, of_link| {
             if of_link.remove(&fault).is_some() {

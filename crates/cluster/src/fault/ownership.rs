@@ -10,7 +10,6 @@ use ticketcd_judge::history::fault::ActionOutcome;
 
 use super::target::{Claim, MemberHealth};
 
-/// The claims of faults on members.
 #[derive(Debug, Default)]
 pub(super) struct FaultOwnership(BTreeSet<(MemberIndex, Claim, u32)>);
 

@@ -27,14 +27,12 @@ pub struct Plan {
     pub accompanying: usize,
 }
 
-/// A fault of the plan.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PlannedFault {
     /// When it is due, from the start of the steady phase; the earliest moment possible for one that follows another.
     pub due: Duration,
     /// The fault whose recovery it waits for, if any.
     pub follows: Option<Follows>,
-    /// What is done.
     pub inject: Inject,
 }
 

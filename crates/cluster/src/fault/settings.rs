@@ -64,9 +64,6 @@ fn two_seconds() -> Span {
 }
 
 /// Whether a timetable makes sense for a load that lasts so long, on a cluster of so many members.
-///
-/// # Errors
-/// The first thing that does not.
 pub fn check_timetable(timetable: &[ScheduledFault], load: Span, members: u8) -> Checked {
     for (index, fault) in timetable.iter().enumerate() {
         if fault.after_previous && index == 0 {
@@ -81,9 +78,6 @@ pub fn check_timetable(timetable: &[ScheduledFault], load: Span, members: u8) ->
 }
 
 /// Whether random faults make sense for a load that lasts so long, on a cluster of so many members.
-///
-/// # Errors
-/// The first thing that does not.
 pub fn check_random(random: &RandomFaults, load: Span, members: u8) -> Checked {
     span("random_faults.every_min", random.every_min, limits::SPAN_MAX)?;
     span("random_faults.every_max", random.every_max, limits::SPAN_MAX)?;
@@ -106,9 +100,6 @@ pub fn check_random(random: &RandomFaults, load: Span, members: u8) -> Checked {
 }
 
 /// Whether the settings of a fault make sense on a cluster of so many members.
-///
-/// # Errors
-/// The first that does not.
 pub fn check_fault(path: &str, inject: &Inject, members: u8) -> Checked {
     inject.check(&Scope { path: &format!("{path}.{}", inject.name()), members })
 }
@@ -136,9 +127,6 @@ impl Scope<'_> {
     }
 
     /// A span that may be nothing.
-    ///
-    /// # Errors
-    /// When it is too long.
     pub fn pause(&self, key: &str, pause: Span) -> Checked {
         span_or_none(&self.at(key), pause, limits::SPAN_MAX)
     }

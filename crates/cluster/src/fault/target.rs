@@ -10,7 +10,6 @@ use crate::net::Link;
 use crate::settings::streams::stream;
 use crate::settings::units::Target;
 
-/// What a fault aims at.
 #[derive(Clone, Copy, Debug)]
 pub enum Aim<'a> {
     /// Members whose processes will be ended.
@@ -36,7 +35,6 @@ pub enum Aim<'a> {
 /// What a fault is about to hit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResolvedTarget {
-    /// The members it hits.
     pub members: Vec<MemberIndex>,
     /// The links it hits; none when it hits processes.
     pub links: Vec<Link>,
@@ -51,7 +49,6 @@ pub enum Claim {
     Down,
     /// It will be disturbed.
     Unwell,
-    /// It is paused.
     Paused,
 }
 
@@ -69,9 +66,6 @@ impl Aim<'_> {
     }
 
     /// What it hits in the cluster as it is.
-    ///
-    /// # Errors
-    /// Why there is nothing to hit.
     pub(super) fn resolve(self, cluster: &ClusterState) -> Result<ResolvedTarget, NoTarget> {
         let (size, up) = (cluster.health.len(), cluster.up().count());
         let processes = |target, claim| {
@@ -127,7 +121,6 @@ enum Needs {
 
 /// The state of the cluster when a fault is resolved.
 pub struct ClusterState {
-    /// The state of each member.
     pub health: Vec<MemberHealth>,
     pub leader: Option<MemberIndex>,
     /// All members, as [`order`] draws them.

@@ -16,7 +16,6 @@ use super::raft_stream::RaftMessages;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Flow {
-    /// It delivers.
     #[default]
     Open,
     /// It holds traffic back: connections stay open, and the bytes arrive when the link opens again.

@@ -14,7 +14,6 @@ pub struct PeerHeader {
     pub authorities: Vec<String>,
 }
 
-/// Whether the header is complete.
 pub fn is_complete(bytes: &[u8]) -> bool {
     bytes.windows(4).any(|window| window == b"\r\n\r\n")
 }

@@ -33,7 +33,6 @@ pub enum Side {
 pub struct ProxyOptions {
     /// Who dials it.
     pub side: Side,
-    /// The member it forwards to.
     pub member: MemberIndex,
     /// The local address it listens on; the port is a free one.
     pub listen: IpAddr,

@@ -44,10 +44,8 @@ pub(super) trait Stream: Sync {
     /// Waits until a write may succeed.
     fn writable(&self) -> impl Future<Output = io::Result<()>> + Send;
 
-    /// Reads what is there.
     fn try_read(&self, buffer: &mut [u8]) -> io::Result<usize>;
 
-    /// Writes what fits.
     fn try_write(&self, bytes: &[u8]) -> io::Result<usize>;
 
     /// Shuts the write direction down.
@@ -129,7 +127,6 @@ enum End {
 }
 
 impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
-    /// A pump from `reader` to `writer`.
     pub(super) fn new(reader: &'a R, writer: &'a W, links: &'a LinkTable, connection: &'a Connection, direction: Direction) -> Self {
         // Subscribed before the look, so that no change falls between the two.
         let changes = links.changes();
@@ -232,7 +229,6 @@ impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
         self.queue.next_due().into_iter().chain(self.held.iter().filter_map(|message| message.due)).min()
     }
 
-    /// Reads what is there.
     fn take_in(&mut self, ready: bool) -> Result<(), End> {
         SCRATCH.with_borrow_mut(|scratch| {
             let read = if ready { self.reader.try_read(scratch) } else { Ok(0) };

@@ -21,7 +21,6 @@ const MESSAGE_BYTES_MAX: u64 = 512 * 1024 * 1024;
 /// The bytes before each message that give its length.
 const LENGTH_BYTES: usize = 8;
 
-/// Types of Raft messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RaftMessages(u16);
 
@@ -32,7 +31,6 @@ impl RaftMessages {
         self.0 & 1 << message as u16 != 0
     }
 
-    /// Those of either.
     #[must_use]
     pub fn or(self, other: Self) -> Self {
         Self(self.0 | other.0)

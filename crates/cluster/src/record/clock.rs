@@ -12,7 +12,6 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// A clock that starts now.
     pub fn start() -> Self {
         Self { began: Instant::now() }
     }

@@ -46,7 +46,6 @@ impl Sink {
         Self::new(None)
     }
 
-    /// The run's clock.
     pub fn clock(&self) -> Clock {
         self.clock
     }

@@ -43,7 +43,6 @@ pub enum RecorderError {
     /// A reader failed: most likely the disk is full.
     #[error("cannot record: {}", io_reason(.0))]
     Io(#[from] std::io::Error),
-    /// A reader panicked.
     #[error("the recorder panicked")]
     Panicked,
 }
@@ -58,9 +57,6 @@ pub struct Recorder {
 impl Recorder {
     /// Starts the thread. It ends when every clone of the sink is gone, or when a reader fails; producers never wait for
     /// a recorder that has ended.
-    ///
-    /// # Errors
-    /// When the thread cannot be started.
     pub fn start(readers: Vec<Box<dyn Reader>>) -> std::io::Result<(Sink, Self)> {
         let (sender, receiver) = mpsc::channel(QUEUE_LENGTH);
         let ended = CancellationToken::new();
@@ -79,9 +75,6 @@ impl Recorder {
     }
 
     /// Waits until everything is recorded. Drop every clone of the sink first.
-    ///
-    /// # Errors
-    /// When anything could not be kept.
     pub fn finish(self) -> Result<(), RecorderError> {
         self.thread.join().unwrap_or(Err(RecorderError::Panicked))
     }

@@ -106,9 +106,6 @@ fn remove_abandoned(parent: &Path) {
 }
 
 /// The right to build, which one process has at a time; it ends when this is dropped.
-///
-/// # Errors
-/// When the cache cannot be locked.
 pub(super) fn turn(environment: &Environment) -> Result<File, ReleaseError> {
     let path = environment.cache.join("etcd");
     let failed = |error: std::io::Error| ReleaseError::Cache { path: path.clone(), reason: io_reason(&error) };

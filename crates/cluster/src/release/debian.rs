@@ -11,7 +11,6 @@ use super::error::FetchError;
 use super::process::run_checked;
 use super::versions::is_wanted;
 
-/// Debian's package.
 const PACKAGE: &str = "etcd-server";
 /// Where Debian keeps the keys of its archive: the second name from Debian 13 on.
 const KEYRINGS: [&str; 2] = ["/usr/share/keyrings/debian-archive-keyring.gpg", "/usr/share/keyrings/debian-archive-keyring.pgp"];

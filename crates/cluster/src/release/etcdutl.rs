@@ -40,9 +40,6 @@ pub struct RestoredMember {
 
 impl Etcdutl {
     /// The tool of an etcd's release: beside the binary, in the cache, on the PATH, from the release archive, or built with Go.
-    ///
-    /// # Errors
-    /// When it is nowhere.
     pub fn of(etcd: &EtcdBinary) -> Result<Self, ReleaseError> {
         let environment = Environment::of_process()?;
         let cached = cache::path_of(&environment, &etcd.version).with_file_name(NAME);
@@ -55,9 +52,6 @@ impl Etcdutl {
     }
 
     /// Makes the data directory of a member from a snapshot.
-    ///
-    /// # Errors
-    /// What the tool reports.
     pub fn restore(&self, snapshot: &Path, member: &RestoredMember) -> Result<(), ReleaseError> {
         let failed = |reason: String| ReleaseError::Snapshot { path: snapshot.to_owned(), reason };
         let bytes = fs::metadata(snapshot).map_err(|error| failed(io_reason(&error)))?.len();

@@ -16,13 +16,10 @@ use super::{Environment, EtcdBinary, ReleaseError, Version, cache};
 pub enum Origin {
     /// `$TICKETCD_ETCD` names it.
     Environment,
-    /// It is on `$PATH`.
     Path,
-    /// It is in our cache.
     Cache,
 }
 
-/// An etcd that is there.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Installed {
     pub version: Version,
@@ -44,7 +41,6 @@ pub struct Installed {
 pub struct Defect {
     /// Where it is known.
     pub issue: &'static str,
-    /// What is wrong.
     pub title: &'static str,
     /// `loses_data`, `stale_reads` or `other`.
     pub severity: &'static str,

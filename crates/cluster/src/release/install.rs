@@ -22,7 +22,6 @@ const TRIED_OF_LINE_MAX: usize = 2;
 pub(super) enum Request {
     /// The newest good release that is ready to be downloaded.
     Latest,
-    /// The newest release of a line.
     Newest(ReleaseLine),
     Exactly(Version),
     /// A branch, or the beginning of a commit's hash.

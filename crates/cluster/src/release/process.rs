@@ -13,7 +13,6 @@ use nix::unistd::Pid;
 
 use ticketcd_judge::history::io_reason;
 
-/// The output of a program.
 #[derive(Debug)]
 pub(super) struct Output {
     pub(super) status: ExitStatus,

@@ -21,7 +21,6 @@ pub struct Version {
 }
 
 impl Version {
-    /// A release.
     pub const fn new(major: u16, minor: u16, patch: u16) -> Self {
         Self { major, minor, patch, pre_release: None }
     }

@@ -32,7 +32,6 @@ use crate::etcd::RecordingClient;
 pub struct Cancel {
     /// Its own key: it is an order too.
     pub key: OrderKey,
-    /// The order to cancel.
     pub order: Order,
     /// When it was meant to start.
     pub due: Nanos,

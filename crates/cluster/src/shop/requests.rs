@@ -3,7 +3,6 @@
 use ticketcd_judge::history::request::{Delete, Guard, GuardTarget, Put, Range, Relation, prefix_end};
 use ticketcd_judge::history::{Blob, Revision};
 
-/// The read of one key.
 pub fn get(key: Blob) -> Range {
     Range { key, ..Range::default() }
 }

@@ -44,11 +44,9 @@ pub enum Capability {
     ShapeClientLinks,
     /// Taking a member off its network.
     Disconnect,
-    /// Faults of a member's storage.
     StorageFaults,
     /// Compacting the cluster's history.
     Compact,
-    /// Defragmenting members.
     Defragment,
     /// Choosing who leads.
     MoveLeader,
@@ -73,9 +71,6 @@ impl Capabilities {
     }
 
     /// Whether the testbed has all of these.
-    ///
-    /// # Errors
-    /// The first that it lacks.
     pub fn require(&self, needed: &[Capability]) -> Result<(), MissingCapability> {
         needed.iter().find(|capability| !self.has(**capability)).map_or(Ok(()), |missing| Err(MissingCapability(*missing)))
     }

@@ -59,7 +59,6 @@ pub enum TestbedError {
         exit: ProcessExit,
         /// The reason that its log gives.
         reason: Option<String>,
-        /// Its log file.
         log: PathBuf,
     },
     /// A signal was sent, but the process that answers for the member still runs.

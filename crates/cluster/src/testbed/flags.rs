@@ -11,7 +11,6 @@ pub(super) struct Setting {
     pub(super) data_directory: &'static str,
     /// Where it listens for other members.
     pub(super) listen_peer_url: String,
-    /// Where it listens for clients.
     pub(super) listen_client_url: String,
     /// The URL other members know it by.
     pub(super) peer_url: String,

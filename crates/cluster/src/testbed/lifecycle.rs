@@ -86,7 +86,6 @@ impl Lifecycle {
         self.record(MemberChange::Started { incarnation, pid }).await;
     }
 
-    /// Its process has ended.
     pub(super) async fn exited(self, exit: ProcessExit) {
         let expected = self.process.borrow().is_expected_to_end;
         self.record(MemberChange::Exited { exit, expected }).await;

@@ -254,9 +254,6 @@ impl Member {
     }
 
     /// Its disk, where faults can reach that.
-    ///
-    /// # Errors
-    /// When they cannot.
     pub fn disk(&self) -> Result<Arc<Disk>, TestbedError> {
         let disk = if let Driver::Local(local) = &self.driver { local.disk.clone() } else { None };
         disk.ok_or(TestbedError::Impossible(MissingCapability(Capability::StorageFaults)))

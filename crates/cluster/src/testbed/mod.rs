@@ -75,9 +75,7 @@ pub enum Route {
 /// How a client reaches a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Access {
-    /// Where.
     pub endpoint: Endpoint,
-    /// With which credentials.
     pub security: Security,
 }
 
@@ -110,17 +108,11 @@ impl Testbed {
     }
 
     /// The control of a member.
-    ///
-    /// # Errors
-    /// When there is no such member.
     pub fn member(&self, member: MemberIndex) -> Result<MemberControl, TestbedError> {
         self.members.get(member.index()).cloned().ok_or_else(|| TestbedError::NoSuchMember(member.name()))
     }
 
     /// How clients reach a member.
-    ///
-    /// # Errors
-    /// When there is no such member.
     pub fn access(&self, member: MemberIndex, route: Route) -> Result<Access, TestbedError> {
         let member = self.member(member)?;
         Ok(match route {

@@ -69,9 +69,6 @@ impl StartOptions {
 
 impl Prepared {
     /// Finds what the testbed of a scenario needs. It may block: an etcd binary is downloaded when there is none.
-    ///
-    /// # Errors
-    /// When something is not available.
     pub fn new(cluster: &Cluster) -> Result<Self, TestbedError> {
         match cluster.backend {
             Backend::Local => local::prepare(cluster),

@@ -59,7 +59,6 @@ pub enum PerMember<T> {
 }
 
 impl<T> PerMember<T> {
-    /// All that are named.
     pub fn named(&self) -> &[T] {
         match self {
             Self::All(one) => std::slice::from_ref(one),
@@ -84,9 +83,6 @@ impl<T> PerMember<T> {
     }
 
     /// As [`Self::map`], for what may fail.
-    ///
-    /// # Errors
-    /// The first that cannot be.
     pub fn try_map<U, E>(&self, mut turn: impl FnMut(&T) -> Result<U, E>) -> Result<PerMember<U>, E> {
         Ok(match self {
             Self::All(one) => PerMember::All(turn(one)?),
@@ -220,9 +216,6 @@ impl Cluster {
     }
 
     /// Whether the settings make sense.
-    ///
-    /// # Errors
-    /// The first that does not.
     pub fn check(&self) -> Checked {
         let (least, most) = (*limits::MEMBERS.start(), *limits::MEMBERS.end());
         between("cluster.members", self.members.into(), least.into(), most.into())

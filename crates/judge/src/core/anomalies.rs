@@ -53,7 +53,6 @@ impl Anomalies {
         self.groups.is_empty()
     }
 
-    /// The first of all kinds.
     pub fn first(&self) -> Option<&Anomaly> {
         self.groups.iter().map(|(_, group)| &group.first).min_by(|one, other| by_time(one, other))
     }
@@ -97,7 +96,6 @@ pub(crate) fn by_time(one: &Anomaly, other: &Anomaly) -> Ordering {
     one.at_seconds.partial_cmp(&other.at_seconds).unwrap_or(Ordering::Equal)
 }
 
-/// Evidence from names and counts.
 pub fn evidence<const N: usize>(counts: [(&str, u64); N]) -> BTreeMap<String, u64> {
     counts.into_iter().map(|(name, count)| (name.to_owned(), count)).collect()
 }

@@ -28,7 +28,6 @@ pub fn names_of(set: MemberSet) -> Vec<String> {
     members_of(set).map(MemberIndex::name).collect()
 }
 
-/// The stage as a phrase.
 pub fn stage_name(stage: AuditStage) -> &'static str {
     match stage {
         AuditStage::Healed => "after healing",
@@ -36,7 +35,6 @@ pub fn stage_name(stage: AuditStage) -> &'static str {
     }
 }
 
-/// All audits of a run.
 #[derive(Debug, Default)]
 pub struct Audits {
     audits: BTreeMap<(AuditStage, MemberIndex), Audit>,

@@ -89,7 +89,6 @@ pub trait Check: Send {
     fn finish(self: Box<Self>, end: &End<'_>) -> Finding;
 }
 
-/// Makes a view for a run.
 pub type MakeView = fn(&RunInfo) -> Box<dyn View>;
 
 /// Interprets each revision for a layer above etcd, such as the shop.
@@ -178,7 +177,6 @@ pub struct SequencedRevision<'run> {
 pub struct ReplayedCall<'run> {
     pub invoke: &'run Invoke,
     pub returned: &'run Return,
-    /// The response in it.
     pub answer: &'run Answer,
     /// The key space. Check first whether it covers a revision: a response may be older than what is kept.
     pub versions: &'run Versions,
@@ -187,7 +185,6 @@ pub struct ReplayedCall<'run> {
 /// What is known when the record ends.
 #[derive(Clone, Copy, Debug)]
 pub struct End<'run> {
-    /// The description of the run.
     pub info: &'run RunInfo,
     /// The run directory, when there is one: member logs are read from it.
     pub directory: Option<&'run Path>,
@@ -212,7 +209,6 @@ pub struct FaultWindow {
     pub fault: u32,
     /// In words: `kill of m2 (leader)`.
     pub name: String,
-    /// The members it hit.
     pub members: Vec<MemberIndex>,
     /// The members that it kept from writing to their disks.
     pub refusing_disks: Vec<MemberIndex>,

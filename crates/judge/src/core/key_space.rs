@@ -201,7 +201,6 @@ impl<'key> KeyRange<'key> {
         Self { key: key.as_bytes(), end: end.as_bytes() }
     }
 
-    /// Whether it contains a key.
     pub fn contains(&self, key: &[u8]) -> bool {
         match self.end {
             [] => key == self.key,
@@ -235,7 +234,6 @@ impl<'key> KeyRange<'key> {
 #[derive(Debug, Default)]
 struct KeyOrder(Mutex<Vec<Prefixed>>);
 
-/// All keys with a prefix.
 #[derive(Debug)]
 struct Prefixed {
     prefix: Blob,

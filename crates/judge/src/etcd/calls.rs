@@ -24,7 +24,6 @@ impl Call {
         format!("{} at {}", call_name(self.id, run_tag, self.order), self.member.name())
     }
 
-    /// An anomaly of this call at a revision.
     pub(super) fn anomaly(&self, run_tag: &str, revision: Revision, explanation: Vec<String>) -> Anomaly {
         let orders = order_names(run_tag, self.order.as_slice());
         Anomaly { revision: Some(revision), orders, ..Anomaly::of_member(self.member, explanation) }

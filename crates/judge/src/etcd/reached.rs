@@ -46,7 +46,6 @@ impl<Source> Reached<Source> {
         self.by(at).map_or(0, |mark| mark.revision)
     }
 
-    /// The first revision above this one.
     pub(super) fn first_above(&self, revision: Revision) -> Option<&Mark<Source>> {
         self.0.get(self.0.partition_point(|mark| mark.revision <= revision))
     }

@@ -17,7 +17,6 @@ pub use order::{call_name, order_names};
 
 /// A recorded fact that can be described in words.
 pub trait Explain {
-    /// Itself in words.
     fn in_words(&self) -> String;
 }
 

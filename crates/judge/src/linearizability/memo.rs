@@ -1,6 +1,5 @@
 //! The sets of operations that the search has tried, in little memory.
 
-/// Bits of a word.
 const BITS: usize = 64;
 
 /// The set of operations that have been placed. Operations with an answer are numbered apart from those without: the former are

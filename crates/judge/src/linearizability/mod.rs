@@ -137,7 +137,6 @@ impl<Action> Operation<Action> {
     }
 }
 
-/// The history of one object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct History<Action> {
     /// The name of the object; empty if there is only one.

@@ -36,7 +36,6 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// No limit.
     pub const NONE: Self = Self { time_max: None, memory_bytes_max: usize::MAX, steps_max: u64::MAX };
 
     /// The default limit of memory, and a limit of time.

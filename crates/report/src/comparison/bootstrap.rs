@@ -44,7 +44,6 @@ impl Interval {
         Self { part, whole, latencies: Latencies::new() }
     }
 
-    /// Several intervals as one.
     fn sum(intervals: &[Self]) -> Self {
         let (part, whole) = intervals.iter().fold((0.0, 0.0), |(part, whole), interval| (part + interval.part, whole + interval.whole));
         let counts = intervals.iter().flat_map(|interval| &interval.latencies).copied().into_grouping_map().sum();
@@ -161,12 +160,10 @@ impl Pool {
         Self { runs, quantile, latencies }
     }
 
-    /// The figure itself.
     fn figure(&self) -> Option<f64> {
         self.of(self.runs.iter().flatten())
     }
 
-    /// The figure of one draw.
     fn draw(&self, random: &mut ChaCha8Rng) -> Option<f64> {
         let mut drawn = Vec::new();
         for _ in &self.runs {
@@ -179,7 +176,6 @@ impl Pool {
         self.of(drawn.into_iter())
     }
 
-    /// The figure of these intervals.
     fn of<'pool>(&self, intervals: impl Iterator<Item = &'pool Interval>) -> Option<f64> {
         let mut counts: Latencies = self.latencies.iter().map(|latency| (*latency, 0)).collect();
         let (mut part, mut whole) = (0.0, 0.0);

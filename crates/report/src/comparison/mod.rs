@@ -112,7 +112,6 @@ impl MetricChange {
         if self.low > 0.0 { self.low } else { self.high.min(0.0) }
     }
 
-    /// Decides the outcome.
     fn decide(&mut self, smallest_change: f64) {
         let certain = self.least_change();
         self.outcome = if certain == 0.0 || certain.abs() < smallest_change {
@@ -156,7 +155,6 @@ pub fn compare(baseline: &Side, candidate: &Side, is_forced: bool) -> Result<Com
     })
 }
 
-/// The JSON Schema of a comparison.
 pub fn comparison_schema() -> serde_json::Value {
     schemars::schema_for!(Comparison).to_value()
 }

@@ -23,9 +23,6 @@ struct Page<'comparison> {
 }
 
 /// The page of a comparison of these sides.
-///
-/// # Errors
-/// When the template cannot be filled in.
 pub fn page(comparison: &Comparison, baseline: &Side, candidate: &Side) -> askama::Result<String> {
     let has = |tone| comparison.metrics.iter().any(|metric| metric.outcome.shown().1 == tone);
     let tone = [BAD, GOOD].into_iter().find(|tone| has(*tone)).unwrap_or(DOUBTFUL);

@@ -34,7 +34,6 @@ pub struct ComparedRun {
     pub verdict: RunVerdict,
 }
 
-/// A run, read.
 #[derive(Debug)]
 pub struct Run {
     pub(super) described: ComparedRun,

@@ -37,9 +37,6 @@ fn rows(report: &Report) -> impl Iterator<Item = Row> {
 }
 
 /// Writes a line for each operation of the counted load.
-///
-/// # Errors
-/// When it cannot be written.
 pub fn write_operations(report: &Report, output: &mut dyn Write) -> io::Result<()> {
     writeln!(output, "{COLUMNS}")?;
     for Row { operation, due_seconds, done_seconds, service_ms, response_ms, sold } in rows(report) {
@@ -62,7 +59,6 @@ pub(super) mod tests {
     use crate::latency::Sample;
     use crate::statistics::Statistics;
 
-    /// A report of one operation.
     pub(super) fn report() -> Report {
         let mut statistics = Statistics::default();
         statistics.timeline.phases = vec![(Phase::Steady, 2_000_000_000), (Phase::Drain, 9_000_000_000)];

@@ -25,9 +25,6 @@ const SCHEMA: &str = "message operations {
 const GROUP_ROWS: usize = 1 << 17;
 
 /// Writes a row for each operation of the counted load.
-///
-/// # Errors
-/// When it cannot be written.
 pub fn write_operations(report: &Report, file: File) -> Result<()> {
     let properties = WriterProperties::builder().set_compression(Compression::SNAPPY).build();
     let mut writer = SerializedFileWriter::new(file, Arc::new(parse_message_type(SCHEMA)?), Arc::new(properties))?;

@@ -12,7 +12,6 @@ const PLACES_MAX: usize = 600;
 /// Intervals of the vertical axis, about.
 const STEPS: f64 = 4.0;
 
-/// A line of a chart.
 pub(crate) struct Line {
     /// Its name in the legend and in the table.
     pub(crate) name: String,
@@ -147,7 +146,6 @@ impl Chart {
         path(self.axis.places.iter().zip(&line.values).map(|(place, value)| value.map(|value| (self.x(&place.at), self.scale.y(value)))))
     }
 
-    /// The value of a line at a place.
     fn value(&self, line: &Line, place: &usize) -> String {
         line.values.get(*place).copied().flatten().map_or_else(|| "–".to_owned(), |value| format!("{}{}", number(value), self.unit))
     }
@@ -193,7 +191,6 @@ fn percent(percentile: f64) -> String {
     format!("{}%", (percentile * 1e10).round() / 1e10)
 }
 
-/// The mean of the values that are there.
 pub(crate) fn mean<'line>(values: impl IntoIterator<Item = &'line Option<f64>>) -> Option<f64> {
     let present: Vec<f64> = values.into_iter().copied().flatten().collect();
     (!present.is_empty()).then(|| present.iter().sum::<f64>() / present.len() as f64)

@@ -34,7 +34,6 @@ const STREAM_BOOKMARK_EVERY: u64 = 64;
 /// The worker of a compaction that is a mutation.
 const HOUSEKEEPER: u32 = 2_000_000;
 
-/// The watches of a run.
 pub(crate) struct ClientWatches {
     draw: Draw,
     keys: Keyspace,
@@ -53,7 +52,6 @@ pub(crate) struct ClientWatches {
 #[derive(Default)]
 struct MemberWatches {
     collector: Option<u32>,
-    /// What its collector has delivered.
     delivered: Revision,
     /// The newest revision that the member's process is known to have: from the header of a response, or because it delivered
     /// the one after it.
@@ -256,7 +254,6 @@ impl ClientWatches {
     }
 }
 
-/// A member compacts its history.
 fn compact(member: MemberIndex, revision: Revision, at: Nanos, out: &mut Vec<Event>) {
     let id = CallId { worker: HOUSEKEEPER, sequence: 1 };
     let (purpose, request) = (Purpose::Housekeeping, Request::compact(revision));

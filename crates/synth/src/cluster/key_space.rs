@@ -27,10 +27,8 @@ pub(crate) struct KeySpace {
     changes: VecDeque<WatchEvent>,
 }
 
-/// What a write replaced.
 #[derive(Debug)]
 struct Replaced {
-    /// The revision of the write.
     revision: Revision,
     key: Blob,
     /// The value before; none when the key did not exist.
@@ -59,7 +57,6 @@ impl KeySpace {
         self.since(written - 1).find(|replaced| replaced.key == *key)?.before.as_ref()
     }
 
-    /// The value of a key at a revision.
     pub(crate) fn get_at(&self, key: &Blob, revision: Revision) -> Option<&KeyValue> {
         match self.current.get(key) {
             Some(kv) if kv.mod_revision <= revision => Some(kv),

@@ -8,7 +8,6 @@ use ticketcd_history::event::Event;
 use ticketcd_history::request::{Answer, AnswerBody, KeyValue, Range, RangeAnswer, Request, TxnAnswerBody};
 use ticketcd_history::{Blob, Revision};
 
-/// Reads of one search.
 const READS: u8 = 4;
 
 /// Of a thousand searches so many read the page of an event.

@@ -175,7 +175,6 @@ impl Etcd {
         executed
     }
 
-    /// The response to a call.
     pub(crate) fn answer(&mut self, id: CallId, revision: Revision, body: AnswerBody) -> &mut Answer {
         let member = self.serving(id.worker);
         let answered = &mut self.member(member).answered;

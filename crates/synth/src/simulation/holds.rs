@@ -12,7 +12,6 @@ use ticketcd_judge::model::records::HoldRecord;
 #[derive(Clone, Debug)]
 pub struct HeldOrder {
     pub order: OrderKey,
-    /// The lease of its reservation.
     pub lease: i64,
     /// The key of the reservation's record.
     pub record: Blob,

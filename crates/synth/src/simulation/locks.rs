@@ -24,7 +24,6 @@ impl Simulation {
         lease
     }
 
-    /// A lease is kept alive.
     pub fn keep_alive(&mut self, worker: u32, lease: i64) {
         self.etcd.call(worker, Request::LeaseKeepAlive { id: lease });
     }

@@ -9,7 +9,6 @@ use ticketcd_history::request::{KeyValue, prefix_end};
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchClosed, WatchEnd, WatchOpened};
 use ticketcd_history::{MemberIndex, Revision};
 
-/// The member that leads.
 const LEADER: MemberIndex = MemberIndex(0);
 
 /// Keys of a page of an audit, at most.

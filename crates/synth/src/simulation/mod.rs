@@ -76,7 +76,6 @@ pub fn run_info(shape: &Shape) -> RunInfo {
 
 #[derive(Clone, Debug)]
 pub struct Record {
-    /// Its `run.json`.
     pub info: RunInfo,
     pub events: Vec<Event>,
 }

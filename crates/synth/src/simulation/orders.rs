@@ -43,7 +43,6 @@ pub struct Basket {
     purpose: Purpose,
     pub(super) user: String,
     pub(super) event: String,
-    /// The items of its entry.
     pub(crate) items: Vec<(String, i64)>,
     /// Where it takes its tickets from, and how many.
     pub(crate) takes: Vec<(Blob, i64)>,

@@ -96,7 +96,6 @@ impl<'der> Certificate<'der> {
         Some(Self { signed: signed.whole, signature_algorithm, signature, issuer, subject, key, extensions })
     }
 
-    /// The value of an extension.
     fn extension(&self, id: &[u8]) -> Option<&'der [u8]> {
         let extension = Elements(self.extensions).find(|extension| extension.content.starts_with(id))?;
         let value = Elements(extension.content).find(|field| field.tag == OCTET_STRING)?;

@@ -42,9 +42,6 @@ fn not_pem(path: &Path, content: &[u8], what: &str, command: &str) -> Credential
 
 impl Security {
     /// Whether its files can be used, if there are any.
-    ///
-    /// # Errors
-    /// The first that cannot.
     pub fn check(&self) -> Result<(), CredentialError> {
         if self.uses_tls() { Tls::read(self).map(drop) } else { Ok(()) }
     }
@@ -61,9 +58,6 @@ pub(super) struct Tls {
 
 impl Tls {
     /// The settings for a server with these files, as they are now: certificates are replaced while programs run.
-    ///
-    /// # Errors
-    /// When a file cannot be used.
     pub(super) fn of(security: &Security, server: &Endpoint) -> Result<Arc<Self>, CredentialError> {
         type Kept = ((Endpoint, bool, Files), Arc<Tls>);
         static KEPT: Mutex<Vec<Kept>> = Mutex::new(Vec::new());

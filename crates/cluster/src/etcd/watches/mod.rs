@@ -23,7 +23,6 @@ use crate::settings::types;
 
 use manager::WatchManager;
 
-/// A watch to open.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WatchRequest {
     /// First key.
@@ -32,7 +31,6 @@ pub struct WatchRequest {
     pub range_end: Blob,
     /// The first revision to deliver.
     pub start: Start,
-    /// Whether previous values are requested.
     pub previous: bool,
     /// Whether the member sends periodic progress notifications.
     pub progress: bool,
@@ -52,7 +50,6 @@ pub enum Start {
     At(Revision),
 }
 
-/// The watches of a run.
 pub struct Watches {
     handle: WatchHandle,
 }
@@ -64,7 +61,6 @@ pub struct WatchHandle {
     timeout: Duration,
 }
 
-/// A command to the manager.
 enum Command {
     /// Open a watch, close the oldest if there are too many, and report when the member has registered or refused it.
     Open { request: WatchRequest, member: MemberIndex, answered: oneshot::Sender<()> },
@@ -88,7 +84,6 @@ impl Watches {
         Self { handle: WatchHandle { commands, timeout } }
     }
 
-    /// The handle that opens watches.
     pub fn handle(&self) -> WatchHandle {
         self.handle.clone()
     }

@@ -36,7 +36,6 @@ enum Server {
 }
 
 impl Numbers {
-    /// A watch is to be requested.
     pub(super) fn request(&mut self, opened: WatchOpened) {
         self.waiting.push_back(opened);
     }

@@ -23,7 +23,6 @@ use crate::record::Clock;
 const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) enum StreamCommand {
-    /// A new watch.
     Create(WatchOpened),
     /// The end of a watch.
     Cancel(i64),

@@ -18,7 +18,6 @@ use crate::etcd::{CallError, RecordingClient};
 use crate::settings::units::Span;
 use crate::shop::{Order, Shop};
 
-/// The result of a purchase.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PurchaseResult {
     pub outcome: OrderOutcome,
@@ -81,9 +80,6 @@ impl<'a> Checkout<'a> {
     }
 
     /// Reads the stock: one round trip.
-    ///
-    /// # Errors
-    /// When it cannot be read.
     pub async fn read(&mut self) -> Result<Stock, OrderOutcome> {
         let (keys, Order { event, user, .. }) = (&self.shop.keys, self.order);
         let reads = if self.reads_parts { reads_with_parts(keys, event, user) } else { reads(keys, event, &[user]) };
@@ -93,9 +89,6 @@ impl<'a> Checkout<'a> {
     }
 
     /// Remembers the stock that the failure branch of a transaction has read: the next attempt starts from it.
-    ///
-    /// # Errors
-    /// When a value cannot be read.
     pub fn learn(&mut self, answers: &[TxnAnswer]) -> Result<(), OrderOutcome> {
         self.cache.put(&self.order.event, Stock::parse(&self.shop.keys, answers)?);
         self.is_current = true;

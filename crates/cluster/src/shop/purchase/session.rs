@@ -25,9 +25,6 @@ pub(super) struct Lease {
 
 impl Lease {
     /// Requests a lease with a time to live in whole seconds.
-    ///
-    /// # Errors
-    /// Why there is no lease.
     pub(super) async fn grant(caller: &mut RecordingClient, ttl: Duration) -> Result<Self, OrderOutcome> {
         let renewed = Instant::now();
         let request = Request::LeaseGrant { id: 0, ttl: ttl.as_secs() as i64 };
@@ -63,7 +60,6 @@ pub(super) async fn revoke(lease: Option<Lease>, caller: &mut RecordingClient) {
 
 /// A lock that was acquired. Only etcd knows whether it is still held.
 pub(super) struct Held {
-    /// The key of the holder.
     key: Blob,
     /// A revision at which it existed.
     since: Revision,

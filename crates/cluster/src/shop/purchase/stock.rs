@@ -51,7 +51,6 @@ pub enum ReadError {
     /// The request was refused, or not answered.
     #[error("the stock could not be read: {0}")]
     NotAnswered(#[from] CallError),
-    /// The answer does not have the shape of the request.
     #[error("the answer does not fit the request")]
     Shape,
     /// A value is not what the shop keeps under its key.

@@ -32,9 +32,6 @@ pub type MovingStock<'a> = Pending<'a, Result<(), StrategyError>>;
 /// The settings of a strategy, as a scenario contains them.
 pub trait StrategySettings: fmt::Debug + Send + Sync {
     /// Whether the settings make sense.
-    ///
-    /// # Errors
-    /// The first that does not.
     fn check(&self, scope: &StrategyScope<'_>) -> Checked;
 
     /// How the strategy reads the stock before a purchase.
@@ -89,7 +86,6 @@ pub enum Retry {
 /// What a strategy is started for.
 #[derive(Clone, Copy, Debug)]
 pub struct StrategyContext<'a> {
-    /// Number of buyers.
     pub buyers: u32,
     /// In a run, what supervises the processes of the strategy; none outside of one.
     pub supervision: Option<Supervision<'a>>,
@@ -113,7 +109,6 @@ impl StrategyContext<'_> {
 
 /// A strategy in a run, with the state that it keeps between orders.
 pub trait ActiveStrategy: fmt::Debug + Send + Sync {
-    /// Buys an order.
     fn buy<'a>(&'a self, checkout: &'a mut Checkout<'_>) -> Buying<'a>;
 
     /// Moves the stock of `events` to where the strategy sells it from. Called once, after the dataset is written and before the
@@ -178,9 +173,6 @@ impl StrategyScope<'_> {
     }
 
     /// A pause, which may be zero.
-    ///
-    /// # Errors
-    /// When it is too long.
     pub fn pause(&self, key: &str, pause: Span) -> Checked {
         span_or_none(&self.at(key), pause, limits::TIMEOUT_MAX)
     }
@@ -212,7 +204,6 @@ impl StrategyScope<'_> {
 pub struct StrategyDraws<'a> {
     /// Draws what a strategy alone has.
     pub draws: Draws<'a>,
-    /// Number of buyers.
     pub buyers: u32,
     /// Transactions for one order.
     pub attempts: u32,
@@ -220,6 +211,5 @@ pub struct StrategyDraws<'a> {
     pub back_off: Span,
     /// What to do when a purchase is not answered.
     pub retry: Retry,
-    /// How the stock is read.
     pub read: ReadMode,
 }

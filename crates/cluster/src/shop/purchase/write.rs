@@ -17,7 +17,6 @@ pub type Change = (Put, Revision);
 #[derive(Debug)]
 pub struct Write {
     pub txn: Txn,
-    /// The price of it all.
     pub paid: Cents,
     /// The stock after it, without the revisions of what changed.
     pub after: Stock,
@@ -115,7 +114,6 @@ impl Stock {
 }
 
 impl Part {
-    /// Its [`change`].
     pub fn change(&mut self, keys: &Keyspace, event: &str) -> Change {
         let key = keys.shard(event, &self.kind, self.number);
         (put(key, json(&Shard { current_quantity: self.left })), std::mem::take(&mut self.mod_revision))

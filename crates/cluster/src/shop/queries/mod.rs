@@ -35,7 +35,6 @@ pub enum QueryError {
         revision: Revision,
         times: u32,
     },
-    /// An answer does not fit its request.
     #[error("an answer does not fit its request: {0}")]
     Misfit(#[from] Misfit),
     /// There is more to read than a query holds in memory.

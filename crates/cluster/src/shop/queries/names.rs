@@ -26,7 +26,6 @@ pub enum Named {
 }
 
 impl Named {
-    /// Its name in messages.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::User => "user",
@@ -47,34 +46,22 @@ impl Named {
 }
 
 /// Whether it exists now.
-///
-/// # Errors
-/// When etcd does not answer.
 pub async fn exists(keys: &Keyspace, caller: &mut RecordingClient, named: Named, name: &str) -> Result<bool, QueryError> {
     let range = Range { keys_only: true, ..get(named.key(keys, name)) };
     Ok(!ask(caller, range).await?.is_empty())
 }
 
 /// Whether there is no key at all under the prefix.
-///
-/// # Errors
-/// When etcd does not answer.
 pub async fn is_empty(keys: &Keyspace, caller: &mut RecordingClient) -> Result<bool, QueryError> {
     Ok(ask(caller, Range { limit: 1, keys_only: true, ..scan(keys.key("")) }).await?.is_empty())
 }
 
 /// The first names there are, in order, at most `limit` of them and one more.
-///
-/// # Errors
-/// When etcd does not answer.
 pub async fn names_of(keys: &Keyspace, caller: &mut RecordingClient, named: Named, limit: u8) -> Result<Vec<String>, QueryError> {
     names(keys, caller, named, "", i64::from(limit) + 1).await
 }
 
 /// The name most like one that does not exist, when one is like it at all.
-///
-/// # Errors
-/// When etcd does not answer.
 pub async fn nearest_name(keys: &Keyspace, caller: &mut RecordingClient, named: Named, name: &str) -> Result<Option<String>, QueryError> {
     for letters in LETTERS_RIGHT {
         let beginning: String = name.chars().take(letters).collect();

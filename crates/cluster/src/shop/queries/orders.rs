@@ -17,7 +17,6 @@ pub struct Account {
     pub revision: Revision,
     /// Whether there is such a user. The shop sells to others too.
     pub is_known: bool,
-    /// What was bought, by event.
     pub events: Vec<AccountEvent>,
 }
 

@@ -18,11 +18,8 @@ use crate::shop::{get, scan};
 pub struct Revenue {
     /// The revision it was read at.
     pub revision: Revision,
-    /// Events of the type.
     pub events: usize,
-    /// Tickets sold.
     pub sold: i64,
-    /// What they brought in, cents.
     pub cents: i128,
 }
 

@@ -153,7 +153,6 @@ fn next_page(page_keys: usize, keys: usize, bytes: usize) -> usize {
     fitting.min(page_keys.saturating_mul(2)).clamp(1, PAGE_KEYS_MAX)
 }
 
-/// A value as JSON.
 pub fn parse<T: serde::de::DeserializeOwned>(kv: &KeyValue) -> Result<T, QueryError> {
     serde_json::from_slice(kv.value.as_bytes()).map_err(|source| QueryError::Json { key: kv.key.to_text(), source })
 }

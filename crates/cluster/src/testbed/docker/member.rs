@@ -33,7 +33,6 @@ const ENGINE_LOG_BYTES: &str = "64m";
 
 /// What runs one member in a container. Dropping it removes the container.
 pub(in crate::testbed) struct DockerMember {
-    /// The name of its container.
     pub(super) name: String,
     pub(super) docker: Docker,
     pub(super) network: String,

@@ -43,7 +43,6 @@ const PEER_PORT: u16 = 2380;
 /// Where members listen for clients, in their containers.
 const CLIENT_PORT: u16 = 2379;
 
-/// The volume of a member.
 const DATA_VOLUME: &str = "/ticketcd";
 
 /// Where a member keeps its data, in its volume.
@@ -99,9 +98,6 @@ pub(super) fn prepare(cluster: &Cluster) -> Result<Prepared, TestbedError> {
 }
 
 /// Connects to the engine that the environment names (`DOCKER_HOST`), or to the one of this machine.
-///
-/// # Errors
-/// When it does not answer.
 async fn connect() -> Result<Docker, EngineError> {
     let unreachable =
         |why| EngineError(format!("no container engine can be reached ({why}): start Docker, or run without --backend docker"));

@@ -51,18 +51,12 @@ pub(super) fn labels(run: &str) -> HashMap<String, String> {
 }
 
 /// Removes everything of a run, once that has ended.
-///
-/// # Errors
-/// When the engine cannot be used.
 pub async fn remove_run(run: &str) -> Result<(), EngineError> {
     let docker = super::connect().await?;
     remove(&docker, |labels| labels.get(RUN).is_some_and(|of| of == run)).await
 }
 
 /// Removes what earlier runs left.
-///
-/// # Errors
-/// When the engine cannot be used.
 pub(super) async fn sweep(docker: &Docker) -> Result<(), EngineError> {
     remove(docker, |labels| labels.get(OWNER).is_some_and(|owner| has_ended(owner))).await
 }

@@ -22,7 +22,6 @@ use crate::testbed::{Cluster, Prepared, TestbedError};
 /// A cluster that exists already.
 #[derive(Clone, Debug)]
 pub(in crate::testbed) struct ExternalCluster {
-    /// Its id.
     id: u64,
     pub(super) members: Vec<FoundMember>,
     notices: Vec<Notice>,
@@ -130,9 +129,6 @@ impl Prepared {
     }
 
     /// How many writes a second a cluster that exists already takes from so many clients, about. Nothing is written.
-    ///
-    /// # Errors
-    /// When it cannot be reached.
     pub async fn write_rate(&self, keys: &Keyspace, clients: u32) -> Result<f64, TestbedError> {
         let Some(cluster) = self.existing() else { return Ok(0.0) };
         Ok(preflight::write_rate(&cluster.client().await?, keys, clients).await)

@@ -61,7 +61,6 @@ pub enum HookKind {
     Kill,
     /// Asks it to end.
     Terminate,
-    /// Starts it again.
     Start,
     /// Stops it without ending it.
     Pause,
@@ -143,9 +142,6 @@ impl Hooks {
 }
 
 /// Runs a command, and kills it with everything that it started when it does not end in time.
-///
-/// # Errors
-/// When it did not succeed.
 pub async fn run(kind: HookKind, command: &str, timeout: Span) -> Result<(), ExternalError> {
     let failed = |reason: String| ExternalError(format!("the {} command failed: {reason}", kind.name()));
     let unusable = |error: std::io::Error| failed(io_reason(&error));

@@ -29,13 +29,9 @@ const TAG_LENGTH_MIN: usize = 8;
 /// A run that goes on, as others find it.
 #[derive(Serialize, Deserialize)]
 pub struct OpenRun {
-    /// The id of its cluster.
     pub cluster: u64,
-    /// The endpoints that it uses.
     pub endpoints: Vec<String>,
-    /// The prefix of its keys.
     pub prefix: String,
-    /// Its run directory.
     pub directory: PathBuf,
     /// Whether its keys are removed at its end.
     pub removes_keys: bool,

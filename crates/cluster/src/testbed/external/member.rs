@@ -41,7 +41,6 @@ impl ExternalMember {
         self.is_paused.load(Ordering::Relaxed)
     }
 
-    /// Whether it responds.
     pub(in crate::testbed) async fn answers(&self) -> bool {
         self.client.status(ANSWER_TIMEOUT).await.is_ok()
     }

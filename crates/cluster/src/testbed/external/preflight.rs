@@ -31,13 +31,10 @@ pub struct FoundMember {
     pub id: u64,
     /// Where it was asked.
     pub endpoint: Endpoint,
-    /// Version of its etcd.
     pub version: String,
-    /// Whether it leads.
     pub is_leader: bool,
     /// Median response time of a serializable read.
     pub response_time: Duration,
-    /// Size of its database, bytes.
     pub database_bytes: u64,
     /// The size at which it refuses writes, bytes; `None` where it does not show it.
     pub quota_bytes: Option<u64>,

@@ -82,9 +82,6 @@ impl External {
     }
 
     /// Whether the settings make sense for so many members.
-    ///
-    /// # Errors
-    /// The first that does not.
     pub(in crate::testbed) fn check(&self, members: u8) -> Checked {
         let path = |name: &str| format!("cluster.external.{name}");
         let endpoints = self.endpoints().map_err(|error| match error {

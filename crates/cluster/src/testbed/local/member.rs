@@ -39,7 +39,6 @@ type Reports = Lines<BufReader<ChildStdout>>;
 
 /// What runs one member on this machine.
 pub(in crate::testbed) struct LocalMember {
-    /// Its working directory.
     pub(super) directory: PathBuf,
     pub(super) log: PathBuf,
     pub(super) supervisor: PathBuf,

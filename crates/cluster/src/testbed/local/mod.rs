@@ -80,7 +80,6 @@ const ROOT: &str = "root";
 /// How to start a local testbed.
 #[derive(Clone, Debug)]
 pub struct LocalOptions {
-    /// The etcd that members run.
     pub etcd: PerMember<EtcdBinary>,
     /// What they begin with; nothing by default.
     pub snapshot: Option<Snapshot>,

@@ -92,7 +92,6 @@ impl ProcessTree {
         all.into_iter().filter(is_ours).collect()
     }
 
-    /// Whether a process is one of them.
     pub(super) fn contains(self, pid: u32) -> bool {
         self.alive().iter().any(|process| process.pid == pid)
     }

@@ -63,9 +63,6 @@ pub(in crate::testbed) fn directory(given: Option<PathBuf>, program: &Path, clea
 }
 
 /// The cleaner: waits until the harness is gone or has closed its pipe, then removes the directory.
-///
-/// # Errors
-/// When it cannot be removed.
 pub fn keep(directory: &Path) -> io::Result<()> {
     supervisor::await_end_of_run()?;
     // A harness that was killed has left the disks of its members mounted.

@@ -62,9 +62,6 @@ impl Report {
 
 /// First stage: starts `command` through the second stage, which is this program with `second_stage` in front of it, and
 /// waits until it ends, which it is made to when standard input does.
-///
-/// # Errors
-/// When it cannot be started.
 pub fn supervise(second_stage: &[OsString], command: &[OsString]) -> io::Result<()> {
     let (mut child, tree) = start(second_stage, command, |stage| stage.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()))?;
     let log = child.stderr.take().map(keep_log).transpose()?;
@@ -85,9 +82,6 @@ pub fn supervise(second_stage: &[OsString], command: &[OsString]) -> io::Result<
 /// As [`supervise`], for a command that the harness talks to: it has this process's own standard input and output, and is killed
 /// when the harness has closed its end of the input, whether the command reads on or not. Returns the command's exit code, as
 /// a shell gives it.
-///
-/// # Errors
-/// When it cannot be started.
 pub fn supervise_and_pass_on(second_stage: &[OsString], command: &[OsString]) -> io::Result<u8> {
     let (mut child, tree) = start(second_stage, command, |stage| stage)?;
     // Else the harness would not see that the command closed its output.
@@ -136,9 +130,6 @@ fn block_terminal_signals() -> io::Result<()> {
 }
 
 /// Waits until the harness is gone, or needs the run no longer. Signals from the terminal do not end this process, then and later.
-///
-/// # Errors
-/// When signals cannot be blocked.
 pub fn await_end_of_run() -> io::Result<()> {
     block_terminal_signals()?;
     await_hang_up();

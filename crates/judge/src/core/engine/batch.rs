@@ -48,12 +48,10 @@ impl KeptEvent {
     }
 }
 
-/// The request of a call.
 pub(super) enum CallRequest {
     /// It is at this index of the current batch. Most calls end in the batch in which they begin, and an index costs nothing to hand
     /// over: nobody has to count the owners of a batch on several threads.
     Current(usize),
-    /// It was sent earlier.
     Earlier(KeptEvent),
 }
 
@@ -95,7 +93,6 @@ pub(super) enum Fact {
     Disagreement(Box<Disagreement>),
 }
 
-/// A revision of the log.
 pub(super) struct LogEntry {
     pub(super) revision: Revision,
     pub(super) at: Nanos,
@@ -106,7 +103,6 @@ pub(super) struct LogEntry {
     pub(super) after_hole: bool,
 }
 
-/// The events of a revision.
 pub(super) enum EntryEvents {
     /// A part of the events of the message that delivered it.
     Within(Range<usize>),

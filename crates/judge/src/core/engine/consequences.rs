@@ -20,7 +20,6 @@ pub(super) struct Consequences<'run> {
     pub(super) checks: &'run [&'static CheckInfo],
     /// What is known when the record ends.
     pub(super) end: &'run End<'run>,
-    /// Flaws of the record's files.
     pub(super) flaws: &'run [RecordFlaw],
 }
 

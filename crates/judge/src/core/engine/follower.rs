@@ -18,7 +18,6 @@ use ticketcd_history::watch::{WatchBatch, WatchBody};
 /// What is known of a record so far.
 #[derive(Default)]
 pub(super) struct Follower {
-    /// The number of events.
     pub(super) events: u64,
     /// The requests without a response.
     open_calls: FxHashMap<CallId, CallRequest>,

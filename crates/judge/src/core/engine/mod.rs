@@ -22,7 +22,6 @@ use ticketcd_history::event::Event;
 use ticketcd_history::integrity::RecordFlaw;
 use ticketcd_history::run_info::RunInfo;
 
-/// Judges one run.
 pub struct Judge {
     info: RunInfo,
     checks: Vec<&'static CheckInfo>,
@@ -47,9 +46,7 @@ pub struct Judgement {
     pub left_out: Vec<&'static CheckInfo>,
     /// A violation dominates unknown, unknown dominates pass. Without any finding: unknown.
     pub verdict: Verdict,
-    /// Events processed.
     pub events: u64,
-    /// Revisions replayed.
     pub revisions: u64,
     /// Revisions that no collector delivered.
     pub missing_revisions: u64,

@@ -22,7 +22,6 @@ use ticketcd_history::request::KeyValue;
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchEvent, WatchOpened, WatchRole};
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 
-/// The merged log of revisions.
 #[derive(Default)]
 pub struct RevisionLog {
     collectors: BTreeMap<u32, Collector>,
@@ -52,7 +51,6 @@ pub struct RevisionLog {
 pub struct LogSummary {
     /// The last revision before which none is missing; 0 if there is none.
     pub unbroken_until: Revision,
-    /// Revisions in the log.
     pub revisions: u64,
     /// Revisions that no collector delivered.
     pub missing: u64,
@@ -63,7 +61,6 @@ pub struct LogSummary {
     pub compared: u64,
     /// Collectors that were opened.
     pub subscriptions: u64,
-    /// Members with a collector.
     pub members: usize,
     /// The lowest revision of which members delivered different content: the root cause of every finding there or later.
     pub diverged_from: Option<Revision>,

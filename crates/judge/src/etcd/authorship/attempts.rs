@@ -204,7 +204,6 @@ impl Attempt {
     }
 }
 
-/// A revision that was delivered.
 pub(super) struct Delivered {
     pub(super) revision: Revision,
     pub(super) at: Nanos,

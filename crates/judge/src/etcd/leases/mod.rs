@@ -53,7 +53,6 @@ const NANOS_PER_SECOND: Nanos = 1_000_000_000;
 /// The name of the gRPC code for a lease that does not exist.
 const NOT_FOUND: &str = "NotFound";
 
-/// The leases of a run.
 #[derive(Default)]
 pub struct Leases {
     leases: FxHashMap<i64, Lease>,
@@ -362,7 +361,6 @@ fn named_lease(request: &Request) -> Option<i64> {
     }
 }
 
-/// The deletions that a request requests.
 fn deletions(request: &Request) -> impl Iterator<Item = &Delete> {
     let (single, txn) = match request {
         Request::Delete(delete) => (Some(delete), None),

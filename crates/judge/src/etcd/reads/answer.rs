@@ -13,7 +13,6 @@ use ticketcd_history::{Blob, Revision};
 /// The state that a range reads.
 #[derive(Clone, Copy)]
 pub(super) struct View<'call> {
-    /// The revision of the response.
     pub(super) revision: Revision,
     /// If its own transaction wrote the revision: the operations before it, with their answers. Only those are visible.
     pub(super) own_writes: Option<&'call [(&'call TxnOp, &'call TxnAnswer)]>,

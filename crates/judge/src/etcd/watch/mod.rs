@@ -144,7 +144,6 @@ pub struct Watch {
     newest: Revision,
     /// Revisions of the log so far.
     applied: u64,
-    /// The members of the collectors.
     collectors: FxHashMap<u32, MemberIndex>,
     opened: u64,
     resumed: u64,

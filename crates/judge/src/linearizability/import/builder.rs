@@ -13,11 +13,9 @@ pub(super) enum End {
     /// A compare-and-set found another value and wrote nothing.
     Mismatch,
     NotExecuted,
-    /// Its outcome is unknown.
     Unknown,
 }
 
-/// A call in progress.
 struct OpenCall {
     function: Function,
     history: usize,

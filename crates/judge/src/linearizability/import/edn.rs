@@ -8,7 +8,6 @@ use itertools::Itertools;
 /// The deepest nesting of forms; no operation is nested deeper.
 const DEPTH_MAX: u32 = 64;
 
-/// A form with its position.
 #[derive(Clone, Debug)]
 pub(super) struct Form {
     pub(super) kind: Edn,

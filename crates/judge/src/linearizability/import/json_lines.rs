@@ -14,7 +14,6 @@ use crate::linearizability::register::{NOTHING, Registers, Value};
 /// A line of a history.
 const EXAMPLE: &str = r#"{"process":0,"type":"invoke","f":"write","value":3}"#;
 
-/// The fields of a line.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Fields<'text> {

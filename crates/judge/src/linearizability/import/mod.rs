@@ -35,7 +35,6 @@ struct Line<'text> {
 }
 
 impl Line<'_> {
-    /// A problem at a byte of the line.
     fn error(self, byte: usize, problem: impl Into<String>) -> ImportError {
         let before = self.text.char_indices().take_while(|(at, _)| *at < byte).count();
         ImportError { line: self.number, column: Some(before as u64 + 1), problem: problem.into() }
@@ -53,7 +52,6 @@ enum Function {
 }
 
 impl Function {
-    /// The function of a name.
     fn of(name: &str) -> Option<Self> {
         [Self::Read, Self::Write, Self::CompareAndSet].into_iter().find(|function| function.name() == name)
     }

@@ -23,14 +23,12 @@ pub enum Action {
     /// A write on condition that the register holds a value.
     CompareAndSet {
         from: Value,
-        /// The value to write.
         to: Value,
         /// Whether it was written; `None` if unknown.
         succeeded: Option<bool>,
     },
 }
 
-/// The model of a register.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Register {
     /// The value before the first operation.
@@ -76,7 +74,6 @@ impl Model for Register {
 pub struct Registers {
     /// The history of each register. Moments are line numbers of the imported file, from 1.
     pub histories: Vec<History<Action>>,
-    /// The values by number.
     pub values: Values,
     /// What every register holds before the first operation: [`NOTHING`] unless [`Registers::starting_with`] states otherwise.
     pub initial: Value,
@@ -90,7 +87,6 @@ impl Registers {
         self
     }
 
-    /// The model of each register.
     pub fn model(&self) -> Register {
         Register { initial: self.initial }
     }

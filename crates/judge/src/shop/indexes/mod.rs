@@ -49,7 +49,6 @@ pub struct Indexes {
     audits: Audits,
     /// The content read so far of members whose audit is in progress.
     reading: FxHashMap<(AuditStage, MemberIndex), Content>,
-    /// Contents that are already judged.
     judged: FxHashSet<Content>,
     anomalies: Anomalies,
     events: u64,

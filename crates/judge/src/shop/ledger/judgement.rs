@@ -34,7 +34,6 @@ struct Counts {
     unrecorded: u64,
 }
 
-/// A violation of one order.
 struct Violation {
     kind: &'static AnomalyKind,
     revision: Revision,

@@ -15,7 +15,6 @@ pub(super) enum Acknowledgement {
     /// The record has no such order: only its id was found in the data.
     #[default]
     Unplaced,
-    /// Bought.
     Sold,
     /// Not bought: sold out, rejected, or given up after conflicts.
     Refused,
@@ -28,7 +27,6 @@ pub(super) enum Acknowledgement {
 pub(super) struct ReplicaSet([MemberSet; 2]);
 
 impl ReplicaSet {
-    /// The audits, in their order.
     pub(super) const STAGES: [AuditStage; 2] = [AuditStage::Healed, AuditStage::Restarted];
 
     pub(super) fn of(&self, stage: AuditStage) -> MemberSet {
@@ -105,7 +103,6 @@ impl Names {
         number
     }
 
-    /// Whether a number is that of a name.
     pub(super) fn is(&self, number: u32, name: &[u8]) -> bool {
         self.names.get(number as usize).is_some_and(|known| known.as_bytes() == name)
     }

@@ -7,7 +7,6 @@ use rustc_hash::FxHashMap;
 use super::order::Order;
 use ticketcd_history::OrderKey;
 
-/// All orders, by their keys.
 #[derive(Default)]
 pub(super) struct Orders {
     /// The orders of each buyer by sequence number; none if there is no such order.
@@ -20,7 +19,6 @@ pub(super) struct Orders {
 const GAP_MAX: usize = 16;
 
 impl Orders {
-    /// An existing order.
     pub(super) fn get(&self, key: &OrderKey) -> Option<&Order> {
         let listed = self.lists.get(&key.buyer).and_then(|list| list.get(key.sequence as usize)).and_then(Option::as_ref);
         listed.or_else(|| self.strays.get(key))
@@ -46,7 +44,6 @@ impl Orders {
         list[place].get_or_insert_with(|| self.strays.remove(&key).unwrap_or_default())
     }
 
-    /// Whether there is no order.
     pub(super) fn is_empty(&self) -> bool {
         self.lists.is_empty() && self.strays.is_empty()
     }

@@ -24,7 +24,6 @@ pub struct User {
 pub struct EventRecord<Text = String> {
     pub name: Text,
     pub description: Text,
-    /// City.
     pub location: Text,
     /// Kind of event: `concert`, `theatre`, …
     #[serde(rename = "type")]
@@ -86,7 +85,6 @@ pub struct Shard {
     pub current_quantity: i64,
 }
 
-/// One line of a [`Purchase`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PurchasedTicket {
     #[serde(rename = "type")]

@@ -12,7 +12,6 @@ pub(super) struct Availability {
     events: FxHashMap<Blob, Vec<Ticket>>,
 }
 
-/// The availability of one ticket.
 #[derive(Default)]
 struct Ticket {
     kind: Blob,

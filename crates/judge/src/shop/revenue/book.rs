@@ -53,7 +53,6 @@ impl Book {
         self.counters -= price.or_else(|| self.price(kind)).map_or(0, |price| price.times(quantity));
     }
 
-    /// Compares the price of a line with the ticket's.
     pub(super) fn compare_price(&mut self, order: &str, line: &PurchasedTicket) {
         let (Some(paid), Some(listed)) = (line.price, self.price(line.kind.as_bytes())) else { return };
         if paid != listed && self.wrong_price.is_none() {

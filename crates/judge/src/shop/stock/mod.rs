@@ -142,7 +142,6 @@ impl<Rule: StockRule> Check for StockCheck<Rule> {
     }
 }
 
-/// The stock of all events.
 #[derive(Default)]
 pub struct StockBook {
     run_tag: Box<str>,

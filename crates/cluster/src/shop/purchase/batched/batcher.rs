@@ -27,7 +27,6 @@ pub struct Job {
     pub attempts: u32,
 }
 
-/// The batcher of one event.
 pub struct Batcher {
     context: BatchContext,
     caller: RecordingClient,

@@ -23,7 +23,6 @@ pub struct ScriptLog {
     path: PathBuf,
     /// The file and the bytes in it. None before it is created, and after it is full or cannot be written.
     kept: Mutex<Option<(File, usize)>>,
-    /// Processes that were started.
     processes: AtomicU32,
 }
 
@@ -33,15 +32,11 @@ impl ScriptLog {
         Self { path: path.to_owned(), kept: Mutex::default(), processes: AtomicU32::new(0) }
     }
 
-    /// The name of its file.
     pub fn name(&self) -> String {
         self.path.file_name().unwrap_or(self.path.as_os_str()).display().to_string()
     }
 
     /// Creates the file.
-    ///
-    /// # Errors
-    /// When it cannot be created.
     pub fn open(&self) -> Result<(), String> {
         let file = File::create(&self.path).map_err(|error| format!("cannot create {}: {}", self.path.display(), io_reason(&error)))?;
         *self.kept.lock().unwrap_or_else(PoisonError::into_inner) = Some((file, 0));

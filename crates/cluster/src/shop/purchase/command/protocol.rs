@@ -14,7 +14,6 @@ pub enum ScriptMessage {
     Range(RangeMessage),
     /// Try this transaction.
     Txn(TxnMessage),
-    /// The order is sold.
     Sold(True),
     /// There are too few tickets left.
     SoldOut(True),

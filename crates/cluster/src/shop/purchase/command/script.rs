@@ -49,9 +49,6 @@ pub struct Script {
 
 impl Program {
     /// Starts a process of the script, in a process group of its own.
-    ///
-    /// # Errors
-    /// When it cannot be started.
     pub fn start(&self) -> Result<Script, String> {
         let name = self.command.join(" ");
         let not_started = |error: io::Error| format!("the script `{name}` cannot be started: {}", io_reason(&error));

@@ -82,9 +82,6 @@ pub async fn release_all(shop: &Shop, caller: &mut RecordingClient, lease_max: D
 }
 
 /// Revokes the lease of every reservation that is alive.
-///
-/// # Errors
-/// When they could not be read.
 async fn revoke_all(shop: &Shop, caller: &mut RecordingClient) -> Result<(), ReadError> {
     let alive = fetch(caller, Purpose::Release, vec![TxnOp::Range(leased_keys(&shop.keys))], true).await?;
     let leases: Vec<i64> = found(alive.first().ok_or(ReadError::Shape)?)?.iter().map(|kv| kv.lease).collect();
@@ -110,9 +107,6 @@ pub fn leased_keys(keys: &Keyspace) -> Range {
 }
 
 /// Releases every expired reservation. Returns how many reservations are left.
-///
-/// # Errors
-/// The first that occurs.
 async fn sweep(shop: &Shop, caller: &mut RecordingClient) -> Result<usize, StrategyError> {
     let mut left = 0;
     let mut page = Range { limit: PAGE, ..scan(shop.keys.holds_of(None)) };
@@ -138,9 +132,6 @@ async fn sweep(shop: &Shop, caller: &mut RecordingClient) -> Result<usize, Strat
 
 /// Releases those of some reservations of an event that still exist and, where that is needed, have expired.
 /// Returns how many still exist.
-///
-/// # Errors
-/// When the stock could not be read or written.
 pub async fn release(
     shop: &Shop,
     caller: &mut RecordingClient,

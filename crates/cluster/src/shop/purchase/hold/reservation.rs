@@ -32,7 +32,6 @@ impl HoldEntry {
 #[derive(Debug)]
 pub struct Reservation {
     pub entry: HoldEntry,
-    /// The price of it all.
     pub paid: Cents,
     /// What it changes in the stock.
     changes: Vec<Change>,

@@ -22,7 +22,6 @@ use crate::testbed::lock;
 /// How long the kernel may cache names and attributes: not at all, because a power loss changes files without its knowledge.
 const VALID: Duration = Duration::ZERO;
 
-/// The files of one disk.
 pub(super) struct Files {
     storage: PathBuf,
     disk: Arc<Shared>,

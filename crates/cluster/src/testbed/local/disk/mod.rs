@@ -95,9 +95,6 @@ pub fn is_possible() -> bool {
 
 impl Disk {
     /// Puts a disk at `path`, with what is there already. Its content is kept in `storage`.
-    ///
-    /// # Errors
-    /// When it cannot be mounted.
     pub fn mount(path: &Path, storage: &Path) -> io::Result<Self> {
         if path.exists() {
             fs::rename(path, storage)?;
@@ -118,7 +115,6 @@ impl Disk {
         lock(&self.shared.demands).insert(fault, state);
     }
 
-    /// Withdraws what a fault demanded.
     pub fn withdraw(&self, fault: u32) {
         lock(&self.shared.demands).remove(&fault);
     }
@@ -128,9 +124,6 @@ impl Disk {
     }
 
     /// Takes back everything that was not synced, as a power failure does; returns how many bytes that were. Nothing may use the disk.
-    ///
-    /// # Errors
-    /// When a file cannot be written.
     pub fn lose_unsynced(&self) -> io::Result<u64> {
         lock(&self.shared.unsynced).lose()
     }
