@@ -61,13 +61,13 @@ impl Versions {
     }
 
     /// Applies a revision. After a gap nothing is applied any more, because the effect of the missing revisions is unknown.
-    pub fn apply(&mut self, revision: Revision, events: &[WatchEvent], missing_before: u64) {
+    pub fn apply(&mut self, revision: Revision, events: &[WatchEvent], after_hole: bool) {
         let continues = match self.newest {
             _ if self.part.is_some() => revision > self.newest,
             0 => revision == FIRST_REVISION,
             newest => revision == newest + 1,
         };
-        self.broken |= missing_before > 0 || !continues;
+        self.broken |= after_hole || !continues;
         if self.broken {
             return;
         }
@@ -316,9 +316,9 @@ mod tests {
     #[test]
     fn every_revision_shows_what_it_had() {
         let mut versions = Versions::default();
-        versions.apply(2, &[put("a", 2, 1), put("c", 2, 1)], 0);
-        versions.apply(3, &[put("a", 3, 2), put("b", 3, 1)], 0);
-        versions.apply(4, &[deleted("a", 4)], 0);
+        versions.apply(2, &[put("a", 2, 1), put("c", 2, 1)], false);
+        versions.apply(3, &[put("a", 3, 2), put("b", 3, 1)], false);
+        versions.apply(4, &[deleted("a", 4)], false);
         let (key, end) = ("a".into(), "c".into());
         let shown = |revision| versions.range(KeyRange::new(&key, &end), revision).map(|kv| (kv.key.to_text(), kv.version)).collect();
         let shown: [Vec<(String, i64)>; 4] = [1, 2, 3, 4].map(shown);
@@ -330,23 +330,23 @@ mod tests {
     #[test]
     fn nothing_is_known_behind_a_hole_nor_without_the_beginning() {
         let mut versions = Versions::default();
-        versions.apply(2, &[put("a", 2, 1)], 0);
-        versions.apply(4, &[put("a", 4, 2)], 1);
-        versions.apply(5, &[put("a", 5, 3)], 0);
+        versions.apply(2, &[put("a", 2, 1)], false);
+        versions.apply(4, &[put("a", 4, 2)], true);
+        versions.apply(5, &[put("a", 5, 3)], false);
         assert!(versions.covers(2) && !versions.covers(4) && !versions.covers(5));
         let mut late = Versions::default();
-        late.apply(7, &[put("a", 7, 1)], 0);
-        late.apply(8, &[put("a", 8, 2)], 0);
+        late.apply(7, &[put("a", 7, 1)], false);
+        late.apply(8, &[put("a", 8, 2)], false);
         assert!(!late.covers(7) && !late.covers(8));
     }
 
     #[test]
     fn what_left_the_window_is_forgotten() {
         let mut versions = Versions::default();
-        versions.apply(2, &[put("gone", 2, 1)], 0);
-        versions.apply(3, &[deleted("gone", 3)], 0);
+        versions.apply(2, &[put("gone", 2, 1)], false);
+        versions.apply(3, &[deleted("gone", 3)], false);
         for revision in 4..4 * WINDOW {
-            versions.apply(revision, &[put("hot", revision, revision), put("warm", revision, revision)], 0);
+            versions.apply(revision, &[put("hot", revision, revision), put("warm", revision, revision)], false);
         }
         assert!(!versions.chains.contains_key(&Blob::from("gone")));
         assert!(versions.chains[&Blob::from("hot")].len() as Revision <= 2 * WINDOW + 2);
@@ -361,13 +361,13 @@ mod tests {
         let names = |versions: &Versions, revision| {
             versions.range(KeyRange::new(&"a".into(), &"\0".into()), revision).map(|kv| kv.key.to_text()).collect::<Vec<_>>()
         };
-        versions.apply(2, &[put("c", 2, 1)], 0);
+        versions.apply(2, &[put("c", 2, 1)], false);
         assert_eq!(names(&versions, 2), ["c"]);
-        versions.apply(3, &[put("a", 3, 1), put("b", 3, 1)], 0);
-        versions.apply(4, &[deleted("c", 4)], 0);
+        versions.apply(3, &[put("a", 3, 1), put("b", 3, 1)], false);
+        versions.apply(4, &[deleted("c", 4)], false);
         assert_eq!((names(&versions, 3), names(&versions, 4)), (vec!["a".into(), "b".into(), "c".into()], vec!["a".into(), "b".into()]));
         versions.sweep();
-        versions.apply(5, &[put("c", 5, 1)], 0);
+        versions.apply(5, &[put("c", 5, 1)], false);
         assert_eq!(names(&versions, 5), ["a", "b", "c"]);
     }
 
@@ -376,14 +376,14 @@ mod tests {
         let mut versions = Versions::default();
         versions.begin(&"p/".into(), &"p0".into(), 100);
         assert!(versions.covers(100) && !versions.covers(99) && !versions.covers(101));
-        versions.apply(107, &[put("p/a", 107, 1)], 0);
-        versions.apply(150, &[put("p/a", 150, 2)], 0);
+        versions.apply(107, &[put("p/a", 107, 1)], false);
+        versions.apply(150, &[put("p/a", 150, 2)], false);
         let shown = [100, 106, 107, 149, 150].map(|revision| versions.get(b"p/a", revision).map_or(0, |kv| kv.version));
         assert_eq!((shown, versions.covers(149), versions.covers(151)), ([0, 0, 1, 1, 2], true, false));
         let includes = |key: &str, end: &str| versions.includes(KeyRange::new(&key.into(), &end.into()));
         assert!(includes("p/a", "") && includes("p/", "p0") && includes("p/a", "p/b"));
         assert!(!includes("q", "") && !includes("p/", "p1") && !includes("p/", "\0") && !includes("a", "p/b"));
-        versions.apply(151, &[put("p/a", 151, 4)], 1);
+        versions.apply(151, &[put("p/a", 151, 4)], true);
         assert!(versions.is_broken() && !versions.covers(151) && versions.covers(150));
     }
 
@@ -392,7 +392,7 @@ mod tests {
         let mut versions = Versions::default();
         versions.begin(&"p/".into(), &"p0".into(), 100);
         let revision = |number: Revision| 1_000 + 10 * number;
-        (0..WINDOW + 3).for_each(|number| versions.apply(revision(number), &[put("p/a", revision(number), number + 1)], 0));
+        (0..WINDOW + 3).for_each(|number| versions.apply(revision(number), &[put("p/a", revision(number), number + 1)], false));
         assert_eq!(versions.leaving(), Some(revision(3)));
         assert!(versions.covers(revision(2)) && !versions.covers(revision(2) - 1));
         assert_eq!(versions.get(b"p/a", revision(3) - 1).map(|kv| kv.version), Some(3));
@@ -405,7 +405,7 @@ mod tests {
         assert!(contains("a", b"b", "aa") && !contains("a", b"b", "b"));
         assert!(contains("a", b"\0", "z") && !contains("b", b"\0", "a"));
         let mut versions = Versions::default();
-        versions.apply(2, &[put("a", 2, 1)], 0);
+        versions.apply(2, &[put("a", 2, 1)], false);
         assert_eq!(versions.range(KeyRange::new(&"b".into(), &"a".into()), 2).count(), 0);
     }
 

@@ -98,8 +98,7 @@ pub(super) struct LogEntry {
     pub(super) at: Nanos,
     pub(super) events: EntryEvents,
     pub(super) view: Option<Viewed>,
-    /// The revisions directly before it that no collector delivered.
-    pub(super) missing_before: u64,
+    /// Whether a revision before it was delivered by no collector.
     pub(super) after_hole: bool,
 }
 

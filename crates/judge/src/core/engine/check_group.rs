@@ -65,10 +65,10 @@ impl CheckGroup {
 
     /// Passes on the next revision of the log, and the calls that waited for it. `cause` is the event that implies it.
     fn revision(&mut self, entry: &LogEntry, cause: Option<&Event>) {
-        let LogEntry { revision, at, after_hole, missing_before, .. } = *entry;
+        let LogEntry { revision, at, after_hole, .. } = *entry;
         let events = entry.events.get(cause);
         if self.replays {
-            self.versions.apply(revision, events, missing_before);
+            self.versions.apply(revision, events, after_hole);
         }
         let versions = &self.versions;
         let sequenced = SequencedRevision { revision, at, events, view: entry.view.as_deref(), after_hole, versions };

@@ -127,20 +127,18 @@ impl Follower {
             if is_next {
                 let view = self.view.as_mut().map(|view| view.read(events));
                 let after_hole = self.log.has_hole();
-                // Where revisions of others are not delivered, a hole is found by what follows it.
-                let missing_before = u64::from(after_hole);
                 let events = EntryEvents::Within(begin..end);
-                imply(Fact::Revision(Box::new(LogEntry { revision, at: batch.at, events, view, missing_before, after_hole })));
+                imply(Fact::Revision(Box::new(LogEntry { revision, at: batch.at, events, view, after_hole })));
             }
             self.pass_on_held(false, imply);
         }
     }
 
     fn pass_on_held(&mut self, record_ends: bool, imply: &mut impl FnMut(Fact)) {
-        while let Some((revision, held, missing_before)) = self.log.next_held(record_ends) {
+        while let Some((revision, held)) = self.log.next_held(record_ends) {
             let view = self.view.as_mut().map(|view| view.read(&held.events));
             let (events, after_hole) = (EntryEvents::Held(held.events), self.log.has_hole());
-            imply(Fact::Revision(Box::new(LogEntry { revision, at: held.at, events, view, missing_before, after_hole })));
+            imply(Fact::Revision(Box::new(LogEntry { revision, at: held.at, events, view, after_hole })));
         }
     }
 

@@ -4,7 +4,7 @@ use super::*;
 use crate::checks::standard_checks;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::event::Event;
-use ticketcd_history::watch::{WatchBody, WatchRole};
+use ticketcd_history::watch::{WatchBatch, WatchBody, WatchOpened, WatchRole};
 use ticketcd_synth::{self as synth, Size, Strategy};
 
 const SIZE: Size = Size { operations: 900, tickets: 3, buyers: 12, seed: 5 };
@@ -72,6 +72,30 @@ fn a_revision_that_nobody_delivered_is_found_by_the_versions_of_its_keys() {
     for name in ["collectors", "conservation", "ledger", "authorship", "reads"] {
         assert_eq!(finding(&judgement, name).verdict, Verdict::Unknown, "{name}");
     }
+}
+
+#[test]
+fn nothing_is_replayed_past_a_missing_revision_while_a_collector_is_ahead() {
+    let (info, mut events) = record();
+    let sales = revisions(&events, "ticket:e1:");
+    // It begins far ahead of the log, as after a compaction: what it delivers is held back, and every other revision passes that queue.
+    let (mut opened, mut last) = (None, None);
+    for (place, event) in events.iter().enumerate() {
+        match event {
+            Event::WatchOpened(watch) if watch.subscription == 2 => opened = Some((place, watch.clone())),
+            Event::WatchBatch(batch @ WatchBatch { subscription: 0, body: WatchBody::Events(changes), .. }) if !changes.is_empty() => {
+                last = Some((changes[0].kv.mod_revision, batch.clone()));
+            }
+            _ => {}
+        }
+    }
+    let ((place, opened), (start_revision, batch)) = (opened.unwrap(), last.unwrap());
+    events.insert(place + 1, Event::WatchOpened(WatchOpened { subscription: 9_999, start_revision, ..opened }));
+    events.insert(place + 2, Event::WatchBatch(WatchBatch { subscription: 9_999, ..batch }));
+    drop_revision(&mut events, sales[0], &[0, 1, 2]);
+    let judgement = judge(&info, &events);
+    let branch = finding(&judgement, "branch");
+    assert_eq!((branch.verdict, branch.anomalies.len()), (Verdict::Unknown, 0), "{branch:#?}");
 }
 
 /// Nothing follows the barrier of a member: only the final content shows that it is missing.

@@ -319,8 +319,8 @@ impl RevisionLog {
     }
 
     /// The next revision that was held back and is now next: the ones before it were delivered, or every member is past them,
-    /// or the record ends. Returns it with the number of revisions directly before it that no collector delivered.
-    pub fn next_held(&mut self, record_ends: bool) -> Option<(Revision, Held, u64)> {
+    /// or the record ends.
+    pub fn next_held(&mut self, record_ends: bool) -> Option<(Revision, Held)> {
         let (&revision, held) = self.held.first_key_value()?;
         let position = self.position?;
         let missing_before = match &self.foreign {
@@ -334,7 +334,7 @@ impl RevisionLog {
         self.miss_after(position, missing_before);
         let held = self.held.remove(&revision)?;
         self.pass_on(revision, &held.events);
-        Some((revision, held, missing_before))
+        Some((revision, held))
     }
 
     /// The record ends: the highest revision that an acknowledged write had, and the highest that any member had. What is between
