@@ -14,7 +14,7 @@ const OF_CLUSTER: &[&str] = &["record", "etcd", "shop", "dataset", "net", "relea
 const OF_PROGRAM: &[&str] = &["scenario", "load", "live", "run", "hunt", "cli"];
 
 /// The packages, each of which uses only those before it; the program comes last.
-const CRATES: [&str; 6] = ["history", "judge", "synth", "base", "report", "cluster"];
+const CRATES: [&str; 7] = ["history", "judge", "synth", "base", "report", "wire", "cluster"];
 
 /// A file longer than this holds more than one concept.
 const LINES_MAX: usize = 800;
@@ -113,7 +113,7 @@ fn every_crate_uses_only_those_before_it() {
         for foreign in ["tokio", "etcd-client", "tonic", "ticketcd"] {
             // Who judges a record, makes one or reports on it needs no cluster.
             assert!(
-                *name == "cluster" || !dependencies.iter().any(|dependency| dependency == foreign),
+                ["wire", "cluster"].contains(name) || !dependencies.iter().any(|dependency| dependency == foreign),
                 "crates/{name} depends on {foreign}"
             );
         }

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use etcd_client::{
-    CompactionOptions, DowngradeOptions, KvClient, LeaseGrantOptions, LeaseTimeToLiveOptions, LockOptions, MemberAddOptions, ResponseHeader,
+    CompactionOptions, DowngradeOptions, LeaseGrantOptions, LeaseTimeToLiveOptions, LockOptions, MemberAddOptions, ResponseHeader,
 };
 use itertools::Itertools as _;
 use ticketcd_judge::history::Revision;
@@ -13,6 +13,8 @@ use ticketcd_judge::history::call::CallOutcome;
 use ticketcd_judge::history::event::{MemberStatus, MemberVersions};
 use ticketcd_judge::history::maintenance::{MaintenanceAnswer, MaintenanceRequest};
 use ticketcd_judge::history::request::{Answer, AnswerBody, Range, RangeAnswer, Request};
+use ticketcd_wire::messages::{self, Malformed, WithIf as _};
+use ticketcd_wire::{self as wire, Reply};
 
 use super::cluster_version;
 use super::connect_failure::ConnectFailure;
@@ -21,12 +23,8 @@ use super::endpoint::{Endpoint, Security};
 use super::errors::{self, Cause};
 use super::fit::{self, Misfit};
 use super::tls::CredentialError;
-use super::wire::{self, Malformed, WithIf as _};
 use crate::printable;
 use crate::settings::units::ReleaseLine;
-
-/// The largest answer that is read, bytes. A range or a watch that catches up can be far above tonic's 4 MiB.
-pub(super) const MESSAGE_BYTES_MAX: usize = 512 << 20;
 
 /// How often a request is sent whose token is not accepted: the next one may be revoked, too.
 const ATTEMPTS_MAX: u32 = 5;
@@ -161,10 +159,6 @@ impl Client {
         &self.channels[turn % self.channels.len()]
     }
 
-    fn kv(&self) -> KvClient {
-        self.channel().kv_client().max_decoding_message_size(MESSAGE_BYTES_MAX)
-    }
-
     /// Sends a request and returns the outcome. Errors are classified by the one table of errors.
     pub async fn call(&self, request: &Request, timeout: Duration) -> CallOutcome {
         let timed_out =
@@ -185,24 +179,17 @@ impl Client {
 
     async fn send(&self, request: &Request) -> Result<CallOutcome, etcd_client::Error> {
         let answer = match request {
-            Request::Range(range) => self.get(range).await?,
-            Request::Put(put) => {
-                let options = Some(wire::put_options(put));
-                let response = self.kv().put(put.key.as_bytes(), put.value.as_bytes(), options).await?;
-                self.answer(response.header(), AnswerBody::Put { prev_kv: wire::previous(&response.0) })
-            }
+            Request::Range(range) => self.checked(wire::range(self.channel(), range).await?),
+            Request::Put(put) => self.checked(wire::put(self.channel(), put).await?),
             Request::Delete(delete) => {
-                let response = self.kv().delete(delete.key.as_bytes(), Some(wire::delete_options(delete))).await?;
-                let prev_kvs = wire::key_values(&response.0.prev_kvs);
+                let response = wire::kv(self.channel()).delete(delete.key.as_bytes(), Some(messages::delete_options(delete))).await?;
+                let prev_kvs = messages::key_values(&response.0.prev_kvs);
                 self.answer(response.header(), AnswerBody::Delete { deleted: response.deleted(), prev_kvs })
             }
-            Request::Txn(txn) => {
-                let response = self.kv().txn(wire::txn(txn)).await?;
-                wire::txn_answer(&response.0).and_then(|body| self.answer(response.header(), body))
-            }
+            Request::Txn(txn) => self.checked(wire::txn(self.channel(), txn).await?),
             Request::Compact(compact) => {
                 let options = CompactionOptions::new().with_if(compact.physical, CompactionOptions::with_physical);
-                let response = self.kv().compact(compact.revision, Some(options)).await?;
+                let response = wire::kv(self.channel()).compact(compact.revision, Some(options)).await?;
                 self.answer(response.header(), AnswerBody::Compact)
             }
             Request::LeaseGrant { id, ttl } => {
@@ -259,18 +246,14 @@ impl Client {
 
     /// Reads a range without a record of it, as the harness does for itself.
     pub async fn range(&self, range: &Range, timeout: Duration) -> Result<Answer, ClientError> {
-        self.remote.ask(timeout, self.get(range)).await?.map_err(|error| self.malformed(error))
+        let reply = self.remote.ask(timeout, wire::range(self.channel(), range)).await?;
+        self.checked(reply).map_err(|error| self.malformed(error))
     }
 
     /// The same with an answer that fits the range: the revision in its header, and its keys.
     pub(super) async fn fitting_range(&self, range: &Range, timeout: Duration) -> Result<(Revision, RangeAnswer), ClientError> {
         let Answer { revision, body, .. } = self.range(range, timeout).await?;
         Ok((revision, fit::range_answer(range, revision, body).map_err(|misfit| self.misfit(misfit))?))
-    }
-
-    async fn get(&self, range: &Range) -> Result<Result<Answer, Malformed>, etcd_client::Error> {
-        let response = self.kv().get(range.key.as_bytes(), Some(wire::get_options(range))).await?;
-        Ok(self.answer(response.header(), AnswerBody::Range(wire::range_answer(&response.0))))
     }
 
     /// The member's status. Where the user has no right to it, it is what the member shows to everybody.
@@ -417,6 +400,10 @@ impl Client {
     /// The id of the cluster that the endpoint belongs to; 0 before its first answer.
     pub fn cluster_id(&self) -> u64 {
         self.remote.cluster.load(Ordering::Relaxed)
+    }
+
+    fn checked(&self, reply: Reply) -> Result<Answer, Malformed> {
+        self.answer(reply.header.as_ref(), reply.body?)
     }
 
     fn answer(&self, header: Option<&ResponseHeader>, body: AnswerBody) -> Result<Answer, Malformed> {

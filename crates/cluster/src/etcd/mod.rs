@@ -19,7 +19,6 @@ mod tls;
 pub mod variables;
 pub mod watch;
 pub mod watches;
-mod wire;
 
 pub use client::{Client, ClientError, ListedMember};
 pub use collector::{CollectedRange, CollectorProgress, Collectors};

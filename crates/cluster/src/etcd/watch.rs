@@ -2,14 +2,12 @@
 
 use std::fmt::Display;
 
-use etcd_client::proto::PbEvent;
-use etcd_client::{EventType, WatchOptions, WatchResponse, WatchStream};
-use ticketcd_judge::history::request::KeyValue;
-use ticketcd_judge::history::watch::{WatchBody, WatchEnd, WatchEvent};
+use etcd_client::{WatchOptions, WatchResponse, WatchStream};
+use ticketcd_judge::history::watch::{WatchBody, WatchEnd};
 use ticketcd_judge::history::{Blob, Revision};
+use ticketcd_wire::messages::{Malformed, watch_body};
 
-use super::client::{Client, ClientError, MESSAGE_BYTES_MAX, open};
-use super::wire::{self, Malformed};
+use super::client::{Client, ClientError, open};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WatchRange {
@@ -50,8 +48,7 @@ impl Watch {
 /// Opens a stream with its first watch, on a connection of its own.
 pub(super) async fn open_stream(client: &Client, key: &Blob, options: WatchOptions) -> Result<WatchStream, ClientError> {
     let connection = open(client.endpoint(), client.security()).await?;
-    let mut watches = connection.watch_client().max_decoding_message_size(MESSAGE_BYTES_MAX);
-    watches.watch(key.as_bytes(), Some(options)).await.map_err(|error| ClientError::from_etcd(client.endpoint(), &error))
+    ticketcd_wire::watch(&connection, key.as_bytes(), options).await.map_err(|error| ClientError::from_etcd(client.endpoint(), &error))
 }
 
 /// Whether who answers uses the id that a watch is requested with. A member does, and etcd's `grpc-proxy` does not. `None` when the
@@ -73,41 +70,5 @@ pub(super) fn failed(error: impl Display) -> WatchEnd {
 /// When it is not a response of etcd.
 pub(super) fn contents(response: &WatchResponse) -> Result<(Revision, WatchBody), WatchEnd> {
     let header = response.header().ok_or(Malformed::NO_HEADER).map_err(failed)?;
-    Ok((header.revision(), body(response).map_err(failed)?))
-}
-
-fn body(response: &WatchResponse) -> Result<WatchBody, Malformed> {
-    // A watch that starts below the compaction receives one response that is both "created" and "cancelled".
-    Ok(if response.canceled() {
-        WatchBody::Cancelled { compact_revision: response.compact_revision(), reason: response.cancel_reason().to_owned() }
-    } else if response.created() {
-        WatchBody::Created
-    } else if response.events().is_empty() {
-        WatchBody::Progress
-    } else {
-        WatchBody::Events(response.0.events.iter().map(event).collect::<Result<_, _>>()?)
-    })
-}
-
-fn event(event: &PbEvent) -> Result<WatchEvent, Malformed> {
-    let kv = wire::key_value(event.kv.as_ref().ok_or(Malformed::NO_KEY)?);
-    let previous = event.prev_kv.as_ref().map(|kv| Box::new(wire::key_value(kv)));
-    let deleted = EventType::try_from(event.r#type).map_err(|_| Malformed::UNKNOWN_EVENT)? == EventType::Delete;
-    let kv = if deleted { KeyValue { key: kv.key, mod_revision: kv.mod_revision, ..KeyValue::default() } } else { kv };
-    Ok(WatchEvent { deleted, kv, previous })
-}
-
-#[cfg(test)]
-mod tests {
-    use etcd_client::proto::PbKeyValue;
-
-    use super::*;
-
-    #[test]
-    fn an_event_of_an_unknown_type_or_without_a_key_is_malformed() {
-        let received = |r#type, kv| event(&PbEvent { r#type, kv, prev_kv: None });
-        assert!(received(1, Some(PbKeyValue::default())).is_ok_and(|event| event.deleted));
-        assert_eq!(received(2, Some(PbKeyValue::default())), Err(Malformed::UNKNOWN_EVENT));
-        assert_eq!(received(0, None), Err(Malformed::NO_KEY));
-    }
+    Ok((header.revision(), watch_body(response).map_err(failed)?))
 }

@@ -10,13 +10,13 @@ use std::time::Duration;
 use etcd_client::{WatchOptions, WatchRequestSender, WatchResponseStream};
 use ticketcd_judge::history::watch::{WatchBody, WatchEnd, WatchOpened};
 use ticketcd_judge::history::{Nanos, Revision};
+use ticketcd_wire::messages::WithIf as _;
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::numbers::watch_id;
 use crate::etcd::client::Client;
 use crate::etcd::watch::{contents, failed, open_stream};
-use crate::etcd::wire::WithIf as _;
 use crate::record::Clock;
 
 /// Longest time for a stream to be set up.

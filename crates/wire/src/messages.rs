@@ -3,30 +3,31 @@
 //! Answers are read from the messages themselves: the methods of `etcd-client` for them copy everything once more, and panic when a
 //! field is missing that etcd always sets.
 
-use etcd_client::proto::{PbKeyValue, PbPutResponse, PbRangeResponse, PbResponseOp, PbTxnOpResponse, PbTxnResponse};
-use etcd_client::{Compare, CompareOp, DeleteOptions, GetOptions, PutOptions};
-use ticketcd_judge::history::request::{
+use etcd_client::proto::{PbEvent, PbKeyValue, PbPutResponse, PbRangeResponse, PbResponseOp, PbTxnOpResponse, PbTxnResponse};
+use etcd_client::{Compare, CompareOp, DeleteOptions, EventType, GetOptions, PutOptions, WatchResponse};
+use ticketcd_history::request::{
     AnswerBody, Delete, Guard, GuardTarget, KeyValue, Put, Range, RangeAnswer, Relation, RevisionFilter, SortOrder, SortTarget, Txn,
     TxnAnswer, TxnAnswerBody, TxnOp,
 };
+use ticketcd_history::watch::{WatchBody, WatchEvent};
 
 /// An answer of etcd that the protocol does not allow: it has no header, or does not fit the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the answer {0}")]
-pub(super) struct Malformed(&'static str);
+pub struct Malformed(&'static str);
 
 impl Malformed {
     /// In place of a gRPC code.
-    pub(super) const CODE: &str = "Malformed";
-    pub(super) const NO_HEADER: Self = Self("has no header");
-    pub(super) const OTHER_CLUSTER: Self = Self("is of another cluster");
-    pub(super) const NO_KEY: Self = Self("has an event without a key");
-    pub(super) const UNKNOWN_EVENT: Self = Self("has an event of an unknown type");
+    pub const CODE: &str = "Malformed";
+    pub const NO_HEADER: Self = Self("has no header");
+    pub const OTHER_CLUSTER: Self = Self("is of another cluster");
+    const NO_KEY: Self = Self("has an event without a key");
+    const UNKNOWN_EVENT: Self = Self("has an event of an unknown type");
     const NO_RESPONSE: Self = Self("has an operation without a response");
 }
 
 /// The options of `etcd-client` have a method without an argument for each flag.
-pub(super) trait WithIf: Sized {
+pub trait WithIf: Sized {
     fn with_if(self, is_set: bool, with_flag: fn(Self) -> Self) -> Self {
         if is_set { with_flag(self) } else { self }
     }
@@ -76,7 +77,7 @@ pub(super) fn put_options(put: &Put) -> PutOptions {
         .with_if(put.ignore_lease, PutOptions::with_ignore_lease)
 }
 
-pub(super) fn delete_options(delete: &Delete) -> DeleteOptions {
+pub fn delete_options(delete: &Delete) -> DeleteOptions {
     DeleteOptions::new().with_range(delete.range_end.as_bytes()).with_if(delete.prev_kv, DeleteOptions::with_prev_key)
 }
 
@@ -145,11 +146,11 @@ pub(super) fn previous(response: &PbPutResponse) -> Option<Box<KeyValue>> {
     response.prev_kv.as_ref().map(|kv| Box::new(key_value(kv)))
 }
 
-pub(super) fn key_values(kvs: &[PbKeyValue]) -> Vec<KeyValue> {
+pub fn key_values(kvs: &[PbKeyValue]) -> Vec<KeyValue> {
     kvs.iter().map(key_value).collect()
 }
 
-pub(super) fn key_value(kv: &PbKeyValue) -> KeyValue {
+fn key_value(kv: &PbKeyValue) -> KeyValue {
     KeyValue {
         key: kv.key.as_slice().into(),
         value: kv.value.as_slice().into(),
@@ -158,6 +159,27 @@ pub(super) fn key_value(kv: &PbKeyValue) -> KeyValue {
         version: kv.version,
         lease: kv.lease,
     }
+}
+
+pub fn watch_body(response: &WatchResponse) -> Result<WatchBody, Malformed> {
+    // A watch that starts below the compaction receives one response that is both "created" and "cancelled".
+    Ok(if response.canceled() {
+        WatchBody::Cancelled { compact_revision: response.compact_revision(), reason: response.cancel_reason().to_owned() }
+    } else if response.created() {
+        WatchBody::Created
+    } else if response.events().is_empty() {
+        WatchBody::Progress
+    } else {
+        WatchBody::Events(response.0.events.iter().map(event).collect::<Result<_, _>>()?)
+    })
+}
+
+fn event(event: &PbEvent) -> Result<WatchEvent, Malformed> {
+    let kv = key_value(event.kv.as_ref().ok_or(Malformed::NO_KEY)?);
+    let previous = event.prev_kv.as_ref().map(|kv| Box::new(key_value(kv)));
+    let deleted = EventType::try_from(event.r#type).map_err(|_| Malformed::UNKNOWN_EVENT)? == EventType::Delete;
+    let kv = if deleted { KeyValue { key: kv.key, mod_revision: kv.mod_revision, ..KeyValue::default() } } else { kv };
+    Ok(WatchEvent { deleted, kv, previous })
 }
 
 #[cfg(test)]
@@ -171,5 +193,13 @@ mod tests {
         let nested = PbResponseOp { response: Some(PbTxnOpResponse::ResponseTxn(txn)) };
         let txn = PbTxnResponse { responses: vec![nested], ..PbTxnResponse::default() };
         assert_eq!(txn_answer(&txn), Err(Malformed::NO_RESPONSE));
+    }
+
+    #[test]
+    fn an_event_of_an_unknown_type_or_without_a_key_is_malformed() {
+        let received = |r#type, kv| event(&PbEvent { r#type, kv, prev_kv: None });
+        assert!(received(1, Some(PbKeyValue::default())).is_ok_and(|event| event.deleted));
+        assert_eq!(received(2, Some(PbKeyValue::default())), Err(Malformed::UNKNOWN_EVENT));
+        assert_eq!(received(0, None), Err(Malformed::NO_KEY));
     }
 }
