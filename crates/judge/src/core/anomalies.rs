@@ -97,7 +97,10 @@ pub(crate) fn by_time(one: &Anomaly, other: &Anomaly) -> Ordering {
 }
 
 pub fn evidence<const N: usize>(counts: [(&str, u64); N]) -> BTreeMap<String, u64> {
-    counts.into_iter().map(|(name, count)| (name.to_owned(), count)).collect()
+    // `collect` would compile a sort for each `N`.
+    let mut evidence = BTreeMap::new();
+    evidence.extend(counts.map(|(name, count)| (name.to_owned(), count)));
+    evidence
 }
 
 /// One reason out of several, each a sentence: the first three in full.
