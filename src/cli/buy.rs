@@ -82,7 +82,7 @@ struct Line<'answer> {
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let deadline = args.access.connection.deadline(COMMAND_TIMEOUT);
     let mut session = deadline.bound(ShopSession::begin(&args.access.connection)).await?;
-    let milliseconds = crate::record::clock::wall_time().as_millisecond().unsigned_abs();
+    let milliseconds = crate::record::clock::wall_time().timestamp_millis().unsigned_abs();
     let key = OrderKey { buyer: std::process::id(), sequence: 1 };
     let order = Order { key, user: args.user, event: args.event, items: args.items, due: 0 };
     if let Some(fault) = order.fault() {

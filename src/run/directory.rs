@@ -45,7 +45,7 @@ pub fn create(path: &Path) -> Result<PathBuf, DirectoryError> {
 /// # Errors
 /// As for [`create`].
 pub fn create_default(name: &str) -> Result<PathBuf, DirectoryError> {
-    let time = crate::record::clock::wall_time().to_zoned(jiff::tz::TimeZone::system()).strftime("%Y%m%d-%H%M%S");
+    let time = crate::record::clock::wall_time().with_timezone(&chrono::Local).format("%Y%m%d-%H%M%S");
     let stem = format!("{DEFAULT_PARENT}/{name}-{time}");
     for number in 1..100 {
         let path = PathBuf::from(if number == 1 { stem.clone() } else { format!("{stem}-{number}") });

@@ -88,7 +88,7 @@ impl Setup {
             strategy: scenario.load.subject().to_owned(),
             workload: scenario.load.workload_kind(),
             layout: scenario.load.strategy.layout(),
-            started: wall_time().to_string(),
+            started: wall_time().to_rfc3339_opts(chrono::SecondsFormat::AutoSi, true),
             tool_version: env!("CARGO_PKG_VERSION").to_owned(),
             etcd: prepared.etcd(),
             members: Vec::new(),
@@ -127,12 +127,12 @@ pub(super) fn check_capabilities(scenario: &Scenario, seed: u64, capabilities: &
 
 /// A tag that no other run has: it begins every order id of the run.
 pub(super) fn new_run_tag() -> String {
-    format!("r{}", base36(wall_time().as_millisecond().unsigned_abs()))
+    format!("r{}", base36(wall_time().timestamp_millis().unsigned_abs()))
 }
 
 /// Now, as the shop writes dates.
 pub(crate) fn purchase_date() -> String {
-    wall_time().to_zoned(jiff::tz::TimeZone::system()).strftime("%d-%m-%Y %H:%M").to_string()
+    wall_time().with_timezone(&chrono::Local).format("%d-%m-%Y %H:%M").to_string()
 }
 
 /// Letters and digits only, so that it can stand in an order id.

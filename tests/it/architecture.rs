@@ -173,7 +173,8 @@ fn circle(mut uses: BTreeMap<String, BTreeSet<String>>) -> BTreeMap<String, BTre
 
 #[test]
 fn the_modules_of_a_crate_form_no_circle() {
-    for name in CRATES {
+    // That one has a single module.
+    for name in CRATES.into_iter().filter(|name| *name != "wire") {
         let uses = module_uses(&root().join("crates").join(name).join("src"));
         assert!(uses.len() > 2 && uses.values().any(|used| !used.is_empty()), "the modules of {name} were not found");
         let circle = circle(uses);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use jiff::Timestamp;
+use chrono::{DateTime, Utc};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::printable;
@@ -113,7 +113,7 @@ impl RunResult {
 
     /// When the run began, by UTC: `2026-11-22 18:00:00`.
     pub(super) fn started_at(&self) -> String {
-        self.started.parse::<Timestamp>().map_or_else(|_| self.started.clone(), |at| at.strftime("%F %T").to_string())
+        self.started.parse::<DateTime<Utc>>().map_or_else(|_| self.started.clone(), |at| at.format("%F %T").to_string())
     }
 
     /// The latency of the most important operation over the whole counted load, on one clock.

@@ -8,8 +8,7 @@
 //! that its check finds. A waiver of any other issue covers everything that its check finds and that was not recognised. What only follows from
 //! members that differ is waived with that.
 
-use jiff::civil::Date;
-use jiff::tz::TimeZone;
+use chrono::{DateTime, NaiveDate, Utc};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::types::Known;
@@ -110,8 +109,8 @@ pub fn covers(issue: &str, group: &AnomalyGroup) -> bool {
 
 /// Whether a waiver until (and on) this day covers a run that began then, by UTC. Of a date that cannot be read it does not.
 pub fn is_in_force(until: &str, started: &str) -> bool {
-    let began = started.parse::<jiff::Timestamp>().map(|moment| moment.to_zoned(TimeZone::UTC).date());
-    matches!((began, until.parse::<Date>()), (Ok(began), Ok(until)) if began <= until)
+    let began = started.parse::<DateTime<Utc>>().map(|moment| moment.date_naive());
+    matches!((began, until.parse::<NaiveDate>()), (Ok(began), Ok(until)) if began <= until)
 }
 
 #[cfg(test)]

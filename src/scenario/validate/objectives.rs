@@ -1,7 +1,7 @@
 //! Objectives, and known defects.
 
+use chrono::NaiveDate;
 use itertools::Itertools;
-use jiff::civil::Date;
 use ticketcd_judge::checks::{check_infos, check_names};
 use ticketcd_judge::known_defects::{KNOWN_DEFECTS, KnownDefect};
 
@@ -86,7 +86,7 @@ pub(super) fn known(known: &[Known]) -> Checked {
             return Err(Problem::new(format!("{path}.issue"), "names no issue").help("say where the defect is known: \"etcd#18667\""));
         }
         check_name(&format!("{path}.check"), &entry.check)?;
-        if entry.until.len() != "2026-12-31".len() || entry.until.parse::<Date>().is_err() {
+        if !entry.until.parse::<NaiveDate>().is_ok_and(|date| date.to_string() == entry.until) {
             return Err(Problem::new(format!("{path}.until"), format!("{:?} is no date such as \"2026-12-31\"", entry.until)));
         }
     }

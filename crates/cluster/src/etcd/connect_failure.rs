@@ -4,7 +4,7 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use jiff::Timestamp;
+use chrono::DateTime;
 use tokio_rustls::rustls::{AlertDescription, CertificateError, Error};
 
 use super::endpoint::Security;
@@ -62,8 +62,8 @@ pub enum CertificateFault {
 }
 
 fn date(seconds: u64) -> String {
-    let time = i64::try_from(seconds).ok().and_then(|seconds| Timestamp::from_second(seconds).ok());
-    time.map_or_else(|| "an unknown date".to_owned(), |time| time.strftime("%Y-%m-%d %H:%M UTC").to_string())
+    let time = i64::try_from(seconds).ok().and_then(DateTime::from_timestamp_secs);
+    time.map_or_else(|| "an unknown date".to_owned(), |time| time.format("%Y-%m-%d %H:%M UTC").to_string())
 }
 
 fn names(names: &[String]) -> String {

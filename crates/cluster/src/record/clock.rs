@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
-use jiff::Timestamp;
+use chrono::{DateTime, Utc};
 use ticketcd_judge::history::{Nanos, nanos};
 
 /// A clock that counts nanoseconds from its start. Copies agree.
@@ -26,15 +26,16 @@ impl Clock {
     }
 }
 
-/// What the clock of the machine shows. It may be set to anything: a time that no date has is the last or first one that every time
-/// zone has.
-pub fn wall_time() -> Timestamp {
+/// From 1970 to 30 December 9999: every time zone has a date for all of it.
+const CALENDAR: Duration = Duration::from_secs(253_402_128_000);
+
+/// What the clock of the machine shows. It may be set to anything: a time outside of the calendar is its first or last moment.
+pub fn wall_time() -> DateTime<Utc> {
     dated(SystemTime::now())
 }
 
-fn dated(time: SystemTime) -> Timestamp {
-    let bound = if time < SystemTime::UNIX_EPOCH { Timestamp::MIN } else { Timestamp::MAX };
-    Timestamp::try_from(time).unwrap_or(bound)
+fn dated(time: SystemTime) -> DateTime<Utc> {
+    time.clamp(SystemTime::UNIX_EPOCH, SystemTime::UNIX_EPOCH + CALENDAR).into()
 }
 
 #[cfg(test)]
@@ -47,11 +48,11 @@ mod tests {
         for years in [0, 8_029, 8_030, 20_000, 100_000] {
             let shown = dated(SystemTime::UNIX_EPOCH + year * years);
             for zone in [-12, 0, 14] {
-                let zone = jiff::tz::TimeZone::fixed(jiff::tz::offset(zone));
-                assert!(!shown.to_zoned(zone).strftime("%d-%m-%Y %H:%M").to_string().is_empty());
+                let zone = chrono::FixedOffset::east_opt(zone * 3_600).unwrap();
+                assert!(!shown.with_timezone(&zone).format("%d-%m-%Y %H:%M").to_string().is_empty());
             }
         }
-        assert_eq!(dated(SystemTime::UNIX_EPOCH + year * 20_000), Timestamp::MAX);
-        assert_eq!(dated(SystemTime::UNIX_EPOCH - year * 20_000), Timestamp::MIN);
+        assert_eq!(dated(SystemTime::UNIX_EPOCH + year * 20_000).to_string(), "9999-12-30 00:00:00 UTC");
+        assert_eq!(dated(SystemTime::UNIX_EPOCH - year * 20_000), DateTime::UNIX_EPOCH);
     }
 }

@@ -61,7 +61,7 @@ pub(super) enum FetchError {
     #[error("cannot write the downloaded file: {}", io_reason(.0))]
     File(#[from] io::Error),
     #[error("the wheel cannot be unpacked: {0}")]
-    Wheel(#[from] zip::result::ZipError),
+    Wheel(#[from] rawzip::Error),
     #[error(transparent)]
     Process(#[from] ProcessError),
     /// The file that it provided is not usable.

@@ -14,7 +14,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Read as _};
 
-use jiff::Timestamp;
+use chrono::{DateTime, Utc};
 use serde::Deserialize;
 
 use crate::core::anomalies::{Anomalies, one_reason};
@@ -144,7 +144,7 @@ pub(super) fn machine_trouble(end: &End<'_>) -> BTreeMap<MemberIndex, String> {
 #[derive(Default)]
 struct Scan<'run> {
     faults: &'run [FaultWindow],
-    began: Option<Timestamp>,
+    began: Option<DateTime<Utc>>,
     /// When all members were up; `None` if they never were, as far as is known.
     up: Option<Nanos>,
     anomalies: Anomalies,
@@ -252,8 +252,8 @@ impl<'run> Scan<'run> {
 
     /// The wall clock of a line, on the run's clock.
     fn moment(&self, ts: &str) -> Option<Nanos> {
-        let since = ts.parse::<Timestamp>().ok()?.duration_since(self.began?);
-        Some(Nanos::try_from(since.as_nanos()).unwrap_or(0))
+        let since = ts.parse::<DateTime<Utc>>().ok()? - self.began?;
+        Some(since.num_nanoseconds().and_then(|nanos| Nanos::try_from(nanos).ok()).unwrap_or(0))
     }
 }
 

@@ -70,6 +70,14 @@ fn a_panic_is_reported_once_with_its_member_and_its_time() {
 }
 
 #[test]
+fn a_log_in_local_time_has_the_same_moments() {
+    for local in ["22:00:05.500000+0200", "14:30:05.500-0530", "21:00:05.5+01:00"] {
+        let log = PANIC.replace("20:00:05.500000Z", local);
+        assert_eq!(judge(&[log.as_bytes()]).anomalies[0].first.at_seconds, Some(5.5), "{local}");
+    }
+}
+
+#[test]
 fn each_kind_of_trouble_is_distinguished() {
     let cases = [
         (r#"{"level":"fatal","ts":"2026-05-01T20:00:05Z","msg":"discovery failed"}"#, "fatal"),
