@@ -15,7 +15,7 @@ fuzz_target!(|text: &str| {
         Err(error) => {
             let text = error.to_string();
             assert!(!text.is_empty());
-            let shown = error.render_for_stderr();
+            let shown = error.render(true);
             assert!(!shown.chars().any(|letter| letter != '\n' && letter != '\u{1b}' && is_hidden(letter)), "{shown:?}");
         }
     }
