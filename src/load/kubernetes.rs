@@ -17,7 +17,7 @@ use ticketcd_judge::model::Keyspace;
 use super::choice::{Weights, position};
 use super::workload::{Pending, Values, Worker, Workload, close_operation};
 use crate::etcd::audit::successor;
-use crate::etcd::watches::{Start, WatchHandle, WatchRequest};
+use crate::etcd::watches::{Start, WatchRequest, Watches};
 use crate::etcd::{CallError, RecordingClient};
 use crate::scenario::streams::stream;
 use crate::scenario::types::KubernetesSettings;
@@ -42,7 +42,7 @@ pub struct KubernetesWorkload {
     namespaces: Vec<Cache>,
     /// The lease that new Event objects are attached to: a lease for each would cost etcd more than the objects.
     lease: tokio::sync::Mutex<Option<SharedLease>>,
-    watches: Option<WatchHandle>,
+    watches: Option<Watches>,
 }
 
 /// One client of the API server.
@@ -57,7 +57,7 @@ struct KubernetesWorker {
 
 impl KubernetesWorkload {
     /// The storage below the prefix of `keys`, for so many workers. Without `watches`, an operation that opens one is not answered.
-    pub fn new(settings: &KubernetesSettings, workers: u32, seed: u64, keys: Keyspace, watches: Option<WatchHandle>) -> Self {
+    pub fn new(settings: &KubernetesSettings, workers: u32, seed: u64, keys: Keyspace, watches: Option<Watches>) -> Self {
         let mix = Weights(vec![
             (Purpose::Update, settings.update),
             (Purpose::Create, settings.create),

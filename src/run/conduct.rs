@@ -107,7 +107,7 @@ async fn go_through(context: &RunContext<'_>, outcomes: Outcomes) -> Result<(), 
             Box::new(workload)
         }
         WorkloadSettings::Kubernetes(settings) => {
-            let watches = context.watches.as_ref().map(|watches| watches.handle());
+            let watches = context.watches.clone();
             let workload = KubernetesWorkload::new(settings, context.scenario.load.buyers, seed, keys, watches);
             workload.prepare(context.caller(SEED_TIMEOUT)).await.map_err(failed(RunStep::Seed))?;
             Box::new(workload)
@@ -153,7 +153,7 @@ async fn sell(context: &RunContext<'_>, outcomes: Outcomes) -> Result<Option<Ope
     let caller = RecordingClient::new(clients.clone(), MemberIndex(0), scenario.load.timeout.0, context.sink.clone());
     let (sweeper, until) = (shop.clone(), over.clone());
     let sweeping = AbortOnDropHandle::new(tokio::spawn(async move { sweeper.sweep_expired(caller, until).await }));
-    let watches = context.watches.as_ref().map(|watches| WatchWorkload::new(watches.handle(), &scenario.load.housekeeping));
+    let watches = context.watches.clone().map(|watches| WatchWorkload::new(watches, &scenario.load.housekeeping));
     let workload = ShopWorkload::new(scenario, setup.options.seed, shop, OrderGenerator::of(scenario, &dataset.catalogue), watches);
     drive(context, Box::new(workload), &clients, outcomes).await?;
     over.cancel();

@@ -150,7 +150,7 @@ impl Single {
     }
 
     async fn open(&self, request: WatchRequest) {
-        assert!(self.watches.handle().open(request, MemberIndex(0)).await);
+        assert!(self.watches.open(request, MemberIndex(0)).await);
     }
 
     /// Writes keys one after the other and returns the last revision.
@@ -302,7 +302,7 @@ async fn watches_of_a_killed_and_of_a_paused_member_miss_nothing() {
     let newest = put(last_member, "a:0", "first").await;
     collectors.await_revision(newest, PATIENCE).await.unwrap();
     for (member, start) in [(0, Start::Now), (0, Start::Back(1)), (0, Start::Ahead(40)), (1, Start::Now), (2, Start::At(1))] {
-        assert!(watches.handle().open(below("a:", start), MemberIndex(member)).await);
+        assert!(watches.open(below("a:", start), MemberIndex(member)).await);
     }
     let broken = |kept: &Kept| Received::of(&kept.events()).closed.values().filter(|intended| !**intended).count();
 

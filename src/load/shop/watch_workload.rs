@@ -7,7 +7,7 @@ use ticketcd_judge::history::request::Range;
 use ticketcd_judge::model::Keyspace;
 
 use super::order_generator::OrderGenerator;
-use crate::etcd::watches::{Start, WatchHandle, WatchRequest};
+use crate::etcd::watches::{Start, WatchRequest, Watches};
 use crate::scenario::types::Housekeeping;
 use crate::shop::{get, scan};
 
@@ -19,14 +19,14 @@ const AHEAD: std::ops::RangeInclusive<u32> = 20..=200;
 /// Opens watches, and draws which ones.
 #[derive(Clone, Debug)]
 pub struct WatchWorkload {
-    watches: WatchHandle,
+    watches: Watches,
     /// Revisions that compactions keep, if there are any: some watches start at a compacted revision.
     kept_revisions: Option<u32>,
 }
 
 impl WatchWorkload {
     /// A workload whose watches are opened through `watches`.
-    pub fn new(watches: WatchHandle, housekeeping: &Housekeeping) -> Self {
+    pub fn new(watches: Watches, housekeeping: &Housekeeping) -> Self {
         Self { watches, kept_revisions: (!housekeeping.compact_every.0.is_zero()).then_some(housekeeping.keep_revisions) }
     }
 

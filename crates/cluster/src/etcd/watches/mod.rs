@@ -50,13 +50,9 @@ pub enum Start {
     At(Revision),
 }
 
-pub struct Watches {
-    handle: WatchHandle,
-}
-
-/// Opens watches. Cloning shares it.
+/// Opens and closes watches. Cloning shares it.
 #[derive(Clone, Debug)]
-pub struct WatchHandle {
+pub struct Watches {
     commands: mpsc::UnboundedSender<Command>,
     timeout: Duration,
 }
@@ -69,7 +65,7 @@ enum Command {
 }
 
 impl Watches {
-    /// No watches yet. `clients` are in the order of the members; `timeout` is how long [`WatchHandle::open`] waits.
+    /// No watches yet. `clients` are in the order of the members; `timeout` is how long [`Self::open`] waits.
     pub fn start(
         clients: &[Client],
         settings: &types::Boards,
@@ -79,27 +75,11 @@ impl Watches {
     ) -> Self {
         let (commands, received) = mpsc::unbounded_channel();
         let manager = WatchManager::new(clients.to_vec(), settings, collector_progress, sink.clone());
-        // It ends when it has closed everything, or when every handle is dropped.
+        // It ends when it has closed everything, or when every clone is dropped.
         tokio::spawn(manager.run(received));
-        Self { handle: WatchHandle { commands, timeout } }
+        Self { commands, timeout }
     }
 
-    pub fn handle(&self) -> WatchHandle {
-        self.handle.clone()
-    }
-
-    /// Closes all of them, for good. Each may first receive everything up to `revision`, until `grace` is over; the watch check
-    /// reports what is still missing. Closing again does nothing.
-    pub async fn close(&self, revision: Revision, grace: Duration) {
-        let (done, closed) = oneshot::channel();
-        if self.handle.commands.send(Command::Close { revision, grace, done }).is_ok() {
-            // A manager that ended without an answer has panicked; its watches stay open in the record.
-            let _ = closed.await;
-        }
-    }
-}
-
-impl WatchHandle {
     /// Opens a watch at `member`, or at another one while that one does not answer. Returns whether a member registered or
     /// refused it in time.
     pub async fn open(&self, request: WatchRequest, member: MemberIndex) -> bool {
@@ -107,5 +87,15 @@ impl WatchHandle {
         // A manager that has ended drops the command, which ends the wait.
         let _ = self.commands.send(Command::Open { request, member, answered });
         matches!(tokio::time::timeout(self.timeout, answer).await, Ok(Ok(())))
+    }
+
+    /// Closes all of them, for good. Each may first receive everything up to `revision`, until `grace` is over; the watch check
+    /// reports what is still missing. Closing again does nothing.
+    pub async fn close(&self, revision: Revision, grace: Duration) {
+        let (done, closed) = oneshot::channel();
+        if self.commands.send(Command::Close { revision, grace, done }).is_ok() {
+            // A manager that ended without an answer has panicked; its watches stay open in the record.
+            let _ = closed.await;
+        }
     }
 }
