@@ -48,6 +48,8 @@ pub enum Basis {
     Log,
     /// The same, for keys that only the run writes: a write of anyone else explains them.
     OwnKeys,
+    /// What the members hold, compared with each other: a gap in the log explains no difference between them.
+    Audits,
     /// The revisions of earlier responses: one that never existed makes every later one look old.
     EarlierResponses,
     /// The members' log files.

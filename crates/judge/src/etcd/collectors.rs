@@ -76,7 +76,8 @@ impl Check for Collectors {
             // It is unknown whether no collector delivered them, or the file lost them.
             (.., Some(missing)) => {
                 let revisions = if log.missing == 1 { "revision" } else { "revisions" };
-                Some(format!("The record contains no delivery of {} {revisions}; the first is {missing}.", log.missing))
+                let or_later = if log.gap_noticed_at.is_some() { " or a later one" } else { "" };
+                Some(format!("The record contains no delivery of {} {revisions}; the first is {missing}{or_later}.", log.missing))
             }
             _ => None,
         };

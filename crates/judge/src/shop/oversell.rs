@@ -68,7 +68,9 @@ fn judge_ticket(case: &Case<'_>, ticket: &TicketStock) -> Vec<(&'static AnomalyK
         anomaly.keys.extend(key.number.map(|number| case.keys.shard(case.event.id.to_text(), ticket.kind.to_text(), number).to_text()));
         found.push((&NEGATIVE_STOCK, anomaly));
     }
-    if let Some(available) = ticket.available().filter(|available| *available > total.max(ticket.available_before())) {
+    // The gap may have moved stock between the ticket and its shards.
+    let is_sum_known = !(case.revision.after_hole && ticket.is_sharded());
+    if let Some(available) = ticket.available().filter(|available| is_sum_known && *available > total.max(ticket.available_before())) {
         let what = format!("leaving {available} of {total}");
         found.push((&STOCK_ABOVE_TOTAL, describe(case, ticket, available.saturating_sub(total), &what, None)));
     }

@@ -50,10 +50,13 @@ impl Consequences<'_> {
                 blame(finding, *revision, &format!("another client's write under the prefix, at revision {revision}"));
                 doubt(finding, format!("Another client wrote under the prefix: {keys}, at revision {revision}."));
             }
-            if let (Basis::Log | Basis::OwnKeys, Some(keys @ 1..)) = (info.basis, self.end.log.keys_before) {
+            if let (Basis::Log | Basis::OwnKeys | Basis::Audits, Some(keys @ 1..)) = (info.basis, self.end.log.keys_before) {
                 blame(finding, Revision::MIN, "keys that were under the prefix before the run");
                 let keys = if keys == 1 { "1 key was".to_owned() } else { format!("{keys} keys were") };
                 doubt(finding, format!("{keys} under the prefix before the run, and the record does not have their history."));
+            }
+            if matches!(info.basis, Basis::Log | Basis::OwnKeys) {
+                self.blame_unnoticed_gap(finding);
             }
             if is_excused(finding) {
                 finding.verdict = Verdict::Unknown;
@@ -100,6 +103,15 @@ impl Consequences<'_> {
     fn causes<'found>(&self, finding: &'found Finding, basis: Basis) -> impl Iterator<Item = &'found Anomaly> {
         let info = self.info(finding);
         finding.anomalies.iter().filter(move |group| info.is_some_and(|info| explains(info, group, basis))).map(|group| &group.first)
+    }
+
+    /// Between a gap in the log and the revision that shows it, correct responses differ from the log.
+    fn blame_unnoticed_gap(&self, finding: &mut Finding) {
+        let (Some(from), Some(until)) = (self.end.log.first_missing, self.end.log.gap_noticed_at) else { return };
+        let is_within = |anomaly: &Anomaly| anomaly.revision.is_some_and(|revision| (from..until).contains(&revision));
+        for group in finding.anomalies.iter_mut().filter(|group| is_within(&group.first) && is_within(&group.last)) {
+            group.consequence_of.get_or_insert_with(|| "a revision that no collector delivered".to_owned());
+        }
     }
 
     /// A response with a revision that never existed makes every later one look old: findings that compared with it are marked

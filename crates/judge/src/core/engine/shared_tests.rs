@@ -1,18 +1,24 @@
 //! Records of a cluster that others use too, with something missing.
 
+use itertools::Itertools;
+
 use super::*;
 use crate::checks::standard_checks;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::event::Event;
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchOpened, WatchRole};
-use ticketcd_synth::{self as synth, Size, Strategy};
+use ticketcd_synth::{self as synth, Mutation, Size, Strategy};
 
 const SIZE: Size = Size { operations: 900, tickets: 3, buyers: 12, seed: 5 };
 
 fn record() -> (RunInfo, Vec<Event>) {
-    let info = synth::shared(synth::run_info_of(&SIZE, Strategy::Optimistic));
+    record_of(Strategy::Optimistic, None)
+}
+
+fn record_of(strategy: Strategy, mutation: Option<Mutation>) -> (RunInfo, Vec<Event>) {
+    let info = synth::shared(synth::run_info_of(&SIZE, strategy));
     let mut events = Vec::new();
-    let generated = synth::generate_run(&info, &SIZE, None, &mut |event| {
+    let generated = synth::generate_run(&info, &SIZE, mutation, &mut |event| {
         events.push(event.clone());
         Ok(())
     });
@@ -30,7 +36,7 @@ fn finding<'judgement>(judgement: &'judgement Judgement, name: &str) -> &'judgem
     judgement.findings.iter().find(|finding| finding.name == name).unwrap()
 }
 
-/// The revisions that a ticket was sold in, and those of a purchase that was never touched again.
+/// The revisions that put a key with this text in it.
 fn revisions(events: &[Event], of: &str) -> Vec<Revision> {
     let delivered = events.iter().filter_map(|event| match event {
         Event::WatchBatch(batch) if batch.subscription == 0 => match &batch.body {
@@ -39,7 +45,7 @@ fn revisions(events: &[Event], of: &str) -> Vec<Revision> {
         },
         _ => None,
     });
-    let changes = delivered.flatten().filter(|event| event.kv.key.to_text().contains(of));
+    let changes = delivered.flatten().filter(|event| !event.deleted && event.kv.key.to_text().contains(of));
     changes.map(|event| event.kv.mod_revision).collect()
 }
 
@@ -71,6 +77,38 @@ fn a_revision_that_nobody_delivered_is_found_by_the_versions_of_its_keys() {
     assert!(judgement.missing_revisions > 0);
     for name in ["collectors", "conservation", "ledger", "authorship", "reads"] {
         assert_eq!(finding(&judgement, name).verdict, Verdict::Unknown, "{name}");
+    }
+}
+
+/// It is noticed only when one of its keys changes again. Until then, correct responses differ from the log.
+#[test]
+fn no_response_is_blamed_for_a_revision_that_nobody_delivered() {
+    let mut accused = Vec::new();
+    for strategy in Strategy::ALL {
+        let (info, whole) = record_of(strategy, None);
+        for dropped in revisions(&whole, "").into_iter().dedup() {
+            let mut events = whole.clone();
+            drop_revision(&mut events, dropped, &[0, 1, 2]);
+            let judgement = judge(&info, &events);
+            assert!(judgement.missing_revisions > 0, "{strategy} without revision {dropped}");
+            for finding in judgement.findings.iter().filter(|finding| finding.verdict == Verdict::Violation) {
+                accused
+                    .push(format!("{strategy} without revision {dropped}, {}: {:?}", finding.name, finding.anomalies[0].first.explanation));
+            }
+        }
+    }
+    assert!(accused.is_empty(), "{}", accused.join("\n"));
+}
+
+#[test]
+fn a_gap_excuses_neither_an_earlier_violation_nor_members_that_differ() {
+    for mutation in [Mutation::WrongRead, Mutation::ReplicaContent] {
+        let (info, mut events) = record_of(Strategy::Optimistic, Some(mutation));
+        let barrier = revisions(&events, "meta:barrier:g5:m1")[0];
+        drop_revision(&mut events, barrier, &[0, 1, 2]);
+        let judgement = judge(&info, &events);
+        assert!(judgement.missing_revisions > 0);
+        assert_eq!(finding(&judgement, mutation.check()).verdict, Verdict::Violation, "{mutation}");
     }
 }
 

@@ -7,10 +7,13 @@
 //!   the key begins again at version 1;
 //! * at the end, every key has on each member the version that was delivered last.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, VecDeque};
 
 use rustc_hash::FxHashMap;
 
+use super::lower;
+use crate::core::key_space::FIRST_REVISION;
 use ticketcd_history::audit::{AuditClosed, AuditPage, AuditStage};
 use ticketcd_history::request::KeyValue;
 use ticketcd_history::watch::WatchEvent;
@@ -72,12 +75,15 @@ impl ForeignRevisions {
         self.indexes.range(after.checked_add(1)?..).next().map(|(revision, _)| *revision).filter(|revision| *revision < before)
     }
 
-    /// The log goes on with these events. Returns whether a change of one of their keys is missing before them.
-    pub(super) fn follow(&mut self, events: &[WatchEvent]) -> bool {
-        let mut is_missing = false;
+    /// The log goes on with these events. If a change of one of their keys is missing, returns the earliest revision that it may have had.
+    /// Where a version goes back, that is `next`: the revision after the log.
+    pub(super) fn follow(&mut self, events: &[WatchEvent], next: Revision) -> Option<Revision> {
+        let mut missing = None;
         for WatchEvent { deleted, kv, .. } in events {
             if *deleted {
-                is_missing |= self.chains.remove(&kv.key).is_none() && self.began_empty;
+                if self.chains.remove(&kv.key).is_none() && self.began_empty {
+                    lower(&mut missing, FIRST_REVISION);
+                }
                 if self.deleted.len() == DELETED_MAX {
                     self.deleted.pop_front();
                 }
@@ -85,12 +91,18 @@ impl ForeignRevisions {
                 continue;
             }
             let KeyValue { create_revision, mod_revision, version, .. } = *kv;
-            is_missing |= match self.chains.insert(kv.key.clone(), Version { create_revision, mod_revision, version }) {
-                Some(last) => version != last.version.saturating_add(1) || create_revision != last.create_revision,
-                None => self.began_empty && (version != 1 || create_revision != mod_revision),
+            let earliest = match self.chains.insert(kv.key.clone(), Version { create_revision, mod_revision, version }) {
+                Some(last) => match (create_revision, version).cmp(&(last.create_revision, last.version.saturating_add(1))) {
+                    Ordering::Equal => continue,
+                    Ordering::Greater => last.mod_revision.saturating_add(1),
+                    Ordering::Less => next,
+                },
+                None if self.began_empty && (version != 1 || create_revision != mod_revision) => create_revision.max(FIRST_REVISION),
+                None => continue,
             };
+            lower(&mut missing, earliest.min(next));
         }
-        is_missing
+        missing
     }
 
     /// A page of a member's content.
@@ -106,7 +118,7 @@ impl ForeignRevisions {
                 // Older than what was delivered: the member is behind, or has lost it. That is not the log's fault.
                 Some(last) if last.mod_revision >= kv.mod_revision => {}
                 None if gone_since(&kv.key) => {}
-                _ => super::lower(&mut comparison.undelivered, kv.mod_revision),
+                _ => lower(&mut comparison.undelivered, kv.mod_revision),
             }
         }
     }
@@ -147,31 +159,34 @@ mod tests {
 
     #[test]
     fn versions_of_a_key_follow_each_other() {
-        let follow = |before: &[WatchEvent], event: WatchEvent| {
+        const NEXT: Revision = 25;
+        let before = [put("a", (10, 10, 1)), put("a", (10, 17, 2)), put("b", (18, 18, 1)), deleted("b", 19)];
+        for (event, missing, why) in [
+            (put("a", (10, 30, 3)), None, "the next version"),
+            (put("b", (30, 30, 1)), None, "it begins again after its deletion"),
+            (put("a", (10, 30, 4)), Some(18), "a version is skipped"),
+            (put("a", (30, 30, 1)), Some(18), "it was deleted in between"),
+            (put("c", (9, 30, 2)), Some(9), "a key begins at version 1"),
+            (deleted("c", 30), Some(FIRST_REVISION), "it was created at some time"),
+            (put("a", (10, 30, 2)), Some(NEXT), "a lost version excuses nothing before it"),
+        ] {
             let mut log = ForeignRevisions::new(true);
-            before.iter().for_each(|event| assert!(!log.follow(std::slice::from_ref(event))));
-            log.follow(&[event])
-        };
-        let first = put("a", (10, 10, 1));
-        assert!(!follow(&[], first.clone()) && follow(&[], put("a", (9, 10, 2))), "a key begins at version 1");
-        assert!(follow(&[], deleted("a", 10)), "what does not exist cannot be deleted");
-        let second = put("a", (10, 17, 2));
-        assert!(!follow(std::slice::from_ref(&first), second.clone()) && follow(std::slice::from_ref(&first), put("a", (10, 30, 3))));
-        assert!(follow(std::slice::from_ref(&first), put("a", (20, 20, 1))), "it was deleted in between");
-        assert!(!follow(&[first, second, deleted("a", 18)], put("a", (20, 20, 1))));
+            assert_eq!(log.follow(&before, 1), None);
+            assert_eq!(log.follow(&[event], NEXT), missing, "{why}");
+        }
     }
 
     #[test]
     fn the_content_of_a_member_shows_what_was_not_delivered() {
         let (a, b) = (put("a", (10, 10, 1)), put("b", (12, 12, 1)));
         let mut log = ForeignRevisions::new(true);
-        log.follow(std::slice::from_ref(&a));
+        log.follow(std::slice::from_ref(&a), 10);
         assert!(matches!(audited(&mut log, 40, std::slice::from_ref(&a)), Some(Audited::Complete(40))));
         assert!(matches!(audited(&mut log, 40, &[a.clone(), b.clone()]), Some(Audited::Undelivered(12))));
         assert!(audited(&mut log, 40, &[]).is_none(), "a member lacks what was delivered");
         // A lease expires after the members were read, and before that is recorded.
-        log.follow(std::slice::from_ref(&b));
-        log.follow(&[deleted("b", 45)]);
+        log.follow(std::slice::from_ref(&b), 11);
+        log.follow(&[deleted("b", 45)], 13);
         assert!(matches!(audited(&mut log, 40, &[a, b]), Some(Audited::Complete(40))));
     }
 }

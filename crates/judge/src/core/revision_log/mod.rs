@@ -55,6 +55,9 @@ pub struct LogSummary {
     /// Revisions that no collector delivered.
     pub missing: u64,
     pub first_missing: Option<Revision>,
+    /// Where collectors do not watch everything, the first gap may show only at this later revision. Up to it, the checks took the log
+    /// for complete, and `first_missing` is the earliest place that the gap may have.
+    pub gap_noticed_at: Option<Revision>,
     /// Deliveries: a revision that two collectors delivered counts twice.
     pub deliveries: u64,
     /// Deliveries that were compared with another of the same revision, and agreed.
@@ -360,7 +363,8 @@ impl RevisionLog {
     pub fn audited(&mut self, closed: &AuditClosed) {
         match self.foreign.as_mut().and_then(|foreign| foreign.audited(closed)) {
             Some(Audited::Complete(revision)) => self.complete_until = self.complete_until.max(revision),
-            Some(Audited::Undelivered(revision)) => self.miss(revision),
+            Some(Audited::Undelivered(revision)) if self.has_hole() => self.miss(revision),
+            Some(Audited::Undelivered(revision)) => self.notice_gap(revision, Revision::MAX),
             None => {}
         }
     }
@@ -380,11 +384,21 @@ impl RevisionLog {
     }
 
     fn pass_on(&mut self, revision: Revision, events: &[WatchEvent]) {
-        if self.foreign.as_mut().is_some_and(|foreign| foreign.follow(events)) {
-            self.miss(self.position.unwrap_or(0).saturating_add(1));
+        let next = self.position.unwrap_or(0).saturating_add(1);
+        match self.foreign.as_mut().and_then(|foreign| foreign.follow(events, next)) {
+            // The known gap explains it, and what was found before that gap stands.
+            Some(_) if self.has_hole() => self.miss(next),
+            Some(earliest) => self.notice_gap(earliest, revision),
+            None => {}
         }
         self.position = Some(revision);
         self.so_far.revisions += 1;
+    }
+
+    /// The log has its first gap somewhere between these revisions.
+    fn notice_gap(&mut self, earliest: Revision, noticed_at: Revision) {
+        self.so_far.gap_noticed_at = Some(noticed_at);
+        self.miss(earliest);
     }
 
     /// At least one revision is missing, at or after this one.

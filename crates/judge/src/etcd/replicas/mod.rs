@@ -41,7 +41,7 @@ pub static CHECK: CheckInfo = CheckInfo {
     promise: "At rest, and again after a restart of all members, every member has the same content.",
     source: "Raft's state machine safety, and etcd's durability",
     kinds: &[&DIFFERENT_HASH, &DIFFERENT_CONTENT, &DIFFERENT_REVISION, &DIFFERENT_LEASES, &LOST_AFTER_RESTART],
-    basis: Basis::Log,
+    basis: Basis::Audits,
     view: None,
     online: false,
     if_shared: SharedScope::WithinPrefix("only keys under the prefix are read, at the same revision from every member"),
