@@ -354,15 +354,18 @@ async fn too_many_requests_are_refused_before_they_are_proposed() {
         }
         // With a sort by value all keys are read, whatever the limit.
         let sorted = GetOptions::new().with_prefix().with_limit(1).with_sort(SortTarget::Value, SortOrder::Descend);
-        let slow: Vec<TxnOp> = std::iter::once(put("slow")).chain((0..120).map(|_| TxnOp::get("seed/", Some(sorted.clone())))).collect();
+        let read = TxnOp::get("seed/", Some(sorted));
         let mut clients = Vec::new();
         for _ in 0..WRITERS {
             clients.push(provoked.client(M1, None).await);
         }
         let mut refused = Vec::new();
-        // Whether application is held up while so many entries are committed is a race: it is run until it is won.
+        // Whether application is held up while so many entries are committed is a race: it is run until it is won, with more reads each
+        // time, as far as a transaction has room.
         for round in 0..ROUNDS_MAX {
-            let (mut slow_client, slow) = (client.clone(), slow.clone());
+            let mut slow = vec![put("slow")];
+            slow.resize((30 << round).min(120), read.clone());
+            let mut slow_client = client.clone();
             let slow = tokio::spawn(async move { slow_client.txn(Txn::new().and_then(slow)).await.map(drop) });
             let mut writes = tokio::task::JoinSet::new();
             for number in 0..WRITERS * WRITES {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use etcd_client::{Client, GetOptions, Permission};
+use etcd_client::{Client, GetOptions, Permission, Txn, TxnOp};
 use serde_json::Value;
 use tempfile::TempDir;
 use ticketcd::etcd::Endpoint;
@@ -199,8 +199,9 @@ async fn a_shared_cluster_is_tested_below_a_prefix_and_left_as_it_was() {
     // An ordinary user, to whom this release does not show the status of a member.
     let cluster = Cluster::start(Some("3.5.30"), USER, &[]).await;
     let mut root = cluster.root().await;
-    for number in 0..FOREIGN_KEYS {
-        root.put(format!("other/{number:05}"), format!("value {number}"), None).await.unwrap();
+    let puts: Vec<_> = (0..FOREIGN_KEYS).map(|number| TxnOp::put(format!("other/{number:05}"), format!("value {number}"), None)).collect();
+    for puts in puts.chunks(100) {
+        root.txn(Txn::new().and_then(puts)).await.unwrap();
     }
     let before = cluster.foreign().await;
     assert_eq!(before.len(), FOREIGN_KEYS);

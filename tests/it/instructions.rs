@@ -13,8 +13,8 @@ use ticketcd_judge::history::run_info::RunInfo;
 use ticketcd_judge::history::writer::HistoryWriter;
 use ticketcd_synth::{Size, generate, run_info};
 
-/// The functions below, and the most instructions that each may take for an event: a tenth more than when it was measured last. Raise a
-/// limit only for something that is worth it.
+/// The functions below, in the order of [`work`], and the most instructions that each may take for an event: a tenth more than when it was
+/// measured last. Raise a limit only for something that is worth it.
 const LIMITS: [(&str, u64); 3] = [("write_history", 5_340), ("read_history", 3_390), ("judge_history", 9_330)];
 
 const SIZE: Size = Size { operations: 10_000, tickets: 10, buyers: 500, seed: 1 };
@@ -39,6 +39,12 @@ fn judge_history(info: &RunInfo, events: &[Event]) -> usize {
     judge.finish(None).findings.len()
 }
 
+/// Valgrind writes a file with what it has counted since the last call.
+#[inline(never)]
+fn end_count() {
+    black_box(());
+}
+
 fn events() -> Vec<Event> {
     let mut events = Vec::new();
     let generated = generate(&SIZE, None, &mut |event| {
@@ -56,37 +62,44 @@ fn work() {
     let path = directory.path().join("history.zst");
     let events = events();
     write_history(&path, &events);
+    end_count();
     assert_eq!(read_history(&path), events.len());
+    end_count();
     assert!(judge_history(&run_info(&SIZE, None), &events) > 10);
+    end_count();
 }
 
-/// The instructions of the whole program while it is in a function. Names of closures go on behind that of their function: they would
-/// end the count.
-fn count(function: &str) -> Option<u64> {
+/// The instructions of the whole program while it is in each function of [`LIMITS`]. Names of closures go on behind that of their
+/// function: they would end the count.
+fn count() -> Option<Vec<u64>> {
+    let directory = tempfile::tempdir().unwrap();
     let mut valgrind = Command::new("valgrind");
-    valgrind.args(["--tool=callgrind", "--callgrind-out-file=/dev/null", &format!("--toggle-collect=*instructions::{function}")]);
+    valgrind.args(["--tool=callgrind", "--callgrind-out-file=counts"]).current_dir(directory.path());
+    valgrind.args(["--toggle-collect=*instructions::*_history", "--dump-before=it::instructions::end_count"]);
     valgrind.arg(std::env::current_exe().unwrap()).args(["--exact", "instructions::work", "--ignored"]);
     let output = match valgrind.output() {
         Ok(output) => output,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return None,
         Err(error) => panic!("valgrind: {error}"),
     };
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{said}");
-    let collected = said.lines().find_map(|line| line.split_once("Collected :")).unwrap_or_else(|| panic!("{said}"));
-    Some(collected.1.trim().parse().unwrap())
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let total = |number| {
+        let dump = std::fs::read_to_string(directory.path().join(format!("counts.{number}"))).unwrap();
+        dump.lines().find_map(|line| line.strip_prefix("totals: ")).unwrap().parse().unwrap()
+    };
+    Some((1..=LIMITS.len()).map(total).collect())
 }
 
 #[test]
 fn hot_functions_take_no_more_instructions() {
+    let Some(counts) = count() else {
+        let skipped = "\nSKIPPED instructions::hot_functions_take_no_more_instructions: there is no valgrind.\n";
+        // Not captured, unlike what tests print.
+        std::io::stderr().write_all(skipped.as_bytes()).unwrap();
+        return;
+    };
     let events = events().len() as u64;
-    for (function, most) in LIMITS {
-        let Some(instructions) = count(function) else {
-            let skipped = "\nSKIPPED instructions::hot_functions_take_no_more_instructions: there is no valgrind.\n";
-            // Not captured, unlike what tests print.
-            std::io::stderr().write_all(skipped.as_bytes()).unwrap();
-            return;
-        };
+    for ((function, most), instructions) in LIMITS.into_iter().zip(counts) {
         let of_one = instructions / events;
         println!("{function}: {of_one} instructions for an event, at most {most}");
         assert!(of_one <= most, "{function} takes {of_one} instructions for an event, and may take {most}");
