@@ -251,6 +251,10 @@ async fn another_terminal_breaks_and_heals_a_cluster() {
     assert!(is_stopped(pid(0)));
     assert_eq!(fault(&["partition", "m3"]).0, Some(0));
     assert_eq!(fault(&["heal"]).0, Some(0));
+    let url = members[1].split_whitespace().nth(1).unwrap();
+    let mut restarted = etcd_client::Client::connect([url], None).await.unwrap();
+    // Asserted when the cluster is stopped, so that a failure leaves none behind.
+    let served = restarted.status().await;
     assert!(!is_stopped(pid(0)));
     // It runs again: a second start is refused.
     assert_eq!(fault(&["start", "m2"]).0, Some(6));
@@ -258,6 +262,7 @@ async fn another_terminal_breaks_and_heals_a_cluster() {
     kill(Pid::from_raw(harness.id().cast_signed()), Signal::SIGINT).unwrap();
     assert!(harness.wait().unwrap().success());
     assert_eq!(std::fs::read_dir(home.path()).unwrap().count(), 0, "the socket is removed");
+    served.expect("a member serves as soon as it is healed");
 }
 
 fn parent(pid: u32) -> i32 {

@@ -222,7 +222,8 @@ async fn carry_out(action: Action, testbed: &Testbed) -> Result<(), Box<dyn Erro
     Ok(())
 }
 
-/// Opens the links, resumes and starts every member, whatever some of them answer.
+/// Opens the links, resumes and starts every member, whatever some of them answer. Returns when all serve: the user's next command
+/// may need them.
 async fn heal(testbed: &Testbed) -> Result<(), String> {
     testbed.links().heal_all();
     let mut failures = Vec::new();
@@ -230,5 +231,8 @@ async fn heal(testbed: &Testbed) -> Result<(), String> {
         let healed = if control.is_running() { control.resume().await } else { control.start().await };
         failures.extend(healed.err().map(|error| error.to_string()));
     }
-    if failures.is_empty() { Ok(()) } else { Err(failures.join("; ")) }
+    if !failures.is_empty() {
+        return Err(failures.join("; "));
+    }
+    testbed.await_healthy(REPLY_TIMEOUT / 2).await.map_err(|error| error.to_string())
 }
