@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::annotation::Purpose;
+use crate::api_error::ApiError;
 use crate::coding::recorded;
 use crate::request::{Answer, Request};
 use crate::{MemberIndex, Nanos, OrderKey};
@@ -61,6 +62,17 @@ recorded!(enum CallOutcome { 0 => Ok(value), 1 => Refused { code, message }, 2 =
 impl CallOutcome {
     /// The code of a call that its client gave up: it is no gRPC code.
     pub const TIMEOUT: &str = "Timeout";
+
+    /// The code of a call whose response the protocol does not allow: it is no gRPC code either.
+    pub const MALFORMED: &str = "Malformed";
+
+    /// The error, if it is one with which a working etcd responds to the request itself.
+    pub fn api_error(&self) -> Option<ApiError> {
+        match self {
+            Self::Ok(_) => None,
+            Self::Refused { message, .. } | Self::Unknown { message, .. } => ApiError::of(message),
+        }
+    }
 
     /// Whether there was no response in time.
     pub fn is_timeout(&self) -> bool {

@@ -9,6 +9,7 @@
 //! ([`reader`], [`read_ahead`]) in frames, and the reader reports any change after the run ([`integrity`]).
 
 pub mod annotation;
+pub mod api_error;
 pub mod audit;
 pub mod auth;
 pub mod blob;

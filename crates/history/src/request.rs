@@ -84,9 +84,12 @@ pub struct Range {
     /// Bounds of the revisions of the keys. Kept apart, because hardly any read has them, and every transaction has reads.
     #[serde(default, skip_serializing_if = "is_default")]
     pub filter: Option<Box<RevisionFilter>>,
+    /// Sent as `RangeStream` (etcd 3.7), and not within a transaction. Its chunks are recorded as one response.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub stream: bool,
 }
 
-recorded!(Range { key, range_end, revision, limit; serializable, keys_only, count_only, sort, filter });
+recorded!(Range { key, range_end, revision, limit; serializable, keys_only, count_only, sort, filter, stream });
 
 impl Range {
     /// The bounds of the revisions of the keys; the default when none were requested.

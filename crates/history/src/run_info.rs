@@ -70,6 +70,8 @@ pub enum WorkloadKind {
     Kv,
     /// It does what the storage of a Kubernetes API server does.
     Kubernetes,
+    /// It sends every kind of request of the KV, watch and lease services.
+    Api,
 }
 
 /// Where the stock of a ticket is kept; it defines what "available" means.
@@ -113,6 +115,10 @@ pub struct TestbedInfo {
     pub restarts_for_audit: bool,
     /// Whether the members ran on the machine of the load, so that they shared its processors.
     pub members_on_this_host: bool,
+    /// Whether every compaction is a recorded request: the members do not compact by themselves, and have no other client. Runs of
+    /// earlier versions do not state it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub records_every_compaction: bool,
     /// Set where several members answered at one address, so that a request could not be sent to a certain one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway: Option<Gateway>,
@@ -135,6 +141,7 @@ impl TestbedInfo {
         collects_from_first_revision: true,
         restarts_for_audit: true,
         members_on_this_host: true,
+        records_every_compaction: false,
         gateway: None,
     };
 

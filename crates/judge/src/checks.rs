@@ -29,7 +29,7 @@ const SHOP_CHECKS: [MakeCheck; 8] = [
 ];
 
 /// The checks of what etcd promises to any client.
-const ETCD_CHECKS: [MakeCheck; 12] = [
+const ETCD_CHECKS: [MakeCheck; 15] = [
     |info| Box::new(etcd::real_time::RealTime::new(info)),
     |info| Box::new(etcd::authorship::Authorship::new(info)),
     |info| Box::new(etcd::branch::Branch::new(info)),
@@ -37,7 +37,10 @@ const ETCD_CHECKS: [MakeCheck; 12] = [
     |info| Box::new(etcd::serializable::Serializable::new(info)),
     |info| Box::new(etcd::sessions::Sessions::new(info)),
     |info| Box::new(etcd::watch::Watch::new(info)),
-    |_| Box::new(etcd::leases::Leases::default()),
+    |info| Box::new(etcd::leases::Leases::new(info)),
+    |info| Box::new(etcd::compaction::Compaction::new(info)),
+    |info| Box::new(etcd::errors::Errors::new(info)),
+    |info| Box::new(etcd::responses::Responses::new(info)),
     |info| Box::new(etcd::replicas::Replicas::new(info)),
     |_| Box::new(etcd::snapshot::Snapshot::default()),
     |_| Box::new(etcd::recovery::Recovery::default()),

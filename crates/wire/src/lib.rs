@@ -8,7 +8,7 @@ pub mod messages;
 use std::pin::Pin;
 
 use etcd_client::{Client, KvClient, ResponseHeader, WatchOptions, WatchStream};
-use ticketcd_history::request::{AnswerBody, Put, Range, Txn};
+use ticketcd_history::request::{AnswerBody, Put, Range, RangeAnswer, Txn};
 
 use crate::messages::Malformed;
 
@@ -32,6 +32,25 @@ pub fn range<'call>(client: &'call Client, range: &'call Range) -> Pending<'call
     Box::pin(async {
         let mut response = kv(client).get(range.key.as_bytes(), Some(messages::get_options(range))).await?;
         Ok(Reply { header: response.take_header(), body: Ok(AnswerBody::Range(messages::range_answer(&response.0))) })
+    })
+}
+
+/// Reads a range in chunks, and merges them as etcd's own client does: only the last one has a header, `more` and `count`.
+pub fn range_stream<'call>(client: &'call Client, range: &'call Range) -> Pending<'call, Reply> {
+    Box::pin(async {
+        let mut chunks = kv(client).get_stream(range.key.as_bytes(), Some(messages::get_options(range))).await?;
+        let mut header = None;
+        let mut whole = RangeAnswer::default();
+        while let Some(mut chunk) = chunks.message().await? {
+            header = chunk.take_header().or(header);
+            let RangeAnswer { kvs, more, count } = messages::range_answer(&chunk.0);
+            whole.kvs.extend(kvs);
+            whole.more |= more;
+            if count != 0 {
+                whole.count = count;
+            }
+        }
+        Ok(Reply { header, body: Ok(AnswerBody::Range(whole)) })
     })
 }
 

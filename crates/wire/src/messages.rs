@@ -5,6 +5,7 @@
 
 use etcd_client::proto::{PbEvent, PbKeyValue, PbPutResponse, PbRangeResponse, PbResponseOp, PbTxnOpResponse, PbTxnResponse};
 use etcd_client::{Compare, CompareOp, DeleteOptions, EventType, GetOptions, PutOptions, WatchResponse};
+use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{
     AnswerBody, Delete, Guard, GuardTarget, KeyValue, Put, Range, RangeAnswer, Relation, RevisionFilter, SortOrder, SortTarget, Txn,
     TxnAnswer, TxnAnswerBody, TxnOp,
@@ -18,7 +19,7 @@ pub struct Malformed(&'static str);
 
 impl Malformed {
     /// In place of a gRPC code.
-    pub const CODE: &str = "Malformed";
+    pub const CODE: &str = CallOutcome::MALFORMED;
     pub const NO_HEADER: Self = Self("has no header");
     pub const OTHER_CLUSTER: Self = Self("is of another cluster");
     const NO_KEY: Self = Self("has an event without a key");
@@ -178,7 +179,6 @@ fn event(event: &PbEvent) -> Result<WatchEvent, Malformed> {
     let kv = key_value(event.kv.as_ref().ok_or(Malformed::NO_KEY)?);
     let previous = event.prev_kv.as_ref().map(|kv| Box::new(key_value(kv)));
     let deleted = EventType::try_from(event.r#type).map_err(|_| Malformed::UNKNOWN_EVENT)? == EventType::Delete;
-    let kv = if deleted { KeyValue { key: kv.key, mod_revision: kv.mod_revision, ..KeyValue::default() } } else { kv };
     Ok(WatchEvent { deleted, kv, previous })
 }
 

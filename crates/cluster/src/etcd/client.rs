@@ -179,6 +179,7 @@ impl Client {
 
     async fn send(&self, request: &Request) -> Result<CallOutcome, etcd_client::Error> {
         let answer = match request {
+            Request::Range(range) if range.stream => self.checked(wire::range_stream(self.channel(), range).await?),
             Request::Range(range) => self.checked(wire::range(self.channel(), range).await?),
             Request::Put(put) => self.checked(wire::put(self.channel(), put).await?),
             Request::Delete(delete) => {

@@ -14,6 +14,7 @@
 use std::error::Error as _;
 
 use etcd_client::Error;
+use ticketcd_judge::history::api_error::ApiError;
 use ticketcd_judge::history::call::CallOutcome;
 use ticketcd_judge::history::request::{Answer, Request};
 use tonic::{Code, ConnectError, Status};
@@ -24,9 +25,8 @@ use crate::printable;
 /// The code of a call that this client gave up: it is no gRPC code.
 pub const TIMEOUT: &str = CallOutcome::TIMEOUT;
 
-/// The message of `etcd-client` for a keep-alive of a lease that does not exist. It has no type of its own: the same variant
-/// also reports a broken stream.
-const LEASE_GONE: &str = "lease not found";
+/// `etcd-client` has no type for it: the same variant also reports a broken stream.
+const LEASE_GONE: &str = ApiError::LEASE_GONE;
 
 /// What an error means for the effect of the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +56,8 @@ pub enum Cause {
     NotPermitted,
     /// The cluster has no users: it lets everybody do everything.
     NoUsers,
+    /// The server has no such method.
+    Unimplemented,
 }
 
 /// The requests of which an error proves that they wrote nothing.
@@ -106,11 +108,11 @@ impl Row {
 
 static OF_ETCD: &[Row] = &[
     // The request is validated before it is proposed to raft.
-    row(Code::InvalidArgument, "etcdserver: key is not provided"),
-    row(Code::InvalidArgument, "etcdserver: value is provided"),
-    row(Code::InvalidArgument, "etcdserver: lease is provided"),
+    row(Code::InvalidArgument, ApiError::EmptyKey.text()),
+    row(Code::InvalidArgument, ApiError::ValueProvided.text()),
+    row(Code::InvalidArgument, ApiError::LeaseProvided.text()),
     row(Code::InvalidArgument, "etcdserver: too many operations in txn request").because(Cause::TooLarge),
-    row(Code::InvalidArgument, "etcdserver: duplicate key given in txn request"),
+    row(Code::InvalidArgument, ApiError::DuplicateKey.text()),
     row(Code::InvalidArgument, "etcdserver: invalid sort option"),
     row(Code::InvalidArgument, "etcdserver: request is too large").because(Cause::TooLarge),
     // A member that has applied too little of what is committed refuses before it proposes anything.
@@ -147,14 +149,14 @@ static OF_ETCD: &[Row] = &[
     row(Code::FailedPrecondition, "etcdserver: permission is not granted to the role"),
     row(Code::InvalidArgument, "etcdserver: invalid auth management"),
     // Leases, and the keys of puts that keep a value or a lease, are looked up before anything is written, by every member alike.
-    row(Code::NotFound, "etcdserver: requested lease not found").because(Cause::LeaseNotFound),
-    row(Code::FailedPrecondition, "etcdserver: lease already exists"),
+    row(Code::NotFound, ApiError::LeaseNotFound.text()).because(Cause::LeaseNotFound),
+    row(Code::FailedPrecondition, ApiError::LeaseExists.text()),
     row(Code::OutOfRange, "etcdserver: too large lease TTL"),
-    row(Code::InvalidArgument, "etcdserver: key not found"),
+    row(Code::InvalidArgument, ApiError::KeyNotFound.text()),
     // Only a read, or a compaction, can ask for a revision, and neither writes. But a transaction may write on some members before its
     // read fails (etcd issue 18667), and a lock has put its key before it waits.
-    row(Code::OutOfRange, "etcdserver: mvcc: required revision has been compacted").of(Scope::NotWritingTxn).because(Cause::Compacted),
-    row(Code::OutOfRange, "etcdserver: mvcc: required revision is a future revision").of(Scope::NotWritingTxn),
+    row(Code::OutOfRange, ApiError::Compacted.text()).of(Scope::NotWritingTxn).because(Cause::Compacted),
+    row(Code::OutOfRange, ApiError::FutureRevision.text()).of(Scope::NotWritingTxn),
     // A change of the membership, the leadership or the version is validated before it is made. From 3.6 on, one has another code.
     row(Code::NotFound, "etcdserver: member not found"),
     row(Code::FailedPrecondition, "etcdserver: member ID already exist"),
@@ -182,7 +184,7 @@ static OF_TRANSPORT: [Row; 3] = [
     // The server reads the size before the request.
     row(Code::ResourceExhausted, "grpc: received message larger than max").because(Cause::TooLarge),
     // The server has no such method, so nothing ran.
-    row(Code::Unimplemented, ""),
+    row(Code::Unimplemented, "").because(Cause::Unimplemented),
     // A keep-alive writes nothing, and its answer had no time to live.
     row(Code::NotFound, LEASE_GONE).because(Cause::LeaseNotFound),
 ];

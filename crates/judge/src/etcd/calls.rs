@@ -1,10 +1,10 @@
-//! What several checks need of a call: its name in an explanation, and the revision that it read.
+//! What several checks need of a call: its name in an explanation, its operations, and the revisions that it read.
 
 use crate::core::verdict::Anomaly;
 use crate::explain::{call_name, order_names};
 use ticketcd_history::call::{CallId, Invoke};
-use ticketcd_history::request::{Answer, AnswerBody, Request, TxnAnswerBody, TxnOp, carried_out};
-use ticketcd_history::{MemberIndex, OrderKey, Revision};
+use ticketcd_history::request::{Answer, AnswerBody, Delete, Put, Range, Request, Txn, TxnAnswerBody, TxnOp, carried_out};
+use ticketcd_history::{MemberIndex, Nanos, OrderKey, Revision, seconds};
 
 /// A call, the member that it was sent to, and the first order that it was made for.
 #[derive(Clone, Copy)]
@@ -24,9 +24,60 @@ impl Call {
         format!("{} at {}", call_name(self.id, run_tag, self.order), self.member.name())
     }
 
+    /// The anomaly that its response is wrong: what the response was, as a predicate, and a sentence that contradicts it.
+    pub(super) fn contradicted(&self, run_tag: &str, done: Nanos, response: &str, however: String) -> Anomaly {
+        let received = format!("At {:.3} s call {} {response}.", seconds(done), self.describe(run_tag));
+        Anomaly { orders: order_names(run_tag, self.order.as_slice()), ..Anomaly::of_member(self.member, vec![received, however]) }
+    }
+
     pub(super) fn anomaly(&self, run_tag: &str, revision: Revision, explanation: Vec<String>) -> Anomaly {
         let orders = order_names(run_tag, self.order.as_slice());
         Anomaly { revision: Some(revision), orders, ..Anomaly::of_member(self.member, explanation) }
+    }
+}
+
+/// The ranges of a request: the request itself, or those in any branch of its transaction. So for puts and deletions.
+pub(super) fn ranges(request: &Request) -> impl Iterator<Item = &Range> {
+    let plain = if let Request::Range(range) = request { Some(range) } else { None };
+    plain
+        .into_iter()
+        .chain(operations(request).filter_map(|operation| if let TxnOp::Range(range) = operation { Some(range) } else { None }))
+}
+
+pub(super) fn puts(request: &Request) -> impl Iterator<Item = &Put> {
+    let plain = if let Request::Put(put) = request { Some(put) } else { None };
+    plain.into_iter().chain(operations(request).filter_map(|operation| if let TxnOp::Put(put) = operation { Some(put) } else { None }))
+}
+
+pub(super) fn deletions(request: &Request) -> impl Iterator<Item = &Delete> {
+    let plain = if let Request::Delete(delete) = request { Some(delete) } else { None };
+    let of_txn = operations(request).filter_map(|operation| if let TxnOp::Delete(delete) = operation { Some(delete) } else { None });
+    plain.into_iter().chain(of_txn)
+}
+
+fn operations(request: &Request) -> impl Iterator<Item = &TxnOp> {
+    let txn = if let Request::Txn(txn) = request { Some(txn) } else { None };
+    txn.into_iter().flat_map(Txn::operations)
+}
+
+/// The explicit revisions that a completed call read.
+pub(super) fn revisions_requested(request: &Request, answer: &Answer) -> Vec<Revision> {
+    match (request, &answer.body) {
+        (Request::Range(range), _) if range.revision > 0 => vec![range.revision],
+        (Request::Txn(txn), AnswerBody::Txn { succeeded, responses }) => {
+            let requested = |(operation, _): (&TxnOp, _)| if let TxnOp::Range(range) = operation { Some(range.revision) } else { None };
+            carried_out(txn, *succeeded, responses).filter_map(requested).filter(|revision| *revision > 0).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Whether a member has applied all that was acknowledged before it handles a request, whatever revisions that reads.
+pub(super) fn is_ordered(request: &Request) -> bool {
+    match request {
+        Request::Range(range) => !range.serializable,
+        Request::Compact(_) => true,
+        request => request.is_linearizable(),
     }
 }
 

@@ -13,7 +13,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use super::numbers::{ALL_WATCHES, Numbers};
 use super::stream::{Forwarder, StreamCommand, StreamEvent};
-use super::{Command, Start, WatchRequest};
+use super::{Command, Delivery, Start, WatchRequest};
 use crate::etcd::client::Client;
 use crate::etcd::collector::CollectorProgress;
 use crate::record::Sink;
@@ -31,6 +31,8 @@ const CLOSING_PROGRESS: Duration = Duration::from_millis(200);
 const ANSWER_MAX: Duration = Duration::from_secs(10);
 /// Capacity of the queue of stream events.
 const EVENTS_MAX: usize = 1024;
+/// Slow watches that are open at the same time, beside the others: they need seconds to fall behind.
+const SLOW_MAX: usize = 3;
 
 pub(super) struct WatchManager {
     clients: Vec<Client>,
@@ -74,13 +76,14 @@ impl Stream {
         let subscription = sink.next_subscription();
         let overtaken = self.unanswered.iter().filter(|asked| asked.elapsed() < ANSWER_MAX).count();
         let WatchRequest { key, range_end, previous, progress, .. } = watcher.request.clone();
+        let Delivery { no_put, no_delete, fragment, .. } = watcher.delivery;
         let opened = WatchOpened {
             stream: self.number,
             role: WatchRole::Client,
             key,
             range_end,
             resumes: watcher.resumes,
-            options: WatchOptions { previous, progress, ..WatchOptions::default() },
+            options: WatchOptions { previous, progress, fragment, no_put, no_delete },
             ..WatchOpened::collector(subscription, self.member, watcher.received.map_or(0, |received| received + 1), sink.now())
         };
         sink.record(Event::WatchOpened(opened.clone())).await;
@@ -149,6 +152,7 @@ impl Stream {
 /// A watch over all its subscriptions: it gets a new one each time its stream breaks.
 struct Watcher {
     request: WatchRequest,
+    delivery: Delivery,
     /// It has received everything up to this revision, or does not ask for it; none for a watch from "now" that is not registered.
     received: Option<Revision>,
     /// Whether `received` is only the revision of the `created` header. Where the watch began is not known then: the header may be
@@ -241,7 +245,7 @@ impl WatchManager {
         while !self.is_done() {
             tokio::select! {
                 command = commands.recv(), if self.closing.is_none() => match command {
-                    Some(Command::Open { request, member, answered }) => self.open(request, member, answered).await,
+                    Some(Command::Open { request, delivery, member, answered }) => self.open(request, delivery, member, answered).await,
                     Some(Command::Close { revision, grace, done }) => {
                         self.closing = Some(Closing { revision, deadline: Instant::now() + grace, done });
                     }
@@ -263,18 +267,16 @@ impl WatchManager {
 
     /// Whether closing was requested, and every watch has received what it must or the deadline has passed.
     fn is_done(&self) -> bool {
-        self.closing.as_ref().is_some_and(|closing| self.count() == 0 || Instant::now() >= closing.deadline)
+        self.closing.as_ref().is_some_and(|closing| self.watchers().next().is_none() || Instant::now() >= closing.deadline)
     }
 
-    /// How many watches there are, on a stream or not.
-    fn count(&self) -> usize {
-        self.unassigned.len() + self.streams.iter().map(|stream| stream.watchers.len()).sum::<usize>()
+    /// All watches, on a stream or not.
+    fn watchers(&self) -> impl Iterator<Item = &Watcher> {
+        self.streams.iter().flat_map(|stream| stream.watchers.values()).chain(&self.unassigned)
     }
 
-    async fn open(&mut self, request: WatchRequest, member: MemberIndex, answered: oneshot::Sender<()>) {
-        while self.count() >= self.settings.open_max.max(1) as usize {
-            self.close_oldest().await;
-        }
+    async fn open(&mut self, request: WatchRequest, delivery: Delivery, member: MemberIndex, answered: oneshot::Sender<()>) {
+        self.make_room(delivery.is_slow).await;
         let newest = self.collector_progress.newest();
         let start = match request.start {
             Start::Now => None,
@@ -285,6 +287,7 @@ impl WatchManager {
         };
         let watcher = Watcher {
             request,
+            delivery,
             received: start.map(|revision| revision - 1),
             is_start_unknown: false,
             number: self.next_watcher,
@@ -306,7 +309,9 @@ impl WatchManager {
         let Some(member) = candidates.find(|index| self.down_until[*index] <= now).map(crate::etcd::member_at) else {
             return self.unassigned.push(watcher);
         };
-        let channel = watcher.number % u64::from(self.settings.streams.max(1));
+        let streams = u64::from(self.settings.streams.max(1));
+        let is_slow = watcher.delivery.is_slow;
+        let channel = if is_slow { streams } else { watcher.number % streams };
         if let Some(stream) = self.streams.iter_mut().find(|stream| stream.member == member && stream.channel == channel) {
             return stream.subscribe(watcher, &self.sink).await;
         }
@@ -317,7 +322,7 @@ impl WatchManager {
             member,
             channel,
             watchers: BTreeMap::new(),
-            forwarder: Forwarder::start(number, self.clients[member.index()].clone(), self.events.clone(), self.sink.clock()),
+            forwarder: Forwarder::start(number, self.clients[member.index()].clone(), is_slow, self.events.clone(), self.sink.clock()),
             read_until: self.sink.now(),
             numbers: Numbers::default(),
             last_message: now,
@@ -392,9 +397,14 @@ impl WatchManager {
         }
     }
 
-    async fn close_oldest(&mut self) {
-        let watchers = self.streams.iter().flat_map(|stream| stream.watchers.values()).chain(&self.unassigned);
-        let Some(oldest) = watchers.map(|watcher| watcher.number).min() else { return };
+    /// Closes the oldest of the slow watches, or of the others, if there is no room for one more.
+    async fn make_room(&mut self, is_slow: bool) {
+        let open_max = if is_slow { SLOW_MAX } else { self.settings.open_max.max(1) as usize };
+        let alike = || self.watchers().filter(|watcher| watcher.delivery.is_slow == is_slow);
+        if alike().count() < open_max {
+            return;
+        }
+        let Some(oldest) = alike().map(|watcher| watcher.number).min() else { return };
         // Without a stream its closing is already recorded.
         self.unassigned.retain(|watcher| watcher.number != oldest);
         for stream in &mut self.streams {

@@ -4,8 +4,7 @@
 //! only forwards. So the events of a stream are recorded in the order in which they arrived.
 //!
 //! When a stream breaks, its watches are recorded as closed and reopened on another member, each from the revision after the
-//! last one it received: nothing is skipped. Fragmented messages are never requested, because `etcd-client` does not mark
-//! fragments; a revision arrives whole.
+//! last one it received: nothing is skipped. The fragments of a response are recorded as one message.
 
 mod manager;
 mod numbers;
@@ -36,6 +35,19 @@ pub struct WatchRequest {
     pub progress: bool,
 }
 
+/// How the events of a watch are delivered and read. By default all of them, in whole responses, as fast as they come.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Delivery {
+    /// No events of puts.
+    pub no_put: bool,
+    /// No events of deletions.
+    pub no_delete: bool,
+    /// Large responses in fragments.
+    pub fragment: bool,
+    /// On a stream that is not read most of the time, so that the member has to hold its events back.
+    pub is_slow: bool,
+}
+
 /// The revision a watch starts from. The exact revision of "now" is not known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Start {
@@ -59,7 +71,7 @@ pub struct Watches {
 
 enum Command {
     /// Open a watch, close the oldest if there are too many, and report when the member has registered or refused it.
-    Open { request: WatchRequest, member: MemberIndex, answered: oneshot::Sender<()> },
+    Open { request: WatchRequest, delivery: Delivery, member: MemberIndex, answered: oneshot::Sender<()> },
     /// Close all watches. Each may first receive everything up to the revision, until `grace` is over.
     Close { revision: Revision, grace: Duration, done: oneshot::Sender<()> },
 }
@@ -83,10 +95,15 @@ impl Watches {
     /// Opens a watch at `member`, or at another one while that one does not answer. Returns whether a member registered or
     /// refused it in time.
     pub async fn open(&self, request: WatchRequest, member: MemberIndex) -> bool {
+        self.open_with(request, Delivery::default(), member).await
+    }
+
+    /// The same with another delivery. The response to a slow watch is not awaited: it may lie unread for seconds.
+    pub async fn open_with(&self, request: WatchRequest, delivery: Delivery, member: MemberIndex) -> bool {
         let (answered, answer) = oneshot::channel();
         // A manager that has ended drops the command, which ends the wait.
-        let _ = self.commands.send(Command::Open { request, member, answered });
-        matches!(tokio::time::timeout(self.timeout, answer).await, Ok(Ok(())))
+        let _ = self.commands.send(Command::Open { request, delivery, member, answered });
+        delivery.is_slow || matches!(tokio::time::timeout(self.timeout, answer).await, Ok(Ok(())))
     }
 
     /// Closes all of them, for good. Each may first receive everything up to `revision`, until `grace` is over; the watch check

@@ -7,11 +7,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use etcd_client::{WatchOptions, WatchRequestSender, WatchResponseStream};
+use etcd_client::{WatchFilterType, WatchOptions, WatchRequestSender, WatchResponse, WatchResponseStream};
 use ticketcd_judge::history::watch::{WatchBody, WatchEnd, WatchOpened};
 use ticketcd_judge::history::{Nanos, Revision};
 use ticketcd_wire::messages::WithIf as _;
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::numbers::watch_id;
@@ -21,6 +22,9 @@ use crate::record::Clock;
 
 /// Longest time for a stream to be set up.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
+/// A slow stream is read for the first of these times, and then not for the second. That is too short for it to count as silent.
+const SLOW_READING: Duration = Duration::from_millis(500);
+const SLOW_PAUSE: Duration = Duration::from_secs(2);
 
 pub(super) enum StreamCommand {
     Create(WatchOpened),
@@ -48,6 +52,7 @@ pub(super) struct Forwarder {
 
 struct Reader {
     stream: u32,
+    is_slow: bool,
     events: mpsc::Sender<StreamEvent>,
     clock: Clock,
     /// Messages that the manager has not processed yet; each is counted before it is sent.
@@ -58,9 +63,10 @@ struct Reader {
 
 impl Forwarder {
     /// Starts the task. Its first command must create a watch.
-    pub(super) fn start(stream: u32, client: Client, events: mpsc::Sender<StreamEvent>, clock: Clock) -> Self {
+    pub(super) fn start(stream: u32, client: Client, is_slow: bool, events: mpsc::Sender<StreamEvent>, clock: Clock) -> Self {
         let (commands, received) = mpsc::unbounded_channel();
-        let reader = Arc::new(Reader { stream, events, clock, unprocessed: AtomicU64::new(0), is_waiting: AtomicBool::new(false) });
+        let reader =
+            Arc::new(Reader { stream, is_slow, events, clock, unprocessed: AtomicU64::new(0), is_waiting: AtomicBool::new(false) });
         let of_task = Arc::clone(&reader);
         let task = tokio::spawn(async move {
             let Err(end) = of_task.forward(&client, received).await;
@@ -98,18 +104,42 @@ impl Reader {
     }
 
     async fn receive(&self, mut responses: WatchResponseStream) -> Result<Infallible, WatchEnd> {
+        let mut pause_at = Instant::now() + SLOW_READING;
         loop {
-            let mut message = pin!(responses.message());
-            let arrived = poll_fn(|context| {
-                let polled = message.as_mut().poll(context);
-                self.is_waiting.store(polled.is_pending(), Ordering::Release);
-                polled
-            });
-            let response = arrived.await.map_err(failed)?.ok_or(WatchEnd::EndedByMember)?;
-            let (revision, body) = contents(&response)?;
-            self.unprocessed.fetch_add(1, Ordering::AcqRel);
-            self.report(Ok((response.watch_id(), revision, body))).await;
+            let mut response = self.next(&mut responses).await?;
+            // The fragments of a response follow each other directly.
+            while response.0.fragment {
+                let mut rest = self.next(&mut responses).await?;
+                if rest.watch_id() == response.watch_id() {
+                    rest.0.events.splice(0..0, response.0.events);
+                } else {
+                    self.pass_on(&response).await?;
+                }
+                response = rest;
+            }
+            self.pass_on(&response).await?;
+            if self.is_slow && Instant::now() >= pause_at {
+                tokio::time::sleep(SLOW_PAUSE).await;
+                pause_at = Instant::now() + SLOW_READING;
+            }
         }
+    }
+
+    async fn next(&self, responses: &mut WatchResponseStream) -> Result<WatchResponse, WatchEnd> {
+        let mut message = pin!(responses.message());
+        let arrived = poll_fn(|context| {
+            let polled = message.as_mut().poll(context);
+            self.is_waiting.store(polled.is_pending(), Ordering::Release);
+            polled
+        });
+        arrived.await.map_err(failed)?.ok_or(WatchEnd::EndedByMember)
+    }
+
+    async fn pass_on(&self, response: &WatchResponse) -> Result<(), WatchEnd> {
+        let (revision, body) = contents(response)?;
+        self.unprocessed.fetch_add(1, Ordering::AcqRel);
+        self.report(Ok((response.watch_id(), revision, body))).await;
+        Ok(())
     }
 
     async fn report(&self, message: Result<(i64, Revision, WatchBody), WatchEnd>) {
@@ -119,7 +149,11 @@ impl Reader {
 }
 
 fn create_options(opened: &WatchOpened) -> WatchOptions {
+    let no_put = opened.options.no_put.then_some(WatchFilterType::NoPut);
+    let no_delete = opened.options.no_delete.then_some(WatchFilterType::NoDelete);
     WatchOptions::new()
+        .with_filters(Vec::from_iter(no_put.into_iter().chain(no_delete)))
+        .with_if(opened.options.fragment, WatchOptions::with_fragment)
         .with_watch_id(watch_id(opened.subscription))
         .with_range(opened.range_end.as_bytes())
         .with_start_revision(opened.start_revision)

@@ -77,6 +77,8 @@ pub(super) fn difference<'sent>(
     before: Option<(&Versions, Revision)>,
 ) -> Option<String> {
     let mut events = events.iter().peekable();
+    // Deletions may overlap: a key is deleted by the first of them.
+    let mut deleted: Vec<&Blob> = Vec::new();
     for operation in sent {
         match operation {
             TxnOp::Range(_) | TxnOp::Txn(_) => {}
@@ -89,7 +91,7 @@ pub(super) fn difference<'sent>(
             TxnOp::Delete(delete) => {
                 let range = KeyRange::new(&delete.key, &delete.range_end);
                 let deletions = events.peeking_take_while(|event| event.deleted && range.contains(event.kv.key.as_bytes()));
-                let deleted: Vec<&Blob> = deletions.map(|event| &event.kv.key).collect();
+                deleted.extend(deletions.map(|event| &event.kv.key));
                 let Some((versions, revision)) = before else { continue };
                 let mut existing = versions.range(range, revision).map(|kv| &kv.key);
                 if let Some(kept) = existing.find(|key| !deleted.contains(key)) {

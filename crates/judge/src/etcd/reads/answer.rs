@@ -2,9 +2,10 @@
 
 use std::cmp::Ordering;
 
+use itertools::{EitherOrBoth, Itertools};
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::{MISSING_KEY, PHANTOM_KEY, TORN_READ, WRONG_COUNT, WRONG_ORDER, WRONG_VALUE};
+use super::{MISSING_KEY, PHANTOM_KEY, TORN_READ, WRONG_COUNT, WRONG_ORDER, WRONG_PREV_KV, WRONG_VALUE};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::key_space::{KeyRange, Versions};
 use ticketcd_history::request::{KeyValue, Range, RangeAnswer, RevisionFilter, Sort, SortOrder, SortTarget, TxnAnswer, TxnOp};
@@ -28,8 +29,13 @@ impl View<'_> {
         versions.covers(self.revision) && (self.own_writes.is_none() || versions.covers(self.revision - 1))
     }
 
+    /// The keys of a range as it sees them, in order.
+    pub(super) fn range<'view>(&'view self, range: KeyRange<'view>, versions: &'view Versions) -> impl Iterator<Item = &'view KeyValue> {
+        versions.range_by(range, |key| self.revision_of(key))
+    }
+
     /// The revision at which it sees a key.
-    pub(super) fn revision_of(&self, key: &Blob) -> Revision {
+    fn revision_of(&self, key: &Blob) -> Revision {
         let writes = |(operation, _): &(&TxnOp, &TxnAnswer)| match operation {
             TxnOp::Put(put) => put.key == *key,
             TxnOp::Delete(delete) => KeyRange::new(&delete.key, &delete.range_end).contains(key.as_bytes()),
@@ -63,7 +69,7 @@ impl Mismatch {
 /// The first difference between a response and the key space; `None` if there is none.
 pub(super) fn mismatch(range: &Range, found: &RangeAnswer, view: View<'_>, versions: &Versions) -> Option<Mismatch> {
     let limit = usize::try_from(range.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
-    let mut expected = versions.range_by(KeyRange::new(&range.key, &range.range_end), |key| view.revision_of(key)).fuse();
+    let mut expected = view.range(KeyRange::new(&range.key, &range.range_end), versions).fuse();
     if range.sort != Sort::default() || range.revision_filter() != RevisionFilter::default() {
         return sorted_mismatch(range, found, expected.collect(), limit, versions);
     }
@@ -88,6 +94,29 @@ pub(super) fn mismatch(range: &Range, found: &RangeAnswer, view: View<'_>, versi
     wrong_count(range, found, count, !range.count_only && count > limit)
 }
 
+/// The first difference between the previous values that a write returned and the keys that it replaced.
+pub(super) fn previous_mismatch<'key>(
+    is_requested: bool,
+    returned: &[KeyValue],
+    replaced: impl Iterator<Item = &'key KeyValue>,
+    versions: &Versions,
+) -> Option<Mismatch> {
+    if !is_requested {
+        let key = returned.first()?.key.clone();
+        let what = format!("the response has the previous value of {}, which was not requested", key.to_text());
+        return Some(Mismatch { kind: &WRONG_PREV_KV, key, what, is_real: false });
+    }
+    let mismatch = returned.iter().zip_longest(replaced).find_map(|pair| match pair {
+        EitherOrBoth::Both(kv, right) if kv == right => None,
+        EitherOrBoth::Both(kv, right) if kv.key == right.key => Some(differing(kv, Some(right), versions)),
+        EitherOrBoth::Both(_, right) | EitherOrBoth::Right(right) => Some(missing(right)),
+        EitherOrBoth::Left(kv) => Some(differing(kv, None, versions)),
+    })?;
+    // A wrong value is the same anomaly wherever it is returned.
+    let kind = if *mismatch.kind == WRONG_VALUE { &WRONG_VALUE } else { &WRONG_PREV_KV };
+    Some(Mismatch { kind, what: format!("among the previous values {}", mismatch.what), ..mismatch })
+}
+
 /// A key that a response lacks.
 fn missing(right: &KeyValue) -> Mismatch {
     let what =
@@ -107,8 +136,15 @@ fn wrong_count(range: &Range, found: &RangeAnswer, count: usize, more: bool) -> 
 }
 
 /// A key that was returned with wrong content; `right` is `None` if it did not exist.
-pub(super) fn differing(kv: &KeyValue, right: Option<&KeyValue>, versions: &Versions) -> Mismatch {
+fn differing(kv: &KeyValue, right: Option<&KeyValue>, versions: &Versions) -> Mismatch {
+    let is_same_write = |right: &KeyValue| (kv.version, kv.mod_revision) == (right.version, right.mod_revision);
     let was = match right {
+        Some(right) if is_same_write(right) && kv.create_revision != right.create_revision => {
+            format!("it was created at revision {}, not at {}", right.create_revision, kv.create_revision)
+        }
+        Some(right) if is_same_write(right) && kv.lease != right.lease => {
+            format!("it had lease {:x}, not {:x}", right.lease, kv.lease)
+        }
         Some(right) => format!("it had version {} of revision {}, `{}`", right.version, right.mod_revision, shown(&right.value)),
         None => "it did not exist or is out of order".to_owned(),
     };

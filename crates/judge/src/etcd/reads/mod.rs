@@ -8,13 +8,15 @@
 //! other. A range within a transaction is judged at its own sub-header: it sees the writes before it in its transaction, and
 //! not those after it.
 //!
+//! Puts and deletions read too: their previous values and the number of deleted keys are judged at the state right before them.
+//!
 //! Each response costs a walk over the keys of its range, about as many as it returned.
 
 mod answer;
 #[cfg(test)]
 mod tests;
 
-use answer::{Mismatch, View, differing, mismatch};
+use answer::{Mismatch, View, mismatch, previous_mismatch};
 
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
@@ -23,7 +25,9 @@ use crate::core::key_space::KeyRange;
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
 use crate::explain::{call_name, order_names};
-use ticketcd_history::request::{AnswerBody, Delete, KeyValue, Range, RangeAnswer, Request, TxnAnswer, TxnAnswerBody, TxnOp, carried_out};
+use ticketcd_history::request::{
+    AnswerBody, Delete, KeyValue, Put, Range, RangeAnswer, Request, TxnAnswer, TxnAnswerBody, TxnOp, carried_out,
+};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, Revision, seconds};
 
@@ -31,7 +35,7 @@ pub static CHECK: CheckInfo = CheckInfo {
     name: "reads",
     promise: "Every value that a read returns was current at the revision of its header.",
     source: "etcd's API (`ResponseHeader.revision`)",
-    kinds: &[&WRONG_VALUE, &MISSING_KEY, &PHANTOM_KEY, &TORN_READ, &WRONG_COUNT, &WRONG_ORDER],
+    kinds: &[&WRONG_VALUE, &MISSING_KEY, &PHANTOM_KEY, &TORN_READ, &WRONG_COUNT, &WRONG_ORDER, &WRONG_PREV_KV],
     basis: Basis::Log,
     view: None,
     online: false,
@@ -48,6 +52,10 @@ static TORN_READ: AnomalyKind =
     AnomalyKind::new("torn_read", "A read returned some values of the revision of its header, and other values of a different revision.");
 static WRONG_COUNT: AnomalyKind = AnomalyKind::new("wrong_count", "A response counts a different number of keys than existed.");
 static WRONG_ORDER: AnomalyKind = AnomalyKind::new("wrong_order", "A sorted read returned its keys in a different order than requested.");
+static WRONG_PREV_KV: AnomalyKind = AnomalyKind::new(
+    "wrong_prev_kv",
+    "A put or a deletion lacks a previous value that was requested, or returned one that was not requested or did not exist.",
+);
 
 #[derive(Default)]
 pub struct Reads {
@@ -83,10 +91,9 @@ impl Check for Reads {
                 self.transaction(call, &carried_out);
             }
             (Request::Delete(delete), AnswerBody::Delete { deleted, prev_kvs }) => {
-                self.deletion(call, delete, *deleted);
-                self.previous(call, prev_kvs);
+                self.deletion(call, delete, *deleted, prev_kvs, before_write(call));
             }
-            (Request::Put(_), AnswerBody::Put { prev_kv }) => self.previous(call, prev_kv.as_deref()),
+            (Request::Put(put), AnswerBody::Put { prev_kv }) => self.put(call, put, prev_kv.as_deref(), before_write(call)),
             _ => {}
         }
     }
@@ -116,6 +123,11 @@ fn asked(range: &Range, newest: Revision) -> Revision {
     if range.revision > 0 { range.revision } else { newest }
 }
 
+/// The state that a put or a deletion outside a transaction finds.
+fn before_write(call: &ReplayedCall<'_>) -> View<'static> {
+    View::at(call.answer.revision - Revision::from(call.answer.wrote()))
+}
+
 impl Reads {
     pub fn new(info: &RunInfo) -> Self {
         Self { records_every_write: info.records_every_write(), run_tag: info.run_tag.clone(), ..Self::default() }
@@ -125,9 +137,21 @@ impl Reads {
         let own = call.answer.wrote().then_some(call.answer.revision);
         let (mut right, mut wrong) = (false, Vec::new());
         for (index, (operation, response)) in operations.iter().enumerate() {
-            let (TxnOp::Range(range), TxnAnswerBody::Range(found)) = (operation, &response.body) else { continue };
+            let before = View { revision: call.answer.revision, own_writes: own.map(|_| &operations[..index]) };
+            let (range, found) = match (operation, &response.body) {
+                (TxnOp::Range(range), TxnAnswerBody::Range(found)) => (range, found),
+                (TxnOp::Put(put), TxnAnswerBody::Put { prev_kv }) => {
+                    self.put(call, put, prev_kv.as_deref(), before);
+                    continue;
+                }
+                (TxnOp::Delete(delete), TxnAnswerBody::Delete { deleted, prev_kvs }) => {
+                    self.deletion(call, delete, *deleted, prev_kvs, before);
+                    continue;
+                }
+                _ => continue,
+            };
             let view = match (range.revision, response.revision) {
-                (0, revision) if own == Some(revision) => View { revision, own_writes: Some(&operations[..index]) },
+                (0, revision) if own == Some(revision) => before,
                 // A sub-header without a revision is ignored.
                 (0, 0) => continue,
                 (_, revision) => View::at(asked(range, revision)),
@@ -154,31 +178,36 @@ impl Reads {
         mismatch(range, found, view, call.versions)
     }
 
-    /// A deletion counts the keys that it found.
-    fn deletion(&mut self, call: &ReplayedCall<'_>, delete: &Delete, deleted: i64) {
-        let at = if deleted > 0 { call.answer.revision - 1 } else { call.answer.revision };
-        if !call.versions.covers(at) || !call.versions.includes(KeyRange::new(&delete.key, &delete.range_end)) {
-            return;
-        }
-        let existing = call.versions.range(KeyRange::new(&delete.key, &delete.range_end), at).count();
-        if i64::try_from(existing) != Ok(deleted) {
-            let what = format!("the response counts {deleted} deleted keys; at revision {at} {existing} existed");
-            self.add(call, at, &Mismatch { kind: &WRONG_COUNT, key: delete.key.clone(), what, is_real: false });
+    fn put(&mut self, call: &ReplayedCall<'_>, put: &Put, prev_kv: Option<&KeyValue>, before: View<'_>) {
+        // Most puts neither request nor get one.
+        if put.prev_kv || prev_kv.is_some() {
+            self.previous(call, KeyRange::new(&put.key, &Blob::default()), put.prev_kv, prev_kv.map_or(&[], std::slice::from_ref), before);
         }
     }
 
-    /// The previous values that a write returned. A write without any did not request them, or found none.
-    fn previous<'call>(&mut self, call: &ReplayedCall<'_>, reported: impl IntoIterator<Item = &'call KeyValue>) {
-        let at = call.answer.revision - 1;
-        if !call.versions.covers(at) {
+    /// A deletion counts the keys that it found.
+    fn deletion(&mut self, call: &ReplayedCall<'_>, delete: &Delete, deleted: i64, prev_kvs: &[KeyValue], before: View<'_>) {
+        let range = KeyRange::new(&delete.key, &delete.range_end);
+        if !before.is_covered(call.versions) || !call.versions.includes(range) {
             return;
         }
-        for kv in reported.into_iter().filter(|kv| call.versions.includes(KeyRange::new(&kv.key, &Blob::default()))) {
-            self.keys += 1;
-            let right = call.versions.get(kv.key.as_bytes(), at);
-            if right != Some(kv) {
-                self.add(call, at, &differing(kv, right, call.versions));
-            }
+        let existing = before.range(range, call.versions).count();
+        if i64::try_from(existing) != Ok(deleted) {
+            let at = before.revision;
+            let what = format!("the response counts {deleted} deleted keys; at revision {at} {existing} existed");
+            self.add(call, at, &Mismatch { kind: &WRONG_COUNT, key: delete.key.clone(), what, is_real: false });
+        }
+        self.previous(call, range, delete.prev_kv, prev_kvs, before);
+    }
+
+    /// The previous values that a write of a range returned.
+    fn previous(&mut self, call: &ReplayedCall<'_>, range: KeyRange<'_>, is_requested: bool, returned: &[KeyValue], before: View<'_>) {
+        if !before.is_covered(call.versions) || !call.versions.includes(range) {
+            return;
+        }
+        self.keys += returned.len() as u64;
+        if let Some(mismatch) = previous_mismatch(is_requested, returned, before.range(range, call.versions), call.versions) {
+            self.add(call, before.revision, &mismatch);
         }
     }
 

@@ -2,14 +2,17 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use itertools::Itertools;
+
 use super::watched_ranges::{Change, Previous, WatchedRange};
 use super::{
     ALTERED_EVENT, BELOW_START, BOOKMARK_BROKEN, DUPLICATED_EVENT, MISSED_EVENT, PATIENCE, PREVIOUS_MISSING_AT_CREATION, SPLIT_REVISION,
-    STALLED, UNORDERED, WRONG_PREVIOUS,
+    STALLED, UNORDERED, UNREQUESTED_EVENT, WRONG_PREVIOUS,
 };
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::excerpt::{excerpt, first_few};
 use crate::core::revision_log::event_hash;
+use ticketcd_history::request::KeyValue;
 use ticketcd_history::watch::{WatchEvent, WatchOpened};
 use ticketcd_history::{Blob, Nanos, Revision, seconds};
 
@@ -35,6 +38,8 @@ pub(super) struct ClientWatch {
     /// The revision up to which it received everything, as its owner counts: it resumes after this.
     pub(super) received: Revision,
     pub(super) range: Option<usize>,
+    /// The highest revision of an event that it received, judged or not.
+    pub(super) last_received: Revision,
     /// Whether it has received a previous value.
     has_previous: bool,
     /// Whether `received` is only the revision of the `created` header: a watch from "now" that has received nothing yet.
@@ -127,6 +132,7 @@ impl ClientWatch {
             waiting: VecDeque::new(),
             received: (start - 1).max(0),
             range: None,
+            last_received: 0,
             has_previous: false,
             is_start_unknown: start == 0,
             lowest: if start > 0 { start } else { had + 1 },
@@ -150,8 +156,21 @@ impl ClientWatch {
 
     /// It received an event of this revision, and therefore everything from its start up to it.
     pub(super) fn delivered(&mut self, revision: Revision) {
+        self.last_received = revision.max(self.last_received);
         self.received = if self.is_start_unknown { revision } else { revision.max(self.received) };
         self.is_start_unknown = false;
+    }
+
+    /// Why its member had no cause to cancel it, as the rest of a sentence. A watch that was never created may have been refused.
+    pub(super) fn needless_cancel(&self, compact_revision: Revision) -> Option<String> {
+        let needed = self.opened.start_revision.max(self.last_received + 1);
+        match compact_revision {
+            0 => self.created.map(|_| "its member cancelled it, without a request and without a compaction.".to_owned()),
+            _ if compact_revision > needed => None,
+            _ => Some(format!(
+                "it was cancelled for a compaction at revision {compact_revision}, but needed nothing below revision {needed}."
+            )),
+        }
     }
 
     /// Processes the next message, now that the log has reached it.
@@ -231,24 +250,36 @@ impl ClientWatch {
             self.miss(skipped.revision);
         }
         let expected = range.between(revision, revision);
-        self.compare(at, events, expected, compacted, report);
+        self.compare(at, events, range, compacted, report);
         self.partial = Some(Partial { revision, at, missing: expected.iter().filter(|change| is_missing(change)).cloned().collect() });
         self.next = Some(revision + 1);
         self.last_event = revision;
     }
 
     /// Compares the events of a revision with what the log has of it.
-    fn compare(&self, at: Nanos, events: &[WatchEvent], expected: &[Change], compacted: Revision, report: &mut Report) {
+    fn compare(&self, at: Nanos, events: &[WatchEvent], range: &WatchedRange, compacted: Revision, report: &mut Report) {
+        let revision = events[0].kv.mod_revision;
+        let expected = range.between(revision, revision);
         for event in events {
-            let wrong = match logged(event, expected) {
-                Err(received) => Some((&ALTERED_EVENT, format!("it received {received}."))),
-                Ok(change) if self.opened.options.previous => {
+            let wrong = match (logged(event, expected), range.excludes(event)) {
+                (_, Some(reason)) => Some((&UNREQUESTED_EVENT, format!("it received the change of {}, although {reason}.", name(event)))),
+                (Err(received), _) => Some((&ALTERED_EVENT, format!("it received {received}."))),
+                (Ok(change), _) if self.opened.options.previous => {
                     report.previous += u64::from(event.previous.is_some());
                     self.wrong_previous(at, event, change, compacted)
                 }
-                Ok(_) => None,
+                (Ok(_), _) if event.previous.is_some() => {
+                    Some((&WRONG_PREVIOUS, format!("it received the previous value of {} without having requested it.", name(event))))
+                }
+                (Ok(_), _) => None,
             };
-            report.violations.extend(wrong.map(|(kind, what)| Violation::new(kind, at, event.kv.mod_revision, what).about(&event.kv.key)));
+            report.violations.extend(wrong.map(|(kind, what)| Violation::new(kind, at, revision, what).about(&event.kv.key)));
+        }
+        if events.len() > expected.len()
+            && let Some(twice) = events.iter().map(|event| &event.kv.key).duplicates().next()
+        {
+            let what = format!("it received the change of {} in revision {revision} twice, in one message.", twice.to_text());
+            report.violations.push(Violation::new(&DUPLICATED_EVENT, at, revision, what).about(twice));
         }
     }
 
@@ -327,6 +358,12 @@ fn logged<'log>(event: &WatchEvent, changes: &'log [Change]) -> Result<&'log Cha
     let WatchEvent { deleted, kv, .. } = event;
     if !deleted && (kv.version == 1) != (kv.create_revision == kv.mod_revision) {
         return Err(format!("version {} of {}, created at revision {}: that is impossible", kv.version, name(event), kv.create_revision));
+    }
+    if *deleted && *kv != (KeyValue { key: kv.key.clone(), mod_revision: kv.mod_revision, ..KeyValue::default() }) {
+        return Err(format!(
+            "a deletion of {} with a value, a version, a create revision or a lease, which a deleted key has not",
+            name(event)
+        ));
     }
     let differs = |what: &str| format!("{what} of {}, which differs from what the collectors delivered", name(event));
     match changes.iter().find(|change| change.key == kv.key) {

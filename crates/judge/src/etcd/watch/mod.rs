@@ -3,7 +3,7 @@
 //! Source: etcd's API guarantees that a watch is *ordered*, *unique*, *reliable* (no part of the history is skipped), *atomic*
 //! (a revision's events are never split over messages), *resumable*, and *bookmarkable* (after a progress notification for a
 //! revision nothing at or below it is delivered). In addition, nothing below the requested start is delivered, previous values
-//! and creations are correct, and a watch that starts below the compaction is cancelled.
+//! and creations are correct, filters apply, and a watch is cancelled exactly if it needs a revision below the compaction.
 //!
 //! Each watch is compared with the merged log of the collectors, restricted to its range. A message is judged when the log has
 //! reached its revisions. Completeness is required up to the last event or progress notification.
@@ -70,6 +70,8 @@ pub static CHECK: CheckInfo = CheckInfo {
         &STARVED,
         &RESUMED_ELSEWHERE,
         &COMPACTION_IGNORED,
+        &UNREQUESTED_EVENT,
+        &CANCELLED_WITHOUT_CAUSE,
     ],
     basis: Basis::Log,
     view: None,
@@ -107,6 +109,11 @@ static RESUMED_ELSEWHERE: AnomalyKind =
 static COMPACTION_IGNORED: AnomalyKind =
     AnomalyKind::new("compaction_ignored", "A watch that starts below the compacted revision was not cancelled.")
         .ambiguous_if_shared("a restart of the member");
+static UNREQUESTED_EVENT: AnomalyKind =
+    AnomalyKind::new("unrequested_event", "A watch received an event outside its range, or one that its filter excludes.");
+static CANCELLED_WITHOUT_CAUSE: AnomalyKind =
+    AnomalyKind::new("cancelled_without_cause", "A member cancelled a watch although no compaction had removed a revision that it needed.")
+        .undetectable_if_shared("a proxy in between cancels watches when it loses its own");
 
 /// How long a member may take, without a fault, to send what a watch must receive: nanoseconds.
 const PATIENCE: Nanos = 10_000_000_000;
@@ -332,6 +339,10 @@ impl Watch {
                 watch.cancelled = true;
                 watch.compacted = None;
                 let stream = watch.opened.stream;
+                if let Some(what) = watch.needless_cancel(*compact_revision).filter(|_| !self.is_shared) {
+                    let opened = watch.opened.clone();
+                    self.report(&opened, Violation::new(&CANCELLED_WITHOUT_CAUSE, batch.at, batch.revision, what));
+                }
                 self.members.may_have_compacted(*compact_revision);
                 if *compact_revision > 0 {
                     self.unsynced.cancelled(batch.subscription, batch.at);
@@ -425,7 +436,7 @@ impl Watch {
                 watch.waiting.clear();
                 continue;
             }
-            let index = *watch.range.get_or_insert_with(|| self.ranges.of(&watch.opened.key, &watch.opened.range_end, versions));
+            let index = *watch.range.get_or_insert_with(|| self.ranges.of(&watch.opened, versions));
             while let Some(message) = watch.waiting.pop_front_if(|message| message.needs() <= self.newest) {
                 watch.take(message, self.ranges.get(index), &mut self.received);
             }

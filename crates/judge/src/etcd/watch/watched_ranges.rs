@@ -1,4 +1,4 @@
-//! The merged log, restricted to each watched range.
+//! The merged log, restricted to each watched range and filter.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use rustc_hash::FxHashMap;
 use crate::core::key_space::{KeyRange, Versions};
 use crate::core::revision_log::event_hash;
 use ticketcd_history::request::{KeyValue, prefix_end};
-use ticketcd_history::watch::WatchEvent;
+use ticketcd_history::watch::{WatchEvent, WatchOpened};
 use ticketcd_history::{Blob, Revision};
 
 /// Changes of one range that are kept; beyond that, old ones that no open watch needs are dropped.
@@ -40,10 +40,28 @@ pub(super) enum Previous {
     Forgotten,
 }
 
-/// The changes of one range, in order.
-pub(super) struct WatchedRange {
+/// The events that a watch asks for.
+#[derive(Clone, PartialEq, Eq, Hash)]
+struct Selection {
     key: Blob,
     end: Blob,
+    no_put: bool,
+    no_delete: bool,
+}
+
+impl Selection {
+    fn range(&self) -> KeyRange<'_> {
+        KeyRange::new(&self.key, &self.end)
+    }
+
+    fn is_filtered_out(&self, deleted: bool) -> bool {
+        if deleted { self.no_delete } else { self.no_put }
+    }
+}
+
+/// The changes of one range that pass its filters, in order.
+pub(super) struct WatchedRange {
+    selection: Selection,
     /// All of its changes since this revision are known.
     pub(super) known_from: Revision,
     changes: Vec<Change>,
@@ -52,7 +70,7 @@ pub(super) struct WatchedRange {
 #[derive(Default)]
 pub(super) struct WatchedRanges {
     ranges: Vec<WatchedRange>,
-    by_range: FxHashMap<(Blob, Blob), usize>,
+    by_range: FxHashMap<Selection, usize>,
     /// Ranges of one key or of all keys with a prefix, by key or prefix; all others have the empty prefix.
     by_start: FxHashMap<Blob, Vec<usize>>,
     /// The lengths of those prefixes.
@@ -61,10 +79,12 @@ pub(super) struct WatchedRanges {
 
 impl WatchedRanges {
     /// The index of a range; a new one starts with the changes that are still known.
-    pub(super) fn of(&mut self, key: &Blob, end: &Blob, versions: &Versions) -> usize {
-        *self.by_range.entry((key.clone(), end.clone())).or_insert_with(|| {
-            let (index, changes) = (self.ranges.len(), past(KeyRange::new(key, end), versions));
-            self.ranges.push(WatchedRange { key: key.clone(), end: end.clone(), known_from: versions.known_from(), changes });
+    pub(super) fn of(&mut self, watch: &WatchOpened, versions: &Versions) -> usize {
+        let WatchOpened { key, range_end: end, options, .. } = watch;
+        let selection = Selection { key: key.clone(), end: end.clone(), no_put: options.no_put, no_delete: options.no_delete };
+        *self.by_range.entry(selection).or_insert_with_key(|selection| {
+            let (index, changes) = (self.ranges.len(), past(selection, versions));
+            self.ranges.push(WatchedRange { selection: selection.clone(), known_from: versions.known_from(), changes });
             let start = if end.is_empty() || *end == prefix_end(key.as_bytes()) { key.clone() } else { Blob::default() };
             self.lengths.insert(start.len());
             self.by_start.entry(start).or_default().push(index);
@@ -84,7 +104,7 @@ impl WatchedRanges {
             let mut change = None;
             for &index in starts.flatten() {
                 let range = &mut self.ranges[index];
-                if KeyRange::new(&range.key, &range.end).contains(key) {
+                if range.selection.range().contains(key) && !range.selection.is_filtered_out(event.deleted) {
                     let previous = || versions.get(key, revision - 1).map_or(Previous::None, |kv| Previous::Some(event_hash(false, kv)));
                     let new = || Change::new(event.deleted, &event.kv, previous());
                     range.changes.push(change.get_or_insert_with(new).clone());
@@ -105,6 +125,14 @@ impl WatchedRanges {
 }
 
 impl WatchedRange {
+    /// Why an event was not requested, as a clause; `None` if it was.
+    pub(super) fn excludes(&self, event: &WatchEvent) -> Option<&'static str> {
+        if !self.selection.range().contains(event.kv.key.as_bytes()) {
+            return Some("the key is outside its range");
+        }
+        self.selection.is_filtered_out(event.deleted).then_some("its filter excludes such events")
+    }
+
     /// The changes from one revision up to and including another.
     pub(super) fn between(&self, first: Revision, last: Revision) -> &[Change] {
         let changes = &self.changes[self.changes.partition_point(|change| change.revision < first)..];
@@ -113,9 +141,9 @@ impl WatchedRange {
 }
 
 /// The changes of a range, since the revision from which the key space knows all of them.
-fn past(range: KeyRange<'_>, versions: &Versions) -> Vec<Change> {
+fn past(selection: &Selection, versions: &Versions) -> Vec<Change> {
     let mut changes = Vec::new();
-    for chain in versions.chains(range) {
+    for chain in versions.chains(selection.range()) {
         for (index, version) in chain.iter().enumerate().filter(|(_, version)| version.mod_revision >= versions.known_from()) {
             let previous = match chain[..index].last() {
                 // The first version that is kept: the one before it is known only if there was none.
@@ -123,7 +151,10 @@ fn past(range: KeyRange<'_>, versions: &Versions) -> Vec<Change> {
                 None | Some(KeyValue { version: 0, .. }) => Previous::None,
                 Some(previous) => Previous::Some(event_hash(false, previous)),
             };
-            changes.push(Change::new(version.version == 0, version, previous));
+            let deleted = version.version == 0;
+            if !selection.is_filtered_out(deleted) {
+                changes.push(Change::new(deleted, version, previous));
+            }
         }
     }
     changes.sort_by_key(|change| change.revision);

@@ -1,0 +1,217 @@
+//! Compaction: a cluster discards the history below exactly the revision that was requested.
+//!
+//! Source: etcd's API (`Compact`). A compaction goes through consensus, so every request that is sent after its acknowledgement and waits
+//! for consensus finds it done. That is one direction: what was acknowledged has happened.
+//!
+//! The other is that nothing more happened. An error "compacted", a cancelled watch and the compacted revision of an audited member each
+//! need a compaction that was requested by then, acknowledged or not. That is judged only where the record has every compaction.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use rustc_hash::FxHashMap;
+
+use super::calls::{Call, is_ordered, ranges, revisions_requested};
+use super::reached::Reached;
+use crate::core::anomalies::{Anomalies, evidence};
+use crate::core::anomaly_kind::AnomalyKind;
+use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
+use crate::core::shared_cluster::SharedScope;
+use crate::core::verdict::{Anomaly, Finding};
+use ticketcd_history::api_error::ApiError;
+use ticketcd_history::audit::{AuditClosed, AuditStatus};
+use ticketcd_history::call::{CallOutcome, Invoke, Return};
+use ticketcd_history::event::Event;
+use ticketcd_history::request::{Answer, Request};
+use ticketcd_history::run_info::RunInfo;
+use ticketcd_history::watch::{WatchBatch, WatchBody};
+use ticketcd_history::{MemberIndex, Nanos, Revision, seconds};
+
+pub static CHECK: CheckInfo = CheckInfo {
+    name: "compaction",
+    promise: "A compaction discards the history below the requested revision, and no more.",
+    source: "etcd's API (`Compact`)",
+    kinds: &[&UNREQUESTED_COMPACTION, &COMPACTION_LOST],
+    basis: Basis::Audits,
+    view: None,
+    online: false,
+    if_shared: SharedScope::Full("only the compactions of the run are judged"),
+};
+
+static UNREQUESTED_COMPACTION: AnomalyKind =
+    AnomalyKind::new("unrequested_compaction", "An error, a cancelled watch or an audit reports a compaction that no client requested.")
+        .undetectable_if_shared("other clients compact too, and the members may do so by themselves");
+static COMPACTION_LOST: AnomalyKind =
+    AnomalyKind::new("compaction_lost", "A revision is still available after a compaction above it was acknowledged.");
+
+#[derive(Default)]
+pub struct Compaction {
+    run_tag: String,
+    is_shared: bool,
+    records_every_compaction: bool,
+    /// How many requests there are for each revision, without those that were rejected.
+    requested: BTreeMap<Revision, u32>,
+    /// Acknowledged compactions, each with the revision in the header of its response.
+    acknowledged: Reached<Revision>,
+    /// The member of each watch.
+    watches: FxHashMap<u32, MemberIndex>,
+    compactions: u64,
+    /// Errors, cancellations and audits that report a compaction.
+    reports: u64,
+    anomalies: Anomalies,
+}
+
+impl Check for Compaction {
+    fn info(&self) -> &'static CheckInfo {
+        &CHECK
+    }
+
+    fn observes(&self, kind: ObservationKind) -> bool {
+        matches!(kind, ObservationKind::Event | ObservationKind::Read | ObservationKind::Call)
+    }
+
+    fn observe(&mut self, observation: &Observation<'_>) {
+        match observation {
+            Observation::Call(invoke, Some(Return { done, outcome: CallOutcome::Ok(answer), .. })) => self.answered(invoke, *done, answer),
+            Observation::Call(invoke, Some(returned)) => self.failed(invoke, returned),
+            Observation::Event(Event::Invoke(Invoke { request: Request::Compact(compact), .. })) => {
+                *self.requested.entry(compact.revision).or_default() += 1;
+            }
+            Observation::Event(Event::WatchOpened(opened)) => drop(self.watches.insert(opened.subscription, opened.member)),
+            Observation::Event(Event::WatchClosed(closed)) => drop(self.watches.remove(&closed.subscription)),
+            Observation::Event(Event::WatchBatch(WatchBatch {
+                subscription,
+                at,
+                body: WatchBody::Cancelled { compact_revision, .. },
+                ..
+            })) => {
+                if let Some(member) = self.watches.remove(subscription) {
+                    self.reported(member, *at, *compact_revision, &format!("cancelled watch {subscription}"));
+                }
+            }
+            Observation::Event(Event::AuditClosed(AuditClosed { member, at, outcome: Ok(facts), .. })) if !self.is_shared => {
+                self.audited(*member, *at, &facts.after);
+            }
+            _ => {}
+        }
+    }
+
+    fn applies(&self) -> bool {
+        self.compactions + self.reports > 0
+    }
+
+    fn finish(self: Box<Self>, _: &End<'_>) -> Finding {
+        self.anomalies.into_finding(&CHECK, evidence([("compactions", self.compactions), ("reports_judged", self.reports)]), None)
+    }
+}
+
+impl Compaction {
+    pub fn new(info: &RunInfo) -> Self {
+        let records_every_compaction = info.testbed.records_every_compaction && info.testbed.records_every_write();
+        Self { run_tag: info.run_tag.clone(), is_shared: info.is_shared(), records_every_compaction, ..Self::default() }
+    }
+
+    fn answered(&mut self, invoke: &Invoke, done: Nanos, answer: &Answer) {
+        let Request::Compact(compact) = invoke.request else {
+            if self.acknowledged.newest() > 0
+                && let Some(oldest) = revisions_requested(&invoke.request, answer).into_iter().min()
+                && is_ordered(&invoke.request)
+            {
+                self.require_uncompacted(invoke, done, oldest, &format!("read revision {oldest}"));
+            }
+            return;
+        };
+        // etcd rejects a compaction at the compacted revision itself, which can still be read.
+        self.require_uncompacted(invoke, done, compact.revision - 1, &format!("compacted at revision {}", compact.revision));
+        self.compactions += 1;
+        self.acknowledged.note(done, compact.revision, answer.revision);
+    }
+
+    /// A call succeeded, which it can only while this revision is available.
+    fn require_uncompacted(&mut self, invoke: &Invoke, done: Nanos, needed: Revision, response: &str) {
+        let Some(compaction) = self.acknowledged.by(invoke.sent.saturating_sub(1)).filter(|compaction| compaction.revision > needed) else {
+            return;
+        };
+        let acknowledged = format!("A compaction at revision {} was acknowledged at {:.3} s", compaction.revision, seconds(compaction.at));
+        let however = format!("{acknowledged}, before the call was sent: it had to fail with \"compacted\".");
+        self.anomalies.add(&COMPACTION_LOST, done, Call::new(invoke).contradicted(&self.run_tag, done, response, however));
+    }
+
+    fn failed(&mut self, invoke: &Invoke, returned: &Return) {
+        let Some(error) = returned.outcome.api_error() else { return };
+        if let Request::Compact(compact) = invoke.request {
+            self.withdraw(compact.revision);
+        }
+        if error != ApiError::Compacted || !self.records_every_compaction {
+            return;
+        }
+        self.reports += 1;
+        let highest = self.highest_requested();
+        let has_cause = match &invoke.request {
+            Request::Compact(compact) => compact.revision <= highest,
+            // A lock reads and watches at revisions of its own choice, and so does a stream after its first chunk.
+            Request::Lock { .. } => highest > 0,
+            Request::Range(range) if range.stream && range.revision == 0 => highest > 0,
+            request => ranges(request).any(|range| (1..highest).contains(&range.revision)),
+        };
+        if !has_cause {
+            let needed = match &invoke.request {
+                Request::Compact(compact) => compact.revision,
+                request => ranges(request).map(|range| range.revision).filter(|revision| *revision > 0).min().unwrap_or(0),
+            };
+            let asked = if needed > 0 { format!("revision {needed}") } else { "the newest revision".to_owned() };
+            let response = format!("failed with \"compacted\" for {asked}");
+            let anomaly = Call::new(invoke).contradicted(&self.run_tag, returned.done, &response, self.requests_so_far());
+            self.anomalies.add(&UNREQUESTED_COMPACTION, returned.done, anomaly);
+        }
+    }
+
+    /// A request was rejected, and has compacted nothing.
+    fn withdraw(&mut self, revision: Revision) {
+        match self.requested.get_mut(&revision) {
+            Some(count @ 2..) => *count -= 1,
+            _ => drop(self.requested.remove(&revision)),
+        }
+    }
+
+    fn highest_requested(&self) -> Revision {
+        self.requested.last_key_value().map_or(0, |(revision, _)| *revision)
+    }
+
+    fn requests_so_far(&self) -> String {
+        match self.highest_requested() {
+            0 => "No client had requested a compaction.".to_owned(),
+            highest => format!("No client had requested that: the highest request was for revision {highest}."),
+        }
+    }
+
+    /// A member stated its compacted revision; 0 or less is none.
+    fn reported(&mut self, member: MemberIndex, at: Nanos, compacted: Revision, occasion: &str) {
+        if compacted <= 0 || !self.records_every_compaction {
+            return;
+        }
+        self.reports += 1;
+        if !self.requested.contains_key(&compacted) {
+            let stated =
+                format!("At {:.3} s {} {occasion}, and reported a compaction at revision {compacted}.", seconds(at), member.name());
+            self.anomalies.add(&UNREQUESTED_COMPACTION, at, Anomaly::of_member(member, vec![stated, self.requests_so_far()]));
+        }
+    }
+
+    fn audited(&mut self, member: MemberIndex, at: Nanos, status: &AuditStatus) {
+        self.reported(member, at, status.compact_revision, "was audited");
+        // A member that has a later write has applied the compaction.
+        let Some(last) = self.acknowledged.by(at).filter(|last| status.revision > last.source && status.compact_revision < last.revision)
+        else {
+            return;
+        };
+        let compacted = status.compact_revision.max(0);
+        let explanation = vec![
+            format!("At {:.3} s a compaction at revision {} was acknowledged.", seconds(last.at), last.revision),
+            format!("At {:.3} s {} was audited: its compacted revision is {compacted}.", seconds(at), member.name()),
+        ];
+        self.anomalies.add(&COMPACTION_LOST, at, Anomaly::of_member(member, explanation));
+    }
+}

@@ -1,0 +1,92 @@
+//! When the cluster was in a state to keep the time of leases: one leader, no fault, and writes that commit.
+
+use std::collections::BTreeMap;
+
+use super::book::SECOND;
+use crate::core::check::FaultWindow;
+use ticketcd_history::{Nanos, Revision};
+
+/// How long after a fault or an election a deposed leader may still respond to keep-alives and requests for the TTL.
+const DEPOSED_FOR: Nanos = 2 * SECOND;
+
+#[derive(Default)]
+pub(super) struct Conditions {
+    newest_term: u64,
+    term_last_seen: Nanos,
+    /// The intervals in which the term increased. A term has one leader at most.
+    elections: Vec<(Nanos, Nanos)>,
+    /// By the second in which they were sent.
+    writes: BTreeMap<u64, Writes>,
+    pub(super) faults: Vec<FaultWindow>,
+}
+
+/// The acknowledged writes that were sent in one second.
+struct Writes {
+    first_revision: Revision,
+    slowest: Nanos,
+}
+
+impl Conditions {
+    pub(super) fn note_term(&mut self, term: u64, at: Nanos) {
+        if term > self.newest_term {
+            if self.newest_term > 0 {
+                self.elections.push((self.term_last_seen, at));
+            }
+            self.newest_term = term;
+        }
+        if term == self.newest_term {
+            self.term_last_seen = self.term_last_seen.max(at);
+        }
+    }
+
+    pub(super) fn note_write(&mut self, sent: Nanos, done: Nanos, revision: Revision) {
+        let writes = self.writes.entry(sent / SECOND).or_insert(Writes { first_revision: revision, slowest: 0 });
+        writes.first_revision = writes.first_revision.min(revision);
+        writes.slowest = writes.slowest.max(done.saturating_sub(sent));
+    }
+
+    /// Whether the leader may have changed in an interval, as far as is known.
+    pub(super) fn may_elect_within(&self, from: Nanos, until: Nanos) -> bool {
+        self.term_last_seen < until
+            || self.elections.iter().any(|(last_of_old, first_of_new)| *last_of_old <= until && *first_of_new >= from)
+    }
+
+    /// Whether one leader, and no other, responded throughout an interval.
+    pub(super) fn is_calm(&self, from: Nanos, until: Nanos) -> bool {
+        let from = from.saturating_sub(DEPOSED_FOR);
+        !self.may_elect_within(from, until) && !self.faults.iter().any(|fault| fault.is_in_force(from, until))
+    }
+
+    /// The intervals between faults and elections, in order.
+    pub(super) fn calm_intervals(&self) -> Vec<(Nanos, Nanos)> {
+        let faults = self.faults.iter().map(|fault| (fault.from, fault.until.unwrap_or(Nanos::MAX)));
+        let mut disturbances: Vec<_> = faults.chain(self.elections.iter().copied()).collect();
+        disturbances.push((self.term_last_seen, Nanos::MAX));
+        disturbances.sort_unstable();
+        let mut calm = Vec::new();
+        let mut since = 0;
+        for (from, until) in disturbances {
+            if from > since {
+                calm.push((since, from));
+            }
+            since = since.max(until);
+        }
+        calm
+    }
+
+    /// The last time at which the key space is known to have been below a revision.
+    pub(super) fn last_time_below(&self, revision: Revision) -> Nanos {
+        self.writes.iter().rev().find(|(_, writes)| writes.first_revision < revision).map_or(0, |(second, _)| second * SECOND)
+    }
+
+    /// Until when writes were committed in every second from a time on, up to a limit, and how long the slowest took.
+    pub(super) fn commits_from(&self, from: Nanos, limit: Nanos) -> (Nanos, Nanos) {
+        let mut until = from;
+        let mut slowest = 0;
+        while let Some(writes) = self.writes.get(&(until / SECOND)).filter(|_| until < limit) {
+            slowest = slowest.max(writes.slowest);
+            until = (until / SECOND + 1) * SECOND;
+        }
+        (until.min(limit), slowest)
+    }
+}

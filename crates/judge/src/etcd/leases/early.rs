@@ -1,0 +1,81 @@
+//! A lease lives for the granted time, counted from when the last acknowledged grant or keep-alive was sent: etcd starts to count when it
+//! applies it, which is later.
+//!
+//! Three things contradict that, if they are received before that time: the deletion of an attached key that no client requested, a
+//! response that the lease does not exist, and an audit without it.
+//!
+//! A member that was no longer the leader may have responded to a keep-alive. So across a change of leader only the grant obliges, which
+//! went through consensus, and only what went through consensus contradicts it. Other early ends are counted.
+
+use super::book::{Lease, Renewal, Use, UseResult};
+use super::{EARLY_EXPIRY, LOST_LEASE, Review};
+use crate::core::anomaly_kind::AnomalyKind;
+use crate::core::verdict::Anomaly;
+use crate::explain::call_name;
+use ticketcd_history::{Nanos, seconds};
+
+/// Evidence that a lease did not exist.
+struct Ending {
+    kind: &'static AnomalyKind,
+    at: Nanos,
+    is_by_consensus: bool,
+    anomaly: Anomaly,
+}
+
+impl Review<'_> {
+    pub(super) fn early_ends(&mut self, id: i64, lease: &Lease, grant: &Use) {
+        let revoke_sent = lease.revoke_sent();
+        for (attachment, at) in self.book.deleted_with(lease).filter(|(_, at)| *at < revoke_sent) {
+            self.expiries += 1;
+            let key = attachment.key.to_text();
+            let deleted = format!("At revision {} ({:.3} s) {key} was deleted", attachment.until, seconds(at));
+            let explanation = vec![format!("{deleted} although no client had requested that: its lease {id:x} had expired.")];
+            let anomaly = Anomaly { explanation, revision: Some(attachment.until), keys: vec![key], ..Anomaly::default() };
+            self.judge_ending(grant, lease.renewal_by(Nanos::MAX), Ending { kind: &EARLY_EXPIRY, at, is_by_consensus: true, anomaly });
+        }
+        for denial in lease.uses.iter().filter(|used| used.done < revoke_sent && used.sent >= grant.done) {
+            let is_by_consensus = match denial.result {
+                UseResult::Denied => true,
+                UseResult::DeniedByLeader => false,
+                _ => continue,
+            };
+            let call = call_name(denial.call.id, "", None);
+            let responded = format!("At {:.3} s {} responded to call {call}", seconds(denial.done), denial.call.member.name());
+            let explanation = vec![format!("{responded} that lease {id:x} does not exist, although no client had revoked it.")];
+            let anomaly = Anomaly::of_member(denial.call.member, explanation);
+            self.judge_ending(
+                grant,
+                lease.renewal_by(denial.sent),
+                Ending { kind: &LOST_LEASE, at: denial.done, is_by_consensus, anomaly },
+            );
+        }
+        for audit in self.audits.iter().filter(|audit| audit.at < revoke_sent && audit.revision > grant.revision && !audit.has(id)) {
+            let audited = format!("At {:.3} s {} was audited", seconds(audit.at), audit.member.name());
+            let anomaly =
+                Anomaly::of_member(audit.member, vec![format!("{audited}: it lacks lease {id:x}, although no client had revoked it.")]);
+            self.judge_ending(grant, grant.renewal(), Ending { kind: &LOST_LEASE, at: audit.at, is_by_consensus: true, anomaly });
+        }
+    }
+
+    fn judge_ending(&mut self, grant: &Use, last: Option<Renewal>, ending: Ending) {
+        let is_owed = |renewal: &Renewal| ending.at < renewal.owed_until;
+        let Some(last) = last.filter(is_owed) else { return };
+        let (renewal, what, how) = if !self.conditions.may_elect_within(last.sent, ending.at) {
+            (last, "The last acknowledged grant or keep-alive", ", without a change of leader")
+        } else if let Some(granted) = grant.renewal().filter(is_owed).filter(|_| ending.is_by_consensus) {
+            (granted, "The grant", "")
+        } else {
+            self.early_across_leader_change += 1;
+            return;
+        };
+        let missing = renewal.owed_until - ending.at;
+        let [sent, until, early] = [renewal.sent, renewal.owed_until, missing].map(seconds);
+        let mut anomaly = ending.anomaly;
+        anomaly.explanation.push(format!(
+            "{what} of the lease was sent at {sent:.3} s, so the lease could not expire before {until:.3} s: it ended {early:.3} s too early{how}."
+        ));
+        // In milliseconds.
+        anomaly.severity = missing / 1_000_000;
+        self.add(ending.kind, ending.at, anomaly);
+    }
+}

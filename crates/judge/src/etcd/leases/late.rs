@@ -1,0 +1,91 @@
+//! A lease that is not renewed expires.
+//!
+//! etcd may be late with that. Its leader looks every 500 ms, revokes at most 1,000 leases a second, each by a write, and renews every
+//! lease when it takes office, with an election timeout on top. So lateness counts only while one leader commits writes and no fault is in
+//! force, and only far beyond what the leases before it in the queue explain.
+
+use super::book::{Lease, SECOND, Use, UseResult, ttl_nanos};
+use super::{LATE_EXPIRY, Review};
+use crate::core::verdict::Anomaly;
+use ticketcd_history::{Nanos, seconds};
+
+/// How late a lease may be without any other before it.
+const PATIENCE: Nanos = 5 * SECOND;
+/// What each lease that was due shortly before it adds, at least: twice what etcd's rate limit does.
+const PER_LEASE_MIN: Nanos = 2_000_000;
+/// Revocations in flight: half of etcd's `maxPendingRevokes`.
+const CONCURRENT_REVOCATIONS: Nanos = 8;
+/// Leases that were due longer before one are not in its queue any more, or are late themselves.
+const QUEUE_SPAN: Nanos = 30 * SECOND;
+/// From here on a lease was left to expire, and had the chance to.
+const OVERDUE: Nanos = SECOND;
+
+/// A lease whose TTL passed after its last renewal, before any client revoked it.
+pub(super) struct Abandoned {
+    id: i64,
+    ttl: Nanos,
+    due: Nanos,
+    /// The last time at which it certainly existed.
+    alive_at: Nanos,
+    has_expired: bool,
+}
+
+impl Review<'_> {
+    pub(super) fn abandoned(&self, id: i64, lease: &Lease, ttl: i64) -> Option<Abandoned> {
+        // A keep-alive without a response may be applied at any later time.
+        let renewed = |used: &Use| if used.result == UseResult::MaybeRenewed { Nanos::MAX } else { used.done };
+        let ttl = ttl_nanos(ttl);
+        let due = lease.uses.iter().filter(|used| used.may_renew()).map(renewed).max()?.checked_add(ttl)?;
+        let revoke_sent = lease.revoke_sent();
+        if revoke_sent < due {
+            return None;
+        }
+        let shows_it = |result| matches!(result, UseResult::Revoked | UseResult::Attached | UseResult::Taken | UseResult::Inspected { .. });
+        let by_calls = lease.uses.iter().filter(|used| shows_it(used.result)).map(|used| used.sent).max();
+        let last_attached = lease.attachments.iter().map(|attachment| attachment.until.min(self.log_end + 1)).max();
+        let by_keys = last_attached.map(|until| self.conditions.last_time_below(until));
+        let deletions = lease.attachments.iter().filter_map(|attachment| attachment.deleted_at);
+        let denials = lease.uses.iter().filter(|used| matches!(used.result, UseResult::Denied | UseResult::DeniedByLeader));
+        let has_expired = deletions.chain(denials.map(|used| used.done)).any(|at| (due..revoke_sent).contains(&at));
+        Some(Abandoned { id, ttl, due, alive_at: by_calls.max(by_keys).unwrap_or(0), has_expired })
+    }
+
+    pub(super) fn late_ends(&mut self, mut abandoned: Vec<Abandoned>) {
+        abandoned.sort_unstable_by_key(|lease| (lease.due, lease.id));
+        let calm = self.conditions.calm_intervals();
+        let mut is_overdue = false;
+        for (index, lease) in abandoned.iter().enumerate().filter(|(_, lease)| lease.alive_at > lease.due) {
+            for &(calm_from, calm_until) in &calm {
+                // The smallest TTL that etcd grants is above its election timeout.
+                let after_election = if calm_from > 0 { calm_from.saturating_add(2 * lease.ttl) } else { 0 };
+                let due = lease.due.max(after_election);
+                let (until, slowest) = self.conditions.commits_from(due, calm_until.min(lease.alive_at));
+                let late = until.saturating_sub(due);
+                is_overdue |= late > OVERDUE;
+                // A new leader makes all leases due at about the same time.
+                let queue = if after_election > lease.due { &abandoned[..] } else { &abandoned[..index] };
+                let before = queue.iter().rev().skip_while(|other| other.due > due).take_while(|other| other.due + QUEUE_SPAN > lease.due);
+                if late > PATIENCE && late > PATIENCE + before.count() as u64 * PER_LEASE_MIN.max(slowest / CONCURRENT_REVOCATIONS) {
+                    self.add(&LATE_EXPIRY, until, lease.describe(due, until));
+                    break;
+                }
+            }
+        }
+        self.never_expired = is_overdue && self.expiries == 0 && !abandoned.iter().any(|lease| lease.has_expired);
+    }
+}
+
+impl Abandoned {
+    fn describe(&self, due: Nanos, until: Nanos) -> Anomaly {
+        let id = self.id;
+        let [ttl, due_at, seen, late] = [self.ttl, due, until, until - due].map(seconds);
+        let explanation = vec![
+            format!("Lease {id:x} has a TTL of {ttl:.0} s, was not renewed, and had to expire at {due_at:.3} s."),
+            format!(
+                "At {seen:.3} s, {late:.1} s later, it still existed. Meanwhile one leader committed writes, and no fault was in force."
+            ),
+        ];
+        // In milliseconds.
+        Anomaly { explanation, severity: (until - due) / 1_000_000, ..Anomaly::default() }
+    }
+}

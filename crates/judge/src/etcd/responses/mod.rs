@@ -1,0 +1,200 @@
+//! Responses: each has the parts that its request determines, and a header that is right.
+//!
+//! Source: etcd's API. A `TxnResponse` has one response for each operation of the branch that was taken, of that operation's kind, with
+//! the revision of the key space after it. A `ResponseHeader` names the cluster, the member and its Raft term, and terms only increase
+//! (Ongaro and Ousterhout, 2014).
+//!
+//! A member applies its log again after a restart, and may come back under another id: ids and terms are compared within one process.
+
+#[cfg(test)]
+mod tests;
+
+use rustc_hash::FxHashMap;
+
+use super::calls::Call;
+use super::responders::Responders;
+use crate::core::anomalies::{Anomalies, evidence};
+use crate::core::anomaly_kind::AnomalyKind;
+use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
+use crate::core::shared_cluster::SharedScope;
+use crate::core::verdict::Finding;
+use ticketcd_history::call::{CallOutcome, Invoke};
+use ticketcd_history::event::{Event, MemberSample};
+use ticketcd_history::request::{Answer, AnswerBody, Request, Txn, TxnAnswer, TxnAnswerBody, TxnOp, carried_out};
+use ticketcd_history::run_info::RunInfo;
+use ticketcd_history::{MemberIndex, Nanos, Revision};
+
+pub static CHECK: CheckInfo = CheckInfo {
+    name: "responses",
+    promise: "Every response has the parts that its request determines, and a header that is right.",
+    source: "etcd's API (`TxnResponse`, `ResponseHeader`)",
+    kinds: &[&MALFORMED_RESPONSE, &WRONG_PARTS, &WRONG_MEMBER, &TERM_WENT_BACK],
+    basis: Basis::Audits,
+    view: None,
+    online: false,
+    if_shared: SharedScope::Full("a response is compared with its own request"),
+};
+
+static MALFORMED_RESPONSE: AnomalyKind =
+    AnomalyKind::new("malformed_response", "A response lacks its header or a part, or names another cluster.")
+        .ambiguous_if_shared("a proxy or a load balancer in between");
+static WRONG_PARTS: AnomalyKind = AnomalyKind::new(
+    "wrong_parts",
+    "The responses within a transaction differ from the operations of its branch in number, kind or revision.",
+);
+static WRONG_MEMBER: AnomalyKind =
+    AnomalyKind::new("wrong_member", "The header of a response names another member than the one that sent it.")
+        .undetectable_if_shared("a member may have been replaced");
+static TERM_WENT_BACK: AnomalyKind =
+    AnomalyKind::new("term_went_back", "The header of a response has a lower Raft term than an earlier one of the same process.")
+        .undetectable_if_shared("a member may have been restarted");
+
+#[derive(Default)]
+pub struct Responses {
+    run_tag: String,
+    is_shared: bool,
+    responders: Responders,
+    processes: FxHashMap<MemberIndex, Process>,
+    responses: u64,
+    /// A stream that a fault cuts can look like one that ended without its last message: decided when all faults are known.
+    malformed: Vec<Malformed>,
+    anomalies: Anomalies,
+}
+
+/// What is known of the running process of a member.
+#[derive(Default)]
+struct Process {
+    since: Nanos,
+    /// The id in its status.
+    id: Option<u64>,
+    /// Its highest term, and when that was first received.
+    term: u64,
+    term_received: Nanos,
+}
+
+struct Malformed {
+    call: Call,
+    sent: Nanos,
+    done: Nanos,
+    message: String,
+}
+
+impl Check for Responses {
+    fn info(&self) -> &'static CheckInfo {
+        &CHECK
+    }
+
+    fn observes(&self, kind: ObservationKind) -> bool {
+        matches!(kind, ObservationKind::Event | ObservationKind::Read | ObservationKind::Call)
+    }
+
+    fn observe(&mut self, observation: &Observation<'_>) {
+        match observation {
+            Observation::Call(invoke, Some(returned)) => match &returned.outcome {
+                CallOutcome::Ok(answer) => self.answered(invoke, returned.done, answer),
+                CallOutcome::Unknown { code, message } if code == CallOutcome::MALFORMED => {
+                    let call = Call::new(invoke);
+                    self.malformed.push(Malformed { call, sent: invoke.sent, done: returned.done, message: message.clone() });
+                }
+                CallOutcome::Unknown { .. } | CallOutcome::Refused { .. } => {}
+            },
+            Observation::Event(Event::Member(event)) => {
+                self.responders.observe(event);
+                self.processes.insert(event.member, Process { since: event.at, ..Process::default() });
+            }
+            Observation::Event(Event::Sample(MemberSample { member, at, took, status: Some(status) })) => {
+                let process = self.processes.entry(*member).or_default();
+                if at.saturating_sub(*took) > process.since {
+                    process.id.get_or_insert(status.member_id);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn applies(&self) -> bool {
+        self.responses > 0 || !self.malformed.is_empty()
+    }
+
+    fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
+        for Malformed { call, sent, done, message } in &self.malformed {
+            if !end.faults.iter().any(|fault| fault.is_in_force(*sent, *done)) {
+                let anomaly = call.contradicted(&self.run_tag, *done, "received a response", format!("However, {message}."));
+                self.anomalies.add(&MALFORMED_RESPONSE, *done, anomaly);
+            }
+        }
+        self.anomalies.into_finding(&CHECK, evidence([("responses", self.responses)]), None)
+    }
+}
+
+impl Responses {
+    pub fn new(info: &RunInfo) -> Self {
+        Self { run_tag: info.run_tag.clone(), is_shared: info.is_shared(), responders: Responders::new(info), ..Self::default() }
+    }
+
+    fn answered(&mut self, invoke: &Invoke, done: Nanos, answer: &Answer) {
+        // The response to a defragmentation has no header.
+        if matches!(invoke.request, Request::Maintenance(_)) {
+            return;
+        }
+        self.responses += 1;
+        if let (Request::Txn(txn), AnswerBody::Txn { succeeded, responses }) = (&invoke.request, &answer.body)
+            && let Some(however) = wrong_kinds(txn, *succeeded, responses).or_else(|| wrong_revision(txn, *succeeded, responses, answer))
+        {
+            self.add(&WRONG_PARTS, invoke, done, answer, however);
+        }
+        if !self.is_shared && self.responders.of(invoke, answer).is_some() {
+            self.header(invoke, done, answer);
+        }
+    }
+
+    fn header(&mut self, invoke: &Invoke, done: Nanos, answer: &Answer) {
+        let process = self.processes.entry(invoke.member).or_default();
+        if answer.raft_term > process.term {
+            process.term = answer.raft_term;
+            process.term_received = done;
+        }
+        let Process { id, term, term_received, .. } = *process;
+        if answer.raft_term < term && term_received < invoke.sent {
+            let however = format!("Its header has term {}; the member had responded in term {term} before.", answer.raft_term);
+            self.add(&TERM_WENT_BACK, invoke, done, answer, however);
+        }
+        if let Some(id) = id.filter(|id| *id != answer.member_id) {
+            let however = format!("Its header names member {:x}; the status of the member has the id {id:x}.", answer.member_id);
+            self.add(&WRONG_MEMBER, invoke, done, answer, however);
+        }
+    }
+
+    fn add(&mut self, kind: &'static AnomalyKind, invoke: &Invoke, done: Nanos, answer: &Answer, however: String) {
+        let response = format!("received a response for revision {}", answer.revision);
+        self.anomalies.add(kind, done, Call::new(invoke).contradicted(&self.run_tag, done, &response, however));
+    }
+}
+
+/// How the responses within a transaction differ from the operations of its branch, in a sentence.
+fn wrong_kinds(txn: &Txn, succeeded: bool, responses: &[TxnAnswer]) -> Option<String> {
+    let branch = txn.branch(succeeded);
+    if branch.len() != responses.len() {
+        return Some(format!("It has {} responses for a branch of {} operations.", responses.len(), branch.len()));
+    }
+    branch.iter().zip(responses).zip(1..).find_map(|((operation, response), number)| match (operation, &response.body) {
+        (TxnOp::Range(_), TxnAnswerBody::Range(_))
+        | (TxnOp::Put(_), TxnAnswerBody::Put { .. })
+        | (TxnOp::Delete(_), TxnAnswerBody::Delete { .. }) => None,
+        (TxnOp::Txn(nested), TxnAnswerBody::Txn { succeeded, responses }) => wrong_kinds(nested, *succeeded, responses),
+        _ => Some(format!("Response {number} of a branch is of another kind than operation {number}.")),
+    })
+}
+
+/// The first sub-header with a wrong revision, in a sentence. From the first write on it is that of the transaction, and one less before.
+fn wrong_revision(txn: &Txn, succeeded: bool, responses: &[TxnAnswer], answer: &Answer) -> Option<String> {
+    let mut expected = answer.revision - Revision::from(answer.wrote());
+    carried_out(txn, succeeded, responses).zip(1..).find_map(|((_, response), number)| {
+        if response.wrote() {
+            expected = answer.revision;
+        }
+        // Histories of other tools have no sub-headers.
+        let is_wrong = response.revision != 0 && response.revision != expected;
+        is_wrong.then(|| format!("The response to its operation {number} has revision {} instead of {expected}.", response.revision))
+    })
+}
