@@ -85,6 +85,7 @@ pub fn mix(load: &Load) -> Vec<(String, u32)> {
             ("list", *list),
             ("watch", *watch),
         ],
+        Workload::Api(settings) => settings.weights().to_vec(),
     };
     let total: u64 = weights.iter().map(|(_, weight)| u64::from(*weight)).sum();
     let share = |weight: u32| (u64::from(weight) * 100 / total.max(1)).max(1) as u32;

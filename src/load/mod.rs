@@ -3,7 +3,7 @@
 //!
 //! Workers are tasks. In the closed model each begins its next operation when the last is over; in the open model a
 //! dispatcher hands operations out when they are due, whether the cluster keeps up or not. What they do is a workload: buyers of the
-//! shop (`shop`), plain reads and writes (`kv`), or the storage of an API server (`kubernetes`).
+//! shop (`shop`), plain reads and writes (`kv`), the storage of an API server (`kubernetes`), or every kind of request (`api`).
 
 mod arrivals;
 mod choice;
@@ -12,10 +12,12 @@ mod housekeeping;
 pub mod workload;
 
 // One file or folder for each workload.
+mod api;
 mod kubernetes;
 mod kv;
 mod shop;
 
+pub use api::{ApiWorkload, Surroundings};
 pub use drive::{Counts, Load};
 pub use housekeeping::Housekeeping;
 pub use kubernetes::KubernetesWorkload;

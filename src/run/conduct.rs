@@ -25,7 +25,9 @@ use crate::etcd::{Client, RecordingClient};
 use crate::fault::{Ends, Injector};
 use crate::live::Progress;
 use crate::load::workload::Workload;
-use crate::load::{Housekeeping, KubernetesWorkload, KvWorkload, Load, OrderGenerator, ShopWorkload, WatchWorkload};
+use crate::load::{
+    ApiWorkload, Housekeeping, KubernetesWorkload, KvWorkload, Load, OrderGenerator, ShopWorkload, Surroundings, WatchWorkload,
+};
 use crate::record::{Recorder, Sink};
 use crate::scenario::types::{Arrivals, Workload as WorkloadSettings};
 use crate::shop::{Shop, StrategyContext, Supervision};
@@ -109,6 +111,17 @@ async fn go_through(context: &RunContext<'_>, outcomes: Outcomes) -> Result<(), 
         WorkloadSettings::Kubernetes(settings) => {
             let watches = context.watches.clone();
             let workload = KubernetesWorkload::new(settings, context.scenario.load.buyers, seed, keys, watches);
+            workload.prepare(context.caller(SEED_TIMEOUT)).await.map_err(failed(RunStep::Seed))?;
+            Box::new(workload)
+        }
+        WorkloadSettings::Api(settings) => {
+            let surroundings = Surroundings {
+                owns_key_space: context.testbed.capabilities().owns_key_space,
+                compacts: !context.scenario.load.housekeeping.compact_every.0.is_zero(),
+                progress: context.collectors.collector_progress(),
+                watches: context.watches.clone(),
+            };
+            let workload = ApiWorkload::new(settings, seed, &keys, surroundings);
             workload.prepare(context.caller(SEED_TIMEOUT)).await.map_err(failed(RunStep::Seed))?;
             Box::new(workload)
         }

@@ -8,6 +8,7 @@ use ticketcd_judge::model::Keyspace;
 use super::quota_brake::{NO_QUOTA, limit, quota_of, size};
 use super::setup::RunError;
 use crate::dataset::Dataset;
+use crate::load::ApiWorkload;
 use crate::printable;
 use crate::report::numbers::{count, counted, duration};
 use crate::scenario::types::{Arrivals, Load, Scenario, Workload};
@@ -69,6 +70,14 @@ fn planned(scenario: &Scenario, seed: u64, keys: &Keyspace, operations: f64) -> 
             let writes = settings.update + settings.create + settings.delete + settings.event;
             let all = [writes, settings.get, settings.list, settings.watch];
             Planned { keys, bytes: keys * bytes, load_bytes: written(writes, &all) as u64 * bytes }
+        }
+        Workload::Api(settings) => {
+            let keys = u64::from(settings.keys);
+            let all = settings.weights().map(|(_, weight)| weight);
+            // A transaction writes two keys on average.
+            let writes = written(settings.put + 2 * settings.txn + settings.delete + settings.lease, &all) as u64;
+            let large = ApiWorkload::large_bytes(settings, scenario.load.duration.0);
+            Planned { keys, bytes: keys * OVERHEAD_BYTES, load_bytes: writes * OVERHEAD_BYTES + large }
         }
     })
 }

@@ -97,6 +97,7 @@ impl Setup {
                 collects_from_first_revision: capabilities.collects_from_first_revision,
                 restarts_for_audit: capabilities.restarts_for_audit,
                 members_on_this_host: capabilities.members_on_this_host,
+                records_every_compaction: capabilities.owns_key_space && !scenario.cluster.compacts_by_itself(),
                 gateway: capabilities.gateway,
             },
             host: host::describe(),

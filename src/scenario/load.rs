@@ -87,6 +87,7 @@ impl Load {
             Workload::Shop => self.strategy.name(),
             Workload::Kv(_) => "kv",
             Workload::Kubernetes(_) => "kubernetes",
+            Workload::Api(_) => "api",
         }
     }
 
@@ -96,6 +97,7 @@ impl Load {
             Workload::Shop => WorkloadKind::Shop,
             Workload::Kv(_) => WorkloadKind::Kv,
             Workload::Kubernetes(_) => WorkloadKind::Kubernetes,
+            Workload::Api(_) => WorkloadKind::Api,
         }
     }
 
@@ -124,6 +126,7 @@ impl Load {
             Workload::Shop => (self.mix.board > 0).then(|| self.boards.clone()),
             Workload::Kv(_) => None,
             Workload::Kubernetes(settings) => (settings.watch > 0).then(|| settings.watches()),
+            Workload::Api(settings) => (settings.watch > 0).then(|| settings.watches()),
         }
     }
 }

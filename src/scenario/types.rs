@@ -8,7 +8,7 @@ use crate::fault::Plan;
 pub use crate::fault::settings::{RandomFaults, ScheduledFault};
 pub use crate::fault::{Direction, Inject, LinkSet};
 pub use crate::settings::types::*;
-pub use crate::settings::workload::{KubernetesSettings, KvSettings, Workload};
+pub use crate::settings::workload::{ApiSettings, KubernetesSettings, KvSettings, Workload};
 pub use crate::shop::purchase::{
     Alternatives, BatchedSettings, CommandSettings, FencedLockSettings, HoldSettings, LockSettings, NaiveSettings, OptimisticSettings,
     QuotedSettings, Retry, ShardedSettings, Stall, Strategy,

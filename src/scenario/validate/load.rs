@@ -37,6 +37,7 @@ pub(super) fn workload(scenario: &Scenario) -> Checked {
         Workload::Shop => return Ok(()),
         Workload::Kv(settings) => settings.check("load.workload.kv", scenario.cluster.txn_operations_max())?,
         Workload::Kubernetes(settings) => settings.check("load.workload.kubernetes")?,
+        Workload::Api(settings) => settings.check("load.workload.api")?,
     }
     let default = Load::default();
     let of_the_shop = [

@@ -137,7 +137,7 @@ pub enum Unit {
 
 impl Metric {
     /// The operations that are timed, in the order they are listed.
-    pub const OPERATIONS: [Timed; 18] = [
+    pub const OPERATIONS: [Timed; 20] = [
         Timed::All(Purpose::Purchase),
         Timed::SoldPurchase,
         Timed::All(Purpose::Search),
@@ -156,6 +156,8 @@ impl Metric {
         Timed::All(Purpose::Get),
         Timed::All(Purpose::List),
         Timed::All(Purpose::Watch),
+        Timed::All(Purpose::Lease),
+        Timed::All(Purpose::Invalid),
     ];
 
     const CLOCKS: [Clock; 2] = [Clock::Response, Clock::Service];
@@ -374,6 +376,8 @@ fn described(operation: Timed) -> &'static str {
         Purpose::Get => "a read of an object",
         Purpose::List => "a list of objects",
         Purpose::Watch => "a list of objects and the opening of a watch",
+        Purpose::Lease => "an operation on a lease",
+        Purpose::Invalid => "a request that etcd must reject",
         _ => "it",
     }
 }

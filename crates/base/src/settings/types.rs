@@ -181,6 +181,13 @@ pub struct Known {
     pub until: String,
 }
 
+impl Known {
+    /// A waiver that does not expire, for a generated scenario: rerunning it years later must end the same.
+    pub fn forever(issue: &str, check: &str) -> Self {
+        Self { issue: issue.to_owned(), check: check.to_owned(), until: "9999-12-31".to_owned() }
+    }
+}
+
 /// A question that the run answers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::limits;
 use super::problem::{Checked, Problem, between};
 use super::types::{Boards, Popularity, ReadMode};
+use super::units::Span;
 
 /// What the load does.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -18,6 +19,9 @@ pub enum Workload {
     Kv(KvSettings),
     /// Does what the storage of a Kubernetes API server does.
     Kubernetes(KubernetesSettings),
+    /// Sends every kind of request of the KV, watch and lease services, with random options, on a few contended keys. It tests
+    /// correctness; its latencies mean little.
+    Api(ApiSettings),
 }
 
 /// Plain keys and values.
@@ -166,6 +170,69 @@ impl KubernetesSettings {
 
     pub fn watches(&self) -> Boards {
         Boards { open_max: self.watches_max, ..Boards::default() }
+    }
+}
+
+/// Every kind of request. With `load.housekeeping.compact_every` it also compacts, and reads and watches around the compacted revision.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct ApiSettings {
+    /// Keys that all clients share.
+    pub keys: u32,
+    /// Weight of puts, with `prev_kv`, `ignore_value`, `ignore_lease` and leases.
+    pub put: u32,
+    /// Weight of ranges, with limit, count, sort order, revision filters and old revisions, and as `RangeStream` where etcd has it.
+    pub range: u32,
+    /// Weight of transactions, with every compare target and operator, several compares, and nested transactions.
+    pub txn: u32,
+    /// Weight of deletions of keys and ranges.
+    pub delete: u32,
+    /// Weight of lease operations: grant, attach, keep alive, inspect, list, revoke, and leave to expire.
+    pub lease: u32,
+    /// Weight of new watches: from the past or the future, filtered, fragmented, or read slowly.
+    pub watch: u32,
+    /// Weight of requests that etcd must reject, such as a transaction that puts a key twice.
+    pub invalid: u32,
+    /// Bytes of the large values, of which 12 are written and deleted every few seconds. etcd fragments a watch response above
+    /// `--max-request-bytes` plus 512 KiB.
+    pub large_value_size: u32,
+    /// Whether transactions that write also read old revisions. Before 3.7 that makes members diverge (etcd#18667).
+    pub old_reads_in_writes: bool,
+}
+
+impl Default for ApiSettings {
+    fn default() -> Self {
+        Self {
+            keys: 48,
+            put: 18,
+            range: 28,
+            txn: 26,
+            delete: 4,
+            lease: 18,
+            watch: 3,
+            invalid: 3,
+            large_value_size: 64 * 1_024,
+            old_reads_in_writes: false,
+        }
+    }
+}
+
+impl ApiSettings {
+    /// The weights of its operations, each with its key.
+    pub fn weights(&self) -> [(&'static str, u32); 7] {
+        let Self { put, range, txn, delete, lease, watch, invalid, .. } = *self;
+        [("put", put), ("range", range), ("txn", txn), ("delete", delete), ("lease", lease), ("watch", watch), ("invalid", invalid)]
+    }
+
+    pub fn check(&self, path: &str) -> Checked {
+        between(&format!("{path}.keys"), self.keys, 8, 1_000)?;
+        between(&format!("{path}.large_value_size"), self.large_value_size, limits::VALUE_BYTES_MIN, limits::VALUE_BYTES_MAX / 2)?;
+        weights(path, self.weights())
+    }
+
+    /// Few watches share a stream, because one that is behind keeps etcd from sending progress notifications for all of them.
+    pub fn watches(&self) -> Boards {
+        Boards { open_max: 24, streams: 3, progress_every: Span::milliseconds(250) }
     }
 }
 

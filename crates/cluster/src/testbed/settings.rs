@@ -130,6 +130,10 @@ pub struct Cluster {
     /// Whether members demand a user, whose password is new for each run. For the backend `"local"`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub auth: bool,
+    /// Whether members run with etcd's own assertions (`ETCD_VERIFY=all`), and panic when one fails. They cost time: leave them off in
+    /// measurements.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub assertions: bool,
     /// etcd's election timeout.
     pub election_timeout: Span,
     /// etcd's heartbeat interval.
@@ -151,6 +155,7 @@ impl Default for Cluster {
             external: None,
             tls: false,
             auth: false,
+            assertions: false,
             election_timeout: Span::milliseconds(1000),
             heartbeat_interval: Span::milliseconds(100),
             flags: Vec::new(),
@@ -169,6 +174,16 @@ impl Cluster {
     pub fn txn_operations_max(&self) -> u32 {
         let of_flag = |flag: &String| flag.strip_prefix("--max-txn-ops=")?.parse().ok();
         self.flags.iter().rev().find_map(of_flag).unwrap_or(limits::TXN_OPERATIONS_OF_ETCD)
+    }
+
+    /// Whether a flag makes the members compact without a request.
+    pub fn compacts_by_itself(&self) -> bool {
+        self.flags.iter().any(|flag| flag.starts_with("--auto-compaction"))
+    }
+
+    /// The environment variables of a member.
+    pub(super) fn variables(&self) -> impl Iterator<Item = (&'static str, &'static str)> + use<> {
+        self.assertions.then_some(("ETCD_VERIFY", "all")).into_iter()
     }
 
     /// What is allowed but probably not intended about the number of members.
@@ -204,7 +219,7 @@ impl Cluster {
         match (&self.external, self.backend) {
             (None, Backend::Local | Backend::Docker) => Ok(()),
             (Some(external), Backend::External) => {
-                let started_with = [("etcd", self.etcd.is_some()), ("flags", !self.flags.is_empty())];
+                let started_with = [("etcd", self.etcd.is_some()), ("flags", !self.flags.is_empty()), ("assertions", self.assertions)];
                 refuse(&started_with, "is for members that the run starts, and this cluster exists already", "leave it out")?;
                 external.check(self.members)
             }

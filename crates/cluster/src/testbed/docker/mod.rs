@@ -157,6 +157,7 @@ pub(super) async fn start(prepared: &Prepared, etcd: &EtcdBinary, options: Start
             .with_network(&network)
             .with_container_name(&name)
             .with_labels(remains::labels(&run));
+        let request = cluster.variables().fold(request, |request, (name, value)| request.with_env_var(name, value));
         let access = |url: String| Access { endpoint: Endpoint::Url(url), security: Security::default() };
         let load = access(if options.shape_clients { advertised_url.clone() } else { harness_url.clone() });
         let (harness, log) = (access(harness_url), log_directory.join(format!("{}.log", index.name())));

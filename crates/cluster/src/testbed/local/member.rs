@@ -168,6 +168,7 @@ impl LocalMember {
         for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("ETCD_")) {
             command.env_remove(name);
         }
+        command.envs(lock(&self.setting).cluster.variables());
         command.spawn().map_err(|error| self.supervisor_failed(io_reason(&error)))
     }
 
