@@ -52,7 +52,7 @@ const VERDICTS: [CodeMeaning; 10] = [
 ];
 
 /// The commands that exit with the code of a verdict.
-const JUDGING: [&str; 7] = ["run", "capacity", "rehearse", "rerun", "hunt", "canary", "check"];
+const JUDGING: [&str; 8] = ["verify", "run", "capacity", "rehearse", "rerun", "hunt", "canary", "check"];
 
 /// The exit codes of a command, by its name, where its manual page has them. The program itself is `ticketcd`.
 pub(super) fn of_command(name: &str) -> Option<&'static [CodeMeaning]> {

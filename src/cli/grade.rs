@@ -15,7 +15,7 @@ use crate::report::{PAGE, RunVerdict};
 use crate::scenario;
 use crate::terminal::{Screen, Table, note};
 
-use super::matrix::{PlannedRun, directory_name, distinct, make};
+use super::matrix::{Plan, PlannedRun, directory_name, distinct, make};
 use super::output::Judged;
 use super::run_flags::RunFlags;
 use super::{Exit, Failure, cannot, offered, print_as};
@@ -63,7 +63,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     }
     let repetitions = u32::try_from(args.seeds.len()).unwrap_or(u32::MAX);
     let flags = RunFlags { out: args.out, ..RunFlags::default() };
-    let made = make(runs, repetitions, &flags, &Judged::default()).await?;
+    let made = make(Plan { runs, repetitions, verification: None }, &flags, &Judged::default()).await?;
     print_as(args.json, &made.matrix, render)?;
     note(format_args!("{}/{PAGE}", made.directory.display()));
     Ok(if made.matrix.interrupted { Exit::INTERRUPTED } else { Exit::PASS })

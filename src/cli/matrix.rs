@@ -9,20 +9,24 @@ use ticketcd_judge::history::run_dir::RunDir;
 
 use crate::report::decide::unmet;
 use crate::report::index::read_matrix;
-use crate::report::matrix::{MatrixResult, MatrixRow, render, worst};
-use crate::report::{PAGE, for_people, is_plain_name, summary};
+use crate::report::matrix::{MatrixResult, MatrixRow, render};
+use crate::report::verification::{self, Verification};
+use crate::report::{PAGE, RunVerdict, for_people, is_plain_name, summary};
 use crate::run::{self, Finished, RunOptions};
 use crate::scenario::streams::stream;
 use crate::scenario::{self, Scenario};
 use crate::terminal::{Screen, note};
 
-use super::output::{Judged, create_directory};
+use super::output::{Judged, append_step_summary, create_directory};
 use super::report::refresh_matrix;
 use super::run_flags::RunFlags;
-use super::{Exit, Failure, cannot_write, note_wrapped, print_as, to_json};
+use super::{Exit, Failure, cannot_write, note_wrapped, print_as, shown, to_json};
 
 /// The variant of a plan that only repeats: nothing varies but the seed.
 const UNVARIED: &str = "run";
+
+/// The name of a matrix that is the suite of `verify`.
+const SUITE: &str = "verify";
 
 /// A run that is to be made.
 pub(super) struct PlannedRun {
@@ -31,6 +35,14 @@ pub(super) struct PlannedRun {
     pub(super) directory: String,
     pub(super) scenario: Scenario,
     pub(super) seed: u64,
+}
+
+/// The runs of a matrix, in their order.
+pub(super) struct Plan {
+    pub(super) runs: Vec<PlannedRun>,
+    pub(super) repetitions: u32,
+    /// Set where they are the suite of `verify`, which ends at the first violation.
+    pub(super) verification: Option<Verification>,
 }
 
 pub(super) struct Made {
@@ -56,7 +68,7 @@ pub(super) async fn run(name: &str, flags: &RunFlags, seed: u64, judged: &Judged
             seed,
         })
     });
-    carry_out(runs.collect(), repetitions, flags, judged).await
+    carry_out(Plan { runs: runs.collect(), repetitions, verification: None }, flags, judged).await
 }
 
 /// Makes the runs of a matrix again: the same scenarios with the same seeds, on the same builds of etcd.
@@ -80,7 +92,8 @@ pub(super) async fn rerun(matrix: &Path, flags: &RunFlags, judged: &Judged) -> R
     if runs.is_empty() {
         return Err(refused("it has no run".to_owned()));
     }
-    carry_out(runs, recorded.repetitions, flags, judged).await
+    let verification = recorded.verification.map(Verification::restarted);
+    carry_out(Plan { runs, repetitions: recorded.repetitions, verification }, flags, judged).await
 }
 
 /// The scenario with every strategy on every version, each with the name of its directory: what it varies.
@@ -123,7 +136,7 @@ pub(super) fn distinct<T>(name: &str, others: &[(String, T)]) -> String {
 }
 
 /// So many seeds that follow from the first, which is one of them.
-fn seeds(first: u64, count: u32) -> Vec<u64> {
+pub(super) fn seeds(first: u64, count: u32) -> Vec<u64> {
     let mut random = stream(first, "repetitions", 0);
     // Short enough to type, as those that are drawn for a single run.
     let drawn = std::iter::repeat_with(|| random.random_range(0..1_000_000));
@@ -131,49 +144,64 @@ fn seeds(first: u64, count: u32) -> Vec<u64> {
 }
 
 /// Makes one run after the other, and shows them in one table.
-async fn carry_out(runs: Vec<PlannedRun>, repetitions: u32, flags: &RunFlags, judged: &Judged) -> Result<Exit, Failure> {
-    let Made { matrix, directory, surprises } = make(runs, repetitions, flags, judged).await?;
-    print_as(judged.json, &matrix, render)?;
+pub(super) async fn carry_out(plan: Plan, flags: &RunFlags, judged: &Judged) -> Result<Exit, Failure> {
+    let Made { matrix, directory, surprises } = make(plan, flags, judged).await?;
+    // Reasons quote what an etcd wrote.
+    let for_people = shown(&matrix)?;
+    print_as(judged.json, &matrix, |_, screen| render(&for_people, screen))?;
+    if let Some(verification) = &for_people.verification {
+        append_step_summary(&verification::markdown(&for_people, verification));
+    }
     surprises.iter().for_each(note);
-    let (seed, shown) = (matrix.seed, directory.display());
-    note(format_args!("seed {seed} · {shown}/{PAGE} · {shown}/matrix.json · rerun: ticketcd rerun {shown}"));
+    let (seed, place) = (matrix.seed, directory.display());
+    note(format_args!("seed {seed} · {place}/{PAGE} · {place}/matrix.json · rerun: ticketcd rerun {place}"));
     Ok(match &judged.expect {
         Some(_) if !matrix.interrupted && surprises.is_empty() => Exit::PASS,
         Some(_) if !matrix.interrupted => Exit::UNEXPECTED,
-        _ => Exit(worst(&matrix.rows)),
+        _ => Exit(matrix.exit_code()),
     })
 }
 
 /// Makes one run after the other, and writes `matrix.json` after each.
-pub(super) async fn make(runs: Vec<PlannedRun>, repetitions: u32, flags: &RunFlags, judged: &Judged) -> Result<Made, Failure> {
+pub(super) async fn make(plan: Plan, flags: &RunFlags, judged: &Judged) -> Result<Made, Failure> {
+    let Plan { runs, repetitions, verification } = plan;
+    let is_suite = verification.is_some();
     check_releases(&runs, flags).await?;
-    let parent = create_directory(flags.out.as_deref(), "matrix")?;
+    let parent = create_directory(flags.out.as_deref(), if is_suite { SUITE } else { "matrix" })?;
     let (name, seed) = runs.first().map(|run| (run.scenario.name.clone(), run.seed)).unwrap_or_default();
     let named = |run: &PlannedRun| {
         let etcd = run.scenario.cluster.etcd.as_ref().map(|etcd| format!(" on {}", etcd.named().join(", "))).unwrap_or_default();
         let seed = if repetitions > 1 { format!(", seed {}", run.seed) } else { String::new() };
         format!("{}{etcd}{seed}", run.scenario.load.subject())
     };
-    let mut matrix = MatrixResult::new(name, seed, repetitions, runs.iter().map(named).collect());
+    let mut matrix = if is_suite {
+        let names = runs.iter().map(|run| run.directory.clone()).collect();
+        MatrixResult { verification, ..MatrixResult::new(SUITE.to_owned(), seed, repetitions, names) }
+    } else {
+        MatrixResult::new(name, seed, repetitions, runs.iter().map(named).collect())
+    };
     if repetitions > 1 {
         note_wrapped(&format!("seeds: {}", runs.iter().map(|run| run.seed).dedup().join(", ")));
     }
     let mut surprises = Vec::new();
     for run in runs {
+        if is_suite {
+            note_wrapped(&format!("{}: {}", run.directory, run.scenario.description));
+        }
         let options = RunOptions { directory: Some(parent.join(&run.directory)), ..flags.options(run.scenario, run.seed) };
         let Finished { result, directory } = run::run(options).await?;
-        note(summary::brief(&for_people(&result), Screen::of_stderr()));
+        if !is_suite || result.verdict != RunVerdict::Pass {
+            note(summary::brief(&for_people(&result), Screen::of_stderr()));
+        }
         note(format_args!("{}\n", summary::last_line(&result, &directory, Screen::of_stderr())));
         let surprise = judged.expect.as_ref().and_then(|expected| unmet(expected, result.verdict, &result.checks));
         surprises.extend(surprise.map(|surprise| format!("{}: {surprise}", run.directory)));
-        matrix.not_run.remove(0);
-        matrix.interrupted = result.interrupted;
-        matrix.add(MatrixRow { variant: run.variant, ..MatrixRow::new(&result, run.directory) });
+        matrix.finish_next(&result, run.variant, run.directory);
         // Written after each run: the finished rows survive a failure of the next run.
         let path = parent.join("matrix.json");
         fs::write(&path, to_json(&matrix)?).map_err(cannot_write(&path))?;
         refresh_matrix(&parent);
-        if matrix.interrupted {
+        if matrix.interrupted || is_suite && result.verdict == RunVerdict::Violation {
             break;
         }
     }

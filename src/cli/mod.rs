@@ -31,6 +31,7 @@ mod scenario;
 mod serve;
 mod shrink;
 mod supervisor;
+mod verify;
 
 use std::ffi::OsStr;
 use std::fs;
@@ -71,6 +72,8 @@ enum Command {
     Lesson(lesson::Args),
     /// Rank the purchase scripts of a class
     Grade(grade::Args),
+    /// Verify that a build of etcd, or an existing cluster, is correct: a fixed suite of loads and faults
+    Verify(Box<verify::Args>),
     /// Run a scenario: load and faults, then a check of everything that was recorded
     Run(Box<run::Args>),
     /// Find the highest rate that a cluster holds, and what limits it there
@@ -193,6 +196,7 @@ impl Cli {
             Command::Demo(args) => block_on(demo::execute(args)),
             Command::Lesson(args) => block_on(lesson::execute(args)),
             Command::Grade(args) => block_on(grade::execute(args)),
+            Command::Verify(args) => block_on(verify::execute(*args)),
             Command::Run(args) => block_on(run::execute(*args)),
             Command::Capacity(args) => block_on(capacity::execute(*args)),
             Command::Rehearse(args) => block_on(rehearse::execute(args)),
@@ -244,7 +248,7 @@ fn keep_descriptors() {
 
 /// Headings and the commands below them, in order.
 const GROUPS: [(&str, &[&str]); 5] = [
-    ("Run", &["demo", "run", "capacity", "rehearse", "rerun", "hunt", "canary", "scenario"]),
+    ("Run", &["demo", "verify", "run", "capacity", "rehearse", "rerun", "hunt", "canary", "scenario"]),
     ("Teach", &["lesson", "grade"]),
     ("Results", &["check", "report", "serve", "compare", "history"]),
     ("Your cluster", &["dataset", "query", "buy", "heal"]),

@@ -85,7 +85,7 @@ pub(super) fn conclude(result: &RunResult, directory: &Path, judged: &Judged) ->
     } else {
         print(&format!("{}\n{last_lines}\n", summary::render(&shown, screen)))?;
     }
-    append_step_summary(&shown);
+    append_step_summary(&markdown(&shown));
     Ok(match (Exit(result.exit_code), &judged.expect) {
         (exit @ Exit::INTERRUPTED, _) | (exit, None) => exit,
         (_, Some(_)) if surprise.is_none() => Exit::PASS,
@@ -93,11 +93,11 @@ pub(super) fn conclude(result: &RunResult, directory: &Path, judged: &Judged) ->
     })
 }
 
-/// Appends the result to the step summary of a CI system, where there is one. A summary that cannot be written changes no verdict.
-fn append_step_summary(result: &RunResult) {
+/// Appends a result to the step summary of a CI system, where there is one. A summary that cannot be written changes no verdict.
+pub(super) fn append_step_summary(markdown: &str) {
     let Some(path) = std::env::var_os(STEP_SUMMARY).filter(|path| !path.is_empty()) else { return };
     let file = OpenOptions::new().create(true).append(true).open(&path);
-    if let Err(error) = file.and_then(|mut file| file.write_all(markdown(result).as_bytes())) {
+    if let Err(error) = file.and_then(|mut file| file.write_all(markdown.as_bytes())) {
         note(format_args!("note: cannot write the step summary {}: {}", Path::new(&path).display(), error.kind()));
     }
 }

@@ -50,6 +50,15 @@ pub const CANARIES: &[Embedded] = embed!(
     ]
 );
 
+/// What the names of the scenarios begin with that exist only for `ticketcd verify`.
+pub(super) const SUITE_PREFIX: &str = "verify-";
+
+const VERIFYING: &[Embedded] = embed!("scenarios/verify/", "verify-", ["sale", "api-faults", "power-loss", "locks", "crashes"]);
+const API: &[Embedded] = embed!("scenarios/", "", ["api"]);
+
+/// The suite of `ticketcd verify`, in its order: the sale first, and then what finds most.
+pub const SUITE: &[Embedded] = &[VERIFYING[0], API[0], VERIFYING[1], VERIFYING[2], VERIFYING[3], VERIFYING[4]];
+
 const LIBRARY: &[Embedded] = embed!(
     "scenarios/",
     "",
@@ -63,6 +72,7 @@ const LIBRARY: &[Embedded] = embed!(
         "naive-oversell",
         "kv",
         "kubernetes",
+        "api",
         "crash-recovery",
         "soak",
         "demo-naive",

@@ -21,6 +21,7 @@ mod read;
 mod reference;
 mod resolved;
 mod source;
+pub mod suite;
 mod validate;
 
 use std::sync::LazyLock;
@@ -31,7 +32,7 @@ use crate::report::terms::Terms;
 
 pub use available::Unavailable;
 pub use error::ScenarioError;
-pub use library::{CANARIES, Embedded, LESSON_PREFIX, LESSONS, library};
+pub use library::{CANARIES, Embedded, LESSON_PREFIX, LESSONS, SUITE, library};
 pub use reference::reference;
 pub use source::Source;
 pub use types::Scenario;

@@ -19,6 +19,7 @@ use ticketcd_judge::history::run_info::{Gateway, RunInfo};
 use ticketcd_judge::history::{MemberIndex, io_reason};
 
 use crate::bottleneck::{self, Pressure};
+use crate::coverage::Reliance;
 use crate::decide::decide;
 use crate::latency::{self, Clock};
 use crate::numbers::{MIB, counted, mebibytes};
@@ -63,6 +64,7 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
     let info = run.read_info()?;
     let mut judge = Judge::in_parallel(&info, standard_checks(&info));
     let mut statistics = Statistics::default();
+    let mut reliance = Reliance::default();
     let members: Vec<u64> = info.members.iter().map(|member| member.member_id).collect();
     let (mut has_own_answers, mut has_foreign_answers) = (false, false);
     let mut reader = ReadAhead::new(HistoryReader::open(&run.history())?);
@@ -70,6 +72,7 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
         let events = events?;
         for event in events.iter() {
             statistics.observe(event);
+            reliance.observe(event);
             if let Event::Return(Return { outcome: CallOutcome::Ok(answer), .. }) = event {
                 *if members.contains(&answer.member_id) { &mut has_own_answers } else { &mut has_foreign_answers } = true;
             }
@@ -95,6 +98,7 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
     result.revenue = judgement.findings.iter_mut().flat_map(|finding| std::mem::take(&mut finding.revenue)).collect();
     result.stock = judgement.findings.iter_mut().flat_map(|finding| std::mem::take(&mut finding.stock)).collect();
     result.checks = judgement.findings;
+    result.coverage = reliance.coverage(&result.checks, &statistics.timeline.faults);
     result.load = statistics.load();
     (result.latency, result.spectra) = latency::measure(&statistics.samples, &statistics.timeline.windows());
     result.latency.extend(statistics.deliveries.lines(result.load.seconds));

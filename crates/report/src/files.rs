@@ -51,7 +51,7 @@ pub(super) fn write_html(path: PathBuf, page: &dyn Display) -> Result<PathBuf, R
     write_file(&path, &|output| output.write_all(printable::lines(&page).as_bytes())).map(|()| path)
 }
 
-fn write_file(path: &Path, content: Content<'_>) -> Result<(), ReportError> {
+pub(super) fn write_file(path: &Path, content: Content<'_>) -> Result<(), ReportError> {
     write_whole(path, content).map_err(|error| ReportError::File { path: path.to_owned(), error })
 }
 

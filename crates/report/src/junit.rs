@@ -26,7 +26,14 @@ const SKIPPED: &str = "skipped";
 #[derive(Template)]
 #[template(path = "junit.xml")]
 pub(super) struct JUnit<'run> {
-    result: &'run RunResult,
+    suites: Vec<Suite<'run>>,
+}
+
+/// The test cases of one run.
+struct Suite<'run> {
+    name: &'run str,
+    /// None if the run was not made.
+    result: Option<&'run RunResult>,
     cases: Vec<Case>,
 }
 
@@ -45,12 +52,35 @@ struct Problem {
 
 impl<'run> JUnit<'run> {
     pub(super) fn of(result: &'run RunResult) -> Self {
+        Self::of_several([(result.scenario.as_str(), Some(result))])
+    }
+
+    /// Runs by their names. One without a result is an error: a suite that ended early must not look like a pass.
+    pub(super) fn of_several(runs: impl IntoIterator<Item = (&'run str, Option<&'run RunResult>)>) -> Self {
+        Self { suites: runs.into_iter().map(|(name, result)| Suite::of(name, result)).collect() }
+    }
+
+    fn tests(&self) -> usize {
+        self.suites.iter().map(|suite| suite.cases.len()).sum()
+    }
+
+    fn count(&self, element: &str) -> usize {
+        self.suites.iter().map(|suite| suite.count(element)).sum()
+    }
+}
+
+impl<'run> Suite<'run> {
+    fn of(name: &'run str, result: Option<&'run RunResult>) -> Self {
+        let Some(result) = result else {
+            let problem = Some(Problem::new(ERROR, "not_run", "the suite ended before this run"));
+            return Self { name, result, cases: vec![Case { class: "run", name: name.to_owned(), problem }] };
+        };
         let checks = result.checks.iter().map(|finding| check(finding, result));
-        let mut document = Self { result, cases: checks.chain(result.objectives.iter().map(objective)).collect() };
-        if document.count(FAILURE) + document.count(ERROR) == 0 {
-            document.cases.push(run(result));
+        let mut suite = Self { name, result: Some(result), cases: checks.chain(result.objectives.iter().map(objective)).collect() };
+        if suite.count(FAILURE) + suite.count(ERROR) == 0 {
+            suite.cases.push(run(result));
         }
-        document
+        suite
     }
 
     fn count(&self, element: &str) -> usize {

@@ -5,6 +5,7 @@ pub mod build;
 pub mod canary;
 pub mod capacity;
 pub mod comparison;
+pub mod coverage;
 pub mod decide;
 mod delivery;
 pub mod drawing;
@@ -37,6 +38,7 @@ pub mod terms;
 #[cfg(test)]
 mod testing;
 pub mod upgrade;
+pub mod verification;
 pub mod waivers;
 pub mod windows;
 

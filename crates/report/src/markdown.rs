@@ -16,6 +16,7 @@ pub fn markdown(result: &RunResult) -> String {
     text.extend(verdict(result).iter().map(|sentence| format!("{}\n\n", plain(sentence))));
     let (strategy, version) = (plain(&result.strategy), plain(&result.etcd_version));
     text += &format!("{strategy}, etcd {version}, {} members, seed {}.\n\n", result.members.len(), result.seed);
+    text += &result.coverage.markdown();
     text += &load_table(result).markdown();
     let is_main = |clock, operation| clock == Clock::Response || matches!(operation, Timed::Delivery(_));
     let steady = result.latency.iter().filter(|line| line.phase == "steady" && is_main(line.clock, line.operation));

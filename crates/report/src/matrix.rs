@@ -1,6 +1,6 @@
 //! Several runs of one plan, side by side: one table for people, one file for programs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use itertools::Itertools as _;
 use schemars::JsonSchema;
@@ -16,6 +16,7 @@ use crate::result::{RunResult, RunVerdict, causes};
 use crate::spread::{MetricSpread, figures, spreads};
 use crate::summary::verdict_word;
 use crate::table::Table;
+use crate::verification::{self, Verification};
 
 /// The file of a matrix for programs.
 pub const MATRIX: &str = "matrix.json";
@@ -44,6 +45,9 @@ pub struct MatrixResult {
     pub variants: Vec<VariantResult>,
     /// What was meant to be run and has not been, or not yet: strategy and build of etcd, in words.
     pub not_run: Vec<String>,
+    /// What the runs show together, where they are the suite of `ticketcd verify`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verification: Option<Verification>,
 }
 
 fn once() -> u32 {
@@ -75,6 +79,12 @@ pub struct MatrixRow {
     pub verdict: RunVerdict,
     /// The exit code that goes with the verdict.
     pub exit_code: u8,
+    /// Operations of the counted load that were completed.
+    #[serde(default)]
+    pub operations: u64,
+    /// The kinds of faults that were injected.
+    #[serde(default)]
+    pub faults: BTreeSet<String>,
     /// Orders sold.
     pub sold: u64,
     /// Orders sold a second.
@@ -123,7 +133,31 @@ impl MatrixResult {
     /// A matrix of which nothing has been run yet.
     pub fn new(scenario: String, seed: u64, repetitions: u32, not_run: Vec<String>) -> Self {
         let (rows, variants) = (Vec::new(), Vec::new());
-        Self { schema_version: SCHEMA_VERSION, scenario, seed, repetitions, interrupted: false, rows, variants, not_run }
+        Self {
+            schema_version: SCHEMA_VERSION,
+            scenario,
+            seed,
+            repetitions,
+            interrupted: false,
+            rows,
+            variants,
+            not_run,
+            verification: None,
+        }
+    }
+
+    /// Adds the first of the runs that were not made yet.
+    pub fn finish_next(&mut self, result: &RunResult, variant: String, directory: String) {
+        self.not_run.drain(..self.not_run.len().min(1));
+        self.interrupted = result.interrupted;
+        self.add(MatrixRow { variant, ..MatrixRow::new(result, directory) });
+        if let Some(verification) = &mut self.verification {
+            verification.add(result, &self.rows, self.not_run.is_empty());
+        }
+    }
+
+    pub fn exit_code(&self) -> u8 {
+        self.verification.as_ref().map_or_else(|| worst(&self.rows), |verification| verification.exit_code)
     }
 
     pub fn add(&mut self, row: MatrixRow) {
@@ -150,6 +184,8 @@ impl MatrixRow {
             seed: result.seed,
             verdict: result.verdict,
             exit_code: result.exit_code,
+            operations: result.load.achieved,
+            faults: result.coverage.faults.clone(),
             sold: result.load.sold,
             purchases_per_second: result.load.purchases_per_second,
             conflict: result.load.conflict,
@@ -229,15 +265,21 @@ pub(super) fn runs(matrix: &MatrixResult, is_page: bool) -> Table {
     let columns: Vec<Column> = COLUMNS.into_iter().filter(is_shown).collect();
     let mut table = Table::new(&columns.iter().map(|(heading, _)| *heading).collect::<Vec<_>>()).named("many");
     for row in &matrix.rows {
-        // A matrix of someone else may name any directory.
-        let link = if is_plain_name(&row.directory) { format!("{}/{PAGE}", escaped(&row.directory)) } else { String::new() };
-        table.row(row.verdict.tone().class, link, columns.iter().map(|(_, cell)| cell(row)));
+        table.row(row.verdict.tone().class, link(row), columns.iter().map(|(_, cell)| cell(row)));
     }
     table
 }
 
+/// The page of a run. A matrix of someone else may name any directory.
+pub(super) fn link(row: &MatrixRow) -> String {
+    if is_plain_name(&row.directory) { format!("{}/{PAGE}", escaped(&row.directory)) } else { String::new() }
+}
+
 /// The table, how much the runs of each variant differ, and what is missing.
 pub fn render(matrix: &MatrixResult, screen: Screen) -> String {
+    if let Some(verification) = &matrix.verification {
+        return verification::render(matrix, verification, screen);
+    }
     let mut text = runs(matrix, false).on(screen, 0);
     if matrix.repetitions > 1 {
         text.push_str(&format!("\n{}{}", medians(&matrix.variants).on(screen, 0), screen.wrapped("", INTERVAL_LEGEND)));
@@ -299,6 +341,8 @@ mod tests {
             seed: 1,
             verdict: RunVerdict::Pass,
             exit_code,
+            operations: 1,
+            faults: BTreeSet::new(),
             sold: 1,
             purchases_per_second: 1.0,
             conflict: 0,

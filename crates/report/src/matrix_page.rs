@@ -1,4 +1,5 @@
-//! The page of a matrix: its table, and the curves of its runs over each other.
+//! The page of a matrix: its table, and the curves of its runs over each other. That of a verification has its verdict and coverage
+//! instead of curves, and `junit.xml` and `summary.md` beside it.
 
 use std::path::{Path, PathBuf};
 
@@ -6,17 +7,26 @@ use askama::Template;
 
 use crate::build::ReportError;
 use crate::comparison::{SecondLatencies, charts, read_latencies};
-use crate::files::{PAGE, is_plain_name, write_html};
+use crate::files::{PAGE, is_plain_name, write_file, write_html};
 use crate::html::{CLASSES, Chart};
 use crate::index::{read_matrix, read_result};
+use crate::junit::JUnit;
 use crate::matrix::{MATRIX, MatrixResult, MatrixRow};
-use crate::result::RunResult;
+use crate::result::{RunResult, for_people};
+use crate::verification::{Verification, markdown};
 
 #[derive(Template)]
 #[template(path = "matrix.html")]
 struct Page<'matrix> {
     matrix: &'matrix MatrixResult,
     charts: Vec<Chart>,
+}
+
+#[derive(Template)]
+#[template(path = "verification.html")]
+struct VerificationPage<'matrix> {
+    matrix: &'matrix MatrixResult,
+    verification: &'matrix Verification,
 }
 
 /// Writes the page of the matrix in this directory, from its `matrix.json` and the files of its runs. A run whose files are missing
@@ -27,6 +37,9 @@ struct Page<'matrix> {
 pub fn write_page(directory: &Path) -> Result<PathBuf, ReportError> {
     let missing = || ReportError::File { path: directory.join(MATRIX), error: std::io::ErrorKind::InvalidData.into() };
     let matrix = read_matrix(directory).ok_or_else(missing)?;
+    if let Some(verification) = &matrix.verification {
+        return write_verification(directory, &matrix, verification);
+    }
     let drawn = matrix.rows.iter().filter(|row| is_plain_name(&row.directory)).filter_map(|row| {
         let run = directory.join(&row.directory);
         Some((name(row, &matrix), read_result(&run)?, read_latencies(&run)))
@@ -34,6 +47,16 @@ pub fn write_page(directory: &Path) -> Result<PathBuf, ReportError> {
     let drawn: Vec<(String, RunResult, SecondLatencies)> = drawn.take(CLASSES.len()).collect();
     let lines: Vec<_> = drawn.iter().map(|(name, result, latencies)| (name.clone(), vec![(result, latencies)])).collect();
     write_html(directory.join(PAGE), &Page { charts: charts(&lines), matrix: &matrix })
+}
+
+fn write_verification(directory: &Path, matrix: &MatrixResult, verification: &Verification) -> Result<PathBuf, ReportError> {
+    let read = |row: &MatrixRow| read_result(&directory.join(&row.directory)).filter(|_| is_plain_name(&row.directory));
+    let results: Vec<Option<RunResult>> = matrix.rows.iter().map(|row| read(row).map(|result| for_people(&result))).collect();
+    let made = matrix.rows.iter().zip(&results).map(|(row, result)| (row.directory.as_str(), result.as_ref()));
+    let junit = JUnit::of_several(made.chain(matrix.not_run.iter().map(|name| (name.as_str(), None))));
+    write_file(&directory.join("junit.xml"), &|output| write!(output, "{junit}"))?;
+    write_file(&directory.join("summary.md"), &|output| output.write_all(markdown(matrix, verification).as_bytes()))?;
+    write_html(directory.join(PAGE), &VerificationPage { matrix, verification })
 }
 
 /// What tells a row from the others.

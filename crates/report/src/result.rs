@@ -11,6 +11,7 @@ use ticketcd_judge::core::verdict::{AnomalyGroup, EventStock, Finding, RevenueRo
 use ticketcd_judge::history::run_info::{EtcdInfo, HostInfo, StockLayout};
 
 use crate::bottleneck::LimitResult;
+use crate::coverage::Coverage;
 use crate::latency::{Clock, LatencyLine, Spectrum, main_line};
 use crate::objectives::ObjectiveResult;
 use crate::rate_search::CapacityResult;
@@ -97,6 +98,9 @@ pub struct RunResult {
     pub known: Vec<WaiverResult>,
     /// What was checked.
     pub checks: Vec<Finding>,
+    /// Which guarantees the run exercised under which faults, and which it did not.
+    #[serde(default)]
+    pub coverage: Coverage,
     /// The revenue of each event type, counted in ways that must agree.
     pub revenue: Vec<RevenueRow>,
     /// Remarks that change no verdict but that a reader should know.

@@ -24,6 +24,7 @@ pub fn render(result: &RunResult, screen: Screen) -> String {
     let mut summary = Summary { result, screen, text: String::new() };
     summary.run();
     if result.load.achieved > 0 || result.verdict != RunVerdict::Invalid {
+        summary.coverage();
         summary.load();
         summary.text.push_str(&explanations(&result.checks, screen));
         summary.capacity();
@@ -91,6 +92,12 @@ impl Summary<'_> {
     /// A label with text behind it; without a label the text stands below that of the label before.
     fn label(&mut self, label: &str, text: &str) {
         self.line(&format!("  {label:<10}"), text);
+    }
+
+    fn coverage(&mut self) {
+        for (label, line) in self.result.coverage.lines() {
+            self.label(label, &line);
+        }
     }
 
     fn load(&mut self) {

@@ -1,0 +1,111 @@
+//! `ticketcd verify`: whether a build of etcd is correct, by a fixed suite of scenarios.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::ValueHint;
+use ticketcd_judge::known_defects::{KNOWN_DEFECTS, KnownDefect};
+
+use crate::report::verification::Verification;
+use crate::scenario::suite::{self, Target};
+use crate::scenario::types::Scenario;
+use crate::scenario::units::Span;
+use crate::scenario::{self, SUITE};
+use crate::testbed::Prepared;
+
+use super::matrix::{self, Plan, PlannedRun};
+use super::output::Judged;
+use super::run::new_seed;
+use super::run_flags::{BackendFlags, ExternalFlags, RunFlags};
+use super::{Exit, Failure};
+
+/// What one seed of the suite takes on two cores, with time to spare.
+const ROUND: Duration = Duration::from_secs(150);
+
+/// Seeds, at most: a day.
+const ROUNDS_MAX: u32 = 576;
+
+/// Runs a fixed suite of scenarios, with etcd's own assertions on: a ticket sale under faults, every kind of request, locks, crashes and
+/// power loss. It stops at the first violation, and states what it tested and what it did not. Known bugs that are open in the release
+/// line are listed and do not fail it.
+///
+/// With `--endpoints` it runs what is safe on an existing cluster: no faults, and only keys under a prefix.
+#[derive(clap::Args)]
+pub(super) struct Args {
+    /// etcd to verify: a version or the path of a binary
+    #[arg(long, value_name = "VERSION|PATH", value_hint = ValueHint::FilePath, conflicts_with = "endpoints")]
+    etcd: Option<String>,
+    #[command(flatten)]
+    backend: BackendFlags,
+    /// Time for everything; each 150 s run the suite with one more seed
+    #[arg(long, value_name = "TIME", default_value = "3m")]
+    budget: Span,
+    /// First seed [default: random]
+    #[arg(long)]
+    seed: Option<u64>,
+    /// Output directory, must be new or empty [default: reports/verify-TIME]
+    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
+    out: Option<PathBuf>,
+    /// Further flag for every member, such as --etcd-flag=--snapshot-count=1000; repeatable
+    #[arg(long, value_name = "FLAG", allow_hyphen_values = true, conflicts_with = "endpoints")]
+    etcd_flag: Vec<String>,
+    /// Print the result as JSON instead of the table
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    external: ExternalFlags,
+}
+
+pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
+    let rounds = rounds(args.budget)?;
+    let etcd = args.etcd.iter().map(|etcd| format!("cluster.etcd={etcd:?}"));
+    let overrides: Vec<String> = args.external.overrides()?.into_iter().chain(args.backend.overrides()).chain(etcd).collect();
+    let load = |name| scenario::load_adjusted(name, &overrides, |scenario| suite::adapt_cluster(scenario, &args.etcd_flag));
+    let mut scenarios: Vec<Scenario> = SUITE.iter().map(|file| load(file.name)).collect::<Result<_, _>>()?;
+
+    // All scenarios name the same etcd.
+    let cluster = scenarios[0].cluster.clone();
+    let prepared = tokio::task::spawn_blocking(move || Prepared::new(&cluster)).await?.map_err(crate::run::RunError::from)?;
+    let version = prepared.etcd().version;
+    let open_bugs = open_bugs(&version);
+    let target = Target { capabilities: prepared.capabilities(), version: &version, open_bugs: &open_bugs };
+    let notes = suite::adapt(&mut scenarios, &target);
+
+    let seeds = matrix::seeds(args.seed.unwrap_or_else(new_seed), rounds);
+    let runs = seeds.into_iter().zip(1..).flat_map(|(seed, round)| {
+        scenarios.iter().map(move |scenario| {
+            let variant = suite::short_name(scenario).to_owned();
+            let directory = if rounds > 1 { format!("{variant}-{round}") } else { variant.clone() };
+            PlannedRun { variant, directory, scenario: scenario.clone(), seed }
+        })
+    });
+    let plan = Plan { runs: runs.collect(), repetitions: rounds, verification: Some(Verification::new(&open_bugs, notes)) };
+    // Members that differ would keep the end of a run waiting until they agree.
+    let flags = RunFlags { out: args.out, fail_fast: true, ..RunFlags::default() };
+    matrix::carry_out(plan, &flags, &Judged { json: args.json, ..Judged::default() }).await
+}
+
+fn rounds(budget: Span) -> Result<u32, Failure> {
+    match u32::try_from(budget.0.as_secs() / ROUND.as_secs()).unwrap_or(u32::MAX) {
+        0 => Err(Failure::Usage(format!(
+            "a budget of {budget} is too short: the suite takes up to {}. For less, run one of its scenarios: ticketcd run api",
+            Span(ROUND)
+        ))),
+        rounds => Ok(rounds.min(ROUNDS_MAX)),
+    }
+}
+
+fn open_bugs(version: &str) -> Vec<&'static KnownDefect> {
+    KNOWN_DEFECTS.iter().filter(|defect| defect.is_in(version) && defect.fixed_by(version).is_none()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_longer_budget_buys_more_seeds() {
+        assert_eq!([150, 180, 300, 3_600].map(|seconds| rounds(Span::seconds(seconds)).unwrap()), [1, 1, 2, 24]);
+        assert!(rounds(Span::seconds(149)).unwrap_err().to_string().contains("too short"));
+    }
+}

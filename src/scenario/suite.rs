@@ -1,0 +1,108 @@
+//! The suite of `ticketcd verify`: ordinary scenarios, adapted to the etcd and the testbed that they run on.
+
+use itertools::Itertools as _;
+use ticketcd_judge::known_defects::KnownDefect;
+
+use super::library::SUITE_PREFIX;
+use super::types::{Known, Scenario, Workload};
+use super::units::Span;
+use crate::testbed::{Backend, Capabilities, Capability};
+
+/// The bug that makes members diverge when a transaction that writes also reads an old revision.
+const DIVERGES_ON_OLD_READS: &str = "etcd#18667";
+
+/// What a suite runs on.
+pub struct Target<'verify> {
+    pub capabilities: Capabilities,
+    pub version: &'verify str,
+    pub open_bugs: &'verify [&'static KnownDefect],
+}
+
+/// `sale` for `verify-sale`.
+pub fn short_name(scenario: &Scenario) -> &str {
+    scenario.name.strip_prefix(SUITE_PREFIX).unwrap_or(&scenario.name)
+}
+
+/// Gives the members etcd's assertions and the user's flags. An existing cluster has its own flags, and gets no faults.
+pub fn adapt_cluster(scenario: &mut Scenario, flags: &[String]) {
+    if scenario.cluster.backend == Backend::External {
+        scenario.cluster.flags.clear();
+        scenario.faults.clear();
+        scenario.random_faults = None;
+    } else {
+        scenario.cluster.assertions = true;
+    }
+    scenario.cluster.flags.extend_from_slice(flags);
+}
+
+/// Leaves out what the testbed does not allow, and waives the open bugs. Returns what was left out, a sentence each.
+pub fn adapt(scenarios: &mut Vec<Scenario>, target: &Target<'_>) -> Vec<String> {
+    let mut notes = Vec::new();
+    for scenario in scenarios.iter_mut() {
+        let skipped = |(fault, why): (&str, _)| format!("The fault {} was skipped, because {why}.", fault.replace('_', " "));
+        notes.extend(scenario.leave_out_unavailable(&target.capabilities).into_iter().map(skipped));
+        let housekeeping = &mut scenario.load.housekeeping;
+        for (every, needed) in
+            [(&mut housekeeping.compact_every, Capability::Compact), (&mut housekeeping.defragment_every, Capability::Defragment)]
+        {
+            if target.capabilities.require(&[needed]).is_err() {
+                *every = Span::default();
+            }
+        }
+        scenario.avoid_known_divergence(target.version);
+        // A waiver of a bug that no kind of anomaly identifies would cover every new bug of its checks too.
+        let recognised = target.open_bugs.iter().filter(|bug| bug.kind.is_some());
+        scenario.known.extend(recognised.flat_map(|bug| bug.checks.iter().map(|check| Known::forever(bug.name, check))));
+    }
+    // Without their faults these repeat what the others do.
+    let has_faults = |scenario: &Scenario| !scenario.faults.is_empty() || scenario.random_faults.is_some();
+    scenarios.retain(|scenario| has_faults(scenario) || ["sale", "api", "locks"].contains(&short_name(scenario)));
+    notes.into_iter().unique().collect()
+}
+
+impl Scenario {
+    /// Keeps the workload `api` from reading old revisions within writes on a release on which that makes members diverge.
+    pub fn avoid_known_divergence(&mut self, version: &str) {
+        if let Workload::Api(settings) = &mut self.load.workload
+            && KnownDefect::named(DIVERGES_ON_OLD_READS).is_some_and(|bug| bug.is_in(version))
+        {
+            settings.old_reads_in_writes = false;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scenario::{SUITE, load};
+    use crate::testbed::local;
+
+    fn adapted(version: &str, capabilities: Capabilities) -> (Vec<Scenario>, Vec<String>) {
+        let mut scenarios: Vec<Scenario> = SUITE.iter().map(|file| load(file.name, &[]).unwrap()).collect();
+        let open_bugs = ["etcd#22294", DIVERGES_ON_OLD_READS].map(|name| KnownDefect::named(name).unwrap());
+        let notes = adapt(&mut scenarios, &Target { capabilities, version, open_bugs: &open_bugs });
+        (scenarios, notes)
+    }
+
+    #[test]
+    fn only_a_bug_that_is_recognised_is_waived() {
+        let (scenarios, _) = adapted("3.6.18", local::CAPABILITIES);
+        assert_eq!(scenarios[0].known, [Known::forever("etcd#22294", "watch")]);
+    }
+
+    #[test]
+    fn old_revisions_are_read_within_writes_only_where_that_is_fixed() {
+        let reads_old = |version| {
+            let is_set = |scenario: &Scenario| matches!(&scenario.load.workload, Workload::Api(api) if api.old_reads_in_writes);
+            adapted(version, local::CAPABILITIES).0.iter().any(is_set)
+        };
+        assert_eq!(["3.5.37", "3.6.18", "3.7.5"].map(reads_old), [false, false, true]);
+    }
+
+    #[test]
+    fn a_fault_that_the_testbed_lacks_is_named_once() {
+        let (scenarios, notes) = adapted("3.7.5", local::CAPABILITIES.with(Capability::ShapePeerLinks, false));
+        assert_eq!(notes.iter().filter(|note| note.starts_with("The fault partition was skipped")).count(), 1, "{notes:?}");
+        assert!(scenarios.iter().flat_map(|scenario| &scenario.faults).all(|fault| fault.inject.name() != "partition"));
+    }
+}
