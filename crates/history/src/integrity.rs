@@ -69,6 +69,29 @@ pub enum RecordFlaw {
         /// Its path, relative to the run directory.
         name: String,
     },
+    /// Calls are duplicated or missing: the history was edited, or merged incorrectly.
+    Calls {
+        /// The first such place.
+        first: CallFlaw,
+        /// How many there are.
+        count: u64,
+    },
+}
+
+/// How the calls of a worker differ from the sequence 1, 2, 3, … in which a run records them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum CallFlaw {
+    /// A request has a sequence number that is not above those before it.
+    Duplicate { worker: u32, sequence: u32 },
+    /// The requests from `first` to `last` are missing, before a later one or before the worker's last event.
+    Missing { worker: u32, first: u32, last: u32 },
+    /// A response has no request, or is the second to its request.
+    ResponseWithoutRequest { worker: u32, sequence: u32 },
+    /// A request has a higher number than the `last` that the worker's last event names.
+    BeyondEnd { worker: u32, sequence: u32, last: u32 },
+    /// The run has its last event, but a worker of its load has not: requests after its `last` may be missing.
+    NotClosed { worker: u32, last: u32 },
 }
 
 impl BoundFile {

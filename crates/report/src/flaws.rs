@@ -1,6 +1,6 @@
 //! Flaws in the files of a run, in English.
 
-use ticketcd_judge::history::integrity::{ChainBreak, RecordFlaw};
+use ticketcd_judge::history::integrity::{CallFlaw, ChainBreak, RecordFlaw};
 
 use crate::numbers::counted;
 
@@ -23,5 +23,20 @@ pub fn describe(flaw: &RecordFlaw, ended: bool) -> String {
         }
         RecordFlaw::FileChanged { name } => format!("{name} was modified after the run"),
         RecordFlaw::FileMissing { name } => format!("{name} is missing or cannot be read"),
+        RecordFlaw::Calls { first, count } => {
+            let more = if *count > 1 { format!(", and {}", counted(count - 1, "more flaw")) } else { String::new() };
+            format!("the history is not as a run records it ({}{more}), so its findings are not evidence", describe_call(*first))
+        }
+    }
+}
+
+fn describe_call(flaw: CallFlaw) -> String {
+    match flaw {
+        CallFlaw::Duplicate { worker, sequence } => format!("call {sequence} of worker {worker} is a duplicate or out of order"),
+        CallFlaw::Missing { worker, first, last } if first == last => format!("call {first} of worker {worker} is missing"),
+        CallFlaw::Missing { worker, first, last } => format!("calls {first} to {last} of worker {worker} are missing"),
+        CallFlaw::ResponseWithoutRequest { worker, sequence } => format!("a response to call {sequence} of worker {worker} has no request"),
+        CallFlaw::NotClosed { worker, last } => format!("the end of worker {worker} is missing after call {last}"),
+        CallFlaw::BeyondEnd { worker, sequence, last } => format!("worker {worker} ended after {last} calls, but has a call {sequence}"),
     }
 }

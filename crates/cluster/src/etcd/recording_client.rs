@@ -97,11 +97,12 @@ impl RecordingClient {
 
     /// The same with its own timeout, for a call that waits for another client, such as a lock.
     pub async fn call_within(&mut self, timeout: Duration, purpose: Purpose, orders: &[OrderKey], request: Request) -> CallOutcome {
-        self.sequence += 1;
-        let id = CallId { worker: self.worker, sequence: self.sequence };
+        let id = CallId { worker: self.worker, sequence: self.sequence + 1 };
         let sent = self.sink.now();
         let invoke = Invoke { id, member: self.member, sent, purpose, orders: orders.to_vec(), request: request.clone() };
         self.sink.record(Event::Invoke(invoke)).await;
+        // Only now: a call that is dropped while it waits for the recorder must leave no gap in the sequence.
+        self.sequence = id.sequence;
         let client = &self.clients[self.member.index()];
         let outcome = client.call(&request, timeout).await;
         let done = self.sink.now();

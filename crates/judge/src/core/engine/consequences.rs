@@ -88,6 +88,7 @@ impl Consequences<'_> {
             name_faults(finding, self.end);
             self.excuse(finding);
             self.distrust(finding);
+            self.distrust_calls(finding);
         }
     }
 
@@ -158,6 +159,15 @@ impl Consequences<'_> {
         blame(finding, Revision::MIN, &format!("{changed}, which was changed after the run"));
         finding.verdict = Verdict::Unknown;
         finding.reason = Some(format!("{changed} was changed after the run, so findings based on it are not evidence."));
+    }
+
+    /// A history with duplicated or missing calls is not what a run recorded: it supports neither a violation nor a pass.
+    fn distrust_calls(&self, finding: &mut Finding) {
+        if self.flaws.iter().any(|flaw| matches!(flaw, RecordFlaw::Calls { .. })) {
+            blame(finding, Revision::MIN, "calls that are duplicated or missing in the history");
+            finding.verdict = Verdict::Unknown;
+            finding.reason = Some("Calls are duplicated or missing in the history.".to_owned());
+        }
     }
 }
 

@@ -4,6 +4,7 @@
 use rustc_hash::FxHashMap;
 
 use super::batch::{CallRequest, EntryEvents, Events, Fact, Implied, LogEntry};
+use super::call_ids::CallIds;
 use crate::core::audits::{MemberSet, set_of};
 use crate::core::check::{FaultWindow, View};
 use crate::core::revision_log::{Offer, RevisionLog};
@@ -21,6 +22,7 @@ pub(super) struct Follower {
     pub(super) events: u64,
     /// The requests without a response.
     open_calls: FxHashMap<CallId, CallRequest>,
+    pub(super) call_ids: CallIds,
     pub(super) log: RevisionLog,
     /// The view of a revision beside its events.
     view: Option<Box<dyn View>>,
@@ -55,13 +57,18 @@ impl Follower {
                 imply(Fact::Event);
             }
             match event {
-                Event::Invoke(invoke) => drop(self.open_calls.insert(invoke.id, CallRequest::Current(index))),
-                Event::Return(returned) => {
-                    if let Some(request) = self.open_calls.remove(&returned.id) {
+                Event::Invoke(invoke) => {
+                    self.call_ids.invoked(invoke);
+                    self.open_calls.insert(invoke.id, CallRequest::Current(index));
+                }
+                Event::Return(returned) => match self.open_calls.remove(&returned.id) {
+                    Some(request) => {
                         self.note_revision(returned);
                         imply(Fact::Call(request));
                     }
-                }
+                    None => self.call_ids.unmatched(returned.id),
+                },
+                Event::WorkerClosed(closed) => self.call_ids.closed(closed),
                 Event::WatchOpened(opened) => {
                     let begins_key_space = self.log.open(opened);
                     if begins_key_space {
@@ -78,7 +85,12 @@ impl Follower {
                         self.audited_members |= set_of(closed.member);
                     }
                 }
-                Event::Ended(_) => self.complete = true,
+                Event::QueryClosed(query) => self.call_ids.operated(query.worker),
+                Event::Invalid(_) => self.call_ids.abandoned(),
+                Event::Ended(_) => {
+                    self.call_ids.ended();
+                    self.complete = true;
+                }
                 _ => {}
             }
         }
@@ -122,8 +134,12 @@ impl Follower {
             end += events.len();
             let Some(offer) = self.log.offer(batch.subscription, batch.at, revision, events) else { return };
             let Offer { is_next, irregularity, disagreement } = offer;
-            irregularity.map(Box::new).map(Fact::Irregularity).into_iter().for_each(&mut *imply);
-            disagreement.map(Box::new).map(Fact::Disagreement).into_iter().for_each(&mut *imply);
+            if let Some(irregularity) = irregularity {
+                imply(Fact::Irregularity(Box::new(irregularity)));
+            }
+            if let Some(disagreement) = disagreement {
+                imply(Fact::Disagreement(Box::new(disagreement)));
+            }
             if is_next {
                 let view = self.view.as_mut().map(|view| view.read(events));
                 let after_hole = self.log.has_hole();

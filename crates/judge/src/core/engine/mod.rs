@@ -1,6 +1,7 @@
 //! The judge: processes the events of a run one by one, live or from the files, and passes every check what it needs.
 
 mod batch;
+mod call_ids;
 mod check_group;
 mod consequences;
 mod follower;
@@ -54,7 +55,7 @@ pub struct Judgement {
     pub last_revision: Revision,
     /// Whether the record has its last event.
     pub complete: bool,
-    /// Flaws of the record's files; empty if it was judged live.
+    /// Flaws of the record's calls and, unless it was judged live, of its files.
     pub flaws: Vec<RecordFlaw>,
     /// The faults, with when they were in force.
     pub faults: Vec<FaultWindow>,
@@ -101,7 +102,7 @@ impl Judge {
     /// The first violation so far, in a sentence after the name of its check: polled during the load.
     pub fn violation(&self) -> Option<String> {
         match &self.dispatch {
-            Dispatch::Here(group, _) => group.checks.alarm(),
+            Dispatch::Here(group, _) => group.checks.alarm().filter(|_| self.follower.call_ids.flaw().is_none()),
             Dispatch::Apart(_) => None,
         }
     }
@@ -114,7 +115,8 @@ impl Judge {
 
     /// Gives the verdict on a record with these flaws: it is never a pass, and findings based on a file that was changed are
     /// not evidence.
-    pub fn finish_flawed(mut self, directory: Option<&Path>, flaws: Vec<RecordFlaw>) -> Judgement {
+    pub fn finish_flawed(mut self, directory: Option<&Path>, mut flaws: Vec<RecordFlaw>) -> Judgement {
+        flaws.extend(self.follower.call_ids.flaw());
         let no_events = Arc::default();
         match &mut self.dispatch {
             Dispatch::Here(group, implied) => {
@@ -163,6 +165,8 @@ impl Judge {
     }
 }
 
+#[cfg(test)]
+mod call_id_tests;
 #[cfg(test)]
 mod shared_tests;
 #[cfg(test)]

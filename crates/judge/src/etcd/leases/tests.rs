@@ -124,10 +124,11 @@ fn an_id_that_is_granted_twice_is_not_judged() {
     let is_grant = |event: &&Event| matches!(event, Event::Invoke(invoke) if matches!(invoke.request, Request::LeaseGrant { .. }) && invoke.purpose == Purpose::Purchase);
     let grant = record.events.iter().position(|event| is_grant(&event)).unwrap();
     let mut again: Vec<Event> = record.events[grant..grant + 2].to_vec();
+    let of_another_worker = ticketcd_history::call::CallId { worker: 1_000, sequence: 1 };
     for event in &mut again {
         match event {
-            Event::Invoke(invoke) => invoke.id.sequence += 1_000,
-            Event::Return(returned) => returned.id.sequence += 1_000,
+            Event::Invoke(invoke) => invoke.id = of_another_worker,
+            Event::Return(returned) => returned.id = of_another_worker,
             _ => {}
         }
     }
