@@ -33,6 +33,13 @@ pub struct MemberMetrics {
     pub database_in_use_bytes: u64,
     /// `etcd_server_quota_backend_bytes`
     pub quota_bytes: u64,
+    /// `etcd_server_proposals_committed_total` minus `etcd_server_proposals_applied_total`: entries that wait to be applied, at the moment.
+    /// None in records of earlier builds of the tool.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub apply_backlog: Option<u64>,
+    /// `go_sched_gomaxprocs_threads`: how many CPUs it may use. Older releases do not publish it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub processors: Option<u64>,
 }
 
 recorded!(MemberMetrics {
@@ -47,7 +54,9 @@ recorded!(MemberMetrics {
     resident_bytes,
     database_bytes,
     database_in_use_bytes,
-    quota_bytes,
+    quota_bytes;
+    apply_backlog,
+    processors
 });
 
 /// A histogram, as far as its mean goes.

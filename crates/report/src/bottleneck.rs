@@ -25,6 +25,12 @@ const DISK_BUSY_SHARE: f64 = 0.5;
 /// What makes up more than half of the time that a purchase takes is what a purchase waits for.
 const PURCHASE_TIME_SHARE: f64 = 0.5;
 
+/// What makes up more than half of the time that a proposal takes is what a proposal waits for.
+const PROPOSAL_TIME_SHARE: f64 = 0.5;
+
+/// A proposal of a follower travels to the leader, to the followers, back, and to the followers again.
+const ROUND_TRIPS_OF_A_PROPOSAL: f64 = 2.0;
+
 /// When more transactions are lost to other buyers than succeed, buyers slow each other down.
 const ATTEMPTS_LOST_SHARE: f64 = 0.5;
 
@@ -65,10 +71,12 @@ pub enum LimitKind {
     Quota,
     /// Buyers that buy the same tickets.
     Conflicts,
-    /// The time an answer takes, while nothing was near its limit: more buyers would get more.
+    /// The time an answer takes, while nothing that was measured was near its limit.
     AnswerTime,
     /// Not known: nothing was measured.
     NotKnown,
+    /// The members' apply loop: entries are committed faster than they are applied.
+    Apply,
 }
 
 /// What limited a run.
@@ -118,7 +126,9 @@ pub fn decide(resources: &ResourcesResult, pressure: &Pressure) -> LimitResult {
         one_member(&resources.members),
         processors(resources, pressure),
         own_processor(resources),
+        member_processors(&resources.members),
         disk(&resources.members, pressure),
+        apply_loop(resources),
         network(resources),
     ];
     let mut near = near.into_iter().flatten();
@@ -204,6 +214,17 @@ fn processors(resources: &ResourcesResult, pressure: &Pressure) -> Option<(Limit
     Some((kind, format!("{whose}: {} of {:.0} CPUs were busy ({parts})", percent(busy), host.processors)))
 }
 
+/// A member that uses all the CPUs that it may, on whichever machine it runs.
+fn member_processors(members: &[MemberResources]) -> Option<(LimitKind, String)> {
+    let shares = members.iter().filter_map(|member| {
+        let processors = member.processors?;
+        Some((member.cpu_percent / 100.0 / processors as f64, processors, member))
+    });
+    let (share, processors, member) = shares.max_by(|one, other| one.0.total_cmp(&other.0))?;
+    let sentence = || format!("the members' CPU time: {} used {} of its {}", member.name, percent(share), counted(processors, "CPU"));
+    (share >= PROCESSORS_BUSY_SHARE).then(|| (LimitKind::ServerCpu, sentence()))
+}
+
 /// The share of a machine's processor time that went to programs other than this one and the members, which ran there too.
 pub fn others_share(resources: &ResourcesResult) -> Option<f64> {
     resources.host.as_ref().map(|host| shares(host, resources, true).2)
@@ -236,15 +257,28 @@ fn disk(members: &[MemberResources], pressure: &Pressure) -> Option<(LimitKind, 
     Some((LimitKind::Disk, sentence))
 }
 
-/// A member that has quick disks and answers at once, and whose proposals take long all the same, waits for the others.
+/// A proposal is pending until it is applied: where most of that time lies after its commit, neither disk nor network explains it.
+fn apply_loop(resources: &ResourcesResult) -> Option<(LimitKind, String)> {
+    let wait = majority(&resources.members, |member| member.apply_wait_ms)?;
+    let proposal = resources.proposal_ms?;
+    let sentence =
+        || format!("the apply loop: on a majority of members a committed entry waits {} until it is applied", milliseconds(wait));
+    (wait >= SLOW_MS && wait >= PROPOSAL_TIME_SHARE * proposal).then(|| (LimitKind::Apply, sentence()))
+}
+
+/// A member that has quick disks and answers at once, and whose proposals take long all the same, waits for the network if the round trip
+/// to its peers accounts for that time.
 fn network(resources: &ResourcesResult) -> Option<(LimitKind, String)> {
     let members = &resources.members;
     let own = majority(members, |member| Some(member.fsync_ms? + member.status_ms?))?;
     let proposal = resources.proposal_ms.filter(|took| members.len() > 1 && *took >= SLOW_MS && *took >= SLOWER * own)?;
-    let [proposal, own] = [proposal, own].map(milliseconds);
-    let mut sentence = format!("the network: members wait for each other; a proposal takes {proposal}, of which a member needs {own}");
-    let round_trip = majority(members, |member| member.peer_round_trip_ms);
-    sentence.extend(round_trip.map(|time| format!("; a round trip between them takes {}", milliseconds(time))));
+    let round_trip = majority(members, |member| member.peer_round_trip_ms)?;
+    if ROUND_TRIPS_OF_A_PROPOSAL * round_trip < PROPOSAL_TIME_SHARE * proposal {
+        return None;
+    }
+    let [proposal, own, round_trip] = [proposal, own, round_trip].map(milliseconds);
+    let sentence =
+        format!("the network: a proposal takes {proposal}, of which a member needs {own}; a round trip between members takes {round_trip}");
     Some((LimitKind::Network, sentence))
 }
 
@@ -261,7 +295,20 @@ fn answer_time(resources: &ResourcesResult, pressure: &Pressure) -> String {
     figures.extend(resources.host.as_ref().map(|host| format!("CPUs {:.0}% busy", host.busy_percent)));
     figures.extend(majority(&resources.members, |member| member.fsync_ms).map(|mean| format!("WAL fsync {}", milliseconds(mean))));
     let figures = if figures.is_empty() { String::new() } else { format!(": {}", figures.join(", ")) };
-    format!("response latency{purchase}; no resource was near its limit{figures}")
+    match not_measured(resources, pressure) {
+        Some(missing) => format!("response latency{purchase}; no measured resource was near its limit{figures}; {missing}"),
+        None => format!("response latency{purchase}; no resource was near its limit{figures}"),
+    }
+}
+
+/// What may have been the limit without showing in the samples.
+fn not_measured(resources: &ResourcesResult, pressure: &Pressure) -> Option<String> {
+    let Some(busiest) = resources.members.iter().max_by(|one, other| one.cpu_percent.total_cmp(&other.cpu_percent)) else {
+        return Some("the members' metrics were not available".to_owned());
+    };
+    let MemberResources { name, cpu_percent, processors, .. } = busiest;
+    let is_unknown = processors.is_none() && !pressure.members_on_this_host;
+    is_unknown.then(|| format!("{name} used {cpu_percent:.0}% of a CPU, and does not report how many it has"))
 }
 
 /// What a majority of the members reaches: a write waits for as many, not for the slowest.
@@ -401,6 +448,33 @@ mod tests {
         let mut alone = slow(60.0, 4.0);
         alone.members.truncate(1);
         assert_limit(&alone, &pressed(), LimitKind::AnswerTime, &[]);
+    }
+
+    #[test]
+    fn slow_proposals_are_not_the_network_unless_the_round_trip_explains_them() {
+        let slow = |peer_round_trip_ms, apply_wait_ms| {
+            let member = MemberResources { status_ms: Some(1.0), peer_round_trip_ms, apply_wait_ms, ..member("m") };
+            ResourcesResult { proposal_ms: Some(60.0), members: vec![member; 3], ..calm() }
+        };
+        assert_limit(&slow(Some(0.4), Some(55.0)), &pressed(), LimitKind::Apply, &["waits 55 ms"]);
+        assert_limit(&slow(Some(0.4), Some(6.0)), &pressed(), LimitKind::AnswerTime, &[]);
+        assert_limit(&slow(None, None), &pressed(), LimitKind::AnswerTime, &[]);
+        assert_limit(&slow(Some(25.0), Some(6.0)), &pressed(), LimitKind::Network, &[]);
+    }
+
+    #[test]
+    fn the_cpu_of_a_member_on_another_machine_is_named_or_said_to_be_unknown() {
+        let remote = Pressure { members_on_this_host: false, ..pressed() };
+        let busy = |processors| {
+            let mut resources = calm();
+            resources.members[1] = MemberResources { cpu_percent: 190.0, processors, ..member("m2") };
+            resources
+        };
+        assert_limit(&busy(Some(2)), &remote, LimitKind::ServerCpu, &["m2 used 95% of its 2 CPUs"]);
+        assert_limit(&busy(Some(8)), &remote, LimitKind::AnswerTime, &["no resource was near its limit"]);
+        assert_limit(&busy(None), &remote, LimitKind::AnswerTime, &["no measured resource", "m2 used 190% of a CPU"]);
+        let without_metrics = ResourcesResult { members: Vec::new(), ..calm() };
+        assert_limit(&without_metrics, &remote, LimitKind::AnswerTime, &["metrics were not available"]);
     }
 
     #[test]

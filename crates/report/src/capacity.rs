@@ -135,7 +135,11 @@ pub(super) fn result(
     let steps: Vec<CapacityStep> = steps.map(|(index, step)| judge_step(index, step, objectives, statistics, lines)).collect();
     let mut search = Search::from_first(steps.first()?.offered_per_second);
     steps.iter().for_each(|step| search.observe_at(step.offered_per_second, outcome(step)));
-    let per_second = steps.iter().any(|step| step.missed.is_empty()).then(|| search.quantile(0.5));
+    let highest_met = steps.iter().filter(|step| step.missed.is_empty()).map(|step| step.offered_per_second).reduce(f64::max);
+    // The estimate may lie above every rate that was met, most of all after few steps. The answer is a measurement.
+    let estimate = search.quantile(0.5);
+    let per_second = highest_met.map(|met| met.min(estimate));
+    let is_cut_short = !search.is_over && highest_met.is_some_and(|met| met < estimate);
     // Where something was missed just above the answer.
     let above = steps.iter().enumerate().filter(|(_, step)| !step.missed.is_empty() && step.offered_per_second > per_second.unwrap_or(0.0));
     let there = above.min_by(|(_, one), (_, other)| one.offered_per_second.total_cmp(&other.offered_per_second));
@@ -152,14 +156,21 @@ pub(super) fn result(
     let limited_by = limited_by.unwrap_or_default();
     Some(CapacityResult {
         per_second,
-        interval_per_second: per_second.map(|_| (search.quantile(0.05), search.quantile(0.95))),
+        interval_per_second: per_second.and_then(|answer| interval(&search, &steps, answer)),
         missed_at_per_second: there.map(|(_, step)| step.offered_per_second),
         is_confirmed: search.is_over,
-        is_lower_bound: there.is_none() || matches!(limited_by.by, LimitKind::OwnClient | LimitKind::OtherPrograms),
+        is_lower_bound: there.is_none() || is_cut_short || matches!(limited_by.by, LimitKind::OwnClient | LimitKind::OtherPrograms),
         missed: there.map(|(_, step)| step.missed.clone()).unwrap_or_default(),
         limited_by,
         steps,
     })
+}
+
+/// The interval around the answer, if steps bound it: above the highest rate that was missed, the search has only its assumptions.
+fn interval(search: &Search, steps: &[CapacityStep], answer: f64) -> Option<(f64, f64)> {
+    let highest_missed = steps.iter().filter(|step| !step.missed.is_empty()).map(|step| step.offered_per_second).reduce(f64::max)?;
+    let high = search.quantile(0.95);
+    (high <= highest_missed).then(|| (search.quantile(0.05).min(answer), high))
 }
 
 impl CapacityResult {
@@ -187,5 +198,52 @@ impl CapacityResult {
             [offered, succeeded, p50, p99, failed, shed, step.missed.join(", ")]
         });
         Table::new(&["#offered/s", "#succeeded/s", "#p50", "#p99", "#failed", "#not made", "missed"]).with(rows)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::windows::SECOND;
+
+    /// The result of a search of at most so many steps, on a cluster that sheds half of any load above its limit.
+    fn searched(limit: f64, steps_max: u64) -> CapacityResult {
+        let mut statistics = Statistics::default();
+        let mut search = Search::new(1_000.0);
+        for second in 0..steps_max {
+            let Some(rate) = search.next_rate() else { break };
+            let offered = rate as u64;
+            let shed = if rate > limit { offered / 2 } else { 0 };
+            let started = offered - shed;
+            let from = second * SECOND;
+            let millihertz = (rate * 1e3) as u64;
+            statistics.timeline.steps.push(RateStep { from, until: from + SECOND, millihertz, offered, shed, started, answered: started });
+            search.observe(judge_last(&[], &statistics).unwrap());
+        }
+        result(&statistics, &[], &[], true).unwrap()
+    }
+
+    #[test]
+    fn one_step_that_was_met_is_a_lower_bound_without_an_interval() {
+        let capacity = searched(5_000.0, 1);
+        assert_eq!(capacity.sentence(), "at least 700/s (the load ended before that was confirmed)");
+    }
+
+    #[test]
+    fn no_figure_of_the_answer_exceeds_what_was_measured() {
+        for (limit, steps) in [300.0, 720.0, 1_500.0].into_iter().cartesian_product(1..=20) {
+            let capacity = searched(limit, steps);
+            assert!(capacity.per_second.is_none_or(|answer| answer <= limit), "{capacity:?}");
+            if let Some((low, high)) = capacity.interval_per_second {
+                assert!((low..=high).contains(&capacity.per_second.unwrap()), "{capacity:?}");
+                assert!(capacity.steps.iter().any(|step| step.offered_per_second >= high), "{capacity:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_finished_search_has_an_interval() {
+        let capacity = searched(720.0, 30);
+        assert!(capacity.is_confirmed && capacity.interval_per_second.is_some() && !capacity.is_lower_bound, "{capacity:?}");
     }
 }

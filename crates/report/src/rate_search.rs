@@ -39,16 +39,18 @@ const STEPS_MAX: u32 = 14;
 /// How much the cluster holds.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct CapacityResult {
-    /// The highest rate at which everything is met in nine of ten steps, operations a second; none when no step met everything.
+    /// The highest rate at which everything is met in nine of ten steps, operations a second, and never more than a step met; none
+    /// when no step met everything.
     pub per_second: Option<f64>,
-    /// It is between these two with a probability of 90%.
+    /// It is between these two with a probability of 90%; none unless a rate above the interval was tried and missed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub interval_per_second: Option<(f64, f64)>,
     /// The lowest rate above it at which something was missed; none when nothing was.
     pub missed_at_per_second: Option<f64>,
     /// Whether a longer step has confirmed the answer. The load may have ended before.
     pub is_confirmed: bool,
-    /// Whether the cluster may hold more: the limit was this program or its machine, or no rate was missed.
+    /// Whether the cluster may hold more: the limit was this program or its machine, no rate was missed, or the search ended
+    /// before it tried the rates just above.
     pub is_lower_bound: bool,
     /// What was missed there.
     pub missed: Vec<String>,

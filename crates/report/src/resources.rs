@@ -53,7 +53,8 @@ pub struct MemberResources {
     pub backend_commit_ms: Option<f64>,
     /// Share of the time that it did that.
     pub backend_commit_share: f64,
-    /// Mean round trip to its peers. A member measures it 5 s after its start and then every 30 s, so a run may have none.
+    /// Mean round trip to its peers. A member measures it 5 s after its start and then every 30 s: without a measurement in this time
+    /// it is the last one before, and a run may have none.
     pub peer_round_trip_ms: Option<f64>,
     /// 90th percentile of the response time of its status, which needs neither its disk nor another member.
     #[serde(default)]
@@ -63,6 +64,12 @@ pub struct MemberResources {
     pub leads: bool,
     /// Processor time, in percent of one processor.
     pub cpu_percent: f64,
+    /// How many CPUs it may use (GOMAXPROCS), where its release publishes that.
+    #[serde(default)]
+    pub processors: Option<u64>,
+    /// Typical time from the commit of an entry until it was applied: the median backlog, divided by the entries applied per second.
+    #[serde(default)]
+    pub apply_wait_ms: Option<f64>,
     /// Memory, at most.
     pub resident_mib: f64,
     /// Size of its database, at most.
@@ -138,10 +145,11 @@ impl Samples {
     /// The figures of a part of the run.
     pub fn during(&self, window: &Window) -> ResourcesResult {
         let members = self.members.iter().map(|sample| sample.member).sorted_unstable().dedup();
-        let members: Vec<MemberResources> = members.filter_map(|member| self.of_member(member, window)).collect();
+        let applied_per_second = self.applied_per_second(window);
+        let members: Vec<MemberResources> = members.filter_map(|member| self.of_member(member, window, applied_per_second)).collect();
         let host: Vec<&HostSample> = self.host.iter().filter(|sample| window.contains(sample.at)).collect();
         let pending: u64 = members.iter().map(|member| member.proposals_pending).sum();
-        let proposal_ms = self.applied_per_second(window).map(|rate| pending as f64 / rate * 1e3);
+        let proposal_ms = applied_per_second.map(|rate| pending as f64 / rate * 1e3);
         ResourcesResult { members, proposal_ms, host: host_resources(&host) }
     }
 
@@ -155,8 +163,17 @@ impl Samples {
         (seconds > 0.0 && applied > 0.0).then(|| applied / seconds)
     }
 
+    /// The last round trip to its peers that a member measured before a moment.
+    fn round_trip_before(&self, member: MemberIndex, until: Nanos) -> Option<f64> {
+        let samples = self.members.iter().rev().filter(|sample| sample.member == member && sample.at < until);
+        let totals = samples.filter_map(|sample| Some(sample.metrics.as_ref()?.peer_round_trip));
+        // Totals begin at zero.
+        let (later, earlier) = totals.chain([Timer::default()]).tuple_windows().find(|(later, earlier)| later.count > earlier.count)?;
+        mean_ms(Timer { count: later.count - earlier.count, sum_us: later.sum_us.saturating_sub(earlier.sum_us) })
+    }
+
     /// A member's figures; nothing when it could not be read twice in one life, for only then is there a difference.
-    fn of_member(&self, member: MemberIndex, window: &Window) -> Option<MemberResources> {
+    fn of_member(&self, member: MemberIndex, window: &Window, applied_per_second: Option<f64>) -> Option<MemberResources> {
         let statuses: Vec<_> = self.statuses.iter().filter(|status| status.member == member && window.contains(status.at)).collect();
         let samples = self.members.iter().filter(|sample| sample.member == member && window.contains(sample.at));
         let read: Vec<_> = samples.filter_map(|sample| Some((sample, sample.metrics.as_deref()?))).collect();
@@ -176,6 +193,7 @@ impl Samples {
         let timer = |of: Figure<'_, Timer>| Timer { count: growth(&|all| of(all).count), sum_us: growth(&|all| of(all).sum_us) };
         let most_mib = |bytes: Figure<'_, u64>| read.iter().map(|(_, metrics)| bytes(metrics)).max().unwrap_or(0) as f64 / MIB;
         let (fsync, backend_commit) = (timer(&|metrics| metrics.fsync), timer(&|metrics| metrics.backend_commit));
+        let backlog = read.iter().filter_map(|(_, metrics)| metrics.apply_backlog).sorted_unstable().nth(read.len() / 2);
         Some(MemberResources {
             name: member.name(),
             seconds,
@@ -183,10 +201,12 @@ impl Samples {
             fsync_share: fsync.sum_us as f64 / 1e6 / seconds,
             backend_commit_ms: mean_ms(backend_commit),
             backend_commit_share: backend_commit.sum_us as f64 / 1e6 / seconds,
-            peer_round_trip_ms: mean_ms(timer(&|metrics| metrics.peer_round_trip)),
+            peer_round_trip_ms: mean_ms(timer(&|metrics| metrics.peer_round_trip)).or_else(|| self.round_trip_before(member, window.until)),
             status_ms: nine_of_ten(&statuses),
             leads: 2 * statuses.iter().filter(|status| status.leads).count() > statuses.len(),
             cpu_percent: growth(&|metrics| metrics.cpu_us) as f64 / 1e4 / seconds,
+            processors: read.last()?.1.processors,
+            apply_wait_ms: backlog.zip(applied_per_second).map(|(backlog, rate)| backlog as f64 / rate * 1e3),
             resident_mib: most_mib(&|metrics| metrics.resident_bytes),
             database_mib: most_mib(&|metrics| metrics.database_bytes),
             database_in_use_mib: most_mib(&|metrics| metrics.database_in_use_bytes),
@@ -285,6 +305,20 @@ mod tests {
         let events = [status(10, 5_000), pending(11, 20), pending(12, 900), pending(13, 30), status(14, 9_000)];
         assert_eq!(during(&events, 10, 20).proposal_ms, Some(30.0));
         assert_eq!(during(&events[..3], 10, 20).proposal_ms, None);
+    }
+
+    #[test]
+    fn the_wait_for_the_apply_loop_follows_from_its_backlog_and_the_last_round_trip_is_remembered() {
+        let status = |at: u64, applied_index| {
+            let status = MemberStatus { applied_index, ..MemberStatus::default() };
+            Event::Sample(MemberSample { member: MemberIndex(0), at: at * SECOND, status: Some(status), took: 0 })
+        };
+        let peer_round_trip = Timer { count: 2, sum_us: 3_000 };
+        let behind =
+            |seconds| sample(seconds, 1, Some(MemberMetrics { apply_backlog: Some(40), peer_round_trip, ..MemberMetrics::default() }));
+        let events = [behind(5), status(10, 5_000), behind(11), behind(12), status(14, 9_000)];
+        let member = during(&events, 10, 20).members.remove(0);
+        assert_eq!((member.apply_wait_ms, member.peer_round_trip_ms), (Some(40.0), Some(1.5)));
     }
 
     #[test]

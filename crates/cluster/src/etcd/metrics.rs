@@ -73,6 +73,8 @@ pub async fn read(endpoint: &Endpoint, security: &Security) -> Option<MemberMetr
 pub fn parse(page: &str) -> Option<MemberMetrics> {
     let mut metrics = MemberMetrics::default();
     let mut is_etcd = false;
+    let mut committed = None;
+    let mut applied = None;
     for line in page.lines() {
         let Some((name, value)) = series(line) else { continue };
         is_etcd |= name.starts_with("etcd_");
@@ -91,11 +93,16 @@ pub fn parse(page: &str) -> Option<MemberMetrics> {
             "etcd_server_quota_backend_bytes" => metrics.quota_bytes += whole,
             "etcd_mvcc_db_total_size_in_bytes" => metrics.database_bytes += whole,
             "etcd_mvcc_db_total_size_in_use_in_bytes" => metrics.database_in_use_bytes += whole,
+            "etcd_server_proposals_committed_total" => committed = Some(whole),
+            "etcd_server_proposals_applied_total" => applied = Some(whole),
+            "go_sched_gomaxprocs_threads" => metrics.processors = Some(whole).filter(|processors| *processors > 0),
             "process_cpu_seconds_total" => metrics.cpu_us += microseconds,
             "process_resident_memory_bytes" => metrics.resident_bytes += whole,
             _ => {}
         }
     }
+    // The two are not read at the same moment.
+    metrics.apply_backlog = committed.zip(applied).map(|(committed, applied)| committed.saturating_sub(applied));
     is_etcd.then_some(metrics)
 }
 
@@ -137,6 +144,9 @@ etcd_server_slow_apply_total 4
 etcd_server_quota_backend_bytes 2.147483648e+09
 etcd_mvcc_db_total_size_in_bytes 20480
 etcd_mvcc_db_total_size_in_use_in_bytes 16384
+etcd_server_proposals_committed_total 1040
+etcd_server_proposals_applied_total 1000
+go_sched_gomaxprocs_threads 4
 process_cpu_seconds_total 0.05
 process_resident_memory_bytes 3.0531584e+07 1700000000000
 go_gc_duration_seconds{quantile="0"} NaN
@@ -157,6 +167,8 @@ go_gc_duration_seconds{quantile="0"} NaN
             database_bytes: 20_480,
             database_in_use_bytes: 16_384,
             quota_bytes: 2_147_483_648,
+            apply_backlog: Some(40),
+            processors: Some(4),
         };
         assert_eq!(parse(PAGE), Some(expected));
     }
