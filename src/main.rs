@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::process::ExitCode;
 
+use nix::sys::resource::{Resource, getrlimit, rlim_t, setrlimit};
 use ticketcd::cli::Cli;
 use ticketcd::printable;
 use ticketcd::terminal::{Screen, is_coloured, note};
@@ -16,6 +17,9 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// clap's own exit code for a wrong command line is 2, which here means "unknown".
 const EXIT_USAGE: u8 = 64;
+
+/// Enough for any load. A hard limit may be a billion, and programs that inherit it may try to close every descriptor below it.
+const OPEN_FILES_WANTED: rlim_t = 1 << 16;
 
 fn main() -> ExitCode {
     let cli = match Cli::of_arguments() {
@@ -35,12 +39,22 @@ fn main() -> ExitCode {
         }
     };
     log_to_standard_error();
+    raise_open_files_limit();
     match cli.execute() {
         Ok(exit) => exit.0.into(),
         Err(failure) => {
             note(Screen::of_stderr().message(&format!("ticketcd: {}", failure.for_stderr())));
             failure.code().into()
         }
+    }
+}
+
+/// Raises the soft limit, which is often 1,024 or less: a connection through a link proxy takes three descriptors. A run that reaches the
+/// limit nevertheless is invalid and names it.
+fn raise_open_files_limit() {
+    let Ok((soft, hard)) = getrlimit(Resource::RLIMIT_NOFILE) else { return };
+    if let Err(error) = setrlimit(Resource::RLIMIT_NOFILE, hard.min(OPEN_FILES_WANTED).max(soft), hard) {
+        tracing::debug!("the limit of open files stays at {soft}: {error}");
     }
 }
 

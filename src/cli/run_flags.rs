@@ -93,6 +93,9 @@ pub(super) struct ExternalFlags {
     /// Maintenance of the whole cluster that the load may do
     #[arg(long, value_delimiter = ',', value_parser = PossibleValuesParser::new(Maintenance::ALL.map(|(name, _)| name)), requires = "endpoints")]
     allow: Vec<String>,
+    /// Quota of the members' databases, such as 8GiB; the load stops at 90% of it [default: as the members report, or 2GiB]
+    #[arg(long, value_name = "SIZE", requires = "endpoints")]
+    quota: Option<String>,
     /// Keep the keys of the run in the cluster
     #[arg(long, requires = "endpoints")]
     keep_data: bool,
@@ -133,6 +136,7 @@ impl ExternalFlags {
             ("user", self.user_name()?.map(quoted)),
             ("insecure_skip_tls_verify", switch(self.tls.skip_tls_verify == Some(true))),
             ("allow", (!self.allow.is_empty()).then(|| format!("{:?}", self.allow))),
+            ("quota", self.quota.as_deref().map(quoted)),
             ("keep_data", switch(self.keep_data)),
         ];
         overrides.extend(settings.into_iter().filter_map(|(name, value)| Some(format!("cluster.external.{name}={}", value?))));

@@ -148,14 +148,14 @@ impl Reader for Abort {
             Event::OrderPlaced(order) => drop(self.open.insert(order.order, (Purpose::Purchase, order.due, order.sent))),
             Event::CancelPlaced(cancel) => drop(self.open.insert(cancel.order, (Purpose::Cancel, cancel.due, cancel.sent))),
             Event::OrderClosed(order) => {
-                let failure = self.failures.of_order(order.order, &order.outcome);
+                let failure = self.failures.of_order(order.order, &order.outcome).map(|failed| failed.failure);
                 if let Some((purpose, due, sent)) = self.open.remove(&order.order) {
                     let outcome = Some(&order.outcome).filter(|_| purpose == Purpose::Purchase);
                     self.close(purpose, [due, sent, order.done], failure, outcome);
                 }
             }
             Event::QueryClosed(query) => {
-                let failure = self.failures.of_query(query);
+                let failure = self.failures.of_query(query).map(|failed| failed.failure);
                 self.close(query.purpose, [query.due, query.sent, query.done], failure, None);
             }
             _ => {}

@@ -140,6 +140,12 @@ impl Preflight {
         if members.iter().any(comes_near_quota) {
             lines.push(("quota     ", "the load may stop early: it ends before the database of a member reaches its quota".to_owned()));
         }
+        if members.iter().any(|member| member.quota_bytes.is_none()) {
+            lines.push((
+                "quota     ",
+                "not reported by every member: if it is not etcd's default of 2 GiB, pass it with --quota".to_owned(),
+            ));
+        }
         Ok(Some(Self { members: members.to_vec(), lines }))
     }
 

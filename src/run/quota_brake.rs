@@ -1,16 +1,20 @@
 //! Ends the load on a cluster that exists already before a member's database reaches its quota: from then on etcd refuses the writes of
-//! every client until someone has made room.
+//! every client until someone has made room. And ends the load on any cluster that has reached it.
 
 use std::collections::HashMap;
+use std::io;
 use std::sync::{Arc, OnceLock};
 
 use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::event::LoadStopped;
+use ticketcd_judge::history::event::{Event, LoadStopped};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::etcd::sampler::View;
+use crate::record::Reader;
 use crate::report::numbers::mebibytes;
+use crate::report::obstacles::Obstacles;
+use crate::report::windows::Timeline;
 use crate::terminal::{Screen, note};
 use crate::testbed::external::FoundMember;
 
@@ -63,5 +67,30 @@ pub(super) async fn watch(found: Vec<FoundMember>, mut view: watch::Receiver<Vie
                 return stop.cancel();
             }
         }
+    }
+}
+
+/// Stops the load at the first write that etcd rejects for its quota, by the rule that makes the run invalid afterwards.
+pub(super) struct NoSpaceStop {
+    timeline: Timeline,
+    obstacles: Obstacles,
+    stop: CancellationToken,
+}
+
+impl NoSpaceStop {
+    pub(super) fn new(stop: CancellationToken) -> Self {
+        Self { timeline: Timeline::default(), obstacles: Obstacles::default(), stop }
+    }
+}
+
+impl Reader for NoSpaceStop {
+    fn observe(&mut self, event: &Event) -> io::Result<()> {
+        self.timeline.observe(event);
+        self.obstacles.observe(event, &self.timeline);
+        if self.obstacles.has_reached_quota() && !self.stop.is_cancelled() {
+            note(Screen::of_stderr().message("\nThe database has reached its quota, and etcd rejects writes. Stopping the load."));
+            self.stop.cancel();
+        }
+        Ok(())
     }
 }

@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::RunOptions;
 use super::abort::Abort;
+use super::quota_brake::NoSpaceStop;
 use super::setup::Setup;
 use crate::live::{Page, Progress};
 use crate::record::Reader;
@@ -22,7 +23,7 @@ use crate::terminal::{Screen, note};
 pub(super) fn readers(setup: &Setup, progress: Progress, stop: &CancellationToken) -> io::Result<Vec<Box<dyn Reader>>> {
     let run = RunDir::new(&setup.directory);
     let files = Files { history: HistoryWriter::create(&run.history())?, faults: FaultLines::create(&run.faults())?, run };
-    let mut readers = vec![boxed(files), boxed(progress)];
+    let mut readers = vec![boxed(files), boxed(progress), boxed(NoSpaceStop::new(stop.clone()))];
     readers.extend(Abort::new(&setup.options.scenario.objectives, stop.clone())?.map(boxed));
     readers.extend(setup.options.page.as_ref().map(|page| boxed(page.begin(&setup.options.scenario, &setup.plan))));
     readers.extend(OnlineJudge::new(setup, stop).map(boxed));

@@ -249,6 +249,17 @@ async fn a_healthy_run_on_one_member_passes_without_the_faults_that_it_lacks() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_quota_can_be_named() {
+    let cluster = Cluster::start(1, &[]).await;
+    let url = cluster.url(0);
+    let (code, text) = cluster.ended(&["run", "small.toml", "--quota", "48MiB", "--dry-run"], &url).await;
+    assert!(code == 0 && text.contains("48 MiB"), "{text}");
+    let (code, text) = cluster.ended(&["run", "small.toml", "--quota", "5s", "--dry-run"], &url).await;
+    assert!(code == 64 && text.contains("is not a size"), "{text}");
+    cluster.testbed.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_load_ends_before_the_quota_is_reached() {
     // At this rate a busy machine may look away for two seconds, and the quota is still not reached.
     const QUOTA: u64 = 48 << 20;

@@ -1,4 +1,4 @@
-//! What was open when the program started stays its own: neither a member nor a script gets it.
+//! File descriptors: neither a member nor a script inherits those of the program, and their limit does not spoil a run unnoticed.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -20,4 +20,27 @@ fn a_started_program_inherits_no_descriptors() {
     let seen = fs::read_to_string(&seen).unwrap();
     assert!(seen.contains(" 0 -> "), "{seen}");
     assert!(!seen.contains("secret"), "{seen}");
+}
+
+/// The exit code and the output of a run with 192 connections, under a limit that `ulimit` sets with these arguments.
+fn run_under(limit: &str) -> (Option<i32>, String) {
+    let directory = tempfile::tempdir().unwrap();
+    let load = "--set load.warm_up=0s --set load.duration=4s --set load.buyers=192 --set load.channels=64";
+    let script = format!("ulimit {limit} && exec \"$0\" run kv --seed 1 {load} --set load.timeout=10s --out run 2>&1");
+    let mut shell = Command::new("bash");
+    shell.args(["-c", &script, env!("CARGO_BIN_EXE_ticketcd")]).env("COLUMNS", "1000").current_dir(directory.path());
+    let output = shell.output().unwrap();
+    (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+#[test]
+fn the_soft_limit_of_open_files_is_raised() {
+    let (code, text) = run_under("-Sn 160");
+    assert!(code == Some(0) && !text.contains("open files"), "{text}");
+}
+
+#[test]
+fn a_run_that_reaches_the_hard_limit_of_open_files_is_invalid() {
+    let (code, text) = run_under("-n 160");
+    assert!(code == Some(4) && text.contains("reached the limit of open files"), "{text}");
 }

@@ -415,3 +415,20 @@ fn every_text_of_the_table_is_in_the_newest_binary() {
     missing.retain(|text| !expected.contains(text));
     assert!(missing.is_empty(), "{missing:#?}");
 }
+
+/// The report knows errors by their text alone.
+#[test]
+fn errors_of_auth_and_quota_invalidate_a_run_and_those_of_a_request_do_not() {
+    use ticketcd::etcd::errors::{Cause, cause, etcd_texts};
+    use ticketcd::report::obstacles::Obstacle;
+
+    for text in etcd_texts() {
+        let Some(cause) = cause("Unknown", text) else { continue };
+        let expected = match cause {
+            Cause::TokenNotAccepted | Cause::NotPermitted => Some(Obstacle::Auth),
+            Cause::NoSpace => Some(Obstacle::Quota),
+            _ => None,
+        };
+        assert_eq!(Obstacle::of(text), expected, "{text}");
+    }
+}

@@ -360,7 +360,7 @@ async fn a_quota_that_others_reach_during_a_run_ends_it_with_the_reason() {
         () = filling => run.await,
     };
     // Nothing is wrong with what was sold; what was refused during the drain may be beyond judging.
-    assert!(code == 0 || code == 2, "{text}");
+    assert!(code == 0 || code == 2 || code == 4 && text.contains("the database reached its quota"), "{text}");
     assert!(text.contains("Stopping the load"), "{text}");
     assert_eq!(cluster.keys_below_prefix().await, 0, "keys are removed all the same");
     cluster.testbed.stop().await;

@@ -130,25 +130,20 @@ fn assert_samples(directory: &Path) {
 }
 
 #[test]
-fn what_a_full_database_refuses_is_no_throughput() {
+fn a_full_database_stops_the_load_and_makes_the_run_invalid() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("full.toml");
     let text = r#"
         name = "full"
         cluster = { members = 1, flags = ["--quota-backend-bytes=4194304"] }
-        load = { buyers = 16, warm_up = "0s", duration = "6s", workload.kv = { put = 1, key_space_size = 1000, val_size = 16384 } }
-        objective = [{ metric = "failed_share", below = "1%" }]
+        load = { buyers = 16, warm_up = "0s", duration = "120s", workload.kv = { put = 1, key_space_size = 20, val_size = 16384 } }
     "#;
     std::fs::write(&file, text).unwrap();
-    let out = directory.path().join("run");
-    let run = ticketcd(&["run", &file.display().to_string(), "--seed", "1", "--out", &out.display().to_string()]);
-    assert!(!run.status.success(), "most writes were refused");
-    let result = result_of(&out);
-    let load = &result["load"];
-    let number = |key: &str| load[key].as_f64().unwrap();
-    assert!(number("failed_share") > 0.5, "{load}");
-    let succeeded = number("achieved") - number("failed_operations");
-    assert!(number("operations_per_second") <= succeeded / number("seconds") + 1.0, "{load}");
-    assert_eq!(result["limited_by"]["by"], "quota", "{}", result["limited_by"]);
-    assert_eq!(result["objectives"][0]["outcome"], "missed");
+    let out = directory.path().join("run").display().to_string();
+    let run = ticketcd(&["run", &file.display().to_string(), "--seed", "1", "--out", &out]);
+    let result = result_of(Path::new(&out));
+    assert_eq!(run.status.code(), Some(4), "{}", result["reasons"]);
+    assert!(result["reasons"][0].as_str().unwrap().starts_with("the database reached its quota"), "{}", result["reasons"]);
+    assert!(result["load"]["seconds"].as_f64().unwrap() < 100.0, "{}", result["load"]);
+    assert_eq!(ticketcd(&["check", &out]).status.code(), Some(4), "the cause is in the history");
 }

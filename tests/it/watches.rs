@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
+use etcd_client::Permission;
 use ticketcd::etcd::watches::{Start, WatchRequest, Watches};
-use ticketcd::etcd::{Client, Collectors};
+use ticketcd::etcd::{Client, Collectors, Security};
 use ticketcd::record::Sink;
 use ticketcd::scenario::types;
 use ticketcd::scenario::units::Span;
@@ -349,4 +350,36 @@ async fn watches_of_a_killed_and_of_a_paused_member_miss_nothing() {
     let moved = all.iter().filter(|watch| watch.iter().any(|opened| opened.member != watch[0].member)).count();
     assert!(moved >= 4, "{moved} watches moved");
     bench.testbed.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_watch_gets_a_new_token_and_fails_only_without_permission() {
+    const PASSWORD: &str = "password";
+    let etcd = Member::start(&["--bcrypt-cost=4"]).await;
+    let endpoint = etcd.endpoint();
+    let user = |name: &str| Security { user: Some((name.to_owned(), PASSWORD.to_owned())), ..Security::default() };
+    etcd.client().await.enable_authentication("root", PASSWORD, PATIENCE).await.unwrap();
+    let mut root = ticketcd::etcd::client::open(&endpoint, &user("root")).await.unwrap();
+    root.role_add("reader").await.unwrap();
+    root.role_grant_permission("reader", Permission::read("a:").with_prefix()).await.unwrap();
+    root.user_add("reader", PASSWORD, None).await.unwrap();
+    root.user_grant_role("reader", "reader").await.unwrap();
+
+    let (kept, sink, _recorder) = Kept::start();
+    let collectors = Collectors::start(&[Client::connect(&endpoint, &user("root"), 1).await.unwrap()], &sink, 1);
+    let reader = Client::connect(&endpoint, &user("reader"), 1).await.unwrap();
+    let one_stream = types::Boards { streams: 1, ..settings() };
+    let watches = Watches::start(&[reader], &one_stream, PATIENCE, collectors.collector_progress(), &sink);
+    assert!(watches.open(below("a:", Start::Now), MemberIndex(0)).await);
+    // A new password revokes the tokens of its user, even if it is the old one.
+    root.user_change_password("reader", PASSWORD).await.unwrap();
+    assert!(watches.open(below("a:", Start::Now), MemberIndex(0)).await);
+    assert!(!watches.open(below("b:", Start::Now), MemberIndex(0)).await);
+
+    let rejection = |event: &Event| if let Event::WatchBatch(batch) = event { batch.body.rejection().map(str::to_owned) } else { None };
+    let is_denied = |reason: String| reason.contains("permission denied");
+    eventually("the rejection is recorded", async || kept.events().iter().filter_map(rejection).any(is_denied)).await;
+    let received = Received::of(&kept.events());
+    let clients = received.opened.values().filter(|opened| opened.role == WatchRole::Client);
+    assert_eq!(clients.filter(|opened| received.created.contains_key(&opened.subscription)).count(), 2);
 }

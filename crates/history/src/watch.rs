@@ -91,6 +91,16 @@ pub enum WatchBody {
 
 recorded!(enum WatchBody { 0 => Created, 1 => Events(value), 2 => Progress, 3 => Cancelled { compact_revision, reason } });
 
+impl WatchBody {
+    /// Why the member rejected the watch, if it did. A watch that is cancelled over a compaction was served as etcd promises.
+    pub fn rejection(&self) -> Option<&str> {
+        match self {
+            Self::Cancelled { compact_revision: 0, reason } if !reason.is_empty() => Some(reason),
+            _ => None,
+        }
+    }
+}
+
 /// A change of one key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct WatchEvent {

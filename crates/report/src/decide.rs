@@ -58,7 +58,9 @@ fn describe_violation(finding: &Finding, known: &[WaiverResult]) -> String {
 
 /// Why the run is invalid. A truncated record is not judged here: the checks report the missing evidence.
 fn reasons_invalid(statistics: &Statistics) -> Vec<String> {
-    let mut reasons = statistics.invalid.clone();
+    // An obstacle comes first: it may be why a step failed or a fault was not injected.
+    let mut reasons = statistics.obstacles.reasons();
+    reasons.extend_from_slice(&statistics.invalid);
     if !statistics.ended || statistics.interrupted {
         return reasons;
     }

@@ -163,15 +163,23 @@ fn orders(result: &RunResult) -> Vec<(&'static str, Vec<String>)> {
     vec![("Sold", sold), ("Orders", orders), ("Rejected", because.collect())]
 }
 
-/// The operations that failed, and the errors of their requests.
-fn failed(load: &LoadResult) -> Vec<String> {
+/// The operations that failed, and their causes, which add up to them.
+pub(super) fn failed(load: &LoadResult) -> Vec<String> {
     let failed = load.failed_operations.unwrap_or(load.failed);
     if failed == 0 {
         return Vec::new();
     }
     let share = load.failed_share.map(|share| format!(" ({})", precise_percent(share))).unwrap_or_default();
-    let errors = load.errors.iter().map(|error| format!("{} × {}", count(error.requests), error.in_words()));
-    [format!("{} of {}{share}", count(failed), counted(load.achieved, "operation"))].into_iter().chain(errors).collect()
+    let mut parts = vec![format!("{} of {}{share}", count(failed), counted(load.achieved, "operation"))];
+    let mut left = failed;
+    for error in &load.errors {
+        // Results of earlier versions count requests only.
+        let operations = error.operations.unwrap_or(error.requests);
+        left = left.saturating_sub(operations);
+        parts.extend((operations > 0).then(|| format!("{} × {}", count(operations), error.in_words())));
+    }
+    parts.extend((left > 0 && left < failed).then(|| format!("{} × another cause", count(left))));
+    parts
 }
 
 /// The numbers of which there are any, each with its name.

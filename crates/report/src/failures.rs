@@ -2,16 +2,18 @@
 //!
 //! What a shop answers is no failure: an order that finds too few tickets, or loses them to another buyer, was processed correctly.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::OrderKey;
-use ticketcd_judge::history::annotation::{OrderOutcome, QueryClosed, RejectionCause};
+use ticketcd_judge::history::annotation::{OrderOutcome, Purpose, QueryClosed, RejectionCause};
 use ticketcd_judge::history::call::CallOutcome;
 use ticketcd_judge::history::event::Event;
+use ticketcd_judge::history::watch::{WatchBatch, WatchClosed, WatchEnd};
+use ticketcd_judge::history::{Nanos, OrderKey};
 
 /// Different errors that are counted, at most: the text of an error may hold anything.
 const ERRORS_MAX: usize = 100;
@@ -31,19 +33,59 @@ pub enum Failure {
 }
 
 impl Failure {
-    fn of(outcome: &CallOutcome) -> Option<Self> {
-        match outcome {
-            CallOutcome::Ok(_) => None,
-            CallOutcome::Refused { .. } => Some(Self::Refused),
-            CallOutcome::Unknown { .. } if outcome.is_timeout() => Some(Self::NoResponse),
-            CallOutcome::Unknown { .. } => Some(Self::Error),
-        }
-    }
-
     /// Whether it is not known if the operation was carried out.
     pub fn is_unknown(self) -> bool {
         self != Self::Refused
     }
+}
+
+/// A call that ended with an error, a watch that was rejected, or one whose stream broke.
+pub(super) struct FailedRequest<'event> {
+    pub(super) at: Nanos,
+    failure: Failure,
+    code: &'event str,
+    pub(super) message: &'event str,
+}
+
+impl<'event> FailedRequest<'event> {
+    pub(super) fn of(event: &'event Event) -> Option<Self> {
+        match event {
+            Event::Return(returned) => {
+                let (failure, code, message) = match &returned.outcome {
+                    CallOutcome::Ok(_) => return None,
+                    CallOutcome::Refused { code, message } => (Failure::Refused, code, message),
+                    CallOutcome::Unknown { code, message } if returned.outcome.is_timeout() => (Failure::NoResponse, code, message),
+                    CallOutcome::Unknown { code, message } => (Failure::Error, code, message),
+                };
+                Some(Self { at: returned.done, failure, code, message })
+            }
+            Event::WatchBatch(WatchBatch { at, body, .. }) => {
+                body.rejection().map(|message| Self { at: *at, failure: Failure::Refused, code: "Canceled", message })
+            }
+            // The watch is requested again elsewhere: if its operation fails, it has waited for that in vain.
+            Event::WatchClosed(WatchClosed { at, end: WatchEnd::Failed { error }, .. }) => {
+                Some(Self { at: *at, failure: Failure::NoResponse, code: "Unavailable", message: error })
+            }
+            _ => None,
+        }
+    }
+
+    fn to_operation(&self) -> FailedOperation {
+        let error = if self.message.is_empty() { self.code } else { self.message };
+        FailedOperation { failure: self.failure, error: Some(error.to_owned()) }
+    }
+}
+
+/// How and why an operation failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FailedOperation {
+    pub failure: Failure,
+    /// The error of its last request that failed, where the record has one.
+    pub error: Option<String>,
+}
+
+impl FailedOperation {
+    const UNANSWERED: Self = Self { failure: Failure::NoResponse, error: None };
 }
 
 /// Relates requests that failed to the operations that they belong to.
@@ -51,47 +93,57 @@ impl Failure {
 pub struct Failures {
     /// The orders that the current request of each worker is for.
     requested: FxHashMap<u32, Vec<OrderKey>>,
-    /// Workers whose last request failed.
-    workers: FxHashMap<u32, Failure>,
+    /// Workers whose last request failed, and when.
+    workers: FxHashMap<u32, (Nanos, FailedOperation)>,
     /// Open orders of which a request failed: the last such failure.
-    orders: FxHashMap<OrderKey, Failure>,
+    orders: FxHashMap<OrderKey, FailedOperation>,
+    /// The last watch that failed, and when. The record does not name the worker of a watch.
+    watch: Option<(Nanos, FailedOperation)>,
 }
 
 impl Failures {
     pub fn observe(&mut self, event: &Event) {
-        match event {
-            Event::Invoke(invoke) if !invoke.orders.is_empty() => {
+        match (event, FailedRequest::of(event)) {
+            (Event::Invoke(invoke), _) if !invoke.orders.is_empty() => {
                 self.requested.entry(invoke.id.worker).or_default().clone_from(&invoke.orders);
             }
-            Event::Return(returned) => {
+            (Event::Return(returned), Some(request)) => {
                 let worker = returned.id.worker;
-                match Failure::of(&returned.outcome) {
-                    Some(failure) => {
-                        self.workers.insert(worker, failure);
-                        let orders = self.requested.get(&worker).into_iter().flatten();
-                        self.orders.extend(orders.map(|order| (*order, failure)));
-                    }
-                    None if self.workers.is_empty() => {}
-                    None => drop(self.workers.remove(&worker)),
-                }
+                self.workers.insert(worker, (request.at, request.to_operation()));
+                let orders = self.requested.get(&worker).into_iter().flatten();
+                self.orders.extend(orders.map(|order| (*order, request.to_operation())));
             }
+            (Event::Return(returned), None) if !self.workers.is_empty() => drop(self.workers.remove(&returned.id.worker)),
+            (_, Some(watch)) => self.watch = Some((watch.at, watch.to_operation())),
             _ => {}
         }
     }
 
     /// How an order or a cancellation that is closed now failed, if it did.
-    pub fn of_order(&mut self, order: OrderKey, outcome: &OrderOutcome) -> Option<Failure> {
-        let failure = if self.orders.is_empty() { None } else { self.orders.remove(&order) };
+    pub fn of_order(&mut self, order: OrderKey, outcome: &OrderOutcome) -> Option<FailedOperation> {
+        let request = if self.orders.is_empty() { None } else { self.orders.remove(&order) };
         match outcome {
             OrderOutcome::Sold { .. } | OrderOutcome::SoldOut | OrderOutcome::Conflict => None,
-            OrderOutcome::Unknown => Some(failure.filter(|failure| failure.is_unknown()).unwrap_or(Failure::NoResponse)),
-            OrderOutcome::Rejected { cause, .. } => is_of_cluster(*cause).then_some(Failure::Refused),
+            OrderOutcome::Unknown => {
+                let FailedOperation { failure, error } = request.unwrap_or(FailedOperation::UNANSWERED);
+                Some(FailedOperation { failure: if failure.is_unknown() { failure } else { Failure::NoResponse }, error })
+            }
+            OrderOutcome::Rejected { cause, reason } => {
+                // A read names no order, but the reason quotes its error.
+                let error = request.and_then(|request| request.error).or_else(|| Some(reason.clone()));
+                is_of_cluster(*cause).then_some(FailedOperation { failure: Failure::Refused, error })
+            }
         }
     }
 
     /// How an operation that is no order failed, if it did.
-    pub fn of_query(&self, query: &QueryClosed) -> Option<Failure> {
-        (!query.answered).then(|| self.workers.get(&query.worker).copied().unwrap_or(Failure::NoResponse))
+    pub fn of_query(&self, query: &QueryClosed) -> Option<FailedOperation> {
+        if query.answered {
+            return None;
+        }
+        let watch = self.watch.as_ref().filter(|_| matches!(query.purpose, Purpose::Board | Purpose::Watch));
+        let request = self.workers.get(&query.worker).into_iter().chain(watch).find(|(at, _)| *at >= query.sent);
+        Some(request.map_or(FailedOperation::UNANSWERED, |(_, failed)| failed.clone()))
     }
 }
 
@@ -111,6 +163,9 @@ pub struct RequestError {
     pub message: String,
     /// How many requests ended with it. An operation may need several requests, and may send one again.
     pub requests: u64,
+    /// How many operations failed with it: each failed operation has at most one error. None in results of earlier versions.
+    #[serde(default)]
+    pub operations: Option<u64>,
 }
 
 impl RequestError {
@@ -121,31 +176,44 @@ impl RequestError {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct RequestErrors(BTreeMap<(String, String), u64>);
+pub(super) struct RequestErrors(BTreeMap<(String, String), RequestError>);
 
 impl RequestErrors {
-    pub(super) fn count(&mut self, outcome: &CallOutcome) {
-        let (CallOutcome::Refused { code, message } | CallOutcome::Unknown { code, message }) = outcome else { return };
-        let error = (code.clone(), message.clone());
-        if self.0.len() < ERRORS_MAX || self.0.contains_key(&error) {
-            *self.0.entry(error).or_default() += 1;
+    pub(super) fn count_request(&mut self, request: &FailedRequest<'_>) {
+        let key = (request.code.to_owned(), request.message.to_owned());
+        if self.0.len() < ERRORS_MAX || self.0.contains_key(&key) {
+            let unseen = |(code, message): &(String, String)| RequestError {
+                code: code.clone(),
+                message: message.clone(),
+                requests: 0,
+                operations: Some(0),
+            };
+            self.0.entry(key).or_insert_with_key(unseen).requests += 1;
         }
     }
 
-    /// The most frequent ones, the most frequent first.
+    /// Counts an operation that failed with this error, or with a reason that quotes one.
+    pub(super) fn count_operation(&mut self, reason: &str) {
+        let quoted = self.0.values_mut().filter(|error| reason.contains(error.in_words()));
+        if let Some(error) = quoted.max_by_key(|error| error.in_words().len()) {
+            *error.operations.get_or_insert_default() += 1;
+        }
+    }
+
+    /// Those with which most operations failed, the most frequent first.
     pub(super) fn most_frequent(&self) -> Vec<RequestError> {
-        let errors = self.0.clone().into_iter().map(|((code, message), requests)| RequestError { code, message, requests });
-        errors.sorted_by_key(|error| std::cmp::Reverse(error.requests)).take(ERRORS_REPORTED_MAX).collect()
+        let errors = self.0.values().sorted_by_key(|error| Reverse((error.operations, error.requests)));
+        errors.take(ERRORS_REPORTED_MAX).cloned().collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::history::annotation::{OrderClosed, OrderPlaced, Purpose};
+    use ticketcd_judge::history::MemberIndex;
+    use ticketcd_judge::history::annotation::{OrderClosed, OrderPlaced};
     use ticketcd_judge::history::call::{CallId, Invoke, Return};
     use ticketcd_judge::history::event::{Phase, PhaseBegan};
     use ticketcd_judge::history::request::{Answer, AnswerBody, Put, Request};
-    use ticketcd_judge::history::{MemberIndex, Nanos};
 
     use super::super::latency;
     use super::super::statistics::{LoadResult, Statistics};
@@ -210,7 +278,8 @@ mod tests {
             let load = statistics.load();
             assert_eq!((load.achieved, load.failed_operations, load.unknown_operations), (8, Some(6), Some(5)));
             assert_eq!((load.succeeded(), load.operations_per_second, load.failed_share), (2, 2.0, Some(0.75)));
-            assert_eq!(load.errors[0], RequestError { code: "ResourceExhausted".to_owned(), message: FULL.to_owned(), requests: 4 });
+            let full = RequestError { code: "ResourceExhausted".to_owned(), message: FULL.to_owned(), requests: 4, operations: Some(4) };
+            assert_eq!(load.errors[0], full);
             let (lines, _) = latency::measure(&statistics.samples, &statistics.timeline.windows());
             let line = lines.first().unwrap();
             assert_eq!((line.count, line.per_second), (3, 2.0), "what got no response was waited for, but is no throughput");
@@ -226,8 +295,21 @@ mod tests {
         for outcome in [OrderOutcome::SoldOut, OrderOutcome::Conflict, rejected(RejectionCause::NotPaid)] {
             assert_eq!(failures.of_order(order, &outcome), None, "{outcome:?}");
         }
-        assert_eq!(failures.of_order(order, &rejected(RejectionCause::RefusedByEtcd)), Some(Failure::Refused));
-        assert_eq!(failures.of_order(order, &OrderOutcome::Unknown), Some(Failure::NoResponse));
+        assert_eq!(failures.of_order(order, &rejected(RejectionCause::RefusedByEtcd)).unwrap().failure, Failure::Refused);
+        assert_eq!(failures.of_order(order, &OrderOutcome::Unknown).unwrap().failure, Failure::NoResponse);
+    }
+
+    #[test]
+    fn causes_add_up_to_the_failed_operations() {
+        let mut statistics = statistics(&[ok(), full(), full(), silent()], false);
+        // A request of no counted operation, and an operation without a request.
+        let done = 900 * MILLISECOND;
+        statistics.observe(&Event::Return(Return { id: CallId { worker: 9, sequence: 1 }, done, outcome: unreachable() }));
+        let closed = QueryClosed { worker: 3, purpose: Purpose::Board, due: done, sent: done, done, answered: false };
+        statistics.observe(&Event::QueryClosed(closed));
+        let line = crate::facts::failed(&statistics.load());
+        assert_eq!(line[1..], [format!("2 × {FULL}"), "1 × Timeout".to_owned(), "1 × another cause".to_owned()]);
+        assert!(line[0].starts_with("4 of 5 operations"), "{line:?}");
     }
 
     #[test]

@@ -23,6 +23,7 @@ pub mod matrix;
 pub mod matrix_page;
 pub mod numbers;
 pub mod objectives;
+pub mod obstacles;
 mod outages;
 pub mod rate_search;
 pub mod resources;

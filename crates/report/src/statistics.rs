@@ -15,16 +15,14 @@ use ticketcd_judge::history::releases::MemberReleases;
 use ticketcd_judge::history::{Nanos, OrderKey};
 
 use crate::delivery::Deliveries;
-use crate::failures::{Failure, Failures, RequestError, RequestErrors};
+use crate::failures::{FailedOperation, FailedRequest, Failure, Failures, RequestError, RequestErrors};
 use crate::latency::Sample;
 use crate::numbers::{counted, milliseconds};
+use crate::obstacles::Obstacles;
 use crate::outages::Outages;
 use crate::rate_search::CapacityResult;
 use crate::resources::Samples;
-use crate::windows::{SECOND, Timeline};
-
-/// How long after a fault was healed its aftermath may still keep buyers busy.
-const AFTERMATH: Nanos = 3 * SECOND;
+use crate::windows::{AFTERMATH, SECOND, Timeline};
 
 /// From this share of operations on, what delayed them is what delays the 99th percentile.
 const IN_P99_SHARE: f64 = 0.01;
@@ -62,7 +60,7 @@ pub struct LoadResult {
     /// Of the failed operations, those that may have been carried out nevertheless.
     #[serde(default)]
     pub unknown_operations: Option<u64>,
-    /// The errors with which most requests of the counted load ended, the most frequent first.
+    /// The errors with which most operations of the counted load failed, the most frequent first.
     #[serde(default)]
     pub errors: Vec<RequestError>,
     /// Orders that their buyers cancelled. They are not subtracted from `sold`.
@@ -240,6 +238,8 @@ pub struct Statistics {
     ended_late: (u64, u64),
     failures: Failures,
     errors: RequestErrors,
+    /// What kept the load from happening.
+    pub(super) obstacles: Obstacles,
     /// Operations by the seconds in which they were due and ended: a fault may hit one that was due long before it.
     pub(super) ended_between: FxHashMap<(u64, u64), Ended>,
     /// Of the failed operations, those that may have been carried out.
@@ -281,10 +281,14 @@ impl Statistics {
         self.outages.observe(event);
         self.deliveries.observe(event);
         self.failures.observe(event);
+        self.obstacles.observe(event, &self.timeline);
+        if let Some(request) = FailedRequest::of(event)
+            && self.timeline.began(Phase::Steady).is_some()
+            && self.timeline.began(Phase::Drain).is_none()
+        {
+            self.errors.count_request(&request);
+        }
         match event {
-            Event::Return(returned) if self.timeline.began(Phase::Steady).is_some() && self.timeline.began(Phase::Drain).is_none() => {
-                self.errors.count(&returned.outcome);
-            }
             Event::OrderPlaced(placed) => {
                 if self.counts(placed.due) {
                     self.orders_sold.entry(placed.order.buyer).or_default();
@@ -296,7 +300,9 @@ impl Statistics {
             }
             Event::OrderClosed(closed) => self.close(closed),
             Event::QueryClosed(query) if self.counts(query.due) => {
-                let failure = self.failures.of_query(query);
+                let failed = self.failures.of_query(query);
+                let failure = failed.as_ref().map(|failed| failed.failure);
+                self.note_cause(query.purpose, query.due, query.done, failed);
                 self.achieved(query.due, query.done, failure, false);
                 self.outcomes.failed += u64::from(!query.answered);
                 self.time(Sample::new(query.purpose, query.due, query.sent, query.done, false), failure);
@@ -324,7 +330,8 @@ impl Statistics {
 
     /// The end of an order or a cancellation.
     fn close(&mut self, closed: &OrderClosed) {
-        let failure = self.failures.of_order(closed.order, &closed.outcome);
+        let failed = self.failures.of_order(closed.order, &closed.outcome);
+        let failure = failed.as_ref().map(|failed| failed.failure);
         let Some((purpose, due, sent)) = self.open.remove(&closed.order) else { return };
         let is_order = purpose == Purpose::Purchase;
         let is_done = matches!(closed.outcome, OrderOutcome::Sold { .. });
@@ -334,6 +341,7 @@ impl Statistics {
             return;
         }
         let is_sold = is_order && is_done;
+        self.note_cause(purpose, due, closed.done, failed);
         self.achieved(due, closed.done, failure, is_sold);
         if !matches!(closed.outcome, OrderOutcome::Rejected { .. }) {
             self.time(Sample::new(purpose, due, sent, closed.done, is_sold), failure);
@@ -363,6 +371,15 @@ impl Statistics {
             OrderOutcome::Conflict => &mut self.outcomes.conflict,
             OrderOutcome::Unknown => &mut self.outcomes.unknown,
         } += 1;
+    }
+
+    /// Notes why an operation of the counted load failed, or that it did not.
+    fn note_cause(&mut self, purpose: Purpose, due: Nanos, done: Nanos, failed: Option<FailedOperation>) {
+        let error = failed.and_then(|failed| failed.error);
+        if let Some(error) = &error {
+            self.errors.count_operation(error);
+        }
+        self.obstacles.note_operation(purpose, due, done, error.as_deref(), &self.timeline);
     }
 
     /// An operation of the counted load ended.

@@ -9,6 +9,9 @@ use ticketcd_judge::history::fault::{FaultAction, NotInjected};
 
 pub(super) const SECOND: Nanos = 1_000_000_000;
 
+/// How long after a fault was healed its aftermath may still keep buyers busy.
+pub(super) const AFTERMATH: Nanos = 3 * SECOND;
+
 /// A fault, and what really happened.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct FaultResult {

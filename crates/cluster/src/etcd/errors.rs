@@ -218,6 +218,11 @@ pub(super) fn is_token_refused(request: &Request, error: &Error) -> bool {
     row.is_some_and(|row| row.effect(request) == Effect::None)
 }
 
+/// Whether a watch was rejected because the token of its stream is not accepted. The reason is a gRPC error as Go prints it.
+pub(super) fn is_watch_token_refused(reason: &str) -> bool {
+    OF_ETCD.iter().any(|row| row.cause == Some(Cause::TokenNotAccepted) && reason.ends_with(row.text))
+}
+
 /// Whether an error is a refusal of the user or the request, by the name of its code: another member would refuse it, too.
 pub fn is_refusal(code: &str) -> bool {
     matches!(code, "PermissionDenied" | "Unauthenticated" | "InvalidArgument")

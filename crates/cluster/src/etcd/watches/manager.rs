@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use ticketcd_judge::history::event::Event;
+use ticketcd_judge::history::event::{Event, TokensRenewed};
 use ticketcd_judge::history::watch::{
     ProgressRequested, StreamProgress, WatchBatch, WatchBody, WatchClosed, WatchEnd, WatchOpened, WatchOptions, WatchRole,
 };
@@ -16,6 +16,7 @@ use super::stream::{Forwarder, StreamCommand, StreamEvent};
 use super::{Command, Delivery, Start, WatchRequest};
 use crate::etcd::client::Client;
 use crate::etcd::collector::CollectorProgress;
+use crate::etcd::errors::is_watch_token_refused;
 use crate::record::Sink;
 use crate::settings::types;
 
@@ -33,6 +34,8 @@ const ANSWER_MAX: Duration = Duration::from_secs(10);
 const EVENTS_MAX: usize = 1024;
 /// Slow watches that are open at the same time, beside the others: they need seconds to fall behind.
 const SLOW_MAX: usize = 3;
+/// How often in a row a watch is requested with a new token: that one may be revoked, too.
+const RENEWALS_MAX: u32 = 4;
 
 pub(super) struct WatchManager {
     clients: Vec<Client>,
@@ -68,6 +71,8 @@ struct Stream {
     progress_requested: Instant,
     /// When the unanswered progress requests were sent. etcd never answers some.
     unanswered: VecDeque<Instant>,
+    /// Whether the member no longer accepts the token that the stream was opened with. It checks the token only for new watches.
+    has_stale_token: bool,
 }
 
 impl Stream {
@@ -99,8 +104,9 @@ impl Stream {
         }
     }
 
-    /// Processes a message and returns the event to record. Messages for a closed watch are discarded.
-    fn receive(&mut self, id: i64, at: Nanos, revision: Revision, body: WatchBody) -> Option<Event> {
+    /// Processes a message and returns the event to record, with the watch if the member rejected it. Messages for a closed watch are
+    /// discarded.
+    fn receive(&mut self, id: i64, at: Nanos, revision: Revision, body: WatchBody) -> Option<(Event, Option<Watcher>)> {
         self.last_message = Instant::now();
         self.forwarder.note_processed();
         if id == ALL_WATCHES && matches!(body, WatchBody::Progress) {
@@ -112,7 +118,7 @@ impl Stream {
                     watcher.note_received(revision);
                 }
             }
-            return Some(Event::StreamProgress(StreamProgress { stream: self.number, at, revision }));
+            return Some((Event::StreamProgress(StreamProgress { stream: self.number, at, revision }), None));
         }
         let addressee = self.numbers.addressee(id, &body);
         self.create_next();
@@ -122,10 +128,9 @@ impl Stream {
             self.forwarder.send(StreamCommand::Cancel(id));
         }
         self.watchers.get_mut(&subscription)?.note(id, revision, &body);
-        if matches!(body, WatchBody::Cancelled { .. }) {
-            self.watchers.remove(&subscription);
-        }
-        Some(Event::WatchBatch(WatchBatch { subscription, at, revision, body }))
+        let cancelled = if matches!(body, WatchBody::Cancelled { .. }) { self.watchers.remove(&subscription) } else { None };
+        let rejected = cancelled.filter(|_| body.rejection().is_some());
+        Some((Event::WatchBatch(WatchBatch { subscription, at, revision, body }), rejected))
     }
 
     /// Advances `read_until` to now if everything that arrived was read.
@@ -162,8 +167,10 @@ struct Watcher {
     number: u64,
     /// The preferred member.
     member: MemberIndex,
-    /// Notified when the member has registered or refused it.
+    /// Notified when the member has accepted it, and dropped when the member has rejected it.
     answered: Option<oneshot::Sender<()>>,
+    /// How often it was rejected for its token since it was last registered.
+    renewals: u32,
     /// Its subscription before this one, if its stream broke.
     resumes: Option<u32>,
     /// The id that the server has registered it under on its stream; none before.
@@ -179,6 +186,7 @@ impl Watcher {
         match body {
             WatchBody::Created => {
                 self.id = Some(id);
+                self.renewals = 0;
                 if self.received.is_none() {
                     (self.received, self.is_start_unknown) = (Some(revision), true);
                 }
@@ -193,6 +201,7 @@ impl Watcher {
                 self.note_received(last);
             }
             WatchBody::Progress => self.note_received(revision),
+            WatchBody::Cancelled { .. } if body.rejection().is_some() => {}
             WatchBody::Cancelled { .. } => self.answer(),
         }
     }
@@ -293,6 +302,7 @@ impl WatchManager {
             number: self.next_watcher,
             member,
             answered: Some(answered),
+            renewals: 0,
             resumes: None,
             id: None,
             overtaken: 0,
@@ -312,7 +322,8 @@ impl WatchManager {
         let streams = u64::from(self.settings.streams.max(1));
         let is_slow = watcher.delivery.is_slow;
         let channel = if is_slow { streams } else { watcher.number % streams };
-        if let Some(stream) = self.streams.iter_mut().find(|stream| stream.member == member && stream.channel == channel) {
+        let mut usable = self.streams.iter_mut().filter(|stream| !stream.has_stale_token);
+        if let Some(stream) = usable.find(|stream| stream.member == member && stream.channel == channel) {
             return stream.subscribe(watcher, &self.sink).await;
         }
         // Streams and subscriptions share one counter, as a collector's stream has the number of its subscription.
@@ -328,6 +339,7 @@ impl WatchManager {
             last_message: now,
             progress_requested: now,
             unanswered: VecDeque::new(),
+            has_stale_token: false,
         };
         stream.subscribe(watcher, &self.sink).await;
         self.streams.push(stream);
@@ -340,8 +352,24 @@ impl WatchManager {
             Ok(message) => message,
             Err(end) => return self.close_stream(index, at, end).await,
         };
-        if let Some(event) = self.streams[index].receive(id, at, revision, body) {
-            self.sink.record(event).await;
+        let is_token_refused = body.rejection().is_some_and(is_watch_token_refused);
+        let Some((event, rejected)) = self.streams[index].receive(id, at, revision, body) else { return };
+        // A rejected watch is dropped after this, so that the failure of its operation follows its cause in the record.
+        self.sink.record(event).await;
+        if let Some(watcher) = rejected.filter(|_| is_token_refused) {
+            self.renew_token(index, watcher).await;
+        }
+    }
+
+    /// Requests a watch again on a new stream, which authenticates. The other watches of its old stream stay there.
+    async fn renew_token(&mut self, index: usize, watcher: Watcher) {
+        let stream = &mut self.streams[index];
+        if !std::mem::replace(&mut stream.has_stale_token, true) {
+            let renewed = TokensRenewed { at: self.sink.now(), member: stream.member, tokens: 1 };
+            self.sink.record(Event::TokensRenewed(renewed)).await;
+        }
+        if watcher.renewals < RENEWALS_MAX {
+            self.assign(Watcher { renewals: watcher.renewals + 1, ..watcher }).await;
         }
     }
 

@@ -70,7 +70,7 @@ pub struct Watches {
 }
 
 enum Command {
-    /// Open a watch, close the oldest if there are too many, and report when the member has registered or refused it.
+    /// Open a watch, close the oldest if there are too many, and report when the member has accepted it.
     Open { request: WatchRequest, delivery: Delivery, member: MemberIndex, answered: oneshot::Sender<()> },
     /// Close all watches. Each may first receive everything up to the revision, until `grace` is over.
     Close { revision: Revision, grace: Duration, done: oneshot::Sender<()> },
@@ -92,8 +92,8 @@ impl Watches {
         Self { commands, timeout }
     }
 
-    /// Opens a watch at `member`, or at another one while that one does not answer. Returns whether a member registered or
-    /// refused it in time.
+    /// Opens a watch at `member`, or at another one while that one does not answer. Returns whether a member accepted it in
+    /// time; one that is cancelled over a compaction was accepted.
     pub async fn open(&self, request: WatchRequest, member: MemberIndex) -> bool {
         self.open_with(request, Delivery::default(), member).await
     }

@@ -56,7 +56,10 @@ impl ExternalCluster {
             // A member that does not answer may have been broken by an earlier run.
             leftovers::broken_at(&endpoints).iter().for_each(|leftover| tracing::warn!("{leftover}"));
         })?;
-        let members = preflight::describe(&discovered.used, &security).await?;
+        let mut members = preflight::describe(&discovered.used, &security).await?;
+        for member in &mut members {
+            member.quota_bytes = member.quota_bytes.into_iter().chain(settings.quota_bytes()).min();
+        }
         let id = discovered.used.first().map_or(0, |used| used.client.cluster_id());
         Ok(Self { id, members, notices: discovered.notices, security })
     }

@@ -9,6 +9,7 @@ use super::hooks::Hooks;
 use crate::etcd::{Endpoint, EndpointError};
 use crate::settings::limits;
 use crate::settings::problem::{Checked, Problem};
+use crate::settings::units::Bound;
 
 /// A cluster that exists already, for the backend `"external"`. A run writes below its prefix and nowhere else.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -43,6 +44,10 @@ pub struct External {
     /// Maintenance of the whole cluster that the load may do: `"compact"`, `"defragment"`. Nothing by default.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub allow: Vec<Maintenance>,
+    /// Quota of the members' databases, such as `"8GiB"`: the load stops at 90% of it. By default the quota that a member reports, or
+    /// etcd's 2 GiB. If a member reports a smaller one, that counts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub quota: Option<Bound>,
     /// Whether the keys of the run stay in the cluster after its end.
     pub keep_data: bool,
     /// Commands that break and heal members, for faults of processes.
@@ -73,6 +78,14 @@ impl External {
     pub(super) fn endpoints(&self) -> Result<Vec<Endpoint>, EndpointError> {
         let with_tls = self.cacert.is_some() || self.cert.is_some();
         Endpoint::list(&self.endpoints, with_tls)
+    }
+
+    /// The quota in bytes, if it is named as a size.
+    pub(super) fn quota_bytes(&self) -> Option<u64> {
+        match self.quota? {
+            Bound::Size(bytes) | Bound::Number(bytes) if bytes >= 1.0 => Some(bytes as u64),
+            _ => None,
+        }
     }
 
     /// Whether the keys of a run stay.
@@ -113,6 +126,9 @@ impl External {
         if self.user.as_deref().is_some_and(|user| user.contains(':')) {
             let help = "write the name alone; the password is read from cluster.external.password_file or ETCDCTL_PASSWORD";
             return Err(Problem::new(path("user"), "contains a password, which would be recorded").help(help));
+        }
+        if self.quota.is_some() && self.quota_bytes().is_none() {
+            return Err(Problem::new(path("quota"), "is not a size").help("write the members' --quota-backend-bytes, such as \"8GiB\""));
         }
         self.hooks.check(&path("hooks"))
     }
