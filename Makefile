@@ -20,14 +20,14 @@ demo: build
 	$(TICKETCD) demo $(if $(BACKEND),--backend $(BACKEND))
 
 test: build etcd
-	$(CARGO) test --workspace
+	tools/count-tests $(CARGO) test --locked --workspace
 
 build:
-	$(CARGO) build
+	$(CARGO) build --locked
 
 # The screens that snapshot tests hold; review the difference before you commit it.
 snapshots:
-	INSTA_UPDATE=always $(CARGO) test --test it -- screens
+	INSTA_UPDATE=always $(CARGO) test --locked --test it -- screens
 
 # Random scenarios on the newest known-good release, for 20 minutes: HUNT_FLAGS="--seed 7 --runs 50" for others.
 hunt: build
@@ -48,24 +48,23 @@ fuzz:
 # The core scenarios on the newest release of each line of etcd, and an upgrade through all of them. These releases have a cache of their own:
 # what other runs take by default stays as it is.
 RELEASES = target/releases
-# No release of etcd has fixed this one, and the scenario kubernetes meets it now and then.
-WAIVED = known=[{issue="etcd/prev-kv-at-creation",check="watch",until="2099-12-31"}]
-# A busy machine may leave a run without enough evidence (2) or without a valid load (4): that says nothing about etcd. Anything else does.
-OR_TOO_BUSY = ; case $$? in 0|2|4) ;; *) exit 1 ;; esac
+RELEASE_LINES = 3.5 3.6 3.7
+# No release of etcd has fixed this one, and the scenario kubernetes meets it now and then. When the waiver expires, look whether one has.
+WAIVED = known=[{issue="etcd/prev-kv-at-creation",check="watch",until="2027-06-30"}]
 releases install-releases: export TICKETCD_CACHE = $(CURDIR)/$(RELEASES)
 install-releases: build
-	for line in 3.5 3.6 3.7; do $(TICKETCD) etcd install $$line || exit; done
+	for line in $(RELEASE_LINES); do $(TICKETCD) etcd install $$line || exit; done
 
 releases: install-releases
 	rm -rf $(RELEASES)/runs
-	for scenario in quickstart holds kubernetes; do \
-		$(TICKETCD) run $$scenario --etcd 3.5,3.6,3.7 --seed 1 --set '$(WAIVED)' --out $(RELEASES)/runs/$$scenario $(OR_TOO_BUSY); done
-	$(TICKETCD) rehearse --from 3.5 --to 3.7 --seed 1 --out $(RELEASES)/runs/rehearsal $(OR_TOO_BUSY)
+	for line in $(RELEASE_LINES); do for scenario in quickstart holds kubernetes; do \
+		tools/must-pass $(RELEASES)/runs/$$scenario-$$line $(TICKETCD) run $$scenario --etcd $$line --seed 1 --set '$(WAIVED)' || exit; done; done
+	tools/must-pass $(RELEASES)/runs/rehearsal $(TICKETCD) rehearse --from 3.5 --to 3.7 --seed 1
 
 check:
 	$(CARGO) fmt --all --check
-	$(CARGO) clippy --workspace --all-targets --features parquet -- -D warnings
-	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps
+	$(CARGO) clippy --locked --workspace --all-targets --features parquet -- -D warnings
+	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps
 
 format:
 	$(CARGO) fmt --all

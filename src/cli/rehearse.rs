@@ -23,6 +23,8 @@ const FAULT_OVERRIDES: [&str; 2] = ["load.mix.purchase=60", "load.mix.range_guar
 /// Replaces the etcd of one member after the other while a shop sells tickets, waits for each to be healthy and for the cluster to have the
 /// new version, and verifies everything that was recorded. etcd skips no release line: the releases between are found, or installed.
 #[derive(clap::Args)]
+// clap does not wrap its own, which is wider than 80 columns.
+#[command(override_usage = "ticketcd rehearse [OPTIONS] --from <ETCD> --to <ETCD> [SCENARIO]")]
 pub(super) struct Args {
     /// Scenario whose cluster and load to use: a name or a file; its own faults are left out [default: the shop of quickstart]
     #[arg(value_parser = offered::scenario(), hide_possible_values = true, value_hint = ValueHint::FilePath)]

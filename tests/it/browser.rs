@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Write as _};
 use std::os::unix::process::CommandExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -12,25 +12,8 @@ use nix::sys::stat::Mode;
 use nix::unistd::{Pid, mkfifo};
 use serde_json::{Value, json};
 
-/// Set where Chromium has to be there, so that tests fail without it.
-const REQUIRED: &str = "TICKETCD_TEST_BROWSER";
-
 /// A page shows in a second what it is waited for; a busy machine takes longer.
 const PATIENCE: Duration = Duration::from_secs(60);
-
-/// Chromium on the PATH. Without it the test is skipped, and says so where output of tests that pass is hidden, too.
-pub fn chromium(test: &str) -> Option<PathBuf> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let binaries = std::env::split_paths(&path).flat_map(|directory| ["chromium", "chromium-browser"].map(|name| directory.join(name)));
-    let found = binaries.into_iter().find(|binary| binary.is_file());
-    if found.is_none() {
-        let message = "Chromium is not on the PATH. Install it, for example with `apt-get install chromium`";
-        assert!(std::env::var_os(REQUIRED).is_none(), "{message}: {REQUIRED} is set");
-        // What `eprintln!` prints is captured and hidden.
-        std::io::stderr().write_all(format!("\nSKIPPED {test}: {message}.\n").as_bytes()).unwrap();
-    }
-    found
-}
 
 /// Headless Chromium, which keeps what it writes in a directory and reaches no other machine.
 pub fn headless(chromium: &Path, directory: &Path) -> Command {

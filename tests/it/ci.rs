@@ -172,3 +172,46 @@ fn the_gitlab_job_runs_in_another_project() {
     let again = job.shell(&script.join("\n"), &variables);
     assert_eq!((again.status.code(), job.builds()), (Some(0), 1), "{again:?}");
 }
+
+/// Runs a shell command under one of the scripts in `tools`, in an empty directory. Returns the exit code and the standard output.
+fn under_tool(tool: &[&str], command: &str) -> (Option<i32>, String) {
+    let directory = tempfile::tempdir().unwrap();
+    let mut script = Command::new(root().join("tools").join(tool[0]));
+    let output = script.args(&tool[1..]).args(["sh", "-c", command]).current_dir(directory.path()).output().unwrap();
+    (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+#[test]
+fn a_run_on_a_release_gets_a_second_attempt_only_if_it_was_unknown_or_invalid() {
+    // The exit codes of the two attempts, that of the tool, and the number of attempts.
+    for (first, second, code, attempts) in
+        [(0, 1, 0, 1), (1, 0, 1, 1), (6, 0, 6, 1), (2, 0, 0, 2), (4, 0, 0, 2), (2, 2, 2, 2), (4, 4, 4, 2)]
+    {
+        let run = format!("echo attempt; if mkdir tried; then exit {first}; else exit {second}; fi");
+        let (exit, printed) = under_tool(&["must-pass", "out"], &run);
+        assert_eq!((exit, printed.lines().count()), (Some(code), attempts), "{first}, then {second}");
+    }
+}
+
+#[test]
+fn a_skipped_test_is_not_counted_as_passed() {
+    let tests =
+        "echo 'SKIPPED a::b: it needs Go.'; echo 'SKIPPED a::b: it needs root.'; echo 'test result: ok. 3 passed; 0 failed; 1 ignored'";
+    let (code, printed) = under_tool(&["count-tests"], tests);
+    assert_eq!((code, printed.lines().last()), (Some(0), Some("2 passed, 0 failed, 1 skipped")));
+    assert_eq!(under_tool(&["count-tests"], &format!("{tests}; exit 101")).0, Some(101));
+    assert_eq!(under_tool(&["count-tests"], "true").0, Some(1), "no test ran");
+}
+
+#[test]
+fn a_missing_prerequisite_is_a_visible_skip_and_in_ci_a_failure() {
+    let test = "instructions::hot_functions_take_no_more_instructions";
+    let without_valgrind = |ci: &str| {
+        let mut tests = Command::new(std::env::current_exe().unwrap());
+        tests.args(["--exact", test, "--test-threads=2"]).env("PATH", "/nonexistent").env("CI", ci).output().unwrap()
+    };
+    let skipped = without_valgrind("");
+    let printed = String::from_utf8_lossy(&skipped.stderr);
+    assert!(skipped.status.success() && printed.contains(&format!("SKIPPED {test}: it needs valgrind")), "{printed}");
+    assert!(!without_valgrind("true").status.success());
+}

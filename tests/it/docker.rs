@@ -1,7 +1,7 @@
 //! Members in containers: faults reach them, the verdicts are those of local members, and nothing of them is left in the engine.
 
 use std::fs;
-use std::io::{BufRead as _, BufReader, Write as _};
+use std::io::{BufRead as _, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -14,10 +14,7 @@ use testcontainers::bollard::query_parameters::{
     ListContainersOptionsBuilder, ListImagesOptionsBuilder, ListNetworksOptionsBuilder, RemoveContainerOptionsBuilder,
 };
 
-use crate::support::{etcd_binary, eventually, ticketcd_binary};
-
-/// Set where a container engine has to be there, so that these tests fail without it.
-const REQUIRED: &str = "TICKETCD_TEST_DOCKER";
+use crate::support::{Prerequisite, etcd_binary, eventually, require, ticketcd_binary};
 
 /// The label of everything that the program makes, `…/PID/START`.
 const OWNER: &str = "ticketcd.owner";
@@ -25,21 +22,12 @@ const OWNER: &str = "ticketcd.owner";
 /// How long a run may take to end once it cannot go on.
 const END_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The engine. Without one the test is skipped, and says so where output of tests that pass is hidden, too.
-async fn engine(test: &str) -> Option<Docker> {
-    let docker = testcontainers::core::client::docker_client_instance().await.ok();
-    let answers = match &docker {
-        Some(docker) => docker.ping().await.is_ok(),
-        None => false,
-    };
-    if answers {
-        return docker;
+/// The engine, as a [`Prerequisite`].
+async fn engine() -> Option<Docker> {
+    if !require(Prerequisite::Docker) {
+        return None;
     }
-    let message = "no container engine can be reached. Start Docker";
-    assert!(std::env::var_os(REQUIRED).is_none(), "{message}: {REQUIRED} is set");
-    // What `eprintln!` prints is captured and hidden.
-    std::io::stderr().write_all(format!("\nSKIPPED docker::{test}: {message}.\n").as_bytes()).unwrap();
-    None
+    Some(testcontainers::core::client::docker_client_instance().await.unwrap())
 }
 
 /// The containers, networks and images of a process.
@@ -111,7 +99,7 @@ fn result(run: &Path) -> Value {
 
 #[tokio::test]
 async fn a_run_under_faults_passes_and_leaves_nothing() {
-    let Some(docker) = engine("a_run_under_faults_passes_and_leaves_nothing").await else { return };
+    let Some(docker) = engine().await else { return };
     let directory = tempfile::tempdir().unwrap();
     let at = |name: &str| directory.path().join(name).display().to_string();
     fs::write(at("contained.toml"), SCENARIO).unwrap();
@@ -150,7 +138,7 @@ async fn a_run_under_faults_passes_and_leaves_nothing() {
 
 #[tokio::test]
 async fn an_oversell_is_found() {
-    let Some(docker) = engine("an_oversell_is_found").await else { return };
+    let Some(docker) = engine().await else { return };
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().join("run").display().to_string();
     let mut command = ticketcd(&["run", "demo-naive", "--backend", "docker", "--seed", "1", "--out", &out]);
@@ -164,7 +152,7 @@ async fn an_oversell_is_found() {
 
 #[tokio::test]
 async fn a_container_that_someone_removes_ends_the_run_with_its_name() {
-    let Some(docker) = engine("a_container_that_someone_removes_ends_the_run_with_its_name").await else { return };
+    let Some(docker) = engine().await else { return };
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().join("run").display().to_string();
     let mut command = ticketcd(&["run", "demo-safe", "--backend", "docker", "--seed", "1", "--set", "load.duration=10m", "--out", &out]);
@@ -188,7 +176,7 @@ async fn a_container_that_someone_removes_ends_the_run_with_its_name() {
 
 #[tokio::test]
 async fn a_harness_that_is_killed_leaves_nothing_and_a_named_image_is_run() {
-    let Some(docker) = engine("a_harness_that_is_killed_leaves_nothing_and_a_named_image_is_run").await else { return };
+    let Some(docker) = engine().await else { return };
     let logs = tempfile::tempdir().unwrap();
     let mut up = ticketcd(&["cluster", "up", "--backend", "docker", "--members", "1"]);
     up.env("TMPDIR", logs.path()).env_remove("XDG_RUNTIME_DIR");

@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 
 use ticketcd::fault::{Disk as DiskFault, DiskTrouble, Inject, PowerLoss};
 use ticketcd::settings::units::{Span, Target};
-use ticketcd::testbed::local::disk;
 use ticketcd::testbed::{Disk, DiskState, Refusal, Route};
 use ticketcd_judge::history::call::CallOutcome;
 use ticketcd_judge::history::fault::FaultEffect;
@@ -15,16 +14,11 @@ use ticketcd_judge::history::request::{Put, Request};
 use tokio_util::sync::CancellationToken;
 
 use crate::fault::{Bench, FOR_EVER, M2, PATIENCE, put};
-use crate::support::eventually;
+use crate::support::{Prerequisite, eventually, require};
 
 /// Whether this machine can have such disks. Where it cannot, runs with these faults are refused, and there is nothing to test.
 fn is_possible() -> bool {
-    let is_possible = disk::is_possible();
-    if !is_possible {
-        // What `eprintln!` prints is captured and hidden.
-        std::io::stderr().write_all(b"\nSKIPPED a fault of disks: there is no FUSE on this machine.\n").unwrap();
-    }
-    is_possible
+    require(Prerequisite::Fuse)
 }
 
 #[test]

@@ -1,7 +1,6 @@
 //! A hunt on real etcd: a good release shows no violation, and the same command resumes where it ended.
 
 use std::fs;
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
@@ -9,7 +8,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
-use crate::support::eventually;
+use crate::support::{Prerequisite, eventually, require};
 
 /// Short runs of three sizes of clusters: two of them pass, whatever the machine is busy with.
 const SEED: &str = "1";
@@ -83,8 +82,7 @@ fn a_machine_without_fuse_hunts_without_faults_of_disks() {
         command.args(["--mount", "sh", "-c", "mount -o bind,nodev /dev/null /dev/fuse && exec \"$@\"", "sh"]);
         command
     };
-    if !without_fuse().arg("true").output().is_ok_and(|output| output.status.success()) {
-        std::io::stderr().write_all(b"\nSKIPPED a hunt without FUSE: the device cannot be hidden here.\n").unwrap();
+    if !require(Prerequisite::Fuse) || !require(Prerequisite::MountNamespace) {
         return;
     }
     let loses_only_power = |seed: &u64| {

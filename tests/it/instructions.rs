@@ -1,7 +1,6 @@
 //! Speed that is tested: how many instructions the hot functions take for an event. Times would say more about the machine.
 
 use std::hint::black_box;
-use std::io::Write as _;
 use std::path::Path;
 use std::process::Command;
 
@@ -12,6 +11,8 @@ use ticketcd_judge::history::reader::HistoryReader;
 use ticketcd_judge::history::run_info::RunInfo;
 use ticketcd_judge::history::writer::HistoryWriter;
 use ticketcd_synth::{Size, generate, run_info};
+
+use crate::support::{Prerequisite, require};
 
 /// The functions below, in the order of [`work`], and the most instructions that each may take for an event: a tenth more than when it was
 /// measured last. Raise a limit only for something that is worth it.
@@ -71,33 +72,27 @@ fn work() {
 
 /// The instructions of the whole program while it is in each function of [`LIMITS`]. Names of closures go on behind that of their
 /// function: they would end the count.
-fn count() -> Option<Vec<u64>> {
+fn count() -> Vec<u64> {
     let directory = tempfile::tempdir().unwrap();
     let mut valgrind = Command::new("valgrind");
     valgrind.args(["--tool=callgrind", "--callgrind-out-file=counts"]).current_dir(directory.path());
     valgrind.args(["--toggle-collect=*instructions::*_history", "--dump-before=it::instructions::end_count"]);
     valgrind.arg(std::env::current_exe().unwrap()).args(["--exact", "instructions::work", "--ignored"]);
-    let output = match valgrind.output() {
-        Ok(output) => output,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return None,
-        Err(error) => panic!("valgrind: {error}"),
-    };
+    let output = valgrind.output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let total = |number| {
         let dump = std::fs::read_to_string(directory.path().join(format!("counts.{number}"))).unwrap();
         dump.lines().find_map(|line| line.strip_prefix("totals: ")).unwrap().parse().unwrap()
     };
-    Some((1..=LIMITS.len()).map(total).collect())
+    (1..=LIMITS.len()).map(total).collect()
 }
 
 #[test]
 fn hot_functions_take_no_more_instructions() {
-    let Some(counts) = count() else {
-        let skipped = "\nSKIPPED instructions::hot_functions_take_no_more_instructions: there is no valgrind.\n";
-        // Not captured, unlike what tests print.
-        std::io::stderr().write_all(skipped.as_bytes()).unwrap();
+    if !require(Prerequisite::Valgrind) {
         return;
-    };
+    }
+    let counts = count();
     let events = events().len() as u64;
     for ((function, most), instructions) in LIMITS.into_iter().zip(counts) {
         let of_one = instructions / events;

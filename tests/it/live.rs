@@ -8,7 +8,8 @@ use std::thread::JoinHandle;
 
 use serde_json::Value;
 
-use crate::browser::{OpenPage, chromium};
+use crate::browser::OpenPage;
+use crate::support::chromium;
 use crate::support::ticketcd_binary;
 
 /// A projector.
@@ -88,7 +89,7 @@ fn keep(page: &mut OpenPage, name: &str) {
 
 #[test]
 fn a_viewer_sees_sales_rise_kills_the_leader_and_sees_the_next_one_and_the_verdict() {
-    let Some(chromium) = chromium("live::a_viewer_sees_sales_rise") else { return };
+    let Some(chromium) = chromium() else { return };
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().join("run");
     // Far longer than it takes to look: it is interrupted.

@@ -18,13 +18,13 @@ use crate::support::{local_options, newest_of_line};
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Two releases that follow one another.
-fn two_lines(test: &str) -> Option<(EtcdBinary, EtcdBinary)> {
-    Some((newest_of_line(5, test)?, newest_of_line(6, test)?))
+fn two_lines() -> Option<(EtcdBinary, EtcdBinary)> {
+    Some((newest_of_line(5)?, newest_of_line(6)?))
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_etcd_of_each_member_is_replaced_on_its_data() {
-    let Some((old, new)) = two_lines("mixed_releases::the_etcd_of_each_member_is_replaced_on_its_data") else { return };
+    let Some((old, new)) = two_lines() else { return };
     let directory = tempfile::Builder::new().prefix("t").tempdir().unwrap();
     let (sink, _recorder) = Recorder::start(Vec::new()).unwrap();
     let options = LocalOptions { etcd: old.clone().into(), ..local_options(directory.path(), 3) };

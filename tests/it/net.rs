@@ -1,7 +1,6 @@
 //! Link proxies between plain sockets.
 
 use std::net::{IpAddr, Ipv4Addr};
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
@@ -12,7 +11,7 @@ use ticketcd_judge::history::MemberIndex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 
-use crate::support::eventually;
+use crate::support::{Prerequisite, eventually, require};
 
 const M1: MemberIndex = MemberIndex(0);
 const M2: MemberIndex = MemberIndex(1);
@@ -274,8 +273,7 @@ async fn a_proxy_forwards_to_a_tcp_address_and_can_be_redirected() {
 /// The ports are open to every user of the machine: a connection of another one never reaches the member. Only root can be another.
 #[tokio::test]
 async fn a_connection_of_another_user_is_refused() {
-    if std::fs::metadata("/proc/self").unwrap().uid() != 0 {
-        eprintln!("skipped: only root can start a process of another user");
+    if !require(Prerequisite::Root) {
         return;
     }
     let bench = Bench::new(Side::Clients).await;

@@ -14,7 +14,8 @@ use ticketcd_judge::history::reader::HistoryReader;
 use ticketcd_judge::history::run_dir::RunDir;
 use ticketcd_judge::history::writer::HistoryWriter;
 
-use crate::browser::{chromium, end, headless};
+use crate::browser::{end, headless};
+use crate::support::chromium;
 
 /// A page opens in a second; a busy machine takes longer.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -125,7 +126,7 @@ fn rewrite(run: &Path, change: impl Fn(Event) -> Vec<Event>) {
 
 #[test]
 fn what_a_page_must_not_do_is_noticed() {
-    let Some(chromium) = chromium("pages::what_a_page_must_not_do_is_noticed") else { return };
+    let Some(chromium) = chromium() else { return };
     let directory = tempfile::tempdir().unwrap();
     let page = directory.path().join("page.html");
     let script = "<script>console.error('oh no')</script>";
@@ -137,7 +138,7 @@ fn what_a_page_must_not_do_is_noticed() {
 
 #[test]
 fn the_report_of_every_kind_of_run_opens_with_its_charts() {
-    let Some(chromium) = chromium("pages::the_report_of_every_kind_of_run_opens_with_its_charts") else { return };
+    let Some(chromium) = chromium() else { return };
     let directory = tempfile::tempdir().unwrap();
     let runs = directory.path();
     let few = ["--operations", "3000"];
@@ -185,7 +186,7 @@ fn the_report_of_every_kind_of_run_opens_with_its_charts() {
 
 #[test]
 fn the_page_of_a_comparison_opens_with_its_charts() {
-    let Some(chromium) = chromium("pages::the_page_of_a_comparison_opens_with_its_charts") else { return };
+    let Some(chromium) = chromium() else { return };
     let directory = tempfile::tempdir().unwrap();
     for (run, seed) in [("one", "1"), ("two", "2")] {
         generate(directory.path(), run, &["--operations", "20000", "--seed", seed]);
@@ -198,7 +199,7 @@ fn the_page_of_a_comparison_opens_with_its_charts() {
 /// A matrix from two runs, as `ticketcd run --strategy optimistic,lock` leaves it.
 #[test]
 fn the_page_of_a_matrix_opens_with_its_charts_and_is_linked_from_the_index() {
-    let Some(chromium) = chromium("pages::the_page_of_a_matrix_opens_with_its_charts_and_is_linked_from_the_index") else { return };
+    let Some(chromium) = chromium() else { return };
     let directory = tempfile::tempdir().unwrap();
     let mut rows = Vec::new();
     for (run, strategy) in [("matrix/1-optimistic", "optimistic"), ("matrix/2-lock", "lock")] {
@@ -220,7 +221,7 @@ fn the_page_of_a_matrix_opens_with_its_charts_and_is_linked_from_the_index() {
 
 #[test]
 fn the_page_of_a_large_run_is_small() {
-    let Some(chromium) = chromium("pages::the_page_of_a_large_run_is_small") else { return };
+    let Some(chromium) = chromium() else { return };
     let directory = tempfile::tempdir().unwrap();
     generate(directory.path(), "run", &["--operations", "500000", "--tickets", "50"]);
     ticketcd(directory.path(), &["report", "run"], 0);

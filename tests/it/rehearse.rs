@@ -16,8 +16,7 @@ fn text(bytes: &[u8]) -> String {
 
 #[test]
 fn an_upgrade_is_rehearsed_member_by_member_and_can_be_checked_again() {
-    let test = "rehearse::an_upgrade_is_rehearsed_member_by_member_and_can_be_checked_again";
-    let (Some(old), Some(new)) = (newest_of_line(5, test), newest_of_line(6, test)) else { return };
+    let (Some(old), Some(new)) = (newest_of_line(5), newest_of_line(6)) else { return };
     let (from, to) = (old.path.display().to_string(), new.path.display().to_string());
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().join("run").display().to_string();
@@ -46,8 +45,7 @@ fn an_upgrade_is_rehearsed_member_by_member_and_can_be_checked_again() {
 
 #[test]
 fn a_way_that_etcd_does_not_support_is_refused_before_anything_starts() {
-    let test = "rehearse::a_way_that_etcd_does_not_support_is_refused_before_anything_starts";
-    let (Some(old), Some(new)) = (newest_of_line(5, test), newest_of_line(6, test)) else { return };
+    let (Some(old), Some(new)) = (newest_of_line(5), newest_of_line(6)) else { return };
     let (old, new) = (old.path.display().to_string(), new.path.display().to_string());
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().join("run");

@@ -5,7 +5,9 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
 
+use clap::CommandFactory as _;
 use insta::assert_snapshot;
+use ticketcd::cli::Cli;
 use ticketcd::report::bottleneck::{LimitKind, LimitResult};
 use ticketcd::report::build::describe;
 use ticketcd::report::latency::{Clock, LatencyLine, Statistic, Timed};
@@ -276,52 +278,23 @@ fn a_matrix() {
     }
 }
 
+/// The arguments that lead to a command, and to each visible command below it.
+fn command_paths(command: &clap::Command) -> Vec<Vec<&str>> {
+    let mut paths = vec![Vec::new()];
+    for below in command.get_subcommands().filter(|below| !below.is_hide_set()) {
+        paths.extend(command_paths(below).into_iter().map(|path| [vec![below.get_name()], path].concat()));
+    }
+    paths
+}
+
 #[test]
 fn help_of_each_command() {
-    let commands: [&[&str]; 37] = [
-        &[],
-        &["demo"],
-        &["run"],
-        &["rerun"],
-        &["hunt"],
-        &["canary"],
-        &["check"],
-        &["report"],
-        &["compare"],
-        &["serve"],
-        &["man"],
-        &["history", "anomalies"],
-        &["scenario"],
-        &["scenario", "list"],
-        &["scenario", "metrics"],
-        &["scenario", "show"],
-        &["dataset"],
-        &["dataset", "load"],
-        &["dataset", "verify"],
-        &["dataset", "clean"],
-        &["query"],
-        &["query", "purchases"],
-        &["query", "revenue"],
-        &["query", "search"],
-        &["buy"],
-        &["cluster"],
-        &["cluster", "fault"],
-        &["cluster", "up"],
-        &["etcd"],
-        &["etcd", "install"],
-        &["etcd", "list"],
-        &["history"],
-        &["history", "cat"],
-        &["history", "pack"],
-        &["history", "generate"],
-        &["schema"],
-        &["completions"],
-    ];
+    let program = Cli::command();
     let directory = tempfile::tempdir().unwrap();
-    for command in commands {
+    for command in command_paths(&program) {
         let name = if command.is_empty() { "ticketcd".to_owned() } else { command.join("_") };
         for columns in WIDTHS {
-            let help = printed(directory.path(), &[command, &["--help"]].concat(), columns);
+            let help = printed(directory.path(), &[&command[..], &["--help"]].concat(), columns);
             assert_snapshot!(format!("help_{name}_at_{columns}"), help);
         }
     }

@@ -6,13 +6,12 @@ use std::time::Duration;
 
 use serde_json::Value;
 use ticketcd::record::Sink;
-use ticketcd::release::Etcdutl;
 use ticketcd::testbed::Route;
 use ticketcd_judge::history::MemberIndex;
 use ticketcd_judge::history::call::CallOutcome;
 use ticketcd_judge::history::request::{Put, Request};
 
-use crate::support::{etcd, start_testbed, ticketcd_binary};
+use crate::support::{Prerequisite, require, start_testbed, ticketcd_binary};
 
 const KEYS: usize = 2_500;
 
@@ -33,10 +32,7 @@ async fn database(directory: &Path) -> std::path::PathBuf {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_run_on_a_snapshot_leaves_its_keys_as_they_were() {
-    if let Err(error) = tokio::task::spawn_blocking(|| Etcdutl::of(&etcd())).await.unwrap() {
-        use std::io::Write as _;
-        let name = "snapshot::a_run_on_a_snapshot_leaves_its_keys_as_they_were";
-        std::io::stderr().write_all(format!("\nSKIPPED {name}: {error}\n").as_bytes()).unwrap();
+    if !require(Prerequisite::Etcdutl) {
         return;
     }
     let directory = tempfile::Builder::new().prefix("t").tempdir().unwrap();

@@ -1,13 +1,14 @@
-//! What several rooms' tests need.
+//! What the tests of several modules need.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use ticketcd::dataset::{Catalogue, CatalogueEvent, CatalogueTicket};
 use ticketcd::record::Sink;
-use ticketcd::release::EtcdBinary;
+use ticketcd::release::{EtcdBinary, Etcdutl, ReleaseError};
 use ticketcd::settings::units::Span;
 use ticketcd::testbed::local::{self, LocalOptions};
 use ticketcd::testbed::{Cluster, StartOptions, Testbed, TestbedError};
@@ -25,24 +26,111 @@ pub fn etcd_binary() -> PathBuf {
     etcd().path
 }
 
-/// Set where releases of all lines have to be there, so that tests that mix them fail without. Paths of binaries in it, separated by
-/// commas, count as installed.
+/// What a test needs and a developer's machine may lack.
+#[derive(Clone, Copy, Debug)]
+pub enum Prerequisite {
+    Browser,
+    Docker,
+    Fuse,
+    Valgrind,
+    Go,
+    /// An installed etcd 3.MINOR.
+    Release(u16),
+    /// The `etcdutl` of the default etcd. The first test that needs it may build it.
+    Etcdutl,
+    Root,
+    MountNamespace,
+}
+
+impl Prerequisite {
+    fn is_there(self) -> bool {
+        match self {
+            Self::Browser => find_chromium().is_some(),
+            Self::Docker => docker_responds(),
+            Self::Fuse => local::disk::is_possible(),
+            Self::Valgrind => succeeds("valgrind", &["--version"]),
+            Self::Go => succeeds("go", &["version"]),
+            Self::Release(minor) => find_newest_of_line(minor).is_some(),
+            Self::Etcdutl => match Etcdutl::of(&etcd()) {
+                Ok(_) => true,
+                // With Go it can be built: then a failure is a bug of the program.
+                Err(ReleaseError::NoEtcdutl { .. }) if !Self::Go.is_there() => false,
+                Err(error) => panic!("{error}"),
+            },
+            Self::Root => nix::unistd::geteuid().is_root(),
+            Self::MountNamespace => succeeds("unshare", &["--mount", "true"]),
+        }
+    }
+
+    fn description(self) -> String {
+        match self {
+            Self::Browser => "Chromium on the PATH (`apt-get install chromium`)".to_owned(),
+            Self::Docker => "a running Docker engine".to_owned(),
+            Self::Fuse => "/dev/fuse, and root or fusermount3 (`apt-get install fuse3`)".to_owned(),
+            Self::Valgrind => "valgrind on the PATH (`apt-get install valgrind`)".to_owned(),
+            Self::Go => "Go on the PATH".to_owned(),
+            Self::Release(minor) => format!("etcd 3.{minor} (`ticketcd etcd install 3.{minor}`)"),
+            Self::Etcdutl => "etcdutl on the PATH, or Go to build it".to_owned(),
+            Self::Root => "root".to_owned(),
+            Self::MountNamespace => "the right to create a mount namespace (`unshare --mount`)".to_owned(),
+        }
+    }
+}
+
+/// Whether the test can go on. If not, it is reported as skipped and must return; with `CI=true` it fails instead.
+#[must_use]
+#[track_caller]
+pub fn require(prerequisite: Prerequisite) -> bool {
+    if prerequisite.is_there() {
+        return true;
+    }
+    let needed = prerequisite.description();
+    assert!(!std::env::var("CI").is_ok_and(|value| value == "true"), "this test needs {needed}, and with CI=true no test is skipped");
+    // The test harness names each thread after its test. It captures `eprintln!`, but not this; `tools/count-tests` counts these lines.
+    let thread = std::thread::current();
+    let line = format!("\nSKIPPED {}: it needs {needed}.\n", thread.name().unwrap_or("unnamed"));
+    std::io::stderr().write_all(line.as_bytes()).unwrap();
+    false
+}
+
+fn succeeds(program: &str, arguments: &[&str]) -> bool {
+    Command::new(program).args(arguments).output().is_ok_and(|output| output.status.success())
+}
+
+fn docker_responds() -> bool {
+    let ping = async {
+        let Ok(docker) = testcontainers::core::client::docker_client_instance().await else { return false };
+        docker.ping().await.is_ok()
+    };
+    // On a thread of its own, because the test may be within a runtime.
+    std::thread::spawn(|| tokio::runtime::Runtime::new().unwrap().block_on(ping)).join().unwrap()
+}
+
+fn find_chromium() -> Option<PathBuf> {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let binaries = std::env::split_paths(&path).flat_map(|directory| ["chromium", "chromium-browser"].map(|name| directory.join(name)));
+    binaries.into_iter().find(|binary| binary.is_file())
+}
+
+/// Chromium, as a [`Prerequisite`].
+pub fn chromium() -> Option<PathBuf> {
+    require(Prerequisite::Browser).then(find_chromium)?
+}
+
+/// Paths of etcd binaries that count as installed, separated by commas.
 const RELEASES: &str = "TICKETCD_TEST_RELEASES";
 
-/// The newest installed etcd 3.`minor`. Without one the test is skipped, and says so where output of tests that pass is hidden, too.
-pub fn newest_of_line(minor: u16, test: &str) -> Option<EtcdBinary> {
-    let required = std::env::var(RELEASES);
+fn find_newest_of_line(minor: u16) -> Option<EtcdBinary> {
     let installed = ticketcd::release::installed().unwrap().into_iter().map(|installed| installed.path);
-    let named = required.iter().flat_map(|paths| paths.split(',')).filter(|path| path.contains('/')).map(PathBuf::from);
+    let named = std::env::var(RELEASES).unwrap_or_default();
+    let named = named.split(',').filter(|path| path.contains('/')).map(PathBuf::from);
     let binaries = named.chain(installed).map(|path| EtcdBinary::at(&path).unwrap());
-    let newest = binaries.filter(|etcd| etcd.version.minor == minor).max_by(|left, right| left.version.cmp(&right.version));
-    if newest.is_none() {
-        let message = format!("no etcd 3.{minor} is installed. Run `ticketcd etcd install 3.{minor}`");
-        assert!(required.is_err(), "{message}: {RELEASES} is set");
-        // What `eprintln!` prints is captured and hidden.
-        std::io::stderr().write_all(format!("\nSKIPPED {test}: {message}.\n").as_bytes()).unwrap();
-    }
-    newest
+    binaries.filter(|etcd| etcd.version.minor == minor).max_by(|left, right| left.version.cmp(&right.version))
+}
+
+/// The newest installed etcd 3.`minor`, as a [`Prerequisite`].
+pub fn newest_of_line(minor: u16) -> Option<EtcdBinary> {
+    require(Prerequisite::Release(minor)).then(|| find_newest_of_line(minor))?
 }
 
 /// This program, as a supervisor or a command.

@@ -118,10 +118,15 @@ fn damaged_events_in_whole_frames_are_errors() {
 }
 
 #[test]
-fn a_damaged_description_of_a_run_is_an_error() {
+fn a_truncated_description_of_a_run_is_an_error_and_no_damage_is_a_panic() {
     let directory = tempfile::tempdir().unwrap();
     let run = synthetic(directory.path());
     let bytes = fs::read(run.run_info()).unwrap();
+    for length in 0..bytes.trim_ascii_end().len() {
+        fs::write(run.run_info(), &bytes[..length]).unwrap();
+        assert!(run.read_info().is_err(), "{length} of {} bytes were accepted", bytes.len());
+    }
+    // A changed digit or name is still a description.
     on_mutations(600, |mutations| {
         fs::write(run.run_info(), mutated(&bytes, mutations)).unwrap();
         let _ = run.read_info();
