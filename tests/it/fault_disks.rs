@@ -3,23 +3,28 @@
 use std::fs::{self, File, OpenOptions};
 use std::io::{ErrorKind, Write};
 use std::os::unix::fs::FileExt;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use ticketcd::fault::{Disk as DiskFault, DiskTrouble, Inject, PowerLoss};
+use ticketcd::settings::streams::stream;
 use ticketcd::settings::units::{Span, Target};
-use ticketcd::testbed::{Disk, DiskState, Refusal, Route};
+use ticketcd::testbed::{Disk, DiskState, Loss, NameOrder, Refusal, Route};
 use ticketcd_judge::history::call::CallOutcome;
 use ticketcd_judge::history::fault::FaultEffect;
 use ticketcd_judge::history::request::{Put, Request};
 use tokio_util::sync::CancellationToken;
 
 use crate::fault::{Bench, FOR_EVER, M2, PATIENCE, put};
-use crate::support::{Prerequisite, eventually, require};
+use crate::support::{Prerequisite, eventually, require, ticketcd_binary};
 
 /// Whether this machine can have such disks. Where it cannot, runs with these faults are refused, and there is nothing to test.
 fn is_possible() -> bool {
     require(Prerequisite::Fuse)
 }
+
+/// A seed with which a cut loses all that was not synced.
+const TOTAL_LOSS: u64 = 1;
 
 #[test]
 fn a_disk_keeps_what_was_synced_and_loses_the_rest() {
@@ -42,8 +47,11 @@ fn a_disk_keeps_what_was_synced_and_loses_the_rest() {
     file.write_all(b"not synced").unwrap();
     assert_eq!(fs::read(&log).unwrap(), b"synced, not synced");
     drop(file);
-    assert_eq!(disk.lose_unsynced().unwrap(), 10);
+    File::open(&path).unwrap().sync_all().unwrap();
+    fs::remove_file(path.join("old")).unwrap();
+    assert_eq!(disk.lose_unsynced(NameOrder::Journaled, &mut stream(TOTAL_LOSS, "test", 0)).unwrap(), Loss { bytes: 10, name_changes: 1 });
     assert_eq!(fs::read(&log).unwrap(), b"synced, ");
+    assert_eq!(fs::read(path.join("old")).unwrap(), b"from before");
     assert_eq!(fs::read_dir(path.join("wal")).unwrap().count(), 1);
 
     disk.demand(0, DiskState { refusal: Refusal::Full, ..DiskState::default() });
@@ -62,6 +70,29 @@ fn a_disk_keeps_what_was_synced_and_loses_the_rest() {
     assert_eq!(fs::read_dir(&path).unwrap().count(), 0);
     // The large write filled the block that the file had.
     assert!(fs::read(storage.join("wal/0.wal")).unwrap().starts_with(b"Synced, "));
+}
+
+#[test]
+fn a_sync_that_has_begun_does_not_count_once_the_disk_is_off() {
+    if !is_possible() {
+        return;
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("data");
+    let disk = Disk::mount(&path, &directory.path().join("storage")).unwrap();
+    let mut file = File::create(path.join("log")).unwrap();
+    file.sync_all().unwrap();
+    file.write_all(b"in flight").unwrap();
+    disk.demand(0, DiskState { sync_delay: FOR_EVER.0, ..DiskState::default() });
+    let sync = std::thread::spawn(move || file.sync_data());
+    while disk.counts().delayed_syncs == 0 {
+        std::thread::yield_now();
+    }
+    disk.switch_off();
+    disk.user_killed();
+    assert!(sync.join().unwrap().is_err());
+    assert_eq!(disk.lose_unsynced(NameOrder::Journaled, &mut stream(TOTAL_LOSS, "test", 0)).unwrap().bytes, 9);
+    assert_eq!(fs::read(path.join("log")).unwrap(), b"");
 }
 
 /// As etcd uses its old database until it has opened the one that a snapshot replaced it with.
@@ -157,7 +188,7 @@ async fn what_was_acknowledged_survives_a_loss_of_power_everywhere() {
     let client = bench.client(bench.leader().await, Route::Harness).await;
     assert!(put(&client, PATIENCE).await);
     let revision = client.status(PATIENCE).await.unwrap().revision;
-    let power_loss = PowerLoss { target: Target::All, restart_after: Span::default() };
+    let power_loss = PowerLoss { target: Target::All, restart_after: Span::default(), names: NameOrder::Journaled };
     bench.inject(vec![Inject::PowerLoss(power_loss)], &CancellationToken::new()).await;
     assert!(bench.record.is_healed(0));
     let ended = bench.record.effects(0).into_iter().filter(|effect| matches!(effect, FaultEffect::ProcessEnded { .. })).count();
@@ -168,25 +199,45 @@ async fn what_was_acknowledged_survives_a_loss_of_power_everywhere() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_syncs_nothing_loses_what_it_wrote() {
+async fn a_cut_during_a_slow_sync_loses_what_was_being_synced() {
     if !is_possible() {
         return;
     }
-    let bench = Bench::of(|options| {
-        options.start.shape_disks = true;
-        options.cluster.flags = vec!["--unsafe-no-fsync".to_owned()];
-    })
-    .await;
-    let power_loss = Inject::PowerLoss(PowerLoss { target: Target::Member(1), restart_after: FOR_EVER });
-    let cancel = CancellationToken::new();
-    let lost = async {
-        let is_lost = |effect: &FaultEffect| matches!(effect, FaultEffect::UnsyncedLost { member: M2, bytes } if *bytes > 0);
-        eventually("data are lost", async || bench.record.effects(0).iter().any(is_lost)).await;
+    let bench = Bench::of(|options| options.start.shape_disks = true).await;
+    let client = bench.client(bench.leader().await, Route::Harness).await;
+    let disks: Vec<_> = bench.testbed.members().map(|member| bench.testbed.member(member).unwrap().disk().unwrap()).collect();
+    let write = async {
+        disks.iter().for_each(|disk| disk.demand(u32::MAX, DiskState { sync_delay: FOR_EVER.0, ..DiskState::default() }));
+        let request = Request::Put(Put { key: "key".into(), value: vec![b'x'; 16 << 10].into(), ..Put::default() });
+        assert!(!matches!(client.call(&request, PATIENCE).await, CallOutcome::Ok(_)), "no sync of it has ended");
     };
-    tokio::select! {
-        () = bench.inject(vec![power_loss], &cancel) => panic!("the fault lasts"),
-        () = lost => {}
+    let power_loss = PowerLoss { target: Target::All, restart_after: Span::default(), names: NameOrder::Journaled };
+    let cancel = CancellationToken::new();
+    let speed_up = async {
+        eventually("the members are killed", async || bench.record.hit(0).is_some()).await;
+        disks.iter().for_each(|disk| disk.withdraw(u32::MAX));
+    };
+    tokio::join!(bench.inject(vec![Inject::PowerLoss(power_loss)], &cancel), write, speed_up);
+    let effects = bench.record.effects(0);
+    assert!(effects.iter().any(|effect| matches!(effect, FaultEffect::UnsyncedLost { .. })), "{effects:?}");
+    assert!(bench.record.is_healed(0));
+    bench.stop().await;
+}
+
+#[test]
+fn a_cluster_that_never_syncs_fails_after_a_power_cut() {
+    const SCENARIO: &str = r#"
+        name = "no-fsync"
+        cluster.flags = ["--unsafe-no-fsync"]
+        load = { buyers = 8, warm_up = "0s", duration = "5s", timeout = "1s", workload.kv = {} }
+        fault = [{ at = "1s", inject.power_loss = { target = "all", restart_after = "100ms" } }]
+    "#;
+    if !is_possible() {
+        return;
     }
-    // A member without its log does not come back: there is nothing to wait for.
-    bench.testbed.stop().await;
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("no-fsync.toml"), SCENARIO).unwrap();
+    let mut command = Command::new(ticketcd_binary());
+    let output = command.args(["run", "no-fsync.toml", "--seed", "1", "--fail-fast"]).current_dir(directory.path()).output().unwrap();
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
 }

@@ -140,13 +140,15 @@ pub enum DiskChange {
     Full,
     /// Writes and syncs fail with an I/O error.
     Failing,
-    /// What was never synced is gone, once.
+    /// What was never synced is gone, once. Runs before format 6 have it in the place of `PoweredOff`.
     LostUnsynced,
     /// As before the fault.
     Restored,
+    /// No sync completes until the member is killed. Then all or a part of what was not synced is gone.
+    PoweredOff,
 }
 
-recorded!(enum DiskChange { 0 => Slow { delay }, 1 => Full, 2 => Failing, 3 => LostUnsynced, 4 => Restored });
+recorded!(enum DiskChange { 0 => Slow { delay }, 1 => Full, 2 => Failing, 3 => LostUnsynced, 4 => Restored, 5 => PoweredOff });
 
 /// What is asked of etcd for a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -373,6 +375,8 @@ pub enum FaultEffect {
     MemberReplaced { member: MemberIndex, id: u64 },
     /// A learner was listed as a member with a vote before it was given one.
     VoteWithoutPromotion { member: MemberIndex },
+    /// Creations, renames and removals of files that a member had not synced are undone.
+    NameChangesLost { member: MemberIndex, changes: u64 },
 }
 
 recorded!(enum FaultEffect {
@@ -381,7 +385,7 @@ recorded!(enum FaultEffect {
     7 => ConnectionsCut { connections }, 8 => TrafficStopped { bytes }, 9 => TrafficDelivered { bytes },
     10 => SyncsDelayed { member, syncs }, 11 => WritesRefused { member, writes }, 12 => UnsyncedLost { member, bytes },
     13 => MessagesHeld { messages }, 14 => TrafficStalled { stalls }, 15 => MemberReplaced { member, id },
-    16 => VoteWithoutPromotion { member },
+    16 => VoteWithoutPromotion { member }, 17 => NameChangesLost { member, changes },
 });
 
 /// Why a fault was not injected.

@@ -6,10 +6,11 @@ use ticketcd_judge::history::fault::RaftMessage;
 
 use super::link_faults::{BlackHole, Congestion, HoldMessages, Latency, Reset};
 use super::membership::{MEMBERS_MIN, MoveLeader, NewDisk};
-use super::process_faults::{CrashLoop, Kill, Pause, PowerLoss, Restart, SlowCpu, Terminate};
-use super::{Direction, Disk, DiskTrouble, Inject, LinkSet, Partition};
+use super::process_faults::{CrashLoop, Kill, Pause, Restart, SlowCpu, Terminate};
+use super::{Direction, Disk, DiskTrouble, Inject, LinkSet, Partition, PowerLoss};
 use crate::settings::draws as settings;
 use crate::settings::units::{Span, Target};
+use crate::testbed::NameOrder;
 
 /// Draws a fault that passes its `check`.
 type Draw = fn(&mut Draws<'_>) -> Inject;
@@ -38,7 +39,7 @@ const DRAWN: &[(&str, u8, Draw)] = &[
     ("congestion", 1, |draws| Inject::Congestion(draws.congestion())),
     ("hold_messages", 2, |draws| Inject::HoldMessages(draws.hold_messages())),
     ("disk", 1, |draws| Inject::Disk(draws.disk())),
-    ("power_loss", 1, |draws| Inject::PowerLoss(PowerLoss { target: draws.target(), restart_after: draws.down_for() })),
+    ("power_loss", 1, |draws| Inject::PowerLoss(draws.power_loss())),
     ("move_leader", 2, |_| Inject::MoveLeader(MoveLeader { to: Target::Follower })),
     ("new_disk", MEMBERS_MIN, |draws| {
         let target = draws.values.one_of(&[Target::Leader, Target::Follower, Target::Any], Target::Any);
@@ -46,16 +47,21 @@ const DRAWN: &[(&str, u8, Draw)] = &[
     }),
 ];
 
+/// How many times as often as another fault a power cut is drawn: no other one shows whether etcd syncs what it acknowledges.
+const POWER_LOSS_WEIGHT: usize = 3;
+
 impl Inject {
     /// The names of those that are drawn for a cluster of so many members.
     pub fn drawn(members: u8) -> Vec<&'static str> {
         DRAWN.iter().filter(|(_, members_min, _)| members >= *members_min).map(|(name, ..)| *name).collect()
     }
 
-    /// One of these faults with random settings, for a cluster of the size that `draws` knows. All that fit it are equally likely.
+    /// One of these faults with random settings, for a cluster of the size that `draws` knows.
     pub fn draw_among(draws: &mut Draws<'_>, names: &[&str]) -> Self {
-        let fitting: Vec<_> = DRAWN.iter().filter(|(name, members_min, _)| names.contains(name) && draws.members >= *members_min).collect();
-        let (.., draw) = draws.values.one_of(&fitting, &DRAWN[0]);
+        let fitting = DRAWN.iter().filter(|(name, members_min, _)| names.contains(name) && draws.members >= *members_min);
+        let weight = |name| if name == "power_loss" { POWER_LOSS_WEIGHT } else { 1 };
+        let weighted: Vec<_> = fitting.flat_map(|drawn| std::iter::repeat_n(drawn, weight(drawn.0))).collect();
+        let (.., draw) = draws.values.one_of(&weighted, &DRAWN[0]);
         draw(draws)
     }
 
@@ -114,6 +120,12 @@ impl<'a> Draws<'a> {
         let trouble = self.values.one_of(&[short, middle, long, DiskTrouble::Full, DiskTrouble::IoErrors], middle);
         // Long enough for a write.
         Disk { target: self.target(), trouble, lasts: self.values.milliseconds(&[1_000, 3_000]) }
+    }
+
+    fn power_loss(&mut self) -> PowerLoss {
+        // What a minority loses, the others still have.
+        let target = if self.values.percent(50) { Target::All } else { self.target() };
+        PowerLoss { target, restart_after: self.down_for(), names: NameOrder::Journaled }
     }
 
     /// How long a fault lasts: short, for a run of some seconds.

@@ -24,6 +24,8 @@ const REPLACEMENT_GRACE: Duration = Duration::from_secs(15);
 #[derive(Clone, Debug)]
 pub struct FaultExecutor {
     pub(super) fault: u32,
+    /// The seed of the run.
+    pub(super) seed: u64,
     pub(super) testbed: Arc<Testbed>,
     pub(super) links: Arc<Links>,
     ownership: Arc<Mutex<FaultOwnership>>,
@@ -36,7 +38,12 @@ impl FaultExecutor {
     pub fn new(testbed: &Arc<Testbed>) -> Self {
         let links = Arc::new(Links::new(testbed.links().clone()));
         let member_locks = testbed.members().map(|_| tokio::sync::Mutex::default()).collect();
-        Self { fault: 0, testbed: Arc::clone(testbed), links, ownership: Arc::default(), member_locks }
+        Self { fault: 0, seed: 0, testbed: Arc::clone(testbed), links, ownership: Arc::default(), member_locks }
+    }
+
+    /// The same, for a run with this seed.
+    pub(super) fn seeded(self, seed: u64) -> Self {
+        Self { seed, ..self }
     }
 
     /// The operations of another fault on the same testbed.
@@ -137,6 +144,19 @@ impl FaultExecutor {
     pub(super) async fn rejoin(&self, member: MemberIndex, members: Vec<(String, String)>) -> ProcessAction {
         let started = async { self.testbed.member(member)?.rejoin(members).await.map(|()| ActionOutcome::Done) };
         self.operate(member, ProcessOperation::StartEmpty, started).await
+    }
+
+    /// Kills a member, and awaits `afterwards` if that succeeded, before any other fault can start the member.
+    pub(super) async fn kill_then<T>(&self, member: MemberIndex, afterwards: impl Future<Output = T>) -> (ProcessAction, Option<T>) {
+        let mut output = None;
+        let killed = async {
+            self.testbed.member(member)?.kill().await?;
+            lock(&self.ownership).process_ended(member);
+            output = Some(afterwards.await);
+            Ok(ActionOutcome::Done)
+        };
+        let action = self.operate(member, ProcessOperation::Kill, killed).await;
+        (action, output)
     }
 
     /// Carries out one operation on a member's process.

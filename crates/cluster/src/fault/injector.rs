@@ -67,7 +67,6 @@ async fn await_all<T: 'static>(faults: &mut JoinSet<T>, sink: &Sink) {
 /// Injects the faults of a run: those of its plan, and those that somebody asks for.
 #[derive(Debug)]
 pub struct Injector {
-    seed: u64,
     executor: FaultExecutor,
     view: watch::Receiver<View>,
     sink: Sink,
@@ -92,8 +91,14 @@ impl Injector {
     /// An injector of faults on a testbed, whose steady phase begins at this moment. `view` must come from a sampler of the same testbed
     /// that runs longer.
     pub fn new(seed: u64, testbed: &Arc<Testbed>, view: watch::Receiver<View>, sink: &Sink, steady_began: Nanos, ends: Ends) -> Arc<Self> {
-        let (executor, sink) = (FaultExecutor::new(testbed), sink.clone());
-        Arc::new(Self { seed, executor, view, sink, steady_began, ends, in_force: watch::Sender::new(0), heal: watch::Sender::new(()) })
+        // A cluster in production has run for longer than its kernel keeps dirty pages. Otherwise a member that never syncs would lose
+        // even its membership in a power cut, and wait for ever without an error.
+        for disk in testbed.members().filter_map(|member| testbed.member(member).ok()?.disk().ok()) {
+            disk.write_back();
+        }
+        let executor = FaultExecutor::new(testbed).seeded(seed);
+        let sink = sink.clone();
+        Arc::new(Self { executor, view, sink, steady_began, ends, in_force: watch::Sender::new(0), heal: watch::Sender::new(()) })
     }
 
     /// Carries out the plan and records each step. Begins by recording every fault as planned: call it before the load begins.
@@ -156,7 +161,7 @@ impl Injector {
 
     /// Chooses what a fault hits, and claims it.
     fn resolve(&self, fault: u32, inject: &Inject, view: &View) -> Result<ResolvedTarget, NoTarget> {
-        self.executor.of_fault(fault).resolve(inject.aim(), view, target::order(self.executor.testbed.size(), self.seed, fault))
+        self.executor.of_fault(fault).resolve(inject.aim(), view, target::order(self.executor.testbed.size(), self.executor.seed, fault))
     }
 
     /// When a fault that follows no other is due.

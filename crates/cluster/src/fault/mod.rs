@@ -30,6 +30,7 @@ mod disk;
 mod link_faults;
 mod membership;
 mod partition;
+mod power_loss;
 mod process_faults;
 mod upgrade;
 

@@ -1,6 +1,6 @@
 //! Faults of members' processes, which differ in little but what is done to a process.
 //!
-//! `kill`, `terminate`, `restart` and `power_loss` take members down and start them again on the data that they left; `crash_loop` does so
+//! `kill`, `terminate` and `restart` take members down and start them again on the data that they left; `crash_loop` does so
 //! over and over. `pause` stops processes without ending them; `slow_cpu` stops and continues them in turn, as on a machine that is too
 //! busy. `disconnect` takes containers off their network.
 
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::fault::{DiskChange, FaultAction, FaultEffect, ProcessAction, ProcessOperation};
+use ticketcd_judge::history::fault::{FaultAction, FaultEffect, ProcessAction, ProcessOperation};
 use ticketcd_judge::history::{MemberIndex, Nanos, nanos};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -96,45 +96,6 @@ impl Fault for Restart {
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
         Box::pin(take_down(executor, target.members, ProcessOperation::Terminate))
-    }
-}
-
-/// SIGKILL, the loss of everything that was not synced, and a start later.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct PowerLoss {
-    /// Which members.
-    pub target: Target,
-    /// When they are started again, counted from when they went down.
-    #[serde(default = "one_second")]
-    pub restart_after: Span,
-}
-
-impl Fault for PowerLoss {
-    fn check(&self, scope: &Scope<'_>) -> Checked {
-        scope.target("target", self.target)?;
-        scope.pause("restart_after", self.restart_after)
-    }
-
-    fn facts(&self) -> Facts<'_> {
-        let needs = &[Capability::StorageFaults, Capability::Kill, Capability::Start];
-        Facts { aim: Aim::Down(self.target), lasts: self.restart_after.0, needs }
-    }
-
-    fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
-        Box::pin(async move {
-            let mut injection = take_down(executor.clone(), target.members, ProcessOperation::Kill).await?;
-            for member in injection.members.iter().copied() {
-                let control = executor.testbed.member(member);
-                let lost = tokio::task::spawn_blocking(move || control.ok()?.disk().ok()?.lose_unsynced().ok()).await;
-                if let Some(bytes) = lost.ok().flatten() {
-                    injection.actions.push(FaultAction::Disk { member, change: DiskChange::LostUnsynced });
-                    // Usually etcd has just synced everything.
-                    injection.effects.extend((bytes > 0).then_some(FaultEffect::UnsyncedLost { member, bytes }));
-                }
-            }
-            Ok(injection)
-        })
     }
 }
 
@@ -270,7 +231,7 @@ pub(super) async fn take_down(executor: FaultExecutor, members: Vec<MemberIndex>
 }
 
 /// Heals members by an operation, one after the other, and gives up the claim on each.
-async fn undo(executor: FaultExecutor, members: Vec<MemberIndex>, operation: ProcessOperation) -> Healing {
+pub(super) async fn undo(executor: FaultExecutor, members: Vec<MemberIndex>, operation: ProcessOperation) -> Healing {
     let mut healing = Healing::default();
     for member in members {
         healing.actions.push(FaultAction::Process(executor.clone().apply(member, operation).await));

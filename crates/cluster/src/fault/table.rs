@@ -64,7 +64,7 @@ faults! {
     "congestion" => link_faults::Congestion,
     "hold_messages" => link_faults::HoldMessages,
     "disk" => disk::Disk,
-    "power_loss" => process_faults::PowerLoss,
+    "power_loss" => power_loss::PowerLoss,
     "move_leader" => membership::MoveLeader,
     "new_disk" => membership::NewDisk,
 }

@@ -120,7 +120,13 @@ impl Member {
         self.check_running()?;
         self.expect_end(true);
         match &self.driver {
-            Driver::Local(local) => local.signal(signal, &self.lifecycle),
+            Driver::Local(local) => {
+                local.signal(signal, &self.lifecycle)?;
+                if let (Signal::SIGKILL, Some(disk)) = (signal, &local.disk) {
+                    disk.user_killed();
+                }
+                Ok(())
+            }
             Driver::Docker(docker) => docker.signal(signal, &self.lifecycle).await,
             Driver::External(external) => external.end(signal, &self.lifecycle).await,
         }

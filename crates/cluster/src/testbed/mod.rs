@@ -33,7 +33,7 @@ pub use docker::EngineError;
 pub use error::TestbedError;
 pub use external::{External, Maintenance};
 pub use lifecycle::Lifecycle;
-pub use local::disk::{Disk, DiskCounts, DiskState, Refusal};
+pub use local::disk::{Disk, DiskCounts, DiskState, Loss, NameOrder, Refusal};
 pub use member::{Member, MemberControl, Server, Termination};
 pub use prepare::{Prepared, StartOptions};
 pub use settings::{Backend, Cluster, PerMember};

@@ -116,7 +116,8 @@ impl Explain for FaultAction {
                     DiskChange::Slow { delay } => format!("delaying each sync of {member}'s disk by {}", duration(*delay)),
                     DiskChange::Full => format!("no space left on the disk of {member}"),
                     DiskChange::Failing => format!("I/O errors on the disk of {member}"),
-                    DiskChange::LostUnsynced => format!("took from {member} what it had not synced"),
+                    DiskChange::LostUnsynced => format!("dropped the unsynced writes of {member}"),
+                    DiskChange::PoweredOff => format!("switched off the disk of {member}"),
                     DiskChange::Restored => format!("disk of {member} restored"),
                 }
             }
@@ -213,6 +214,9 @@ impl Explain for FaultEffect {
             Self::SyncsDelayed { member, syncs } => format!("{} waited for {}", member.name(), counted(*syncs, "slow sync")),
             Self::WritesRefused { member, writes } => format!("the disk of {} refused {}", member.name(), counted(*writes, "write")),
             Self::UnsyncedLost { member, bytes } => format!("{} lost {} that it had not synced", member.name(), counted(*bytes, "byte")),
+            Self::NameChangesLost { member, changes } => {
+                format!("{} lost {} that it had not synced", member.name(), counted(*changes, "directory change"))
+            }
             Self::MessagesHeld { messages } => format!("{} held on these links", counted(*messages, "message")),
             Self::TrafficStalled { stalls } => format!("{} on these links", counted(*stalls, "stall")),
             Self::MemberReplaced { member, id } => format!("{} joined with the new id {id:x}", member.name()),

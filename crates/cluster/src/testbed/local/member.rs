@@ -114,6 +114,10 @@ impl LocalMember {
     pub(in crate::testbed) fn make_new(&self, members: Vec<(String, String)>) -> Result<(), TestbedError> {
         let data = self.directory.join(DATA);
         remove_content(&data).map_err(TestbedError::io(format!("remove {}", data.display())))?;
+        if let Some(disk) = &self.disk {
+            // It stands for another disk: no power cut brings the old data back.
+            disk.write_back();
+        }
         let mut setting = lock(&self.setting);
         (setting.members, setting.joins) = (members, true);
         Ok(())

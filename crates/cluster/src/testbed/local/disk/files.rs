@@ -16,7 +16,7 @@ use fuser::{
 };
 use nix::fcntl::{FallocateFlags, fallocate};
 
-use super::{Refusal, Shared};
+use super::{Refusal, Shared, SyncScope};
 use crate::testbed::lock;
 
 /// How long the kernel may cache names and attributes: not at all, because a power loss changes files without its knowledge.
@@ -25,7 +25,6 @@ const VALID: Duration = Duration::ZERO;
 pub(super) struct Files {
     storage: PathBuf,
     disk: Arc<Shared>,
-    names: Mutex<Names>,
     /// By their handles, which are the numbers that this process has them open by.
     open: Mutex<HashMap<u64, Open>>,
 }
@@ -38,12 +37,24 @@ struct Open {
 }
 
 /// The numbers that the kernel knows files by. A member has few files, so that no number is forgotten before its file is removed.
-struct Names {
+#[derive(Debug)]
+pub(super) struct Names {
     paths: HashMap<u64, PathBuf>,
     last: u64,
 }
 
+impl Default for Names {
+    fn default() -> Self {
+        Self { paths: HashMap::from([(INodeNo::ROOT.0, PathBuf::new())]), last: INodeNo::ROOT.0 }
+    }
+}
+
 impl Names {
+    /// Every file gets a new number when the kernel looks it up again.
+    pub(super) fn forget(&mut self) {
+        self.paths.retain(|number, _| *number == INodeNo::ROOT.0);
+    }
+
     fn number(&mut self, path: &Path) -> u64 {
         if let Some((number, _)) = self.paths.iter().find(|(_, known)| *known == path) {
             return *number;
@@ -70,13 +81,12 @@ impl Names {
 
 impl Files {
     pub(super) fn new(storage: &Path, disk: &Arc<Shared>) -> Self {
-        let names = Names { paths: HashMap::from([(INodeNo::ROOT.0, PathBuf::new())]), last: INodeNo::ROOT.0 };
-        Self { storage: storage.to_owned(), disk: Arc::clone(disk), names: Mutex::new(names), open: Mutex::default() }
+        Self { storage: storage.to_owned(), disk: Arc::clone(disk), open: Mutex::default() }
     }
 
     /// The path of a file on the disk.
     fn path(&self, file: INodeNo) -> io::Result<PathBuf> {
-        lock(&self.names).paths.get(&file.0).cloned().ok_or_else(|| nix::errno::Errno::ENOENT.into())
+        lock(&self.disk.names).paths.get(&file.0).cloned().ok_or_else(|| nix::errno::Errno::ENOENT.into())
     }
 
     fn child(&self, directory: INodeNo, name: &OsStr) -> io::Result<PathBuf> {
@@ -85,7 +95,7 @@ impl Files {
 
     fn attributes(&self, path: &Path) -> io::Result<FileAttr> {
         let attributes = FileAttr::try_from(&fs::symlink_metadata(self.storage.join(path))?)?;
-        Ok(FileAttr { ino: INodeNo(lock(&self.names).number(path)), ..attributes })
+        Ok(FileAttr { ino: INodeNo(lock(&self.disk.names).number(path)), ..attributes })
     }
 
     /// What the kernel wants to know about a file. One that was removed or replaced has no path any more, and may still be open.
@@ -130,45 +140,69 @@ impl Files {
         let Open { number, file } = self.opened(handle)?;
         let length = bytes.len() as u64;
         self.disk.check_write(&file, offset + length)?;
-        lock(&self.disk.unsynced).keep_written(number, &file, offset, length)?;
+        lock(&self.disk.cache).contents.before_write(number, &file, offset..offset + length)?;
         file.write_all_at(bytes, offset)
     }
 
     fn set_length(&self, file: INodeNo, handle: Option<FileHandle>, length: u64) -> io::Result<()> {
         let Open { number, file } = handle.map_or_else(|| self.open_file(file), |handle| self.opened(handle))?;
         self.check_change()?;
-        lock(&self.disk.unsynced).keep_cut(number, &file, length)?;
+        lock(&self.disk.cache).contents.before_resize(number, &file, length)?;
         file.set_len(length)
     }
 
     fn allocate(&self, handle: FileHandle, offset: u64, length: u64, mode: i32) -> io::Result<()> {
         let Open { number, file } = self.opened(handle)?;
         self.disk.check_write(&file, offset + length)?;
-        lock(&self.disk.unsynced).keep_written(number, &file, offset, 0)?;
+        let new_length = file.metadata()?.len().max(offset + length);
+        lock(&self.disk.cache).contents.before_resize(number, &file, new_length)?;
         let size = |bytes| i64::try_from(bytes).map_err(io::Error::other);
         Ok(fallocate(&*file, FallocateFlags::from_bits_retain(mode), size(offset)?, size(length)?)?)
     }
 
-    fn sync(&self, handle: FileHandle) -> io::Result<()> {
+    fn sync(&self, handle: FileHandle, scope: SyncScope) -> io::Result<()> {
         let Open { number, file } = self.opened(handle)?;
-        let changes = lock(&self.disk.unsynced).count();
-        self.disk.wait_for_sync()?;
+        let content_changes = lock(&self.disk.cache).contents.count();
+        let name_changes = lock(&self.disk.cache).directories.count();
         file.sync_data()?;
-        lock(&self.disk.unsynced).synced(number, changes);
+        let mut cache = self.disk.complete_sync()?;
+        cache.contents.synced(number, content_changes);
+        cache.directories.file_synced(number, scope, name_changes);
+        Ok(())
+    }
+
+    fn sync_directory(&self, directory: INodeNo) -> io::Result<()> {
+        let path = self.storage.join(self.path(directory)?);
+        let name_changes = lock(&self.disk.cache).directories.count();
+        self.disk.complete_sync()?.directories.directory_synced(&path, name_changes);
         Ok(())
     }
 
     fn make(&self, directory: INodeNo, name: &OsStr, make: impl FnOnce(PathBuf) -> io::Result<()>) -> io::Result<PathBuf> {
         self.check_change()?;
+        let mut cache = lock(&self.disk.cache);
         let path = self.child(directory, name)?;
         make(self.storage.join(&path))?;
+        cache.directories.created(lock(&self.disk.names).number(&path), self.storage.join(&path));
         Ok(path)
     }
 
-    fn remove(&self, directory: INodeNo, name: &OsStr, remove: impl FnOnce(PathBuf) -> io::Result<()>) -> io::Result<()> {
+    fn remove(&self, directory: INodeNo, name: &OsStr, remove: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<()> {
+        let mut cache = lock(&self.disk.cache);
         let path = self.child(directory, name)?;
-        remove(self.storage.join(&path))?;
-        lock(&self.names).remove(&path);
+        cache.directories.remove(&self.storage.join(&path), remove)?;
+        cache.contents.forget_removed();
+        lock(&self.disk.names).remove(&path);
+        Ok(())
+    }
+
+    fn move_to(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.check_change()?;
+        let mut cache = lock(&self.disk.cache);
+        let mut names = lock(&self.disk.names);
+        cache.directories.rename(names.number(from), &self.storage.join(from), &self.storage.join(to))?;
+        cache.contents.forget_removed();
+        names.rename(from, to);
         Ok(())
     }
 
@@ -179,7 +213,7 @@ impl Files {
         entries.sort_by_key(fs::DirEntry::file_name);
         for (next, entry) in (1..).zip(entries) {
             let Some(kind) = FileType::from_std(entry.file_type()?) else { continue };
-            let file = INodeNo(lock(&self.names).number(&path.join(entry.file_name())));
+            let file = INodeNo(lock(&self.disk.names).number(&path.join(entry.file_name())));
             if next > offset && reply.add(file, next, kind, entry.file_name()) {
                 break;
             }
@@ -262,11 +296,11 @@ impl Filesystem for Files {
     }
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        answer(reply, self.remove(parent, name, fs::remove_file));
+        answer(reply, self.remove(parent, name, |path| fs::remove_file(path)));
     }
 
     fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        answer(reply, self.remove(parent, name, fs::remove_dir));
+        answer(reply, self.remove(parent, name, |path| fs::remove_dir(path)));
     }
 
     fn rename(
@@ -283,13 +317,7 @@ impl Filesystem for Files {
         if !flags.is_empty() {
             return reply.error(Errno::EINVAL);
         }
-        let rename = || {
-            self.check_change()?;
-            let (from, to) = (self.child(parent, name)?, self.child(new_parent, new_name)?);
-            fs::rename(self.storage.join(&from), self.storage.join(&to))?;
-            lock(&self.names).rename(&from, &to);
-            Ok(())
-        };
+        let rename = || self.move_to(&self.child(parent, name)?, &self.child(new_parent, new_name)?);
         answer(reply, rename());
     }
 
@@ -346,12 +374,12 @@ impl Filesystem for Files {
         reply.ok();
     }
 
-    fn fsync(&self, _: &Request, _: INodeNo, handle: FileHandle, _: bool, reply: ReplyEmpty) {
-        answer(reply, self.sync(handle));
+    fn fsync(&self, _: &Request, _: INodeNo, handle: FileHandle, is_data_only: bool, reply: ReplyEmpty) {
+        answer(reply, self.sync(handle, if is_data_only { SyncScope::Data } else { SyncScope::All }));
     }
 
-    fn fsyncdir(&self, _: &Request, _: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        answer(reply, self.disk.wait_for_sync());
+    fn fsyncdir(&self, _: &Request, directory: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
+        answer(reply, self.sync_directory(directory));
     }
 
     fn readdir(&self, _: &Request, directory: INodeNo, _: FileHandle, offset: u64, mut reply: ReplyDirectory) {

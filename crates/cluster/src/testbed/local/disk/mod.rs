@@ -1,10 +1,12 @@
-//! A member's disk that a fault can make slow, full or broken, and that can lose what was never synced.
+//! A member's disk that a fault can make slow, full or broken, or switch off so that it loses what was not synced.
 //!
 //! etcd sees its data through FUSE: this program answers every request from a directory of its own, unless a fault says otherwise. Members
 //! have such a disk only in runs with a fault that needs it.
 
+mod cache;
+mod contents;
+mod directories;
 mod files;
-mod unsynced;
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, OpenOptions};
@@ -12,25 +14,25 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use fuser::{BackgroundSession, Config, MountOption};
 use nix::errno::Errno;
 use nix::mount::{MntFlags, umount2};
+use rand::Rng;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 use crate::testbed::lock;
-use files::Files;
-use unsynced::Unsynced;
+use cache::{Cache, Power};
+use files::{Files, Names};
 
 /// The kernel's interface to programs that serve files.
 const FUSE_DEVICE: &str = "/dev/fuse";
 
 /// What mounts for users who may not do it themselves, and what unmounts for them.
 const MOUNT_HELPERS: [&str; 2] = ["fusermount3", "fusermount"];
-
-/// The bit of the capability to mount, `CAP_SYS_ADMIN`, in the sets that `/proc` shows.
-const MAY_MOUNT: u64 = 1 << 21;
 
 /// Requests that are served at the same time: etcd syncs its log and its database while it reads.
 const THREADS: usize = 8;
@@ -64,6 +66,35 @@ pub struct DiskCounts {
     pub refused_writes: u64,
 }
 
+/// Which syncs make creations, renames and removals durable.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum NameOrder {
+    /// As on ext4 and XFS: the sync of their directory, and that of any file that was created after them.
+    #[default]
+    Journaled,
+    /// As POSIX promises for renames and removals: only the sync of a directory. ext4 and XFS lose less.
+    Unordered,
+}
+
+/// What a power cut took from a disk.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Loss {
+    /// Of what was written.
+    pub bytes: u64,
+    /// Creations, renames and removals.
+    pub name_changes: usize,
+}
+
+/// What the sync of a file covers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum SyncScope {
+    /// `fdatasync`
+    Data,
+    /// `fsync`
+    All,
+}
+
 /// A member's disk. It is unmounted when it is dropped.
 #[derive(Debug)]
 pub struct Disk {
@@ -71,38 +102,53 @@ pub struct Disk {
     session: Mutex<Option<BackgroundSession>>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Shared {
     /// What each fault in force makes of it.
     demands: Mutex<BTreeMap<u32, DiskState>>,
-    unsynced: Mutex<Unsynced>,
+    /// Locked before `names`.
+    cache: Mutex<Cache>,
+    power_changed: Condvar,
+    names: Mutex<Names>,
     counts: Mutex<DiskCounts>,
 }
 
-/// Whether members can have such disks on this machine.
+/// Whether members can have such disks on this machine. Only a mount shows it: a security profile may forbid what permissions allow.
 pub fn is_possible() -> bool {
-    let may_mount = || {
-        let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-        let effective = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("CapEff:")?.trim(), 16).ok());
-        effective.is_some_and(|capabilities| capabilities & MAY_MOUNT != 0)
-    };
-    let has_helper = || {
-        let path = std::env::var_os("PATH").unwrap_or_default();
-        std::env::split_paths(&path).any(|directory| MOUNT_HELPERS.iter().any(|helper| directory.join(helper).exists()))
-    };
-    OpenOptions::new().read(true).write(true).open(FUSE_DEVICE).is_ok() && (may_mount() || has_helper())
+    static IS_POSSIBLE: LazyLock<bool> = LazyLock::new(|| {
+        if OpenOptions::new().read(true).write(true).open(FUSE_DEVICE).is_err() {
+            return false;
+        }
+        // Without a temporary directory no member starts, and that error names the cause.
+        let Ok(directory) = tempfile::Builder::new().prefix("ticketcd-fuse-").tempdir() else { return true };
+        try_mount(directory.path()).inspect_err(|error| tracing::debug!("FUSE is not available: {error}")).is_ok()
+    });
+    *IS_POSSIBLE
+}
+
+fn try_mount(directory: &Path) -> io::Result<()> {
+    let path = directory.join("data");
+    let _disk = Disk::mount(&path, &directory.join("storage"))?;
+    fs::metadata(path).map(drop)
 }
 
 impl Disk {
-    /// Puts a disk at `path`, with what is there already. Its content is kept in `storage`.
+    /// Puts a disk at `path`, with what is there already. Its content is kept in `storage`, and removed files in a directory beside it.
     pub fn mount(path: &Path, storage: &Path) -> io::Result<Self> {
         if path.exists() {
             fs::rename(path, storage)?;
         }
-        for directory in [storage, path] {
+        let removed = storage.with_extension("removed");
+        for directory in [storage, &removed, path] {
             DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
         }
-        let shared = Arc::new(Shared::default());
+        let shared = Arc::new(Shared {
+            demands: Mutex::default(),
+            cache: Mutex::new(Cache::new(removed)),
+            power_changed: Condvar::new(),
+            names: Mutex::default(),
+            counts: Mutex::default(),
+        });
         let mut config = Config::default();
         config.mount_options = vec![MountOption::FSName("ticketcd".to_owned()), MountOption::NoAtime];
         config.n_threads = Some(THREADS);
@@ -123,15 +169,45 @@ impl Disk {
         *lock(&self.shared.counts)
     }
 
-    /// Takes back everything that was not synced, as a power failure does; returns how many bytes that were. Nothing may use the disk.
-    pub fn lose_unsynced(&self) -> io::Result<u64> {
-        lock(&self.shared.unsynced).lose()
+    /// Makes everything durable that was written so far, as the kernel does by itself after a while.
+    pub fn write_back(&self) {
+        lock(&self.shared.cache).write_back();
+    }
+
+    /// From now on no sync completes, not even one that has begun.
+    pub fn switch_off(&self) {
+        self.shared.switch(Power::On, Power::Off);
+    }
+
+    /// Its user was sent SIGKILL. If it is off, the syncs that hang fail now, so that the process can end.
+    pub fn user_killed(&self) {
+        self.shared.switch(Power::Off, Power::OffAndKilled);
+    }
+
+    pub fn switch_on(&self) {
+        lock(&self.shared.cache).power = Power::On;
+        self.shared.power_changed.notify_all();
+    }
+
+    /// Takes back all that was not synced, or a random part of it, as a power cut does. Nothing may use the disk.
+    pub fn lose_unsynced(&self, order: NameOrder, random: &mut impl Rng) -> io::Result<Loss> {
+        let loss = lock(&self.shared.cache).lose(order, random);
+        // A name may belong to another file now.
+        lock(&self.shared.names).forget();
+        loss
     }
 
     /// Unmounts it. Nothing may use it any more.
     pub fn unmount(&self) {
+        self.user_killed();
         // Dropping a session ends it.
         drop(lock(&self.session).take());
+    }
+}
+
+impl Drop for Disk {
+    fn drop(&mut self) {
+        self.unmount();
     }
 }
 
@@ -154,18 +230,29 @@ impl Shared {
         Err(errno.into())
     }
 
-    /// Waits as long as a sync takes longer now.
-    fn wait_for_sync(&self) -> io::Result<()> {
+    fn switch(&self, from: Power, to: Power) {
+        let mut cache = lock(&self.cache);
+        if cache.power == from {
+            cache.power = to;
+            self.power_changed.notify_all();
+        }
+    }
+
+    /// Waits as long as a sync takes longer now, and while the disk is off. Returns the cache, in which the sync may count.
+    fn complete_sync(&self) -> io::Result<MutexGuard<'_, Cache>> {
         let DiskState { sync_delay, refusal } = self.state();
-        if !sync_delay.is_zero() {
-            lock(&self.counts).delayed_syncs += 1;
-            std::thread::sleep(sync_delay);
+        lock(&self.counts).delayed_syncs += u64::from(!sync_delay.is_zero());
+        let delayed = self.power_changed.wait_timeout_while(lock(&self.cache), sync_delay, |cache| cache.power != Power::OffAndKilled);
+        let (cache, _) = delayed.unwrap_or_else(PoisonError::into_inner);
+        let cache = self.power_changed.wait_while(cache, |cache| cache.power == Power::Off).unwrap_or_else(PoisonError::into_inner);
+        if cache.power == Power::OffAndKilled {
+            return Err(Errno::EIO.into());
         }
         if refusal == Refusal::Failing {
             lock(&self.counts).refused_writes += 1;
             return Err(Errno::EIO.into());
         }
-        Ok(())
+        Ok(cache)
     }
 }
 

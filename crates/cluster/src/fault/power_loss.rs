@@ -1,0 +1,121 @@
+//! `power_loss`: the disks of members go off, the members are killed, and all or a part of what they had not synced is lost.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use ticketcd_judge::history::fault::{ActionFailure, ActionResult, DiskChange, FaultAction, FaultEffect, ProcessAction, ProcessOperation};
+use ticketcd_judge::history::{MemberIndex, io_reason};
+use tokio::task::{JoinSet, spawn_blocking};
+
+use super::process_faults::{sort_out, undo};
+use super::settings::{Scope, one_second};
+use super::{Aim, Facts, Fault, FaultExecutor, Healing, Injected, Injection, Pending, ResolvedTarget};
+use crate::settings::problem::Checked;
+use crate::settings::streams::stream;
+use crate::settings::units::{Span, Target};
+use crate::testbed::{Capabilities, Capability, Disk, Loss, NameOrder};
+
+/// How long members run on after their disks went off. To etcd this is a slow sync that the cut interrupts; a build that acknowledges
+/// a write before its sync has ended does so in this time.
+const LAST_SYNC: Duration = Duration::from_millis(100);
+
+/// A power cut: no sync completes any more, SIGKILL, the loss of all or a random part of what was not synced, and a start later.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PowerLoss {
+    /// Which members.
+    pub target: Target,
+    /// When they are started again, counted from when they went down.
+    #[serde(default = "one_second")]
+    pub restart_after: Span,
+    /// Which syncs make creations, renames and removals durable.
+    #[serde(default)]
+    pub names: NameOrder,
+}
+
+/// What the cut did to one member.
+struct Cut {
+    kill: ProcessAction,
+    /// `None` where the kill failed.
+    loss: Option<io::Result<Loss>>,
+}
+
+impl Fault for PowerLoss {
+    fn check(&self, scope: &Scope<'_>) -> Checked {
+        scope.target("target", self.target)?;
+        scope.pause("restart_after", self.restart_after)
+    }
+
+    fn facts(&self) -> Facts<'_> {
+        let needs = &[Capability::StorageFaults, Capability::Kill, Capability::Start];
+        Facts { aim: Aim::Down(self.target), lasts: self.restart_after.0, needs }
+    }
+
+    /// The fault asks whether acknowledged writes are durable. With `--unsafe-no-fsync` they are not, and the verdict must show it.
+    fn survivable(&self, _: &Capabilities) -> bool {
+        true
+    }
+
+    fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
+        Box::pin(async move {
+            let disk_of = |member: &MemberIndex| Some((*member, executor.testbed.member(*member).ok()?.disk().ok()?));
+            let disks: Vec<_> = target.members.iter().filter_map(disk_of).collect();
+            for (_, disk) in &disks {
+                disk.switch_off();
+            }
+            tokio::time::sleep(LAST_SYNC).await;
+            let cuts: JoinSet<_> = disks.into_iter().map(|(member, disk)| cut(executor.clone(), member, disk, self.names)).collect();
+            let mut cuts = cuts.join_all().await;
+            cuts.sort_by_key(|cut| cut.kill.member);
+
+            let Injection { members, actions: kills, .. } = sort_out(&executor, cuts.iter().map(|cut| cut.kill.clone()).collect())?;
+            let switched_off = members.iter().map(|member| FaultAction::Disk { member: *member, change: DiskChange::PoweredOff });
+            let actions = switched_off.chain(kills).collect();
+            let effects = cuts.iter().flat_map(Cut::effects).collect();
+            Ok(Injection { members, actions, effects, heal: Box::pin(restart(executor, cuts)) })
+        })
+    }
+}
+
+impl Cut {
+    fn effects(&self) -> Vec<FaultEffect> {
+        let Some(loss) = &self.loss else { return Vec::new() };
+        let member = self.kill.member;
+        let Loss { bytes, name_changes } = loss.as_ref().copied().unwrap_or_default();
+        let mut effects = vec![FaultEffect::ProcessEnded { member, times: 1 }];
+        effects.extend((bytes > 0).then_some(FaultEffect::UnsyncedLost { member, bytes }));
+        effects.extend((name_changes > 0).then_some(FaultEffect::NameChangesLost { member, changes: name_changes as u64 }));
+        effects
+    }
+}
+
+/// Kills a member whose disk is off, takes unsynced changes back, and switches the disk on again.
+async fn cut(executor: FaultExecutor, member: MemberIndex, disk: Arc<Disk>, order: NameOrder) -> Cut {
+    let mut random = stream(executor.seed, &format!("power loss of {}", member.name()), executor.fault);
+    let lose = async {
+        let disk = Arc::clone(&disk);
+        disk.switch_on();
+        spawn_blocking(move || disk.lose_unsynced(order, &mut random)).await?
+    };
+    let (kill, loss) = executor.kill_then(member, lose).await;
+    if loss.is_none() {
+        disk.switch_on();
+    }
+    Cut { kill, loss }
+}
+
+/// Starts the members again. One whose loss is incomplete stays down: no power cut leaves such a disk, so etcd need not survive it.
+async fn restart(executor: FaultExecutor, cuts: Vec<Cut>) -> Healing {
+    let complete = cuts.iter().filter(|cut| matches!(cut.loss, Some(Ok(_)))).map(|cut| cut.kill.member);
+    let mut healing = undo(executor, complete.collect(), ProcessOperation::Start).await;
+    for Cut { kill, loss } in cuts {
+        let Some(Err(error)) = loss else { continue };
+        let detail = format!("its unsynced changes could not be undone: {}", io_reason(&error));
+        let result = ActionResult::Failed(ActionFailure::Refused { detail });
+        healing.actions.push(FaultAction::Process(ProcessAction { operation: ProcessOperation::Start, pid: None, result, ..kill }));
+    }
+    healing
+}
