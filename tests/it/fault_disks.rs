@@ -6,6 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use rand::{Rng, RngExt};
 use ticketcd::fault::{Disk as DiskFault, DiskTrouble, Inject, PowerLoss};
 use ticketcd::settings::streams::stream;
 use ticketcd::settings::units::{Span, Target};
@@ -23,8 +24,10 @@ fn is_possible() -> bool {
     require(Prerequisite::Fuse)
 }
 
-/// A seed with which a cut loses all that was not synced.
-const TOTAL_LOSS: u64 = 1;
+/// A stream with which a cut loses all that was not synced: its first draw decides that.
+fn total_loss() -> impl Rng {
+    (0..10_000).map(|seed| stream(seed, "test", 0)).find(|random| random.clone().random_ratio(1, 100)).unwrap()
+}
 
 #[test]
 fn a_disk_keeps_what_was_synced_and_loses_the_rest() {
@@ -49,7 +52,7 @@ fn a_disk_keeps_what_was_synced_and_loses_the_rest() {
     drop(file);
     File::open(&path).unwrap().sync_all().unwrap();
     fs::remove_file(path.join("old")).unwrap();
-    assert_eq!(disk.lose_unsynced(NameOrder::Journaled, &mut stream(TOTAL_LOSS, "test", 0)).unwrap(), Loss { bytes: 10, name_changes: 1 });
+    assert_eq!(disk.lose_unsynced(NameOrder::Journaled, &mut total_loss()).unwrap(), Loss { bytes: 10, name_changes: 1 });
     assert_eq!(fs::read(&log).unwrap(), b"synced, ");
     assert_eq!(fs::read(path.join("old")).unwrap(), b"from before");
     assert_eq!(fs::read_dir(path.join("wal")).unwrap().count(), 1);
@@ -91,7 +94,7 @@ fn a_sync_that_has_begun_does_not_count_once_the_disk_is_off() {
     disk.switch_off();
     disk.user_killed();
     assert!(sync.join().unwrap().is_err());
-    assert_eq!(disk.lose_unsynced(NameOrder::Journaled, &mut stream(TOTAL_LOSS, "test", 0)).unwrap().bytes, 9);
+    assert_eq!(disk.lose_unsynced(NameOrder::Journaled, &mut total_loss()).unwrap().bytes, 9);
     assert_eq!(fs::read(path.join("log")).unwrap(), b"");
 }
 

@@ -7,6 +7,8 @@
 //! A failure of the machine (a full disk, no memory) is neither a violation of etcd nor a pass: what `MACHINE_TROUBLE` lists
 //! makes the verdict unknown, unless a fault of the run had filled or broken that member's disk. So does a member that exited before
 //! all members were up: it was started wrongly.
+//!
+//! A power cut may tear the snapshot file that a member is writing. etcd warns of its checksum and sets it aside; that is no corruption.
 
 #[cfg(test)]
 mod tests;
@@ -22,7 +24,8 @@ use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, FaultWindow, Observation, ObservationKind};
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
-use ticketcd_history::event::Event;
+use ticketcd_history::event::{Event, FaultEvent, FaultStage};
+use ticketcd_history::fault::FaultEffect;
 use ticketcd_history::member::LOG_CUT;
 use ticketcd_history::run_file::{self, MEMBER_LOG_BYTES_MAX};
 use ticketcd_history::{MemberIndex, Nanos};
@@ -67,6 +70,9 @@ const CORRUPTION_WORDS: [&str; 9] = [
     "crc mismatch",
 ];
 
+/// The warning of `loadSnap` in etcd's snap/snapshotter.go. The log refers to a snapshot file only once that is synced.
+const UNREADABLE_SNAPSHOT: &str = "\"failed to read a snap file\"";
+
 /// The message of a member that does not find itself among the members. `IsLocalMemberLearner` of etcd's membership/cluster.go logs it.
 const REMOVED: &str = "failed to find local ID in cluster members";
 
@@ -97,6 +103,8 @@ pub struct Logs {
     up: Option<Nanos>,
     /// Alarms of corrupt data: which member showed it first, when, and the alarm.
     alarms: Vec<(MemberIndex, Nanos, String)>,
+    /// When members first lost unsynced writes.
+    torn: BTreeMap<MemberIndex, Nanos>,
 }
 
 impl Check for Logs {
@@ -111,6 +119,13 @@ impl Check for Logs {
     fn observe(&mut self, observation: &Observation<'_>) {
         match observation {
             Observation::Event(Event::Phase(began)) => self.up = self.up.or(Some(began.at)),
+            Observation::Event(Event::Fault(FaultEvent {
+                at,
+                stage: FaultStage::Effect(FaultEffect::UnsyncedLost { member, .. }),
+                ..
+            })) => {
+                self.torn.entry(*member).or_insert(*at);
+            }
             Observation::Event(Event::Sample(sample)) => {
                 let errors = sample.status.iter().flat_map(|status| &status.errors);
                 for alarm in errors.filter(|error| error.contains(CORRUPT_ALARM)) {
@@ -125,7 +140,7 @@ impl Check for Logs {
     }
 
     fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
-        let mut scan = Scan::all(end, self.up);
+        let mut scan = Scan::all(end, self.up, self.torn);
         for (member, at, alarm) in &self.alarms {
             let explanation = vec![format!("The status of {} shows an alarm of corrupt data: {}", member.name(), shown(alarm))];
             scan.anomalies.add(&CORRUPTION, *at, Anomaly::of_member(*member, explanation));
@@ -138,7 +153,7 @@ impl Check for Logs {
 /// The members that failed because of their machine (a full disk, no memory), a sentence each, without those whose disk a fault of the run
 /// had filled or broken.
 pub(super) fn machine_trouble(end: &End<'_>) -> BTreeMap<MemberIndex, String> {
-    Scan::all(end, None).machine_trouble
+    Scan::all(end, None, BTreeMap::new()).machine_trouble
 }
 
 #[derive(Default)]
@@ -147,6 +162,8 @@ struct Scan<'run> {
     began: Option<DateTime<Utc>>,
     /// When all members were up; `None` if they never were, as far as is known.
     up: Option<Nanos>,
+    /// When members first lost unsynced writes.
+    torn: BTreeMap<MemberIndex, Nanos>,
     anomalies: Anomalies,
     /// Members that failed because of their machine, a sentence each.
     machine_trouble: BTreeMap<MemberIndex, String>,
@@ -169,8 +186,8 @@ struct Line<'line> {
 
 impl<'run> Scan<'run> {
     /// Scans the logs of all members.
-    fn all(end: &End<'run>, up: Option<Nanos>) -> Self {
-        let mut scan = Self { faults: end.faults, began: end.info.started.parse().ok(), up, ..Self::default() };
+    fn all(end: &End<'run>, up: Option<Nanos>, torn: BTreeMap<MemberIndex, Nanos>) -> Self {
+        let mut scan = Self { faults: end.faults, began: end.info.started.parse().ok(), up, torn, ..Self::default() };
         for (member, info) in (0..=u8::MAX).map(MemberIndex).zip(&end.info.members) {
             let scanned = match end.directory.zip(info.log.as_deref()) {
                 None => Err("the file does not exist".to_owned()),
@@ -210,7 +227,7 @@ impl<'run> Scan<'run> {
             // etcd flattens nested quotes; only fields at the top of a line are needed, so borrowed text does.
             let parsed: Line<'_> = serde_json::from_str(&text).unwrap_or_default();
             at = self.moment(parsed.ts).or(at);
-            let Some(kind) = judge(&parsed, &text) else {
+            let Some(kind) = judge(&parsed, &text).filter(|_| !self.is_torn_snapshot(member, at, &parsed, &text)) else {
                 trace &= parsed.level.is_empty();
                 continue;
             };
@@ -226,6 +243,11 @@ impl<'run> Scan<'run> {
         self.counts.insert(format!("{}_lines", member.name()), lines);
         self.counts.insert(format!("{}_bytes", member.name()), bytes);
         Ok(lines)
+    }
+
+    fn is_torn_snapshot(&self, member: MemberIndex, at: Option<Nanos>, line: &Line<'_>, text: &str) -> bool {
+        let is_after_cut = self.torn.get(&member).is_some_and(|torn| at.is_none_or(|at| at >= *torn));
+        is_after_cut && line.level == "warn" && text.contains(UNREADABLE_SNAPSHOT)
     }
 
     fn add(&mut self, kind: &'static AnomalyKind, member: MemberIndex, at: Option<Nanos>, line: u64, text: &str) {

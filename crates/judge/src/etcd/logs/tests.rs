@@ -10,7 +10,7 @@ use crate::core::verdict::{Finding, Verdict};
 use crate::testing::{Shape, run_info};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, MemberSample, MemberStatus, Phase, PhaseBegan};
-use ticketcd_history::fault::{DiskChange, FaultAction};
+use ticketcd_history::fault::{DiskChange, FaultAction, FaultEffect};
 use ticketcd_history::member::LOG_CUT;
 
 /// The log of a healthy member from its start to SIGTERM.
@@ -201,6 +201,24 @@ fn a_disk_that_a_fault_had_filled_is_no_trouble_of_the_machine() {
     assert_eq!(judged(DiskChange::Full, 6_000_000_000), Verdict::Pass);
     assert_eq!(judged(DiskChange::Full, 4_500_000_000), Verdict::Unknown, "the fault was over");
     assert_eq!(judged(DiskChange::Slow { delay: 1 }, 6_000_000_000), Verdict::Unknown, "a slow disk takes every write");
+}
+
+#[test]
+fn a_snapshot_file_that_a_power_cut_tore_is_no_corruption() {
+    let line = r#"{"level":"warn","ts":"2026-05-01T20:00:05Z","msg":"failed to read a snap file","error":"snap: crc mismatch"}"#;
+    let directory = tempfile::tempdir().unwrap();
+    let mut info = run_info(&Shape { members: 1, ..Shape::default() });
+    info.members[0].log = Some("m1.log".to_owned());
+    fs::write(directory.path().join("m1.log"), format!("{HEALTHY}{line}\n")).unwrap();
+    let judged = |member, at| {
+        let mut judge = Judge::new(&info, vec![Box::new(Logs::default())]);
+        let stage = FaultStage::Effect(FaultEffect::UnsyncedLost { member: MemberIndex(member), bytes: 512 });
+        judge.observe(&Event::Fault(FaultEvent { fault: 0, at, stage }));
+        judge.finish(Some(directory.path())).findings.into_iter().find(|finding| finding.name == "logs").unwrap().verdict
+    };
+    assert_eq!(judged(0, 4_000_000_000), Verdict::Pass);
+    assert_eq!(judged(0, 6_000_000_000), Verdict::Violation, "the cut came later");
+    assert_eq!(judged(1, 4_000_000_000), Verdict::Violation, "it hit another member");
 }
 
 #[test]

@@ -13,11 +13,13 @@ use std::sync::Arc;
 
 use rand::{Rng, RngExt};
 
+use super::SyncScope;
+
 /// What a disk writes atomically.
 const SECTOR_BYTES: u64 = 512;
 
 /// What the kernel writes back at a time.
-const PAGE_BYTES: u64 = 4096;
+const PAGE_BYTES: u16 = 4096;
 
 /// Beyond this much in one file, the oldest changes count as written back. It bounds the memory for a member that never syncs.
 const UNSYNCED_BYTES_MAX: u64 = 128 << 20;
@@ -100,6 +102,13 @@ impl Contents {
         self.count
     }
 
+    /// Whether a sync of the file with this number, after the first `count` changes, must write metadata through the journal.
+    pub(super) fn needs_journal(&self, number: u64, count: u64, scope: SyncScope) -> bool {
+        let mut changes = self.files.get(&number).into_iter().flat_map(|dirty| &dirty.changes).filter(|change| change.before < count);
+        // `fsync` covers the time of the last write, too.
+        changes.any(|change| scope == SyncScope::All || change.allocates())
+    }
+
     /// The first `count` changes are synced, as far as they are of the file with this number.
     pub(super) fn synced(&mut self, number: u64, count: u64) {
         let Some(dirty) = self.files.get_mut(&number) else { return };
@@ -143,6 +152,14 @@ impl Change {
         self.written.is_empty() && self.written.start < self.length
     }
 
+    /// Whether it may have changed the length or the blocks of the file. A page of zeros counts as one that was never written.
+    fn allocates(&self) -> bool {
+        let Range { start, end } = self.written;
+        let first_page = to_usize(start.next_multiple_of(PAGE_BYTES.into()) - start).ok().and_then(|offset| self.content.get(offset..));
+        let is_unwritten = |page: &[u8]| without_trailing_zeros(page) == 0;
+        start == end || end > self.length || first_page.unwrap_or_default().chunks(PAGE_BYTES.into()).any(is_unwritten)
+    }
+
     /// What it wrote, sector by sector.
     fn sectors(&self) -> impl DoubleEndedIterator<Item = Range<u64>> {
         let Range { start, end } = self.written;
@@ -165,7 +182,7 @@ impl Change {
             return self.length;
         }
         let reached = random.random_range(self.length..self.written.end);
-        self.length.max(reached - reached % PAGE_BYTES)
+        self.length.max(reached - reached % u64::from(PAGE_BYTES))
     }
 }
 
@@ -368,6 +385,19 @@ mod tests {
             bench.write(SECTOR, &[b'b'; 2 * SECTOR]);
         });
         assert_eq!(left, set(&["aaa", "a", "a00", "ab0", "a0b", "abb"]));
+    }
+
+    #[test]
+    fn only_an_overwrite_is_synced_without_the_journal() {
+        let needs_journal = |offset, length, scope| {
+            let mut bench = Bench::new(&[[b'a'; 100].as_slice(), &[0; 8_092]].concat());
+            bench.write(offset, &vec![b'b'; length]);
+            bench.contents.needs_journal(1, bench.contents.count(), scope)
+        };
+        assert!(!needs_journal(0, 4_096, SyncScope::Data) && !needs_journal(100, 100, SyncScope::Data));
+        assert!(needs_journal(100, 4_000, SyncScope::Data), "it begins a new block");
+        assert!(needs_journal(8_100, 100, SyncScope::Data), "it grows the file");
+        assert!(needs_journal(0, 1, SyncScope::All));
     }
 
     #[test]

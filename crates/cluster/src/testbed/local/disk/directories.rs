@@ -1,8 +1,9 @@
 //! Creations, renames and removals that are not synced yet, and what a power cut leaves of them.
 //!
 //! A file system journals these changes, so each is atomic and a cut loses the last ones. A sync of a directory commits its changes and all
-//! before them. So does the sync of a new file: POSIX does not promise that, but ext4 and XFS do it, and etcd relies on it for its first log
-//! and its snapshots. `fdatasync` of a renamed file need not commit the rename.
+//! before them. On ext4 and XFS, so does every sync that writes metadata: that of a new file, a new length or a new block. POSIX promises
+//! none of this, and etcd relies on the part about new files for its first log and its snapshots. An `fdatasync` of overwritten blocks
+//! commits nothing, not even the rename of its own file.
 
 use std::collections::VecDeque;
 use std::fs::{self, DirBuilder};
@@ -134,15 +135,20 @@ impl Directories {
         self.commit(last.map_or(0, |last| last + 1));
     }
 
+    /// A sync that began after `count` changes has committed the journal.
+    pub(super) fn journal_committed(&mut self, count: u64) {
+        self.journaled = self.journaled.max(count);
+    }
+
     /// The file with this number was synced, by a call that began after `count` changes.
     pub(super) fn file_synced(&mut self, file: u64, scope: SyncScope, count: u64) {
         let is_rename = |change: &Change| matches!(change.kind, Kind::Renamed { number, .. } if number == file);
         if let Some(rename) = self.last(count, is_rename).filter(|_| scope == SyncScope::All) {
-            self.journaled = self.journaled.max(self.changes[rename].before + 1);
+            self.journal_committed(self.changes[rename].before + 1);
         }
         let creation = self.last(count, |change| matches!(change.kind, Kind::Created { number } if number == file));
         let Some(creation) = creation.and_then(|creation| self.changes.remove(creation)) else { return };
-        self.journaled = self.journaled.max(creation.before + 1);
+        self.journal_committed(creation.before + 1);
         // In any order of names, the file needs its directories, and its name must have been free.
         let needed = self.last(creation.before, |change| change.paths().any(|path| creation.path.starts_with(path)));
         self.commit(needed.map_or(0, |needed| needed + 1));

@@ -166,6 +166,9 @@ impl Files {
         let name_changes = lock(&self.disk.cache).directories.count();
         file.sync_data()?;
         let mut cache = self.disk.complete_sync()?;
+        if cache.contents.needs_journal(number, content_changes, scope) {
+            cache.directories.journal_committed(name_changes);
+        }
         cache.contents.synced(number, content_changes);
         cache.directories.file_synced(number, scope, name_changes);
         Ok(())

@@ -70,7 +70,7 @@ pub struct DiskCounts {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum NameOrder {
-    /// As on ext4 and XFS: the sync of their directory, and that of any file that was created after them.
+    /// As on ext4 and XFS: the sync of their directory, and any later sync that writes metadata, such as a new length or a new block.
     #[default]
     Journaled,
     /// As POSIX promises for renames and removals: only the sync of a directory. ext4 and XFS lose less.
