@@ -16,8 +16,8 @@ use crate::release::{EtcdBinary, Version};
 use crate::run::RunError;
 use crate::scenario::streams::stream;
 use crate::scenario::types::{
-    Arrivals, Boards, Cancellations, Closed, Cluster, Constant, Dataset, Housekeeping, Inject, Known, KubernetesSettings, KvSettings, Load,
-    Mix, Pinning, Popularity, Queries, Ramp, ReadMode, Retry, Scenario, ScheduledFault, Spike, Stock, Strategy, Workload,
+    ApiSettings, Arrivals, Boards, Cancellations, Closed, Cluster, Constant, Dataset, Housekeeping, Inject, Known, KubernetesSettings,
+    KvSettings, Load, Mix, Pinning, Popularity, Queries, Ramp, ReadMode, Retry, Scenario, ScheduledFault, Spike, Stock, Strategy, Workload,
 };
 use crate::scenario::units::{Rate, Span};
 use crate::scenario::{self, ScenarioError};
@@ -27,7 +27,7 @@ use crate::testbed::local;
 
 /// Changes whenever the same seed and index draw another scenario than before, so that a hunt is not resumed with other draws.
 /// A further fault or strategy is drawn too, and changes it.
-pub const DRAW_VERSION: u32 = 2_700 + Inject::NAMES.len() as u32 + 100 * Strategy::NAMES.len() as u32;
+pub const DRAW_VERSION: u32 = 2_900 + Inject::NAMES.len() as u32 + 100 * Strategy::NAMES.len() as u32;
 
 /// Every fault that is drawn.
 pub fn faults() -> Vec<&'static str> {
@@ -42,9 +42,6 @@ pub const BY_DESIGN: &str = "unsafe by design";
 
 /// etcd's flag for how far behind a follower may be before it is sent a snapshot. Until 3.5 `--snapshot-count` had that effect too.
 const CATCH_UP: &str = "--snapshot-catchup-entries";
-
-/// Waivers of a drawn scenario do not expire: rerunning it years later must end the same.
-const FOREVER: &str = "9999-12-31";
 
 /// Tickets of a type that sell out, at most.
 const SCARCE: u32 = 100;
@@ -73,9 +70,13 @@ pub fn draw(hunt_seed: u64, index: u32) -> Result<Drawn, ScenarioError> {
     scenario.cluster = cluster(&mut draws);
     (scenario.dataset, scenario.load) = dataset_and_load(&mut draws);
     add_faults(&mut draws, &mut scenario);
+    if matches!(scenario.load.workload, Workload::Api(_)) {
+        // So that watch responses are fragmented.
+        scenario.cluster.flags.push("--max-request-bytes=131072".to_owned());
+    }
     scenario.cluster.flags.extend(catch_up(hunt_seed, index));
     concentrate(&mut scenario, &mut Draws::new(&mut stream(hunt_seed, "hunt focus", index)));
-    scenario.known = scenario.load.strategy.fails_by_design().iter().map(|check| waiver(BY_DESIGN, check)).collect();
+    scenario.known = scenario.load.strategy.fails_by_design().iter().map(|check| Known::forever(BY_DESIGN, check)).collect();
     // Parsed and validated like a file, because the file that is kept of it must be accepted too.
     let scenario = scenario::parse("the drawn scenario", &scenario.to_toml())?;
     Ok(Drawn { scenario, seed })
@@ -106,6 +107,7 @@ fn catch_up(hunt_seed: u64, index: u32) -> Option<String> {
 /// Adapts a drawn scenario to where it runs: a machine without FUSE has no faults of disks, and releases before 3.6 keep their own catch-up.
 fn fit(scenario: &mut Scenario, release: &Version) {
     scenario.leave_out_unavailable(&local::capabilities(&scenario.cluster));
+    scenario.avoid_known_divergence(&release.to_string());
     if *release < Version::new(3, 6, 0) {
         scenario.cluster.flags.retain(|flag| !flag.starts_with(CATCH_UP));
     }
@@ -113,7 +115,7 @@ fn fit(scenario: &mut Scenario, release: &Version) {
 
 /// What a drawn load does, in a word: a strategy that needs no settings, or another workload than the shop.
 pub fn subjects() -> Vec<&'static str> {
-    Strategy::names_with_defaults().into_iter().chain(["kv", "kubernetes"]).collect()
+    Strategy::names_with_defaults().into_iter().chain(["kv", "kubernetes", "api"]).collect()
 }
 
 fn dataset_and_load(draws: &mut Draws<'_>) -> (Dataset, Load) {
@@ -157,6 +159,7 @@ fn cluster(draws: &mut Draws<'_>) -> Cluster {
         members,
         election_timeout: Span::milliseconds(election),
         heartbeat_interval: Span::milliseconds(election / heartbeats),
+        assertions: true,
         flags,
         ..Cluster::default()
     }
@@ -270,6 +273,22 @@ fn workload(draws: &mut Draws<'_>) -> Workload {
                 ..KvSettings::default()
             })
         }
+        30..55 => {
+            let [put, range, txn, delete, lease, watch, invalid] = weights;
+            // Without writes, reads and compares the checks have nothing to judge.
+            Workload::Api(ApiSettings {
+                keys: draws.magnitude(8, 500),
+                put: put.max(5),
+                range: range.max(5),
+                txn: txn.max(5),
+                delete: delete.div_ceil(4),
+                lease,
+                watch: watch.div_ceil(10),
+                invalid: invalid.div_ceil(4),
+                large_value_size: draws.one_of(&[8, 65_536], 8),
+                old_reads_in_writes: draws.percent(50),
+            })
+        }
         _ => Workload::Shop,
     }
 }
@@ -360,14 +379,10 @@ fn add_faults(draws: &mut Draws<'_>, scenario: &mut Scenario) {
     }
 }
 
-fn waiver(issue: &str, check: &str) -> Known {
-    Known { issue: issue.to_owned(), check: check.to_owned(), until: FOREVER.to_owned() }
-}
-
 /// Waives those of these defects of etcd that a scenario can meet.
 fn waive(scenario: &mut Scenario, defects: &[KnownDefect]) {
     let met = defects.iter().filter(|defect| can_meet(scenario, defect));
-    let all: Vec<Known> = met.flat_map(|defect| defect.checks.iter().map(|check| waiver(defect.name, check))).collect();
+    let all: Vec<Known> = met.flat_map(|defect| defect.checks.iter().map(|check| Known::forever(defect.name, check))).collect();
     scenario.known.extend(all);
 }
 

@@ -54,7 +54,10 @@ pub fn can_meet(scenario: &Scenario, defect: &KnownDefect) -> bool {
         Condition::SeveralMembers => scenario.cluster.members > 1,
         Condition::Compaction => compacts(scenario),
         Condition::Defragmentation => defragments(scenario),
-        Condition::EarlierReads => matches!(scenario.load.strategy, Strategy::Quoted(_)),
+        Condition::EarlierReads => match &scenario.load.workload {
+            Workload::Api(settings) => settings.old_reads_in_writes,
+            _ => matches!(scenario.load.strategy, Strategy::Quoted(_)),
+        },
     })
 }
 

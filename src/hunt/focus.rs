@@ -62,6 +62,7 @@ fn watches(scenario: &mut Scenario, draws: &mut Draws<'_>) {
     scenario.load.buyers = draws.magnitude(50, 500);
     match &mut scenario.load.workload {
         Workload::Kubernetes(settings) => (settings.watch, settings.watches_max) = (100, open_max),
+        Workload::Api(settings) => settings.watch = 20,
         _ => {
             scenario.load.workload = Workload::Shop;
             (scenario.dataset.events, scenario.dataset.popularity) = (open_max / 10, Popularity::Uniform);
