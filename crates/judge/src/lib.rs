@@ -26,4 +26,15 @@ pub use ticketcd_history as history;
 #[cfg(test)]
 pub(crate) mod testing {
     pub use ticketcd_synth::testing::{Etcd, HeldOrder, Record, RequestOutcome, Shape, Simulation, run_info};
+
+    use crate::checks::standard_checks;
+    use crate::core::engine::Judge;
+
+    /// The kinds of anomalies that a check reports in a record.
+    pub fn anomalies_of(record: &Record, check: &str) -> Vec<String> {
+        let mut judge = Judge::new(&record.info, standard_checks(&record.info));
+        record.events.iter().for_each(|event| judge.observe(event));
+        let findings = judge.finish(None).findings.into_iter().filter(|finding| finding.name == check);
+        findings.flat_map(|finding| finding.anomalies).map(|group| group.kind).collect()
+    }
 }

@@ -110,7 +110,7 @@ pub fn page(scratch: &Path) -> Result<String, GuideError> {
             page += &format!("\n### {}\n\n{}\n", kind.name, kind.meaning);
             match examples.get(&(check.name, kind.name)) {
                 Some(examples) => examples.iter().try_for_each(|example| show(&mut page, scratch, example))?,
-                None => page += "\n*Without a mutation.*\n",
+                None => page += "\n*No synthetic run shows it.*\n",
             }
         }
     }

@@ -2,8 +2,24 @@ use std::collections::BTreeSet;
 
 use super::*;
 
-/// Kinds that no synthetic run shows, because it would take a race inside a member, a new member, or a cluster that stands still.
-const WITHOUT_EXAMPLE: [(&str, &str); 7] = [
+/// Kinds that no synthetic run shows, because it would take a race inside a member, a new member, a cluster that stands still, or a
+/// request that no shop sends. `tests/it/seeded_bugs.rs` shows the latter on a real etcd.
+const WITHOUT_EXAMPLE: [(&str, &str); 22] = [
+    ("reads", "wrong_prev_kv"),
+    ("watch", "unrequested_event"),
+    ("watch", "cancelled_without_cause"),
+    ("leases", "late_expiry"),
+    ("leases", "partial_end"),
+    ("leases", "lease_outlived"),
+    ("leases", "wrong_lease_response"),
+    ("compaction", "unrequested_compaction"),
+    ("compaction", "compaction_lost"),
+    ("errors", "unjustified_error"),
+    ("errors", "missing_error"),
+    ("responses", "malformed_response"),
+    ("responses", "wrong_parts"),
+    ("responses", "wrong_member"),
+    ("responses", "term_went_back"),
     ("divergence", "revision_rewritten"),
     ("real_time", "beyond_what_exists"),
     ("watch", "previous_missing_at_creation"),

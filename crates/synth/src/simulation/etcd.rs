@@ -7,6 +7,7 @@ use super::{Record, Shape, run_info};
 use crate::cluster::Cluster;
 use crate::run::{MILLISECOND, member_id};
 use ticketcd_history::annotation::Purpose;
+use ticketcd_history::api_error::ApiError;
 use ticketcd_history::audit::AuditStage;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Ended, Event, MemberChange, MemberEvent};
@@ -83,6 +84,12 @@ impl Etcd {
     pub fn refused(&mut self, worker: u32, request: Request, applied: bool) {
         let outcome = CallOutcome::Refused { code: "Unavailable".to_owned(), message: "etcdserver: no leader".to_owned() };
         self.without_answer(worker, &request, applied, outcome);
+    }
+
+    /// A request that fails with an error of the API, and is not executed.
+    pub fn rejected(&mut self, worker: u32, request: Request, error: ApiError) {
+        let outcome = CallOutcome::Refused { code: "Unknown".to_owned(), message: error.text().to_owned() };
+        self.without_answer(worker, &request, false, outcome);
     }
 
     /// A lease expires, and its keys are deleted.

@@ -120,6 +120,9 @@ impl Stream {
             }
             return Some((Event::StreamProgress(StreamProgress { stream: self.number, at, revision }), None));
         }
+        if let (WatchBody::Events(_), Some(subscription)) = (&body, self.numbers.ended(id)) {
+            return Some(Event::WatchBatch(WatchBatch { subscription, at, revision, body }));
+        }
         let addressee = self.numbers.addressee(id, &body);
         self.create_next();
         let subscription = addressee?;

@@ -21,6 +21,8 @@ pub(super) struct Numbers {
     requested: VecDeque<u32>,
     /// Subscriptions by the ids that the server gave them, until it confirms their end.
     given: HashMap<i64, u32>,
+    /// The same after that.
+    ended: HashMap<i64, u32>,
 }
 
 /// Who answers a stream.
@@ -59,7 +61,10 @@ impl Numbers {
     pub(super) fn addressee(&mut self, id: i64, body: &WatchBody) -> Option<u32> {
         let is_end = matches!(body, WatchBody::Cancelled { .. });
         if let Some(subscription) = self.given.get(&id).copied() {
-            return if is_end { self.given.remove(&id) } else { Some(subscription) };
+            if is_end {
+                self.ended.extend(self.given.remove_entry(&id));
+            }
+            return Some(subscription);
         }
         let is_created = matches!(body, WatchBody::Created);
         let as_requested = self.requested.iter().position(|subscription| watch_id(*subscription) == id);
@@ -77,6 +82,11 @@ impl Numbers {
             self.given.insert(id, subscription);
         }
         Some(subscription)
+    }
+
+    /// The subscription that had this id until a member confirmed its end. A proxy promises no order between the two.
+    pub(super) fn ended(&self, id: i64) -> Option<u32> {
+        self.ended.get(&id).copied().filter(|_| self.server == Server::Member)
     }
 
     /// Whether the server answers progress requests, as far as it is known.

@@ -2,10 +2,11 @@ use super::CHECK;
 use crate::checks::standard_checks;
 use crate::core::engine::Judge;
 use crate::core::verdict::{Finding, Verdict};
-use crate::testing::{Etcd, Record, RequestOutcome, Shape, Simulation};
+use crate::testing::{Etcd, Record, RequestOutcome, Shape, Simulation, anomalies_of};
+use ticketcd_history::Blob;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::event::Event;
-use ticketcd_history::request::{AnswerBody, Request};
+use ticketcd_history::request::{AnswerBody, Put, Request};
 
 const SECOND: u64 = 1_000_000_000;
 
@@ -164,4 +165,87 @@ fn a_lock_that_is_ended_by_the_lock_service_is_no_early_expiry() {
     etcd.call(1, Request::Unlock { key });
     let finding = judge(&etcd.finish()).unwrap();
     assert_eq!((kinds(&finding), finding.evidence["keys_attached"]), (vec![], 1), "{finding:#?}");
+}
+
+/// A lease of two seconds with the keys `a` and `b`.
+fn leased() -> (Etcd, i64) {
+    let mut etcd = Etcd::default();
+    let AnswerBody::Lease { id: lease, .. } = etcd.call(1, Request::LeaseGrant { id: 0, ttl: 2 }).body else { panic!("no lease") };
+    for key in ["a", "b"] {
+        etcd.call(1, Request::Put(Put { key: key.into(), lease, ..Put::default() }));
+    }
+    (etcd, lease)
+}
+
+/// Writes twice a second, for so many seconds.
+fn keep_writing(etcd: &mut Etcd, seconds: u64) {
+    for _ in 0..2 * seconds {
+        etcd.wait(SECOND / 2);
+        etcd.call(2, Request::Put(Put { key: "other".into(), ..Put::default() }));
+    }
+}
+
+#[test]
+fn a_lease_that_never_expires_is_a_violation_unless_the_run_is_too_short_to_tell() {
+    let after = |seconds| {
+        let (mut etcd, _) = leased();
+        keep_writing(&mut etcd, seconds);
+        judge(&etcd.finish()).unwrap()
+    };
+    assert_eq!(after(2).verdict, Verdict::Pass);
+    assert_eq!(after(6).verdict, Verdict::Unknown);
+    assert_eq!(kinds(&after(9)), [("late_expiry", 1)]);
+}
+
+#[test]
+fn lateness_counts_only_while_writes_commit_and_nobody_may_have_renewed() {
+    let (mut stalled, lease) = leased();
+    stalled.wait(20 * SECOND);
+    keep_writing(&mut stalled, 1);
+    stalled.expire(lease);
+    assert_eq!(judge(&stalled.finish()).unwrap().verdict, Verdict::Pass);
+
+    let (mut renewed, lease) = leased();
+    renewed.unanswered(1, Request::LeaseKeepAlive { id: lease }, false);
+    keep_writing(&mut renewed, 20);
+    assert_eq!(judge(&renewed.finish()).unwrap().verdict, Verdict::Pass);
+}
+
+#[test]
+fn an_expiry_deletes_all_keys_in_one_revision() {
+    let (mut etcd, lease) = leased();
+    keep_writing(&mut etcd, 3);
+    etcd.write(vec![("a".into(), None)]);
+    etcd.expire(lease);
+    assert_eq!(kinds(&judge(&etcd.finish()).unwrap()), [("partial_end", 1)]);
+}
+
+#[test]
+fn a_revoked_lease_takes_no_key() {
+    let (mut etcd, lease) = leased();
+    etcd.call(1, Request::LeaseRevoke { id: lease });
+    etcd.call(1, Request::Put(Put { key: "c".into(), lease, ..Put::default() }));
+    assert_eq!(kinds(&judge(&etcd.finish()).unwrap()), [("partial_end", 1), ("lease_outlived", 1)]);
+}
+
+#[test]
+fn a_response_has_the_keys_and_the_time_that_are_left() {
+    let inspected = |ttl_left, edit_keys: fn(&mut Vec<Blob>)| {
+        let (mut etcd, lease) = leased();
+        etcd.wait(SECOND / 2);
+        etcd.call(1, Request::LeaseTimeToLive { id: lease, keys: true });
+        etcd.edit_answer(|answer| {
+            let AnswerBody::LeaseTimeToLive { ttl, keys, .. } = &mut answer.body else { panic!("{answer:?}") };
+            *ttl = ttl_left;
+            edit_keys(keys);
+        });
+        keep_writing(&mut etcd, 1);
+        anomalies_of(&etcd.finish(), CHECK.name)
+    };
+    assert_eq!(inspected(1, |_| {}), [""; 0]);
+    for wrong in
+        [inspected(0, |_| {}), inspected(2, |_| {}), inspected(1, |keys| drop(keys.pop())), inspected(1, |keys| keys.push("c".into()))]
+    {
+        assert_eq!(wrong, ["wrong_lease_response"]);
+    }
 }

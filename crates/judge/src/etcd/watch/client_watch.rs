@@ -28,6 +28,8 @@ pub(super) struct ClientWatch {
     /// The compacted revision of its member, if that is known to be above its start: then it must be cancelled.
     pub(super) compacted: Option<Revision>,
     pub(super) cancelled: bool,
+    /// Whether it has ended on our side. What arrives before the member has confirmed that is not recorded.
+    pub(super) is_closed: bool,
     /// When the member confirmed it; none before.
     pub(super) created: Option<Nanos>,
     /// Progress responses of its stream that may precede it: the number of outstanding progress requests when it was opened.
@@ -127,6 +129,7 @@ impl ClientWatch {
             opened: opened.clone(),
             compacted,
             cancelled: false,
+            is_closed: false,
             created: None,
             overtaken,
             waiting: VecDeque::new(),

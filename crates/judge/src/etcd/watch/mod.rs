@@ -109,8 +109,10 @@ static RESUMED_ELSEWHERE: AnomalyKind =
 static COMPACTION_IGNORED: AnomalyKind =
     AnomalyKind::new("compaction_ignored", "A watch that starts below the compacted revision was not cancelled.")
         .ambiguous_if_shared("a restart of the member");
-static UNREQUESTED_EVENT: AnomalyKind =
-    AnomalyKind::new("unrequested_event", "A watch received an event outside its range, or one that its filter excludes.");
+static UNREQUESTED_EVENT: AnomalyKind = AnomalyKind::new(
+    "unrequested_event",
+    "A watch received an event outside its range, one that its filter excludes, or one after its end.",
+);
 static CANCELLED_WITHOUT_CAUSE: AnomalyKind =
     AnomalyKind::new("cancelled_without_cause", "A member cancelled a watch although no compaction had removed a revision that it needed.")
         .undetectable_if_shared("a proxy in between cancels watches when it loses its own");
@@ -320,6 +322,11 @@ impl Watch {
                 self.members.of(watch.opened.member).note(batch.at, batch.revision);
                 return watch.create(batch.at, batch.revision);
             }
+            WatchBody::Events(_) if watch.cancelled || watch.is_closed => {
+                let opened = watch.opened.clone();
+                let what = "it received events after the member had confirmed its end.".to_owned();
+                return self.report(&opened, Violation::new(&UNREQUESTED_EVENT, batch.at, batch.revision, what));
+            }
             WatchBody::Events(events) => {
                 let last = events.iter().map(|event| event.kv.mod_revision).max().unwrap_or(0);
                 watch.delivered(last);
@@ -365,7 +372,8 @@ impl Watch {
 
     fn close(&mut self, closed: &WatchClosed) {
         self.unsynced.leave(closed.subscription, closed.at);
-        let Some(watch) = self.watches.get(&closed.subscription) else { return };
+        let Some(watch) = self.watches.get_mut(&closed.subscription) else { return };
+        watch.is_closed = true;
         let opened = watch.opened.clone();
         // A message that waits unread at the client is not late: the time limit ends with the last read.
         let until = closed.read_until.min(closed.at);
