@@ -10,7 +10,7 @@ TICKETCD = target/debug/ticketcd
 DIST_BINARY ?= target/dist/ticketcd
 EXAMPLES = reports/example
 
-.PHONY: bench-compare demo test install-releases releases fuzz hunt build etcd check format schemas anomalies snapshots figures example dist target/dist/ticketcd clean
+.PHONY: seeded-bugs bench-compare demo test install-releases releases fuzz hunt build etcd check format schemas anomalies snapshots figures example dist target/dist/ticketcd clean
 
 # Who runs these for the first time waits for the compiler: what only a second build would use is not written. `cargo build` writes it.
 demo test: export CARGO_INCREMENTAL ?= 0
@@ -34,6 +34,10 @@ hunt: build
 	$(TICKETCD) etcd install $(ETCD_GOOD)
 	$(TICKETCD) hunt --etcd $(ETCD_GOOD) $(HUNT_FLAGS)
 
+# `verify` on etcd with each of the bugs of tests/seeded-etcd in turn; BUGS="no-fsync put-not-applied" for some of them. It needs Go.
+seeded-bugs: build
+	tools/seeded-bugs $(TICKETCD) target/seeded-bugs $(BUGS)
+
 # The newest known-good release for the tests, and a known-bad one whose defect the tests must detect.
 etcd: build
 	$(TICKETCD) etcd install $(ETCD_GOOD)
@@ -45,7 +49,7 @@ FUZZ_SECONDS ?= 60
 fuzz:
 	FUZZ_SECONDS=$(FUZZ_SECONDS) fuzz/run.sh $(FUZZ_TARGETS)
 
-# The core scenarios on the newest release of each line of etcd, and an upgrade through all of them. These releases have a cache of their own:
+# `verify` and two more scenarios on the newest release of each line of etcd, and an upgrade through all of them. These releases have a cache of their own:
 # what other runs take by default stays as it is.
 RELEASES = target/releases
 RELEASE_LINES = 3.5 3.6 3.7
@@ -57,7 +61,8 @@ install-releases: build
 
 releases: install-releases
 	rm -rf $(RELEASES)/runs
-	for line in $(RELEASE_LINES); do for scenario in quickstart holds kubernetes; do \
+	for line in $(RELEASE_LINES); do tools/must-pass $(RELEASES)/runs/verify-$$line $(TICKETCD) verify --etcd $$line --seed 1 || exit; done
+	for line in $(RELEASE_LINES); do for scenario in holds kubernetes; do \
 		tools/must-pass $(RELEASES)/runs/$$scenario-$$line $(TICKETCD) run $$scenario --etcd $$line --seed 1 --set '$(WAIVED)' || exit; done; done
 	tools/must-pass $(RELEASES)/runs/rehearsal $(TICKETCD) rehearse --from 3.5 --to 3.7 --seed 1
 

@@ -3,19 +3,19 @@
 #   include:
 #     - project: GROUP/ticketcd
 #       file: deploy/ci/gitlab.yml
-#   flash-sale:
+#   verify-etcd:
 #     extends: .ticketcd
 #     variables:
 #       TICKETCD_REPOSITORY: https://gitlab.example.com/GROUP/ticketcd.git
-#       SCENARIO: flash-sale
-#       FLAGS: --budget 5m
+#       TICKETCD_ETCD: bin/etcd
 .ticketcd:
   image: rust:1.95
   variables:
     # Where ticketcd is cloned from, and which branch or tag. This project, unless another one is named.
     TICKETCD_REPOSITORY: $CI_REPOSITORY_URL
     TICKETCD_REF: HEAD
-    SCENARIO: quickstart
+    # `verify` for the whole suite, or the name or path of one scenario.
+    SCENARIO: verify
     FLAGS: ""
     TICKETCD_OUT: ticketcd-report
     # A version, `latest`, or the path of a binary that the job or one before it has built.

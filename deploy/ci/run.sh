@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# One CI step: gets an etcd if need be, runs a scenario, and leaves the run directory behind. The GitHub action and the GitLab
+# One CI step: gets an etcd if need be, verifies it or runs a scenario, and leaves the run directory behind. The GitHub action and the GitLab
 # template call it; any other CI system can, too. It needs `ticketcd` on the PATH.
 #
+#   run.sh verify [FLAGS OF `ticketcd verify`]
 #   run.sh SCENARIO [FLAGS OF `ticketcd run`]
 #
 #   TICKETCD_OUT   the run directory: report.html, junit.xml, summary.md, result.json, … [ticketcd-report]
@@ -11,7 +12,7 @@
 set -euo pipefail
 
 if [ $# -eq 0 ]; then
-    echo "usage: $0 SCENARIO [FLAGS]" >&2
+    echo "usage: $0 verify|SCENARIO [FLAGS]" >&2
     exit 64
 fi
 scenario=$1
@@ -36,5 +37,8 @@ else
         ;;
     esac
     ticketcd etcd install "$etcd" >&2
+fi
+if [ "$scenario" = verify ]; then
+    exec ticketcd verify --etcd "$etcd" --out "$out" "$@"
 fi
 exec ticketcd run "$scenario" --etcd "$etcd" --out "$out" "$@"

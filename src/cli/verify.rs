@@ -4,9 +4,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::ValueHint;
-use ticketcd_judge::known_defects::{KNOWN_DEFECTS, KnownDefect};
+use ticketcd_judge::known_defects::{defects_of, outdated_table_remark};
 
 use crate::report::verification::Verification;
+use crate::run::RunError;
 use crate::scenario::suite::{self, Target};
 use crate::scenario::types::Scenario;
 use crate::scenario::units::Span;
@@ -65,11 +66,12 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
 
     // All scenarios name the same etcd.
     let cluster = scenarios[0].cluster.clone();
-    let prepared = tokio::task::spawn_blocking(move || Prepared::new(&cluster)).await?.map_err(crate::run::RunError::from)?;
+    let prepared = tokio::task::spawn_blocking(move || Prepared::new(&cluster)).await?.map_err(RunError::from)?;
     let version = prepared.etcd().version;
-    let open_bugs = open_bugs(&version);
+    let open_bugs: Vec<_> = defects_of(&version).into_iter().filter(|bug| bug.is_open_in_line(&version)).collect();
     let target = Target { capabilities: prepared.capabilities(), version: &version, open_bugs: &open_bugs };
-    let notes = suite::adapt(&mut scenarios, &target);
+    let mut notes = suite::adapt(&mut scenarios, &target);
+    notes.extend(outdated_table_remark(&version));
 
     let seeds = matrix::seeds(args.seed.unwrap_or_else(new_seed), rounds);
     let runs = seeds.into_iter().zip(1..).flat_map(|(seed, round)| {
@@ -93,10 +95,6 @@ fn rounds(budget: Span) -> Result<u32, Failure> {
         ))),
         rounds => Ok(rounds.min(ROUNDS_MAX)),
     }
-}
-
-fn open_bugs(version: &str) -> Vec<&'static KnownDefect> {
-    KNOWN_DEFECTS.iter().filter(|defect| defect.is_in(version) && defect.fixed_by(version).is_none()).collect()
 }
 
 #[cfg(test)]

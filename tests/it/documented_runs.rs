@@ -18,7 +18,12 @@ use crate::documented_commands::{pages, value, words};
 use crate::support::{etcd_binary, ticketcd_binary};
 
 /// Commands that are not run here. Each must be in the documentation.
-const NOT_RUN: [(&str, &str); 21] = [
+const NOT_RUN: [(&str, &str); 25] = [
+    ("ticketcd verify --etcd ./bin/etcd", VERIFIED),
+    ("ticketcd verify --etcd ./bin/etcd --out ticketcd-report", VERIFIED),
+    ("ticketcd verify --etcd 3.7 --budget 10m", VERIFIED),
+    ("ticketcd verify --endpoints $ETCDCTL_ENDPOINTS", VERIFIED),
+    ("make seeded-bugs", "it takes an hour; tests/it/seeded_bugs.rs seeds a part of the bugs"),
     ("ticketcd grade scripts/", "there is no such folder; tests/it/lesson.rs grades scripts"),
     (
         "ticketcd capacity kv --endpoints $ETCDCTL_ENDPOINTS --objective 'put.response.p99 below 50ms'",
@@ -35,7 +40,6 @@ const NOT_RUN: [(&str, &str); 21] = [
     ("ticketcd rehearse --from 3.5 --to 3.7 --back", "it takes minutes and three releases; tests/it/rehearse.rs makes shorter ones"),
     ("make demo", "it builds the program; tests/it/end_to_end.rs runs the scenarios of the demo"),
     ("export PATH=\"$PWD/target/debug:$PATH\"", "the test sets the path"),
-    ("ticketcd run crash-recovery --etcd 3.5.1", "it needs another release of etcd; tests/it/known_bad.rs runs it where that is there"),
     (
         "ticketcd run contention --seed 1 --strategy optimistic,fenced-lock,batched,sharded,hold --set load.buyers=64",
         "the next line is the same with another number",
@@ -50,6 +54,8 @@ const NOT_RUN: [(&str, &str); 21] = [
     ("ticketcd hunt --seed 7 --runs 50", "50 runs; `--only 12` is run"),
     ("ticketcd hunt --seed 7 --for 2h --etcd latest", "two hours; `--only 12` is run"),
 ];
+
+const VERIFIED: &str = "it takes minutes; tests/it/verify.rs and `make releases` run the suite";
 
 const REPEATED: &str = "it takes several runs; tests/it/workloads.rs makes, compares and repeats shorter ones";
 

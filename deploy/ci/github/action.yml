@@ -1,11 +1,11 @@
 name: ticketcd
-description: Runs a ticketcd scenario on etcd and fails the step unless it passes.
+description: Verifies a build of etcd, or runs one ticketcd scenario on it, and fails the step unless it passes.
 inputs:
   scenario:
-    description: Name of a built-in scenario, or the path of a scenario file.
-    required: true
+    description: The word verify for the whole suite, or the name of a built-in scenario, or the path of a scenario file.
+    default: verify
   flags:
-    description: More flags of `ticketcd run`, such as `--budget 5m --seed 7`.
+    description: More flags of `ticketcd verify` or `ticketcd run`, such as `--budget 5m --seed 7`.
     default: ""
   etcd:
     description: Version of etcd, `latest` for the newest known-good one, or the path of a binary that the job has built.

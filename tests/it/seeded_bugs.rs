@@ -1,0 +1,145 @@
+//! The whole chain, from workload to verdict, on real etcd with one seeded bug (`tests/seeded-etcd`). `make seeded-bugs` tries all of its
+//! bugs on the whole suite of `verify`; these are a few for each RPC, and one for each kind of anomaly that no synthetic run shows.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::{Mutex, OnceLock};
+
+use serde_json::Value;
+
+use crate::support::{Prerequisite, require, ticketcd_binary};
+
+/// A bug, and the check and the kind of anomaly that must report it.
+type Detection = (&'static str, &'static str, &'static str);
+
+const OF_KEYS: [Detection; 20] = [
+    ("range-limit-plus-one", "reads", "phantom_key"),
+    ("range-count-only-wrong", "reads", "wrong_count"),
+    ("range-sort-create", "reads", "wrong_order"),
+    ("range-min-create-ignored", "reads", "phantom_key"),
+    ("range-header-old", "real_time", "stale_read"),
+    ("range-false-future", "errors", "unjustified_error"),
+    ("range-stream-chunk-short", "reads", "missing_key"),
+    ("put-prev-kv-missing", "reads", "wrong_prev_kv"),
+    ("put-ignore-lease-detaches", "authorship", "altered"),
+    ("put-false-key-not-found", "errors", "unjustified_error"),
+    ("delete-end-inclusive", "authorship", "altered"),
+    ("txn-greater-or-equal", "branch", "guard_ignored"),
+    ("txn-nested-compares-ignored", "branch", "guard_ignored"),
+    ("txn-response-missing", "responses", "wrong_parts"),
+    ("txn-duplicate-key-swallowed", "errors", "missing_error"),
+    ("compact-one-more", "compaction", "unrequested_compaction"),
+    ("compact-not-applied", "compaction", "compaction_lost"),
+    ("header-member-id", "responses", "wrong_member"),
+    ("header-cluster-id", "responses", "malformed_response"),
+    ("header-term-back", "responses", "term_went_back"),
+];
+
+const OF_LEASES_AND_WATCHES: [Detection; 12] = [
+    ("lease-expires-early", "leases", "early_expiry"),
+    ("lease-revoke-not-applied", "leases", "partial_end"),
+    ("lease-revoke-not-found-swallowed", "leases", "lease_outlived"),
+    ("lease-ttl-key-missing", "leases", "wrong_lease_response"),
+    ("lease-list-phantom", "leases", "wrong_lease_response"),
+    ("watch-filtered-event-dropped", "watch", "missed_event"),
+    ("watch-filters-swapped", "watch", "unrequested_event"),
+    ("watch-prev-kv-unrequested", "watch", "wrong_previous"),
+    ("watch-delete-version", "watch", "altered_event"),
+    ("watch-fragment-lost", "watch", "missed_event"),
+    ("watch-false-cancel", "watch", "cancelled_without_cause"),
+    ("watch-progress-ahead", "watch", "bookmark_broken"),
+];
+
+/// One member that elects itself at once, so that a short load is enough.
+const QUICK: [&str; 5] = [
+    "cluster.members=1",
+    "cluster.election_timeout=100ms",
+    "cluster.heartbeat_interval=10ms",
+    "load.housekeeping.compact_every=500ms",
+    "load.housekeeping.keep_revisions=200",
+];
+
+/// Seconds of load in each try: on a busy machine a short one may not reach a bug.
+const TRIES: [u64; 3] = [2, 5, 12];
+
+fn seeded_etcd() -> &'static Path {
+    static BUILT: OnceLock<PathBuf> = OnceLock::new();
+    BUILT.get_or_init(|| {
+        let binary = Path::new(env!("CARGO_TARGET_TMPDIR")).join("seeded-etcd");
+        let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/seeded-etcd");
+        // As `etcd install` builds etcd, so that Go compiles what they share once.
+        let mut go = Command::new("go");
+        go.args(["build", "-trimpath", "-ldflags", "-s -w", "-o"]).arg(&binary).arg(".").current_dir(sources).env("CGO_ENABLED", "0");
+        let output = go.output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        binary
+    })
+}
+
+/// The result of a scenario on etcd with this bug.
+fn run(scenario: &str, bug: &str, seconds: u64) -> Value {
+    let directory = tempfile::tempdir().unwrap();
+    let mut command = Command::new(ticketcd_binary());
+    command.args(["run", scenario, "--json", "--out", "run", "--set", &format!("load.duration={seconds}s"), "--etcd"]).arg(seeded_etcd());
+    command.args(QUICK.iter().flat_map(|setting| ["--set", setting]));
+    command.args(["--set", r#"known=[{issue="etcd/prev-kv-at-creation",check="watch",until="9999-12-31"}]"#]);
+    let output = command.env("SEEDED_BUG", bug).current_dir(directory.path()).output().unwrap();
+    serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{bug}: {}", String::from_utf8_lossy(&output.stderr)))
+}
+
+fn reports(result: &Value, check: &str, kind: &str) -> bool {
+    let findings = result["checks"].as_array().unwrap().iter().filter(|finding| finding["name"] == check);
+    let mut anomalies = findings.flat_map(|finding| finding["anomalies"].as_array().unwrap());
+    result["exit_code"] == 1 && anomalies.any(|group| group["kind"] == kind && group["consequence_of"].is_null())
+}
+
+/// Two at a time: a run waits for its cluster half of the time.
+fn assert_detected(detections: &[Detection]) {
+    let left = Mutex::new(detections.iter());
+    let missed = Mutex::new(Vec::new());
+    let next = || left.lock().unwrap().next();
+    let work = || {
+        while let Some(&(bug, check, kind)) = next() {
+            if !TRIES.into_iter().any(|seconds| reports(&run("api", bug, seconds), check, kind)) {
+                missed.lock().unwrap().push(format!("{bug} is not reported as {check}/{kind}"));
+            }
+        }
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(work);
+        work();
+    });
+    assert_eq!(missed.into_inner().unwrap(), [""; 0]);
+}
+
+#[test]
+fn without_a_bug_nothing_is_reported_and_every_part_of_the_api_is_covered() {
+    if !require(Prerequisite::Go) {
+        return;
+    }
+    let result = run("api", "", 8);
+    assert_eq!(result["verdict"], "pass", "{}", result["reasons"]);
+    assert_eq!(result["coverage"]["not_exercised"], serde_json::json!(["ticket_sale", "locks"]));
+}
+
+#[test]
+fn bugs_of_ranges_writes_transactions_and_compactions_are_detected() {
+    if require(Prerequisite::Go) {
+        assert_detected(&OF_KEYS);
+    }
+}
+
+#[test]
+fn bugs_of_leases_and_watches_are_detected() {
+    if require(Prerequisite::Go) {
+        assert_detected(&OF_LEASES_AND_WATCHES);
+    }
+}
+
+#[test]
+fn leases_that_never_expire_are_detected() {
+    if require(Prerequisite::Go) {
+        let is_detected = |seconds| reports(&run("api", "lease-never-expires", seconds), "leases", "late_expiry");
+        assert!([10, 25].into_iter().any(is_detected));
+    }
+}

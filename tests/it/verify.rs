@@ -1,0 +1,109 @@
+//! `ticketcd verify` as CI runs it. `make releases` requires its pass on each release line.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::process::{Command, Output};
+
+use serde_json::Value;
+use ticketcd::record::Sink;
+use ticketcd::testbed::Route;
+use ticketcd_judge::history::MemberIndex;
+use ticketcd_judge::history::request::{AnswerBody, Range};
+
+use crate::fault::PATIENCE;
+use crate::support::{Prerequisite, etcd_binary, require, start_testbed, ticketcd_binary};
+
+fn ticketcd(directory: &Path, arguments: &[&str]) -> Output {
+    Command::new(ticketcd_binary()).args(arguments).current_dir(directory).env("GITHUB_STEP_SUMMARY", "step.md").output().unwrap()
+}
+
+fn matrix(directory: &Path) -> Value {
+    let matrix = serde_json::from_slice(&fs::read(directory.join("out/matrix.json")).unwrap()).unwrap();
+    let schema = serde_json::from_str(include_str!("../../docs/matrix.schema.json")).unwrap();
+    jsonschema::validate(&schema, &matrix).unwrap();
+    matrix
+}
+
+#[test]
+fn an_etcd_that_never_syncs_fails_at_the_power_loss_and_every_file_says_so() {
+    if !require(Prerequisite::Fuse) {
+        return;
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let at = directory.path();
+    let etcd = etcd_binary();
+    let output = ticketcd(at, &["verify", "--etcd", etcd.to_str().unwrap(), "--etcd-flag=--unsafe-no-fsync", "--out", "out"]);
+    let table = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(output.status.code(), Some(1), "{table}{}", String::from_utf8_lossy(&output.stderr));
+    for part in ["VIOLATION", "power-loss: ", "Not run: locks, crashes.", "Tested", "Untested", "etcd#22294"] {
+        assert!(table.contains(part), "{part} is not in {table}");
+    }
+    let matrix = matrix(at);
+    assert_eq!((&matrix["rows"][0]["variant"], &matrix["verification"]["exit_code"]), (&"sale".into(), &1.into()));
+    for (file, part) in [
+        ("out/junit.xml", "<testsuite name=\"power-loss\""),
+        ("out/junit.xml", "<failure type=\"violation\""),
+        ("out/junit.xml", "<error type=\"not_run\""),
+        ("out/report.html", "power-loss/report.html"),
+        ("out/summary.md", ": violation"),
+        ("step.md", ": violation"),
+        ("out/sale/scenario.toml", "assertions = true"),
+    ] {
+        assert!(fs::read_to_string(at.join(file)).unwrap().contains(part), "{part} is not in {file}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_existing_cluster_gets_no_fault_and_keeps_no_key() {
+    let directory = tempfile::tempdir().unwrap();
+    let data = tempfile::tempdir().unwrap();
+    let testbed = start_testbed(data.path(), 1, Sink::discarding()).await.unwrap();
+    testbed.await_healthy(PATIENCE).await.unwrap();
+    let endpoint = testbed.access(MemberIndex(0), Route::Load).unwrap().endpoint.to_string();
+
+    let output = tokio::task::block_in_place(|| ticketcd(directory.path(), &["verify", "--endpoints", &endpoint, "--out", "out"]));
+    assert_eq!(output.status.code(), Some(0), "{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let coverage = &matrix(directory.path())["verification"]["coverage"];
+    assert_eq!(coverage["faults_not_injected"].as_array().unwrap().len(), 4, "{coverage}");
+    assert!(coverage["not_exercised"].as_array().unwrap().contains(&"compaction".into()), "{coverage}");
+
+    let client = &testbed.clients(Route::Harness, 1).await.unwrap()[0];
+    let everything = Range { key: [0].into(), range_end: [0].into(), keys_only: true, ..Range::default() };
+    let AnswerBody::Range(left) = client.range(&everything, PATIENCE).await.unwrap().body else { panic!("no range") };
+    assert_eq!(left.kvs, []);
+    testbed.stop().await;
+}
+
+#[test]
+fn members_get_the_assertions_of_etcd_only_where_a_scenario_asks_for_them() {
+    let directory = tempfile::tempdir().unwrap();
+    let at = directory.path();
+    let script = format!("#!/bin/sh\necho \"assertions: [$ETCD_VERIFY]\" >&2\nexec {} \"$@\"\n", etcd_binary().display());
+    fs::write(at.join("etcd"), script).unwrap();
+    fs::set_permissions(at.join("etcd"), fs::Permissions::from_mode(0o755)).unwrap();
+    for (is_on, logged) in [("true", "assertions: [all]"), ("false", "assertions: []")] {
+        let settings = ["cluster.members=1", "load.duration=1s", "load.warm_up=0s", &format!("cluster.assertions={is_on}")];
+        let mut arguments = vec!["run", "kv", "--etcd", "./etcd", "--out", is_on];
+        arguments.extend(settings.iter().flat_map(|setting| ["--set", *setting]));
+        let output = ticketcd(at, &arguments);
+        let log = fs::read_to_string(at.join(is_on).join("members/m1.log")).unwrap_or_else(|_| panic!("{output:?}"));
+        assert!(log.contains(logged), "{logged} is not in the log");
+    }
+}
+
+#[test]
+fn what_cannot_work_is_rejected_before_anything_starts() {
+    let directory = tempfile::tempdir().unwrap();
+    for (flags, part) in [
+        (&["--budget", "1m"][..], "too short"),
+        (&["--etcd-flag=--no-such-flag"], "no-such-flag"),
+        (&["--etcd-flag=--data-dir=x"], "is set by the harness"),
+        (&["--etcd", "3.7", "--endpoints", "127.0.0.1:1"], "cannot be used with"),
+    ] {
+        let output = ticketcd(directory.path(), &[&["verify"], flags].concat());
+        let errors = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.code() == Some(64) && errors.contains(part), "{flags:?}: {output:?}");
+    }
+    assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 0);
+}
