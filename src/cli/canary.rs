@@ -24,7 +24,7 @@ use super::{Exit, Failure, interruptible, note_wrapped, offered, print_as};
 const TRIES: u64 = 3;
 
 /// Runs a short scenario for each known defect of etcd, which shows it on releases that have it. The exit code is 1 when a defect was shown that
-/// another release is without.
+/// a later release of the same line is without.
 #[derive(clap::Args)]
 pub(super) struct Args {
     /// etcd to run: a version or the path of a binary

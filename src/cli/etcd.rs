@@ -1,6 +1,7 @@
 //! `ticketcd etcd`.
 
 use clap::Subcommand;
+use ticketcd_judge::known_defects::outdated_table_remark;
 
 use super::{Exit, Failure, block_on, interruptible, note_wrapped, print, print_as};
 use crate::release::{self, BuildState, Installed, ReleaseError, VerifiedBuild};
@@ -69,6 +70,9 @@ async fn install(request: String) -> Result<Exit, Failure> {
     if let Some(reason) = &binary.known_bad {
         note_wrapped(&format!("warning: etcd {} {reason}", binary.version));
     }
+    if let Some(remark) = outdated_table_remark(&binary.version.to_string()) {
+        note_wrapped(&remark);
+    }
     print(&format!("{}\n", binary.path.display()))
 }
 
@@ -110,11 +114,13 @@ fn table(installed: &[Installed]) -> Table {
     table
 }
 
-/// What the known-bad releases do, each once.
+/// What the known-bad releases do, each once, and the date of the table if a release is newer.
 fn defects(installed: &[Installed], screen: Screen) -> String {
     let bad = installed.iter().filter_map(|etcd| Some((&etcd.version, etcd.known_bad.as_ref()?)));
     let line = |(version, defect)| format!("\n{}", screen.message(&format!("etcd {version} {defect}.")));
-    let text: String = std::collections::BTreeMap::from_iter(bad).into_iter().map(line).collect();
+    let mut text: String = std::collections::BTreeMap::from_iter(bad).into_iter().map(line).collect();
+    let remark = installed.iter().find_map(|etcd| outdated_table_remark(&etcd.version.to_string()));
+    text.extend(remark.map(|remark| format!("\n{}", screen.message(&remark))));
     if text.is_empty() { text } else { format!("{text}\n") }
 }
 

@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use itertools::Itertools;
 use ticketcd_judge::known_defects::{Condition, KnownDefect};
 
-use crate::fault::{Plan, PlannedFault};
+use crate::fault::{Inject, Plan, PlannedFault};
 use crate::scenario::types::{Arrivals, KubernetesSettings, KvSettings, Load, Pinning, ReadMode, Retry, Scenario, Strategy, Workload};
+use crate::testbed::NameOrder;
 
 /// What is known only after a run: some orders were refused because nothing was left.
 pub const SOLD_OUT: &str = "sold out";
@@ -58,7 +59,17 @@ pub fn can_meet(scenario: &Scenario, defect: &KnownDefect) -> bool {
             Workload::Api(settings) => settings.old_reads_in_writes,
             _ => matches!(scenario.load.strategy, Strategy::Quoted(_)),
         },
+        Condition::Pause => injected(scenario).any(|inject| matches!(inject, Inject::Pause(_) | Inject::SlowCpu(_))),
+        Condition::PowerCut => injected(scenario).any(|inject| matches!(inject, Inject::PowerLoss(_))),
+        Condition::UnorderedNames => {
+            injected(scenario).any(|inject| matches!(inject, Inject::PowerLoss(cut) if cut.names == NameOrder::Unordered))
+        }
     })
+}
+
+/// The faults that a run of a scenario may inject.
+fn injected(scenario: &Scenario) -> impl Iterator<Item = &Inject> {
+    scenario.faults.iter().map(|fault| &fault.inject).chain(scenario.random_faults.iter().flat_map(|random| &random.pool))
 }
 
 fn defragments(scenario: &Scenario) -> bool {

@@ -21,6 +21,7 @@ use std::path::PathBuf;
 
 use ticketcd_judge::explain;
 use ticketcd_judge::history::MemberIndex;
+use ticketcd_judge::known_defects::outdated_table_remark;
 use ticketcd_judge::model::Keyspace;
 use tokio_util::sync::CancellationToken;
 
@@ -143,6 +144,9 @@ async fn run_in(mut options: RunOptions, interrupted: Option<CancellationToken>)
     let etcd = prepared.etcd();
     if let (None, Some(defect)) = (&interrupted, &etcd.known_bad) {
         tracing::warn!("etcd {} {defect}. Choose another release with --etcd, unless you want to reproduce it", etcd.version);
+    }
+    if let (None, Some(remark)) = (&interrupted, outdated_table_remark(&etcd.version)) {
+        note(remark);
     }
     let run_tag = new_run_tag();
     let keys = Keyspace::new(prepared.prefix(&run_tag));

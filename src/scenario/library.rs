@@ -46,7 +46,10 @@ pub const CANARIES: &[Embedded] = embed!(
         "17780",
         "18089",
         "20221",
-        "learner-promotion"
+        "learner-promotion",
+        "defrag-dir-sync",
+        "22340",
+        "snapshot-install"
     ]
 );
 

@@ -1,10 +1,16 @@
 //! Known defects of etcd: which releases have each, how bad it is, and how it shows.
 //!
 //! Everything that depends on them reads this table: the list of installed releases, the choice of a default, what a run and its report
-//! say of their release, and waivers. The releases are those of etcd's changelogs. A finding that a defect explains is a violation like any
+//! say of their release, and waivers. The releases are those of etcd's changelogs and sources. A finding that a defect explains is a violation like any
 //! other: it names the defect, so that a scenario can waive exactly that defect.
 
-use Condition::{Compaction, Defragmentation, EarlierReads, OneMember, SeveralMembers};
+use Condition::{Compaction, Defragmentation, EarlierReads, OneMember, Pause, PowerCut, SeveralMembers, UnorderedNames};
+
+/// When the table was last compared with etcd's releases.
+const TABLE_DATE: &str = "2026-12-25";
+
+/// The newest release of each supported line on that day, the newest line last: (minor, patch).
+pub const NEWEST_IN_TABLE: [(u64, u64); 4] = [(4, 45), (5, 37), (6, 18), (7, 5)];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KnownDefect {
@@ -38,6 +44,11 @@ pub enum Condition {
     Defragmentation,
     /// Transactions that write and also read an earlier revision.
     EarlierReads,
+    /// A member's process is stopped for a while.
+    Pause,
+    PowerCut,
+    /// A power cut that undoes renames which ext4 and XFS keep.
+    UnorderedNames,
 }
 
 /// How bad a defect is for somebody who uses etcd as most do.
@@ -114,8 +125,12 @@ const REAPPLIED: &[&str] = &["divergence", "replicas", "authorship"];
 const READS: &[&str] = &["real_time", "reads", "sessions"];
 const WATCH: &[&str] = &["watch"];
 const LEASES: &[&str] = &["leases"];
+/// What shows that a member ended by itself.
+const EXITS: &[&str] = &["logs", "recovery"];
+/// A member starts with a database that is older than the last snapshot in its log.
+const DATABASE_TOO_OLD: &str = "failed to recover v3 backend from snapshot";
 
-pub const KNOWN_DEFECTS: [KnownDefect; 27] = [
+pub const KNOWN_DEFECTS: [KnownDefect; 37] = [
     defect("etcd#13766", "members differ after a crash under load", REAPPLIED, &[(5, 3), (6, 0)]).since(5, 0).serious(Severity::LosesData),
     defect(
         "etcd#14370",
@@ -143,7 +158,7 @@ pub const KNOWN_DEFECTS: [KnownDefect; 27] = [
         &[(4, 38), (5, 23), (6, 5)],
     )
     .needing(&[SeveralMembers, Defragmentation])
-    .panicking_with("failed to recover v3 backend from snapshot")
+    .panicking_with(DATABASE_TOO_OLD)
     .serious(Severity::LosesData),
     defect("etcd#20418", "linearizable reads are stale after a member was paused", READS, &[(4, 42), (5, 28), (6, 9)])
         .needing(&[SeveralMembers])
@@ -158,7 +173,7 @@ pub const KNOWN_DEFECTS: [KnownDefect; 27] = [
         &[(7, 0)],
     )
     .needing(&[EarlierReads]),
-    defect("etcd#14110", "a member panics when a client gives up a transaction that only reads", &["logs", "recovery"], &[(5, 5), (6, 0)])
+    defect("etcd#14110", "a member panics when a client gives up a transaction that only reads", EXITS, &[(5, 5), (6, 0)])
         .panicking_with(r#""unexpected error during txn","error":"context "#)
         .since(5, 0),
     defect("etcd#15220", "a watch receives a progress notification before the events", WATCH, &[(4, 25), (5, 8), (6, 0)]),
@@ -169,9 +184,8 @@ pub const KNOWN_DEFECTS: [KnownDefect; 27] = [
         &[(4, 25), (5, 8), (6, 0)],
     )
     .needing(&[SeveralMembers]),
-    // `ensureLeadership` of etcdserver/server.go asks nobody when the member has ticked just before, as it has once it was resumed.
     defect("etcd#15247", "an old leader revokes leases that are alive", LEASES, &[(4, 31), (5, 13), (6, 0)])
-        .without_canary("releases with the fix still do it after a pause"),
+        .without_canary("its open rest after a pause looks the same"),
     defect("etcd/idle-watch-progress", "an idle watch receives no progress notification", WATCH, &[(4, 31), (5, 13), (6, 0)])
         .without_canary("no check expects that notification"),
     defect("etcd#17529", "a watch from a compacted revision goes on without the lost events", WATCH, &[(4, 31), (5, 13), (6, 0)])
@@ -195,8 +209,61 @@ pub const KNOWN_DEFECTS: [KnownDefect; 27] = [
     defect("etcd/watch-memory", "memory grows with watches", &["recovery"], &[(6, 9)]).since(6, 0).without_canary("no check judges memory"),
     defect("etcd/learner-promotion", "a learner whose address is updated is listed with a vote", &["recovery"], &[(5, 31), (6, 12)])
         .recognised_by("vote_without_promotion"),
-    defect("etcd#18055", "a member panics after two snapshots in short order", &["logs", "recovery"], &[])
+    defect("etcd#15069", "a member does not start when the last record of its log is torn", EXITS, &[(5, 7), (6, 0)])
+        .since(5, 5)
+        .needing(&[PowerCut])
+        .panicking_with("max entry size limit exceeded")
         .without_canary("no scenario has shown it yet"),
+    defect("etcd/defrag-disk-full", "a member panics when its disk fills during a defragmentation", EXITS, &[(4, 35), (5, 17), (6, 0)])
+        .needing(&[Defragmentation])
+        .without_canary("a member may exit over a full disk"),
+    // `SaveDBFrom` of etcdserver/api/snap/db.go. On ext4 and XFS the sync of the next new file commits the rename.
+    defect("etcd#22340", "the name of a received snapshot is not synced", EXITS, &[(5, 35), (6, 15), (7, 2)])
+        .needing(&[SeveralMembers, UnorderedNames])
+        .panicking_with(DATABASE_TOO_OLD),
+    // `defrag` of storage/backend/backend.go.
+    defect("etcd/defrag-dir-sync", "the name of a defragmented database is not synced", EXITS, &[(5, 37), (6, 18), (7, 5)])
+        .needing(&[Defragmentation, UnorderedNames])
+        .panicking_with(DATABASE_TOO_OLD),
+    // `OpenSnapshotBackend` of storage/backend.go; see docs/findings/power-cut-after-snapshot-loses-data.md. It loses data, on ext4 too.
+    // But no release is without it, and it needs a power cut within seconds of a snapshot. Its findings look like any other loss of data:
+    // to waive it is to waive what a power cut tests.
+    defect(
+        "etcd/snapshot-install",
+        "a member that loses power just after it installed a snapshot goes back to its old data",
+        &["authorship", "divergence", "ledger", "logs", "reads", "real_time", "recovery", "replicas", "sessions"],
+        &[],
+    )
+    .since(5, 0)
+    .needing(&[SeveralMembers, PowerCut])
+    .panicking_with(DATABASE_TOO_OLD),
+    // `mkGteRange` of etcdserver/txn/delete.go.
+    defect(
+        "etcd/empty-range-end",
+        "a range end that is sent but empty means all keys from the start on, also in a deletion",
+        &["authorship", "reads"],
+        &[(5, 37), (6, 18), (7, 5)],
+    )
+    .without_canary("the client sends no empty field"),
+    // `processMessages` of etcdserver/raft.go.
+    defect("etcd/reversed-messages", "the Raft messages of a batch are sent in reverse order", &["recovery"], &[(7, 3)])
+        .since(7, 0)
+        .needing(&[SeveralMembers])
+        .without_canary("Raft tolerates any order"),
+    defect("etcd/range-stream-key", "RangeStream appends to a key without copying it", &["reads"], &[(7, 3)])
+        .since(7, 0)
+        .without_canary("no scenario has shown it yet"),
+    // `Apply` of etcdserver/apply/apply.go.
+    defect("etcd/entries-of-3.5", "a member panics on log entries that 3.5 wrote", EXITS, &[(7, 4)])
+        .since(7, 0)
+        .panicking_with("unmarshal should never fail")
+        .without_canary("it needs an upgrade from 3.5"),
+    // The open rest of etcd#15247: `ensureLeadership` of etcdserver/server.go asks nobody when the member has ticked just before, as it
+    // has once it was resumed. See docs/findings/resumed-leader-revokes-leases.md.
+    defect("etcd/resumed-leader", "a leader that was paused revokes leases that are alive", LEASES, &[])
+        .needing(&[SeveralMembers, Pause])
+        .without_canary("it shows in few runs"),
+    defect("etcd#18055", "a member panics after two snapshots in short order", EXITS, &[]).without_canary("no scenario has shown it yet"),
     // `IsLocalMemberLearner` of etcd's membership/cluster.go, which a request for the member's status reaches while it is being removed.
     defect("etcd#21966", "a member panics when it is asked for its status while it is removed", &["logs"], &[])
         .recognised_by("panic_while_removed")
@@ -236,14 +303,20 @@ impl KnownDefect {
         KNOWN_DEFECTS.iter().find(|defect| defect.name == name)
     }
 
-    /// Whether a release has it. A version that cannot be read has every defect.
+    /// Whether a release has it. A version that cannot be read has every defect, and a pre-release those that its release fixed.
     pub fn is_in(&self, version: &str) -> bool {
         let Some((minor, patch)) = minor_and_patch(version) else { return true };
         let is_fixed = match self.fixed_in.iter().find(|(line, _)| *line == minor) {
-            Some((_, fixed)) => patch >= *fixed,
+            Some((_, fixed)) => patch > *fixed || patch == *fixed && !is_pre_release(version),
             None => self.fixed_in.iter().map(|(line, _)| *line).max().is_some_and(|newest| minor > newest),
         };
         (minor, patch) >= self.since && !is_fixed
+    }
+
+    /// Whether a release has it, and no release of the same line is without it.
+    pub fn is_open_in_line(&self, version: &str) -> bool {
+        let line = minor_and_patch(version).map(|(minor, _)| minor);
+        self.is_in(version) && self.fixed_in.iter().all(|(fixed_line, _)| Some(*fixed_line) != line)
     }
 
     /// The first release without it that a cluster of this release can move to: of its line, or else of the next line that has one.
@@ -259,9 +332,26 @@ impl KnownDefect {
     }
 }
 
+/// The known defects of a release, in the order of the table.
+pub fn defects_of(version: &str) -> Vec<&'static KnownDefect> {
+    KNOWN_DEFECTS.iter().filter(|defect| defect.is_in(version)).collect()
+}
+
+/// A sentence with the date of the table, for a release that is newer than the table.
+pub fn outdated_table_remark(version: &str) -> Option<String> {
+    let release = minor_and_patch(version)?;
+    let (minor, patch) = NEWEST_IN_TABLE.into_iter().find(|(line, _)| *line == release.0).or_else(|| NEWEST_IN_TABLE.into_iter().max())?;
+    (release > (minor, patch)).then(|| {
+        format!(
+            "The table of known defects is of {TABLE_DATE} and ends with etcd 3.{minor}.{patch}: \
+             etcd {version} may have fixed some of them, and may have others."
+        )
+    })
+}
+
 /// The serious defects of a release, the worst first.
 pub fn serious_defects(version: &str) -> Vec<&'static KnownDefect> {
-    let mut serious: Vec<_> = KNOWN_DEFECTS.iter().filter(|defect| defect.severity.is_serious() && defect.is_in(version)).collect();
+    let mut serious: Vec<_> = defects_of(version).into_iter().filter(|defect| defect.severity.is_serious()).collect();
     serious.sort_by_key(|defect| std::cmp::Reverse(defect.severity));
     serious
 }
@@ -271,6 +361,11 @@ fn minor_and_patch(version: &str) -> Option<(u64, u64)> {
     Some((numbers.next()?, numbers.next()?))
 }
 
+/// Whether it comes before the release of its numbers. Other suffixes name a later commit or a vendor's build.
+fn is_pre_release(version: &str) -> bool {
+    version.split_once('-').is_some_and(|(_, suffix)| ["alpha", "beta", "rc"].iter().any(|stage| suffix.starts_with(stage)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -278,13 +373,39 @@ mod tests {
 
     #[test]
     fn a_release_has_a_defect_until_its_line_is_fixed() {
-        let defect = KnownDefect { fixed_in: &[(5, 31), (6, 4)], ..KNOWN_DEFECTS[25] }.since(4, 20);
+        let defect = KnownDefect { fixed_in: &[(5, 31), (6, 4)], ..KNOWN_DEFECTS[0] }.since(4, 20);
         let has = ["3.4.19", "3.5.30", "3.5.31", "3.6.3", "3.6.4-rc.1", "3.4.40", "3.7.0", "main"].map(|version| defect.is_in(version));
-        assert_eq!(has, [false, true, false, true, false, true, false, true]);
+        assert_eq!(has, [false, true, false, true, true, true, false, true]);
         assert_eq!(
             ["3.5.1", "3.4.40", "3.6.9", "3.7.1"].map(|version| defect.fixed_by(version)),
             [Some((5, 31)), Some((5, 31)), Some((6, 4)), None]
         );
+    }
+
+    #[test]
+    fn a_pre_release_has_what_its_release_fixed() {
+        let defect = KnownDefect::named("etcd#18667").unwrap();
+        let has = ["3.7.0-beta.0", "3.7.0-rc.0.0123abc", "3.7.0", "3.7.0-0123abc", "3.8.0-alpha.0"].map(|version| defect.is_in(version));
+        assert_eq!(has, [true, true, false, false, false]);
+    }
+
+    #[test]
+    fn the_newest_releases_have_only_what_is_open_in_their_line() {
+        for version in NEWEST_IN_TABLE.map(|(minor, patch)| format!("3.{minor}.{patch}")) {
+            assert!(defects_of(&version).iter().all(|defect| defect.is_open_in_line(&version)), "{version}");
+        }
+        let is_open = |name, version| KnownDefect::named(name).unwrap().is_open_in_line(version);
+        assert!(is_open("etcd#18667", "3.6.18") && !is_open("etcd#18667", "3.7.5") && !is_open("etcd/defrag-dir-sync", "3.7.4"));
+    }
+
+    #[test]
+    fn a_release_that_is_newer_than_the_table_gets_its_date() {
+        for version in ["3.5.38", "3.7.6-rc.0", "3.8.0-alpha.0"] {
+            assert!(outdated_table_remark(version).is_some_and(|remark| remark.contains(TABLE_DATE)), "{version}");
+        }
+        for version in ["3.3.27", "3.5.37", "3.6.4", "3.7.5", "main"] {
+            assert_eq!(outdated_table_remark(version), None, "{version}");
+        }
     }
 
     #[test]

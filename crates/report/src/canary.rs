@@ -7,7 +7,7 @@ use ticketcd_base::settings::types::Canary;
 use ticketcd_base::terminal::{Screen, Table};
 use ticketcd_judge::core::verdict::{Finding, Verdict};
 use ticketcd_judge::etcd::{logs, recovery};
-use ticketcd_judge::known_defects::KnownDefect;
+use ticketcd_judge::known_defects::{KnownDefect, outdated_table_remark};
 
 use crate::numbers::counted;
 use crate::result::{RunResult, RunVerdict, causes};
@@ -28,6 +28,9 @@ pub struct CanaryResult {
     pub exit_code: u8,
     /// Whether it was interrupted by Ctrl-C.
     pub interrupted: bool,
+    /// The date of the table of known defects, in a sentence, where the release is newer than the table.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outdated_table: Option<String>,
     /// Every known defect that was asked for.
     pub defects: Vec<DefectResult>,
 }
@@ -41,6 +44,8 @@ pub struct DefectResult {
     pub title: String,
     /// Whether the release is known to have it.
     pub is_affected: bool,
+    /// Whether every release of its line has it. It does not fail the command then.
+    pub is_open_in_line: bool,
     /// The first release without it; none while it is open.
     pub fixed_in: Option<String>,
     /// What its canary showed.
@@ -139,6 +144,7 @@ impl DefectResult {
             defect: defect.name.to_owned(),
             title: defect.title.to_owned(),
             is_affected: defect.is_in(version),
+            is_open_in_line: defect.is_open_in_line(version),
             fixed_in: defect.fixed_in(version).map(|(minor, patch)| format!("3.{minor}.{patch}")),
             outcome: if defect.no_canary.is_some() { Outcome::NoCanary } else { Outcome::NotRun },
             reason: defect.no_canary.map(str::to_owned),
@@ -151,9 +157,9 @@ impl DefectResult {
         self.runs.push(run);
     }
 
-    /// Whether this says that another release is the better choice. A defect that every release has says nothing about this one.
+    /// Whether this says that another release of its line is the better choice. A defect that all of them have says nothing about this one.
     fn is_against_release(&self) -> bool {
-        matches!(self.outcome, Outcome::Back | Outcome::OtherViolation) || self.outcome == Outcome::Shown && self.fixed_in.is_some()
+        matches!(self.outcome, Outcome::Back | Outcome::OtherViolation) || self.outcome == Outcome::Shown && !self.is_open_in_line
     }
 
     /// The cells of its row, without what its canary showed.
@@ -169,7 +175,8 @@ impl CanaryResult {
     pub fn new(etcd_version: String, etcd: String, interrupted: bool, mut defects: Vec<DefectResult>) -> Self {
         defects.sort_by_key(|defect| defect.outcome);
         let exit_code = exit_code(&defects, interrupted);
-        Self { schema_version: SCHEMA_VERSION, etcd_version, etcd, exit_code, interrupted, defects }
+        let outdated_table = outdated_table_remark(&etcd_version);
+        Self { schema_version: SCHEMA_VERSION, etcd_version, etcd, exit_code, interrupted, outdated_table, defects }
     }
 
     /// What it comes to, in sentences.
@@ -182,17 +189,20 @@ impl CanaryResult {
         let unexplained = names(Outcome::OtherViolation);
         sentences.extend(unexplained.map(|names| format!("No known defect explains what the canary of {names} found: see its run.")));
         sentences.extend(names(Outcome::NoEvidence).map(|names| format!("There was not enough evidence for {names}.")));
-        let (fixed, open): (Vec<_>, Vec<_>) = of(Outcome::Shown).partition(|defect| defect.fixed_in.is_some());
+        let (open, fixed): (Vec<_>, Vec<_>) = of(Outcome::Shown).partition(|defect| defect.is_open_in_line);
         if !fixed.is_empty() {
-            sentences.push(format!("{release} is affected: it shows {} that a later release is without.", defects(fixed.len())));
+            sentences
+                .push(format!("{release} is affected: it shows {} that a later release of its line is without.", defects(fixed.len())));
         }
         if !open.is_empty() {
-            sentences.push(format!("{release} shows {} that every release has.", defects(open.len())));
+            let names = open.iter().map(|defect| &defect.defect).join(", ");
+            sentences.push(format!("{release} shows {} that every release of its line has: {names}.", defects(open.len())));
         }
         if sentences.is_empty() {
             sentences.push(format!("{release} shows none of {}.", defects(of(Outcome::NotShown).count())));
         }
         sentences.extend(names(Outcome::NotRun).map(|names| format!("Not looked for: {names}.")));
+        sentences.extend(self.outdated_table.clone());
         sentences.join(" ")
     }
 }
@@ -250,15 +260,23 @@ mod tests {
     }
 
     #[test]
-    fn a_release_is_rejected_for_what_another_one_is_without() {
+    fn a_release_is_rejected_for_what_another_one_of_its_line_is_without() {
         use Outcome::{Back, NoEvidence, NotShown, OtherViolation, Shown};
         let code = |outcomes: &[(&str, Outcome)]| result("3.6.4", outcomes).exit_code;
-        assert_eq!(code(&[("etcd#13766", NotShown), ("etcd#18667", Shown)]), 1);
+        assert_eq!(code(&[("etcd#13766", NotShown), ("etcd#20271", Shown)]), 1);
+        assert_eq!(code(&[("etcd#13766", NotShown), ("etcd#18667", Shown)]), 0, "it is open in 3.6");
         assert_eq!(code(&[("etcd#13766", Back), ("etcd#18667", NoEvidence)]), 1);
         assert_eq!(code(&[("etcd#13766", OtherViolation)]), 1);
         assert_eq!(code(&[("etcd#22294", Shown), ("etcd#13766", NotShown)]), 0, "every release has it");
         assert_eq!(code(&[("etcd#13766", NotShown), ("etcd#18667", NoEvidence)]), 2);
         assert_eq!(code(&[]), 2, "nothing was shown, and nothing was looked for");
+    }
+
+    #[test]
+    fn a_release_that_is_newer_than_the_table_gets_its_date() {
+        let verdict = |version| result(version, &[("etcd#13766", Outcome::NotShown)]).verdict();
+        assert!(verdict("3.7.99").contains("The table of known defects is of 20"), "{}", verdict("3.7.99"));
+        assert_eq!(verdict("3.7.5"), "etcd 3.7.5 shows none of 1 known defect.");
     }
 
     #[test]

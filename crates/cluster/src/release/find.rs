@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use itertools::Itertools as _;
 use serde::Serialize;
-use ticketcd_judge::known_defects::{KNOWN_DEFECTS, KnownDefect};
+use ticketcd_judge::known_defects::{KnownDefect, defects_of};
 
 use super::install::{Request, install};
 use super::versions::{fixed_by, may_be_default};
@@ -55,7 +55,7 @@ impl Installed {
             let fixed_in = fixed_by(defect, &version);
             Defect { issue: defect.name, title: defect.title, severity: defect.severity.as_str(), fixed_in }
         };
-        let known_defects = KNOWN_DEFECTS.iter().filter(|defect| defect.is_in(&version.to_string())).map(describe).collect();
+        let known_defects = defects_of(&version.to_string()).into_iter().map(describe).collect();
         Self { version, git_sha, go_version, path, source, known_bad, known_defects }
     }
 }

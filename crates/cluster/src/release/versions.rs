@@ -1,4 +1,4 @@
-//! What differs between releases of etcd: which are good, which is the newest, where each can be had.
+//! What differs between releases of etcd: which are good (without a serious known defect), which is the newest, where each can be had.
 
 use itertools::Itertools as _;
 use ticketcd_judge::known_defects::{KnownDefect, Severity, serious_defects};
@@ -26,13 +26,13 @@ pub(super) fn fixed_by(defect: &KnownDefect, version: &Version) -> Option<Versio
 }
 
 /// The newest release of each supported line when this was written, the newest line last.
-const NEWEST: [Version; 4] = [Version::new(3, 4, 45), Version::new(3, 5, 36), Version::new(3, 6, 17), Version::new(3, 7, 4)];
+const NEWEST: [Version; 4] = [Version::new(3, 4, 45), Version::new(3, 5, 37), Version::new(3, 6, 18), Version::new(3, 7, 5)];
 
 /// The first line that a cluster can leave for an older one.
 pub const DOWNGRADES_FROM: ReleaseLine = ReleaseLine { major: 3, minor: 6 };
 
-/// The newest release that this project has been tested with and found good.
-pub const NEWEST_KNOWN_GOOD: Version = Version::new(3, 7, 4);
+/// The newest release that this project has been tested with. It has no serious known defect.
+pub const NEWEST_KNOWN_GOOD: Version = Version::new(3, 7, 5);
 
 /// The newest release of a line, as far as this program knows; `None` when the line is not supported.
 pub(super) fn newest_of(line: ReleaseLine) -> Option<Version> {
@@ -65,6 +65,8 @@ pub const DEBIAN_SUITES_FOR_NEWEST: [&str; 3] = ["forky", "trixie", "bookworm"];
 
 #[cfg(test)]
 mod tests {
+    use ticketcd_judge::known_defects::NEWEST_IN_TABLE;
+
     use super::{NEWEST, NEWEST_KNOWN_GOOD, known_bad, may_be_default};
 
     #[test]
@@ -79,6 +81,7 @@ mod tests {
             assert!(!may_be_default(&text.parse().unwrap()), "{text}");
         }
         assert!(NEWEST.iter().all(may_be_default) && NEWEST.contains(&NEWEST_KNOWN_GOOD));
+        assert_eq!(NEWEST.map(|newest| (u64::from(newest.minor), u64::from(newest.patch))), NEWEST_IN_TABLE);
     }
 
     #[test]

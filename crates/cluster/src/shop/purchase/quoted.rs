@@ -9,7 +9,7 @@
 //!
 //! **Why it is safe.** As `optimistic`. But its transaction reads at a revision, and R may be compacted
 //! by the time it is carried out. etcd then answers with an error, `required revision has been compacted`, which sounds as
-//! if nothing had happened. In every release so far the transaction was stopped half way, on the members that had already
+//! if nothing had happened. Before etcd 3.7 the transaction is stopped half way, on the members that had already
 //! compacted R, and carried out by the others: the members differ from then on (etcd issue 18667). So that error leaves
 //! the outcome of the purchase unknown, and **this strategy does not belong in a run that is expected to pass**: it is
 //! there to detect that defect, and never part of a matrix by default.
@@ -32,7 +32,7 @@ use crate::settings::units::Span;
 use crate::shop::{Order, Shop, get};
 
 /// Bought at the price of an earlier revision, which the transaction reads again: safe on a correct etcd only. It meets a defect
-/// of every etcd release so far (etcd issue 18667).
+/// of every etcd release before 3.7 (etcd issue 18667).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct QuotedSettings {
