@@ -20,7 +20,7 @@ use crate::terminal::{Screen, note};
 use super::output::{Judged, append_step_summary, create_directory};
 use super::report::refresh_matrix;
 use super::run_flags::RunFlags;
-use super::{Exit, Failure, cannot_write, note_wrapped, print_as, shown, to_json};
+use super::{Exit, Failure, cannot_write, interruptible, note_wrapped, print_as, shown, to_json};
 
 /// The variant of a plan that only repeats: nothing varies but the seed.
 const UNVARIED: &str = "run";
@@ -183,13 +183,18 @@ pub(super) async fn make(plan: Plan, flags: &RunFlags, judged: &Judged) -> Resul
     if repetitions > 1 {
         note_wrapped(&format!("seeds: {}", runs.iter().map(|run| run.seed).dedup().join(", ")));
     }
+    // A suite has many runs, of which only a failed one is of interest: it shows their progress on a terminal only.
+    let interrupted = is_suite.then(|| interruptible("healing faults, checking the current run and printing the table")).transpose()?;
     let mut surprises = Vec::new();
     for run in runs {
         if is_suite {
             note_wrapped(&format!("{}: {}", run.directory, run.scenario.description));
         }
         let options = RunOptions { directory: Some(parent.join(&run.directory)), ..flags.options(run.scenario, run.seed) };
-        let Finished { result, directory } = run::run(options).await?;
+        let Finished { result, directory } = match &interrupted {
+            Some(interrupted) => run::run_one_of_many(options, interrupted).await?,
+            None => run::run(options).await?,
+        };
         if !is_suite || result.verdict != RunVerdict::Pass {
             note(summary::brief(&for_people(&result), Screen::of_stderr()));
         }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::ValueHint;
+use ticketcd_judge::history::run_info::EtcdInfo;
 use ticketcd_judge::known_defects::{defects_of, outdated_table_remark};
 
 use crate::report::verification::Verification;
@@ -67,10 +68,11 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     // All scenarios name the same etcd.
     let cluster = scenarios[0].cluster.clone();
     let prepared = tokio::task::spawn_blocking(move || Prepared::new(&cluster)).await?.map_err(RunError::from)?;
-    let version = prepared.etcd().version;
+    let EtcdInfo { version, known_bad, .. } = prepared.etcd();
     let open_bugs: Vec<_> = defects_of(&version).into_iter().filter(|bug| bug.is_open_in_line(&version)).collect();
     let target = Target { capabilities: prepared.capabilities(), version: &version, open_bugs: &open_bugs };
     let mut notes = suite::adapt(&mut scenarios, &target);
+    notes.extend(known_bad.map(|defect| format!("etcd {version} {defect}.")));
     notes.extend(outdated_table_remark(&version));
 
     let seeds = matrix::seeds(args.seed.unwrap_or_else(new_seed), rounds);

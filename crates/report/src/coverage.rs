@@ -148,8 +148,8 @@ impl Coverage {
         let guarantees = self.not_exercised.iter().map(|guarantee| guarantee.name()).join(", ");
         let faults = (!self.faults_not_injected.is_empty()).then(|| format!("faults: {}", fault_names(&self.faults_not_injected)));
         let untested = Some(guarantees).filter(|names| !names.is_empty()).into_iter().chain(faults).join("; ");
-        let or_nothing = |text: String| if text.is_empty() { "nothing".to_owned() } else { text };
-        vec![("Tested", or_nothing(by_faults.map(group).join("; "))), ("Untested", or_nothing(untested))]
+        let or = |text: String, instead: &str| if text.is_empty() { instead.to_owned() } else { text };
+        vec![("Tested", or(by_faults.map(group).join("; "), "nothing")), ("Untested", or(untested, "no guarantee that has a check"))]
     }
 
     pub(super) fn markdown(&self) -> String {
@@ -174,7 +174,8 @@ impl Coverage {
 }
 
 pub(super) fn fault_names<'kind>(kinds: impl IntoIterator<Item = &'kind String>) -> String {
-    kinds.into_iter().map(|kind| kind.replace('_', " ")).join(", ")
+    let name = |kind: &String| if kind == "disk" { "disk fault".to_owned() } else { kind.replace('_', " ") };
+    kinds.into_iter().map(name).join(", ")
 }
 
 /// When the load relied on each guarantee.

@@ -210,6 +210,7 @@ impl ApiWorker {
             }
         }
         let all = shared.keys.large_range();
+        self.watch_in_fragments(all.clone()).await;
         let stream = shared.has_range_stream.load(Ordering::Relaxed);
         self.call(Purpose::Put, Request::Range(Range { stream, ..all.clone() })).await;
         let prev_kv = self.draws().percent(30);

@@ -26,4 +26,10 @@ impl ApiWorker {
         let delivery = Delivery { no_put: draws.percent(15), no_delete: draws.percent(15), fragment: draws.percent(60), is_slow };
         watches.open_with(request, delivery, self.client.member()).await
     }
+
+    pub(super) async fn watch_in_fragments(&mut self, Range { key, range_end, .. }: Range) {
+        let Some(watches) = &self.shared.surroundings.watches else { return };
+        let request = WatchRequest { key, range_end, start: Start::Now, previous: true, progress: false };
+        watches.open_with(request, Delivery { fragment: true, ..Delivery::default() }, self.client.member()).await;
+    }
 }

@@ -105,7 +105,7 @@ impl Stream {
     }
 
     /// Processes a message and returns the event to record, with the watch if the member rejected it. Messages for a closed watch are
-    /// discarded.
+    /// discarded until the member has confirmed its end: none may come after that.
     fn receive(&mut self, id: i64, at: Nanos, revision: Revision, body: WatchBody) -> Option<(Event, Option<Watcher>)> {
         self.last_message = Instant::now();
         self.forwarder.note_processed();
@@ -121,7 +121,7 @@ impl Stream {
             return Some((Event::StreamProgress(StreamProgress { stream: self.number, at, revision }), None));
         }
         if let (WatchBody::Events(_), Some(subscription)) = (&body, self.numbers.ended(id)) {
-            return Some(Event::WatchBatch(WatchBatch { subscription, at, revision, body }));
+            return Some((Event::WatchBatch(WatchBatch { subscription, at, revision, body }), None));
         }
         let addressee = self.numbers.addressee(id, &body);
         self.create_next();
@@ -161,6 +161,8 @@ impl Stream {
 struct Watcher {
     request: WatchRequest,
     delivery: Delivery,
+    /// Whether it starts below the last compaction, so that its member must cancel it.
+    is_compacted: bool,
     /// It has received everything up to this revision, or does not ask for it; none for a watch from "now" that is not registered.
     received: Option<Revision>,
     /// Whether `received` is only the revision of the `created` header. Where the watch began is not known then: the header may be
@@ -300,6 +302,7 @@ impl WatchManager {
         let watcher = Watcher {
             request,
             delivery,
+            is_compacted: start.is_some_and(|start| start < self.collector_progress.compacted()),
             received: start.map(|revision| revision - 1),
             is_start_unknown: false,
             number: self.next_watcher,
@@ -435,7 +438,9 @@ impl WatchManager {
         if alike().count() < open_max {
             return;
         }
-        let Some(oldest) = alike().map(|watcher| watcher.number).min() else { return };
+        // One that waits for its cancellation stays: only after seconds is it certain that none comes.
+        let spared = alike().filter(|watcher| watcher.is_compacted).map(|watcher| watcher.number).min();
+        let Some(oldest) = alike().map(|watcher| watcher.number).min_by_key(|number| (Some(*number) == spared, *number)) else { return };
         // Without a stream its closing is already recorded.
         self.unassigned.retain(|watcher| watcher.number != oldest);
         for stream in &mut self.streams {

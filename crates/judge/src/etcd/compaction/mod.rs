@@ -6,13 +6,13 @@
 //! The other is that nothing more happened. An error "compacted", a cancelled watch and the compacted revision of an audited member each
 //! need a compaction that was requested by then, acknowledged or not. That is judged only where the record has every compaction.
 
+pub(super) mod requested;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
-
 use rustc_hash::FxHashMap;
 
+use self::requested::Requested;
 use super::calls::{Call, is_ordered, ranges, revisions_requested};
 use super::reached::Reached;
 use crate::core::anomalies::{Anomalies, evidence};
@@ -51,8 +51,7 @@ pub struct Compaction {
     run_tag: String,
     is_shared: bool,
     records_every_compaction: bool,
-    /// How many requests there are for each revision, without those that were rejected.
-    requested: BTreeMap<Revision, u32>,
+    requested: Requested,
     /// Acknowledged compactions, each with the revision in the header of its response.
     acknowledged: Reached<Revision>,
     /// The member of each watch.
@@ -77,7 +76,7 @@ impl Check for Compaction {
             Observation::Call(invoke, Some(Return { done, outcome: CallOutcome::Ok(answer), .. })) => self.answered(invoke, *done, answer),
             Observation::Call(invoke, Some(returned)) => self.failed(invoke, returned),
             Observation::Event(Event::Invoke(Invoke { request: Request::Compact(compact), .. })) => {
-                *self.requested.entry(compact.revision).or_default() += 1;
+                self.requested.sent(compact.revision);
             }
             Observation::Event(Event::WatchOpened(opened)) => drop(self.watches.insert(opened.subscription, opened.member)),
             Observation::Event(Event::WatchClosed(closed)) => drop(self.watches.remove(&closed.subscription)),
@@ -140,15 +139,12 @@ impl Compaction {
     }
 
     fn failed(&mut self, invoke: &Invoke, returned: &Return) {
-        let Some(error) = returned.outcome.api_error() else { return };
-        if let Request::Compact(compact) = invoke.request {
-            self.withdraw(compact.revision);
-        }
-        if error != ApiError::Compacted || !self.records_every_compaction {
+        self.requested.ended(invoke, returned);
+        if returned.outcome.api_error() != Some(ApiError::Compacted) || !self.records_every_compaction {
             return;
         }
         self.reports += 1;
-        let highest = self.highest_requested();
+        let highest = self.requested.highest();
         let has_cause = match &invoke.request {
             Request::Compact(compact) => compact.revision <= highest,
             // A lock reads and watches at revisions of its own choice, and so does a stream after its first chunk.
@@ -168,20 +164,8 @@ impl Compaction {
         }
     }
 
-    /// A request was rejected, and has compacted nothing.
-    fn withdraw(&mut self, revision: Revision) {
-        match self.requested.get_mut(&revision) {
-            Some(count @ 2..) => *count -= 1,
-            _ => drop(self.requested.remove(&revision)),
-        }
-    }
-
-    fn highest_requested(&self) -> Revision {
-        self.requested.last_key_value().map_or(0, |(revision, _)| *revision)
-    }
-
     fn requests_so_far(&self) -> String {
-        match self.highest_requested() {
+        match self.requested.highest() {
             0 => "No client had requested a compaction.".to_owned(),
             highest => format!("No client had requested that: the highest request was for revision {highest}."),
         }
@@ -193,7 +177,7 @@ impl Compaction {
             return;
         }
         self.reports += 1;
-        if !self.requested.contains_key(&compacted) {
+        if !self.requested.contains(compacted) {
             let stated =
                 format!("At {:.3} s {} {occasion}, and reported a compaction at revision {compacted}.", seconds(at), member.name());
             self.anomalies.add(&UNREQUESTED_COMPACTION, at, Anomaly::of_member(member, vec![stated, self.requests_so_far()]));

@@ -2,6 +2,7 @@
 
 use rustc_hash::FxHashMap;
 
+use crate::etcd::compaction::requested::Requested;
 use crate::etcd::reached::Reached;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::request::{Compact, Request};
@@ -15,8 +16,9 @@ const REMEMBERED: Nanos = 1_000_000_000;
 #[derive(Default)]
 pub(super) struct Members {
     members: FxHashMap<MemberIndex, Member>,
-    /// The highest revision that some member may have compacted.
-    pub(super) compacted_max: Revision,
+    pub(super) requested: Requested,
+    /// The highest compacted revision that a member has reported.
+    reported: Revision,
     /// Acknowledged compactions.
     compactions: Reached,
 }
@@ -38,15 +40,20 @@ impl Members {
         self.members.entry(member).or_default()
     }
 
-    /// A compaction was requested, or a client received the compacted revision of a member.
-    pub(super) fn may_have_compacted(&mut self, revision: Revision) {
-        self.compacted_max = self.compacted_max.max(revision);
+    /// A client received the compacted revision of a member.
+    pub(super) fn has_compacted(&mut self, revision: Revision) {
+        self.reported = self.reported.max(revision);
+    }
+
+    /// The highest revision that some member may have compacted.
+    pub(super) fn compacted_max(&self) -> Revision {
+        self.requested.highest().max(self.reported)
     }
 
     /// A call completed. A member that acknowledges a compaction has applied it; so has a member that responds, after
     /// consensus, to a request that was sent after the acknowledgement.
     pub(super) fn answered(&mut self, invoke: &Invoke, returned: &Return) {
-        let CallOutcome::Ok(answer) = &returned.outcome else { return };
+        let CallOutcome::Ok(answer) = &returned.outcome else { return self.requested.ended(invoke, returned) };
         let compacted = match invoke.request {
             Request::Compact(Compact { revision, .. }) => {
                 self.compactions.note(returned.done, revision, ());

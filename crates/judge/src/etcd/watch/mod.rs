@@ -49,7 +49,7 @@ use ticketcd_history::call::Invoke;
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{Request, prefix_end};
 use ticketcd_history::run_info::RunInfo;
-use ticketcd_history::watch::{WatchBatch, WatchBody, WatchClosed, WatchOpened, WatchRole};
+use ticketcd_history::watch::{WatchBatch, WatchBody, WatchClosed, WatchEnd, WatchOpened, WatchRole};
 use ticketcd_history::{MemberIndex, Nanos, Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
@@ -240,7 +240,7 @@ impl Watch {
 
     fn event(&mut self, event: &Event) {
         match event {
-            Event::Invoke(Invoke { request: Request::Compact(compact), .. }) => self.members.may_have_compacted(compact.revision),
+            Event::Invoke(Invoke { request: Request::Compact(compact), .. }) => self.members.requested.sent(compact.revision),
             Event::Member(event) => self.members.of(event.member).restarted(event.at),
             Event::WatchOpened(opened) if opened.role == WatchRole::Collector => {
                 self.collectors.insert(opened.subscription, opened.member);
@@ -280,7 +280,7 @@ impl Watch {
                 // Only deliveries of a while ago are looked up.
                 member.collected.forget_before(batch.at.saturating_sub(2 * PATIENCE));
             }
-            WatchBody::Cancelled { compact_revision, .. } => self.members.may_have_compacted(*compact_revision),
+            WatchBody::Cancelled { compact_revision, .. } => self.members.has_compacted(*compact_revision),
             WatchBody::Created | WatchBody::Progress => {}
         }
     }
@@ -315,7 +315,7 @@ impl Watch {
 
     fn message(&mut self, batch: &WatchBatch) {
         self.messages += 1;
-        let possible = if self.is_shared { Revision::MAX } else { self.members.compacted_max };
+        let possible = if self.is_shared { Revision::MAX } else { self.members.compacted_max() };
         let Some(watch) = self.watches.get_mut(&batch.subscription) else { return };
         let message = match &batch.body {
             WatchBody::Created => {
@@ -350,7 +350,7 @@ impl Watch {
                     let opened = watch.opened.clone();
                     self.report(&opened, Violation::new(&CANCELLED_WITHOUT_CAUSE, batch.at, batch.revision, what));
                 }
-                self.members.may_have_compacted(*compact_revision);
+                self.members.has_compacted(*compact_revision);
                 if *compact_revision > 0 {
                     self.unsynced.cancelled(batch.subscription, batch.at);
                 }
@@ -384,8 +384,9 @@ impl Watch {
             self.unsynced.stream_ended(opened.stream, closed.at);
         }
         let message = match compacted {
-            _ if !closed.is_intended() || is_cancelled => Message::Broken,
-            Some(compacted) if had_time => {
+            _ if is_cancelled => Message::Broken,
+            // A stream whose only watch is never cancelled is silent.
+            Some(compacted) if had_time && (closed.is_intended() || closed.end == WatchEnd::Silent) => {
                 let (open_for, start) = (seconds(until - opened.at), opened.start_revision);
                 let what = format!(
                     "it had been open for {open_for:.0} s and was not cancelled, although it starts at revision {start}, below the compacted revision {compacted} of the member."
@@ -394,6 +395,7 @@ impl Watch {
                 self.report(&opened, Violation { read_until: Some(until), ..violation });
                 Message::Broken
             }
+            _ if !closed.is_intended() => Message::Broken,
             _ => {
                 let owed = if had_time { self.members.of(opened.member).collected.revision_by(until.saturating_sub(PATIENCE)) } else { 0 };
                 Message::Closed { at: closed.at, read_until: until, owed }
@@ -422,7 +424,7 @@ impl Watch {
         };
         // A watch that was synced when it was created is not among the unsynced ones.
         let began_behind = watch.start_revision > 0;
-        let was_crowded = began_behind && self.members.compacted_max > 0 && self.unsynced.was_crowded(watch.member, watch.at);
+        let was_crowded = began_behind && self.members.compacted_max() > 0 && self.unsynced.was_crowded(watch.member, watch.at);
         let kind = if was_crowded && has_defect(&STARVED) { &STARVED } else { kind };
         self.stalls.push(Stall { kind, from: read_until.saturating_sub(PATIENCE), at, anomaly });
     }
