@@ -399,7 +399,7 @@ mod tests {
     /// Draws of several hunts.
     fn many() -> impl Iterator<Item = Drawn> {
         (0..4_u64)
-            .flat_map(|seed| (1..=750).map(move |index| (seed, index)))
+            .flat_map(|seed| (1..=1_250).map(move |index| (seed, index)))
             .map(|(seed, index)| draw(seed, index).unwrap_or_else(|error| panic!("run {index} of seed {seed}: {error}")))
     }
 

@@ -56,11 +56,11 @@ pub const CANARIES: &[Embedded] = embed!(
 /// What the names of the scenarios begin with that exist only for `ticketcd verify`.
 pub(super) const SUITE_PREFIX: &str = "verify-";
 
-const VERIFYING: &[Embedded] = embed!("scenarios/verify/", "verify-", ["sale", "api-faults", "power-loss", "locks", "crashes"]);
+const VERIFYING: &[Embedded] = embed!("scenarios/verify/", "verify-", ["sale", "api-faults", "power-loss", "restart", "locks", "crashes"]);
 const API: &[Embedded] = embed!("scenarios/", "", ["api"]);
 
 /// The suite of `ticketcd verify`, in its order: the sale first, and then what finds most.
-pub const SUITE: &[Embedded] = &[VERIFYING[0], API[0], VERIFYING[1], VERIFYING[2], VERIFYING[3], VERIFYING[4]];
+pub const SUITE: &[Embedded] = &[VERIFYING[0], API[0], VERIFYING[1], VERIFYING[2], VERIFYING[3], VERIFYING[4], VERIFYING[5]];
 
 const LIBRARY: &[Embedded] = embed!(
     "scenarios/",

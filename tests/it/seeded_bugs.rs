@@ -17,7 +17,7 @@ const OF_KEYS: [Detection; 20] = [
     ("range-count-only-wrong", "reads", "wrong_count"),
     ("range-sort-create", "reads", "wrong_order"),
     ("range-min-create-ignored", "reads", "phantom_key"),
-    ("range-header-old", "real_time", "stale_read"),
+    ("range-header-old", "responses", "stale_header"),
     ("range-false-future", "errors", "unjustified_error"),
     ("range-stream-chunk-short", "reads", "missing_key"),
     ("put-prev-kv-missing", "reads", "wrong_prev_kv"),
@@ -35,7 +35,7 @@ const OF_KEYS: [Detection; 20] = [
     ("header-term-back", "responses", "term_went_back"),
 ];
 
-const OF_LEASES_AND_WATCHES: [Detection; 12] = [
+const OF_LEASES_AND_WATCHES: [Detection; 14] = [
     ("lease-expires-early", "leases", "early_expiry"),
     ("lease-revoke-not-applied", "leases", "partial_end"),
     ("lease-revoke-not-found-swallowed", "leases", "lease_outlived"),
@@ -44,6 +44,8 @@ const OF_LEASES_AND_WATCHES: [Detection; 12] = [
     ("watch-filtered-event-dropped", "watch", "missed_event"),
     ("watch-filters-swapped", "watch", "unrequested_event"),
     ("watch-prev-kv-unrequested", "watch", "wrong_previous"),
+    ("watch-prev-kv-missing", "watch", "wrong_previous"),
+    ("watch-event-after-cancel", "watch", "unrequested_event"),
     ("watch-delete-version", "watch", "altered_event"),
     ("watch-fragment-lost", "watch", "missed_event"),
     ("watch-false-cancel", "watch", "cancelled_without_cause"),

@@ -36,7 +36,7 @@ fn an_etcd_that_never_syncs_fails_at_the_power_loss_and_every_file_says_so() {
     let output = ticketcd(at, &["verify", "--etcd", etcd.to_str().unwrap(), "--etcd-flag=--unsafe-no-fsync", "--out", "out"]);
     let table = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(1), "{table}{}", String::from_utf8_lossy(&output.stderr));
-    for part in ["VIOLATION", "power-loss: ", "Not run: locks, crashes.", "Tested", "Untested", "etcd#22294"] {
+    for part in ["VIOLATION", "power-loss: ", "Not run: restart, locks, crashes.", "Tested", "Untested", "etcd#22294"] {
         assert!(table.contains(part), "{part} is not in {table}");
     }
     let matrix = matrix(at);

@@ -130,7 +130,7 @@ const EXITS: &[&str] = &["logs", "recovery"];
 /// A member starts with a database that is older than the last snapshot in its log.
 const DATABASE_TOO_OLD: &str = "failed to recover v3 backend from snapshot";
 
-pub const KNOWN_DEFECTS: [KnownDefect; 37] = [
+pub const KNOWN_DEFECTS: [KnownDefect; 38] = [
     defect("etcd#13766", "members differ after a crash under load", REAPPLIED, &[(5, 3), (6, 0)]).since(5, 0).serious(Severity::LosesData),
     defect(
         "etcd#14370",
@@ -262,6 +262,12 @@ pub const KNOWN_DEFECTS: [KnownDefect; 37] = [
     // has once it was resumed. See docs/findings/resumed-leader-revokes-leases.md.
     defect("etcd/resumed-leader", "a leader that was paused revokes leases that are alive", LEASES, &[])
         .needing(&[SeveralMembers, Pause])
+        .without_canary("it shows in few runs"),
+    // `verifySnapshotIndex` of etcdserver/server.go; see docs/findings/assertion-fails-after-restart.md.
+    defect("etcd/snapshot-assertion", "with ETCD_VERIFY, a member that sends a snapshot right after a crash panics", EXITS, &[])
+        .since(6, 0)
+        .needing(&[SeveralMembers])
+        .panicking_with("isn't equal to snapshot index")
         .without_canary("it shows in few runs"),
     defect("etcd#18055", "a member panics after two snapshots in short order", EXITS, &[]).without_canary("no scenario has shown it yet"),
     // `IsLocalMemberLearner` of etcd's membership/cluster.go, which a request for the member's status reaches while it is being removed.

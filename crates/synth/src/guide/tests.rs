@@ -4,7 +4,7 @@ use super::*;
 
 /// Kinds that no synthetic run shows, because it would take a race inside a member, a new member, a cluster that stands still, or a
 /// request that no shop sends. `tests/it/seeded_bugs.rs` shows the latter on a real etcd.
-const WITHOUT_EXAMPLE: [(&str, &str); 22] = [
+const WITHOUT_EXAMPLE: [(&str, &str); 23] = [
     ("reads", "wrong_prev_kv"),
     ("watch", "unrequested_event"),
     ("watch", "cancelled_without_cause"),
@@ -18,6 +18,7 @@ const WITHOUT_EXAMPLE: [(&str, &str); 22] = [
     ("errors", "missing_error"),
     ("responses", "malformed_response"),
     ("responses", "wrong_parts"),
+    ("responses", "stale_header"),
     ("responses", "wrong_member"),
     ("responses", "term_went_back"),
     ("divergence", "revision_rewritten"),

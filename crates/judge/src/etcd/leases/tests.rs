@@ -75,7 +75,7 @@ fn a_key_that_a_client_may_have_deleted_is_no_early_expiry() {
     // etcd itself removes a lock call that was given up from the queue.
     let waiting = shop.ask_for_lock(3, "e1", 10);
     shop.wait(3 * SECOND);
-    shop.expire_at_once(waiting.lease);
+    shop.write(vec![(waiting.key, None)]);
     shop.sample();
     let finding = judge(&shop.finish()).unwrap();
     assert_eq!((finding.verdict, finding.evidence["expiries_judged"]), (Verdict::Pass, 0), "{finding:#?}");

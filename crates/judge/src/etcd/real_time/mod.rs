@@ -6,9 +6,9 @@
 //! 1990). As the header of every response carries its revision, the guarantee becomes one comparison.
 //!
 //! Any successful response raises the bound: its revision existed when it arrived. Only linearizable ranges, puts, deletions
-//! and transactions are judged against it. Serializable reads may be stale, and lease and cluster calls promise nothing about
-//! revisions. The keys of a range at an explicit revision are as old as requested, but its header has the newest revision. A range
-//! within a transaction is judged at its own sub-header.
+//! and transactions are judged against it. Serializable reads may be stale, a read at an explicit revision is as old as
+//! requested, and lease and cluster calls promise nothing about revisions. A range within a transaction is judged at its own
+//! sub-header.
 //!
 //! Operations are recorded nearly in the order of time, so each is compared as it ends, in constant time; one that was
 //! recorded late is compared with those that were judged before. For each revision only the earliest operation that showed it
@@ -271,12 +271,6 @@ impl RealTime {
     }
 
     fn judge(&mut self, invoke: &Invoke, answer: &Answer) {
-        if let Request::Range(range) = &invoke.request
-            && range.revision > 0
-            && !range.serializable
-        {
-            return self.hold(Mark::new(invoke.sent, answer.revision, kind_of(&invoke.request, false), invoke));
-        }
         if !invoke.request.is_linearizable() {
             return;
         }

@@ -2,7 +2,7 @@
 //!
 //! Source: etcd's API. A `TxnResponse` has one response for each operation of the branch that was taken, of that operation's kind, with
 //! the revision of the key space after it. A `ResponseHeader` names the cluster, the member and its Raft term, and terms only increase
-//! (Ongaro and Ousterhout, 2014).
+//! (Ongaro and Ousterhout, 2014). Its revision is the newest one, also where a range reads an old one; `real_time` judges all others.
 //!
 //! A member applies its log again after a restart, and may come back under another id: ids and terms are compared within one process.
 
@@ -13,6 +13,7 @@ use rustc_hash::FxHashMap;
 
 use super::calls::Call;
 use super::responders::Responders;
+use super::revision_bounds::RevisionBounds;
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
@@ -28,7 +29,7 @@ pub static CHECK: CheckInfo = CheckInfo {
     name: "responses",
     promise: "Every response has the parts that its request determines, and a header that is right.",
     source: "etcd's API (`TxnResponse`, `ResponseHeader`)",
-    kinds: &[&MALFORMED_RESPONSE, &WRONG_PARTS, &WRONG_MEMBER, &TERM_WENT_BACK],
+    kinds: &[&MALFORMED_RESPONSE, &WRONG_PARTS, &WRONG_MEMBER, &TERM_WENT_BACK, &STALE_HEADER],
     basis: Basis::Audits,
     view: None,
     online: false,
@@ -48,6 +49,10 @@ static WRONG_MEMBER: AnomalyKind =
 static TERM_WENT_BACK: AnomalyKind =
     AnomalyKind::new("term_went_back", "The header of a response has a lower Raft term than an earlier one of the same process.")
         .undetectable_if_shared("a member may have been restarted");
+static STALE_HEADER: AnomalyKind = AnomalyKind::new(
+    "stale_header",
+    "The header of a linearizable range at an old revision has a lower revision than one that was known before it was sent.",
+);
 
 #[derive(Default)]
 pub struct Responses {
@@ -55,6 +60,7 @@ pub struct Responses {
     is_shared: bool,
     responders: Responders,
     processes: FxHashMap<MemberIndex, Process>,
+    bounds: RevisionBounds<()>,
     responses: u64,
     /// A stream that a fault cuts can look like one that ended without its last message: decided when all faults are known.
     malformed: Vec<Malformed>,
@@ -142,6 +148,13 @@ impl Responses {
             && let Some(however) = wrong_kinds(txn, *succeeded, responses).or_else(|| wrong_revision(txn, *succeeded, responses, answer))
         {
             self.add(&WRONG_PARTS, invoke, done, answer, however);
+        }
+        self.bounds.note(done, answer.revision);
+        if matches!(&invoke.request, Request::Range(range) if range.revision > 0 && !range.serializable) {
+            let known = self.bounds.lowest(invoke);
+            if answer.revision < known {
+                self.add(&STALE_HEADER, invoke, done, answer, format!("Revision {known} existed before it was sent."));
+            }
         }
         if !self.is_shared && self.responders.of(invoke, answer).is_some() {
             self.header(invoke, done, answer);

@@ -13,7 +13,7 @@ fn after(edit: impl FnOnce(&mut Answer)) -> Vec<String> {
 }
 
 fn parts(answer: &mut Answer) -> &mut Vec<TxnAnswer> {
-    let AnswerBody::Txn { responses, .. } = &mut answer.body else { panic!("{answer:?}") };
+    let AnswerBody::Txn { responses, .. } = &mut answer.body else { panic!("no transaction") };
     responses
 }
 
