@@ -203,7 +203,7 @@ pub const KNOWN_DEFECTS: [KnownDefect; 38] = [
     defect("etcd#20221", "a watch from a future revision receives older events", WATCH, &[(4, 38), (5, 22), (6, 2)])
         .needing(&[SeveralMembers]),
     defect("etcd/revoked-lease-renewed", "renewing a revoked lease succeeds", LEASES, &[(4, 38), (5, 23), (6, 5)])
-        .without_canary("no load renews a revoked lease"),
+        .without_canary("no scenario has shown it yet"),
     defect("etcd/watch-at-minus-one", "a watch from revision -1 resumes wrongly", WATCH, &[(4, 38), (5, 24), (6, 6)])
         .without_canary("no load watches from there"),
     defect("etcd/watch-memory", "memory grows with watches", &["recovery"], &[(6, 9)]).since(6, 0).without_canary("no check judges memory"),
