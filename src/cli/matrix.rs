@@ -10,8 +10,8 @@ use ticketcd_judge::history::run_dir::RunDir;
 use crate::report::decide::unmet;
 use crate::report::index::read_matrix;
 use crate::report::matrix::{MatrixResult, MatrixRow, render};
-use crate::report::verification::{self, Verification};
-use crate::report::{PAGE, RunVerdict, for_people, is_plain_name, summary};
+use crate::report::verification::Verification;
+use crate::report::{PAGE, RunVerdict, for_people, is_plain_name, summary, verification_text};
 use crate::run::{self, Finished, RunOptions};
 use crate::scenario::streams::stream;
 use crate::scenario::{self, Scenario};
@@ -148,9 +148,12 @@ pub(super) async fn carry_out(plan: Plan, flags: &RunFlags, judged: &Judged) -> 
     let Made { matrix, directory, surprises } = make(plan, flags, judged).await?;
     // Reasons quote what an etcd wrote.
     let for_people = shown(&matrix)?;
-    print_as(judged.json, &matrix, |_, screen| render(&for_people, screen))?;
+    print_as(judged.json, &matrix, |_, screen| match &for_people.verification {
+        Some(verification) => verification_text::render(&for_people, verification, screen),
+        None => render(&for_people, screen),
+    })?;
     if let Some(verification) = &for_people.verification {
-        append_step_summary(&verification::markdown(&for_people, verification));
+        append_step_summary(&verification_text::markdown(&for_people, verification));
     }
     surprises.iter().for_each(note);
     let (seed, place) = (matrix.seed, directory.display());

@@ -39,7 +39,7 @@ pub(super) struct Args {
     etcd: Option<String>,
     #[command(flatten)]
     backend: BackendFlags,
-    /// Time for everything; each 150 s run the suite with one more seed
+    /// Time limit; the suite runs once per 150 s, each time with another seed
     #[arg(long, value_name = "TIME", default_value = "3m")]
     budget: Span,
     /// First seed [default: random]

@@ -40,6 +40,7 @@ pub mod terms;
 mod testing;
 pub mod upgrade;
 pub mod verification;
+pub mod verification_text;
 pub mod waivers;
 pub mod windows;
 

@@ -16,7 +16,7 @@ use crate::result::{RunResult, RunVerdict, causes};
 use crate::spread::{MetricSpread, figures, spreads};
 use crate::summary::verdict_word;
 use crate::table::Table;
-use crate::verification::{self, Verification};
+use crate::verification::Verification;
 
 /// The file of a matrix for programs.
 pub const MATRIX: &str = "matrix.json";
@@ -152,7 +152,9 @@ impl MatrixResult {
         self.interrupted = result.interrupted;
         self.add(MatrixRow { variant, ..MatrixRow::new(result, directory) });
         if let Some(verification) = &mut self.verification {
-            verification.add(result, &self.rows, self.not_run.is_empty());
+            let exit_code = worst(&self.rows);
+            let deciding = self.rows.iter().find(|row| row.exit_code == exit_code).map(|row| row.verdict).unwrap_or_default();
+            verification.add(result, deciding, exit_code, self.not_run.is_empty());
         }
     }
 
@@ -277,9 +279,6 @@ pub(super) fn link(row: &MatrixRow) -> String {
 
 /// The table, how much the runs of each variant differ, and what is missing.
 pub fn render(matrix: &MatrixResult, screen: Screen) -> String {
-    if let Some(verification) = &matrix.verification {
-        return verification::render(matrix, verification, screen);
-    }
     let mut text = runs(matrix, false).on(screen, 0);
     if matrix.repetitions > 1 {
         text.push_str(&format!("\n{}{}", medians(&matrix.variants).on(screen, 0), screen.wrapped("", INTERVAL_LEGEND)));

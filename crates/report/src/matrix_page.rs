@@ -13,7 +13,8 @@ use crate::index::{read_matrix, read_result};
 use crate::junit::JUnit;
 use crate::matrix::{MATRIX, MatrixResult, MatrixRow};
 use crate::result::{RunResult, for_people};
-use crate::verification::{Verification, markdown};
+use crate::verification::Verification;
+use crate::verification_text::markdown;
 
 #[derive(Template)]
 #[template(path = "matrix.html")]
