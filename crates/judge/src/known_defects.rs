@@ -262,6 +262,7 @@ pub const KNOWN_DEFECTS: [KnownDefect; 38] = [
     // has once it was resumed. See docs/findings/resumed-leader-revokes-leases.md.
     defect("etcd/resumed-leader", "a leader that was paused revokes leases that are alive", LEASES, &[])
         .needing(&[SeveralMembers, Pause])
+        .recognised_by("revoked_after_pause")
         .without_canary("it shows in few runs"),
     // `verifySnapshotIndex` of etcdserver/server.go; see docs/findings/assertion-fails-after-restart.md.
     defect("etcd/snapshot-assertion", "with ETCD_VERIFY, a member that sends a snapshot right after a crash panics", EXITS, &[])

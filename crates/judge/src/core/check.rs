@@ -214,6 +214,8 @@ pub struct FaultWindow {
     pub members: Vec<MemberIndex>,
     /// The members that it kept from writing to their disks.
     pub refusing_disks: Vec<MemberIndex>,
+    /// Whether its members were frozen, and continue with what they knew before.
+    pub is_pause: bool,
     pub from: Nanos,
     /// Until when; `None` if the record does not show it.
     pub until: Option<Nanos>,

@@ -4,7 +4,7 @@ use super::*;
 
 /// Kinds that no synthetic run shows, because it would take a race inside a member, a new member, a cluster that stands still, or a
 /// request that no shop sends. `tests/it/seeded_bugs.rs` shows the latter on a real etcd.
-const WITHOUT_EXAMPLE: [(&str, &str); 23] = [
+const WITHOUT_EXAMPLE: [(&str, &str); 24] = [
     ("reads", "wrong_prev_kv"),
     ("watch", "unrequested_event"),
     ("watch", "cancelled_without_cause"),
@@ -25,6 +25,7 @@ const WITHOUT_EXAMPLE: [(&str, &str); 23] = [
     ("real_time", "beyond_what_exists"),
     ("watch", "previous_missing_at_creation"),
     ("watch", "starved"),
+    ("leases", "revoked_after_pause"),
     ("recovery", "vote_without_promotion"),
     ("logs", "panic_while_removed"),
     ("recovery", "not_recovered"),

@@ -170,8 +170,16 @@ impl Follower {
                     FaultAction::Disk { member, change: DiskChange::Full | DiskChange::Failing } => Some(*member),
                     _ => None,
                 });
-                let (name, refusing_disks) = (fault_name(kind, members, *leader), refusing_disks.collect());
-                self.faults.push(FaultWindow { fault, name, members: members.clone(), refusing_disks, from: at, until: None, survivable });
+                self.faults.push(FaultWindow {
+                    fault,
+                    name: fault_name(kind, members, *leader),
+                    members: members.clone(),
+                    refusing_disks: refusing_disks.collect(),
+                    is_pause: kind == "pause",
+                    from: at,
+                    until: None,
+                    survivable,
+                });
             }
             FaultStage::Healed { .. } => {
                 for window in self.faults.iter_mut().filter(|window| window.fault == fault && window.until.is_none()) {

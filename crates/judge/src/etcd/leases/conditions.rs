@@ -57,6 +57,13 @@ impl Conditions {
         !self.may_elect_within(from, until) && !self.faults.iter().any(|fault| fault.is_in_force(from, until))
     }
 
+    /// From when until when a leader was paused and replaced, and may have acted on its old state after it resumed.
+    pub(super) fn paused_leaders(&self) -> impl Iterator<Item = (Nanos, Nanos)> {
+        let pauses = self.faults.iter().filter(|fault| fault.is_pause).filter_map(|fault| Some((fault.from, fault.until?)));
+        let with_election = pauses.filter(|(from, until)| self.may_elect_within(*from, *until));
+        with_election.map(|(from, until)| (from, until.saturating_add(DEPOSED_FOR)))
+    }
+
     /// The intervals between faults and elections, in order.
     pub(super) fn calm_intervals(&self) -> Vec<(Nanos, Nanos)> {
         let faults = self.faults.iter().map(|fault| (fault.from, fault.until.unwrap_or(Nanos::MAX)));

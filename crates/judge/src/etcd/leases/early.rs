@@ -8,7 +8,7 @@
 //! went through consensus, and only what went through consensus contradicts it. Other early ends are counted.
 
 use super::book::{Lease, Renewal, Use, UseResult};
-use super::{EARLY_EXPIRY, LOST_LEASE, Review};
+use super::{EARLY_EXPIRY, LOST_LEASE, REVOKED_AFTER_PAUSE, Review};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::verdict::Anomaly;
 use crate::explain::call_name;
@@ -31,7 +31,12 @@ impl Review<'_> {
             let deleted = format!("At revision {} ({:.3} s) {key} was deleted", attachment.until, seconds(at));
             let explanation = vec![format!("{deleted} although no client had requested that: its lease {id:x} had expired.")];
             let anomaly = Anomaly { explanation, revision: Some(attachment.until), keys: vec![key], ..Anomaly::default() };
-            self.judge_ending(grant, lease.renewal_by(Nanos::MAX), Ending { kind: &EARLY_EXPIRY, at, is_by_consensus: true, anomaly });
+            self.judge_ending(
+                lease,
+                grant,
+                lease.renewal_by(Nanos::MAX),
+                Ending { kind: &EARLY_EXPIRY, at, is_by_consensus: true, anomaly },
+            );
         }
         for denial in lease.uses.iter().filter(|used| used.done < revoke_sent && used.sent >= grant.done) {
             let is_by_consensus = match denial.result {
@@ -44,6 +49,7 @@ impl Review<'_> {
             let explanation = vec![format!("{responded} that lease {id:x} does not exist, although no client had revoked it.")];
             let anomaly = Anomaly::of_member(denial.call.member, explanation);
             self.judge_ending(
+                lease,
                 grant,
                 lease.renewal_by(denial.sent),
                 Ending { kind: &LOST_LEASE, at: denial.done, is_by_consensus, anomaly },
@@ -53,11 +59,11 @@ impl Review<'_> {
             let audited = format!("At {:.3} s {} was audited", seconds(audit.at), audit.member.name());
             let anomaly =
                 Anomaly::of_member(audit.member, vec![format!("{audited}: it lacks lease {id:x}, although no client had revoked it.")]);
-            self.judge_ending(grant, grant.renewal(), Ending { kind: &LOST_LEASE, at: audit.at, is_by_consensus: true, anomaly });
+            self.judge_ending(lease, grant, grant.renewal(), Ending { kind: &LOST_LEASE, at: audit.at, is_by_consensus: true, anomaly });
         }
     }
 
-    fn judge_ending(&mut self, grant: &Use, last: Option<Renewal>, ending: Ending) {
+    fn judge_ending(&mut self, lease: &Lease, grant: &Use, last: Option<Renewal>, ending: Ending) {
         let is_owed = |renewal: &Renewal| ending.at < renewal.owed_until;
         let Some(last) = last.filter(is_owed) else { return };
         let (renewal, what, how) = if !self.conditions.may_elect_within(last.sent, ending.at) {
@@ -76,6 +82,16 @@ impl Review<'_> {
         ));
         // In milliseconds.
         anomaly.severity = missing / 1_000_000;
-        self.add(ending.kind, ending.at, anomaly);
+        let kind = if self.expired_for_paused_leader(lease, grant, renewal, ending.at) { &REVOKED_AFTER_PAUSE } else { ending.kind };
+        self.add(kind, ending.at, anomaly);
+    }
+
+    /// Whether the lease had expired for a leader that was paused: it knew the lease, missed the renewal `broken`, and resumed in time
+    /// to revoke it.
+    fn expired_for_paused_leader(&self, lease: &Lease, grant: &Use, broken: Renewal, ended_at: Nanos) -> bool {
+        self.conditions.paused_leaders().filter(|(from, until)| grant.sent < *from && broken.sent < *until).any(|(from, until)| {
+            let last_seen = lease.renewal_by(from).or(grant.renewal());
+            last_seen.is_some_and(|renewal| renewal.owed_until <= ended_at.min(until))
+        })
     }
 }

@@ -33,7 +33,7 @@ pub static CHECK: CheckInfo = CheckInfo {
     name: "leases",
     promise: "A lease lives for the time that was granted, and then ends together with every key attached to it.",
     source: "etcd's API guarantees (the TTL of a lease)",
-    kinds: &[&EARLY_EXPIRY, &LOST_LEASE, &LATE_EXPIRY, &PARTIAL_END, &LEASE_OUTLIVED, &WRONG_LEASE_RESPONSE],
+    kinds: &[&EARLY_EXPIRY, &LOST_LEASE, &REVOKED_AFTER_PAUSE, &LATE_EXPIRY, &PARTIAL_END, &LEASE_OUTLIVED, &WRONG_LEASE_RESPONSE],
     basis: Basis::Log,
     view: None,
     online: false,
@@ -48,6 +48,11 @@ static EARLY_EXPIRY: AnomalyKind =
 static LOST_LEASE: AnomalyKind =
     AnomalyKind::new("lost_lease", "A response or an audit reports that a lease does not exist before its time to live has passed.")
         .ambiguous_if_shared(BY_ANOTHER_CLIENT);
+static REVOKED_AFTER_PAUSE: AnomalyKind = AnomalyKind::new(
+    "revoked_after_pause",
+    "A lease ended early when a paused leader resumed, which had missed its keep-alives. Every release of etcd does this now and then. A scenario can waive it as `etcd/resumed-leader`.",
+)
+.ambiguous_if_shared(BY_ANOTHER_CLIENT);
 static LATE_EXPIRY: AnomalyKind =
     AnomalyKind::new("late_expiry", "A lease outlived its time to live by more than 5 s, while one leader committed writes.")
         .ambiguous_if_shared("a keep-alive, or the expiry of many leases, of another client");

@@ -3,10 +3,10 @@ use crate::checks::standard_checks;
 use crate::core::engine::Judge;
 use crate::core::verdict::{Finding, Verdict};
 use crate::testing::{Etcd, Record, RequestOutcome, Shape, Simulation, anomalies_of};
-use ticketcd_history::Blob;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{AnswerBody, Put, Request};
+use ticketcd_history::{Blob, MemberIndex};
 
 const SECOND: u64 = 1_000_000_000;
 
@@ -62,6 +62,26 @@ fn a_lease_that_expires_early_is_rejected_unless_the_leader_may_have_changed() {
             assert!(anomaly.explanation[1].contains("too early, without a change of leader"), "{anomaly:?}");
         }
     }
+}
+
+#[test]
+fn an_early_end_is_that_of_a_resumed_leader_only_if_the_lease_had_expired_for_it() {
+    let ended_after = |fault: &str, seconds: u64| {
+        let mut shop = Simulation::new(&Shape::default());
+        let lease = locked(&mut shop);
+        let fault = shop.inject(fault, MemberIndex(2));
+        shop.change_leader();
+        shop.wait(seconds / 2 * SECOND);
+        shop.keep_alive(1, lease);
+        shop.wait(seconds / 2 * SECOND);
+        shop.heal(fault, MemberIndex(2));
+        shop.expire_at_once(lease);
+        shop.sample();
+        judge(&shop.finish()).unwrap().anomalies.into_iter().map(|group| group.kind).collect::<Vec<_>>()
+    };
+    assert_eq!(ended_after("pause", 12), ["revoked_after_pause"]);
+    assert_eq!(ended_after("pause", 8), ["early_expiry"]);
+    assert_eq!(ended_after("kill", 12), ["early_expiry"]);
 }
 
 /// If a client may have deleted the key, its lease is not at fault.
