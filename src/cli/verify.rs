@@ -27,6 +27,8 @@ const ROUND: Duration = Duration::from_secs(150);
 /// Seeds, at most: a day.
 const ROUNDS_MAX: u32 = 576;
 
+const BEYOND_THE_SUITE: &str = "The suite has no membership change and no upgrade: `hunt` and `rehearse` test those.";
+
 /// Runs a fixed suite of scenarios, with etcd's own assertions on: a ticket sale under faults, every kind of request, locks, crashes and
 /// power loss. It stops at the first violation, and states what it tested and what it did not. Known bugs that are open in the release
 /// line are listed and do not fail it.
@@ -72,6 +74,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let open_bugs: Vec<_> = defects_of(&version).into_iter().filter(|bug| bug.is_open_in_line(&version)).collect();
     let target = Target { capabilities: prepared.capabilities(), version: &version, open_bugs: &open_bugs };
     let mut notes = suite::adapt(&mut scenarios, &target);
+    notes.push(BEYOND_THE_SUITE.to_owned());
     notes.extend(known_bad.map(|defect| format!("etcd {version} {defect}.")));
     notes.extend(outdated_table_remark(&version));
 

@@ -15,6 +15,7 @@ use crate::fault::Draws as FaultDraws;
 use crate::release::{EtcdBinary, Version};
 use crate::run::RunError;
 use crate::scenario::streams::stream;
+use crate::scenario::suite::CATCH_UP;
 use crate::scenario::types::{
     ApiSettings, Arrivals, Boards, Cancellations, Closed, Cluster, Constant, Dataset, Housekeeping, Inject, Known, KubernetesSettings,
     KvSettings, Load, Mix, Pinning, Popularity, Queries, Ramp, ReadMode, Retry, Scenario, ScheduledFault, Spike, Stock, Strategy, Workload,
@@ -39,9 +40,6 @@ pub const MEMBERS: [u8; 3] = [1, 3, 5];
 
 /// Where the waivers of what a strategy breaks by design say that it is known.
 pub const BY_DESIGN: &str = "unsafe by design";
-
-/// etcd's flag for how far behind a follower may be before it is sent a snapshot. Until 3.5 `--snapshot-count` had that effect too.
-const CATCH_UP: &str = "--snapshot-catchup-entries";
 
 /// Tickets of a type that sell out, at most.
 const SCARCE: u32 = 100;
@@ -104,13 +102,10 @@ fn catch_up(hunt_seed: u64, index: u32) -> Option<String> {
     draws.percent(50).then(|| format!("{CATCH_UP}={entries}"))
 }
 
-/// Adapts a drawn scenario to where it runs: a machine without FUSE has no faults of disks, and releases before 3.6 keep their own catch-up.
+/// Adapts a drawn scenario to where it runs: to the release, and to a machine without FUSE, which has no faults of disks.
 fn fit(scenario: &mut Scenario, release: &Version) {
     scenario.leave_out_unavailable(&local::capabilities(&scenario.cluster));
-    scenario.avoid_known_divergence(&release.to_string());
-    if *release < Version::new(3, 6, 0) {
-        scenario.cluster.flags.retain(|flag| !flag.starts_with(CATCH_UP));
-    }
+    scenario.fit_release(&release.to_string());
 }
 
 /// What a drawn load does, in a word: a strategy that needs no settings, or another workload than the shop.
@@ -473,7 +468,7 @@ mod tests {
             fit(&mut scenario, &release.parse().unwrap());
             scenario.cluster.flags.len()
         };
-        assert_eq!(["3.5.30", "3.6.17", "3.7.4"].map(fitted), [1, 2, 2]);
+        assert_eq!(["3.5.1", "3.5.30", "3.7.4"].map(fitted), [1, 2, 2]);
         assert!(many().any(|drawn| drawn.scenario.cluster.flags.iter().any(|flag| flag.starts_with(CATCH_UP))));
     }
 

@@ -6,10 +6,15 @@ use ticketcd_judge::known_defects::KnownDefect;
 use super::library::SUITE_PREFIX;
 use super::types::{Known, Scenario, Workload};
 use super::units::Span;
+use crate::release::Version;
 use crate::testbed::{Backend, Capabilities, Capability};
 
 /// The bug that makes members diverge when a transaction that writes also reads an old revision.
 const DIVERGES_ON_OLD_READS: &str = "etcd#18667";
+
+/// etcd's flag for how far behind a follower may be before it is sent a snapshot. Until 3.5 `--snapshot-count` had that effect too.
+pub const CATCH_UP: &str = "--snapshot-catchup-entries";
+const CATCH_UP_SINCE: Version = Version::new(3, 5, 14);
 
 /// What a suite runs on.
 pub struct Target<'verify> {
@@ -49,7 +54,7 @@ pub fn adapt(scenarios: &mut Vec<Scenario>, target: &Target<'_>) -> Vec<String> 
                 *every = Span::default();
             }
         }
-        scenario.avoid_known_divergence(target.version);
+        scenario.fit_release(target.version);
         // A waiver of a bug that no kind of anomaly identifies would cover every new bug of its checks too.
         let recognised = target.open_bugs.iter().filter(|bug| bug.kind.is_some());
         scenario.known.extend(recognised.flat_map(|bug| bug.checks.iter().map(|check| Known::forever(bug.name, check))));
@@ -61,8 +66,11 @@ pub fn adapt(scenarios: &mut Vec<Scenario>, target: &Target<'_>) -> Vec<String> 
 }
 
 impl Scenario {
-    /// Keeps the workload `api` from reading old revisions within writes on a release on which that makes members diverge.
-    pub fn avoid_known_divergence(&mut self, version: &str) {
+    /// Leaves out what a release cannot take: a flag that it lacks, and reads of old revisions within writes where they make members diverge.
+    pub fn fit_release(&mut self, version: &str) {
+        if version.parse().is_ok_and(|release: Version| release < CATCH_UP_SINCE) {
+            self.cluster.flags.retain(|flag| !flag.starts_with(CATCH_UP));
+        }
         if let Workload::Api(settings) = &mut self.load.workload
             && KnownDefect::named(DIVERGES_ON_OLD_READS).is_some_and(|bug| bug.is_in(version))
         {
@@ -97,6 +105,15 @@ mod tests {
             adapted(version, local::CAPABILITIES).0.iter().any(is_set)
         };
         assert_eq!(["3.5.37", "3.6.18", "3.7.5"].map(reads_old), [false, false, true]);
+    }
+
+    #[test]
+    fn a_release_gets_no_flag_that_it_lacks() {
+        let has_flag = |version| {
+            let (scenarios, _) = adapted(version, local::CAPABILITIES);
+            scenarios.iter().flat_map(|scenario| &scenario.cluster.flags).any(|flag| flag.starts_with(CATCH_UP))
+        };
+        assert_eq!(["3.5.1", "3.5.13", "3.5.14", "3.7.5"].map(has_flag), [false, false, true, true]);
     }
 
     #[test]

@@ -149,7 +149,10 @@ impl Coverage {
         let faults = (!self.faults_not_injected.is_empty()).then(|| format!("faults: {}", fault_names(&self.faults_not_injected)));
         let untested = Some(guarantees).filter(|names| !names.is_empty()).into_iter().chain(faults).join("; ");
         let or = |text: String, instead: &str| if text.is_empty() { instead.to_owned() } else { text };
-        vec![("Tested", or(by_faults.map(group).join("; "), "nothing")), ("Untested", or(untested, "no guarantee that has a check"))]
+        vec![
+            ("Tested", or(by_faults.map(group).join("; "), "nothing")),
+            ("Untested", or(untested, "what no check judges, such as permissions")),
+        ]
     }
 
     pub(super) fn markdown(&self) -> String {

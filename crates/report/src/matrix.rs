@@ -150,11 +150,12 @@ impl MatrixResult {
     pub fn finish_next(&mut self, result: &RunResult, variant: String, directory: String) {
         self.not_run.drain(..self.not_run.len().min(1));
         self.interrupted = result.interrupted;
-        self.add(MatrixRow { variant, ..MatrixRow::new(result, directory) });
+        self.add(MatrixRow { variant, ..MatrixRow::new(result, directory.clone()) });
         if let Some(verification) = &mut self.verification {
             let exit_code = worst(&self.rows);
             let deciding = self.rows.iter().find(|row| row.exit_code == exit_code).map(|row| row.verdict).unwrap_or_default();
-            verification.add(result, deciding, exit_code, self.not_run.is_empty());
+            verification.add(&directory, result);
+            verification.decide(deciding, exit_code, self.not_run.is_empty() && !self.interrupted);
         }
     }
 

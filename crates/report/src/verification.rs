@@ -15,6 +15,8 @@ pub struct Verification {
     pub verdict: RunVerdict,
     /// The exit code of the command.
     pub exit_code: u8,
+    /// Why runs did not pass: for each its reasons, and the explanation of its first violation.
+    pub reasons: Vec<String>,
     /// What the runs cover together.
     pub coverage: Coverage,
     /// The known bugs of this release that no later release of its line fixes. They do not fail the suite.
@@ -48,14 +50,21 @@ impl Verification {
         Self { open_bugs, notes: self.notes, ..Self::default() }
     }
 
-    /// Adds a run. `deciding` and `exit_code` are those of the worst run so far.
-    pub(super) fn add(&mut self, result: &RunResult, deciding: RunVerdict, exit_code: u8, is_complete: bool) {
+    /// Adds a run.
+    pub(super) fn add(&mut self, name: &str, result: &RunResult) {
+        if result.verdict != RunVerdict::Pass && !result.reasons.is_empty() {
+            self.reasons.push(format!("{name}: {}", result.reasons.join("; ")));
+            self.reasons.extend(result.first_violation(None).map(|group| group.first.explanation.join(" ")));
+        }
         self.coverage = self.coverage.union(&result.coverage);
         for bug in &mut self.open_bugs {
             bug.was_seen |= result.known.iter().any(|waiver| waiver.issue == bug.name && waiver.state == WaiverState::Waived);
         }
-        let is_open = deciding == RunVerdict::Pass && (!is_complete || result.interrupted);
-        self.verdict = if is_open { RunVerdict::Unknown } else { deciding };
+    }
+
+    /// Takes the verdict and the exit code of the worst run so far.
+    pub(super) fn decide(&mut self, worst: RunVerdict, exit_code: u8, is_complete: bool) {
+        self.verdict = if worst == RunVerdict::Pass && !is_complete { RunVerdict::Unknown } else { worst };
         self.exit_code = if exit_code == 0 { self.verdict.exit_code() } else { exit_code };
     }
 }

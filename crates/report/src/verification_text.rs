@@ -4,7 +4,7 @@ use itertools::Itertools as _;
 use ticketcd_base::terminal::Screen;
 
 use crate::coverage::fault_names;
-use crate::matrix::{MatrixResult, MatrixRow, link};
+use crate::matrix::{MatrixResult, link};
 use crate::numbers::{count, counted};
 use crate::result::RunVerdict;
 use crate::summary::verdict_word;
@@ -16,15 +16,13 @@ impl Verification {
     pub(super) fn sentences(&self, matrix: &MatrixResult) -> Vec<String> {
         let operations = counted(matrix.rows.iter().map(|row| row.operations).sum(), "operation");
         let runs = counted(matrix.rows.len() as u64, "run");
-        let failed = matrix.rows.iter().filter(|row| row.verdict != RunVerdict::Pass);
-        let reason = |row: &MatrixRow| format!("{}: {}", row.directory, row.reason.as_deref().unwrap_or(verdict_word(row.verdict)));
         let mut sentences = vec![match self.verdict {
             RunVerdict::Pass => format!("No violation in {runs} with {operations}."),
             RunVerdict::Violation => "This etcd violated a guarantee.".to_owned(),
             _ if matrix.interrupted => "The suite was interrupted.".to_owned(),
             _ => "No violation was found, but the suite does not show that there is none.".to_owned(),
         }];
-        sentences.extend(failed.map(reason));
+        sentences.extend(self.reasons.iter().cloned());
         sentences.extend((!matrix.not_run.is_empty()).then(|| format!("Not run: {}.", matrix.not_run.join(", "))));
         sentences
     }
@@ -65,7 +63,7 @@ pub fn render(matrix: &MatrixResult, verification: &Verification, screen: Screen
     text.extend(verification.notes.iter().map(|note| labelled("Note", note)));
     if !verification.open_bugs.is_empty() {
         text += &format!("\n{}", screen.wrapped("  ", OPEN_BUGS));
-        text.extend(verification.open_bugs.iter().map(|bug| screen.wrapped("    ", &bug.sentence())));
+        text.extend(verification.open_bugs.iter().map(|bug| screen.wrapped("  - ", &bug.sentence())));
     }
     text
 }
