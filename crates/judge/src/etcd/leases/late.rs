@@ -27,7 +27,8 @@ pub(super) struct Abandoned {
     due: Nanos,
     /// The last time at which it certainly existed.
     alive_at: Nanos,
-    has_expired: bool,
+    /// Whether a response showed that it had expired.
+    was_found_expired: bool,
 }
 
 impl Review<'_> {
@@ -44,10 +45,9 @@ impl Review<'_> {
         let by_calls = lease.uses.iter().filter(|used| shows_it(used.result)).map(|used| used.sent).max();
         let last_attached = lease.attachments.iter().map(|attachment| attachment.until.min(self.log_end + 1)).max();
         let by_keys = last_attached.map(|until| self.conditions.last_time_below(until));
-        let deletions = lease.attachments.iter().filter_map(|attachment| attachment.deleted_at);
-        let denials = lease.uses.iter().filter(|used| matches!(used.result, UseResult::Denied | UseResult::DeniedByLeader));
-        let has_expired = deletions.chain(denials.map(|used| used.done)).any(|at| (due..revoke_sent).contains(&at));
-        Some(Abandoned { id, ttl, due, alive_at: by_calls.max(by_keys).unwrap_or(0), has_expired })
+        let mut denials = lease.uses.iter().filter(|used| matches!(used.result, UseResult::Denied | UseResult::DeniedByLeader));
+        let was_found_expired = denials.any(|used| (due..revoke_sent).contains(&used.done));
+        Some(Abandoned { id, ttl, due, alive_at: by_calls.max(by_keys).unwrap_or(0), was_found_expired })
     }
 
     pub(super) fn late_ends(&mut self, mut abandoned: Vec<Abandoned>) {
@@ -71,7 +71,7 @@ impl Review<'_> {
                 }
             }
         }
-        self.never_expired = is_overdue && self.expiries == 0 && !abandoned.iter().any(|lease| lease.has_expired);
+        self.never_expired = is_overdue && self.expiries == 0 && !abandoned.iter().any(|lease| lease.was_found_expired);
     }
 }
 

@@ -5,7 +5,7 @@ use crate::core::verdict::{Finding, Verdict};
 use crate::testing::{Etcd, Record, RequestOutcome, Shape, Simulation, anomalies_of};
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::event::Event;
-use ticketcd_history::request::{AnswerBody, Put, Request};
+use ticketcd_history::request::{AnswerBody, Delete, Put, Request};
 use ticketcd_history::{Blob, MemberIndex};
 
 const SECOND: u64 = 1_000_000_000;
@@ -215,6 +215,14 @@ fn a_lease_that_never_expires_is_a_violation_unless_the_run_is_too_short_to_tell
     assert_eq!(after(2).verdict, Verdict::Pass);
     assert_eq!(after(6).verdict, Verdict::Unknown);
     assert_eq!(kinds(&after(9)), [("late_expiry", 1)]);
+}
+
+#[test]
+fn a_client_that_deletes_an_overdue_key_shows_no_expiry() {
+    let (mut etcd, _) = leased();
+    keep_writing(&mut etcd, 6);
+    etcd.call(1, Request::Delete(Delete { key: "a".into(), ..Delete::default() }));
+    assert_eq!(judge(&etcd.finish()).unwrap().verdict, Verdict::Unknown);
 }
 
 #[test]
