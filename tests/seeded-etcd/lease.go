@@ -43,6 +43,7 @@ var leaseBugs = []bug{
 	}}},
 
 	{"lease-grant-ttl", "LeaseGrant reports twice the TTL that it granted", 3, response(func(_ *pb.LeaseGrantRequest, r *pb.LeaseGrantResponse) { r.TTL *= 2 })},
+	{"lease-grant-longer", "LeaseGrant grants an hour more than it reports", always, around(grantLonger)},
 	{"lease-grant-id-ignored", "LeaseGrant ignores the requested id", 3, request(func(q *pb.LeaseGrantRequest) { q.ID = 0 })},
 	{"lease-false-exists", "LeaseGrant rejects an unused id as existing", 7, reject(rpctypes.ErrGRPCLeaseExist, func(q *pb.LeaseGrantRequest) bool { return q.ID != 0 })},
 	{"lease-exists-swallowed", "LeaseGrant acknowledges an id that is in use", always, swallow(rpctypes.ErrGRPCLeaseExist, func(c grantCall) (*pb.LeaseGrantResponse, error) {
@@ -113,6 +114,16 @@ func leaseIDs(s *seed) (ids []int64) {
 		ids = append(ids, l.ID)
 	}
 	return ids
+}
+
+func grantLonger(c grantCall) (*pb.LeaseGrantResponse, error) {
+	const hour = 3600
+	resp, err := c.send(&pb.LeaseGrantRequest{ID: c.req.ID, TTL: c.req.TTL + hour})
+	if err == nil {
+		c.acted()
+		resp.TTL -= hour
+	}
+	return resp, err
 }
 
 func renewAtEnd(s *seed, l *pb.LeaseTimeToLiveResponse) {
