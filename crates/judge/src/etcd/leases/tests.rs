@@ -71,6 +71,7 @@ fn an_early_end_is_that_of_a_resumed_leader_only_if_the_lease_had_expired_for_it
         let lease = locked(&mut shop);
         let fault = shop.inject(fault, MemberIndex(2));
         shop.change_leader();
+        shop.sample();
         shop.wait(seconds / 2 * SECOND);
         shop.keep_alive(1, lease);
         shop.wait(seconds / 2 * SECOND);
