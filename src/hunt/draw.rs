@@ -455,7 +455,11 @@ mod tests {
         let mut scenario = draw(7, 1).unwrap().scenario;
         let before = scenario.known.len();
         waive(&mut scenario, &KNOWN_DEFECTS);
-        assert!(scenario.known.len() > before);
+        let waived: Vec<&str> = scenario.known[before..].iter().map(|known| known.issue.as_str()).collect();
+        assert!(!waived.is_empty());
+        for defect in &KNOWN_DEFECTS {
+            assert_eq!(waived.contains(&defect.name), can_meet(&scenario, defect), "{}", defect.name);
+        }
         scenario::parse("test", &scenario.to_toml()).unwrap();
     }
 
