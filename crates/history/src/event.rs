@@ -14,6 +14,7 @@ pub use crate::fault::{FaultEvent, FaultStage};
 pub use crate::invalid::Invalid;
 pub use crate::member::{MemberChange, MemberEvent};
 use crate::metrics::{HostSample, MetricsSample};
+use crate::program::ProgramEvent;
 use crate::snapshot::SnapshotPage;
 use crate::watch::{ProgressRequested, StreamProgress, WatchBatch, WatchClosed, WatchOpened};
 use crate::{MemberIndex, Nanos, Revision};
@@ -71,6 +72,8 @@ pub enum Event {
     SnapshotPage(SnapshotPage),
     /// A step of the search for the highest rate ended.
     RateStep(RateStep),
+    /// Something is known of the user's program that makes the load.
+    Program(ProgramEvent),
 }
 
 recorded!(enum Event {
@@ -79,6 +82,7 @@ recorded!(enum Event {
     11 => Fault(value), 12 => Member(value), 13 => Sample(value), 14 => Load(value), 15 => Calibrated(value), 16 => AuditPage(value),
     17 => AuditClosed(value), 18 => WorkerClosed(value), 19 => Invalid(value), 20 => Ended(value), 21 => CancelPlaced(value),
     22 => Metrics(value), 23 => Host(value), 24 => TokensRenewed(value), 25 => SnapshotPage(value), 26 => RateStep(value),
+    30 => Program(value),
 });
 
 /// Up to this size a compiler moves an event without calling a function, and one is moved several times before it is checked: what is

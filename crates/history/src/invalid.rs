@@ -36,12 +36,15 @@ pub enum InvalidReason {
     ContainerRemoved { member: MemberIndex, container: String },
     /// A fault was in force and touched nothing, so that the run does not show what it was to show.
     FaultWithoutEffect { fault: u32, kind: String },
+    /// The program sent no request with which the load begins: any, or with `key` a put of a key with that prefix.
+    ProgramIdle { key: String },
 }
 
 recorded!(enum InvalidReason {
     0 => NeverHealthy(value), 1 => InterruptedBeforeHealthy, 2 => NotRecorded, 3 => StepFailed { step, detail },
     4 => FaultAborted { detail }, 5 => ForeignProcess { member, pid }, 6 => ContainerRemoved { member, container },
     7 => FaultWithoutEffect { fault, kind },
+    40 => ProgramIdle { key },
 });
 
 /// Why a cluster never became healthy.
@@ -91,8 +94,11 @@ pub enum RunStep {
     Restart,
     /// Reading the keys of the snapshot that the cluster began with.
     ReadSnapshot,
+    /// Starting the user's program and its proxy.
+    StartProgram,
 }
 
 recorded!(number RunStep {
     0 => Start, 1 => Connect, 2 => Describe, 3 => Seed, 4 => PrepareStock, 5 => Calibrate, 6 => Load, 7 => Restart, 8 => ReadSnapshot,
+    40 => StartProgram,
 });

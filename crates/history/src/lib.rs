@@ -28,6 +28,7 @@ pub mod maintenance;
 pub mod member;
 pub mod membership;
 pub mod metrics;
+pub mod program;
 pub mod read_ahead;
 pub mod reader;
 pub mod releases;

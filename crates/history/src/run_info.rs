@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::program::ProgramInfo;
+
 /// Version of the files that are written to a run directory. A reader refuses a newer one.
 ///
 /// Version 3 has every key, value and key-value in full. Version 4 refers to key-values that their frame has in full already, version 5
@@ -46,6 +48,9 @@ pub struct RunInfo {
     pub host: HostInfo,
     /// The verdict the scenario expects, as in `--expect`.
     pub expect: Option<String>,
+    /// Set where a user's program made the load, through the recording proxy. What it sent past the proxy is not in the record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub program: Option<ProgramInfo>,
 }
 
 /// How ticketcd was built.
@@ -97,6 +102,8 @@ pub enum WorkloadKind {
     Kubernetes,
     /// It sends every kind of request of the KV, watch and lease services.
     Api,
+    /// It is a user's program, without the shop's dataset.
+    Program,
 }
 
 /// Where the stock of a ticket is kept; it defines what "available" means.

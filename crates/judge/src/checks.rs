@@ -28,6 +28,9 @@ const SHOP_CHECKS: [MakeCheck; 8] = [
     |info| Box::new(shop::indexes::Indexes::new(info)),
 ];
 
+/// So many of them, from the first on, need only the shop's data, and no orders: they judge a user's program too.
+const SHOP_CHECKS_OF_DATA: usize = 3;
+
 /// The checks of what etcd promises to any client.
 const ETCD_CHECKS: [MakeCheck; 15] = [
     |info| Box::new(etcd::real_time::RealTime::new(info)),
@@ -49,7 +52,11 @@ const ETCD_CHECKS: [MakeCheck; 15] = [
 
 /// All checks for a recorded run, root causes first.
 pub fn standard_checks(info: &RunInfo) -> Vec<Box<dyn Check>> {
-    let of_the_shop = if info.workload == WorkloadKind::Shop { &SHOP_CHECKS[..] } else { &[] };
+    let of_the_shop = match (info.workload, &info.program) {
+        (WorkloadKind::Shop, None) => &SHOP_CHECKS[..],
+        (WorkloadKind::Shop, Some(_)) => &SHOP_CHECKS[..SHOP_CHECKS_OF_DATA],
+        _ => &[],
+    };
     DELIVERY_CHECKS.iter().chain(of_the_shop).chain(&ETCD_CHECKS).map(|make| make(info)).collect()
 }
 
@@ -61,6 +68,11 @@ pub fn online_checks(info: &RunInfo) -> Vec<Box<dyn Check>> {
 /// What every check is called, what it verifies, and what it can report.
 pub fn check_infos() -> Vec<&'static CheckInfo> {
     standard_checks(&RunInfo::default()).iter().map(|check| check.info()).collect()
+}
+
+/// Whether the check with this name verifies a rule of the shop, and not a guarantee of etcd.
+pub fn is_of_shop(name: &str) -> bool {
+    SHOP_CHECKS.iter().any(|make| make(&RunInfo::default()).info().name == name)
 }
 
 pub fn check_names() -> Vec<&'static str> {

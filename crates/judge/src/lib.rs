@@ -8,6 +8,7 @@
 //!   independent of the shop.
 //! * [`etcd`]: the checks of etcd's guarantees, for any history of an etcd cluster.
 //! * [`shop`]: the shop's keys, records and money, its replay, and the checks of its rules.
+//! * [`program`]: what a user's program did that is unsafe, as warnings.
 //! * [`explain`]: recorded facts in words.
 //! * [`known_defects`]: known defects of etcd, and how they are recognised.
 //! * [`linearizability`]: the general search, for any history of any object, and the histories of other tools.
@@ -18,6 +19,7 @@ pub mod etcd;
 pub mod explain;
 pub mod known_defects;
 pub mod linearizability;
+pub mod program;
 pub mod shop;
 
 pub use shop::model;

@@ -17,19 +17,23 @@ pub enum Expectation {
     /// Correct, but an objective was missed.
     ObjectiveMissed,
     Invalid,
+    /// The program of `exec` failed.
+    ProgramFailed,
 }
 
 impl Expectation {
-    const WORDS: [(&str, Self); 5] = [
+    const WORDS: [(&str, Self); 6] = [
         ("pass", Self::Pass),
         ("violation", Self::Violation(None)),
         ("unknown", Self::Unknown),
         ("objective_missed", Self::ObjectiveMissed),
         ("invalid", Self::Invalid),
+        ("program_failed", Self::ProgramFailed),
     ];
 
     /// What may be written.
-    const FORMS: &str = "pass, violation, violation:CHECK (such as violation:oversell), unknown, objective_missed or invalid";
+    const FORMS: &str =
+        "pass, violation, violation:CHECK (such as violation:oversell), unknown, objective_missed, invalid or program_failed";
 }
 
 impl FromStr for Expectation {

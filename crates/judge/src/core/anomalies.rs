@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use itertools::Itertools;
 
 use crate::core::anomaly_kind::AnomalyKind;
-use crate::core::check::CheckInfo;
+use crate::core::check::{CheckInfo, FaultWindow};
 use crate::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
 use crate::known_defects::KnownDefect;
 use ticketcd_history::Nanos;
@@ -78,6 +78,12 @@ impl Anomalies {
         self.groups.into_iter().map(with_defect).collect()
     }
 
+    /// The same for anomalies that belong to no check, with the faults in force at each.
+    pub(crate) fn into_warnings(mut self, faults: &[FaultWindow]) -> Vec<AnomalyGroup> {
+        self.shown_mut().for_each(|(_, anomaly)| name_faults(anomaly, faults));
+        self.groups.into_iter().map(|(_, group)| group).sorted_by(|one, other| by_time(&one.first, &other.first)).collect()
+    }
+
     /// The finding of a check with these anomalies: a violation if there are any, else unknown if evidence is missing for the
     /// given reason, else a pass. The engine adds the faults in force and the consequences.
     pub fn into_finding(self, check: &'static CheckInfo, evidence: BTreeMap<String, u64>, lacking: Option<String>) -> Finding {
@@ -88,6 +94,15 @@ impl Anomalies {
         };
         let anomalies = self.into_groups(check);
         Finding { name: check.name.to_owned(), verdict, reason: lacking, evidence, anomalies, revenue: Vec::new(), stock: Vec::new() }
+    }
+}
+
+/// Adds the faults in force to an anomaly.
+pub(crate) fn name_faults(anomaly: &mut Anomaly, faults: &[FaultWindow]) {
+    if let (Some(at), true) = (anomaly.at_seconds, anomaly.faults.is_empty()) {
+        // Rounded up, so that an anomaly at the time of an injection counts as under the fault.
+        let at = (at * 1e9).round() as Nanos;
+        anomaly.faults = faults.iter().filter(|fault| fault.is_in_force(at, at)).map(|fault| fault.name.clone()).collect();
     }
 }
 

@@ -2,6 +2,7 @@
 
 use itertools::Itertools;
 
+use ticketcd_history::program::is_hashed;
 use ticketcd_history::request::{Guard, GuardTarget, KeyValue, Relation};
 use ticketcd_history::{Blob, Revision};
 
@@ -23,6 +24,12 @@ pub(crate) fn failed<'call, 'key>(guard: &'call Guard, keys: impl Iterator<Item 
         return (!holds).then_some(Failed { guard, key: None });
     }
     keys.find(|kv| !holds(guard, kv)).map(|kv| Failed { guard, key: Some(kv.clone()) })
+}
+
+/// Whether the record shows if a compare holds. Hashes have no order, and a range may have values that are hashed and others that are not.
+pub(crate) fn is_decidable(guard: &Guard) -> bool {
+    let is_equality = matches!(guard.relation, Relation::Equal | Relation::NotEqual) && guard.range_end.is_empty();
+    is_equality || !matches!(&guard.target, GuardTarget::Value(value) if is_hashed(value))
 }
 
 fn holds(guard: &Guard, kv: &KeyValue) -> bool {

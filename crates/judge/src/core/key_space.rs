@@ -210,7 +210,7 @@ impl<'key> KeyRange<'key> {
     }
 
     /// Whether it contains every key of another range.
-    fn encloses(&self, other: KeyRange<'_>) -> bool {
+    pub(crate) fn encloses(&self, other: KeyRange<'_>) -> bool {
         let ends_within = match (self.end, other.end) {
             (_, []) => return self.contains(other.key),
             ([0], _) => true,

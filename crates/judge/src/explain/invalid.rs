@@ -22,6 +22,12 @@ impl Explain for InvalidReason {
                  exclude containers with the label ticketcd.owner from any cleanup",
                 member.name()
             ),
+            Self::ProgramIdle { key } if key.is_empty() => "the program sent no request of the KV, watch, lease or lock service through \
+                 the proxy: let it connect with gRPC to the endpoints in ETCDCTL_ENDPOINTS or {endpoints}, within program.start_timeout"
+                .to_owned(),
+            Self::ProgramIdle { key } => {
+                format!("the program put no key with the prefix {key:?} (program.begins_with_key) within program.start_timeout")
+            }
             Self::FaultWithoutEffect { fault, kind } => format!(
                 "fault {}, {}, had nothing to act on while it was in force: let it last longer, or begin it under more load",
                 fault + 1,
@@ -62,6 +68,7 @@ impl Explain for RunStep {
             Self::PrepareStock => "preparing the stock",
             Self::Calibrate => "measuring the closed-loop rate",
             Self::ReadSnapshot => "reading the keys of the snapshot",
+            Self::StartProgram => "starting the program",
             Self::Load => "the load",
             Self::Restart => "restarting the members",
         }

@@ -42,7 +42,7 @@ struct Demand {
 
 impl Demand {
     fn observe(&mut self, event: &Event) {
-        self.attempted |= matches!(event, Event::OrderPlaced(_) | Event::CancelPlaced(_));
+        self.attempted |= matches!(event, Event::OrderPlaced(_) | Event::CancelPlaced(_) | Event::Program(_));
         self.ended |= matches!(event, Event::Ended(_));
     }
 

@@ -19,6 +19,7 @@ use ticketcd_judge::history::run_info::{Gateway, Profile, RunInfo};
 use ticketcd_judge::history::{MemberIndex, io_reason};
 
 use crate::deciding::decide::decide;
+use crate::deciding::program::ProgramRecord;
 use crate::deciding::restored;
 use crate::deciding::result::{DEVELOPMENT_BUILD, MemberResult, ReleaseResult, RunResult, RunVerdict, SCHEMA_VERSION};
 use crate::deciding::terms::Terms;
@@ -68,6 +69,7 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
     let mut judge = Judge::in_parallel(&info, standard_checks(&info));
     let mut statistics = Statistics::default();
     let mut reliance = Reliance::default();
+    let mut program = info.program.clone().map(ProgramRecord::new);
     let members: Vec<u64> = info.members.iter().map(|member| member.member_id).collect();
     let (mut has_own_answers, mut has_foreign_answers) = (false, false);
     let mut reader = ReadAhead::new(HistoryReader::open(&run.history())?);
@@ -76,6 +78,9 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
         for event in events.iter() {
             statistics.observe(event);
             reliance.observe(event);
+            if let Some(program) = &mut program {
+                program.observe(event);
+            }
             if let Event::Return(Return { outcome: CallOutcome::Ok(answer), .. }) = event {
                 *if members.contains(&answer.member_id) { &mut has_own_answers } else { &mut has_foreign_answers } = true;
             }
@@ -105,7 +110,8 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
     result.coverage = reliance.coverage(&result.checks, &statistics.timeline.faults);
     result.load = statistics.load();
     result.availability = statistics.outages.of_load(&statistics.timeline);
-    (result.latency, result.spectra) = latency::measure(&statistics.samples, &statistics.timeline.windows());
+    let measure = if program.is_some() { latency::measure_by_frequency } else { latency::measure };
+    (result.latency, result.spectra) = measure(&statistics.samples, &statistics.timeline.windows());
     result.latency.extend(statistics.deliveries.lines(result.load.seconds));
     let scenario = read_terms(&run, terms);
     let terms = scenario.as_ref().ok();
@@ -114,27 +120,35 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
             let modified = "scenario.toml was modified after the run (its hash differs); its current objectives and waivers are used.";
             notes.push(modified.to_owned());
         }
-        if terms.arrivals.is_search() {
+        if terms.arrivals.is_search() && program.is_none() {
             statistics.capacity = capacity::result(&statistics, &terms.objectives, &result.latency, members_on_this_host);
         }
-        if !terms.arrivals.is_closed() {
+        if !terms.arrivals.is_closed() && program.is_none() {
             result.load.start_lateness = statistics.start_lateness();
         }
-        result.load.members = Some(terms.members);
-        notes.extend(terms.advice.iter().cloned());
+        // A program has its own clients.
+        if program.is_none() {
+            result.load.members = Some(terms.members);
+            notes.extend(terms.advice.iter().cloned());
+        }
         result.objectives = objectives::judge(&capacity::of_the_run(terms), &statistics, &result.latency);
         result.known = WaiverResult::all(&terms.known, &result.checks, &result.started);
     }
     notes.extend(result.known.iter().filter(|waiver| waiver.state == WaiverState::Unused).map(WaiverResult::sentence));
     let flaws = itertools::join(judgement.flaws.iter().map(|flaw| flaws::describe(flaw, statistics.ended)), "; ");
     let record_lacks = (!flaws.is_empty()).then_some(flaws);
-    let is_to_sell = terms.is_some_and(|terms| terms.is_to_sell);
+    let owed = terms.map(|terms| terms.program).unwrap_or_default();
+    result.program = program.map(|program| program.finish(&result.checks, &result.known, &judgement.faults, owed, record_lacks.is_none()));
+    let is_to_sell = terms.is_some_and(|terms| terms.is_to_sell) && result.program.is_none();
     decide(&mut result, &statistics, is_to_sell, record_lacks.as_deref(), scenario.as_ref().err().map(String::as_str));
     // Reported once: as a note where it is not already a reason.
     notes.splice(0..0, record_lacks.filter(|lack| result.reasons.first() != Some(lack)));
     result.interrupted = statistics.interrupted;
     result.resources = statistics.timeline.load().map(|load| statistics.resources.during(&load)).unwrap_or_default();
-    result.limited_by = bottleneck::decide(&result.resources, &pressure(&result, &statistics, terms, members_on_this_host));
+    // What limits a program is mostly the program, of which nothing is measured.
+    if result.program.is_none() {
+        result.limited_by = bottleneck::decide(&result.resources, &pressure(&result, &statistics, terms, members_on_this_host));
+    }
     result.upgrade = upgrade::steps(&statistics, &result.latency, &result.etcd.version);
     let name = |id: u64| result.members.iter().find(|member| member.id == format!("{id:x}")).map(|member| member.name.clone());
     result.series = series::seconds(&statistics, name);

@@ -1,10 +1,11 @@
-//! One verdict from many findings: 1 violation, then 130 interrupted, 4 invalid, 2 unknown, 3 objective missed, 0 pass.
+//! One verdict from many findings: 1 violation, then 130 interrupted, 7 program failed, 4 invalid, 2 unknown, 3 objective missed, 0 pass.
 
 use itertools::Itertools as _;
 use ticketcd_base::settings::expectation::Expectation;
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, Verdict};
 
 use crate::deciding::objectives::ObjectiveOutcome;
+use crate::deciding::program::ProgramResult;
 use crate::deciding::result::{RunResult, RunVerdict, causes};
 use crate::deciding::waivers::{WaiverResult, WaiverState, is_waived};
 use crate::measuring::statistics::{self, LoadResult, Statistics};
@@ -40,6 +41,7 @@ pub fn decide(result: &mut RunResult, statistics: &Statistics, is_to_sell: bool,
     open.extend(most_failed(statistics));
     let by_precedence = [
         (RunVerdict::Violation, broken),
+        (RunVerdict::ProgramFailed, result.program.iter().flat_map(ProgramResult::failures).collect()),
         (RunVerdict::Invalid, reasons_invalid(statistics)),
         (RunVerdict::Unknown, open),
         (RunVerdict::ObjectiveMissed, sentences(ObjectiveOutcome::Missed).collect()),
@@ -138,6 +140,7 @@ pub fn unmet(expectation: &Expectation, verdict: RunVerdict, findings: &[Finding
         Expectation::Unknown => verdict == RunVerdict::Unknown,
         Expectation::ObjectiveMissed => verdict == RunVerdict::ObjectiveMissed,
         Expectation::Invalid => verdict == RunVerdict::Invalid,
+        Expectation::ProgramFailed => verdict == RunVerdict::ProgramFailed,
     };
     let found = if found.is_empty() { String::new() } else { format!(" ({})", found.join(", ")) };
     (!is_met).then(|| format!("expected {expectation}, got {}{found}", verdict.shown().0.replace(' ', "_")))

@@ -5,6 +5,7 @@ pub mod capacity;
 pub mod decide;
 pub mod flaws;
 pub mod objectives;
+pub mod program;
 pub(crate) mod restored;
 pub mod result;
 pub mod spread;

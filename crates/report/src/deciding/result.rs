@@ -9,8 +9,10 @@ use ticketcd_base::printable;
 use ticketcd_judge::checks::check_infos;
 use ticketcd_judge::core::verdict::{AnomalyGroup, EventStock, Finding, RevenueRow, Verdict};
 use ticketcd_judge::history::run_info::{EtcdInfo, HostInfo, Profile, StockLayout};
+use ticketcd_judge::program::WARNINGS;
 
 use crate::deciding::objectives::ObjectiveResult;
+use crate::deciding::program::ProgramResult;
 use crate::deciding::waivers::WaiverResult;
 use crate::measuring::availability::LoadAvailability;
 use crate::measuring::bottleneck::LimitResult;
@@ -106,6 +108,9 @@ pub struct RunResult {
     /// The known defects of the scenario, and the state of their waivers.
     #[serde(default)]
     pub known: Vec<WaiverResult>,
+    /// The parts of the verdict, where the load was a user's program.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub program: Option<ProgramResult>,
     /// What was checked.
     pub checks: Vec<Finding>,
     /// Which guarantees the run exercised under which faults, and which it did not.
@@ -161,6 +166,8 @@ pub enum RunVerdict {
     ObjectiveMissed,
     /// The run shows nothing about the cluster: the load was not offered, a fault not applied, the cluster never healthy.
     Invalid,
+    /// The program of `exec` exited with an error, or did something unsafe where the scenario forbids that.
+    ProgramFailed,
 }
 
 impl RunVerdict {
@@ -182,6 +189,7 @@ impl RunVerdict {
             Self::Unknown => ("unknown", 2, DOUBTFUL),
             Self::ObjectiveMissed => ("objective missed", 3, DOUBTFUL),
             Self::Invalid => ("invalid", 4, DOUBTFUL),
+            Self::ProgramFailed => ("program failed", 7, BAD),
         }
     }
 }
@@ -223,7 +231,7 @@ pub fn result_schema() -> serde_json::Value {
     let mut schema = schemars::schema_for!(RunResult).to_value();
     let checks = check_infos();
     let names: BTreeSet<&str> = checks.iter().map(|check| check.name).collect();
-    let kinds: BTreeSet<&str> = checks.iter().flat_map(|check| check.kinds).map(|kind| kind.name).collect();
+    let kinds: BTreeSet<&str> = checks.iter().flat_map(|check| check.kinds).chain(&WARNINGS).map(|kind| kind.name).collect();
     for (place, values) in [("/$defs/Finding/properties/name", names), ("/$defs/AnomalyGroup/properties/kind", kinds)] {
         if let Some(property) = schema.pointer_mut(place) {
             property["enum"] = values.into_iter().collect();

@@ -16,4 +16,13 @@ pub struct Terms {
     pub is_to_sell: bool,
     /// What the author of the scenario probably did not intend, in sentences.
     pub advice: Vec<String>,
+    pub program: ProgramTerms,
+}
+
+/// What fails a run whose load is a user's program, besides an exit with an error.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ProgramTerms {
+    /// That it still runs at the end of the load.
+    pub must_exit: bool,
+    pub fails_on_warnings: bool,
 }

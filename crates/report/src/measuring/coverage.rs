@@ -187,6 +187,7 @@ pub(crate) struct Reliance {
     /// What the requests without a response yet rely on.
     open: FxHashMap<CallId, Guarantees>,
     collectors: FxHashSet<u32>,
+    is_of_program: bool,
     slots: BTreeMap<Nanos, Guarantees>,
 }
 
@@ -194,6 +195,11 @@ impl Reliance {
     pub(crate) fn observe(&mut self, event: &Event) {
         match event {
             Event::Invoke(Invoke { purpose: Purpose::Seed | Purpose::Barrier | Purpose::Settle, .. }) => {}
+            Event::Program(_) => self.is_of_program = true,
+            // A user's program places no orders: any of its writes may be a sale, and the check knows whether there were any.
+            Event::Invoke(invoke) if self.is_of_program && invoke.request.may_write() => {
+                self.open.insert(invoke.id, relied_on(&invoke.request) | Guarantee::TicketSale.bit());
+            }
             Event::Invoke(invoke) => drop(self.open.insert(invoke.id, relied_on(&invoke.request))),
             Event::Return(Return { id, done, outcome, .. }) => match (self.open.remove(id), outcome) {
                 (Some(relied_on), CallOutcome::Ok(answer)) => {

@@ -148,8 +148,18 @@ impl LatencyFigure {
 /// All latency of a run: a line for every operation, window and clock that saw any. Beside them the spectra: of the first window every
 /// kind of operation on both clocks, and of the other windows the first kind of operation as its buyers saw it.
 pub fn measure(samples: &[Sample], windows: &[Window]) -> (Vec<LatencyLine>, Vec<Spectrum>) {
+    measure_in_order(samples, windows, &operations(samples))
+}
+
+/// The same for a user's program: its most important operation is the one that it sent most often.
+pub(crate) fn measure_by_frequency(samples: &[Sample], windows: &[Window]) -> (Vec<LatencyLine>, Vec<Spectrum>) {
+    let mut operations = operations(samples);
+    operations.sort_by_cached_key(|operation| std::cmp::Reverse(samples.iter().filter(|sample| sample.is_of(*operation)).count()));
+    measure_in_order(samples, windows, &operations)
+}
+
+fn measure_in_order(samples: &[Sample], windows: &[Window], operations: &[Timed]) -> (Vec<LatencyLine>, Vec<Spectrum>) {
     let (mut lines, mut spectra) = (Vec::new(), Vec::new());
-    let operations = operations(samples);
     for (index, window) in windows.iter().enumerate() {
         for operation in operations.iter().copied() {
             let within: Vec<&Sample> = samples.iter().filter(|sample| sample.is_of(operation) && window.contains(sample.due)).collect();

@@ -57,6 +57,7 @@ pub fn headline(result: &RunResult) -> String {
         RunVerdict::Violation => "A guarantee was violated:".to_owned(),
         RunVerdict::Unknown => "No violation found, but not enough evidence for a pass:".to_owned(),
         RunVerdict::ObjectiveMissed => "No violation found, but an objective was missed:".to_owned(),
+        RunVerdict::ProgramFailed => "The program failed:".to_owned(),
         RunVerdict::Invalid => "The run is invalid and shows nothing about the cluster:".to_owned(),
     }
 }
@@ -100,6 +101,9 @@ pub(crate) fn verdict(result: &RunResult) -> Vec<String> {
 pub(crate) fn load(result: &RunResult) -> Vec<(&'static str, Vec<String>)> {
     let RunResult { load, checks, limited_by, resources, .. } = result;
     if load.offered == 0 && load.achieved == 0 {
+        if result.program.is_some() {
+            return Vec::new();
+        }
         // The run was stopped before, by `--fail-fast`, by Ctrl-C or because it failed. Without a ledger, or without its evidence,
         // nothing is claimed about earlier sales.
         let sold = of_ledger(checks, "acknowledged").filter(|sold| *sold > 0);

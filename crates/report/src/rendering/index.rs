@@ -115,7 +115,14 @@ fn cells(name: &str, result: &RunResult) -> [String; 9] {
 
 fn summary(runs: &[(String, RunResult)]) -> String {
     let of = |verdict| runs.iter().filter(|(_, run)| run.verdict == verdict).count() as u64;
-    let all = [RunVerdict::Violation, RunVerdict::Unknown, RunVerdict::Invalid, RunVerdict::ObjectiveMissed, RunVerdict::Pass];
+    let all = [
+        RunVerdict::Violation,
+        RunVerdict::ProgramFailed,
+        RunVerdict::Unknown,
+        RunVerdict::Invalid,
+        RunVerdict::ObjectiveMissed,
+        RunVerdict::Pass,
+    ];
     let parts = all.into_iter().filter(|verdict| of(*verdict) > 0).map(|verdict| format!("{} {}", of(verdict), verdict_word(verdict)));
     let parts: Vec<String> = parts.collect();
     let count = counted(runs.len() as u64, "run");

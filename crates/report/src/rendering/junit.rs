@@ -10,11 +10,14 @@ use askama::Template;
 use askama::filters::Escaper;
 use ticketcd_base::terminal::Screen;
 use ticketcd_judge::core::verdict::{Finding, Verdict};
+use ticketcd_judge::program::WARNINGS;
 
 use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
+use crate::deciding::program::ProgramResult;
 use crate::deciding::result::{RunResult, RunVerdict};
 use crate::deciding::waivers::is_waived;
 use crate::rendering::facts::explanations;
+use crate::rendering::program;
 use crate::rendering::summary::verdict_word;
 
 /// The elements that say why a test case did not pass.
@@ -77,6 +80,7 @@ impl<'run> Suite<'run> {
         };
         let checks = result.checks.iter().map(|finding| check(finding, result));
         let mut suite = Self { name, result: Some(result), cases: checks.chain(result.objectives.iter().map(objective)).collect() };
+        suite.cases.extend(result.program.iter().flat_map(of_program));
         if suite.count(FAILURE) + suite.count(ERROR) == 0 {
             suite.cases.push(run(result));
         }
@@ -107,6 +111,24 @@ fn check(finding: &Finding, result: &RunResult) -> Case {
     Case { class: "check", name: finding.name.clone(), problem }
 }
 
+/// A case for the exit of a user's program, and one for each kind of warning. A warning that does not fail the run is skipped.
+fn of_program(result: &ProgramResult) -> Vec<Case> {
+    let problem = match &result.exit {
+        Some(exit) => exit.failed.then(|| Problem::new(FAILURE, "program_failed", &result.exit_in_words())),
+        None => Some(Problem::new(ERROR, "unknown", &result.exit_in_words())),
+    };
+    let mut cases = vec![Case { class: "program", name: "exit".to_owned(), problem }];
+    for kind in WARNINGS {
+        let problem = result.warnings.iter().find(|group| group.kind == kind.name).map(|group| {
+            let (element, kind) = if result.fails_on_warnings { (FAILURE, "warning") } else { (SKIPPED, "") };
+            let text = program::explain(group, Screen::plain(usize::MAX));
+            Problem { element, kind: kind.to_owned(), message: format!("{} × {}", group.count, group.kind), text }
+        });
+        cases.push(Case { class: "warning", name: kind.name.to_owned(), problem });
+    }
+    cases
+}
+
 fn objective(objective: &ObjectiveResult) -> Case {
     let problem = match objective.outcome {
         ObjectiveOutcome::Met => None,
@@ -119,7 +141,7 @@ fn objective(objective: &ObjectiveResult) -> Case {
 fn run(result: &RunResult) -> Case {
     let element = match result.verdict {
         RunVerdict::Pass => None,
-        RunVerdict::Violation | RunVerdict::ObjectiveMissed => Some(FAILURE),
+        RunVerdict::Violation | RunVerdict::ObjectiveMissed | RunVerdict::ProgramFailed => Some(FAILURE),
         RunVerdict::Unknown | RunVerdict::Invalid => Some(ERROR),
     };
     let message = result.reasons.first().cloned().unwrap_or_default();

@@ -5,6 +5,7 @@ use crate::measuring::latency::{Clock, Statistic, Timed};
 use crate::measuring::upgrade;
 use crate::numbers::count;
 use crate::rendering::facts::{checks, group_title, load_table, verdict};
+use crate::rendering::program;
 use crate::rendering::summary::verdict_word;
 use crate::table::{Outcome, Table, plain};
 
@@ -16,6 +17,7 @@ pub fn markdown(result: &RunResult) -> String {
     text.extend(verdict(result).iter().map(|sentence| format!("{}\n\n", plain(sentence))));
     let (strategy, version) = (plain(&result.strategy), plain(&result.etcd_version));
     text += &format!("{strategy}, etcd {version}, {} members, seed {}.\n\n", result.members.len(), result.seed);
+    text.extend(program::lines(result).iter().map(|(label, line)| format!("**{label}:** {}\n\n", plain(line))));
     text += &result.coverage.markdown();
     text += &load_table(result).markdown();
     let is_main = |clock, operation| clock == Clock::Response || matches!(operation, Timed::Delivery(_));
@@ -32,9 +34,11 @@ pub fn markdown(result: &RunResult) -> String {
         text += &format!("{}\n\n{}", plain(&upgrade::sentence(&result.upgrade)), upgrade::table(&result.upgrade).markdown());
     }
     text += &checks(result, Outcome::markdown).markdown();
-    for (finding, group) in groups(&result.checks).filter(|(_, group)| group.consequence_of.is_none()) {
+    let found = groups(&result.checks).filter(|(_, group)| group.consequence_of.is_none());
+    let warnings = program::warnings(result).iter().map(|group| ("warning", group));
+    for (name, group) in found.map(|(finding, group)| (finding.name.as_str(), group)).chain(warnings) {
         let sentences = group.first.explanation.iter().take(SENTENCES_MAX).map(|sentence| format!("1. {}\n", plain(sentence)));
-        text += &format!("**{} · {}**\n\n{}\n", finding.name, plain(&group_title(group)), sentences.collect::<String>());
+        text += &format!("**{name} · {}**\n\n{}\n", plain(&group_title(group)), sentences.collect::<String>());
     }
     text
 }

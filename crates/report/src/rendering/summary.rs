@@ -16,7 +16,7 @@ use crate::measuring::upgrade;
 use crate::measuring::windows::FaultResult;
 use crate::numbers::{count, counted, whole};
 use crate::rendering::facts::{evidence, explanation, explanations, group_title, load, stale_reads, verdict, whole_run};
-use crate::rendering::synthetic;
+use crate::rendering::{program, synthetic};
 use crate::table::Table;
 
 /// Faults listed one by one; a crash loop has many more.
@@ -26,10 +26,13 @@ const FAULTS_MAX: usize = 12;
 pub fn render(result: &RunResult, screen: Screen) -> String {
     let mut summary = Summary { result, screen, text: String::new() };
     summary.run();
-    if result.load.achieved > 0 || result.verdict != RunVerdict::Invalid {
+    summary.program();
+    let shows_nothing = matches!(result.verdict, RunVerdict::Invalid | RunVerdict::ProgramFailed);
+    if result.load.achieved > 0 || !shows_nothing {
         summary.coverage();
         summary.load();
         summary.text.push_str(&explanations(&result.checks, screen));
+        summary.text.extend(program::warnings(result).iter().map(|group| program::explain(group, screen)));
         summary.capacity();
         summary.upgrade();
         summary.faults();
@@ -75,6 +78,10 @@ pub fn last_line(result: &RunResult, directory: &Path, screen: Screen) -> String
     match synthetic::command(&result.etcd) {
         Some(command) => parts.push(format!("rerun: {command} --out NEW_DIR")),
         None if synthetic::is_synthetic(&result.etcd) => {}
+        // The command of a program is not recorded.
+        None if result.program.is_some() => {
+            parts.push(format!("rerun: ticketcd exec {directory}/scenario.toml --seed {} -- COMMAND", result.seed));
+        }
         None => parts.push(format!("rerun: ticketcd rerun {directory}")),
     }
     if screen.is_terminal() { screen.wrapped_parts("", &parts, " · ").trim_end().to_owned() } else { parts.join(" · ") }
@@ -95,6 +102,12 @@ impl Summary<'_> {
     /// A label with text behind it; without a label the text stands below that of the label before.
     fn label(&mut self, label: &str, text: &str) {
         self.line(&format!("  {label:<10}"), text);
+    }
+
+    fn program(&mut self) {
+        for (label, line) in program::lines(self.result) {
+            self.label(label, &line);
+        }
     }
 
     fn coverage(&mut self) {
@@ -279,12 +292,17 @@ impl Summary<'_> {
         if self.result.revenue.is_empty() {
             return;
         }
-        self.title("Revenue", "by event type, from stock counters, purchase records and buyers' receipts");
+        // The buyers of a user's program are not recorded.
+        let (sources, columns) = match self.result.program {
+            None => ("stock counters, purchase records and buyers' receipts", 4),
+            Some(_) => ("stock counters and purchase records", 2),
+        };
+        self.title("Revenue", &format!("by event type, from {sources}"));
         let rows = self.result.revenue.iter().map(|row| {
             let cents = [row.counters_cents, row.records_cents, row.receipts_cents, row.unknown_cents];
-            [row.event_type.clone()].into_iter().chain(cents.map(|cents| Cents(cents).to_string()))
+            [row.event_type.clone()].into_iter().chain(cents.map(|cents| Cents(cents).to_string())).take(1 + columns)
         });
-        self.table(&Table::new(&["", "#counters", "#records", "#receipts", "#unknown"]).with(rows));
+        self.table(&Table::new(&["", "#counters", "#records", "#receipts", "#unknown"][..=columns]).with(rows));
     }
 
     fn notes(&mut self) {

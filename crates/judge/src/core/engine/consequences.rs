@@ -2,14 +2,14 @@
 
 use itertools::Itertools;
 
-use crate::core::anomalies::by_time;
+use crate::core::anomalies::{by_time, name_faults};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, CheckInfo, End};
 use crate::core::panic_guard::INTERNAL_ERRORS;
 use crate::core::shared_cluster::{SharedMeaning, SharedScope};
 use crate::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
+use ticketcd_history::Revision;
 use ticketcd_history::integrity::RecordFlaw;
-use ticketcd_history::{Nanos, Revision};
 
 /// The file that every check depends on.
 const RUN_INFO: &str = "run.json";
@@ -70,6 +70,26 @@ impl Consequences<'_> {
         left_out
     }
 
+    /// Restricts findings on a user's program: it may have sent requests past the recording proxy, or ones that the proxy does not know.
+    pub(super) fn allow_for_bypass(&self, findings: &mut [Finding]) {
+        const CAUSE: &str = "a request that the proxy did not record";
+        let writes = findings.iter().flat_map(|finding| self.causes(finding, Basis::OwnKeys));
+        let first_write = writes.filter_map(|write| write.revision).min();
+        for finding in findings {
+            let Some(info) = self.info(finding) else { continue };
+            for group in finding.anomalies.iter_mut().filter(|group| kind(info, group).is_some_and(|kind| kind.needs_every_request)) {
+                group.consequence_of.get_or_insert_with(|| CAUSE.to_owned());
+            }
+            if let (Basis::OwnKeys, Some(revision)) = (info.basis, first_write) {
+                blame(finding, revision, &format!("{CAUSE}, at revision {revision}"));
+            }
+            if is_excused(finding) {
+                finding.verdict = Verdict::Unknown;
+                remark(finding, "A request may have bypassed the proxy, or be of a kind that it does not record.".to_owned());
+            }
+        }
+    }
+
     /// Marks each anomaly that is a consequence, names the faults in force at each, and moves root causes to the front.
     pub(super) fn mark(&self, findings: &mut [Finding]) {
         // A divergence is the root cause: it comes first, and a group that already has a cause keeps it.
@@ -85,7 +105,7 @@ impl Consequences<'_> {
         }
         self.blame_invention(findings);
         for finding in findings {
-            name_faults(finding, self.end);
+            finding.anomalies.iter_mut().flat_map(AnomalyGroup::shown_mut).for_each(|anomaly| name_faults(anomaly, self.end.faults));
             self.excuse(finding);
             self.distrust(finding);
             self.distrust_calls(finding);
@@ -201,15 +221,4 @@ fn doubt(finding: &mut Finding, reason: String) {
 /// Adds a sentence to the reason.
 fn remark(finding: &mut Finding, sentence: String) {
     finding.reason = Some(finding.reason.take().into_iter().chain([sentence]).join(" "));
-}
-
-/// Adds the faults in force to each anomaly.
-fn name_faults(finding: &mut Finding, end: &End<'_>) {
-    for anomaly in finding.anomalies.iter_mut().flat_map(AnomalyGroup::shown_mut) {
-        if let (Some(at), true) = (anomaly.at_seconds, anomaly.faults.is_empty()) {
-            // Rounded up, so that an anomaly at the time of an injection counts as under the fault.
-            let at = (at * 1e9).round() as Nanos;
-            anomaly.faults = end.faults.iter().filter(|fault| fault.is_in_force(at, at)).map(|fault| fault.name.clone()).collect();
-        }
-    }
 }

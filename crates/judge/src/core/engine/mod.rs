@@ -148,6 +148,9 @@ impl Judge {
         findings.sort_by_key(|finding| self.checks.iter().position(|info| info.name == finding.name));
         let consequences = Consequences { checks: &self.checks, end: &end, flaws: &flaws };
         let left_out = if self.info.is_shared() { consequences.restrict(&mut findings) } else { Vec::new() };
+        if self.info.program.is_some() {
+            consequences.allow_for_bypass(&mut findings);
+        }
         consequences.mark(&mut findings);
         let verdict = findings.iter().map(|finding| finding.verdict).max().unwrap_or(Verdict::Unknown);
         Judgement {

@@ -13,7 +13,7 @@ use rustc_hash::FxHashMap;
 use super::content::{Way, difference, event_anchors, sent_anchor, ways};
 use super::{ALTERED, REFUSED_BUT_WRITTEN, TWICE_APPLIED, UNAUTHORED};
 use crate::core::anomaly_kind::AnomalyKind;
-use crate::core::compare::{failed, some_described};
+use crate::core::compare::{failed, is_decidable, some_described};
 use crate::core::key_space::{KeyRange, Versions};
 use crate::etcd::calls::Call;
 use ticketcd_history::call::Invoke;
@@ -184,6 +184,10 @@ impl Attempt {
         }
         let (before, mut is_unknown) = (delivered.revision - 1, false);
         let first_failed = self.guards.iter().find_map(|guard| {
+            if !is_decidable(guard) {
+                is_unknown = true;
+                return None;
+            }
             if versions.covers(before) {
                 return failed(guard, versions.range(KeyRange::new(&guard.key, &guard.range_end), before));
             }

@@ -60,6 +60,7 @@ pub static CHECK: CheckInfo = CheckInfo {
 
 static UNAUTHORED: AnomalyKind = AnomalyKind::new("unauthored", "A revision was written by no recorded call and by no expired lease.")
     .ambiguous_if_shared("a write of another client")
+    .needing_every_request()
     .explaining(Basis::OwnKeys);
 static ALTERED: AnomalyKind = AnomalyKind::new("altered", "A revision differs from what its author sent.");
 static TWICE_APPLIED: AnomalyKind = AnomalyKind::new("twice_applied", "A request was applied twice.");
@@ -135,7 +136,8 @@ impl Check for Authorship {
             }
             let (kind, author, explanation) = contradiction.unwrap_or_else(|| self.without_author(delivered));
             // Another client may write what the run has written, too, unless it is unique to the run.
-            let kind = if end.info.is_shared() && !self.is_of_run(delivered) { &UNAUTHORED } else { kind };
+            let may_be_foreign = end.info.program.is_some() || (end.info.is_shared() && !self.is_of_run(delivered));
+            let kind = if may_be_foreign { &UNAUTHORED } else { kind };
             self.anomalies.add(kind, delivered.at, self.anomaly(delivered, author, explanation));
         }
         self.add_absent(end);

@@ -14,7 +14,7 @@ use super::calls::Call;
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind, ReplayedCall};
-use crate::core::compare::{Failed, failed, some_described};
+use crate::core::compare::{Failed, failed, is_decidable, some_described};
 use crate::core::key_space::KeyRange;
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
@@ -64,7 +64,7 @@ impl Check for Branch {
 
     fn observe(&mut self, observation: &Observation<'_>) {
         if let Observation::Call(invoke, Some(Return { outcome: CallOutcome::Ok(_), .. })) = observation
-            && matches!(&invoke.request, Request::Txn(txn) if !txn.guards.is_empty())
+            && matches!(&invoke.request, Request::Txn(txn) if !txn.guards.is_empty() && txn.guards.iter().all(is_decidable))
         {
             self.asked += 1;
         }
@@ -101,7 +101,7 @@ impl Branch {
     }
 
     fn judge(&mut self, call: &ReplayedCall<'_>, txn: &Txn, succeeded: bool) {
-        if txn.guards.is_empty() && succeeded {
+        if (txn.guards.is_empty() && succeeded) || !txn.guards.iter().all(is_decidable) {
             return;
         }
         let at = if call.answer.wrote() { call.answer.revision - 1 } else { call.answer.revision };

@@ -44,27 +44,33 @@ const BY_ANOTHER_CLIENT: &str = "a revocation or a deletion by another client";
 
 static EARLY_EXPIRY: AnomalyKind =
     AnomalyKind::new("early_expiry", "A key was deleted by the expiry of its lease before the lease's time to live had passed.")
-        .ambiguous_if_shared(BY_ANOTHER_CLIENT);
+        .ambiguous_if_shared(BY_ANOTHER_CLIENT)
+        .needing_every_request();
 static LOST_LEASE: AnomalyKind =
     AnomalyKind::new("lost_lease", "A response or an audit reports that a lease does not exist before its time to live has passed.")
-        .ambiguous_if_shared(BY_ANOTHER_CLIENT);
+        .ambiguous_if_shared(BY_ANOTHER_CLIENT)
+        .needing_every_request();
 static REVOKED_AFTER_PAUSE: AnomalyKind = AnomalyKind::new(
     "revoked_after_pause",
     "A lease ended early when a paused leader resumed, which had missed its keep-alives. Every release of etcd does this now and then. A scenario can waive it as `etcd/resumed-leader`.",
 )
-.ambiguous_if_shared(BY_ANOTHER_CLIENT);
+.ambiguous_if_shared(BY_ANOTHER_CLIENT).needing_every_request();
 static LATE_EXPIRY: AnomalyKind =
     AnomalyKind::new("late_expiry", "A lease outlived its time to live by more than 5 s, while one leader committed writes.")
-        .ambiguous_if_shared("a keep-alive, or the expiry of many leases, of another client");
+        .ambiguous_if_shared("a keep-alive, or the expiry of many leases, of another client")
+        .needing_every_request();
 static PARTIAL_END: AnomalyKind =
     AnomalyKind::new("partial_end", "A key is still attached to a lease after the lease was revoked, or had expired and lost other keys.")
-        .ambiguous_if_shared(BY_ANOTHER_CLIENT);
+        .ambiguous_if_shared(BY_ANOTHER_CLIENT)
+        .needing_every_request();
 static LEASE_OUTLIVED: AnomalyKind =
     AnomalyKind::new("lease_outlived", "A lease was used successfully, or found by an audit, after it was known to have ended.")
-        .ambiguous_if_shared("a grant or a deletion by another client");
+        .ambiguous_if_shared("a grant or a deletion by another client")
+        .needing_every_request();
 static WRONG_LEASE_RESPONSE: AnomalyKind =
     AnomalyKind::new("wrong_lease_response", "A response has a wrong lease id, TTL, list of attached keys or list of leases.")
-        .ambiguous_if_shared("a request of another client, or a restart of a member");
+        .ambiguous_if_shared("a request of another client, or a restart of a member")
+        .needing_every_request();
 
 #[derive(Default)]
 pub struct Leases {

@@ -8,6 +8,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::{MISSING_KEY, PHANTOM_KEY, TORN_READ, WRONG_COUNT, WRONG_ORDER, WRONG_PREV_KV, WRONG_VALUE};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::key_space::{KeyRange, Versions};
+use ticketcd_history::program::is_hashed;
 use ticketcd_history::request::{KeyValue, Range, RangeAnswer, RevisionFilter, Sort, SortOrder, SortTarget, TxnAnswer, TxnOp};
 use ticketcd_history::{Blob, Revision};
 
@@ -183,6 +184,8 @@ fn sorted_mismatch(range: &Range, found: &RangeAnswer, all: Vec<&KeyValue>, limi
     if range.sort.order == SortOrder::None && filter == RevisionFilter::default() {
         expected.truncate(limit.saturating_add(1));
     }
+    // Hashes are not in the order of their values: then any order may be right.
+    let is_unordered = range.sort.target == SortTarget::Value && expected.iter().any(|kv| is_hashed(&kv.value));
     expected.sort_by(|one, other| compare(range, one, other));
     let by_key: FxHashMap<&[u8], &KeyValue> = expected.iter().map(|kv| (kv.key.as_bytes(), *kv)).collect();
     let shown = if range.count_only { 0 } else { expected.len().min(limit) };
@@ -192,7 +195,7 @@ fn sorted_mismatch(range: &Range, found: &RangeAnswer, all: Vec<&KeyValue>, limi
     }
     // Each key is correct: what remains are their number and their order.
     let mut places = found.kvs.iter().filter_map(right).zip(&expected);
-    if let Some((kv, place)) = places.find(|(kv, place)| compare(range, kv, place) != Ordering::Equal) {
+    if let Some((kv, place)) = places.find(|(kv, place)| !is_unordered && compare(range, kv, place) != Ordering::Equal) {
         let what = format!("the response has {} where {} belongs", kv.key.to_text(), place.key.to_text());
         return Some(Mismatch { kind: &WRONG_ORDER, key: kv.key.clone(), what, is_real: false });
     }

@@ -60,6 +60,8 @@ static WRONG_PREV_KV: AnomalyKind = AnomalyKind::new(
 #[derive(Default)]
 pub struct Reads {
     records_every_write: bool,
+    /// Whether the load is a user's program, which need not read.
+    is_of_program: bool,
     run_tag: String,
     ranges: u64,
     keys: u64,
@@ -99,7 +101,7 @@ impl Check for Reads {
     }
 
     fn applies(&self) -> bool {
-        self.records_every_write || self.ranges > 0
+        self.ranges > 0 || (self.records_every_write && (!self.is_of_program || self.too_old > 0))
     }
 
     fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
@@ -130,7 +132,8 @@ fn before_write(call: &ReplayedCall<'_>) -> View<'static> {
 
 impl Reads {
     pub fn new(info: &RunInfo) -> Self {
-        Self { records_every_write: info.records_every_write(), run_tag: info.run_tag.clone(), ..Self::default() }
+        let is_of_program = info.program.is_some();
+        Self { records_every_write: info.records_every_write(), is_of_program, run_tag: info.run_tag.clone(), ..Self::default() }
     }
 
     fn transaction(&mut self, call: &ReplayedCall<'_>, operations: &[(&TxnOp, &TxnAnswer)]) {

@@ -56,6 +56,8 @@ static WRITE_BEFORE_READ: AnomalyKind =
 #[derive(Default)]
 pub struct Sessions {
     run_tag: String,
+    /// Whether the load is a user's program, whose processes may send one request each.
+    is_of_program: bool,
     workers: FxHashMap<u32, Session>,
     responders: Responders,
     compared: u64,
@@ -91,6 +93,10 @@ impl Check for Sessions {
         }
     }
 
+    fn applies(&self) -> bool {
+        !self.is_of_program || self.compared > 0
+    }
+
     fn finish(self: Box<Self>, _end: &End<'_>) -> Finding {
         let counts = evidence([("workers", self.workers.len() as u64), ("operations_compared", self.compared)]);
         let lacking = (self.compared == 0).then(|| "No worker completed two operations.".to_owned());
@@ -100,7 +106,7 @@ impl Check for Sessions {
 
 impl Sessions {
     pub fn new(info: &RunInfo) -> Self {
-        Self { run_tag: info.run_tag.clone(), responders: Responders::new(info), ..Self::default() }
+        Self { run_tag: info.run_tag.clone(), is_of_program: info.program.is_some(), responders: Responders::new(info), ..Self::default() }
     }
 
     fn answered(&mut self, invoke: &Invoke, done: Nanos, answer: &Answer) {

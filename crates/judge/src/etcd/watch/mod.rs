@@ -138,6 +138,8 @@ pub struct Watch {
     version: String,
     /// Whether others use the cluster too: then compactions and restarts are not recorded.
     is_shared: bool,
+    /// Whether the load is a user's program: it may watch keys that never change, and compact past the proxy.
+    is_of_program: bool,
     watches: FxHashMap<u32, ClientWatch>,
     /// The open watches of each stream.
     streams: FxHashMap<u32, Vec<u32>>,
@@ -157,6 +159,8 @@ pub struct Watch {
     opened: u64,
     resumed: u64,
     messages: u64,
+    /// Messages with events or a progress notification.
+    deliveries: u64,
     received: Report,
     compacted_starts: u64,
     /// Stalls that a fault may excuse: decided when all faults are known.
@@ -199,7 +203,8 @@ impl Check for Watch {
     }
 
     fn applies(&self) -> bool {
-        self.opened > 0
+        let has_received = || self.deliveries > 0 || !self.anomalies.is_empty();
+        self.opened > 0 && (!self.is_of_program || has_received())
     }
 
     fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
@@ -235,7 +240,7 @@ impl Check for Watch {
 
 impl Watch {
     pub fn new(info: &RunInfo) -> Self {
-        Self { version: info.etcd.version.clone(), is_shared: info.is_shared(), ..Self::default() }
+        Self { version: info.etcd.version.clone(), is_shared: info.is_shared(), is_of_program: info.program.is_some(), ..Self::default() }
     }
 
     fn event(&mut self, event: &Event) {
@@ -315,7 +320,7 @@ impl Watch {
 
     fn message(&mut self, batch: &WatchBatch) {
         self.messages += 1;
-        let possible = if self.is_shared { Revision::MAX } else { self.members.compacted_max() };
+        let possible = if self.is_shared || self.is_of_program { Revision::MAX } else { self.members.compacted_max() };
         let Some(watch) = self.watches.get_mut(&batch.subscription) else { return };
         let message = match &batch.body {
             WatchBody::Created => {
@@ -430,6 +435,7 @@ impl Watch {
     }
 
     fn push(&mut self, subscription: u32, message: Message) {
+        self.deliveries += u64::from(matches!(message, Message::Events(..) | Message::Bookmark(..)));
         let Some(watch) = self.watches.get_mut(&subscription) else { return };
         // With waiting messages it is listed or held already.
         if watch.waiting.is_empty() {

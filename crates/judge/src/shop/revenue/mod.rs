@@ -302,7 +302,9 @@ impl Revenue {
         let mut reasons = Vec::new();
         let mut when = |so: bool, reason: &str| reasons.extend(so.then(|| reason.to_owned()));
         when(self.revisions == 0, "No revision was delivered.");
-        when(self.receipts == 0, "No order was acknowledged.");
+        // The buyers of a user's program are not recorded: it has counters and records, but no receipts.
+        when(self.receipts == 0 && end.info.program.is_none(), "No order was acknowledged.");
+        when(!self.has_purchases && end.info.program.is_some(), "No purchase was seen.");
         when(end.log.missing > 0, "The log of revisions has a gap.");
         when(!end.complete, "The record is incomplete, so receipts cannot be compared with records.");
         when(self.last_acknowledged > self.last_revision, "The log ends before the last receipt.");

@@ -89,7 +89,7 @@ pub struct StockCheck<Rule> {
 
 impl<Rule: StockRule> StockCheck<Rule> {
     pub fn new(info: &RunInfo) -> Self {
-        let book = StockBook { run_tag: info.run_tag.as_str().into(), ..StockBook::default() };
+        let book = StockBook { run_tag: info.run_tag.as_str().into(), is_of_program: info.program.is_some(), ..StockBook::default() };
         Self { keys: Keyspace::new(info.prefix.as_str()), book, anomalies: Anomalies::default(), rule: PhantomData }
     }
 }
@@ -145,6 +145,8 @@ impl<Rule: StockRule> Check for StockCheck<Rule> {
 #[derive(Default)]
 pub struct StockBook {
     run_tag: Box<str>,
+    /// Whether a user's program sells: then every purchase is of this run, whatever its id.
+    is_of_program: bool,
     pub(super) events: Vec<EventStock>,
     by_id: FxHashMap<Blob, usize>,
     /// The events that the last revision changed.
@@ -242,7 +244,7 @@ impl StockBook {
 
     fn count_purchase(&mut self, revision: Revision, event: &Blob, user: &Blob, purchase: &Purchase, sign: i64) {
         let id = purchase.id.as_deref();
-        let is_own = id.and_then(|id| id.strip_prefix(&*self.run_tag)).is_some_and(|rest| rest.starts_with('-'));
+        let is_own = self.is_of_program || id.and_then(|id| id.strip_prefix(&*self.run_tag)).is_some_and(|rest| rest.starts_with('-'));
         for line in &purchase.tickets {
             let ticket = self.ticket(event, line.kind.as_bytes(), revision);
             ticket.count_sold(line.quantity.saturating_mul(sign), is_own);

@@ -118,12 +118,14 @@ impl Page<'_> {
     }
 
     fn revenue(&self) -> Table {
+        // The buyers of a user's program are not recorded.
+        let columns = if self.result.program.is_some() { 3 } else { 4 };
         let rows = self.result.revenue.iter().map(|row| {
             let receipts = row.receipts_cents + row.unknown_cents + row.other_cents;
             let [counters, records, receipts] = [row.counters_cents, row.records_cents, receipts].map(|cents| Cents(cents).to_string());
-            [row.event_type.clone(), counters, records, receipts]
+            [row.event_type.clone(), counters, records, receipts].into_iter().take(columns)
         });
-        Table::new(&["event type", "#by counters", "#by records", "#by receipts"]).with(rows)
+        Table::new(&["event type", "#by counters", "#by records", "#by receipts"][..columns]).with(rows)
     }
 
     /// Latency against the offered rate, with the rates that were too much marked.

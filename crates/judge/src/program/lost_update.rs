@@ -1,0 +1,152 @@
+//! A lost update: a process reads a key, puts it without a guard, and the put replaces a version that the process had not seen.
+//!
+//! A put counts as computed from a read while the process has read the key more often than it has put it, since one of its puts of the
+//! key last ended. A put without such a read is blind, as that of a heartbeat is, and the last writer is meant to win. A process has seen
+//! what a response or a watch event showed it before it sent the put.
+
+use std::collections::BTreeMap;
+
+use rustc_hash::FxHashMap;
+
+use super::Sent;
+use crate::core::anomalies::Anomalies;
+use crate::core::anomaly_kind::AnomalyKind;
+use crate::core::key_space::{KeyRange, Versions};
+use crate::core::verdict::Anomaly;
+use ticketcd_history::call::{CallId, CallOutcome, Return};
+use ticketcd_history::request::{Guard, KeyValue, Put, Range, RangeAnswer, Relation, Request, Txn, TxnOp};
+use ticketcd_history::{Blob, Nanos, Revision, seconds};
+
+pub(super) static KIND: AnomalyKind = AnomalyKind::new(
+    "lost_update",
+    "A process read a key, put it without a guard, and overwrote a revision that it had not read. Compare the key's mod_revision in a transaction.",
+);
+
+#[derive(Default)]
+pub(super) struct LostUpdates {
+    /// By process and key.
+    reads: FxHashMap<(u32, Blob), Read>,
+    /// The unguarded puts of calls in flight.
+    sent: FxHashMap<CallId, Vec<Update>>,
+    /// Those that were acknowledged, until the log has reached their revision.
+    acknowledged: BTreeMap<Revision, Vec<Update>>,
+}
+
+/// The last read of a key.
+#[derive(Clone, Copy)]
+struct Read {
+    call: Sent,
+    done: Nanos,
+    /// The newest write of the key that the process has seen; 0 for none.
+    seen: Revision,
+    /// Reads that no put has followed yet.
+    unused: u32,
+}
+
+struct Update {
+    key: Blob,
+    call: Sent,
+    read: Read,
+}
+
+impl LostUpdates {
+    pub(super) fn read(&mut self, call: Sent, done: Nanos, range: &Range, found: &RangeAnswer) {
+        if range.keys_only {
+            return found.kvs.iter().for_each(|kv| self.notified(call.process, kv));
+        }
+        let absent = (found.kvs.is_empty() && range.range_end.is_empty()).then_some((&range.key, 0));
+        for (key, revision) in found.kvs.iter().map(|kv| (&kv.key, kv.mod_revision)).chain(absent) {
+            let last = self.reads.entry((call.process, key.clone())).or_insert(Read { call, done, seen: revision, unused: 0 });
+            *last = Read { call, done, seen: revision.max(last.seen), unused: last.unused.saturating_add(1) };
+        }
+    }
+
+    /// A process learnt of a write, but not by reading its value.
+    pub(super) fn notified(&mut self, process: u32, kv: &KeyValue) {
+        if let Some(read) = self.reads.get_mut(&(process, kv.key.clone())) {
+            read.seen = read.seen.max(kv.mod_revision);
+        }
+    }
+
+    pub(super) fn sent(&mut self, call: Sent, request: &Request) {
+        for (put, is_guarded) in puts(request) {
+            let Some(read) = self.reads.get_mut(&(call.process, put.key.clone())).filter(|read| read.unused > 0) else { continue };
+            read.unused -= 1;
+            if !is_guarded && !put.ignore_value {
+                self.sent.entry(call.id).or_default().push(Update { key: put.key.clone(), call, read: *read });
+            }
+        }
+    }
+
+    pub(super) fn returned(&mut self, call: Sent, request: &Request, returned: &Return) {
+        for (put, _) in puts(request) {
+            self.reads.remove(&(call.process, put.key.clone()));
+        }
+        if let (Some(updates), CallOutcome::Ok(answer)) = (self.sent.remove(&call.id), &returned.outcome)
+            && answer.wrote()
+        {
+            self.acknowledged.insert(answer.revision, updates);
+        }
+    }
+
+    /// Judges the puts that the log has reached.
+    pub(super) fn judge(&mut self, versions: &Versions, warnings: &mut Anomalies) {
+        while let Some(first) = self.acknowledged.first_entry().filter(|first| *first.key() <= versions.newest()) {
+            let (revision, updates) = first.remove_entry();
+            for update in updates.iter().filter(|_| versions.covers(revision - 1)) {
+                let key = update.key.as_bytes();
+                // The put may be in the branch that was not taken.
+                let is_written = versions.get(key, revision).is_some_and(|kv| kv.mod_revision == revision);
+                if let Some(lost) = versions.get(key, revision - 1).filter(|kv| is_written && kv.mod_revision > update.read.seen) {
+                    warnings.add(&KIND, update.call.at, update.describe(revision, lost.mod_revision));
+                }
+            }
+        }
+    }
+}
+
+impl Update {
+    fn describe(&self, revision: Revision, lost: Revision) -> Anomaly {
+        let Self { call, read, .. } = self;
+        let key = self.key.to_text();
+        let seen = match read.seen {
+            0 => "it did not exist".to_owned(),
+            seen => format!("it had seen the key as of revision {seen}"),
+        };
+        let explanation = vec![
+            format!("At {:.3} s process {} read {key} ({}): {seen}.", seconds(read.done), call.process, read.call.name()),
+            format!("At {:.3} s it put the key without a guard ({}), which became revision {revision}.", seconds(call.at), call.name()),
+            format!("Revision {lost} had changed the key in between: that write was overwritten unread."),
+        ];
+        Anomaly { revision: Some(revision), keys: vec![key], ..Anomaly::of_member(call.member, explanation) }
+    }
+}
+
+/// The puts of a request, each with whether a guard can keep it from replacing a newer version of its key.
+fn puts(request: &Request) -> Vec<(&Put, bool)> {
+    let mut found = Vec::new();
+    match request {
+        Request::Put(put) => found.push((put, false)),
+        Request::Txn(txn) => add_puts(txn, &[], &mut found),
+        _ => {}
+    }
+    found
+}
+
+fn add_puts<'call>(txn: &'call Txn, outer: &[&'call Guard], found: &mut Vec<(&'call Put, bool)>) {
+    let guards: Vec<&Guard> = outer.iter().copied().chain(&txn.guards).collect();
+    for (succeeded, relations) in [(true, [Relation::Equal, Relation::Less]), (false, [Relation::NotEqual, Relation::Greater])] {
+        let protects = |guard: &Guard, put: &Put| {
+            // Which branch of an outer transaction leads here is not looked at: in doubt a put is guarded.
+            let is_tight = !outer.is_empty() || relations.contains(&guard.relation);
+            is_tight && KeyRange::new(&guard.key, &guard.range_end).contains(put.key.as_bytes())
+        };
+        for operation in txn.branch(succeeded) {
+            match operation {
+                TxnOp::Put(put) => found.push((put, guards.iter().any(|guard| protects(guard, put)))),
+                TxnOp::Txn(nested) => add_puts(nested, &guards, found),
+                TxnOp::Range(_) | TxnOp::Delete(_) => {}
+            }
+        }
+    }
+}

@@ -1,0 +1,191 @@
+//! A write that was applied twice: its response was lost, the process sent the same request again, and both attempts were committed.
+//!
+//! An attempt without a response was committed if a revision has its puts and was acknowledged to no call. Where other attempts without a
+//! response have the same puts, such revisions are theirs first. A request that a process also repeats after an acknowledgement, such as
+//! a heartbeat, is no retry.
+
+use std::hash::{BuildHasher, Hash, Hasher};
+
+use itertools::Itertools;
+use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
+
+use super::Sent;
+use crate::core::anomalies::Anomalies;
+use crate::core::anomaly_kind::AnomalyKind;
+use crate::core::excerpt::first_few;
+use crate::core::verdict::Anomaly;
+use ticketcd_history::call::{CallOutcome, Return};
+use ticketcd_history::request::{GuardTarget, Put, Request, TxnOp};
+use ticketcd_history::watch::WatchEvent;
+use ticketcd_history::{Blob, Nanos, Revision, seconds};
+
+pub(super) static KIND: AnomalyKind = AnomalyKind::new(
+    "applied_twice",
+    "A process repeated a write whose response was lost, and both attempts were applied. Guard the write, or read before you retry.",
+);
+
+/// A process that gives up a call sends its retry at once, and on another connection the retry may be recorded first.
+const OVERTAKING_MAX: Nanos = 100_000_000;
+
+/// Attempts that a warning lists.
+const SHOWN_MAX: usize = 4;
+
+#[derive(Default)]
+pub(super) struct RepeatedWrites {
+    /// The hash of the puts of each revision that was not acknowledged so far.
+    unacknowledged: FxHashMap<Revision, u64>,
+    /// Revisions that were acknowledged before a collector delivered them.
+    acknowledged_early: FxHashSet<Revision>,
+    newest: Revision,
+    /// How many attempts without a response have the puts with each hash.
+    unanswered: FxHashMap<u64, usize>,
+    /// By the hash of process and request.
+    lost: FxHashMap<u64, Attempts>,
+    /// The same hashes of the writes that were acknowledged.
+    completed: FxHashSet<u64>,
+}
+
+/// The attempts of one write, of which the first has no response.
+struct Attempts {
+    keys: Vec<Blob>,
+    content: u64,
+    unanswered: Vec<Unanswered>,
+    /// The last attempt, if it was acknowledged, and its revision.
+    acknowledged: Option<(Sent, Revision)>,
+}
+
+struct Unanswered {
+    call: Sent,
+    done: Nanos,
+    error: String,
+    was_given_up: bool,
+}
+
+impl Unanswered {
+    fn precedes(&self, retry: Sent) -> bool {
+        let overtaking = if self.was_given_up { OVERTAKING_MAX.min(self.done.saturating_sub(self.call.at) / 2) } else { 0 };
+        retry.at + overtaking >= self.done
+    }
+}
+
+impl RepeatedWrites {
+    pub(super) fn committed(&mut self, revision: Revision, events: &[WatchEvent]) {
+        self.newest = revision;
+        if !self.acknowledged_early.remove(&revision) {
+            let puts = events.iter().filter(|event| !event.deleted);
+            self.unacknowledged.insert(revision, content(puts.map(|event| (&event.kv.key, &event.kv.value))));
+        }
+    }
+
+    pub(super) fn acknowledged(&mut self, revision: Revision) {
+        if revision > self.newest {
+            self.acknowledged_early.insert(revision);
+        }
+        self.unacknowledged.remove(&revision);
+    }
+
+    pub(super) fn returned(&mut self, call: Sent, request: &Request, returned: &Return) {
+        let puts = puts(request);
+        if puts.is_empty() {
+            return;
+        }
+        let content = content(puts.iter().map(|put| (&put.key, &put.value)));
+        let write = fingerprint(call.process, content, request);
+        match &returned.outcome {
+            CallOutcome::Ok(answer) if answer.wrote() => self.succeeded(write, call, answer.revision),
+            CallOutcome::Unknown { message, .. } => {
+                *self.unanswered.entry(content).or_default() += 1;
+                if self.completed.contains(&write) {
+                    self.lost.remove(&write);
+                    return;
+                }
+                let keys = puts.iter().map(|put| put.key.clone()).collect();
+                let attempts = self.lost.entry(write).or_insert(Attempts { keys, content, unanswered: Vec::new(), acknowledged: None });
+                if attempts.unanswered.last().is_none_or(|last| last.precedes(call)) {
+                    let was_given_up = returned.outcome.is_timeout();
+                    attempts.unanswered.push(Unanswered { call, done: returned.done, error: message.clone(), was_given_up });
+                }
+            }
+            CallOutcome::Ok(_) | CallOutcome::Refused { .. } => {}
+        }
+    }
+
+    fn succeeded(&mut self, write: u64, call: Sent, revision: Revision) {
+        if !self.completed.insert(write) {
+            self.lost.remove(&write);
+        } else if let Some(attempts) = self.lost.get_mut(&write)
+            && attempts.unanswered.last().is_some_and(|last| last.precedes(call))
+        {
+            attempts.acknowledged = Some((call, revision));
+        }
+    }
+
+    pub(super) fn finish(self, warnings: &mut Anomalies) {
+        let by_content = self.unacknowledged.iter().map(|(revision, content)| (*content, *revision)).sorted_unstable().into_group_map();
+        for attempts in self.lost.values().sorted_by_key(|attempts| attempts.unanswered.first().map(|first| first.call.id)) {
+            let own = attempts.unanswered.len();
+            let others = self.unanswered.get(&attempts.content).map_or(0, |all| all - own);
+            let unacknowledged = by_content.get(&attempts.content).into_iter().flatten().skip(others).take(own).copied();
+            let revisions = unacknowledged.chain(attempts.acknowledged.map(|(_, revision)| revision)).sorted_unstable().collect_vec();
+            if let (Some(first), 2..) = (attempts.unanswered.first(), revisions.len()) {
+                warnings.add(&KIND, first.done, attempts.describe(first.call, &revisions));
+            }
+        }
+    }
+}
+
+impl Attempts {
+    fn describe(&self, first: Sent, revisions: &[Revision]) -> Anomaly {
+        let keys = self.keys.iter().map(Blob::to_text).collect_vec();
+        let mut explanation = Vec::new();
+        for (number, Unanswered { call, done, error, .. }) in self.unanswered.iter().take(SHOWN_MAX).enumerate() {
+            let what = match number {
+                0 => format!("process {} put {}", first.process, first_few(&keys, 3)),
+                _ => "it sent the same request again".to_owned(),
+            };
+            let lost = format!("At {:.3} s the call ended with an unknown outcome: {error}.", seconds(*done));
+            explanation.push(format!("At {:.3} s {what} ({}). {lost}", seconds(call.at), call.name()));
+        }
+        explanation.extend(self.acknowledged.map(|(call, revision)| {
+            format!("At {:.3} s it sent the same request again ({}), which became revision {revision}.", seconds(call.at), call.name())
+        }));
+        let listed = first_few(&revisions.iter().map(Revision::to_string).collect_vec(), SHOWN_MAX);
+        explanation.push(format!("The write was applied {} times: at revisions {listed}.", revisions.len()));
+        let severity = revisions.len() as u64;
+        Anomaly { severity, revision: revisions.last().copied(), keys, ..Anomaly::of_member(first.member, explanation) }
+    }
+}
+
+/// What a request puts when its guards hold.
+fn puts(request: &Request) -> Vec<&Put> {
+    match request {
+        Request::Put(put) => vec![put],
+        Request::Txn(txn) => txn.success.iter().filter_map(|step| if let TxnOp::Put(put) = step { Some(put) } else { None }).collect(),
+        _ => Vec::new(),
+    }
+}
+
+fn content<'put>(puts: impl Iterator<Item = (&'put Blob, &'put Blob)>) -> u64 {
+    let mut hasher = FxBuildHasher.build_hasher();
+    puts.for_each(|put| put.hash(&mut hasher));
+    hasher.finish()
+}
+
+/// The same puts under other guards are another write: its process has read again.
+fn fingerprint(process: u32, content: u64, request: &Request) -> u64 {
+    let mut hasher = FxBuildHasher.build_hasher();
+    (process, content).hash(&mut hasher);
+    let guards = if let Request::Txn(txn) = request { txn.guards.as_slice() } else { &[] };
+    for guard in guards {
+        match &guard.target {
+            GuardTarget::Value(value) => value.hash(&mut hasher),
+            GuardTarget::Version(number)
+            | GuardTarget::CreateRevision(number)
+            | GuardTarget::ModRevision(number)
+            | GuardTarget::Lease(number) => {
+                number.hash(&mut hasher);
+            }
+        }
+    }
+    hasher.finish()
+}

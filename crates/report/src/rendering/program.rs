@@ -1,0 +1,51 @@
+//! The parts of the verdict on a user's program, in the words of every output.
+
+use itertools::Itertools as _;
+use ticketcd_base::terminal::Screen;
+use ticketcd_judge::core::verdict::{AnomalyGroup, Verdict};
+use ticketcd_judge::program::WARNINGS;
+
+use crate::deciding::result::RunResult;
+use crate::numbers::count;
+use crate::rendering::facts::{explanation, group_title};
+
+/// Labels, and what stands behind each. None for a run without a program.
+pub(crate) fn lines(result: &RunResult) -> Vec<(&'static str, String)> {
+    let Some(program) = &result.program else { return Vec::new() };
+    let etcd = match program.etcd {
+        Verdict::Pass => "kept its guarantees",
+        Verdict::Unknown => "no violation found, but not enough evidence",
+        Verdict::Violation => "violated a guarantee",
+    };
+    let shop = program.shop.map(|verdict| match verdict {
+        Verdict::Pass => "the program kept its rules: no ticket oversold, stock and revenue add up",
+        Verdict::Unknown => "no violation found, but not enough evidence",
+        Verdict::Violation => "its rules were violated",
+    });
+    let warnings = match (program.warnings_in_words(), program.fails_on_warnings) {
+        (none, _) if none.is_empty() => "none: no lost update, write applied twice or watch gap was found".to_owned(),
+        (warnings, true) => warnings,
+        (warnings, false) => format!("{warnings}; --fail-on-warnings fails the run for these"),
+    };
+    let unrecorded = program.unrecorded.iter().map(|(method, requests)| format!("{} × {method}", count(*requests))).join(", ");
+    let mut lines = vec![("etcd", etcd.to_owned())];
+    lines.extend(shop.map(|shop| ("Shop", shop.to_owned())));
+    lines.extend([("Program", program.exit_in_words()), ("Warnings", warnings)]);
+    lines.extend((!unrecorded.is_empty()).then(|| ("Unchecked", format!("passed on without a record: {unrecorded}"))));
+    lines
+}
+
+pub(crate) fn warnings(result: &RunResult) -> &[AnomalyGroup] {
+    result.program.as_ref().map_or(&[], |program| &program.warnings)
+}
+
+/// What a kind of warning means, and what to do about it.
+pub(crate) fn meaning(group: &AnomalyGroup) -> &'static str {
+    WARNINGS.iter().find(|kind| kind.name == group.kind).map_or("", |kind| kind.meaning)
+}
+
+/// A kind of warning, with the requests of the first.
+pub(crate) fn explain(group: &AnomalyGroup, screen: Screen) -> String {
+    let title = screen.wrapped("  ", &format!("warning · {}", group_title(group)));
+    format!("\n{title}{}{}", explanation(&group.first, screen), screen.wrapped("    ", meaning(group)))
+}
