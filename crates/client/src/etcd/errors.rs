@@ -275,6 +275,11 @@ pub fn classify(request: &Request, error: &Error) -> CallOutcome {
     }
 }
 
+/// Classes the status with which a member ended the request of another client, by the number of its gRPC code.
+pub fn classify_status(request: &Request, code: i32, message: String) -> CallOutcome {
+    classify(request, &Error::GRpcStatus(Status::new(Code::from_i32(code), message)))
+}
+
 /// The name of an error's gRPC code, or of its kind where it has none, and its message: the reason where connecting failed.
 pub(super) fn describe(error: &Error) -> (String, String) {
     match error {

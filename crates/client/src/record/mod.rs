@@ -71,6 +71,11 @@ impl Sink {
         self.shared.waited.fetch_add(nanos(since.elapsed()), Ordering::Relaxed);
     }
 
+    /// How many events wait for the recorder.
+    pub fn backlog(&self) -> usize {
+        self.queue.as_ref().map_or(0, |queue| queue.max_capacity() - queue.capacity())
+    }
+
     /// How long producers have waited for the recorder so far, all together.
     pub fn waited(&self) -> Nanos {
         self.shared.waited.load(Ordering::Relaxed)

@@ -105,6 +105,11 @@ impl Injector {
     ///
     /// Returns when every fault of it is healed and recovered from, or given up.
     pub async fn run(self: &Arc<Self>, plan: &Plan) {
+        self.run_until(plan, &CancellationToken::new()).await;
+    }
+
+    /// The same for a load that may end before the plan: no fault is injected after `ended`, and those in force take their course.
+    pub async fn run_until(self: &Arc<Self>, plan: &Plan, ended: &CancellationToken) {
         let timetable_over = CancellationToken::new();
         let timetable = plan.faults.len() - plan.accompanying.min(plan.faults.len());
         for (fault, planned) in (0..).zip(&plan.faults[..timetable]) {
@@ -121,7 +126,8 @@ impl Injector {
             }
             let previous = planned.follows.map(|follows| (outcomes[follows.fault].subscribe(), follows.after));
             let outcome = outcome.clone();
-            faults.spawn(async move { outcome.send_replace(injector.carry_out(fault, &planned, previous).await) });
+            let ended = ended.clone();
+            faults.spawn(async move { outcome.send_replace(injector.carry_out(fault, &planned, previous, &ended).await) });
         }
         // What waits for a fault that was not recovered from, or that panicked, ends with the senders.
         drop(outcomes);
@@ -198,7 +204,7 @@ impl Injector {
             () = tokio::time::sleep_until(due) => {}
         }
         self.record_planned(fault, &planned.inject, planned.due).await;
-        self.carry_out(fault, &planned, None).await;
+        self.carry_out(fault, &planned, None, &CancellationToken::new()).await;
     }
 
     async fn record_planned(&self, fault: u32, inject: &Inject, due: Duration) {
@@ -209,7 +215,13 @@ impl Injector {
 
     /// One fault, from waiting until it is due to the recovery after it. Returns whether the cluster recovered. One that follows another is
     /// due so long after the recovery from that one.
-    async fn carry_out(&self, fault: u32, planned: &PlannedFault, previous: Option<(watch::Receiver<bool>, Duration)>) -> bool {
+    async fn carry_out(
+        &self,
+        fault: u32,
+        planned: &PlannedFault,
+        previous: Option<(watch::Receiver<bool>, Duration)>,
+        ended: &CancellationToken,
+    ) -> bool {
         let resolved = async {
             let due = match previous {
                 None => self.moment(planned),
@@ -224,6 +236,7 @@ impl Injector {
             // In this order nothing is injected after an interruption, and no claim is forgotten.
             biased;
             () = self.ends.cancel.cancelled() => Err(NotInjected::Interrupted),
+            () = ended.cancelled() => Err(NotInjected::LoadOver),
             resolved = resolved => resolved,
         };
         match resolved {

@@ -12,5 +12,6 @@ mod queue;
 mod raft_stream;
 
 pub use link_table::{Flow, Link, LinkState, LinkTable};
+pub use peer_owner::own_process;
 pub use proxy::{Proxy, ProxyOptions, Side};
 pub use raft_stream::RaftMessages;

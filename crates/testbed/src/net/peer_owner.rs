@@ -21,6 +21,35 @@ pub(super) fn is_foreign(dialer: SocketAddr, own: SocketAddr) -> bool {
     owner.is_some_and(|owner| owner != geteuid().as_raw())
 }
 
+/// The process at the other end of a connection over the loopback; 0 where it is not found, and none if it is another user's.
+pub fn own_process(dialer: SocketAddr, own: SocketAddr) -> Option<u32> {
+    (!is_foreign(dialer, own)).then(|| inode(dialer, own).and_then(|inode| holder(&inode)).unwrap_or(0))
+}
+
+/// The inode of the dialer's socket. One of IPv6, as Java has them, shows an address of IPv4 at the end of its own.
+fn inode(dialer: SocketAddr, own: SocketAddr) -> Option<String> {
+    let (IpAddr::V4(from), IpAddr::V4(to)) = (dialer.ip(), own.ip()) else { return None };
+    let (local, remote) = (written((from, dialer.port())), written((to, own.port())));
+    let of_line = |line: &str| {
+        let mut fields = line.split_ascii_whitespace().skip(1);
+        let is_it = fields.next()?.ends_with(&local) && fields.next()?.ends_with(&remote);
+        fields.nth(6).filter(|inode| is_it && *inode != "0").map(str::to_owned)
+    };
+    ["/proc/net/tcp", "/proc/net/tcp6"].into_iter().find_map(|table| fs::read_to_string(table).ok()?.lines().find_map(of_line))
+}
+
+/// A process that has a socket open. The newest are looked at first.
+fn holder(inode: &str) -> Option<u32> {
+    let socket = format!("socket:[{inode}]");
+    let mut processes: Vec<u32> =
+        fs::read_dir("/proc").ok()?.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
+    processes.sort_unstable();
+    processes.into_iter().rfind(|process| {
+        let mut descriptors = fs::read_dir(format!("/proc/{process}/fd")).into_iter().flatten().flatten();
+        descriptors.any(|descriptor| fs::read_link(descriptor.path()).is_ok_and(|target| target.as_os_str() == socket.as_str()))
+    })
+}
+
 /// The user of the socket with this local and this remote address.
 fn owner(table: &str, local: (Ipv4Addr, u16), remote: (Ipv4Addr, u16)) -> Option<u32> {
     let (local, remote) = (written(local), written(remote));
@@ -64,6 +93,7 @@ mod tests {
         let (accepted, _) = listener.accept().unwrap();
         let (peer, own) = (accepted.peer_addr().unwrap(), accepted.local_addr().unwrap());
         assert!(!is_foreign(peer, own));
+        assert_eq!(own_process(peer, own), Some(std::process::id()));
         let table = fs::read_to_string("/proc/net/tcp").unwrap();
         let (IpAddr::V4(from), IpAddr::V4(to)) = (peer.ip(), own.ip()) else { panic!() };
         assert_eq!(owner(&table, (from, peer.port()), (to, own.port())), Some(geteuid().as_raw()));

@@ -35,6 +35,7 @@ pub use capabilities::{Capabilities, Capability, MissingCapability};
 pub use driver::Server;
 pub use error::{EngineError, TestbedError};
 pub use host::disk::{Disk, DiskCounts, DiskState, Loss, NameOrder, Refusal};
+pub use host::program;
 pub use lifecycle::Lifecycle;
 pub use member::{Member, MemberControl, Termination};
 pub use prepare::{Prepared, StartOptions};

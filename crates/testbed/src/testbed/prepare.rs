@@ -55,6 +55,8 @@ pub struct StartOptions {
     pub run_directory: Option<PathBuf>,
     /// The address of this machine at which clients reach the members that the testbed starts.
     pub listen: IpAddr,
+    /// The URL that each member is listed with, in their order, where clients are to reach it through something else than the testbed.
+    pub listed_urls: Vec<String>,
 }
 
 impl StartOptions {
@@ -68,6 +70,7 @@ impl StartOptions {
             shape_disks: false,
             run_directory: None,
             listen: LOOPBACK,
+            listed_urls: Vec::new(),
         }
     }
 }

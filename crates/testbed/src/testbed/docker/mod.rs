@@ -152,7 +152,7 @@ async fn start(prepared: &Prepared, etcd: &EtcdBinary, options: StartOptions, si
             listen_peer_url: format!("http://0.0.0.0:{PEER_PORT}"),
             listen_client_url: format!("http://0.0.0.0:{CLIENT_PORT}"),
             peer_url,
-            client_url: advertised_url.clone(),
+            client_url: options.listed_urls.get(index.index()).unwrap_or(&advertised_url).clone(),
             members: names.clone(),
             joins: false,
             tls: Vec::new(),

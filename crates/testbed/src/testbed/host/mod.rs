@@ -3,5 +3,6 @@
 pub(super) mod capped_log;
 pub mod disk;
 pub(super) mod process_tree;
+pub mod program;
 pub mod scratch;
 pub mod supervisor;

@@ -96,6 +96,18 @@ pub fn supervise_and_pass_on(second_stage: &[OsString], command: &[OsString]) ->
     Ok(exit_code(reap(&mut child)?))
 }
 
+/// As [`supervise`], for a user's program: all that it writes goes to this process's own standard error. The harness sends SIGTERM to
+/// its first process alone, so that a wrapper can end its children in its own order.
+pub fn supervise_program(second_stage: &[OsString], command: &[OsString]) -> io::Result<()> {
+    let (mut child, tree) = start(second_stage, command, |stage| stage.stdin(Stdio::null()).stdout(io::stderr()))?;
+    Report::Started(child.id()).write();
+    kill_at_hang_up(tree)?;
+    await_end_of_first(child.id())?;
+    end_the_rest(tree, Some(Signal::SIGTERM), REST_GRACE);
+    Report::Ended(exit_of(reap(&mut child)?)).write();
+    Ok(())
+}
+
 /// Starts the second stage. Processes that lose their parent become children of this one. Call it on the main thread: the signal at a
 /// parent's death is tied to the thread that forked.
 fn start(second_stage: &[OsString], command: &[OsString], streams: fn(&mut Command) -> &mut Command) -> io::Result<(Child, ProcessTree)> {
@@ -126,7 +138,7 @@ fn keep_log(errors: ChildStderr) -> io::Result<JoinHandle<()>> {
 }
 
 /// Blocks the signals of a terminal: only the harness decides when a process of ours ends. Call it on the main thread,
-/// before there is another; children get an empty mask.
+/// before there is another; the second stage unblocks them.
 fn block_terminal_signals() -> io::Result<()> {
     let ignored: SigSet = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Signal::SIGQUIT].into_iter().collect();
     Ok(ignored.thread_block()?)
@@ -151,6 +163,8 @@ pub fn become_member(parent: u32, command: &[OsString]) -> io::Result<Infallible
     }
     // Our allocator does without transparent huge pages, and processes inherit that. The command decides for itself.
     prctl::set_thp_disable(false)?;
+    // So it is with the signals that the supervisor blocks: a shell script would never see SIGTERM.
+    SigSet::empty().thread_set_mask()?;
     Err(Command::new(program).args(arguments).exec())
 }
 

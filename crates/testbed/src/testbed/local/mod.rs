@@ -185,7 +185,7 @@ pub async fn start(options: LocalOptions, sink: Sink) -> Result<Testbed, Testbed
             listen_peer_url: format!("unix://{PEER_SOCKET}"),
             listen_client_url: format!("{}://{CLIENT_SOCKET}", if cluster.tls { "unixs" } else { "unix" }),
             peer_url: peer_url(index),
-            client_url: advertised_url.clone(),
+            client_url: start.listed_urls.get(index.index()).unwrap_or(&advertised_url).clone(),
             members: names.clone(),
             joins: false,
             tls: tls.clone(),
