@@ -4,6 +4,7 @@
 
 pub use ticketcd_base::{printable, settings, terminal};
 pub use ticketcd_client::{etcd, record};
+pub use ticketcd_proxy as proxy;
 pub use ticketcd_report as report;
 pub use ticketcd_shop::{dataset, shop};
 pub use ticketcd_testbed::{fault, net, release, snapshot, testbed};

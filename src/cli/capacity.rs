@@ -72,7 +72,7 @@ pub(super) fn lasting_shop(name: &str, description: &str) -> impl Iterator<Item 
 fn main_operation(load: &Load) -> &'static str {
     match load.workload_kind() {
         WorkloadKind::Shop => "purchase",
-        WorkloadKind::Kv | WorkloadKind::Api => "put",
+        WorkloadKind::Kv | WorkloadKind::Api | WorkloadKind::Program => "put",
         WorkloadKind::Kubernetes => "update",
     }
 }

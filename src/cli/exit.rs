@@ -38,7 +38,7 @@ impl Exit {
 pub(super) type CodeMeaning = (u8, &'static str, &'static str);
 
 /// The exit code of each verdict. A violation dominates everything.
-const VERDICTS: [CodeMeaning; 10] = [
+const VERDICTS: [CodeMeaning; 11] = [
     (0, "pass", "every guarantee held, with enough evidence"),
     (1, "violation", "a guarantee was violated"),
     (2, "unknown", "no violation found, but not enough evidence"),
@@ -46,13 +46,14 @@ const VERDICTS: [CodeMeaning; 10] = [
     (4, "invalid", "the run is invalid: never healthy, load not offered or fault not applied"),
     (5, "unexpected", "the run did not end as --expect requires; the line before the last names the difference"),
     (6, "unavailable", "the command could not be carried out: etcd is not available, or the record or the output cannot be written"),
+    (7, "program", "the program of `exec` failed, or was unsafe under --fail-on-warnings"),
     (64, "usage", "invalid command line or scenario; nothing was changed"),
     (70, "internal", "internal error (please report it)"),
     (130, "interrupted", "interrupted; what was recorded was checked"),
 ];
 
 /// The commands that exit with the code of a verdict.
-const JUDGING: [&str; 8] = ["verify", "run", "capacity", "rehearse", "rerun", "hunt", "canary", "check"];
+const JUDGING: [&str; 9] = ["verify", "run", "exec", "capacity", "rehearse", "rerun", "hunt", "canary", "check"];
 
 /// The exit codes of a command, by its name, where its manual page has them. The program itself is `ticketcd`.
 pub(super) fn of_command(name: &str) -> Option<&'static [CodeMeaning]> {

@@ -10,6 +10,7 @@ mod connection;
 mod dataset;
 mod demo;
 mod etcd;
+mod exec;
 mod exit;
 mod grade;
 mod heal;
@@ -82,6 +83,11 @@ enum Command {
     Verify(Box<verify::Args>),
     /// Run a scenario: load and faults, then a check of everything that was recorded
     Run(Box<run::Args>),
+    /// Run your own program on a cluster under faults, record its requests, and check both
+    ///
+    /// The program gets its endpoints in ETCDCTL_ENDPOINTS and in the place of {endpoints}. They lead through a recording proxy. The
+    /// verdict states whether etcd kept its guarantees, how the program exited, and which of its requests were unsafe.
+    Exec(exec::Args),
     /// Find the highest rate that a cluster holds, and what limits it there
     Capacity(Box<capacity::Args>),
     /// Rehearse an etcd upgrade under load, member by member, and the way back
@@ -204,6 +210,7 @@ impl Cli {
             Command::Grade(args) => block_on(grade::execute(args)),
             Command::Verify(args) => block_on(verify::execute(*args)),
             Command::Run(args) => block_on(run::execute(*args)),
+            Command::Exec(args) => block_on(exec::execute(args)),
             Command::Capacity(args) => block_on(capacity::execute(*args)),
             Command::Rehearse(args) => block_on(rehearse::execute(args)),
             Command::Rerun(args) => block_on(rerun::execute(args)),
@@ -254,7 +261,7 @@ fn keep_descriptors() {
 
 /// Headings and the commands below them, in order.
 const GROUPS: [(&str, &[&str]); 5] = [
-    ("Run", &["demo", "verify", "run", "capacity", "rehearse", "rerun", "hunt", "canary", "scenario"]),
+    ("Run", &["demo", "verify", "run", "exec", "capacity", "rehearse", "rerun", "hunt", "canary", "scenario"]),
     ("Teach", &["lesson", "grade"]),
     ("Results", &["check", "report", "serve", "compare", "history"]),
     ("Your cluster", &["dataset", "query", "buy", "heal"]),

@@ -54,7 +54,11 @@ pub(super) fn strategy() -> Offered<StringValueParser> {
 pub(super) fn verdict() -> Offered<impl TypedValueParser<Value = Expectation>> {
     let values = || {
         let checks = check_names().into_iter().map(|check| format!("violation:{}", check.replace('_', "-")));
-        ["pass", "violation", "unknown", "objective_missed", "invalid"].map(str::to_owned).into_iter().chain(checks).collect()
+        ["pass", "violation", "unknown", "objective_missed", "invalid", "program_failed"]
+            .map(str::to_owned)
+            .into_iter()
+            .chain(checks)
+            .collect()
     };
     Offered { parser: Expectation::from_str, values }
 }

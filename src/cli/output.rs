@@ -64,7 +64,8 @@ const STEP_SUMMARY: &str = "GITHUB_STEP_SUMMARY";
 /// Flags of every command that ends with a verdict.
 #[derive(Default, clap::Args)]
 pub(super) struct Judged {
-    /// Exit with 0 for this verdict and with 5 otherwise: pass, violation, violation:CHECK, unknown, objective_missed, invalid
+    /// Exit with 0 for this verdict and with 5 otherwise: pass, violation, violation:CHECK, unknown, objective_missed, invalid,
+    /// program_failed
     #[arg(long, value_name = "VERDICT", value_parser = offered::verdict(), hide_possible_values = true)]
     pub expect: Option<Expectation>,
     /// Print the result as JSON instead of the summary

@@ -41,6 +41,13 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
         let again = synthetic::command(&info.etcd).map(|command| format!("; generate it again with: {command} --out NEW_DIR"));
         return Err(Failure::Usage(format!("cannot rerun {}: it is a synthetic run{}", directory.display(), again.unwrap_or_default())));
     }
+    if info.program.is_some() {
+        let directory = directory.display();
+        let again = format!("ticketcd exec {directory}/scenario.toml --seed {} -- COMMAND", info.seed);
+        return Err(Failure::Usage(format!(
+            "cannot rerun {directory}: the command of its program is not recorded; repeat it with: {again}"
+        )));
+    }
     // The version that ran then, not the one that would be chosen today. A cluster that existed before has the one it has.
     let etcd = Some(info.etcd.path).filter(|path| !path.is_empty()).into_iter().collect();
     let flags = RunFlags { seed: Some(info.seed), etcd, ..flags };

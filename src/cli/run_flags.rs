@@ -221,7 +221,7 @@ impl RunFlags {
 
     pub(super) fn options(&self, scenario: Scenario, seed: u64) -> RunOptions {
         let (skip_unavailable_faults, fail_fast) = (self.skip_unavailable_faults, self.fail_fast);
-        RunOptions { scenario, seed, directory: self.out.clone(), skip_unavailable_faults, fail_fast, only_checks: None, page: None }
+        RunOptions { skip_unavailable_faults, fail_fast, ..RunOptions::new(scenario, seed, self.out.clone()) }
     }
 
     /// Makes a scenario fit the budget, of which each of so many runs has an equal part. Returns how long it will take and what was

@@ -16,6 +16,9 @@ pub(super) struct Args {
     /// Give the command our own standard input and output, and end as it does.
     #[arg(long, conflicts_with_all = ["parent", "scratch"])]
     pass_on: bool,
+    /// Give the command our own standard error for all its output.
+    #[arg(long, conflicts_with_all = ["parent", "scratch", "pass_on"])]
+    program: bool,
     /// Run no command: remove this directory when the harness is gone.
     #[arg(long, conflicts_with_all = ["parent", "command"])]
     scratch: Option<PathBuf>,
@@ -43,6 +46,8 @@ pub(super) fn execute(args: Args) -> Result<Exit, Failure> {
         });
     } else if let Some(parent) = args.parent {
         match supervisor::become_member(parent, &args.command).map_err(failed)? {}
+    } else if args.program {
+        supervisor::supervise_program(&as_member, &args.command).map_err(failed)?;
     } else if args.pass_on {
         // Its end is that of the command, not one of our own verdicts.
         std::process::exit(supervisor::supervise_and_pass_on(&as_member, &args.command).map_err(failed)?.into());

@@ -154,7 +154,7 @@ fn outcome(result: &RunResult) -> Outcome {
     match result.verdict {
         RunVerdict::Violation => Outcome::Violation,
         _ if result.interrupted => Outcome::Interrupted,
-        RunVerdict::Invalid => Outcome::Invalid,
+        RunVerdict::Invalid | RunVerdict::ProgramFailed => Outcome::Invalid,
         // Where members differ, other checks lack evidence: that follows from what is known.
         RunVerdict::Unknown if waived.iter().any(|waiver| waiver.check == "divergence") => Outcome::Waived,
         RunVerdict::Unknown => Outcome::Unknown,

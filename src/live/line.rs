@@ -76,6 +76,13 @@ impl Progress {
         self
     }
 
+    /// Whether another program writes to the terminal too: a line that updates itself would garble its output.
+    #[must_use]
+    pub fn beside_output(mut self, is_beside: bool) -> Self {
+        self.plain |= is_beside;
+        self
+    }
+
     fn note(&self, at: Nanos, text: &str) {
         if self.terse {
             return;

@@ -8,6 +8,7 @@ use serde::Serialize;
 use ticketcd_judge::explain::{self, Explain};
 use ticketcd_judge::history::annotation::OrderOutcome;
 use ticketcd_judge::history::event::{Event, FaultStage, MemberChange, Phase};
+use ticketcd_judge::history::program::{ProgramChange, ProgramEvent};
 use ticketcd_judge::history::{MemberIndex, Nanos, OrderKey};
 
 use crate::report::numbers::{self, count, counted};
@@ -148,6 +149,12 @@ impl State {
                     member.id = status.member_id;
                     self.leader_id = status.leader_id;
                 }
+            }
+            Event::Program(ProgramEvent { at, change: ProgramChange::Started { process } }) => {
+                return Some((*at, format!("started the program as process {process}; waiting for its load to begin")));
+            }
+            Event::Program(ProgramEvent { at, change: ProgramChange::Exited { exit, .. } }) => {
+                return Some((*at, format!("the program ended: {}", exit.in_words())));
             }
             Event::Invalid(invalid) => return Some((invalid.at, format!("invalid: {}", invalid.reason.in_words()))),
             _ => {}

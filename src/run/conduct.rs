@@ -18,7 +18,7 @@ use super::context::{RunContext, failed, start_testbed};
 use super::drain_and_audit::{OpenShop, drain_and_audit};
 use super::quota_brake::{self, Stopped};
 use super::setup::{RunError, Setup, blocking, purchase_date};
-use super::{interrupt, readers};
+use super::{exec, interrupt, readers};
 use crate::dataset::{self, Dataset, LoadOptions, Target};
 use crate::etcd::{Client, RecordingClient};
 use crate::fault::{Ends, Injector};
@@ -33,10 +33,10 @@ use crate::shop::{Shop, StrategyContext, Supervision};
 use crate::testbed::external::heal;
 
 /// How long one request may take that writes keys before the load, or removes them at the end.
-const SEED_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const SEED_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a load that ends with its faults goes on after the recovery from the last: long enough for figures of the time after it.
-const CALM_AFTER_FAULTS: Duration = Duration::from_secs(2);
+pub(super) const CALM_AFTER_FAULTS: Duration = Duration::from_secs(2);
 
 /// Conducts a run, which `interrupted` ends if it is one of many; else it watches for Ctrl-C by itself. What goes wrong on the way is part
 /// of the record: it makes the run invalid.
@@ -45,7 +45,7 @@ pub(super) async fn conduct(setup: &Setup, interrupted: Option<CancellationToken
         |error: io::Error| RunError::NotCarriedOut(format!("cannot record in {}: {}", setup.directory.display(), io_reason(&error)));
     let is_alone = interrupted.is_none();
     let progress = if is_alone { Progress::default() } else { Progress::of_one_of_many() };
-    let progress = progress.restoring(setup.prepared.snapshot().is_some());
+    let progress = progress.restoring(setup.prepared.snapshot().is_some()).beside_output(setup.exec.is_some());
     let interrupted = interrupted.unwrap_or_default();
     let stop = interrupted.child_token();
     let (steps, outcomes) = capacity::judge(&setup.options.scenario);
@@ -96,6 +96,9 @@ pub(super) async fn conduct(setup: &Setup, interrupted: Option<CancellationToken
 
 /// The phases of a run, from the seed to the audit.
 async fn go_through(context: &RunContext<'_>, outcomes: Outcomes) -> Result<(), InvalidReason> {
+    if let Some(program) = &context.setup.exec {
+        return exec::go_through(context, program).await;
+    }
     let (seed, keys) = (context.setup.options.seed, context.setup.keys.clone());
     context.read_snapshot(SnapshotStage::Before).await.map_err(failed(RunStep::ReadSnapshot))?;
     context.enter(Phase::Seed).await;
@@ -128,11 +131,10 @@ async fn go_through(context: &RunContext<'_>, outcomes: Outcomes) -> Result<(), 
     drain_and_audit(context, None).await
 }
 
-/// Writes the dataset and sells, until the time is over or the run is stopped. When it returns, no buyer is left and
-/// every fault is healed. Returns the shop, unless the run was stopped before there was one.
-async fn sell(context: &RunContext<'_>, outcomes: Outcomes) -> Result<Option<OpenShop>, InvalidReason> {
-    let (setup, scenario) = (context.setup, context.scenario);
-    let dataset = Dataset::generate(&scenario.dataset, setup.options.seed, &setup.keys).map_err(failed(RunStep::Seed))?;
+/// Writes the dataset and verifies it. Returns it, unless the run was stopped meanwhile.
+pub(super) async fn write_dataset(context: &RunContext<'_>) -> Result<Option<Dataset>, InvalidReason> {
+    let setup = context.setup;
+    let dataset = Dataset::generate(&context.scenario.dataset, setup.options.seed, &setup.keys).map_err(failed(RunStep::Seed))?;
     if let Some(page) = &setup.options.page {
         page.sells(&dataset.catalogue);
     }
@@ -146,7 +148,14 @@ async fn sell(context: &RunContext<'_>, outcomes: Outcomes) -> Result<Option<Ope
         _ if context.stop.is_cancelled() => return Ok(None),
         seeded => seeded.map_err(failed(RunStep::Seed))?,
     };
+    Ok(Some(dataset))
+}
 
+/// Writes the dataset and sells, until the time is over or the run is stopped. When it returns, no buyer is left and
+/// every fault is healed. Returns the shop, unless the run was stopped before there was one.
+async fn sell(context: &RunContext<'_>, outcomes: Outcomes) -> Result<Option<OpenShop>, InvalidReason> {
+    let (setup, scenario) = (context.setup, context.scenario);
+    let Some(dataset) = write_dataset(context).await? else { return Ok(None) };
     let clients = context.connect().await?;
     let log = RunDir::new(&setup.directory).script_log();
     let supervision = Supervision { supervisor: &setup.supervisor, log: &log };

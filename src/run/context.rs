@@ -66,6 +66,7 @@ pub(super) async fn start_testbed(setup: &Setup, sink: Sink, stop: CancellationT
         shape_clients: setup.plan.shapes_clients(),
         shape_disks: setup.plan.shapes_disks(),
         run_directory: Some(setup.directory.clone()),
+        listed_urls: setup.exec.iter().flat_map(|exec| exec.ports.urls()).collect(),
         ..StartOptions::new(setup.supervisor.clone())
     };
     let testbed = Arc::new(setup.prepared.start(options, sink.clone()).await.map_err(failed(RunStep::Start))?);
@@ -104,7 +105,7 @@ pub(super) async fn start_testbed(setup: &Setup, sink: Sink, stop: CancellationT
     let metrics = MetricsReader::start(metrics_sources(&testbed), &sink);
     let host = AbortOnDropHandle::new(tokio::spawn(host::watch(sink.clone())));
     let mut watches = None;
-    if let Some(settings) = scenario.load.watches() {
+    if let Some(settings) = scenario.load.watches().filter(|_| setup.exec.is_none()) {
         // Watches take the load's route to a member, and are subject to the same faults.
         let clients = testbed.clients(Route::Load, 1).await.map_err(failed(RunStep::Connect))?;
         watches = Some(Watches::start(&clients, &settings, scenario.load.timeout.0, collectors.collector_progress(), &sink));

@@ -9,6 +9,7 @@ mod conduct;
 mod context;
 pub mod directory;
 mod drain_and_audit;
+mod exec;
 mod host;
 pub mod interrupt;
 mod open_files;
@@ -18,6 +19,7 @@ mod readers;
 pub mod rehearsal;
 mod setup;
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 
 use ticketcd_judge::explain;
@@ -54,12 +56,14 @@ pub struct RunOptions {
     pub only_checks: Option<Vec<String>>,
     /// Where the run is shown while it happens.
     pub page: Option<Page>,
+    /// The command of a user's program, which makes the load in the place of the scenario's workload.
+    pub program: Option<Vec<OsString>>,
 }
 
 impl RunOptions {
     /// A run of a whole scenario to its end.
     pub fn new(scenario: Scenario, seed: u64, directory: Option<PathBuf>) -> Self {
-        Self { scenario, seed, directory, skip_unavailable_faults: false, fail_fast: false, only_checks: None, page: None }
+        Self { scenario, seed, directory, skip_unavailable_faults: false, fail_fast: false, only_checks: None, page: None, program: None }
     }
 }
 

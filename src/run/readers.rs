@@ -8,12 +8,13 @@ use ticketcd_judge::history::event::Event;
 use ticketcd_judge::history::fault_lines::FaultLines;
 use ticketcd_judge::history::run_dir::RunDir;
 use ticketcd_judge::history::writer::HistoryWriter;
+use ticketcd_proxy::Recordable;
 use tokio_util::sync::CancellationToken;
 
-use super::RunOptions;
 use super::abort::Abort;
 use super::quota_brake::NoSpaceStop;
 use super::setup::Setup;
+use super::{RunOptions, exec};
 use crate::live::{Page, Progress};
 use crate::record::Reader;
 use crate::report::waivers::is_in_force;
@@ -27,6 +28,9 @@ pub(super) fn readers(setup: &Setup, progress: Progress, stop: &CancellationToke
     readers.extend(Abort::new(&setup.options.scenario.objectives, stop.clone())?.map(boxed));
     readers.extend(setup.options.page.as_ref().map(|page| boxed(page.begin(&setup.options.scenario, &setup.plan))));
     readers.extend(OnlineJudge::new(setup, stop).map(boxed));
+    if setup.exec.is_some() {
+        return Ok(vec![boxed(Recordable::new(readers, exec::recorded_values(&setup.options.scenario, &setup.keys)))]);
+    }
     Ok(readers)
 }
 

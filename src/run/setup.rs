@@ -8,6 +8,7 @@ use ticketcd_judge::history::run_info::{FORMAT_VERSION, Profile, RunInfo, Testbe
 use ticketcd_judge::model::Keyspace;
 
 use super::directory::{self, DirectoryError};
+use super::exec::Exec;
 use super::{RunOptions, host};
 use crate::fault::{Plan, UnavailableFault};
 use crate::record::clock::wall_time;
@@ -62,6 +63,8 @@ pub(super) struct Setup {
     pub(super) keys: Keyspace,
     /// The content of `run.json`, without the members.
     pub(super) info: RunInfo,
+    /// The user's program, if one makes the load.
+    pub(super) exec: Option<Exec>,
 }
 
 impl Setup {
@@ -69,6 +72,7 @@ impl Setup {
     pub(super) fn new(options: RunOptions, prepared: Prepared, run_tag: String, keys: Keyspace) -> Result<Self, RunError> {
         let supervisor = PathBuf::from(THIS_PROGRAM);
         let scenario = &options.scenario;
+        let exec = options.program.as_deref().map(|command| Exec::prepare(command, scenario, &prepared.capabilities())).transpose()?;
         let directory = match &options.directory {
             Some(path) => directory::create(path)?,
             None => directory::create_default(&scenario.name)?,
@@ -77,7 +81,7 @@ impl Setup {
         fs::create_dir(RunDir::new(&directory).members()).map_err(unwritable)?;
         fs::write(RunDir::new(&directory).scenario(), scenario.to_toml()).map_err(unwritable)?;
         let capabilities = prepared.capabilities();
-        let info = RunInfo {
+        let mut info = RunInfo {
             format_version: FORMAT_VERSION,
             scenario: scenario.name.clone(),
             scenario_sha256: fingerprint(&scenario.to_toml()),
@@ -103,8 +107,10 @@ impl Setup {
             },
             host: host::describe(),
             expect: scenario.expect.clone(),
+            program: None,
         };
-        let setup = Self { plan: scenario.fault_plan(options.seed), options, directory, prepared, supervisor, keys, info };
+        exec.iter().for_each(|exec| exec.describe(scenario, &mut info));
+        let setup = Self { plan: scenario.fault_plan(options.seed), options, directory, prepared, supervisor, keys, info, exec };
         // Written again once the members are known. Written now so that a failure before that leaves a readable record.
         setup.write_info(&setup.info)?;
         Ok(setup)

@@ -76,6 +76,8 @@ const LIBRARY: &[Embedded] = embed!(
         "kv",
         "kubernetes",
         "api",
+        "exec",
+        "exec-shop",
         "crash-recovery",
         "soak",
         "demo-naive",

@@ -7,6 +7,7 @@
 pub mod keys;
 pub mod library;
 mod load;
+mod program;
 pub mod types;
 
 mod abort_if;
@@ -28,7 +29,7 @@ use std::sync::LazyLock;
 
 use sha2::{Digest, Sha256};
 
-use crate::report::terms::Terms;
+use crate::report::terms::{ProgramTerms, Terms};
 
 pub use available::Unavailable;
 pub use error::ScenarioError;
@@ -93,6 +94,7 @@ pub fn terms(origin: &str, text: &str) -> Result<Terms, ScenarioError> {
         scenario_sha256: fingerprint(text),
         advice: scenario.advice(),
         is_to_sell: scenario.load.is_to_sell(),
+        program: ProgramTerms { must_exit: scenario.program.must_exit, fails_on_warnings: scenario.program.fail_on_warnings },
         objectives: scenario.objectives,
         known: scenario.known,
         arrivals: scenario.load.arrivals,

@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use super::load::Load;
+pub use super::program::Program;
 use crate::fault::Plan;
 pub use crate::fault::settings::{RandomFaults, ScheduledFault};
 pub use crate::fault::{Direction, Inject, LinkSet};
@@ -43,6 +44,9 @@ pub struct Scenario {
     /// The load.
     #[serde(default)]
     pub load: Load,
+    /// The program of `ticketcd exec`, which makes the load then. Other commands ignore this.
+    #[serde(default, skip_serializing_if = "Program::is_default")]
+    pub program: Program,
     /// SLOs that the run must meet in addition to being correct. A missed SLO is exit code 3.
     #[serde(default, rename = "objective", skip_serializing_if = "Vec::is_empty")]
     pub objectives: Vec<Objective>,
@@ -61,6 +65,11 @@ impl Scenario {
     /// A scenario with this name, and everything else by default.
     pub fn new(name: &str) -> Self {
         Self { name: name.to_owned(), ..Self::default() }
+    }
+
+    /// Whether a program gets the shop's dataset.
+    pub fn program_sells(&self) -> bool {
+        self.program.sells.unwrap_or(self.dataset != Dataset::default())
     }
 
     /// What breaks in a run with this seed, and when.

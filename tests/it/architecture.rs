@@ -19,7 +19,7 @@ const OF_TESTBED: &[&str] = &["net", "release", "snapshot", "testbed", "fault"];
 const OF_PROGRAM: &[&str] = &["scenario", "load", "live", "run", "hunt", "cli"];
 
 /// The packages, each of which uses only those before it; the program comes last.
-const CRATES: [&str; 9] = ["history", "judge", "synth", "base", "report", "wire", "client", "shop", "testbed"];
+const CRATES: [&str; 10] = ["history", "judge", "synth", "base", "report", "wire", "client", "proxy", "shop", "testbed"];
 
 /// A file longer than this holds more than one concept.
 const LINES_MAX: usize = 800;
@@ -124,7 +124,8 @@ fn every_crate_uses_only_those_before_it() {
         for foreign in ["tokio", "etcd-client", "tonic", "ticketcd"] {
             // Who judges a record, makes one or reports on it needs no cluster.
             assert!(
-                ["wire", "client", "shop", "testbed"].contains(name) || !dependencies.iter().any(|dependency| dependency == foreign),
+                ["wire", "client", "proxy", "shop", "testbed"].contains(name)
+                    || !dependencies.iter().any(|dependency| dependency == foreign),
                 "crates/{name} depends on {foreign}"
             );
         }

@@ -100,7 +100,7 @@ fn word(verdict: RunVerdict) -> &'static str {
     match verdict {
         RunVerdict::Pass => "linearizable",
         RunVerdict::Violation => "not linearizable",
-        RunVerdict::Unknown | RunVerdict::ObjectiveMissed | RunVerdict::Invalid => "undecided",
+        RunVerdict::Unknown | RunVerdict::ObjectiveMissed | RunVerdict::Invalid | RunVerdict::ProgramFailed => "undecided",
     }
 }
 

@@ -42,7 +42,7 @@ pub struct Cat {
 }
 
 /// The kinds of events: the first word of a printed line.
-const KINDS: [&str; 27] = [
+const KINDS: [&str; 28] = [
     "phase",
     "order_placed",
     "order_closed",
@@ -70,6 +70,7 @@ const KINDS: [&str; 27] = [
     "tokens_renewed",
     "snapshot_page",
     "rate_step",
+    "program",
 ];
 
 pub(super) fn execute(command: Command) -> Result<Exit, Failure> {

@@ -22,6 +22,7 @@ pub(super) fn validate(scenario: &Scenario) -> Checked {
     load::workload(scenario)?;
     dataset(&scenario.dataset)?;
     load::load(scenario)?;
+    scenario.program.check()?;
     objectives::objectives(scenario)?;
     objectives::known(&scenario.known)?;
     // How many members an existing cluster has is known when it was looked at: one endpoint may lead to all of them.

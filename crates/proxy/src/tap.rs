@@ -1,0 +1,248 @@
+//! The calls and watches in the bytes of one connection.
+//!
+//! A call has an answer only with its final status. Whatever ends it before leaves its outcome unknown: the member may have applied it.
+//! What cannot be read is counted and not recorded, and is passed on all the same.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use rustc_hash::FxHashMap;
+use ticketcd_client::etcd::errors::classify_status;
+use ticketcd_judge::history::call::CallOutcome;
+use ticketcd_judge::history::request::{Answer, Request};
+use ticketcd_judge::history::watch::WatchEnd;
+
+use crate::frames::{Frame, Frames, Messages};
+use crate::hpack::Fields;
+use crate::journal::{Call, Journal};
+use crate::messages::{self, Method, ReadRequest};
+use crate::watches::Watches;
+
+/// The largest messages that are read. etcd refuses requests above 2 MiB unless it is configured otherwise.
+const REQUEST_BYTES_MAX: usize = 16 << 20;
+const RESPONSE_BYTES_MAX: usize = 512 << 20;
+
+/// gRPC's codes.
+const OK: i32 = 0;
+const UNKNOWN: i32 = 2;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Side {
+    Program,
+    Member,
+}
+
+/// Why a stream is followed no further.
+enum End {
+    /// The member's trailers.
+    Status {
+        code: i32,
+        message: String,
+    },
+    /// One side reset the stream.
+    Reset(Side),
+    /// One side closed the connection.
+    Closed(Side),
+    Unreadable,
+}
+
+pub(crate) struct Tap {
+    /// From the program and from the member; none once they cannot be read.
+    frames: Option<[Frames; 2]>,
+    streams: FxHashMap<u32, Stream>,
+    pub(crate) journal: Journal,
+}
+
+struct Stream {
+    path: Arc<[u8]>,
+    /// From the program and from the member.
+    messages: [Messages; 2],
+    exchange: Exchange,
+}
+
+enum Exchange {
+    /// The request has not come yet.
+    Expected(ReadRequest),
+    Unary {
+        call: Call,
+        answer: Option<Answer>,
+    },
+    /// Its responses come in the order of its requests.
+    KeepAlive(VecDeque<Call>),
+    Watch(Watches),
+}
+
+impl Tap {
+    pub(crate) fn new(journal: Journal) -> Self {
+        Self { frames: Some([Frames::of_client(), Frames::default()]), streams: FxHashMap::default(), journal }
+    }
+
+    /// Reads the next bytes that one side has sent.
+    pub(crate) fn read(&mut self, from: Side, bytes: &[u8]) {
+        let Some(mut frames) = self.frames.take() else { return };
+        self.journal.read_clock();
+        if frames[from as usize].read(bytes, |frame| self.frame(from, frame)).is_some() {
+            self.frames = Some(frames);
+        } else {
+            self.journal.pass("a connection that is not gRPC");
+            self.end_above(0, &End::Unreadable);
+        }
+    }
+
+    /// One side has closed the connection.
+    pub(crate) async fn close(mut self, by: Side) {
+        self.journal.read_clock();
+        self.end_above(0, &End::Closed(by));
+        self.journal.close().await;
+    }
+
+    fn frame(&mut self, from: Side, frame: Frame<'_>) {
+        match (from, frame) {
+            (Side::Program, Frame::Headers { stream, fields: Fields { path: Some(path), .. }, .. }) => self.begin(stream, path),
+            (Side::Member, Frame::Headers { stream, fields, is_last: true }) => self.end(stream, &status(&fields)),
+            (_, Frame::Data { stream, bytes }) => self.data(from, stream, bytes),
+            (_, Frame::Reset { stream }) => self.end(stream, &End::Reset(from)),
+            (Side::Member, Frame::GoAway { last }) => self.end_above(last, &End::Closed(from)),
+            (_, Frame::Headers { .. } | Frame::GoAway { .. }) => {}
+        }
+    }
+
+    fn begin(&mut self, id: u32, path: Arc<[u8]>) {
+        let exchange = match Method::of(&path) {
+            Some(Method::Unary(read)) => Exchange::Expected(read),
+            Some(Method::KeepAlive) => Exchange::KeepAlive(VecDeque::new()),
+            Some(Method::Watch) => Exchange::Watch(Watches::new(&mut self.journal)),
+            None => return self.journal.pass(&method_name(&path)),
+        };
+        // A client that uses an id twice loses its connection.
+        self.end(id, &End::Unreadable);
+        self.streams.insert(id, Stream { path, messages: Default::default(), exchange });
+    }
+
+    fn data(&mut self, from: Side, id: u32, bytes: &[u8]) {
+        let Some(Stream { path, messages, exchange }) = self.streams.get_mut(&id) else { return };
+        let journal = &mut self.journal;
+        let bytes_max = if from == Side::Program { REQUEST_BYTES_MAX } else { RESPONSE_BYTES_MAX };
+        let read = messages[from as usize].read(bytes, bytes_max, |message| {
+            journal.largest = journal.largest.max(message.len());
+            if from == Side::Program { exchange.request(message, journal) } else { exchange.response(message, journal) }
+        });
+        if read.is_none() {
+            journal.pass(&format!("{} (compressed, too large or malformed)", method_name(path)));
+            self.end(id, &End::Unreadable);
+        }
+    }
+
+    fn end(&mut self, id: u32, end: &End) {
+        if let Some(stream) = self.streams.remove(&id) {
+            stream.exchange.end(end, &mut self.journal);
+        }
+    }
+
+    fn end_above(&mut self, last: u32, end: &End) {
+        for (_, stream) in self.streams.extract_if(|id, _| *id > last) {
+            stream.exchange.end(end, &mut self.journal);
+        }
+    }
+}
+
+impl Exchange {
+    fn request(&mut self, message: &[u8], journal: &mut Journal) -> Option<()> {
+        match self {
+            Self::Expected(read) => *self = Self::Unary { call: journal.invoke(read(message)?), answer: None },
+            Self::Unary { .. } => return None,
+            Self::KeepAlive(calls) => calls.push_back(journal.invoke(messages::keep_alive(message)?)),
+            Self::Watch(watches) => watches.request(message, journal)?,
+        }
+        Some(())
+    }
+
+    fn response(&mut self, message: &[u8], journal: &mut Journal) -> Option<()> {
+        match self {
+            Self::Expected(_) => return None,
+            Self::Unary { call, answer } => {
+                let next = messages::answer(&call.request, message)?;
+                *answer = Some(if let Some(before) = answer.take() { messages::join(before, next) } else { next });
+            }
+            Self::KeepAlive(calls) => {
+                let answer = messages::answer(&calls.front()?.request, message)?;
+                journal.finish(calls.pop_front()?, CallOutcome::Ok(answer));
+            }
+            Self::Watch(watches) => watches.response(message, journal)?,
+        }
+        Some(())
+    }
+
+    fn end(self, end: &End, journal: &mut Journal) {
+        match self {
+            Self::Expected(_) => {}
+            Self::Unary { call, answer } => {
+                let outcome = end.outcome(&call.request, answer);
+                journal.finish(call, outcome);
+            }
+            // Which of them an error belongs to is not known.
+            Self::KeepAlive(calls) => calls.into_iter().for_each(|call| journal.finish(call, end.unknown())),
+            Self::Watch(watches) => watches.close(journal, &end.of_watch()),
+        }
+    }
+}
+
+impl End {
+    fn outcome(&self, request: &Request, answer: Option<Answer>) -> CallOutcome {
+        match (self, answer) {
+            (Self::Status { code: OK, .. }, Some(answer)) if answer.revision > 0 => CallOutcome::Ok(answer),
+            (Self::Status { code: OK, .. }, _) => {
+                CallOutcome::Unknown { code: CallOutcome::MALFORMED.to_owned(), message: "the answer has no header".to_owned() }
+            }
+            (Self::Status { code, message }, _) => classify_status(request, *code, message.clone()),
+            _ => self.unknown(),
+        }
+    }
+
+    fn unknown(&self) -> CallOutcome {
+        let code = match self {
+            Self::Reset(Side::Program) | Self::Closed(Side::Program) => CallOutcome::TIMEOUT,
+            Self::Unreadable => "Unreadable",
+            Self::Status { .. } | Self::Reset(Side::Member) | Self::Closed(Side::Member) => "Unavailable",
+        };
+        CallOutcome::Unknown { code: code.to_owned(), message: self.in_words().to_owned() }
+    }
+
+    /// A watch that is no longer recorded has not broken.
+    fn of_watch(&self) -> WatchEnd {
+        match self {
+            Self::Reset(Side::Program) | Self::Closed(Side::Program) | Self::Unreadable => WatchEnd::Closed,
+            Self::Status { code: OK, .. } => WatchEnd::EndedByMember,
+            _ => WatchEnd::Failed { error: self.in_words().to_owned() },
+        }
+    }
+
+    fn in_words(&self) -> &str {
+        match self {
+            Self::Status { message, .. } if !message.is_empty() => message,
+            Self::Status { .. } => "the member ended the stream",
+            Self::Reset(Side::Program) => "the program cancelled the call",
+            Self::Reset(Side::Member) => "the member reset the stream",
+            Self::Closed(Side::Program) => "the program closed the connection",
+            Self::Closed(Side::Member) => "the connection was closed",
+            Self::Unreadable => "the proxy could not read the response",
+        }
+    }
+}
+
+/// `etcdserverpb.KV/Put`. What follows a `?` is no part of a method, and may be anything.
+fn method_name(path: &[u8]) -> String {
+    String::from_utf8_lossy(path).trim_start_matches('/').split('?').next().unwrap_or_default().to_owned()
+}
+
+fn status(trailers: &Fields) -> End {
+    let code = trailers.status.as_deref().and_then(|digits| str::from_utf8(digits).ok()?.parse().ok()).unwrap_or(UNKNOWN);
+    let mut encoded = trailers.message.as_deref().unwrap_or_default();
+    let mut message = Vec::new();
+    while let Some(byte) = encoded.split_off_first() {
+        let escaped = encoded.get(..2).filter(|_| *byte == b'%').and_then(|hex| u8::from_str_radix(str::from_utf8(hex).ok()?, 16).ok());
+        message.push(escaped.unwrap_or(*byte));
+        encoded = &encoded[if escaped.is_some() { 2 } else { 0 }..];
+    }
+    End::Status { code, message: String::from_utf8_lossy(&message).into_owned() }
+}

@@ -1,0 +1,56 @@
+//! `ticketcd exec`: run a user's program as the load of a scenario.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use clap::ValueHint;
+
+use crate::run::RunOptions;
+use crate::scenario;
+
+use super::output::Judged;
+use super::run::{new_seed, run_once};
+use super::run_flags::{ClusterFlags, LiveFlags};
+use super::{Exit, Failure, offered};
+
+#[derive(clap::Args)]
+pub(super) struct Args {
+    /// Cluster, faults and dataset: a built-in scenario, such as exec-shop, or the path of a scenario file
+    #[arg(default_value = "exec", value_parser = offered::scenario(), hide_possible_values = true, value_hint = ValueHint::FilePath)]
+    scenario: String,
+    /// The program and its arguments; {endpoints} is replaced by the value of ETCDCTL_ENDPOINTS
+    #[arg(last = true, required = true, value_hint = ValueHint::CommandWithArguments)]
+    command: Vec<OsString>,
+    /// Seed of the plan [default: random]
+    #[arg(long)]
+    seed: Option<u64>,
+    /// Output directory, must be new or empty [default: reports/NAME-TIME]
+    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
+    out: Option<PathBuf>,
+    #[command(flatten)]
+    cluster: ClusterFlags,
+    /// Override a key of the scenario, such as load.duration=5m
+    #[arg(long, value_name = "KEY.PATH=VALUE")]
+    set: Vec<String>,
+    /// Fail the run for a lost update, a write applied twice, or a watch resumed with a gap
+    #[arg(long)]
+    fail_on_warnings: bool,
+    /// Record all values as they are, instead of hashing those that are not the shop's
+    #[arg(long)]
+    record_values: bool,
+    /// Stop the program as soon as an online check reports a violation
+    #[arg(long)]
+    fail_fast: bool,
+    #[command(flatten)]
+    judged: Judged,
+}
+
+pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
+    // Flags are shorthands for keys, so that they end up in the resolved scenario.
+    let mut overrides = [args.set, args.cluster.overrides()].concat();
+    overrides.extend(args.fail_on_warnings.then(|| "program.fail_on_warnings=true".to_owned()));
+    overrides.extend(args.record_values.then(|| "program.record_values=true".to_owned()));
+    let options = RunOptions::new(scenario::load(&args.scenario, &overrides)?, args.seed.unwrap_or_else(new_seed), args.out);
+    let options = RunOptions { program: Some(args.command), fail_fast: args.fail_fast, ..options };
+    run_once(options, LiveFlags::default(), &args.judged).await
+}
