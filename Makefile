@@ -109,6 +109,7 @@ bench-compare: build
 	$(CARGO) bench --locked --profile dist --bench driver -- $(CURDIR)/docs/performance.md
 	$(CARGO) bench --locked --profile dist --bench peers -- $(CURDIR)/docs/performance.md
 	$(CARGO) bench --locked --profile dist --bench failover -- $(CURDIR)/docs/performance.md
+	$(CARGO) bench --locked --profile dist --bench proxy -- $(CURDIR)/docs/performance.md
 
 # The two runs that are under version control, for readers who do not run anything: one that passes, one that fails.
 example: build

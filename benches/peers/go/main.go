@@ -1,5 +1,5 @@
 // Command peers does what ticketcd does, with the libraries that people use in Go: `peers put` loads a cluster as etcd's own
-// `benchmark put` does, `peers put-at-rate` is an application that fails over, and `peers porcupine` asks whether a history is
+// `benchmark put` does, `peers get` reads the same keys, `peers put-at-rate` is an application that fails over, and `peers porcupine` asks whether a history is
 // linearizable. Each prints what it did as JSON.
 package main
 
@@ -44,7 +44,7 @@ func main() {
 
 func run(arguments []string) (measured, error) {
 	switch {
-	case len(arguments) == 4 && slices.Contains([]string{"put", "put-and-watch", "put-at-rate"}, arguments[0]):
+	case len(arguments) == 4 && slices.Contains([]string{"put", "get", "put-and-watch", "put-at-rate"}, arguments[0]):
 		number, err := strconv.Atoi(arguments[2])
 		if err != nil {
 			return measured{}, err
@@ -57,17 +57,17 @@ func run(arguments []string) (measured, error) {
 		if arguments[0] == "put-at-rate" {
 			return putAtRate(endpoints, number, length)
 		}
-		return put(endpoints, number, length, arguments[0] == "put-and-watch")
+		return load(endpoints, number, length, arguments[0])
 	case len(arguments) == 2 && arguments[0] == "porcupine":
 		return check(arguments[1])
 	default:
-		return measured{}, fmt.Errorf("usage: peers put|put-and-watch ENDPOINT,... CLIENTS DURATION | peers put-at-rate ENDPOINT,... PER_SECOND TIMEOUT | peers porcupine FILE")
+		return measured{}, fmt.Errorf("usage: peers put|get|put-and-watch ENDPOINT,... CLIENTS DURATION | peers put-at-rate ENDPOINT,... PER_SECOND TIMEOUT | peers porcupine FILE")
 	}
 }
 
-// put writes from so many clients, which share one connection to each member, until the time is over. Watching, it also receives every write
+// load writes or reads from so many clients, which share one connection to each member, until the time is over. Watching, it also receives every write
 // from every member.
-func put(endpoints []string, clients int, length time.Duration, watches bool) (measured, error) {
+func load(endpoints []string, clients int, length time.Duration, mode string) (measured, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	var connections []*clientv3.Client
@@ -78,14 +78,14 @@ func put(endpoints []string, clients int, length time.Duration, watches bool) (m
 		}
 		defer connection.Close()
 		connections = append(connections, connection)
-		if watches {
+		if mode == "put-and-watch" {
 			go func() {
 				for range connection.Watch(ctx, "", clientv3.WithPrefix()) {
 				}
 			}()
 		}
 	}
-	var written atomic.Int64
+	var completed atomic.Int64
 	var group sync.WaitGroup
 	failed := make(chan error, clients)
 	began := time.Now()
@@ -95,11 +95,15 @@ func put(endpoints []string, clients int, length time.Duration, watches bool) (m
 			value := strings.Repeat("v", valueSize)
 			for time.Since(began) < length {
 				key := fmt.Sprintf("peers/%08d", rand.IntN(keys))
-				if _, err := connection.Put(ctx, key, value); err != nil {
+				request := clientv3.OpPut(key, value)
+				if mode == "get" {
+					request = clientv3.OpGet(key)
+				}
+				if _, err := connection.Do(ctx, request); err != nil {
 					failed <- err
 					return
 				}
-				written.Add(1)
+				completed.Add(1)
 			}
 		})
 	}
@@ -109,7 +113,7 @@ func put(endpoints []string, clients int, length time.Duration, watches bool) (m
 	case err := <-failed:
 		return measured{}, err
 	default:
-		return measured{Operations: written.Load(), Seconds: seconds}, nil
+		return measured{Operations: completed.Load(), Seconds: seconds}, nil
 	}
 }
 
