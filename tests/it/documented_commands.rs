@@ -108,7 +108,7 @@ fn documented_scenarios_overrides_and_files_exist() {
                 }
             }
             for file in command.iter().filter(|word| word.starts_with("docs/")) {
-                assert!(root.join(file).is_file(), "{name}: {command:?} names {file}, which does not exist");
+                assert!(root.join(file).exists(), "{name}: {command:?} names {file}, which does not exist");
             }
             for made in command.iter().filter(|word| word.starts_with("reports/")) {
                 let is_in = |out: &str| Path::new(made).starts_with(out);

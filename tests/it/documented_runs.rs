@@ -18,7 +18,12 @@ use crate::documented_commands::{pages, value, words};
 use crate::support::{etcd_binary, ticketcd_binary};
 
 /// Commands that are not run here. Each must be in the documentation.
-const NOT_RUN: [(&str, &str); 25] = [
+const NOT_RUN: [(&str, &str); 30] = [
+    ("ticketcd exec -- ./my-service --etcd {endpoints}", "there is no such program; tests/it/exec.rs runs others"),
+    ("ticketcd exec exec-shop -- go run -C docs/examples/shop-go . naive", EXAMPLE),
+    ("npm ci --prefix docs/examples/shop-js", EXAMPLE),
+    ("ticketcd exec exec-shop -- node docs/examples/shop-js/shop.js guarded", EXAMPLE),
+    ("ticketcd exec docs/examples/kubernetes/scenario.toml -- docs/examples/kubernetes/run.sh", EXAMPLE),
     ("ticketcd verify --etcd ./bin/etcd", VERIFIED),
     ("ticketcd verify --etcd ./bin/etcd --out ticketcd-report", VERIFIED),
     ("ticketcd verify --etcd 3.7 --budget 10m", VERIFIED),
@@ -56,6 +61,8 @@ const NOT_RUN: [(&str, &str); 25] = [
 ];
 
 const VERIFIED: &str = "it takes minutes; tests/it/verify.rs and `make releases` run the suite";
+
+const EXAMPLE: &str = "it needs Go, Node.js or kube-apiserver; tests/it/exec/examples.rs runs the example where they are";
 
 const REPEATED: &str = "it takes several runs; tests/it/workloads.rs makes, compares and repeats shorter ones";
 

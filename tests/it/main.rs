@@ -27,6 +27,7 @@ mod etcd_fields;
 mod etcd_install;
 mod etcd_verify;
 mod examples;
+mod exec;
 mod external;
 mod failover;
 mod fault;

@@ -34,6 +34,8 @@ pub enum Prerequisite {
     Fuse,
     Valgrind,
     Go,
+    Node,
+    ApiServer,
     Debian,
     Pip,
     Openssl,
@@ -53,6 +55,8 @@ impl Prerequisite {
             Self::Fuse => local::disk::is_possible(),
             Self::Valgrind => succeeds("valgrind", &["--version"]),
             Self::Go => succeeds("go", &["version"]),
+            Self::Node => succeeds("node", &["--version"]) && succeeds("npm", &["--version"]),
+            Self::ApiServer => succeeds("kube-apiserver", &["--version"]) && succeeds("curl", &["--version"]),
             Self::Debian => succeeds("grep", &["-qx", "ID=debian", "/etc/os-release"]),
             Self::Pip => succeeds("python3", &["-m", "pip", "--version"]),
             Self::Openssl => succeeds("openssl", &["version"]),
@@ -76,6 +80,8 @@ impl Prerequisite {
             Self::Fuse => "/dev/fuse, and root or fusermount3 (`apt-get install fuse3`)".to_owned(),
             Self::Valgrind => "valgrind on the PATH (`apt-get install valgrind`)".to_owned(),
             Self::Go => "Go on the PATH".to_owned(),
+            Self::Node => "Node.js and npm on the PATH (`apt-get install npm`)".to_owned(),
+            Self::ApiServer => "kube-apiserver (conda-forge: kubernetes-server) and curl on the PATH".to_owned(),
             Self::Debian => "Debian, with a mirror for apt".to_owned(),
             Self::Pip => "pip (`apt-get install python3-pip`)".to_owned(),
             Self::Openssl => "openssl on the PATH (`apt-get install openssl`)".to_owned(),
@@ -146,8 +152,12 @@ pub fn newest_of_line(minor: u16) -> Option<EtcdBinary> {
 
 /// Builds a package of the Go module in `tests/seeded-etcd`, or one of its tools, as the program `name`.
 pub fn go_build(package: &str, name: &str) -> PathBuf {
+    go_build_in(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/seeded-etcd"), package, name)
+}
+
+/// The same for any module.
+pub fn go_build_in(module: &Path, package: &str, name: &str) -> PathBuf {
     let binary = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-    let module = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/seeded-etcd");
     // As `etcd install` builds etcd, so that Go compiles what they share once.
     let mut go = Command::new("go");
     go.args(["build", "-trimpath", "-ldflags", "-s -w", "-o"]).arg(&binary).arg(package).current_dir(module).env("CGO_ENABLED", "0");

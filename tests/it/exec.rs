@@ -1,0 +1,137 @@
+//! `ticketcd exec` with the test as the program's client: what the proxy records, what is warned about, and how a program ends.
+
+mod examples;
+mod lifetime;
+mod recording;
+mod warnings;
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+
+use serde_json::Value;
+use tempfile::TempDir;
+use ticketcd::report::RunResult;
+use ticketcd::report::program::ProgramResult;
+use ticketcd_judge::core::verdict::Finding;
+use ticketcd_judge::history::event::Event;
+use ticketcd_judge::history::reader::HistoryReader;
+
+use crate::support::{eventually, ticketcd_binary};
+
+/// A program that publishes what it was given, and waits for the test. It starts a child in a session of its own.
+const WAITING: &str = r#"setsid sleep 600 & echo "$ETCDCTL_ENDPOINTS {endpoints} $$ $! $ETCDCTL_PASSWORD" >given.new; mv given.new given
+until [ -e done ]; do sleep 0.05; done; exit "$(cat done)""#;
+
+/// A scenario that lasts as long as its test.
+const CALM: [&str; 6] = ["--set", "fault=[]", "--set", "load.duration=10m", "--set", "cluster.members=1"];
+
+/// A run in a directory of its own. Dropping it kills the run.
+struct Run {
+    directory: TempDir,
+    ticketcd: Child,
+}
+
+/// What the program of [`WAITING`] was given.
+struct Given {
+    endpoints: Vec<String>,
+    /// Its shell, and the child of that.
+    processes: [u32; 2],
+    password: String,
+}
+
+/// A run that is over.
+struct Ended {
+    run: Run,
+    code: Option<i32>,
+    /// The summary, in one line.
+    summary: String,
+    result: RunResult,
+}
+
+impl Run {
+    fn start(arguments: &[&str], command: &[&str]) -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        let file = |name: &str| fs::File::create(directory.path().join(name)).unwrap();
+        let mut exec = Command::new(ticketcd_binary());
+        exec.args(["exec", "--seed", "1", "--out", "run"]).args(arguments).arg("--").args(command).current_dir(directory.path());
+        let ticketcd = exec.env_remove("GITHUB_STEP_SUMMARY").stdin(Stdio::null()).stdout(file("stdout")).stderr(file("stderr")).spawn();
+        Self { ticketcd: ticketcd.unwrap(), directory }
+    }
+
+    /// Runs [`WAITING`] after some more of a shell script.
+    async fn waiting(arguments: &[&str], before: &str) -> (Self, Given) {
+        let run = Self::start(&[&CALM, arguments].concat(), &["sh", "-c", &format!("{before}\n{WAITING}")]);
+        eventually("the program has started", async || run.path("given").exists()).await;
+        let given = run.read("given");
+        let words: Vec<&str> = given.trim_end_matches('\n').split(' ').collect();
+        assert_eq!(words[0], words[1], "the variable and the placeholder");
+        let endpoints = words[0].split(',').map(str::to_owned).collect();
+        (run, Given { endpoints, processes: [words[2], words[3]].map(|id| id.parse().unwrap()), password: words[4].to_owned() })
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.directory.path().join(name)
+    }
+
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.path(name)).unwrap()
+    }
+
+    /// Lets the program of [`WAITING`] exit with this code.
+    async fn exit(self, code: u8) -> Ended {
+        fs::write(self.path("done.new"), code.to_string()).unwrap();
+        fs::rename(self.path("done.new"), self.path("done")).unwrap();
+        self.end().await
+    }
+
+    /// The clients of the test go on meanwhile.
+    async fn end(self) -> Ended {
+        tokio::task::spawn_blocking(|| self.wait()).await.unwrap()
+    }
+
+    fn wait(mut self) -> Ended {
+        let code = self.ticketcd.wait().unwrap().code();
+        let summary = self.read("stdout");
+        // The test harness shows it when the test fails.
+        println!("{}\n{summary}", self.read("stderr"));
+        let result: Value = serde_json::from_str(&self.read("run/result.json")).unwrap();
+        let schema: Value = serde_json::from_str(include_str!("../../docs/result.schema.json")).unwrap();
+        jsonschema::validate(&schema, &result).unwrap();
+        Ended { code, summary: crate::support::unwrapped(summary.as_bytes()), result: serde_json::from_value(result).unwrap(), run: self }
+    }
+}
+
+impl Drop for Run {
+    fn drop(&mut self) {
+        let _ = self.ticketcd.kill();
+        let _ = self.ticketcd.wait();
+    }
+}
+
+impl Given {
+    async fn connect(&self) -> etcd_client::Client {
+        etcd_client::Client::connect(&self.endpoints, None).await.unwrap()
+    }
+}
+
+impl Ended {
+    fn program(&self) -> &ProgramResult {
+        self.result.program.as_ref().unwrap()
+    }
+
+    /// Their kinds, in alphabetical order.
+    fn warnings(&self) -> Vec<&str> {
+        let mut kinds: Vec<&str> = self.program().warnings.iter().map(|group| group.kind.as_str()).collect();
+        kinds.sort_unstable();
+        kinds
+    }
+
+    fn check(&self, name: &str) -> &Finding {
+        self.result.checks.iter().find(|finding| finding.name == name).unwrap_or_else(|| panic!("no check {name}"))
+    }
+
+    fn events(&self) -> impl Iterator<Item = Event> {
+        HistoryReader::open(&self.run.path("run/history.zst")).unwrap().map(Result::unwrap)
+    }
+}
