@@ -211,7 +211,7 @@ impl Reader for History {
 
 fn memory(peers: &Path, scratch: &Path, seconds: u64) -> String {
     let mut table =
-        "| `ticketcd exec`, puts for | requests | peak until the program exits | peak with the checks |\n|---:|---:|---:|---:|\n"
+        "| `ticketcd exec`, puts for | requests | resident when the program exits | peak, with the checks |\n|---:|---:|---:|---:|\n"
             .to_owned();
     for seconds in RUN_LENGTHS.map(|length| length * seconds) {
         let out = scratch.join(format!("run-{seconds}"));
@@ -220,23 +220,24 @@ fn memory(peers: &Path, scratch: &Path, seconds: u64) -> String {
         exec.args(["exec", "--set", "fault=[]", "--set", "load.duration=1h", "--out"]).arg(&out);
         exec.args(["--", "sh", "-c", &format!(r#""$0" put {{endpoints}} {CLIENTS} {seconds}s && touch "$1""#)]).arg(peers).arg(&exited);
         let mut exec = exec.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("ticketcd starts");
-        let mut peaks = [0; 2];
+        let mut resident = 0;
+        let mut peak = 0;
         while exec.try_wait().expect("the state of ticketcd").is_none() {
-            let peak = peak_mib(exec.id()).unwrap_or(peaks[1]);
-            peaks = [if exited.exists() { peaks[0] } else { peak }, peak];
+            resident = memory_mib(exec.id(), "VmRSS:").filter(|_| !exited.exists()).unwrap_or(resident);
+            peak = memory_mib(exec.id(), "VmHWM:").unwrap_or(peak);
             sleep(POLL_INTERVAL);
         }
         let result: Value = serde_json::from_slice(&fs::read(out.join("result.json")).expect("result.json")).expect("a result");
         assert_eq!(result["verdict"], "pass", "{}", result["reasons"]);
         let requests = count(result["load"]["achieved"].as_u64().expect("a number"));
-        table.push_str(&format!("| {seconds} s | {requests} | {} MiB | {} MiB |\n", peaks[0], peaks[1]));
+        table.push_str(&format!("| {seconds} s | {requests} | {resident} MiB | {peak} MiB |\n"));
     }
     table.trim_end().to_owned()
 }
 
-/// The most memory that a process has had resident; none once it has ended.
-fn peak_mib(process: u32) -> Option<u64> {
+/// A figure of the status of a process; none once it has ended.
+fn memory_mib(process: u32, name: &str) -> Option<u64> {
     let status = fs::read_to_string(format!("/proc/{process}/status")).ok()?;
-    let kib: u64 = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?.trim().strip_suffix(" kB")?.parse().ok()?;
+    let kib: u64 = status.lines().find_map(|line| line.strip_prefix(name))?.trim().strip_suffix(" kB")?.parse().ok()?;
     Some(kib / 1024)
 }

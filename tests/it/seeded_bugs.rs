@@ -136,3 +136,26 @@ fn leases_that_never_expire_are_detected() {
         assert!([10, 25].into_iter().any(is_detected));
     }
 }
+
+/// The workload `api` is the program. The bugs are in responses, so only what the proxy has recorded shows them.
+#[test]
+fn exec_reports_bugs_of_etcd_in_the_requests_of_a_program() {
+    if !require(Prerequisite::Go) {
+        return;
+    }
+    let exec = |bug: &str, seconds: u64| {
+        let directory = tempfile::tempdir().unwrap();
+        let mut command = Command::new(ticketcd_binary());
+        command.args(["exec", "--json", "--set", "fault=[]", "--set", "load.duration=5m", "--etcd"]).arg(seeded_etcd());
+        command.args(QUICK[..3].iter().flat_map(|setting| ["--set", setting])).arg("--").arg(ticketcd_binary());
+        command.args(["run", "api", "--endpoints", "{endpoints}", "--allow", "compact", "--set", "cluster.flags=[]"]);
+        let output = command.args(["--set", &format!("load.duration={seconds}s")]).env("SEEDED_BUG", bug).current_dir(&directory).output();
+        serde_json::from_slice::<Value>(&output.unwrap().stdout).unwrap()
+    };
+    for (bug, check, kind) in
+        [("range-count-only-wrong", "reads", "wrong_count"), ("watch-filtered-event-dropped", "watch", "missed_event")]
+    {
+        let mut results = TRIES.into_iter().map(|seconds| exec(bug, seconds));
+        assert!(results.any(|result| reports(&result, check, kind) && result["program"]["etcd"] == "violation"), "{bug}");
+    }
+}
