@@ -87,16 +87,18 @@ pub(crate) struct Fields {
     pub(crate) message: Option<Arc<[u8]>>,
 }
 
+type Place = fn(&mut Fields) -> &mut Option<Arc<[u8]>>;
+
 #[derive(Clone, Copy)]
 struct Name {
     length: usize,
     /// Where its value belongs, if it is needed.
-    place: Option<fn(&mut Fields) -> &mut Option<Arc<[u8]>>>,
+    place: Option<Place>,
 }
 
 impl Name {
     fn of(name: &[u8]) -> Self {
-        let place: Option<fn(&mut Fields) -> &mut _> = match name {
+        let place: Option<Place> = match name {
             b":path" => Some(|fields| &mut fields.path),
             b"grpc-status" => Some(|fields| &mut fields.status),
             b"grpc-message" => Some(|fields| &mut fields.message),

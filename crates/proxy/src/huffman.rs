@@ -38,7 +38,9 @@ pub(crate) fn decode(encoded: &[u8]) -> Option<Vec<u8>> {
     let (counts, bytes) = &CODE;
     let mut decoded = Vec::with_capacity(encoded.len() * 2);
     // Of the bits so far: how many they are, their distance from the first code of that length, and the number of shorter codes.
-    let (mut length, mut offset, mut shorter) = (0, 0, 0);
+    let mut length = 0;
+    let mut offset = 0;
+    let mut shorter = 0;
     for bit in encoded.iter().flat_map(|byte| (0..8).rev().map(move |place| u32::from(byte >> place & 1))) {
         length += 1;
         offset = offset << 1 | bit;

@@ -26,7 +26,7 @@ impl Explain for InvalidReason {
                  the proxy: let it connect with gRPC to the endpoints in ETCDCTL_ENDPOINTS or {endpoints}, within program.start_timeout"
                 .to_owned(),
             Self::ProgramIdle { key } => {
-                format!("the program put no key with the prefix {key:?} (program.begins_with_key) within program.start_timeout")
+                format!("the program put no key with the prefix {key:?} (program.begins_with_key) before its exit or program.start_timeout")
             }
             Self::FaultWithoutEffect { fault, kind } => format!(
                 "fault {}, {}, had nothing to act on while it was in force: let it last longer, or begin it under more load",

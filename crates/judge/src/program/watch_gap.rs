@@ -145,7 +145,8 @@ impl Gap {
         let Resumption { broken: (watch, broke_at), from, by } = &self.resumption;
         let keys = if by.range_end.is_empty() { by.key.to_text() } else { format!("{} to {}", by.key.to_text(), by.range_end.to_text()) };
         let start = if by.start_revision > 0 { format!("revision {}", by.start_revision) } else { "now".to_owned() };
-        let (key, revision) = (self.missed.key.to_text(), self.missed.mod_revision);
+        let key = self.missed.key.to_text();
+        let revision = self.missed.mod_revision;
         let more = if self.changes > 1 { format!(", nor {} more", self.changes - 1) } else { String::new() };
         let explanation = vec![
             format!("At {:.3} s watch {watch} of process {process} on {keys} broke, after revision {}.", seconds(*broke_at), from - 1),

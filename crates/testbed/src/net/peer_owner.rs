@@ -29,7 +29,8 @@ pub fn own_process(dialer: SocketAddr, own: SocketAddr) -> Option<u32> {
 /// The inode of the dialer's socket. One of IPv6, as Java has them, shows an address of IPv4 at the end of its own.
 fn inode(dialer: SocketAddr, own: SocketAddr) -> Option<String> {
     let (IpAddr::V4(from), IpAddr::V4(to)) = (dialer.ip(), own.ip()) else { return None };
-    let (local, remote) = (written((from, dialer.port())), written((to, own.port())));
+    let local = written((from, dialer.port()));
+    let remote = written((to, own.port()));
     let of_line = |line: &str| {
         let mut fields = line.split_ascii_whitespace().skip(1);
         let is_it = fields.next()?.ends_with(&local) && fields.next()?.ends_with(&remote);
