@@ -52,6 +52,8 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
         super::objective::setting(&objectives)?,
     ];
     flags.set = shop.chain(search).chain(std::mem::take(&mut flags.set)).collect();
+    // There are no faults; this leaves out the maintenance that an existing cluster does not allow.
+    flags.skip_unavailable_faults = true;
     if Profile::CURRENT == Profile::Dev {
         super::note_wrapped(&format!("warning: {DEVELOPMENT_BUILD}"));
     }

@@ -186,7 +186,7 @@ pub(super) struct RunFlags {
     /// Stop the load as soon as a metric exceeds a bound, such as purchase.response.p99>2s or unknown_share>5%; repeatable
     #[arg(long, value_name = "CONDITION")]
     pub abort_if: Vec<String>,
-    /// Skip the faults that the cluster does not allow, instead of rejecting the run
+    /// Skip the faults and the maintenance that the cluster does not allow, instead of rejecting the run
     #[arg(long)]
     pub skip_unavailable_faults: bool,
     /// Stop the load as soon as an online check reports a violation

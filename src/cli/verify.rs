@@ -4,7 +4,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::ValueHint;
-use ticketcd_judge::history::run_info::EtcdInfo;
 use ticketcd_judge::known_defects::{defects_of, outdated_table_remark};
 
 use crate::report::verification::Verification;
@@ -12,7 +11,7 @@ use crate::run::RunError;
 use crate::scenario::suite::{self, Target};
 use crate::scenario::types::Scenario;
 use crate::scenario::units::Span;
-use crate::scenario::{self, SUITE};
+use crate::scenario::{self, STORE_SUITE, SUITE};
 use crate::testbed::Prepared;
 
 use super::matrix::{self, Plan, PlannedRun};
@@ -33,7 +32,8 @@ const BEYOND_THE_SUITE: &str = "The suite has no membership change and no upgrad
 /// power loss. It stops at the first violation, and states what it tested and what it did not. Known bugs that are open in the release
 /// line are listed and do not fail it.
 ///
-/// With `--endpoints` it runs what is safe on an existing cluster: no faults, and only keys under a prefix.
+/// With `--endpoints` it runs what is safe on an existing cluster: no faults, and only keys under a prefix. On an etcd-compatible
+/// store, such as kine, it runs the requests of a Kubernetes API server and whatever else the store supports.
 #[derive(clap::Args)]
 pub(super) struct Args {
     /// etcd to verify: a version or the path of a binary
@@ -70,13 +70,17 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     // All scenarios name the same etcd.
     let cluster = scenarios[0].cluster.clone();
     let prepared = tokio::task::spawn_blocking(move || Prepared::new(&cluster)).await?.map_err(RunError::from)?;
-    let EtcdInfo { version, known_bad, .. } = prepared.etcd();
-    let open_bugs: Vec<_> = defects_of(&version).into_iter().filter(|bug| bug.is_open_in_line(&version)).collect();
-    let target = Target { capabilities: prepared.capabilities(), version: &version, open_bugs: &open_bugs };
+    let etcd = prepared.etcd();
+    if etcd.compatible.is_some() {
+        scenarios.splice(0..0, STORE_SUITE.iter().map(|file| load(file.name)).collect::<Result<Vec<_>, _>>()?);
+    }
+    let open_in = |release| defects_of(release).into_iter().filter(|bug| bug.is_open_in_line(release)).collect();
+    let open_bugs: Vec<_> = etcd.release().map(open_in).unwrap_or_default();
+    let target = Target { capabilities: prepared.capabilities(), etcd: &etcd, open_bugs: &open_bugs };
     let mut notes = suite::adapt(&mut scenarios, &target);
-    notes.push(BEYOND_THE_SUITE.to_owned());
-    notes.extend(known_bad.map(|defect| format!("etcd {version} {defect}.")));
-    notes.extend(outdated_table_remark(&version));
+    notes.extend(etcd.release().map(|_| BEYOND_THE_SUITE.to_owned()));
+    notes.extend(etcd.known_bad.as_ref().map(|defect| format!("etcd {} {defect}.", etcd.version)));
+    notes.extend(etcd.release().and_then(outdated_table_remark));
 
     let seeds = matrix::seeds(args.seed.unwrap_or_else(new_seed), rounds);
     let runs = seeds.into_iter().zip(1..).flat_map(|(seed, round)| {

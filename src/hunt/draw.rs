@@ -256,6 +256,7 @@ fn workload(draws: &mut Draws<'_>) -> Workload {
                 watch,
                 page_size: draws.one_of(&[10, 500], 500),
                 watches_max: draws.magnitude(1, 1_000),
+                ..KubernetesSettings::default()
             })
         }
         15..30 => {

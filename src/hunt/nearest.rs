@@ -18,7 +18,7 @@ pub fn nearest(scenario: &Scenario, result: &RunResult, check: &str, kind: &str)
     let likeness = |other: &Scenario| {
         let canary = other.canary.as_ref()?;
         let defect = KnownDefect::named(&canary.defect)?;
-        let is_possible = defect.is_in(&result.etcd.version) && features::can_meet(scenario, defect);
+        let is_possible = result.etcd.release().is_some_and(|release| defect.is_in(release)) && features::can_meet(scenario, defect);
         let theirs = exercised(other, result.seed);
         let in_common = own.intersection(&theirs).count() as f64 / own.union(&theirs).count().max(1) as f64;
         (is_possible && is_shown_by(canary, defect, check, kind, &result.checks)).then_some((defect, in_common))

@@ -11,6 +11,8 @@ use rand_chacha::ChaCha8Rng;
 use rustc_hash::FxHashMap;
 use ticketcd_judge::history::annotation::Purpose;
 use ticketcd_judge::history::request::{Answer, AnswerBody, Put, Range, Request, Txn, TxnAnswer, TxnAnswerBody, TxnOp};
+use ticketcd_judge::history::run_info::EtcdInfo;
+use ticketcd_judge::history::store::Feature;
 use ticketcd_judge::history::{Blob, Nanos, Revision};
 use ticketcd_judge::model::Keyspace;
 
@@ -21,7 +23,7 @@ use crate::etcd::watches::{Start, WatchRequest, Watches};
 use crate::etcd::{CallError, RecordingClient};
 use crate::scenario::streams::stream;
 use crate::scenario::types::KubernetesSettings;
-use crate::shop::{delete, get, put, scan, unchanged};
+use crate::shop::{delete, get, put, scan};
 
 /// Workers that write the objects of one namespace: controllers and a scheduler meet there, and sometimes conflict.
 const WORKERS_OF_NAMESPACE: u32 = 4;
@@ -72,17 +74,21 @@ impl KubernetesWorkload {
         Self { settings, keys, seed, mix, namespaces, lease: None.into(), watches }
     }
 
-    /// Writes the objects that there are before the load.
-    pub async fn prepare(&self, mut client: RecordingClient) -> Result<(), CallError> {
+    /// Writes the objects that there are before the load: many in one transaction, where the store takes such a transaction.
+    pub async fn prepare(&self, mut client: RecordingClient, store: &EtcdInfo) -> Result<(), CallError> {
         let mut values = Values::new(client.worker(), self.settings.object_size);
         let objects: Vec<(usize, Blob)> = (0..self.settings.objects)
             .map(|number| (number as usize % self.namespaces.len(), number))
             .map(|(namespace, number)| (namespace, self.object(namespace, format_args!("seeded-{number}"))))
             .collect();
         let together = OBJECTS_TOGETHER.min(BYTES_TOGETHER / self.settings.object_size as usize).max(1);
+        let together = if store.supports(Feature::Transactions) { together } else { 1 };
         for objects in objects.chunks(together) {
-            let write = |(_, key): &(usize, Blob)| TxnOp::Put(put(key.clone(), values.fresh()));
-            let request = Request::Txn(Txn { success: objects.iter().map(write).collect(), ..Txn::default() });
+            let mut write = |(_, key): &(usize, Blob)| put(key.clone(), values.fresh());
+            let request = Request::Txn(match objects {
+                [only] => Txn::create(write(only)),
+                several => Txn { success: several.iter().map(write).map(TxnOp::Put).collect(), ..Txn::default() },
+            });
             let answer = CallError::answer(client.call(Purpose::Seed, &[], request).await)?;
             for (namespace, key) in objects {
                 self.namespaces[*namespace].learn(key, answer.revision);
@@ -143,8 +149,7 @@ impl KubernetesWorker {
         let is_update = purpose == Purpose::Update;
         let operation = if is_update { TxnOp::Put(put(key.clone(), self.values.fresh())) } else { TxnOp::Delete(delete(get(key.clone()))) };
         for _ in 0..ATTEMPTS {
-            let (guards, failure) = (vec![unchanged(key.clone(), seen)], vec![TxnOp::Range(get(key.clone()))]);
-            let request = Request::Txn(Txn { guards, success: vec![operation.clone()], failure });
+            let request = Request::Txn(Txn::change(&key, seen, operation.clone()));
             let Some(answer) = self.call(purpose, request).await else { return false };
             // The revision of the object now, if it exists.
             let (is_conflict, now) = match &answer.body {
@@ -172,8 +177,7 @@ impl KubernetesWorker {
     /// Writes a key that does not exist. Returns the revision of the answer, if there is one.
     async fn put_new(&mut self, purpose: Purpose, key: &Blob, lease: i64) -> Option<Revision> {
         let put = Put { key: key.clone(), value: self.values.fresh(), lease, ..Put::default() };
-        let request = Request::Txn(Txn { guards: vec![unchanged(key.clone(), 0)], success: vec![TxnOp::Put(put)], failure: Vec::new() });
-        self.call(purpose, request).await.map(|answer| answer.revision)
+        self.call(purpose, Request::Txn(Txn::create(put))).await.map(|answer| answer.revision)
     }
 
     /// Reads all objects below a prefix in pages, all at the revision of the first one. Returns it; none if a page was not answered.

@@ -112,7 +112,7 @@ async fn go_through(context: &RunContext<'_>, outcomes: Outcomes) -> Result<(), 
         WorkloadSettings::Kubernetes(settings) => {
             let watches = context.watches.clone();
             let workload = KubernetesWorkload::new(settings, context.scenario.load.buyers, seed, keys, watches);
-            workload.prepare(context.caller(SEED_TIMEOUT)).await.map_err(failed(RunStep::Seed))?;
+            workload.prepare(context.caller(SEED_TIMEOUT), &context.setup.info.etcd).await.map_err(failed(RunStep::Seed))?;
             Box::new(workload)
         }
         WorkloadSettings::Api(settings) => {

@@ -9,6 +9,7 @@ use ticketcd_judge::history::invalid::{InvalidReason, NeverHealthy, RunStep};
 use ticketcd_judge::history::run_dir::RunDir;
 use ticketcd_judge::history::run_info::{MemberInfo, RunInfo};
 use ticketcd_judge::history::snapshot::SnapshotStage;
+use ticketcd_judge::history::store::Feature;
 use ticketcd_judge::history::{MemberIndex, Revision, nanos};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -95,12 +96,13 @@ pub(super) async fn start_testbed(setup: &Setup, sink: Sink, stop: CancellationT
         members.push(MemberInfo { name: member.name(), member_id, endpoint: access.endpoint.to_string(), log });
     }
     setup.write_info(&RunInfo { members, ..setup.info.clone() }).map_err(failed(RunStep::Describe))?;
-    let collected = if testbed.capabilities().collects_from_first_revision {
+    let mut collected = if testbed.capabilities().collects_from_first_revision {
         CollectedRange::from(FIRST_REVISION)
     } else {
         let under_prefix = CollectedRange::under_prefix(setup.keys.prefix(), &direct, HEALTH_TIMEOUT).await;
         under_prefix.map_err(failed(RunStep::Connect))?
     };
+    collected.previous = !setup.info.etcd.supports(Feature::KeyVersions);
     let collectors = Collectors::start(&direct, &sink, collected);
     let metrics = MetricsReader::start(metrics_sources(&testbed), &sink);
     let host = AbortOnDropHandle::new(tokio::spawn(host::watch(sink.clone())));
@@ -108,7 +110,8 @@ pub(super) async fn start_testbed(setup: &Setup, sink: Sink, stop: CancellationT
     if let Some(settings) = scenario.load.watches().filter(|_| setup.exec.is_none()) {
         // Watches take the load's route to a member, and are subject to the same faults.
         let clients = testbed.clients(Route::Load, 1).await.map_err(failed(RunStep::Connect))?;
-        watches = Some(Watches::start(&clients, &settings, scenario.load.timeout.0, collectors.collector_progress(), &sink));
+        watches =
+            Some(Watches::start_on(&setup.info.etcd, &clients, &settings, scenario.load.timeout.0, collectors.collector_progress(), &sink));
     }
     Ok(RunContext { scenario, setup, sink, stop, testbed, direct, sampler, collectors, metrics, host, watches })
 }

@@ -101,6 +101,7 @@ pub async fn preflight(mut options: RunOptions) -> Result<Option<Preflight>, Run
     let prepared = prepare(&mut options.scenario, options.seed).await?;
     if options.skip_unavailable_faults {
         options.scenario.leave_out_unavailable(&prepared.capabilities());
+        options.scenario.leave_out_housekeeping(&prepared.capabilities());
     }
     check_capabilities(&options.scenario, options.seed, &prepared.capabilities())?;
     Preflight::of(&options.scenario, options.seed, &prepared, &Keyspace::new(prepared.prefix(&new_run_tag()))).await
@@ -125,6 +126,13 @@ async fn prepare(scenario: &mut Scenario, seed: u64) -> Result<Prepared, RunErro
     }
     let prepared = blocking(move || Prepared::for_upgrade(&wanted, &later)).await??;
     prepared.pin(&mut scenario.cluster);
+    if let Some(lacking) = scenario.unsupported_by(&prepared.etcd()) {
+        return Err(RunError::Refused(format!(
+            "this store is not etcd, and lacks what the scenario {} needs: {lacking}. Run the scenario kubernetes, or `ticketcd verify`, which \
+             runs what the store supports",
+            scenario.name
+        )));
+    }
     Ok(prepared)
 }
 
@@ -148,15 +156,16 @@ async fn check_releases(options: &RunOptions, prepared: &Prepared) -> Result<(),
 }
 
 async fn run_in(mut options: RunOptions, interrupted: Option<CancellationToken>) -> Result<Finished, RunError> {
-    let prepared = prepare(&mut options.scenario, options.seed).await?;
+    let mut prepared = prepare(&mut options.scenario, options.seed).await?;
     if options.skip_unavailable_faults {
         note_left_out(&options.scenario.leave_out_unavailable(&prepared.capabilities()));
+        note_left_out(&options.scenario.leave_out_housekeeping(&prepared.capabilities()));
     }
     let etcd = prepared.etcd();
     if let (None, Some(defect)) = (&interrupted, &etcd.known_bad) {
         tracing::warn!("etcd {} {defect}. Choose another release with --etcd, unless you want to reproduce it", etcd.version);
     }
-    if let (None, Some(remark)) = (&interrupted, outdated_table_remark(&etcd.version)) {
+    if let (None, Some(remark)) = (&interrupted, etcd.release().and_then(outdated_table_remark)) {
         note(remark);
     }
     let run_tag = new_run_tag();
@@ -166,6 +175,7 @@ async fn run_in(mut options: RunOptions, interrupted: Option<CancellationToken>)
     if let Some(preflight) = Preflight::of(&options.scenario, options.seed, &prepared, &keys).await? {
         note(preflight.render(Screen::of_stderr()).trim_end());
     }
+    prepared.try_writes(&keys).await?;
     let setup = Setup::new(options, prepared, run_tag, keys)?;
     let conducted = conduct::conduct(&setup, interrupted).await;
     let directory = setup.directory.clone();

@@ -1,6 +1,7 @@
 //! The look at an existing cluster before a run: what is there, what the run will do to it, and whether there is room for that.
 
 use itertools::Itertools;
+use ticketcd_judge::explain;
 use ticketcd_judge::history::nanos;
 use ticketcd_judge::history::run_info::Gateway;
 use ticketcd_judge::model::Keyspace;
@@ -127,6 +128,7 @@ impl Preflight {
         let (buyers, load) = (counted(buyers.into(), "buyer"), duration(nanos(load)));
         let faults: Vec<String> = scenario.fault_plan(seed).names().iter().map(|name| name.replace('_', " ")).collect();
         let mut lines: Vec<(&str, String)> = prepared.notices().iter().map(|notice| ("address   ", sentence(notice))).collect();
+        lines.extend(explain::store(&prepared.etcd()).into_iter().map(|sentence| ("store     ", sentence)));
         lines.extend([
             ("keys      ", written),
             ("load      ", format!("{buyers} for {load}, about {} more", size(planned.load_bytes))),
@@ -190,6 +192,8 @@ fn role(member: &FoundMember) -> &'static str {
     match member.gateway {
         Some(_) => "several",
         None if member.is_leader => "leader",
+        // Only a store without Raft has no member ids.
+        None if member.id == 0 => "server",
         None => "follower",
     }
 }

@@ -30,7 +30,7 @@ pub enum RunError {
     #[error("{0}. Leave out what the cluster does not allow with --skip-unavailable-faults; `cluster.external.hooks` allows more")]
     Unavailable(#[from] UnavailableFault),
     /// The testbed cannot carry out the maintenance of the load.
-    #[error("{0}; set load.housekeeping to 0s, or allow it with --allow")]
+    #[error("{0}; allow it with --allow, set load.housekeeping to 0s, or leave it out with --skip-unavailable-faults")]
     NotAllowed(#[from] MissingCapability),
     /// The run would not fit an existing cluster.
     #[error("{0}")]

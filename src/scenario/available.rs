@@ -1,9 +1,10 @@
 //! Leaving out the faults that a testbed cannot inject.
 
+use super::units::Span;
 use super::{Scenario, limits};
 use crate::fault::Inject;
 use crate::fault::settings::check_fault;
-use crate::testbed::{Backend, Capabilities};
+use crate::testbed::{Backend, Capabilities, Capability};
 
 /// Why a fault cannot be injected: the testbed lacks something, or the cluster has no such members.
 pub type Unavailable = String;
@@ -21,6 +22,23 @@ impl Scenario {
         let (members, is_external) = (self.cluster.members, self.cluster.backend == Backend::External);
         // How many members an existing cluster has is known later.
         self.leave_out(|inject| if is_external { Ok(()) } else { fits(inject, members) })
+    }
+
+    /// Leaves out the maintenance during the load that a testbed does not allow. Returns the names of what it left out, each with the reason.
+    pub fn leave_out_housekeeping(&mut self, testbed: &Capabilities) -> Vec<(&'static str, Unavailable)> {
+        let housekeeping = &mut self.load.housekeeping;
+        let maintenance = [
+            ("compaction", &mut housekeeping.compact_every, Capability::Compact),
+            ("defragmentation", &mut housekeeping.defragment_every, Capability::Defragment),
+        ];
+        let mut left_out = Vec::new();
+        for (name, every, needed) in maintenance {
+            if !every.0.is_zero() && !testbed.has(needed) {
+                *every = Span::default();
+                left_out.push((name, "--allow does not name it".to_owned()));
+            }
+        }
+        left_out
     }
 
     fn leave_out(&mut self, check: impl Fn(&Inject) -> Result<(), Unavailable>) -> Vec<(&'static str, Unavailable)> {

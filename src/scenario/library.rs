@@ -62,6 +62,9 @@ const API: &[Embedded] = embed!("scenarios/", "", ["api"]);
 /// The suite of `ticketcd verify`, in its order: the sale first, and then what finds most.
 pub const SUITE: &[Embedded] = &[VERIFYING[0], API[0], VERIFYING[1], VERIFYING[2], VERIFYING[3], VERIFYING[4], VERIFYING[5]];
 
+/// What `ticketcd verify` runs before that on a store that is not etcd.
+pub const STORE_SUITE: &[Embedded] = embed!("scenarios/verify/", "verify-", ["kubernetes"]);
+
 const LIBRARY: &[Embedded] = embed!(
     "scenarios/",
     "",

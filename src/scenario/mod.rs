@@ -17,6 +17,7 @@ mod budget;
 mod deserializer;
 mod error;
 mod mistake;
+mod needs;
 mod overrides;
 mod read;
 mod reference;
@@ -33,7 +34,7 @@ use crate::report::terms::{ProgramTerms, Terms};
 
 pub use available::Unavailable;
 pub use error::ScenarioError;
-pub use library::{CANARIES, Embedded, LESSON_PREFIX, LESSONS, SUITE, library};
+pub use library::{CANARIES, Embedded, LESSON_PREFIX, LESSONS, STORE_SUITE, SUITE, library};
 pub use reference::reference;
 pub use source::Source;
 pub use types::Scenario;

@@ -1,13 +1,13 @@
 //! The suite of `ticketcd verify`: ordinary scenarios, adapted to the etcd and the testbed that they run on.
 
 use itertools::Itertools as _;
+use ticketcd_judge::history::run_info::EtcdInfo;
 use ticketcd_judge::known_defects::KnownDefect;
 
 use super::library::SUITE_PREFIX;
 use super::types::{Known, Scenario, Workload};
-use super::units::Span;
 use crate::release::Version;
-use crate::testbed::{Backend, Capabilities, Capability};
+use crate::testbed::{Backend, Capabilities};
 
 /// The bug that makes members diverge when a transaction that writes also reads an old revision.
 const DIVERGES_ON_OLD_READS: &str = "etcd#18667";
@@ -19,7 +19,7 @@ const CATCH_UP_SINCE: Version = Version::new(3, 5, 14);
 /// What a suite runs on.
 pub struct Target<'verify> {
     pub capabilities: Capabilities,
-    pub version: &'verify str,
+    pub etcd: &'verify EtcdInfo,
     pub open_bugs: &'verify [&'static KnownDefect],
 }
 
@@ -40,28 +40,28 @@ pub fn adapt_cluster(scenario: &mut Scenario, flags: &[String]) {
     scenario.cluster.flags.extend_from_slice(flags);
 }
 
-/// Leaves out what the testbed does not allow, and waives the open bugs. Returns what was left out, a sentence each.
+/// Leaves out what the testbed does not allow or the store does not support, and waives the open bugs. Returns what was left out, a sentence each.
 pub fn adapt(scenarios: &mut Vec<Scenario>, target: &Target<'_>) -> Vec<String> {
     let mut notes = Vec::new();
     for scenario in scenarios.iter_mut() {
         let skipped = |(fault, why): (&str, _)| format!("The fault {} was skipped, because {why}.", fault.replace('_', " "));
         notes.extend(scenario.leave_out_unavailable(&target.capabilities).into_iter().map(skipped));
-        let housekeeping = &mut scenario.load.housekeeping;
-        for (every, needed) in
-            [(&mut housekeeping.compact_every, Capability::Compact), (&mut housekeeping.defragment_every, Capability::Defragment)]
-        {
-            if target.capabilities.require(&[needed]).is_err() {
-                *every = Span::default();
-            }
+        scenario.leave_out_housekeeping(&target.capabilities);
+        if let Some(release) = target.etcd.release() {
+            scenario.fit_release(release);
         }
-        scenario.fit_release(target.version);
         // A waiver of a bug that no kind of anomaly identifies would cover every new bug of its checks too.
         let recognised = target.open_bugs.iter().filter(|bug| bug.kind.is_some());
         scenario.known.extend(recognised.flat_map(|bug| bug.checks.iter().map(|check| Known::forever(bug.name, check))));
     }
     // Without their faults these repeat what the others do.
     let has_faults = |scenario: &Scenario| !scenario.faults.is_empty() || scenario.random_faults.is_some();
-    scenarios.retain(|scenario| has_faults(scenario) || ["sale", "api", "locks"].contains(&short_name(scenario)));
+    scenarios.retain(|scenario| has_faults(scenario) || ["kubernetes", "sale", "api", "locks"].contains(&short_name(scenario)));
+    scenarios.retain(|scenario| {
+        let Some(lacking) = scenario.unsupported_by(target.etcd) else { return true };
+        notes.push(format!("The scenario {} was skipped, because the store lacks: {lacking}.", short_name(scenario)));
+        false
+    });
     notes.into_iter().unique().collect()
 }
 
@@ -83,12 +83,13 @@ impl Scenario {
 mod tests {
     use super::*;
     use crate::scenario::{SUITE, load};
-    use crate::testbed::local;
+    use crate::testbed::{Capability, local};
 
     fn adapted(version: &str, capabilities: Capabilities) -> (Vec<Scenario>, Vec<String>) {
         let mut scenarios: Vec<Scenario> = SUITE.iter().map(|file| load(file.name, &[]).unwrap()).collect();
         let open_bugs = ["etcd#22294", DIVERGES_ON_OLD_READS].map(|name| KnownDefect::named(name).unwrap());
-        let notes = adapt(&mut scenarios, &Target { capabilities, version, open_bugs: &open_bugs });
+        let etcd = &EtcdInfo { version: version.to_owned(), ..EtcdInfo::default() };
+        let notes = adapt(&mut scenarios, &Target { capabilities, etcd, open_bugs: &open_bugs });
         (scenarios, notes)
     }
 

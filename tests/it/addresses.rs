@@ -85,7 +85,9 @@ impl Cluster {
     }
 
     fn result(&self, run: &str) -> Value {
-        serde_json::from_slice(&fs::read(self.directory.path().join(run).join("result.json")).unwrap()).unwrap()
+        let result: Value = serde_json::from_slice(&fs::read(self.directory.path().join(run).join("result.json")).unwrap()).unwrap();
+        assert_eq!(result["etcd"]["compatible"], Value::Null, "etcd is etcd, whatever is in front of it");
+        result
     }
 
     /// Every key of the cluster.

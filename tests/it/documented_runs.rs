@@ -17,13 +17,18 @@ use nix::unistd::Pid;
 use crate::documented_commands::{pages, value, words};
 use crate::support::{etcd_binary, ticketcd_binary};
 
+const ON_KINE: &str = "tests/it/kine.rs runs it on kine";
+
 /// Commands that are not run here. Each must be in the documentation.
-const NOT_RUN: [(&str, &str); 30] = [
+const NOT_RUN: [(&str, &str); 33] = [
     ("ticketcd exec -- ./my-service --etcd {endpoints}", "there is no such program; tests/it/exec.rs runs others"),
     ("ticketcd exec exec-shop -- go run -C docs/examples/shop-go . naive", EXAMPLE),
     ("npm ci --prefix docs/examples/shop-js", EXAMPLE),
     ("ticketcd exec exec-shop -- node docs/examples/shop-js/shop.js guarded", EXAMPLE),
     ("ticketcd exec docs/examples/kubernetes/scenario.toml -- docs/examples/kubernetes/run.sh", EXAMPLE),
+    ("ticketcd verify --endpoints $KINE_ENDPOINT", ON_KINE),
+    ("ticketcd run kubernetes --endpoints $KINE_ENDPOINT --skip-unavailable-faults", ON_KINE),
+    ("ticketcd capacity kubernetes --endpoints $KINE_ENDPOINT", ON_KINE),
     ("ticketcd verify --etcd ./bin/etcd", VERIFIED),
     ("ticketcd verify --etcd ./bin/etcd --out ticketcd-report", VERIFIED),
     ("ticketcd verify --etcd 3.7 --budget 10m", VERIFIED),

@@ -131,6 +131,7 @@ async fn obey(testbed: Arc<Testbed>, hooks: PathBuf) {
 async fn ended(mut command: Command) -> (i32, String) {
     let Output { status, stdout, stderr } = tokio::time::timeout(PATIENCE, command.output()).await.expect("the command hangs").unwrap();
     let text = format!("{}{}", String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr));
+    assert!(!text.contains("is not etcd"), "a request that this user may not send shows no missing feature: {text}");
     (status.code().unwrap_or_else(|| panic!("killed: {text}")), text)
 }
 

@@ -43,6 +43,7 @@ mod hostile_text;
 mod housekeeping;
 mod hunt;
 mod instructions;
+mod kine;
 mod known_bad;
 mod learner;
 mod lesson;

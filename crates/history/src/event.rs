@@ -159,6 +159,11 @@ pub struct MemberStatus {
 recorded!(MemberStatus { member_id, leader_id, raft_term, applied_index, revision, database_bytes, errors; versions });
 
 impl MemberStatus {
+    /// Whether it is of a store without Raft: every member of etcd has an id, also while it has no leader.
+    pub fn lacks_raft(&self) -> bool {
+        (self.member_id, self.leader_id, self.raft_term) == (0, 0, 0)
+    }
+
     /// The version of etcd that the member runs, where the record has it.
     pub fn version(&self) -> Option<&str> {
         self.versions.as_ref().map(|versions| versions.etcd.as_str())

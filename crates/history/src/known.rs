@@ -29,6 +29,11 @@ pub struct KeyValue {
 }
 
 impl KeyValue {
+    /// Whether it has only a key and a revision, as a deletion does.
+    pub fn is_bare(&self) -> bool {
+        (self.version, self.create_revision, self.lease) == (0, 0, 0) && self.value.is_empty()
+    }
+
     /// The same, with parts of the same buffers: unlike a clone, it keeps all of them. For what is soon dropped.
     pub fn share(&self) -> Self {
         Self { key: self.key.share(), value: self.value.share(), ..*self }

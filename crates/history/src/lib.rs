@@ -38,6 +38,7 @@ pub mod run_file;
 pub mod run_info;
 pub mod snapshot;
 pub mod spares;
+pub mod store;
 pub mod text;
 pub mod watch;
 pub mod writer;

@@ -411,6 +411,18 @@ impl Request {
 }
 
 impl Txn {
+    /// A put of a key that must not exist, as a Kubernetes API server sends it. Some stores take no other shapes than this and [`Self::change`].
+    pub fn create(put: Put) -> Self {
+        Self { failure: Vec::new(), ..Self::change(&put.key.clone(), 0, TxnOp::Put(put)) }
+    }
+
+    /// A put or a deletion of a key that was last written at a revision, and otherwise a read of it, as a Kubernetes API server sends it.
+    pub fn change(key: &Blob, seen: Revision, operation: TxnOp) -> Self {
+        let guard =
+            Guard { key: key.clone(), range_end: Blob::default(), target: GuardTarget::ModRevision(seen), relation: Relation::Equal };
+        Self { guards: vec![guard], success: vec![operation], failure: vec![TxnOp::Range(Range { key: key.clone(), ..Range::default() })] }
+    }
+
     /// The operations that are carried out when the guards hold, or do not hold.
     pub fn branch(&self, succeeded: bool) -> &[TxnOp] {
         if succeeded { &self.success } else { &self.failure }

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::program::ProgramInfo;
+use crate::store::{CompatibleStore, Feature};
 
 /// Version of the files that are written to a run directory. A reader refuses a newer one.
 ///
@@ -134,6 +135,20 @@ pub struct EtcdInfo {
     pub path: String,
     /// A known defect that makes this build unfit for use, if there is one.
     pub known_bad: Option<String>,
+    /// Set where it is not etcd, but a store that speaks its API.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compatible: Option<CompatibleStore>,
+}
+
+impl EtcdInfo {
+    /// The release of etcd that it is; none for a store that only reports one.
+    pub fn release(&self) -> Option<&str> {
+        self.compatible.is_none().then_some(&self.version)
+    }
+
+    pub fn supports(&self, feature: Feature) -> bool {
+        self.compatible.as_ref().is_none_or(|store| !store.lacks.contains(&feature))
+    }
 }
 
 /// What the record can show, because of where the run took place.

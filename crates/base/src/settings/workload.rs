@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::limits;
-use super::problem::{Checked, Problem, between};
+use super::problem::{Checked, Problem, between, span_or_none};
 use super::types::{Boards, Popularity, ReadMode};
 use super::units::Span;
 
@@ -136,6 +136,8 @@ pub struct KubernetesSettings {
     pub page_size: u32,
     /// Watches open at the same time, at most. Opening another closes the oldest.
     pub watches_max: u32,
+    /// Interval of progress requests on each watch stream; 0 for none. An API server that waits for its watch cache sends one every 100 ms.
+    pub progress_every: Span,
 }
 
 impl Default for KubernetesSettings {
@@ -152,6 +154,7 @@ impl Default for KubernetesSettings {
             watch: 1,
             page_size: 500,
             watches_max: 20,
+            progress_every: Span::seconds(1),
         }
     }
 }
@@ -165,11 +168,12 @@ impl KubernetesSettings {
         let reads = [("get", self.get), ("list", self.list), ("watch", self.watch)];
         weights(path, writes.into_iter().chain(reads))?;
         between(&at("page_size"), self.page_size, 1, limits::KEYS_MAX)?;
+        span_or_none(&at("progress_every"), self.progress_every, limits::SPAN_MAX)?;
         between(&at("watches_max"), self.watches_max, 1, limits::BOARDS_MAX)
     }
 
     pub fn watches(&self) -> Boards {
-        Boards { open_max: self.watches_max, ..Boards::default() }
+        Boards { open_max: self.watches_max, progress_every: self.progress_every, ..Boards::default() }
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use itertools::Itertools as _;
 use ticketcd_judge::history::annotation::Purpose;
-use ticketcd_judge::history::request::{Put, Request};
+use ticketcd_judge::history::request::{Put, Request, Txn};
 use ticketcd_judge::history::{Blob, MemberIndex, Revision};
 use ticketcd_judge::model::Keyspace;
 use tokio::time::Instant;
@@ -68,13 +68,18 @@ pub async fn barrier(clients: &[Client], sink: &Sink, keys: &Keyspace, name: &st
 async fn write(mut caller: RecordingClient, key: Blob, deadline: Instant) -> Result<Revision, Option<Cause>> {
     let mut written = Err(None);
     let mut attempt = 0_u32;
+    let mut has_put = true;
     while written.is_err_and(|cause| cause != Some(Cause::NoSpace)) && Instant::now() < deadline {
         if attempt > 0 {
             tokio::time::sleep(PAUSE).await;
         }
         attempt += 1;
         let put = Put { key: key.clone(), value: format!("{}-{attempt}", caller.worker()).into(), ..Put::default() };
-        let answer = CallError::answer(caller.call(Purpose::Barrier, &[], Request::Put(put)).await);
+        // A store that takes only transactions creates a key for each attempt.
+        let created = |put| Txn::create(Put { key: format!("{}:{attempt}", key.to_text()).into(), ..put });
+        let request = if has_put { Request::Put(put) } else { Request::Txn(created(put)) };
+        let answer = CallError::answer(caller.call(Purpose::Barrier, &[], request).await);
+        has_put &= !answer.as_ref().is_err_and(CallError::is_unsupported);
         written = answer.map(|answer| answer.revision).map_err(|error| error.cause());
     }
     caller.close().await;

@@ -268,9 +268,15 @@ impl Client {
         Ok(answer.map_or_else(unknown, CallOutcome::Ok))
     }
 
-    /// Reads a range without a record of it, as the harness does for itself.
+    /// Reads a range without a record of it, as the harness does for itself. A store without serializable reads gets a linearizable one.
     pub async fn range(&self, range: &Range, timeout: Duration) -> Result<Answer, ClientError> {
-        let reply = self.ask(timeout, |etcd| wire::range(etcd, range)).await?;
+        let reply = match self.ask(timeout, |etcd| wire::range(etcd, range)).await {
+            Err(ClientError::Call { code, message, .. }) if range.serializable && errors::is_unsupported(&code, &message) => {
+                let linearizable = Range { serializable: false, ..range.clone() };
+                self.ask(timeout, |etcd| wire::range(etcd, &linearizable)).await?
+            }
+            reply => reply?,
+        };
         self.checked(reply).map_err(|error| self.malformed(error))
     }
 
@@ -292,6 +298,11 @@ impl Client {
             Err(error) if error.cause() == Some(Cause::NotPermitted) => {
                 public.is_needed.store(true, Ordering::Relaxed);
                 public.read(self, timeout).await.ok_or(error)
+            }
+            // Every etcd is at least at revision 1. A store that leaves it out of its status has it in the header of a read.
+            Ok(status) if status.revision == 0 && status.lacks_raft() => {
+                let any = Range { key: format!("{}meta:probe", self.security().readable).into(), keys_only: true, ..Range::default() };
+                Ok(MemberStatus { revision: self.range(&any, timeout).await?.revision, ..status })
             }
             status => status,
         }

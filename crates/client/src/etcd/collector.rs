@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use ticketcd_judge::history::event::Event;
 use ticketcd_judge::history::request::{Range, prefix_end};
-use ticketcd_judge::history::watch::{WatchBatch, WatchBody, WatchClosed, WatchEnd, WatchOpened};
+use ticketcd_judge::history::watch::{WatchBatch, WatchBody, WatchClosed, WatchEnd, WatchOpened, WatchOptions};
 use ticketcd_judge::history::{MemberIndex, Nanos, Revision};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -38,13 +38,15 @@ pub struct CollectedRange {
     watched: WatchRange,
     /// How many keys it had before, where that was counted.
     pub keys_before: Option<u64>,
+    /// Whether events come with their previous values, which show a gap where keys have no versions.
+    pub previous: bool,
 }
 
 /// The whole key space, from this revision on.
 impl From<Revision> for CollectedRange {
     fn from(start_revision: Revision) -> Self {
         let Range { key, range_end, .. } = range_of("");
-        Self { watched: WatchRange { key, range_end, start_revision }, keys_before: None }
+        Self { watched: WatchRange { key, range_end, start_revision }, keys_before: None, previous: false }
     }
 }
 
@@ -61,7 +63,7 @@ impl CollectedRange {
             match client.fitting_range(&count, timeout).await {
                 Ok((newest, found)) => {
                     let watched = WatchRange { key: count.key, range_end: count.range_end, start_revision: newest + 1 };
-                    return Ok(Self { watched, keys_before: Some(found.count.unsigned_abs()) });
+                    return Ok(Self { watched, keys_before: Some(found.count.unsigned_abs()), previous: false });
                 }
                 Err(error) => failure = error,
             }
@@ -71,8 +73,9 @@ impl CollectedRange {
 
     /// Its watch as it is recorded.
     fn opened(&self, subscription: u32, member: MemberIndex, at: Nanos) -> WatchOpened {
-        let Self { watched: WatchRange { key, range_end, start_revision }, keys_before } = self.clone();
-        WatchOpened { key, range_end, keys_before, ..WatchOpened::collector(subscription, member, start_revision, at) }
+        let Self { watched: WatchRange { key, range_end, start_revision }, keys_before, previous } = self.clone();
+        let options = WatchOptions { previous, ..WatchOptions::default() };
+        WatchOpened { key, range_end, keys_before, options, ..WatchOpened::collector(subscription, member, start_revision, at) }
     }
 }
 
@@ -202,7 +205,8 @@ impl Worker {
 
     /// Reads one subscription until it ends; the error is why. A message resets the pause before the next one.
     async fn follow(&mut self, subscription: u32, back_off: &mut Duration) -> Result<Infallible, WatchEnd> {
-        let opened = tokio::time::timeout(OPEN_TIMEOUT, Watch::open(&self.client, &self.remaining.watched)).await;
+        let CollectedRange { watched, previous, .. } = &self.remaining;
+        let opened = tokio::time::timeout(OPEN_TIMEOUT, Watch::open_with(&self.client, watched, *previous)).await;
         let mut watch = opened.map_err(|_| WatchEnd::NotOpened)?.map_err(failed)?;
         let mut ticks = tokio::time::interval_at(Instant::now() + PROGRESS_INTERVAL, PROGRESS_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);

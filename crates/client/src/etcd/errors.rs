@@ -235,6 +235,18 @@ pub fn is_refusal(code: &str) -> bool {
     matches!(code, "PermissionDenied" | "Unauthenticated" | "InvalidArgument")
 }
 
+/// Whether an error states that the server does not implement the request, by the name of its code. Stores that are not etcd state it in
+/// their own words, and not always with the code for it.
+pub fn is_unsupported(code: &str, message: &str) -> bool {
+    code == "Unimplemented" || (matches!(code, "InvalidArgument" | "Unknown") && states_unsupported(message))
+}
+
+/// The same for a text without a code, such as the reason for which a watch was rejected.
+pub(super) fn states_unsupported(message: &str) -> bool {
+    let has_words = ["unsupported", "not supported", "not implemented"].iter().any(|words| message.contains(words));
+    has_words && !etcd_texts().any(|text| message.ends_with(text))
+}
+
 /// Whether an error may be gone at the next attempt, by the name of its code. A member that shuts down cancels its requests.
 pub(super) fn is_transient(code: &str) -> bool {
     matches!(code, "Unavailable" | "Cancelled" | "DeadlineExceeded")
@@ -330,6 +342,11 @@ impl CallError {
     /// Its cause, for the errors that the program tells apart.
     pub fn cause(&self) -> Option<Cause> {
         cause(&self.code, &self.message)
+    }
+
+    /// Whether the server does not implement the request.
+    pub fn is_unsupported(&self) -> bool {
+        is_unsupported(&self.code, &self.message)
     }
 }
 

@@ -11,6 +11,7 @@ mod connect_failure;
 mod connection;
 pub mod endpoint;
 pub mod errors;
+pub mod features;
 pub mod fit;
 mod lock_queue;
 pub mod metrics;

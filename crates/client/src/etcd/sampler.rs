@@ -143,11 +143,13 @@ impl View {
     /// The leader and its term: a member that reports itself as leader, and that a majority of all members reports to follow in
     /// the same term. A deposed leader that was paused or partitioned still reports its old term, and an isolated member may
     /// raise its own term for ever (3.4 has no pre-vote): neither a report alone nor the highest term determines the leader.
+    ///
+    /// In a store without Raft every server takes writes itself: one of those that respond counts as the leader.
     pub fn leadership(&self) -> Option<Leadership> {
         let claims = self.each().filter_map(|(member, entry)| {
             let status = entry.current()?;
             let leads = status.leader_id == status.member_id && status.leader_id != 0;
-            (leads && self.is_followed(status)).then_some(Leadership { member, term: status.raft_term })
+            (status.lacks_raft() || (leads && self.is_followed(status))).then_some(Leadership { member, term: status.raft_term })
         });
         claims.max_by_key(|leadership| leadership.term)
     }

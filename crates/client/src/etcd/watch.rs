@@ -5,9 +5,13 @@ use std::fmt::Display;
 use etcd_client::{WatchOptions, WatchResponse, WatchStream};
 use ticketcd_judge::history::watch::{WatchBody, WatchEnd};
 use ticketcd_judge::history::{Blob, Revision};
-use ticketcd_wire::messages::{Malformed, watch_body};
+use ticketcd_wire::messages::{Malformed, WithIf as _, watch_body};
 
 use super::client::{Client, ClientError, open};
+use super::errors::states_unsupported;
+
+/// The id that a watch is requested with, to see what becomes of it.
+const TRIAL_ID: i64 = 1_000;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WatchRange {
@@ -27,8 +31,13 @@ impl Watch {
     /// # Errors
     /// When the member cannot be reached or refuses. It may take for ever: the caller sets the bound.
     pub async fn open(client: &Client, range: &WatchRange) -> Result<Self, ClientError> {
+        Self::open_with(client, range, false).await
+    }
+
+    /// The same, with the previous value of each event if `previous` is set.
+    pub(super) async fn open_with(client: &Client, range: &WatchRange, previous: bool) -> Result<Self, ClientError> {
         let options = WatchOptions::new().with_range(range.range_end.as_bytes()).with_start_revision(range.start_revision);
-        open_stream(client, &range.key, options).await.map(Self)
+        open_stream(client, &range.key, options.with_if(previous, WatchOptions::with_prev_key)).await.map(Self)
     }
 
     /// Asks for a bookmark, which comes as a message. A member that has not caught up may not answer.
@@ -54,10 +63,18 @@ pub(super) async fn open_stream(client: &Client, key: &Blob, options: WatchOptio
 /// Whether who answers uses the id that a watch is requested with. A member does, and etcd's `grpc-proxy` does not. `None` when the
 /// watch is refused or not answered. It may take for ever: the caller sets the bound.
 pub async fn uses_requested_watch_id(client: &Client, key: &str) -> Option<bool> {
-    const ID: i64 = 1_000;
-    let mut stream = open_stream(client, &key.into(), WatchOptions::new().with_watch_id(ID)).await.ok()?;
-    let response = stream.message().await.ok()??;
-    (response.created() && !response.canceled()).then(|| response.watch_id() == ID)
+    let response = request_id(client, &key.into()).await?;
+    (response.created() && !response.canceled()).then(|| response.watch_id() == TRIAL_ID)
+}
+
+/// Whether who answers states that it does not support watch ids of the client. It may take for ever: the caller sets the bound.
+pub(super) async fn refuses_requested_watch_id(client: &Client, key: &Blob) -> bool {
+    request_id(client, key).await.is_some_and(|response| response.canceled() && states_unsupported(response.cancel_reason()))
+}
+
+/// The first response to a watch that is requested with an id.
+async fn request_id(client: &Client, key: &Blob) -> Option<WatchResponse> {
+    open_stream(client, key, WatchOptions::new().with_watch_id(TRIAL_ID)).await.ok()?.message().await.ok()?
 }
 
 pub(super) fn failed(error: impl Display) -> WatchEnd {

@@ -31,7 +31,7 @@ const PREFIXES_MAX: usize = 8;
 /// The key space, at any of the last revisions.
 #[derive(Debug, Default)]
 pub struct Versions {
-    /// The versions of each key, oldest first and at least one; a version of 0 is a deletion.
+    /// The versions of each key, oldest first and at least one; a [bare](KeyValue::is_bare) one is a deletion.
     chains: FxHashMap<Blob, Vec<KeyValue>>,
     /// Of the keys of `chains`, those in ranges that were read.
     order: KeyOrder,
@@ -138,7 +138,7 @@ impl Versions {
         self.oldest().max(FIRST_REVISION - 1) + 1
     }
 
-    /// The known versions of each key of a range, oldest first; a version of 0 is a deletion.
+    /// The known versions of each key of a range, oldest first; a [bare](KeyValue::is_bare) one is a deletion.
     pub fn chains<'versions>(&'versions self, range: KeyRange<'versions>) -> impl Iterator<Item = &'versions [KeyValue]> {
         let single = if range.end.is_empty() { self.chains.get(range.key) } else { None };
         let several = if range.end.is_empty() { Vec::new() } else { self.order.of_range(range, self.chains.keys()) };
@@ -173,7 +173,7 @@ impl Versions {
         self.changes_since_sweep = 0;
         self.chains.retain(|key, chain| {
             drop_outdated(chain, oldest);
-            let gone = matches!(chain.as_slice(), [only] if only.version == 0 && only.mod_revision <= oldest);
+            let gone = matches!(chain.as_slice(), [only] if only.is_bare() && only.mod_revision <= oldest);
             if gone {
                 self.order.remove(key);
             }
@@ -281,7 +281,7 @@ fn at(chain: &[KeyValue], revision: Revision) -> Option<&KeyValue> {
     const NEAR: usize = 16;
     let near = chain.iter().rev().take(NEAR).find(|version| version.mod_revision <= revision);
     let shown = near.or_else(|| chain.get(chain.partition_point(|version| version.mod_revision <= revision).checked_sub(1)?));
-    shown.filter(|version| version.version != 0)
+    shown.filter(|version| !version.is_bare())
 }
 
 /// Drops the versions that no revision from `oldest` on needs.

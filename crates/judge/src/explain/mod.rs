@@ -8,12 +8,14 @@ mod invalid;
 mod member;
 mod order;
 pub mod quantity;
+mod store;
 
 use itertools::Itertools;
 
 pub use fault::{applied, fault_name, healed, not_recovered};
 pub use member::{all_missing, releases};
 pub use order::{call_name, order_names};
+pub use store::{store, version};
 
 /// A recorded fact that can be described in words.
 pub trait Explain {

@@ -92,7 +92,8 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
         return Err(ReportError::TwoRuns);
     }
     let mut judgement = judge.finish_flawed(Some(directory), reader.tail().flaws(directory));
-    let mut notes: Vec<String> = judgement.left_out.iter().map(|check| left_out(check)).collect();
+    let mut notes = explain::store(&info.etcd);
+    notes.extend(judgement.left_out.iter().map(|check| left_out(check)));
     notes.extend(compared_less(&info));
     notes.extend(statistics.stopped.as_ref().map(stopped_early));
     if statistics.tokens_renewed > 0 {
@@ -158,7 +159,7 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
         notes.push(format!("{}.", capitalized(DEVELOPMENT_BUILD)));
     }
     add_releases(&mut result.members, &statistics);
-    if statistics.releases.differ() {
+    if statistics.releases.differ() && result.etcd.release().is_some() {
         result.etcd_version = explain::releases(statistics.releases.versions());
     }
     notes.splice(0..0, restored.into_iter().flat_map(|restored| restored::notes(restored, &result)));
@@ -212,7 +213,7 @@ pub fn describe(info: RunInfo) -> RunResult {
         started: info.started,
         tool_version: env!("CARGO_PKG_VERSION").to_owned(),
         tool_profile: info.tool_profile,
-        etcd_version: info.etcd.version.clone(),
+        etcd_version: explain::version(&info.etcd),
         members: members.collect(),
         etcd: info.etcd,
         host: info.host,

@@ -64,7 +64,8 @@ pub struct RunResult {
     /// How the tool that made the load was built; none where that was not recorded.
     #[serde(default)]
     pub tool_profile: Option<Profile>,
-    /// Version of etcd. Where members ran several, all of them with their members: `3.6.17 (m1, m2), 3.7.4 (m3)`.
+    /// Version of etcd. Where members ran several, all of them with their members: `3.6.17 (m1, m2), 3.7.4 (m3)`. For a store
+    /// that is not etcd: `API 3.6.11 (compatible store)`.
     pub etcd_version: String,
     /// The etcd build.
     pub etcd: EtcdInfo,

@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_judge::explain;
 use ticketcd_judge::known_defects::KnownDefect;
 
 use crate::deciding::result::{RunResult, RunVerdict};
@@ -56,6 +57,8 @@ impl Verification {
             self.reasons.push(format!("{name}: {}", result.reasons.join("; ")));
             self.reasons.extend(result.first_violation(None).map(|group| group.first.explanation.join(" ")));
         }
+        let of_store: Vec<String> = explain::store(&result.etcd).into_iter().filter(|note| !self.notes.contains(note)).collect();
+        self.notes.splice(0..0, of_store);
         self.coverage = self.coverage.union(&result.coverage);
         for bug in &mut self.open_bugs {
             bug.was_seen |= result.known.iter().any(|waiver| waiver.issue == bug.name && waiver.state == WaiverState::Waived);

@@ -202,6 +202,12 @@ fn processors(resources: &ResourcesResult, pressure: &Pressure) -> Option<(Limit
         return None;
     }
     let (members, own, others) = shares(host, resources, pressure.members_on_this_host);
+    // A store that is not etcd has no metrics that state its CPU time.
+    if pressure.members_on_this_host && members == 0.0 && others > own {
+        let parts = format!("ticketcd {}, the rest {}; the members do not report theirs", percent(own), percent(others));
+        let busy = format!("{} of {:.0} CPUs were busy ({parts})", percent(busy), host.processors);
+        return Some((LimitKind::OtherPrograms, format!("CPU time of the members or of other programs on this machine: {busy}")));
+    }
     let of_members = if pressure.members_on_this_host { format!("members {}, ", percent(members)) } else { String::new() };
     let parts = format!("{of_members}ticketcd {}, other programs {}", percent(own), percent(others));
     let (kind, whose) = if others > members.max(own) {
@@ -415,6 +421,7 @@ mod tests {
         assert_limit(&busy(60.0, 100.0), &pressed(), LimitKind::ServerCpu, &["95% of 4", "members 75%", "ticketcd 15%"]);
         assert_limit(&busy(240.0, 40.0), &pressed(), LimitKind::OwnClient, &["ticketcd 60%"]);
         assert_limit(&busy(20.0, 20.0), &pressed(), LimitKind::OtherPrograms, &["other programs 75%"]);
+        assert_limit(&busy(20.0, 0.0), &pressed(), LimitKind::OtherPrograms, &["of the members or of other programs", "the rest 90%"]);
         // The processors of members elsewhere are not ours.
         let external = Pressure { members_on_this_host: false, ..pressed() };
         assert_limit(&busy(240.0, 400.0), &external, LimitKind::OwnClient, &["ticketcd 60%, other programs 35%"]);

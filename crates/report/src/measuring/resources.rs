@@ -135,7 +135,7 @@ impl Samples {
             Event::Sample(sample) => {
                 let Some(status) = &sample.status else { return };
                 let no_space = status.errors.iter().any(|error| error.contains(NO_SPACE_ALARM));
-                let (leads, applied) = (status.leader_id == status.member_id, status.applied_index);
+                let (leads, applied) = (status.leader_id == status.member_id && !status.lacks_raft(), status.applied_index);
                 self.statuses.push(StatusSample { member: sample.member, at: sample.at, took: sample.took, leads, applied, no_space });
             }
             _ => {}

@@ -283,7 +283,7 @@ pub(crate) fn explanations(findings: &[Finding], screen: Screen) -> String {
     for (finding, group) in groups(findings) {
         let title = format!("{} · {}", finding.name, group_title(group));
         text.push_str(&format!("\n{}{}", screen.wrapped("  ", &title), explanation(&group.first, screen)));
-        if let Some(KnownDefect { name, title, .. }) = KnownDefect::of(&finding.name, &group.kind) {
+        if let Some(KnownDefect { name, title, .. }) = group.known_defect.as_deref().and_then(KnownDefect::named) {
             text.push_str(&screen.wrapped("    ", &format!("This is a known defect of etcd, {name}: {title}.")));
             text.push_str(&format!(
                 "    To waive it, and nothing else, add this to the scenario:\n      [[known]]\n      issue = \"{name}\"\n      \

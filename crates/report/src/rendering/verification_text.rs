@@ -18,7 +18,7 @@ impl Verification {
         let runs = counted(matrix.rows.len() as u64, "run");
         let mut sentences = vec![match self.verdict {
             RunVerdict::Pass => format!("No violation in {runs} with {operations}."),
-            RunVerdict::Violation => "This etcd violated a guarantee.".to_owned(),
+            RunVerdict::Violation => "A guarantee was violated.".to_owned(),
             _ if matrix.interrupted => "The suite was interrupted.".to_owned(),
             _ => "No violation was found, but the suite does not show that there is none.".to_owned(),
         }];
@@ -114,7 +114,7 @@ mod tests {
     fn the_run_that_failed_and_those_that_were_not_made_are_named() {
         let matrix = after(&[RunVerdict::Pass, RunVerdict::Violation], 3);
         let text = render(&matrix, matrix.verification.as_ref().unwrap(), Screen::none());
-        for part in ["VIOLATION This etcd violated a guarantee.", "run-2: the reason", "Not run: run-3."] {
+        for part in ["VIOLATION A guarantee was violated.", "run-2: the reason", "Not run: run-3."] {
             assert!(text.contains(part), "{part} is not in {text}");
         }
     }

@@ -1,6 +1,6 @@
 //! Removing everything under a prefix, and nothing else.
 
-use ticketcd_judge::history::request::{AnswerBody, Delete, Range, Request};
+use ticketcd_judge::history::request::{Answer, AnswerBody, Delete, KeyValue, Range, Request, Txn, TxnOp};
 use ticketcd_judge::model::Keyspace;
 
 use super::{DatasetError, Progress, READ, Seeder, Target};
@@ -27,7 +27,7 @@ pub async fn clean(keys: &Keyspace, target: &Target, mut progress: impl FnMut(Pr
         // The last key that was deleted, and the revision of that: until then, whatever is there was written later.
         let mut deleted_to = None;
         loop {
-            let (_, found) = seeder.range(page.clone()).await?;
+            let (read_at, found) = seeder.range(page.clone()).await?;
             let (Some(first), Some(last)) = (found.kvs.first(), found.kvs.last()) else { return Ok(done) };
             if let Some((key, revision)) = &deleted_to
                 && found.kvs.iter().any(|kv| kv.key <= *key && kv.mod_revision <= *revision)
@@ -39,16 +39,30 @@ pub async fn clean(keys: &Keyspace, target: &Target, mut progress: impl FnMut(Pr
                 return Err(DatasetError::Interrupted { done, total });
             }
             let delete = Delete { key: first.key.clone(), range_end: successor(&last.key), ..Delete::default() };
-            let answer = seeder.request(REMOVE, &Request::Delete(delete)).await?;
-            match answer.body {
-                AnswerBody::Delete { deleted, .. } => done = done.saturating_add(count(REMOVE, deleted)?),
-                _ => return Err(DatasetError::Malformed { what: REMOVE, misfit: Misfit::Kind }),
-            }
-            deleted_to = Some((last.key.clone(), answer.revision));
+            let (deleted, revision) = match seeder.request(REMOVE, &Request::Delete(delete)).await {
+                Ok(Answer { body: AnswerBody::Delete { deleted, .. }, revision, .. }) => (count(REMOVE, deleted)?, revision),
+                Ok(_) => return Err(DatasetError::Malformed { what: REMOVE, misfit: Misfit::Kind }),
+                Err(DatasetError::Unsupported { .. }) => (delete_each(&mut seeder, &found.kvs).await?, read_at),
+                Err(error) => return Err(error),
+            };
+            done = done.saturating_add(deleted);
+            deleted_to = Some((last.key.clone(), revision));
             progress(Progress { done, total });
         }
     };
     let removed = removing.await;
     seeder.close().await;
     removed
+}
+
+/// Deletes keys as a Kubernetes API server does, for a store without `DeleteRange`. Returns how many it deleted: a key that was written
+/// meanwhile stays for the next page.
+async fn delete_each(seeder: &mut Seeder, found: &[KeyValue]) -> Result<usize, DatasetError> {
+    let mut deleted = 0;
+    for KeyValue { key, mod_revision, .. } in found {
+        let delete = TxnOp::Delete(Delete { key: key.clone(), ..Delete::default() });
+        let answer = seeder.request(REMOVE, &Request::Txn(Txn::change(key, *mod_revision, delete))).await?;
+        deleted += usize::from(answer.wrote());
+    }
+    Ok(deleted)
 }

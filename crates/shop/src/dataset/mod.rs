@@ -94,6 +94,9 @@ pub enum DatasetError {
         /// How it does not fit.
         misfit: Misfit,
     },
+    /// The store is not etcd, and does not implement a request.
+    #[error("this store does not support the request to {what} ({message}): the shop needs etcd, or a store with all of its transactions")]
+    Unsupported { what: &'static str, message: String },
     /// The database has reached its quota.
     #[error(
         "etcd's database is full, so that no member could {what}. Make room (raise --quota-backend-bytes, or remove keys, \
@@ -155,6 +158,9 @@ impl Seeder {
             // Every member refuses writes until space is freed.
             if error.cause() == Some(Cause::NoSpace) {
                 return Err(DatasetError::NoSpace { what });
+            }
+            if error.is_unsupported() {
+                return Err(DatasetError::Unsupported { what, message: error.to_string() });
             }
             // Asking again changes neither who we are nor what we ask.
             if is_refusal(&error.code) || self.stop.is_cancelled() {

@@ -34,7 +34,15 @@ impl EtcdBinary {
     /// Its description in a run directory.
     pub fn info(&self) -> EtcdInfo {
         let Self { path, version, git_sha, go_version, sha256, known_bad } = self.clone();
-        EtcdInfo { version: version.to_string(), git_sha, go_version, sha256, path: path.display().to_string(), known_bad }
+        EtcdInfo {
+            version: version.to_string(),
+            git_sha,
+            go_version,
+            sha256,
+            path: path.display().to_string(),
+            known_bad,
+            compatible: None,
+        }
     }
 
     /// Runs the file at `path` to find its version.

@@ -40,6 +40,8 @@ const RENEWALS_MAX: u32 = 4;
 pub(super) struct WatchManager {
     clients: Vec<Client>,
     settings: types::Boards,
+    /// Whether the servers take the watch ids that the client chooses.
+    pub(super) takes_ids: bool,
     collector_progress: CollectorProgress,
     sink: Sink,
     /// Watches whose stream broke, while no member is available.
@@ -100,7 +102,8 @@ impl Stream {
     /// Requests the watches that may be requested now.
     fn create_next(&mut self) {
         while let Some(opened) = self.numbers.next() {
-            self.forwarder.send(StreamCommand::Create(opened));
+            let id = self.numbers.requested_id(opened.subscription);
+            self.forwarder.send(StreamCommand::Create(opened, id));
         }
     }
 
@@ -241,6 +244,7 @@ impl WatchManager {
             down_until: vec![Instant::now(); clients.len()],
             clients,
             settings: settings.clone(),
+            takes_ids: true,
             collector_progress,
             sink,
             unassigned: Vec::new(),
@@ -341,7 +345,7 @@ impl WatchManager {
             watchers: BTreeMap::new(),
             forwarder: Forwarder::start(number, self.clients[member.index()].clone(), is_slow, self.events.clone(), self.sink.clock()),
             read_until: self.sink.now(),
-            numbers: Numbers::default(),
+            numbers: Numbers::new(self.takes_ids),
             last_message: now,
             progress_requested: now,
             unanswered: VecDeque::new(),
@@ -422,7 +426,11 @@ impl WatchManager {
         }
         for stream in &mut self.streams {
             let is_created = stream.watchers.values().any(|watcher| watcher.id.is_some());
-            if now - stream.progress_requested >= every && stream.numbers.answers_progress() && is_created {
+            if now - stream.progress_requested >= every
+                && stream.numbers.answers_progress()
+                && is_created
+                && !stream.numbers.is_holding_back()
+            {
                 stream.progress_requested = now;
                 stream.unanswered.push_back(now);
                 self.sink.record(Event::ProgressRequested(ProgressRequested { stream: stream.number, at: self.sink.now() })).await;

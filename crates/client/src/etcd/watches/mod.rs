@@ -12,6 +12,8 @@ mod stream;
 
 use std::time::Duration;
 
+use ticketcd_judge::history::run_info::EtcdInfo;
+use ticketcd_judge::history::store::Feature;
 use ticketcd_judge::history::{Blob, MemberIndex, Revision};
 use tokio::sync::{mpsc, oneshot};
 
@@ -85,8 +87,21 @@ impl Watches {
         collector_progress: CollectorProgress,
         sink: &Sink,
     ) -> Self {
+        Self::start_on(&EtcdInfo::default(), clients, settings, timeout, collector_progress, sink)
+    }
+
+    /// The same on a store that may lack a part of etcd's API.
+    pub fn start_on(
+        store: &EtcdInfo,
+        clients: &[Client],
+        settings: &types::Boards,
+        timeout: Duration,
+        collector_progress: CollectorProgress,
+        sink: &Sink,
+    ) -> Self {
         let (commands, received) = mpsc::unbounded_channel();
-        let manager = WatchManager::new(clients.to_vec(), settings, collector_progress, sink.clone());
+        let mut manager = WatchManager::new(clients.to_vec(), settings, collector_progress, sink.clone());
+        manager.takes_ids = store.supports(Feature::WatchIds);
         // It ends when it has closed everything, or when every clone is dropped.
         tokio::spawn(manager.run(received));
         Self { commands, timeout }

@@ -2,7 +2,7 @@
 //!
 //! A member uses the id that a watch is requested with. etcd's `grpc-proxy` ignores it and numbers the watches of a stream by itself, in
 //! answers that may come in another order than the requests. So one watch is requested at a time, as etcd's own client does, until a
-//! member is known to be there.
+//! member is known to be there. Some stores reject a request with an id: they get none, and one request at a time, too.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -35,9 +35,25 @@ enum Server {
     Member,
     /// A proxy: it does neither.
     Proxy,
+    /// A store that chooses the ids itself, and answers progress requests.
+    Choosing,
 }
 
 impl Numbers {
+    pub(super) fn new(takes_ids: bool) -> Self {
+        Self { server: if takes_ids { Server::Unknown } else { Server::Choosing }, ..Self::default() }
+    }
+
+    /// The id to request a subscription with; 0 leaves it to the server.
+    pub(super) fn requested_id(&self, subscription: u32) -> i64 {
+        if self.server == Server::Choosing { 0 } else { watch_id(subscription) }
+    }
+
+    /// Whether a watch is recorded as opened and not requested yet: a progress request would get ahead of it.
+    pub(super) fn is_holding_back(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
     pub(super) fn request(&mut self, opened: WatchOpened) {
         self.waiting.push_back(opened);
     }
@@ -68,6 +84,7 @@ impl Numbers {
         }
         let is_created = matches!(body, WatchBody::Created);
         let as_requested = self.requested.iter().position(|subscription| watch_id(*subscription) == id);
+        let as_requested = as_requested.filter(|_| self.server != Server::Choosing);
         // A member that has cancelled a watch over a compaction confirms once more when the client cancels it, too. That is no refusal.
         let is_refused = is_end && (as_requested.is_some() || id == ALL_WATCHES);
         if !is_created && !is_refused {
@@ -86,7 +103,7 @@ impl Numbers {
 
     /// The subscription that had this id until a member confirmed its end. A proxy promises no order between the two.
     pub(super) fn ended(&self, id: i64) -> Option<u32> {
-        self.ended.get(&id).copied().filter(|_| self.server == Server::Member)
+        self.ended.get(&id).copied().filter(|_| matches!(self.server, Server::Member | Server::Choosing))
     }
 
     /// Whether the server answers progress requests, as far as it is known.
@@ -96,7 +113,7 @@ impl Numbers {
 }
 
 /// The id that a subscription is requested with. 0 would let etcd choose, and is the first that a proxy gives.
-pub(super) fn watch_id(subscription: u32) -> i64 {
+fn watch_id(subscription: u32) -> i64 {
     i64::from(subscription) + 1
 }
 
@@ -118,6 +135,21 @@ mod tests {
 
     fn refused() -> WatchBody {
         WatchBody::Cancelled { compact_revision: 0, reason: "no".to_owned() }
+    }
+
+    #[test]
+    fn a_store_that_chooses_the_ids_is_asked_for_one_watch_at_a_time() {
+        let mut numbers = Numbers::new(false);
+        [4, 5].into_iter().for_each(|subscription| numbers.request(watch(subscription)));
+        assert_eq!(numbers.requested_id(4), 0);
+        assert!(numbers.next().is_some() && numbers.next().is_none() && numbers.is_holding_back());
+        // By chance it is the id that a member would be asked for.
+        assert_eq!(numbers.addressee(6, &WatchBody::Created), Some(4));
+        assert!(numbers.next().is_some() && !numbers.is_holding_back());
+        assert_eq!(numbers.addressee(6, &refused()), Some(4));
+        assert_eq!(numbers.addressee(6, &refused()), None);
+        assert_eq!(numbers.addressee(9, &WatchBody::Created), Some(5));
+        assert!(numbers.answers_progress() && numbers.ended(6) == Some(4));
     }
 
     #[test]

@@ -15,7 +15,6 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::numbers::watch_id;
 use crate::etcd::client::Client;
 use crate::etcd::watch::{contents, failed, open_stream};
 use crate::record::Clock;
@@ -27,7 +26,8 @@ const SLOW_READING: Duration = Duration::from_millis(500);
 const SLOW_PAUSE: Duration = Duration::from_secs(2);
 
 pub(super) enum StreamCommand {
-    Create(WatchOpened),
+    /// A watch, and the id that it is requested with.
+    Create(WatchOpened, i64),
     /// The end of a watch.
     Cancel(i64),
     /// How far all watches of the stream are.
@@ -93,8 +93,8 @@ impl Forwarder {
 impl Reader {
     /// Opens the stream with its first watch, and forwards until it ends; the error is why.
     async fn forward(&self, client: &Client, mut commands: mpsc::UnboundedReceiver<StreamCommand>) -> Result<Infallible, WatchEnd> {
-        let Some(StreamCommand::Create(first)) = commands.recv().await else { return Err(WatchEnd::NotOpened) };
-        let opened = tokio::time::timeout(OPEN_TIMEOUT, open_stream(client, &first.key, create_options(&first))).await;
+        let Some(StreamCommand::Create(first, id)) = commands.recv().await else { return Err(WatchEnd::NotOpened) };
+        let opened = tokio::time::timeout(OPEN_TIMEOUT, open_stream(client, &first.key, create_options(&first, id))).await;
         let (sender, responses) = opened.map_err(|_| WatchEnd::NotOpened)?.map_err(failed)?.split();
         // Concurrently: a member that does not read must not block our reading.
         tokio::select! {
@@ -148,13 +148,13 @@ impl Reader {
     }
 }
 
-fn create_options(opened: &WatchOpened) -> WatchOptions {
+fn create_options(opened: &WatchOpened, id: i64) -> WatchOptions {
     let no_put = opened.options.no_put.then_some(WatchFilterType::NoPut);
     let no_delete = opened.options.no_delete.then_some(WatchFilterType::NoDelete);
     WatchOptions::new()
         .with_filters(Vec::from_iter(no_put.into_iter().chain(no_delete)))
         .with_if(opened.options.fragment, WatchOptions::with_fragment)
-        .with_watch_id(watch_id(opened.subscription))
+        .with_watch_id(id)
         .with_range(opened.range_end.as_bytes())
         .with_start_revision(opened.start_revision)
         .with_if(opened.options.previous, WatchOptions::with_prev_key)
@@ -164,7 +164,7 @@ fn create_options(opened: &WatchOpened) -> WatchOptions {
 async fn send(mut sender: WatchRequestSender, mut commands: mpsc::UnboundedReceiver<StreamCommand>) -> Result<Infallible, WatchEnd> {
     loop {
         let sent = match commands.recv().await.ok_or(WatchEnd::Closed)? {
-            StreamCommand::Create(opened) => sender.watch(opened.key.as_bytes(), Some(create_options(&opened))).await,
+            StreamCommand::Create(opened, id) => sender.watch(opened.key.as_bytes(), Some(create_options(&opened, id))).await,
             StreamCommand::Cancel(id) => sender.cancel(id).await,
             StreamCommand::Progress => sender.request_progress().await,
         };

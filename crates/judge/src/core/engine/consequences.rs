@@ -109,6 +109,10 @@ impl Consequences<'_> {
             self.excuse(finding);
             self.distrust(finding);
             self.distrust_calls(finding);
+            // What looks like a bug of etcd is a new one in another store.
+            if self.end.info.etcd.release().is_none() {
+                finding.anomalies.iter_mut().for_each(|group| group.known_defect = None);
+            }
         }
     }
 

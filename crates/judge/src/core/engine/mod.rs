@@ -173,4 +173,6 @@ mod call_id_tests;
 #[cfg(test)]
 mod shared_tests;
 #[cfg(test)]
+mod store_tests;
+#[cfg(test)]
 mod tests;

@@ -15,7 +15,7 @@ fn record() -> (RunInfo, Vec<Event>) {
     record_of(Strategy::Optimistic, None)
 }
 
-fn record_of(strategy: Strategy, mutation: Option<Mutation>) -> (RunInfo, Vec<Event>) {
+pub(super) fn record_of(strategy: Strategy, mutation: Option<Mutation>) -> (RunInfo, Vec<Event>) {
     let info = synth::shared(synth::run_info_of(&SIZE, strategy));
     let mut events = Vec::new();
     let generated = synth::generate_run(&info, &SIZE, mutation, &mut |event| {
@@ -26,18 +26,18 @@ fn record_of(strategy: Strategy, mutation: Option<Mutation>) -> (RunInfo, Vec<Ev
     (info, events)
 }
 
-fn judge(info: &RunInfo, events: &[Event]) -> Judgement {
+pub(super) fn judge(info: &RunInfo, events: &[Event]) -> Judgement {
     let mut judge = Judge::new(info, standard_checks(info));
     events.iter().for_each(|event| judge.observe(event));
     judge.finish(None)
 }
 
-fn finding<'judgement>(judgement: &'judgement Judgement, name: &str) -> &'judgement Finding {
+pub(super) fn finding<'judgement>(judgement: &'judgement Judgement, name: &str) -> &'judgement Finding {
     judgement.findings.iter().find(|finding| finding.name == name).unwrap()
 }
 
 /// The revisions that put a key with this text in it.
-fn revisions(events: &[Event], of: &str) -> Vec<Revision> {
+pub(super) fn revisions(events: &[Event], of: &str) -> Vec<Revision> {
     let delivered = events.iter().filter_map(|event| match event {
         Event::WatchBatch(batch) if batch.subscription == 0 => match &batch.body {
             WatchBody::Events(events) => Some(events),
@@ -50,7 +50,7 @@ fn revisions(events: &[Event], of: &str) -> Vec<Revision> {
 }
 
 /// Removes a revision from what the collectors of these members delivered.
-fn drop_revision(events: &mut [Event], dropped: Revision, members: &[u8]) {
+pub(super) fn drop_revision(events: &mut [Event], dropped: Revision, members: &[u8]) {
     let mut collectors = Vec::new();
     for event in events {
         match event {

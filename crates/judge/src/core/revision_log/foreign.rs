@@ -4,7 +4,8 @@
 //!
 //! * what one collector delivered, every other one that was open then must deliver, too;
 //! * the versions of a key follow each other: a put raises the version by one and keeps the create revision, and after a deletion
-//!   the key begins again at version 1;
+//!   the key begins again at version 1
+//!   (a store that counts no versions names the write before in the previous value of each event);
 //! * at the end, every key has on each member the version that was delivered last.
 
 use std::cmp::Ordering;
@@ -40,6 +41,21 @@ struct Version {
     create_revision: Revision,
     mod_revision: Revision,
     version: i64,
+}
+
+impl Version {
+    /// Whether a put follows it directly (equal), after a write that is missing (greater), or goes back.
+    fn compare_next(&self, kv: &KeyValue, previous: Option<&KeyValue>) -> Ordering {
+        kv.create_revision.cmp(&self.create_revision).then_with(|| match (self.version, kv.version) {
+            (0, 0) => previous.map_or(Ordering::Equal, |previous| previous.mod_revision.cmp(&self.mod_revision)),
+            (last, next) => next.cmp(&last.saturating_add(1)),
+        })
+    }
+
+    fn is(&self, kv: &KeyValue) -> bool {
+        (self.create_revision, self.version) == (kv.create_revision, kv.version)
+            && (self.version != 0 || self.mod_revision == kv.mod_revision)
+    }
 }
 
 /// The content of a member, compared with what was delivered.
@@ -79,7 +95,7 @@ impl ForeignRevisions {
     /// Where a version goes back, that is `next`: the revision after the log.
     pub(super) fn follow(&mut self, events: &[WatchEvent], next: Revision) -> Option<Revision> {
         let mut missing = None;
-        for WatchEvent { deleted, kv, .. } in events {
+        for WatchEvent { deleted, kv, previous } in events {
             if *deleted {
                 if self.chains.remove(&kv.key).is_none() && self.began_empty {
                     lower(&mut missing, FIRST_REVISION);
@@ -92,12 +108,14 @@ impl ForeignRevisions {
             }
             let KeyValue { create_revision, mod_revision, version, .. } = *kv;
             let earliest = match self.chains.insert(kv.key.clone(), Version { create_revision, mod_revision, version }) {
-                Some(last) => match (create_revision, version).cmp(&(last.create_revision, last.version.saturating_add(1))) {
+                Some(last) => match last.compare_next(kv, previous.as_deref()) {
                     Ordering::Equal => continue,
                     Ordering::Greater => last.mod_revision.saturating_add(1),
                     Ordering::Less => next,
                 },
-                None if self.began_empty && (version != 1 || create_revision != mod_revision) => create_revision.max(FIRST_REVISION),
+                None if self.began_empty && (!matches!(version, 0 | 1) || create_revision != mod_revision) => {
+                    create_revision.max(FIRST_REVISION)
+                }
                 None => continue,
             };
             lower(&mut missing, earliest.min(next));
@@ -114,7 +132,7 @@ impl ForeignRevisions {
         let gone_since = |key: &Blob| self.deleted.iter().rev().any(|(revision, deleted)| *revision > page.revision && deleted == key);
         for kv in &page.kvs {
             match self.chains.get(&kv.key) {
-                Some(last) if (last.create_revision, last.version) == (kv.create_revision, kv.version) => comparison.equal += 1,
+                Some(last) if last.is(kv) => comparison.equal += 1,
                 // Older than what was delivered: the member is behind, or has lost it. That is not the log's fault.
                 Some(last) if last.mod_revision >= kv.mod_revision => {}
                 None if gone_since(&kv.key) => {}

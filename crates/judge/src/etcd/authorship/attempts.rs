@@ -193,7 +193,7 @@ impl Attempt {
             }
             let kept = delivered.kept.iter().find(|kept| guard.range_end.is_empty() && kept.key == guard.key);
             is_unknown |= kept.is_none();
-            failed(guard, std::iter::once(kept?).filter(|kept| kept.version != 0))
+            failed(guard, std::iter::once(kept?).filter(|kept| !kept.is_bare()))
         });
         let reason = match first_failed {
             Some(failed) if !same.contains(&false) => format!("sent this content, but {}", failed.describe(before)),

@@ -129,12 +129,19 @@ fn put_difference(put: &Put, event: &WatchEvent, before: Option<(&Versions, Revi
     if put.ignore_lease && previous.is_none_or(|kv| kv.lease != event.kv.lease) {
         return Some(format!("{} was to keep its lease, and has lease {:x}", name(), event.kv.lease));
     }
-    let version = previous.map_or(1, |kv| kv.version + 1);
+    // Whether the store may leave versions out is judged by `missing_version`.
+    let version = if event.kv.version == 0 { 0 } else { previous.map_or(1, |kv| kv.version + 1) };
     let created = previous.map_or(revision + 1, |kv| kv.create_revision);
     let found = (event.kv.version, event.kv.create_revision);
     (found != (version, created)).then(|| {
         format!("{} must be version {version}, created at revision {created}; it is version {}, created at {}", name(), found.0, found.1)
     })
+}
+
+/// A put among the events of a revision that has no version, in words.
+pub(super) fn missing_version(events: &[WatchEvent]) -> Option<String> {
+    let put = events.iter().find(|event| !event.deleted && event.kv.version == 0)?;
+    Some(format!("{} has version 0, which no existing key has", put.kv.key.to_text()))
 }
 
 /// A hash of the events of a revision, to find two with the same content.

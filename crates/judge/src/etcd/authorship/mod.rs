@@ -29,7 +29,7 @@ use std::collections::BTreeMap;
 
 use answered::{Answered, AnsweredRevisions};
 use attempts::{Attempts, Contradiction, Delivered, Unclaimed};
-use content::{content_hash, difference_to_answered};
+use content::{content_hash, difference_to_answered, missing_version};
 
 use super::calls::Call;
 use crate::core::anomalies::{Anomalies, evidence};
@@ -45,6 +45,7 @@ use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{AnswerBody, Request};
 use ticketcd_history::run_info::RunInfo;
+use ticketcd_history::store::Feature;
 use ticketcd_history::{Nanos, Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
@@ -73,6 +74,7 @@ static REFUSED_BUT_WRITTEN: AnomalyKind =
 #[derive(Default)]
 pub struct Authorship {
     records_every_write: bool,
+    lacks_versions: bool,
     run_tag: String,
     /// Revisions that are not matched to an acknowledged write yet.
     unclaimed: Unclaimed,
@@ -160,7 +162,8 @@ impl Check for Authorship {
 
 impl Authorship {
     pub fn new(info: &RunInfo) -> Self {
-        Self { records_every_write: info.records_every_write(), run_tag: info.run_tag.clone(), ..Self::default() }
+        let lacks_versions = !info.etcd.supports(Feature::KeyVersions);
+        Self { records_every_write: info.records_every_write(), lacks_versions, run_tag: info.run_tag.clone(), ..Self::default() }
     }
 
     fn delivered(&mut self, sequenced: &SequencedRevision<'_>) {
@@ -223,7 +226,8 @@ impl Authorship {
         self.acknowledged += 1;
         *self.answered.at(revision) = Some(Answered { call: invoke.id, content: content_hash(&delivered.events) });
         let before = versions.covers(revision - 1).then_some((versions, revision - 1));
-        if let Some(difference) = difference_to_answered(&invoke.request, answer, &delivered.events, before) {
+        let without_version = || missing_version(&delivered.events).filter(|_| !self.lacks_versions);
+        if let Some(difference) = difference_to_answered(&invoke.request, answer, &delivered.events, before).or_else(without_version) {
             let author = Call::new(invoke);
             let (at, who) = (seconds(returned.done), author.describe(&self.run_tag));
             let explanation = format!("At {at:.3} s call {who} was acknowledged with this revision, but {difference}.");

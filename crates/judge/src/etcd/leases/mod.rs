@@ -27,6 +27,7 @@ use ticketcd_history::audit::AuditClosed;
 use ticketcd_history::call::{CallOutcome, Return};
 use ticketcd_history::event::{Event, MemberSample};
 use ticketcd_history::run_info::RunInfo;
+use ticketcd_history::store::Feature;
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 
 pub static CHECK: CheckInfo = CheckInfo {
@@ -74,6 +75,8 @@ static WRONG_LEASE_RESPONSE: AnomalyKind =
 
 #[derive(Default)]
 pub struct Leases {
+    /// Whether the store has no leases of its own: what it grants is a time to live, and the same id may come again.
+    is_unsupported: bool,
     run_tag: String,
     book: Book,
     conditions: Conditions,
@@ -149,7 +152,7 @@ impl Check for Leases {
 
     /// Whether the run shows how long any lease lived. A grant alone does not.
     fn applies(&self) -> bool {
-        self.responses() + self.keys_attached() > 0
+        !self.is_unsupported && self.responses() + self.keys_attached() > 0
     }
 
     fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
@@ -183,7 +186,7 @@ impl Check for Leases {
 
 impl Leases {
     pub fn new(info: &RunInfo) -> Self {
-        Self { run_tag: info.run_tag.clone(), ..Self::default() }
+        Self { is_unsupported: !info.etcd.supports(Feature::Leases), run_tag: info.run_tag.clone(), ..Self::default() }
     }
 
     /// Responses that show whether a lease still exists: all that name one, except its grant.

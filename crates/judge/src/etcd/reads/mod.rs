@@ -29,6 +29,7 @@ use ticketcd_history::request::{
     AnswerBody, Delete, KeyValue, Put, Range, RangeAnswer, Request, TxnAnswer, TxnAnswerBody, TxnOp, carried_out,
 };
 use ticketcd_history::run_info::RunInfo;
+use ticketcd_history::store::Feature;
 use ticketcd_history::{Blob, Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
@@ -62,6 +63,8 @@ pub struct Reads {
     records_every_write: bool,
     /// Whether the load is a user's program, which need not read.
     is_of_program: bool,
+    /// Whether the store returns previous values that were not requested. They must be right all the same.
+    volunteers_previous: bool,
     run_tag: String,
     ranges: u64,
     keys: u64,
@@ -133,7 +136,14 @@ fn before_write(call: &ReplayedCall<'_>) -> View<'static> {
 impl Reads {
     pub fn new(info: &RunInfo) -> Self {
         let is_of_program = info.program.is_some();
-        Self { records_every_write: info.records_every_write(), is_of_program, run_tag: info.run_tag.clone(), ..Self::default() }
+        let volunteers_previous = !info.etcd.supports(Feature::OptionalPrevKv);
+        Self {
+            records_every_write: info.records_every_write(),
+            is_of_program,
+            volunteers_previous,
+            run_tag: info.run_tag.clone(),
+            ..Self::default()
+        }
     }
 
     fn transaction(&mut self, call: &ReplayedCall<'_>, operations: &[(&TxnOp, &TxnAnswer)]) {
@@ -209,6 +219,7 @@ impl Reads {
             return;
         }
         self.keys += returned.len() as u64;
+        let is_requested = is_requested || (self.volunteers_previous && !returned.is_empty());
         if let Some(mismatch) = previous_mismatch(is_requested, returned, before.range(range, call.versions), call.versions) {
             self.add(call, before.revision, &mismatch);
         }

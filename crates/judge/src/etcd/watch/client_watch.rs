@@ -12,7 +12,8 @@ use super::{
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::excerpt::{excerpt, first_few};
 use crate::core::revision_log::event_hash;
-use ticketcd_history::request::KeyValue;
+use ticketcd_history::run_info::EtcdInfo;
+use ticketcd_history::store::Feature;
 use ticketcd_history::watch::{WatchEvent, WatchOpened};
 use ticketcd_history::{Blob, Nanos, Revision, seconds};
 
@@ -22,8 +23,27 @@ const RIGHT_BEHIND: Nanos = 100_000_000;
 /// Skipped revisions that are remembered, because they may still come late.
 const MISSED_MAX: usize = 4_096;
 
+/// How the events of a store that is not etcd may differ from etcd's.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Dialect {
+    lacks_versions: bool,
+    volunteers_previous: bool,
+    fills_deletions: bool,
+}
+
+impl Dialect {
+    pub(super) fn of(store: &EtcdInfo) -> Self {
+        Self {
+            lacks_versions: !store.supports(Feature::KeyVersions),
+            volunteers_previous: !store.supports(Feature::OptionalPrevKv),
+            fills_deletions: !store.supports(Feature::BareDeleteEvents),
+        }
+    }
+}
+
 /// A watch that is being judged.
 pub(super) struct ClientWatch {
+    dialect: Dialect,
     pub(super) opened: WatchOpened,
     /// The compacted revision of its member, if that is known to be above its start: then it must be cancelled.
     pub(super) compacted: Option<Revision>,
@@ -123,9 +143,10 @@ impl Message {
 
 impl ClientWatch {
     /// `had` is the revision that its member is known to have reached when the request was sent.
-    pub(super) fn new(opened: &WatchOpened, compacted: Option<Revision>, overtaken: usize, had: Revision) -> Self {
+    pub(super) fn new(opened: &WatchOpened, compacted: Option<Revision>, overtaken: usize, had: Revision, dialect: Dialect) -> Self {
         let start = opened.start_revision;
         Self {
+            dialect,
             opened: opened.clone(),
             compacted,
             cancelled: false,
@@ -155,6 +176,11 @@ impl ClientWatch {
             self.first = Some(revision + 1);
             self.received = revision;
         }
+    }
+
+    /// Whether a message that arrives then may have been prepared before the confirmation.
+    pub(super) fn is_just_created(&self, at: Nanos) -> bool {
+        self.created.is_none_or(|created| at < created + RIGHT_BEHIND)
     }
 
     /// It received an event of this revision, and therefore everything from its start up to it.
@@ -264,10 +290,10 @@ impl ClientWatch {
         let revision = events[0].kv.mod_revision;
         let expected = range.between(revision, revision);
         for event in events {
-            let wrong = match (logged(event, expected), range.excludes(event)) {
+            let wrong = match (logged(event, expected, self.dialect), range.excludes(event)) {
                 (_, Some(reason)) => Some((&UNREQUESTED_EVENT, format!("it received the change of {}, although {reason}.", name(event)))),
                 (Err(received), _) => Some((&ALTERED_EVENT, format!("it received {received}."))),
-                (Ok(change), _) if self.opened.options.previous => {
+                (Ok(change), _) if self.opened.options.previous || (self.dialect.volunteers_previous && event.previous.is_some()) => {
                     report.previous += u64::from(event.previous.is_some());
                     self.wrong_previous(at, event, change, compacted)
                 }
@@ -357,12 +383,12 @@ impl Change {
 }
 
 /// The change that an event is, among those of its revision; or what was received instead.
-fn logged<'log>(event: &WatchEvent, changes: &'log [Change]) -> Result<&'log Change, String> {
+fn logged<'log>(event: &WatchEvent, changes: &'log [Change], dialect: Dialect) -> Result<&'log Change, String> {
     let WatchEvent { deleted, kv, .. } = event;
-    if !deleted && (kv.version == 1) != (kv.create_revision == kv.mod_revision) {
+    if !deleted && !dialect.lacks_versions && (kv.version == 1) != (kv.create_revision == kv.mod_revision) {
         return Err(format!("version {} of {}, created at revision {}: that is impossible", kv.version, name(event), kv.create_revision));
     }
-    if *deleted && *kv != (KeyValue { key: kv.key.clone(), mod_revision: kv.mod_revision, ..KeyValue::default() }) {
+    if *deleted && !dialect.fills_deletions && !kv.is_bare() {
         return Err(format!(
             "a deletion of {} with a value, a version, a create revision or a lease, which a deleted key has not",
             name(event)

@@ -33,7 +33,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use rustc_hash::FxHashMap;
 
-use client_watch::{ClientWatch, Message, Report, Violation};
+use client_watch::{ClientWatch, Dialect, Message, Report, Violation};
 use members::Members;
 use unsynced::Unsynced;
 use watched_ranges::WatchedRanges;
@@ -134,8 +134,9 @@ struct Stall {
 
 #[derive(Default)]
 pub struct Watch {
-    /// The release of etcd, from `run.json`.
-    version: String,
+    /// The release of etcd, from `run.json`; none for another store.
+    release: Option<String>,
+    dialect: Dialect,
     /// Whether others use the cluster too: then compactions and restarts are not recorded.
     is_shared: bool,
     /// Whether the load is a user's program: it may watch keys that never change, and compact past the proxy.
@@ -240,7 +241,13 @@ impl Check for Watch {
 
 impl Watch {
     pub fn new(info: &RunInfo) -> Self {
-        Self { version: info.etcd.version.clone(), is_shared: info.is_shared(), is_of_program: info.program.is_some(), ..Self::default() }
+        Self {
+            release: info.etcd.release().map(str::to_owned),
+            dialect: Dialect::of(&info.etcd),
+            is_shared: info.is_shared(),
+            is_of_program: info.program.is_some(),
+            ..Self::default()
+        }
     }
 
     fn event(&mut self, event: &Event) {
@@ -262,6 +269,10 @@ impl Watch {
                 }
                 for subscription in self.streams.get(&progress.stream).cloned().unwrap_or_default() {
                     let Some(watch) = self.watches.get_mut(&subscription) else { continue };
+                    // Another store may ignore most requests, so that counting them would excuse nearly every response.
+                    if self.release.is_none() && !watch.is_just_created(progress.at) {
+                        watch.overtaken = 0;
+                    }
                     // Progress responses come in the order of the requests, also before the watch is confirmed.
                     if watch.overtaken > 0 {
                         watch.overtaken -= 1;
@@ -303,7 +314,7 @@ impl Watch {
         if (1..=newest).contains(&opened.start_revision) {
             self.unsynced.open(opened.subscription, opened.member, opened.stream, newest, opened.at);
         }
-        let watch = ClientWatch::new(opened, compacted, overtaken, had);
+        let watch = ClientWatch::new(opened, compacted, overtaken, had, self.dialect);
         if let Some(before) = opened.resumes.and_then(|resumes| self.watches.get(&resumes)) {
             self.resumed += 1;
             if opened.start_revision > before.received + 1 {
@@ -421,7 +432,8 @@ impl Watch {
 
     /// Reports a violation. Whether a fault excuses that something was not received in time is decided when all faults are known.
     fn report(&mut self, watch: &WatchOpened, violation: Violation) {
-        let has_defect = |kind: &AnomalyKind| KnownDefect::of(CHECK.name, kind.name).is_some_and(|defect| defect.is_in(&self.version));
+        let is_in_release = |defect: &KnownDefect| self.release.as_ref().is_some_and(|release| defect.is_in(release));
+        let has_defect = |kind: &AnomalyKind| KnownDefect::of(CHECK.name, kind.name).is_some_and(is_in_release);
         let (kind, at, anomaly) = (violation.kind, violation.at, anomaly(watch, &violation));
         let Some(read_until) = violation.read_until else {
             let is_other = *kind == PREVIOUS_MISSING_AT_CREATION && !has_defect(kind);

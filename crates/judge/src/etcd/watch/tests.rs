@@ -5,6 +5,7 @@ use crate::core::verdict::{Finding, Verdict};
 use crate::testing::{Etcd, Record, RequestOutcome, Shape, Simulation};
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, MemberChange, MemberEvent};
 use ticketcd_history::request::{Delete, Put, Range, Request, Txn, TxnOp};
+use ticketcd_history::store::CompatibleStore;
 use ticketcd_history::watch::{
     ProgressRequested, StreamProgress, WatchBatch, WatchBody, WatchClosed, WatchEnd, WatchEvent, WatchOpened, WatchOptions, WatchRole,
 };
@@ -338,6 +339,24 @@ fn a_watch_from_now_is_bound_by_what_its_member_had_and_by_no_other() {
     assert!(opened_after(None, 3), "m1 had responded with revision 2");
     assert!(!opened_after(None, 1), "m2 had, m1 perhaps not");
     assert!(!opened_after(Some(MemberChange::Started { incarnation: 2, pid: 2 }), 3), "m1 began anew");
+}
+
+/// A store may ignore progress requests: those that are long unanswered excuse no early notification there (kine#731).
+#[test]
+fn ignored_progress_requests_excuse_nothing_on_another_store() {
+    let verdict = |compatible, after: Nanos| {
+        let mut shop = Shop::new();
+        shop.etcd.record(|at| Event::ProgressRequested(ProgressRequested { stream: 1, at }));
+        let watch = shop.open(2);
+        shop.deliver(watch, 2..=7);
+        shop.etcd.record(|at| Event::StreamProgress(StreamProgress { stream: 1, at: at + after, revision: 8 }));
+        let mut record = shop.etcd.finish();
+        record.info.etcd.compatible = compatible;
+        found(&record).unwrap().verdict
+    };
+    let store = || Some(CompatibleStore::default());
+    assert_eq!(verdict(store(), 1_000_000_000), Verdict::Violation);
+    assert_eq!([verdict(store(), 0), verdict(None, 1_000_000_000)], [Verdict::Pass; 2]);
 }
 
 /// Progress that was requested before a watch was opened may come after its confirmation, and does not apply to it.

@@ -147,11 +147,11 @@ fn past(selection: &Selection, versions: &Versions) -> Vec<Change> {
         for (index, version) in chain.iter().enumerate().filter(|(_, version)| version.mod_revision >= versions.known_from()) {
             let previous = match chain[..index].last() {
                 // The first version that is kept: the one before it is known only if there was none.
-                None if version.version != 1 => Previous::Forgotten,
-                None | Some(KeyValue { version: 0, .. }) => Previous::None,
-                Some(previous) => Previous::Some(event_hash(false, previous)),
+                None if version.version != 1 && version.create_revision != version.mod_revision => Previous::Forgotten,
+                Some(previous) if !previous.is_bare() => Previous::Some(event_hash(false, previous)),
+                _ => Previous::None,
             };
-            let deleted = version.version == 0;
+            let deleted = version.is_bare();
             if !selection.is_filtered_out(deleted) {
                 changes.push(Change::new(deleted, version, previous));
             }

@@ -124,7 +124,7 @@ fn facts(run: &Run) -> BTreeMap<(Subject, String), String> {
     let fact = |subject, key: &str, value: String| ((subject, key.to_owned()), value);
     let others = [
         fact(Subject::Strategy, STRATEGY, result.strategy.clone()),
-        fact(Subject::Etcd, "version", result.etcd.version.clone()),
+        fact(Subject::Etcd, "version", ticketcd_judge::explain::version(&result.etcd)),
         fact(Subject::Etcd, "commit", result.etcd.git_sha.clone()),
         fact(Subject::Host, "system", result.host.system.clone()),
         fact(Subject::Host, "processors", result.host.processors.to_string()),

@@ -257,9 +257,10 @@ impl Page<'_> {
     fn environment(&self) -> Table {
         let RunResult { etcd, host, members, seed, scenario_sha256, .. } = self.result;
         let processors = counted(host.processors.into(), "processor");
+        let build = |release| format!("{release} (commit {}, {})", etcd.git_sha, etcd.go_version);
         let rows = [
             ("Seed", seed.to_string()),
-            ("etcd", format!("{} (commit {}, {})", etcd.version, etcd.git_sha, etcd.go_version)),
+            ("etcd", etcd.release().map_or_else(|| self.result.etcd_version.clone(), build)),
             ("etcd binary, SHA-256", etcd.sha256.clone()),
             ("Scenario, SHA-256", scenario_sha256.clone()),
             ("Machine", format!("{}, {processors}, {} MiB", host.system, count(host.memory_mib))),

@@ -8,13 +8,14 @@ use std::sync::Arc;
 
 use ticketcd_judge::history::io_reason;
 use ticketcd_judge::history::run_info::EtcdInfo;
+use ticketcd_judge::history::store::CompatibleStore;
 use ticketcd_judge::model::Keyspace;
 use tokio::runtime::Handle;
 
 use super::discovery::{Notice, TIMEOUT, discover};
 use super::leftovers::{self, Leftover, OpenRun, Registration};
 use super::preflight::{self, FoundMember};
-use super::{DEFAULT_PREFIX, External, ExternalError, capabilities};
+use super::{DEFAULT_PREFIX, External, ExternalError, capabilities, store};
 use crate::etcd::{Client, ClientError, Security, variables};
 use crate::release::{self, Version};
 use crate::testbed::{Cluster, Prepared, TestbedError};
@@ -25,6 +26,7 @@ pub(super) struct ExternalCluster {
     id: u64,
     pub(super) members: Vec<FoundMember>,
     notices: Vec<Notice>,
+    compatible: Option<CompatibleStore>,
     pub(super) security: Security,
 }
 
@@ -37,7 +39,8 @@ pub(in crate::testbed) fn prepare(cluster: &Cluster) -> Result<Prepared, Testbed
     // Members may differ in their versions during an upgrade: the oldest one counts, because it has the most defects.
     let oldest = versions.iter().min();
     let etcd = EtcdInfo {
-        known_bad: oldest.and_then(release::known_bad),
+        known_bad: oldest.filter(|_| found.compatible.is_none()).and_then(release::known_bad),
+        compatible: found.compatible.clone(),
         version: oldest.map(ToString::to_string).unwrap_or_default(),
         ..EtcdInfo::default()
     };
@@ -61,7 +64,8 @@ impl ExternalCluster {
             member.quota_bytes = member.quota_bytes.into_iter().chain(settings.quota_bytes()).min();
         }
         let id = discovered.used.first().map_or(0, |used| used.client.cluster_id());
-        Ok(Self { id, members, notices: discovered.notices, security })
+        let compatible = store::identify(&discovered.used, &security.readable).await;
+        Ok(Self { id, members, notices: discovered.notices, compatible, security })
     }
 
     fn endpoints(&self) -> Vec<String> {
@@ -111,6 +115,21 @@ impl Prepared {
             (count, prefix) => format!("there are {count} keys below the prefix {prefix:?}"),
         };
         Err(ExternalError(format!("{reason}: leave --prefix out, so that the run has a prefix of its own")).into())
+    }
+
+    /// Finds out how the responses of a store that is not etcd differ, with a key of the run that is deleted again. Nothing is sent to etcd.
+    ///
+    /// # Errors
+    /// When the store does not carry out the requests of a Kubernetes API server.
+    pub async fn try_writes(&mut self, keys: &Keyspace) -> Result<(), TestbedError> {
+        let Some(cluster) = self.existing().filter(|cluster| cluster.compatible.is_some()) else { return Ok(()) };
+        let mut others = Vec::new();
+        for member in &cluster.members[1..] {
+            others.push(Client::connect(&member.endpoint, &cluster.security, 1).await?);
+        }
+        let lacks = store::try_writes(&cluster.client().await?, &others, &keys.meta("probe")).await?;
+        self.etcd.compatible.get_or_insert_default().lacks.extend(lacks);
+        Ok(())
     }
 
     /// What runs that have ended left on a cluster that exists already.

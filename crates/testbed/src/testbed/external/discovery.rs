@@ -54,6 +54,17 @@ pub(super) struct Used {
     pub(super) name: String,
 }
 
+impl Used {
+    /// The servers of a store without Raft have no ids: each address counts as one.
+    fn is_same_member(&self, other: &Self) -> bool {
+        if self.status.lacks_raft() {
+            self.client.endpoint() == other.client.endpoint()
+        } else {
+            self.status.member_id == other.status.member_id
+        }
+    }
+}
+
 /// Something about the addresses of a cluster that the user of a run should know.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
@@ -97,7 +108,7 @@ pub(super) async fn discover(endpoints: &[Endpoint], security: &Security, key: &
         let id = asked.status.member_id;
         if let Some((kind, members)) = gateway(&asked, &listed, security, key).await {
             gateways.push((Used { gateway: Some(kind), ..asked }, members));
-        } else if let Some(same) = found.used.iter().find(|other| other.status.member_id == id) {
+        } else if let Some(same) = found.used.iter().find(|other| other.is_same_member(&asked)) {
             found.notices.push(Notice::SameMember { first: same.client.endpoint().clone(), other: asked.client.endpoint().clone() });
         } else {
             let name = listed.iter().find(|member| member.id == id).map(|member| member.name.clone()).unwrap_or_default();
@@ -143,7 +154,7 @@ async fn ask(endpoint: &Endpoint, security: &Security) -> Result<Used, ExternalE
         )),
         error => ExternalError::not_reachable(error),
     })?;
-    if status.leader_id == 0 {
+    if status.leader_id == 0 && !status.lacks_raft() {
         return Err(ExternalError(format!("{endpoint} knows no leader: is a majority of the members running?")));
     }
     if let Some(alarm) = status.errors.first().map(|alarm| printable::cell(alarm)) {
@@ -154,6 +165,10 @@ async fn ask(endpoint: &Endpoint, security: &Security) -> Result<Used, ExternalE
 
 /// What an endpoint is, and the members that answer there, unless it is the address of one member.
 async fn gateway(asked: &Used, listed: &[ListedMember], security: &Security, key: &str) -> Option<(Gateway, BTreeSet<u64>)> {
+    // Without ids, nothing shows who answers.
+    if asked.status.lacks_raft() {
+        return None;
+    }
     let endpoint = asked.client.endpoint();
     let advertising = listed.iter().filter(|member| member.client_urls.iter().any(|url| is_same_address(url, endpoint)));
     if advertising.map(|member| member.id).eq([asked.status.member_id]) {

@@ -102,7 +102,10 @@ fn broken(run: &OpenRun) -> Vec<Leftover> {
 /// What runs of this user that have ended left on the cluster of a client. `except` is a prefix that is about to be used or removed.
 pub async fn of_this_user(client: &Client, except: &str) -> Vec<Leftover> {
     let mut left = Vec::new();
-    let ended = runs().into_iter().filter(|(_, run, goes_on)| run.cluster == client.cluster_id() && !goes_on);
+    // A store without a cluster id is known by its address.
+    let is_here =
+        |run: &OpenRun| run.cluster == client.cluster_id() && (run.cluster != 0 || run.endpoints.contains(&client.endpoint().to_string()));
+    let ended = runs().into_iter().filter(|(_, run, goes_on)| is_here(run) && !goes_on);
     for (path, run, _) in ended.take(RUNS_MAX) {
         let broken = broken(&run);
         let keys = if run.removes_keys { count(client, &run.prefix).await } else { Some(0) };

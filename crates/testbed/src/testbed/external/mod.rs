@@ -9,6 +9,7 @@ mod hooks;
 pub mod leftovers;
 mod member;
 mod preflight;
+mod store;
 
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::request::{AnswerBody, Guard, GuardTarget, Put, Range, Relation, Request, Txn, TxnOp};
+use ticketcd_judge::history::request::{AnswerBody, Put, Range, Request, Txn, TxnOp};
 use ticketcd_judge::history::run_info::Gateway;
-use ticketcd_judge::history::{Blob, MemberIndex};
+use ticketcd_judge::history::{Blob, MemberIndex, Revision};
 use ticketcd_judge::model::Keyspace;
 use tokio::task::JoinSet;
 
@@ -64,7 +64,7 @@ pub(super) async fn describe(used: &[Used], security: &Security) -> Result<Vec<F
             id: status.member_id,
             endpoint: endpoint.clone(),
             version: server.version,
-            is_leader: status.leader_id == status.member_id,
+            is_leader: status.leader_id == status.member_id && !status.lacks_raft(),
             response_time: response_time(client).await,
             database_bytes: u64::try_from(status.database_bytes).unwrap_or_default(),
             quota_bytes,
@@ -81,7 +81,7 @@ async fn response_time(client: &Client) -> Duration {
     for _ in 0..PROBES {
         let asked = Instant::now();
         // Whether it may be read is found out below the prefix of the run; an error takes as long as an answer.
-        let _ = client.call(&Request::Range(nothing.clone()), TIMEOUT).await;
+        let _ = client.range(&nothing, TIMEOUT).await;
         times.push(asked.elapsed());
     }
     times.sort_unstable();
@@ -107,10 +107,9 @@ pub(super) async fn write_rate(client: &Client, keys: &Keyspace, clients: u32) -
     f64::from(written) / began.elapsed().as_secs_f64()
 }
 
-/// A transaction that would write a key, and can never succeed.
+/// A transaction that would write a key, and can never succeed. Every store takes one of this shape.
 fn never(key: Blob) -> Txn {
-    let never = Guard { key: key.clone(), range_end: Blob::default(), target: GuardTarget::Version(-1), relation: Relation::Equal };
-    Txn { guards: vec![never], success: vec![TxnOp::Put(Put { key, ..Put::default() })], failure: Vec::new() }
+    Txn::change(&key.clone(), Revision::MAX, TxnOp::Put(Put { key, ..Put::default() }))
 }
 
 /// Finds out whether the user may read and write below the prefix, and how many keys are there. The transaction that asks for it
