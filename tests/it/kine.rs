@@ -129,7 +129,7 @@ async fn kine_gets_a_verdict_that_names_what_was_not_checked_and_is_left_clean()
         assert!(evidence(check, of) > 0, "{check} has no {of}");
     }
     assert!(checks.iter().all(|check| check["name"] != "leases"), "{checks:?}");
-    for shown in [text, kine.text("run/report.html"), result["notes"].to_string()] {
+    for shown in [text, kine.text("run/report.html"), kine.text("run/summary.md"), result["notes"].to_string()] {
         for part in ["This store is not etcd", "DeleteRange; serializable reads", "the version of a key"] {
             assert!(shown.contains(part), "{part} is not in {shown}");
         }

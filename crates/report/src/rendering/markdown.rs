@@ -19,6 +19,7 @@ pub fn markdown(result: &RunResult) -> String {
     text += &format!("{strategy}, etcd {version}, {} members, seed {}.\n\n", result.members.len(), result.seed);
     text.extend(program::lines(result).iter().map(|(label, line)| format!("**{label}:** {}\n\n", plain(line))));
     text += &result.coverage.markdown();
+    text.extend(ticketcd_judge::explain::store(&result.etcd).iter().map(|sentence| format!("{}\n\n", plain(sentence))));
     text += &load_table(result).markdown();
     let is_main = |clock, operation| clock == Clock::Response || matches!(operation, Timed::Delivery(_));
     let steady = result.latency.iter().filter(|line| line.phase == "steady" && is_main(line.clock, line.operation));
