@@ -25,7 +25,7 @@ const OPENING: &str = "\
 # Checks
 
 What a run is checked for, and every kind of anomaly that the checks report: what it is, how it looks, and what it means for a shop.
-A check without evidence reports unknown, never pass. Checks about reservations, locks and stock boards apply to runs that use them.
+A check without evidence reports unknown, never pass. Checks about reservations, locks and client watches apply to runs that use them.
 
 `ticketcd history anomalies` (`make anomalies`) generates this page, and a test compares it to the program. Each mutation is the only
 violation of a synthetic run, and the sentences under *How it looks* are the report on that run, word for word. To generate one

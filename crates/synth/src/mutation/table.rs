@@ -100,7 +100,7 @@ mutations! {
     /// A purchase has a quantity other than ordered.
     AlteredOrder: Optimistic, "altered-order", "ledger", "altered_order",
         "The buyer receives, and pays for, something other than ordered.";
-    /// A purchase is refused with a definite error and written anyway.
+    /// A purchase is rejected with a definite error and written anyway.
     RefusedButApplied: Optimistic, "refused-but-applied", "ledger", "refused_but_applied",
         "The buyer saw an error and bought elsewhere; now there are two purchases. Shops retry after definite errors, so a definite \
          error must mean that nothing was written.";
@@ -113,7 +113,7 @@ mutations! {
     /// An order is cancelled that was never bought.
     CancelledUnbought: Optimistic, "cancelled-unbought", "ledger", "cancelled_unbought",
         "A refund is paid for something that was never bought.";
-    /// An order is refused as sold out although enough tickets are left.
+    /// An order is rejected as sold out although enough tickets are left.
     FalseRefusal: Optimistic, "false-refusal", "refusal", "refused_though_available",
         "A buyer was turned away while tickets were left: lost revenue that goes unnoticed.";
     /// An event is missing from the index of its own type.
@@ -205,7 +205,7 @@ mutations! {
         "Totals and page counts are wrong.";
     /// A sorted read returns two keys in the wrong order.
     WrongOrder: Hold, "wrong-order", "reads", "wrong_order",
-        "Search results are in the wrong order, and with a limit the wrong ones are left out.";
+        "Search results are in the wrong order, and with a limit the wrong ones are omitted.";
     /// A client reads an older state than it has read before.
     ReadWentBack: Optimistic, "read-went-back", "sessions", "read_went_back",
         "A buyer sees 4 left, reloads, and sees 5.";
@@ -229,7 +229,7 @@ mutations! {
         "A member names a revision that does not exist. A client that waits for it waits forever.";
     /// A watch does not receive a revision, and receives later ones.
     MissedEvent: Optimistic, "missed-event", "watch", "missed_event",
-        "The stock board shows tickets that are sold. A cache that is fed by a watch stays wrong until it is rebuilt.";
+        "The live stock display shows tickets that are sold. A cache that is fed by a watch stays wrong until it is rebuilt.";
     /// A watch receives a revision after a later one.
     LateEvent: Optimistic, "late-event", "watch", "unordered",
         "A cache that applies events as they arrive ends with the older value: it shows more tickets than are left.";
@@ -249,7 +249,7 @@ mutations! {
          opened the watch.";
     /// A watch receives a revision in two messages.
     SplitEvent: Optimistic, "split-event", "watch", "split_revision",
-        "For a moment the board shows half of a sale: the ticket is taken and the purchase is missing.";
+        "For a moment the stock display shows half of a sale: the ticket is taken and the purchase is missing.";
     /// A watch receives a previous value that is not the one that was replaced.
     WrongPrevious: Optimistic, "wrong-previous", "watch", "wrong_previous",
         "A consumer that computes sales from the previous and the new value computes a wrong number.";
@@ -258,18 +258,18 @@ mutations! {
         "A consumer lists the ticket twice.";
     /// A watch receives a stock that was never written.
     AlteredEvent: Optimistic, "altered-event", "watch", "altered_event",
-        "The board shows a number that was never written.";
+        "The stock display shows a number that was never written.";
     /// A watch receives nothing more and stays open.
     StalledWatch: Optimistic, "stalled-watch", "watch", "stalled",
-        "The board stops and looks healthy. It goes unnoticed until a buyer complains.";
+        "The stock display stops and looks healthy. It goes unnoticed until a buyer complains.";
     /// A watch is opened at an old revision, stays open for a long time and receives nothing.
     UnservedWatch: Optimistic, "unserved-watch", "watch", "stalled",
-        "A client that catches up after a break waits for changes that its member has and never sends: it shows an old stock without \
+        "A client that catches up after a disconnect waits for changes that its member has and never sends: it shows an old stock without \
          knowing it.";
     /// A watch is resumed after a revision that it has not received.
     SkippedResume: Optimistic, "skipped-resume", "watch", "resumed_elsewhere",
-        "After a short network failure the board misses a change, and nothing reports the gap.";
-    /// A watch that starts below the compacted revision is not refused.
+        "After a short network failure the stock display misses a change, and nothing reports the gap.";
+    /// A watch that starts below the compacted revision is not cancelled.
     IgnoredCompaction: Optimistic, "ignored-compaction", "watch", "compaction_ignored",
         "The client believes that it has the whole history; what was compacted is missing.";
     /// A member delivers content for a revision that differs from the other members'.
@@ -294,16 +294,16 @@ mutations! {
     /// A lease that was just granted does not exist when its owner renews it.
     LostLease: FencedLock, "lost-lease", "leases", "lost_lease",
         "The owner of a lock or a reservation loses it although it renews in time.";
-    /// At rest, a member has another hash than the others.
+    /// A quiescent member has a different hash than the others.
     ReplicaHash: Optimistic, "replica-hash", "replicas", "different_hash",
         "Two members report the same revision with different content: one of them will show it after the next failover.";
-    /// At rest, a member has another value of a key than the others.
+    /// A quiescent member has a different value of a key than the others.
     ReplicaContent: Optimistic, "replica-content", "replicas", "different_content",
         "What a buyer reads depends on the member that responds.";
-    /// At rest, a member is at another revision than the others at the same applied index.
+    /// A quiescent member is at a different revision than the others at the same applied index.
     ReplicaRevision: Optimistic, "replica-revision", "replicas", "different_revision",
         "Two members count revisions differently: every later revision means something else on each of them.";
-    /// At rest, a member knows a lease that the others do not know.
+    /// A quiescent member has a lease that the others lack.
     ReplicaLeases: Optimistic, "replica-leases", "replicas", "different_leases",
         "A member keeps alive, or expires, leases that the others do not know: reservations and locks end unpredictably.";
     /// A member lacks a purchase after all members were restarted.

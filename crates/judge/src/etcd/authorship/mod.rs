@@ -69,7 +69,7 @@ static TWO_AUTHORS: AnomalyKind = AnomalyKind::new("two_authors", "Two writes we
 static ACKNOWLEDGED_BUT_ABSENT: AnomalyKind =
     AnomalyKind::new("acknowledged_but_absent", "A write was acknowledged with a revision that does not exist.");
 static REFUSED_BUT_WRITTEN: AnomalyKind =
-    AnomalyKind::new("refused_but_written", "A request that was refused with a definite error was applied.");
+    AnomalyKind::new("refused_but_written", "A request that was rejected with a definite error was applied.");
 
 #[derive(Default)]
 pub struct Authorship {
@@ -205,7 +205,7 @@ impl Authorship {
             self.lost(&ACKNOWLEDGED_BUT_ABSENT, author, (revision, ""), done, why.to_owned());
         } else if let Some(Answered { call: CallId { worker, sequence }, .. }) = self.answered.at(revision) {
             let twice = format!(", which had already been acknowledged to call {worker}/{sequence}");
-            let why = "Every write has a revision of its own: one of the two writes is lost.";
+            let why = "Every write has a unique revision: one of the two writes is lost.";
             self.lost(&TWO_AUTHORS, author, (revision, &twice), done, why.to_owned());
         } else {
             *self.answered.at(revision) = Some(Answered { call: invoke.id, content: 0 });

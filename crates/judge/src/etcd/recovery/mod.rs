@@ -39,7 +39,7 @@ static CRASHED: AnomalyKind = AnomalyKind::new("crashed", "A member's process ex
     .undetectable_if_shared("the processes of the members are not observed");
 static VOTE_WITHOUT_PROMOTION: AnomalyKind = AnomalyKind::new(
     "vote_without_promotion",
-    "The cluster lists a learner as a member with a vote, and nobody has promoted it. etcd then refuses to promote it, so that it never votes: the cluster survives fewer failures than it seems.",
+    "The cluster lists a learner as a member with a vote, and nobody has promoted it. etcd then rejects its promotion, so that it never votes: the cluster survives fewer failures than it seems.",
 );
 static NOT_RECOVERED: AnomalyKind = AnomalyKind::new(
     "not_recovered",

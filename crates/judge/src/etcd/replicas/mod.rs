@@ -38,7 +38,7 @@ use ticketcd_history::{Blob, MemberIndex, Nanos, Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "replicas",
-    promise: "At rest, and again after a restart of all members, every member has the same content.",
+    promise: "When the cluster is quiescent, and again after a restart of all members, every member has the same content.",
     source: "Raft's state machine safety, and etcd's durability",
     kinds: &[&DIFFERENT_HASH, &DIFFERENT_CONTENT, &DIFFERENT_REVISION, &DIFFERENT_LEASES, &LOST_AFTER_RESTART],
     basis: Basis::Audits,
@@ -47,13 +47,13 @@ pub static CHECK: CheckInfo = CheckInfo {
     if_shared: SharedScope::WithinPrefix("only keys under the prefix are read, at the same revision from every member"),
 };
 
-static DIFFERENT_HASH: AnomalyKind = AnomalyKind::new("different_hash", "Members at rest have different hashes at the same revision.")
+static DIFFERENT_HASH: AnomalyKind = AnomalyKind::new("different_hash", "Quiescent members have different hashes at the same revision.")
     .undetectable_if_shared("a hash covers the keys of all clients, and computing it reads the whole database");
-static DIFFERENT_CONTENT: AnomalyKind = AnomalyKind::new("different_content", "Members at rest have different values of a key.");
+static DIFFERENT_CONTENT: AnomalyKind = AnomalyKind::new("different_content", "Quiescent members have different values of a key.");
 static DIFFERENT_REVISION: AnomalyKind =
-    AnomalyKind::new("different_revision", "Members at rest are at different revisions at the same applied index.")
-        .undetectable_if_shared("other clients write meanwhile, so that no member is at rest");
-static DIFFERENT_LEASES: AnomalyKind = AnomalyKind::new("different_leases", "Members at rest have different leases.")
+    AnomalyKind::new("different_revision", "Quiescent members are at different revisions at the same applied index.")
+        .undetectable_if_shared("other clients write meanwhile, so that no member is quiescent");
+static DIFFERENT_LEASES: AnomalyKind = AnomalyKind::new("different_leases", "Quiescent members have different leases.")
     .undetectable_if_shared("leases of other clients are granted and expire meanwhile");
 static LOST_AFTER_RESTART: AnomalyKind = AnomalyKind::new("lost_after_restart", "A member lost data when all members were restarted.")
     .undetectable_if_shared("the members are not restarted for a second audit");

@@ -131,8 +131,8 @@ impl Ledger {
             }
             Acknowledgement::Refused if order.is_present() => {
                 let explanation = match written {
-                    0 => format!("it was refused at {at:.3} s, but is present on {}", names_of(members).join(", ")),
-                    _ => format!("it was refused at {at:.3} s, but was written at revision {written}"),
+                    0 => format!("it was rejected at {at:.3} s, but is present on {}", names_of(members).join(", ")),
+                    _ => format!("it was rejected at {at:.3} s, but was written at revision {written}"),
                 };
                 Some(Violation { kind: &REFUSED_BUT_APPLIED, revision: written, explanation, members })
             }

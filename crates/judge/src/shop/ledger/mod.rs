@@ -48,7 +48,7 @@ use ticketcd_history::{Blob, MemberIndex, Nanos, OrderId, OrderKey, Revision, se
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "ledger",
-    promise: "On every member, acknowledged orders exist exactly once, refused ones do not exist, and unknown ones exist at most once.",
+    promise: "On every member, acknowledged orders exist exactly once, rejected ones do not exist, and unknown ones exist at most once.",
     source: "etcd's API guarantees (a completed operation is durable), and the shop's unique order ids",
     kinds: &[
         &LOST_ORDER,
@@ -70,7 +70,7 @@ static DUPLICATE_ORDER: AnomalyKind = AnomalyKind::new("duplicate_order", "An or
 static PHANTOM_ORDER: AnomalyKind = AnomalyKind::new("phantom_order", "A purchase exists that no buyer of the run ordered.");
 static ALTERED_ORDER: AnomalyKind = AnomalyKind::new("altered_order", "A purchase differs from what was ordered.");
 static REFUSED_BUT_APPLIED: AnomalyKind =
-    AnomalyKind::new("refused_but_applied", "An order that was refused with a definite error was written.");
+    AnomalyKind::new("refused_but_applied", "An order that was rejected with a definite error was written.");
 static DIVERGENT_ORDER: AnomalyKind = AnomalyKind::new("divergent_order", "A purchase exists on some members and is missing on others.");
 static CANCELLED_TWICE: AnomalyKind = AnomalyKind::new("cancelled_twice", "An order was cancelled twice.");
 static CANCELLED_UNBOUGHT: AnomalyKind = AnomalyKind::new("cancelled_unbought", "An order was cancelled that had not been bought.");

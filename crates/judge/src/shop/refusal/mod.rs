@@ -37,7 +37,7 @@ use ticketcd_history::{Blob, Nanos, OrderId, OrderKey, Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "refusal",
-    promise: "An order is refused as sold out only while that is true.",
+    promise: "An order is rejected as sold out only while that is true.",
     source: "the shop's own rule, applied to linearizable reads",
     kinds: &[&REFUSED_THOUGH_AVAILABLE],
     ..super::SHOP_CHECK
@@ -45,7 +45,7 @@ pub static CHECK: CheckInfo = CheckInfo {
 
 static REFUSED_THOUGH_AVAILABLE: AnomalyKind = AnomalyKind::new(
     "refused_though_available",
-    "An order was refused as sold out while enough tickets were left at every moment of the attempt.",
+    "An order was rejected as sold out while enough tickets were left at every moment of the attempt.",
 );
 
 #[derive(Default)]
@@ -162,9 +162,9 @@ impl Refusal {
         let (user, event, kind) = (placed.user.to_text(), placed.event.to_text(), kind.to_text());
         let ordered = placed.items.iter().map(|(kind, quantity)| format!("{quantity} {}", kind.to_text())).join(" + ");
         let explanation = vec![
-            format!("Order {id} of user {user} for {ordered} of event {event} was refused as sold out at {:.3} s.", seconds(done)),
+            format!("Order {id} of user {user} for {ordered} of event {event} was rejected as sold out at {:.3} s.", seconds(done)),
             format!(
-                "It was placed at {:.3} s, when some client had already received revision {from}; when it was refused, the highest \
+                "It was placed at {:.3} s, when some client had already received revision {from}; when it was rejected, the highest \
                  revision that any client had received was {until}. At every revision from the first to the second, enough tickets of \
                  each type were left, and never fewer than {available} {kind}.",
                 seconds(placed.sent),
