@@ -13,6 +13,7 @@ use crate::run::RunError;
 use crate::scenario::ScenarioError;
 use crate::terminal::{Screen, is_coloured};
 use crate::testbed::TestbedError;
+use crate::testbed::kubernetes::KubernetesError;
 
 /// The exit code of a command that completed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,6 +87,9 @@ pub enum Failure {
     /// 6: the command could not be carried out: something it needs is missing or cannot be written.
     #[error("{0}")]
     NotCarriedOut(String),
+    /// 130: interrupted before there was anything to check.
+    #[error("{0}")]
+    Interrupted(String),
     /// 70: an internal error.
     #[error("internal error (please report it): {0}")]
     Internal(String),
@@ -119,6 +123,7 @@ impl Failure {
         match self {
             Self::Usage(_) | Self::Scenario(_) => 64,
             Self::NotCarriedOut(_) => 6,
+            Self::Interrupted(_) => Exit::INTERRUPTED.0,
             Self::Internal(_) => 70,
         }
     }
@@ -153,6 +158,7 @@ impl From<RunError> for Failure {
             RunError::Directory(_) | RunError::Unavailable(_) | RunError::NotAllowed(_) | RunError::Refused(_) => Self::usage(error),
             RunError::Testbed(error) => error.into(),
             RunError::NotCarriedOut(text) => Self::NotCarriedOut(text),
+            RunError::Interrupted => Self::Interrupted(error.to_string()),
             RunError::Internal(text) => Self::Internal(text),
         }
     }
@@ -163,6 +169,10 @@ impl From<TestbedError> for Failure {
         match error {
             TestbedError::Release(error) => error.into(),
             TestbedError::Snapshot(error) if error.is_usage() => Self::usage(error),
+            TestbedError::Kubernetes(KubernetesError::Interrupted) => Self::Interrupted(error.to_string()),
+            TestbedError::Kubernetes(KubernetesError::OnlyInRuns | KubernetesError::NoTicketcdImage | KubernetesError::NoEtcdImage) => {
+                Self::usage(error)
+            }
             error => Self::not_carried_out(error),
         }
     }

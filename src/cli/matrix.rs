@@ -16,6 +16,7 @@ use crate::run::{self, Finished, RunOptions};
 use crate::scenario::streams::stream;
 use crate::scenario::{self, Scenario};
 use crate::terminal::{Screen, note};
+use crate::testbed::Backend;
 
 use super::output::{Judged, append_step_summary, create_directory};
 use super::report::refresh_matrix;
@@ -230,7 +231,9 @@ pub(super) fn save(matrix: &MatrixResult, directory: &Path) -> Result<(), Failur
 /// Finds out before the first run whether there is each etcd, and whether it accepts its flags.
 async fn check_releases(runs: &[PlannedRun], flags: &RunFlags) -> Result<(), Failure> {
     let mut checked = Vec::new();
-    for PlannedRun { scenario, seed, .. } in runs.iter().filter(|run| run.scenario.cluster.external.is_none()) {
+    for PlannedRun { scenario, seed, .. } in
+        runs.iter().filter(|run| matches!(run.scenario.cluster.backend, Backend::Local | Backend::Docker))
+    {
         if !checked.contains(&&scenario.cluster) {
             run::preflight(flags.options(scenario.clone(), *seed)).await?;
             checked.push(&scenario.cluster);

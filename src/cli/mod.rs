@@ -16,6 +16,7 @@ mod grade;
 mod heal;
 mod history;
 mod hunt;
+mod kubernetes_flags;
 mod lesson;
 mod manuals;
 mod matrix;
@@ -23,6 +24,7 @@ mod memory;
 mod objective;
 mod offered;
 mod output;
+mod pod;
 mod query;
 mod rehearse;
 mod report;
@@ -139,6 +141,12 @@ enum Command {
     /// Supervise a child process: end it when our end of the pipe closes
     #[command(hide = true)]
     Supervisor(supervisor::Args),
+    /// Run a part of the load for the process at the other end of standard input
+    #[command(hide = true)]
+    Driver,
+    /// Be a process of a run on Kubernetes
+    #[command(hide = true, subcommand)]
+    Pod(pod::Command),
 }
 
 /// Reads variables as [`variables::read`] does, and not as they are.
@@ -195,6 +203,8 @@ impl Cli {
     fn dispatch(self) -> Result<Exit, Failure> {
         match self.command {
             Command::Supervisor(args) => supervisor::execute(args),
+            Command::Driver => pod::drive_for_parent(),
+            Command::Pod(args) => pod::execute(args),
             Command::Scenario(args) => scenario::execute(args),
             Command::Schema(args) => manuals::schema(args),
             Command::Completions(args) => manuals::completions(args),

@@ -7,12 +7,13 @@ use clap::builder::{Resettable, Str};
 
 use crate::run::{self, RunOptions};
 use crate::terminal::Screen;
+use crate::testbed::Backend;
 
 use super::matrix;
 use super::output::{Judged, conclude};
 use super::report::refresh_index;
 use super::run_flags::{LiveFlags, RunFlags};
-use super::{Exit, Failure, note_wrapped, offered, print};
+use super::{Exit, Failure, note_wrapped, offered, print, print_json};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -21,13 +22,13 @@ pub(super) struct Args {
     scenario: String,
     #[command(flatten)]
     flags: RunFlags,
-    #[command(flatten)]
-    live: LiveFlags,
-    // Flags of existing clusters come before these, under a heading of their own.
+    // Flags of existing clusters and of Kubernetes come before these, under headings of their own.
     #[command(flatten, next_help_heading = Resettable::<Str>::Reset)]
+    live: LiveFlags,
+    #[command(flatten)]
     judged: Judged,
-    /// Look at an existing cluster, print what the run would do there, and stop; needs `--endpoints`
-    #[arg(long, help_heading = "Existing cluster", requires = "endpoints")]
+    /// Print what the run would do, and stop: on an existing cluster what it finds and writes, on Kubernetes its manifests
+    #[arg(long)]
     dry_run: bool,
 }
 
@@ -38,10 +39,15 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     run_and_conclude(&args.scenario, &args.flags, args.live, &args.judged).await
 }
 
-/// Shows what a run would find on an existing cluster, and what it would do there.
+/// Shows what a run would find on an existing cluster and do there, or what it would create on Kubernetes.
 async fn look(name: &str, flags: &RunFlags) -> Result<Exit, Failure> {
     let scenario = flags.load(name, flags.strategy.first().map(String::as_str), None)?;
     let options = flags.options(scenario, flags.seed.unwrap_or_else(new_seed));
+    match options.scenario.cluster.backend {
+        Backend::Kubernetes => return print_json(&run::kubernetes::manifests(options)?),
+        Backend::Local | Backend::Docker => return Err(Failure::usage("--dry-run needs --endpoints or --backend kubernetes")),
+        Backend::External => {}
+    }
     print(&run::preflight(options).await?.map(|preflight| preflight.render(Screen::of_stdout())).unwrap_or_default())
 }
 

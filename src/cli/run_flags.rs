@@ -8,6 +8,7 @@ use clap::builder::PossibleValuesParser;
 use ticketcd_judge::history::{io_reason, nanos};
 
 use super::connection::TlsFlags;
+use super::kubernetes_flags::KubernetesFlags;
 use super::{Failure, offered};
 use crate::etcd::{Endpoint, variables};
 use crate::live::{Address, Page, open};
@@ -19,7 +20,7 @@ use crate::terminal::note;
 use crate::testbed::{Backend, Cluster, Maintenance};
 
 /// The backends that start a cluster. An existing one is named by its endpoints.
-const STARTED: [&str; 2] = ["local", "docker"];
+pub(super) const STARTED: [&str; 2] = ["local", "docker"];
 
 /// Flags of every command that starts a cluster.
 #[derive(Default, clap::Args)]
@@ -72,15 +73,25 @@ impl ClusterFlags {
     }
 }
 
+/// The flags that name an existing cluster.
+pub(super) const EXISTING: &str = "existing";
+
 /// Flags of a run on an existing cluster.
 #[derive(Default, clap::Args)]
-#[command(next_help_heading = "Existing cluster", mut_arg("server_name", |name| name.requires("endpoints")))]
+#[command(next_help_heading = "Existing cluster", mut_arg("server_name", |name| name.requires(EXISTING)))]
+#[command(group = clap::ArgGroup::new(EXISTING).args(["endpoints", "selector"]))]
 pub(super) struct ExternalFlags {
     /// Run on this cluster instead of starting one: client URLs, separated by commas; one is enough
     #[arg(long, value_delimiter = ',', value_name = "URL")]
     endpoints: Vec<String>,
+    /// Run on the etcd pods with these labels, such as app=etcd, from inside Kubernetes
+    #[arg(long, value_name = "LABELS")]
+    selector: Option<String>,
+    /// Kubernetes Secret with the credentials for etcd: ca.crt, tls.crt, tls.key, password
+    #[arg(long, value_name = "NAME", requires = EXISTING)]
+    secret: Option<String>,
     /// Prefix of every key of the run; nothing outside it is read or written [default: ticketcd/RUN/]
-    #[arg(long, requires = "endpoints")]
+    #[arg(long, requires = EXISTING)]
     prefix: Option<String>,
     #[command(flatten)]
     tls: TlsFlags,
@@ -88,37 +99,32 @@ pub(super) struct ExternalFlags {
     #[arg(long, id = "run_user", env = variables::USER, hide_env_values = true, value_name = "USER")]
     user: Option<String>,
     /// File whose first line is the password of the user
-    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, requires = "endpoints")]
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, requires = EXISTING)]
     password_file: Option<PathBuf>,
-    /// Maintenance of the whole cluster that the load may do
-    #[arg(long, value_delimiter = ',', value_parser = PossibleValuesParser::new(Maintenance::ALL.map(|(name, _)| name)), requires = "endpoints")]
+    /// What the run may do to the whole cluster
+    #[arg(long, value_delimiter = ',', value_parser = PossibleValuesParser::new(Maintenance::ALL.map(|(name, _)| name)), requires = EXISTING)]
     allow: Vec<String>,
     /// Quota of the members' databases, such as 8GiB; the load stops at 90% of it [default: as the members report, or 2GiB]
-    #[arg(long, value_name = "SIZE", requires = "endpoints")]
+    #[arg(long, value_name = "SIZE", requires = EXISTING)]
     quota: Option<String>,
     /// Keep the keys of the run in the cluster
-    #[arg(long, requires = "endpoints")]
+    #[arg(long, requires = EXISTING)]
     keep_data: bool,
 }
 
 impl ExternalFlags {
-    /// The changes that these flags make to a scenario. Without `--endpoints` there are none: variables alone, which another command
+    /// The changes that these flags make to a scenario. Without `--endpoints` or `--selector` there are none: variables alone, which another command
     /// may have needed, send no load to a cluster.
     ///
     /// # Errors
     /// When a password is among the arguments, where every user of the machine can read it.
     pub(super) fn overrides(&self) -> Result<Vec<String>, Failure> {
-        if self.endpoints.is_empty() {
-            return Ok(Vec::new());
-        }
-        let with_tls = self.tls.cacert.is_some() || self.tls.cert.is_some() || self.tls.transport == Some(false);
-        let endpoints = Endpoint::list(&self.endpoints, with_tls).map_err(Failure::usage)?;
-        let endpoints: Vec<String> = endpoints.iter().map(ToString::to_string).collect();
-        let mut overrides = vec![
-            "cluster.backend=\"external\"".to_owned(),
-            format!("cluster.members={}", endpoints.len()),
-            format!("cluster.external.endpoints={endpoints:?}"),
-        ];
+        let mut overrides = match &self.selector {
+            Some(selector) => vec!["cluster.backend=\"kubernetes\"".to_owned(), format!("cluster.kubernetes.selector={selector:?}")],
+            None if self.endpoints.is_empty() => return Ok(Vec::new()),
+            None => self.of_endpoints()?,
+        };
+        overrides.extend(self.secret.iter().map(|secret| format!("cluster.kubernetes.secret={secret:?}")));
         let quoted = |text: &str| format!("{text:?}");
         let file = |path: &Option<PathBuf>| {
             // A run is repeated from another directory, too.
@@ -141,6 +147,17 @@ impl ExternalFlags {
         ];
         overrides.extend(settings.into_iter().filter_map(|(name, value)| Some(format!("cluster.external.{name}={}", value?))));
         Ok(overrides)
+    }
+
+    fn of_endpoints(&self) -> Result<Vec<String>, Failure> {
+        let with_tls = self.tls.cacert.is_some() || self.tls.cert.is_some() || self.tls.transport == Some(false);
+        let endpoints = Endpoint::list(&self.endpoints, with_tls).map_err(Failure::usage)?;
+        let endpoints: Vec<String> = endpoints.iter().map(ToString::to_string).collect();
+        Ok(vec![
+            "cluster.backend=\"external\"".to_owned(),
+            format!("cluster.members={}", endpoints.len()),
+            format!("cluster.external.endpoints={endpoints:?}"),
+        ])
     }
 
     /// The user without the password, which the testbed reads for itself.
@@ -194,6 +211,8 @@ pub(super) struct RunFlags {
     pub fail_fast: bool,
     #[command(flatten)]
     pub external: ExternalFlags,
+    #[command(flatten)]
+    pub kubernetes: KubernetesFlags,
 }
 
 impl RunFlags {
@@ -203,7 +222,7 @@ impl RunFlags {
     /// When the scenario cannot be used with them.
     pub(super) fn load(&self, name: &str, strategy: Option<&str>, etcd: Option<&str>) -> Result<Scenario, Failure> {
         // Flags are shorthands for keys, so that they are checked like keys and end up in the resolved scenario.
-        let mut overrides = [self.external.overrides()?, self.set.clone(), self.backend.overrides()].concat();
+        let mut overrides = [self.external.overrides()?, self.set.clone(), self.backend.overrides(), self.kubernetes.overrides()].concat();
         overrides.extend(strategy.map(|strategy| format!("load.strategy={strategy:?}")));
         overrides.extend(etcd.map(|etcd| format!("cluster.etcd={etcd:?}")));
         let mut left_out = Vec::new();

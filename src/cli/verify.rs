@@ -7,17 +7,17 @@ use clap::ValueHint;
 use ticketcd_judge::known_defects::{defects_of, outdated_table_remark};
 
 use crate::report::verification::Verification;
-use crate::run::RunError;
+use crate::run;
 use crate::scenario::suite::{self, Target};
 use crate::scenario::types::Scenario;
 use crate::scenario::units::Span;
 use crate::scenario::{self, STORE_SUITE, SUITE};
-use crate::testbed::Prepared;
 
+use super::kubernetes_flags::KubernetesFlags;
 use super::matrix::{self, Plan, PlannedRun};
 use super::output::Judged;
 use super::run::new_seed;
-use super::run_flags::{BackendFlags, ExternalFlags, RunFlags};
+use super::run_flags::{BackendFlags, EXISTING, ExternalFlags, RunFlags};
 use super::{Exit, Failure};
 
 /// What one seed of the suite takes on two cores, with time to spare.
@@ -37,7 +37,7 @@ const BEYOND_THE_SUITE: &str = "The suite has no membership change and no upgrad
 #[derive(clap::Args)]
 pub(super) struct Args {
     /// etcd to verify: a version or the path of a binary
-    #[arg(long, value_name = "VERSION|PATH", value_hint = ValueHint::FilePath, conflicts_with = "endpoints")]
+    #[arg(long, value_name = "VERSION|PATH", value_hint = ValueHint::FilePath, conflicts_with = EXISTING)]
     etcd: Option<String>,
     #[command(flatten)]
     backend: BackendFlags,
@@ -51,25 +51,27 @@ pub(super) struct Args {
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     out: Option<PathBuf>,
     /// Further flag for every member, such as --etcd-flag=--snapshot-count=1000; repeatable
-    #[arg(long, value_name = "FLAG", allow_hyphen_values = true, conflicts_with = "endpoints")]
+    #[arg(long, value_name = "FLAG", allow_hyphen_values = true, conflicts_with = EXISTING)]
     etcd_flag: Vec<String>,
     /// Print the result as JSON instead of the table
     #[arg(long)]
     json: bool,
     #[command(flatten)]
     external: ExternalFlags,
+    #[command(flatten)]
+    kubernetes: KubernetesFlags,
 }
 
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let rounds = rounds(args.budget)?;
     let etcd = args.etcd.iter().map(|etcd| format!("cluster.etcd={etcd:?}"));
-    let overrides: Vec<String> = args.external.overrides()?.into_iter().chain(args.backend.overrides()).chain(etcd).collect();
+    let overrides: Vec<String> =
+        args.external.overrides()?.into_iter().chain(args.backend.overrides()).chain(args.kubernetes.overrides()).chain(etcd).collect();
     let load = |name| scenario::load_adjusted(name, &overrides, |scenario| suite::adapt_cluster(scenario, &args.etcd_flag));
     let mut scenarios: Vec<Scenario> = SUITE.iter().map(|file| load(file.name)).collect::<Result<_, _>>()?;
 
     // All scenarios name the same etcd.
-    let cluster = scenarios[0].cluster.clone();
-    let prepared = tokio::task::spawn_blocking(move || Prepared::new(&cluster)).await?.map_err(RunError::from)?;
+    let prepared = run::describe(&scenarios[0]).await?;
     let etcd = prepared.etcd();
     if etcd.compatible.is_some() {
         scenarios.splice(0..0, STORE_SUITE.iter().map(|file| load(file.name)).collect::<Result<Vec<_>, _>>()?);

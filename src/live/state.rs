@@ -122,6 +122,9 @@ impl State {
                 }
             }
             Event::Return(_) => self.responses += 1,
+            Event::DriverLost(lost) => {
+                return Some((lost.at, format!("driver {} was lost: {}", lost.driver.name(), lost.cause.in_words())));
+            }
             Event::Fault(fault) => {
                 return describe_stage(&fault.stage).map(|text| (fault.at, format!("fault {}: {text}", fault.fault + 1)));
             }

@@ -77,10 +77,7 @@ impl KubernetesWorkload {
     /// Writes the objects that there are before the load: many in one transaction, where the store takes such a transaction.
     pub async fn prepare(&self, mut client: RecordingClient, store: &EtcdInfo) -> Result<(), CallError> {
         let mut values = Values::new(client.worker(), self.settings.object_size);
-        let objects: Vec<(usize, Blob)> = (0..self.settings.objects)
-            .map(|number| (number as usize % self.namespaces.len(), number))
-            .map(|(namespace, number)| (namespace, self.object(namespace, format_args!("seeded-{number}"))))
-            .collect();
+        let objects: Vec<(usize, Blob)> = self.seeded().collect();
         let together = OBJECTS_TOGETHER.min(BYTES_TOGETHER / self.settings.object_size as usize).max(1);
         let together = if store.supports(Feature::Transactions) { together } else { 1 };
         for objects in objects.chunks(together) {
@@ -98,6 +95,18 @@ impl KubernetesWorkload {
         Ok(())
     }
 
+    /// The same storage where another process has [prepared](Self::prepare) it. The first write of each object conflicts, and reads it.
+    pub fn prepared_elsewhere(self) -> Self {
+        self.seeded().for_each(|(namespace, key)| self.namespaces[namespace].learn(&key, 1));
+        self
+    }
+
+    /// The namespace and the key of each object that there is before the load.
+    fn seeded(&self) -> impl Iterator<Item = (usize, Blob)> {
+        let namespaces = (0..self.settings.objects).map(|number| (number as usize % self.namespaces.len(), number));
+        namespaces.map(|(namespace, number)| (namespace, self.object(namespace, format_args!("seeded-{number}"))))
+    }
+
     fn object(&self, namespace: usize, name: impl std::fmt::Display) -> Blob {
         self.keys.key(format_args!("registry/pods/namespace-{namespace}/{name}"))
     }
@@ -106,7 +115,7 @@ impl KubernetesWorkload {
 impl Workload for KubernetesWorkload {
     fn worker(self: Arc<Self>, number: u32, client: RecordingClient) -> Box<dyn Worker> {
         let choices = stream(self.seed, "choices", number);
-        let values = Values::new(client.worker(), self.settings.object_size);
+        let values = Values::of_load(number, self.settings.object_size);
         Box::new(KubernetesWorker { shared: self, number, client, choices, values, created: 0 })
     }
 }

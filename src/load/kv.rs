@@ -102,7 +102,7 @@ impl KvWorkload {
 impl Workload for KvWorkload {
     fn worker(self: Arc<Self>, number: u32, client: RecordingClient) -> Box<dyn Worker> {
         let choices = stream(self.seed, "choices", number);
-        let values = Values::new(client.worker(), self.settings.val_size);
+        let values = Values::of_load(number, self.settings.val_size);
         Box::new(KvWorker { client: client.reading(self.settings.read), shared: self, choices, values, written: None })
     }
 }

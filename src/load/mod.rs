@@ -8,7 +8,9 @@
 mod arrivals;
 mod choice;
 mod drive;
+mod generator;
 mod housekeeping;
+mod workers;
 pub mod workload;
 
 // One file or folder for each workload.
@@ -18,8 +20,10 @@ mod kv;
 mod shop;
 
 pub use api::{ApiWorkload, Surroundings};
-pub use drive::{Counts, Load, balancer};
+pub use drive::Load;
+pub use generator::{Counts, Generator, Interval};
 pub use housekeeping::Housekeeping;
 pub use kubernetes::KubernetesWorkload;
 pub use kv::KvWorkload;
 pub use shop::{OrderGenerator, ShopWorkload, WatchWorkload};
+pub use workers::{Share, Workers, balancer};

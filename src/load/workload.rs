@@ -61,6 +61,12 @@ impl Values {
         Self { worker, written: 0, filling: ('a'..='z').cycle().take((size as usize).saturating_sub(ID_BYTES)).collect() }
     }
 
+    /// The values of the worker of a load with this number, in whichever process it runs. They are numbered from the top: what writes the
+    /// keys before the load has one of the first numbers.
+    pub fn of_load(number: u32, size: u32) -> Self {
+        Self::new((1 << WORKER_BITS) - 1 - number, size)
+    }
+
     /// A value that none was before.
     pub fn fresh(&mut self) -> Blob {
         self.written += 1;

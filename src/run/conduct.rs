@@ -1,6 +1,7 @@
 //! A run from the first process to the last event: the testbed, the seed, the load while things break, the drain and the audit.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use ticketcd_judge::history::MemberIndex;
@@ -14,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::capacity::{self, Outcomes};
-use super::context::{RunContext, failed, start_testbed};
+use super::context::{RunContext, failed, start_drivers, start_testbed};
 use super::drain_and_audit::{OpenShop, drain_and_audit};
 use super::quota_brake::{self, Stopped};
 use super::setup::{RunError, Setup, blocking, purchase_date};
@@ -38,12 +39,12 @@ pub(super) const SEED_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a load that ends with its faults goes on after the recovery from the last: long enough for figures of the time after it.
 pub(super) const CALM_AFTER_FAULTS: Duration = Duration::from_secs(2);
 
-/// Conducts a run, which `interrupted` ends if it is one of many; else it watches for Ctrl-C by itself. What goes wrong on the way is part
-/// of the record: it makes the run invalid.
-pub(super) async fn conduct(setup: &Setup, interrupted: Option<CancellationToken>) -> Result<(), RunError> {
+/// Conducts a run, which `interrupted` ends; without that it watches for Ctrl-C by itself. What goes wrong on the way is part of the
+/// record: it makes the run invalid.
+pub(super) async fn conduct(setup: &Setup, is_alone: bool, interrupted: Option<CancellationToken>) -> Result<(), RunError> {
     let unrecordable =
         |error: io::Error| RunError::NotCarriedOut(format!("cannot record in {}: {}", setup.directory.display(), io_reason(&error)));
-    let is_alone = interrupted.is_none();
+    let watches_ctrl_c = interrupted.is_none();
     let progress = if is_alone { Progress::default() } else { Progress::of_one_of_many() };
     let progress = progress.restoring(setup.prepared.snapshot().is_some()).beside_output(setup.exec.is_some());
     let interrupted = interrupted.unwrap_or_default();
@@ -51,22 +52,26 @@ pub(super) async fn conduct(setup: &Setup, interrupted: Option<CancellationToken
     let (steps, outcomes) = capacity::judge(&setup.options.scenario);
     let mut readers = readers::readers(setup, progress, &stop).map_err(unrecordable)?;
     readers.extend(steps);
-    let (sink, recorder) = Recorder::start(readers).map_err(unrecordable)?;
+    let (sink, lanes, recorder) = Recorder::with_drivers(readers, setup.info.drivers.len()).map_err(unrecordable)?;
     let watch = || interrupt::watch(interrupted.clone(), "healing faults, stopping the load and checking what was recorded");
-    let watching = is_alone.then(watch).transpose();
+    let watching = watches_ctrl_c.then(watch).transpose();
     let watching = watching.map_err(|error| RunError::Internal(format!("cannot watch for Ctrl-C: {}", io_reason(&error))))?;
 
     let stopped = Stopped::default();
     // Everything between an empty directory and a stopped testbed.
     let running = async {
         let registration = setup.prepared.register(&setup.info.run_tag, &setup.keys, &setup.directory);
-        let context = start_testbed(setup, sink.clone(), stop.clone()).await?;
+        let drivers = start_drivers(setup, lanes, &sink).await?;
+        let context = start_testbed(setup, sink.clone(), drivers, stop.clone()).await?;
         let brake = quota_brake::watch(setup.prepared.found().to_vec(), context.sampler.view(), stop, stopped.clone());
         let _brake = AbortOnDropHandle::new(tokio::spawn(brake));
         let outcome = tokio::select! {
             outcome = go_through(&context, outcomes) => outcome,
             // Nothing brings it back: no drain or audit would succeed.
-            (member, container) = context.testbed.await_removed_container() => Err(InvalidReason::ContainerRemoved { member, container }),
+            (member, container) = context.testbed.await_removed_container() => Err(match setup.in_pod {
+                Some(_) => InvalidReason::PodLost { role: member.name(), detail: "its supervisor cannot be reached".to_owned() },
+                None => InvalidReason::ContainerRemoved { member, container },
+            }),
         };
         let clients = context.direct.clone();
         context.stop().await;
@@ -81,7 +86,11 @@ pub(super) async fn conduct(setup: &Setup, interrupted: Option<CancellationToken
         outcome = running => outcome,
         () = record_ended.cancelled() => Err(InvalidReason::NotRecorded),
     };
-    if let Err(reason) = outcome {
+    let reasons = match &setup.in_pod {
+        Some(in_pod) => in_pod.with_disruptions(outcome.err()).await,
+        None => Vec::from_iter(outcome.err()),
+    };
+    for reason in reasons {
         sink.record(Event::Invalid(Invalid { at: sink.now(), reason })).await;
     }
     let stopped = stopped.get().cloned();
@@ -188,7 +197,14 @@ async fn drive(context: &RunContext<'_>, workload: Box<dyn Workload>, clients: &
     let setup = context.setup;
     let settings = &context.scenario.load;
     let housekeeping = Housekeeping::new(&settings.housekeeping, clients, context.collectors.collector_progress(), &context.sink);
-    let mut load = Load::new(settings, setup.options.seed, workload, clients, context.sink.clone());
+    let mut load = match &context.drivers {
+        Some(drivers) => {
+            // Each makes a workload of its own from the scenario.
+            drivers.assign(context.assignment()?, context.collectors.collector_progress()).await.map_err(failed(RunStep::Connect))?;
+            Load::of(settings, Arc::clone(drivers) as _, context.sink.clone())
+        }
+        None => Load::new(settings, setup.options.seed, workload, clients, context.sink.clone()),
+    };
     let mut base_rate = 0.0;
     if load.needs_calibration() {
         context.enter(Phase::Calibration).await;

@@ -15,13 +15,14 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::host;
-use super::setup::Setup;
+use super::setup::{Setup, purchase_date};
+use crate::drivers::{Assignment, Drivers, Placement};
 use crate::etcd::audit::read_snapshot;
 use crate::etcd::collector::Collectors;
 use crate::etcd::metrics::{MetricsReader, Source};
 use crate::etcd::sampler::{NotInTime, Sampler};
 use crate::etcd::{Client, CollectedRange, RecordingClient, Watches};
-use crate::record::Sink;
+use crate::record::{Lane, Sink};
 use crate::scenario::Scenario;
 use crate::testbed::{Route, StartOptions, Testbed, TestbedError};
 
@@ -49,8 +50,10 @@ pub(super) struct RunContext<'run> {
     metrics: MetricsReader,
     /// Samples this machine.
     host: AbortOnDropHandle<()>,
-    /// The clients' watches, if the mix has any.
+    /// The clients' watches, if the mix has any and this process runs the load.
     pub(super) watches: Option<Watches>,
+    /// What runs the load otherwise.
+    pub(super) drivers: Option<Arc<Drivers>>,
 }
 
 /// A step failed, for a reason that another part of the program or the operating system gives.
@@ -58,10 +61,28 @@ pub(super) fn failed<E: Display>(step: RunStep) -> impl Fn(E) -> InvalidReason {
     move |error| InvalidReason::StepFailed { step, detail: error.to_string() }
 }
 
+/// Starts the drivers of a run, or connects to their pods, if it has any. Each has a lane in the record.
+pub(super) async fn start_drivers(setup: &Setup, lanes: Vec<Lane>, sink: &Sink) -> Result<Option<Arc<Drivers>>, InvalidReason> {
+    if lanes.is_empty() {
+        return Ok(None);
+    }
+    let placement = match &setup.in_pod {
+        Some(in_pod) => Placement::Pods { addresses: in_pod.drivers.clone(), token: in_pod.token.clone() },
+        None => Placement::Processes { program: setup.supervisor.clone() },
+    };
+    let drivers = Drivers::start(placement, lanes, sink).await.map_err(failed(RunStep::Start))?;
+    Ok(Some(Arc::new(drivers)))
+}
+
 /// Starts the testbed, waits until it is healthy, begins to observe it, and writes `run.json`.
-pub(super) async fn start_testbed(setup: &Setup, sink: Sink, stop: CancellationToken) -> Result<RunContext<'_>, InvalidReason> {
+pub(super) async fn start_testbed(
+    setup: &Setup,
+    sink: Sink,
+    drivers: Option<Arc<Drivers>>,
+    stop: CancellationToken,
+) -> Result<RunContext<'_>, InvalidReason> {
     let scenario = &setup.options.scenario;
-    let options = StartOptions {
+    let mut options = StartOptions {
         log_directory: Some(RunDir::new(&setup.directory).members()),
         shape_peers: setup.plan.shapes_peers(),
         shape_clients: setup.plan.shapes_clients(),
@@ -70,6 +91,9 @@ pub(super) async fn start_testbed(setup: &Setup, sink: Sink, stop: CancellationT
         listed_urls: setup.exec.iter().flat_map(|exec| exec.ports.urls()).collect(),
         ..StartOptions::new(setup.supervisor.clone())
     };
+    if let Some(in_pod) = &setup.in_pod {
+        options.listen = in_pod.address;
+    }
     let testbed = Arc::new(setup.prepared.start(options, sink.clone()).await.map_err(failed(RunStep::Start))?);
     let healthy = async {
         // A member that ends at once, over a flag it does not know perhaps, is not worth a minute of waiting.
@@ -107,13 +131,13 @@ pub(super) async fn start_testbed(setup: &Setup, sink: Sink, stop: CancellationT
     let metrics = MetricsReader::start(metrics_sources(&testbed), &sink);
     let host = AbortOnDropHandle::new(tokio::spawn(host::watch(sink.clone())));
     let mut watches = None;
-    if let Some(settings) = scenario.load.watches().filter(|_| setup.exec.is_none()) {
+    if let Some(settings) = scenario.load.watches().filter(|_| setup.exec.is_none() && drivers.is_none()) {
         // Watches take the load's route to a member, and are subject to the same faults.
         let clients = testbed.clients(Route::Load, 1).await.map_err(failed(RunStep::Connect))?;
         watches =
             Some(Watches::start_on(&setup.info.etcd, &clients, &settings, scenario.load.timeout.0, collectors.collector_progress(), &sink));
     }
-    Ok(RunContext { scenario, setup, sink, stop, testbed, direct, sampler, collectors, metrics, host, watches })
+    Ok(RunContext { scenario, setup, sink, stop, testbed, direct, sampler, collectors, metrics, host, watches, drivers })
 }
 
 /// Why a run on this testbed would show nothing.
@@ -166,10 +190,38 @@ impl RunContext<'_> {
         self.testbed.clients(Route::Load, self.scenario.load.channels).await.map_err(failed(RunStep::Connect))
     }
 
-    pub(super) async fn stop(self) {
-        if let Some(watches) = self.watches {
-            watches.close(0, Duration::ZERO).await;
+    /// What its drivers are to do.
+    pub(super) fn assignment(&self) -> Result<Assignment, InvalidReason> {
+        let members = self.testbed.members().map(|member| self.testbed.access(member, Route::Load));
+        let assignment = Assignment {
+            scenario: self.scenario.to_toml(),
+            seed: self.setup.options.seed,
+            run_tag: self.setup.info.run_tag.clone(),
+            prefix: self.setup.info.prefix.clone(),
+            date: purchase_date(),
+            owns_key_space: self.testbed.capabilities().owns_key_space,
+            etcd: self.setup.info.etcd.clone(),
+            members: members.collect::<Result<_, _>>().map_err(failed(RunStep::Connect))?,
+            password_file: None,
+        };
+        Ok(match self.setup.in_pod.as_ref().and_then(|in_pod| in_pod.password_file.clone()) {
+            Some(file) => assignment.with_password_in(file),
+            None => assignment,
+        })
+    }
+
+    /// Closes the watches of the load, as [`Watches::close`] does. That is the last that drivers do.
+    pub(super) async fn close_watches(&self, revision: Revision, grace: Duration) {
+        if let Some(watches) = &self.watches {
+            watches.close(revision, grace).await;
         }
+        if let Some(drivers) = &self.drivers {
+            drivers.finish(revision, grace).await;
+        }
+    }
+
+    pub(super) async fn stop(self) {
+        self.close_watches(0, Duration::ZERO).await;
         self.collectors.stop().await;
         self.sampler.stop().await;
         self.metrics.stop().await;

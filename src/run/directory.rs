@@ -40,6 +40,11 @@ pub fn create(path: &Path) -> Result<PathBuf, DirectoryError> {
     path.canonicalize().map_err(unwritable)
 }
 
+/// Makes the directory that is named, or the default one for a scenario.
+pub(super) fn create_for(named: Option<&Path>, scenario: &str) -> Result<PathBuf, DirectoryError> {
+    named.map_or_else(|| create_default(scenario), create)
+}
+
 /// Makes `reports/NAME-TIME`, with a number behind it when there is one already.
 ///
 /// # Errors

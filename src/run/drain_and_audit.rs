@@ -61,10 +61,8 @@ pub(super) async fn drain_and_audit(context: &RunContext<'_>, opened: Option<&Op
         outlast_unanswered(context).await;
     }
     warn("after healing all faults", settle(context).await);
-    if let Some(watches) = &context.watches {
-        // Those that are still open without a barrier that holds. All members are about to be stopped.
-        watches.close(0, Duration::ZERO).await;
-    }
+    // Those that are still open without a barrier that holds. All members are about to be stopped.
+    context.close_watches(0, Duration::ZERO).await;
     context.enter(Phase::Audit).await;
     warn("the keys of the snapshot were not read again", context.read_snapshot(SnapshotStage::After).await);
     if !context.testbed.capabilities().owns_key_space {
@@ -113,10 +111,8 @@ async fn settle(context: &RunContext<'_>) -> Result<(), NotAtRest> {
     let late = |members| format!("revision {revision} was not delivered by {}", names(members));
     let delivered = async { context.collectors.await_revision(revision, DELIVERY_TIMEOUT).await.map_err(late) };
     worth_waiting(context, delivered).await?;
-    if let Some(watches) = &context.watches {
-        let grace = if context.stop.is_cancelled() { INTERRUPTED_TIMEOUT } else { BOARDS_TIMEOUT };
-        watches.close(revision, grace).await;
-    }
+    let grace = if context.stop.is_cancelled() { INTERRUPTED_TIMEOUT } else { BOARDS_TIMEOUT };
+    context.close_watches(revision, grace).await;
     Ok(())
 }
 

@@ -8,16 +8,14 @@ use nix::sys::time::TimeValLike;
 use ticketcd_judge::history::event::Event;
 use ticketcd_judge::history::metrics::HostSample;
 use ticketcd_judge::history::run_info::HostInfo;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::open_files;
 use crate::record::Sink;
+use crate::record::clock::oversleep;
 
 /// How often the machine is looked at: as often as the members.
 const PERIOD: Duration = Duration::from_secs(1);
-
-/// How long this program sleeps in between, to see how late it wakes up.
-const NAP: Duration = Duration::from_millis(20);
 
 /// `/proc/stat` counts in hundredths of a second, independently of the kernel's own clock: they are part of its interface.
 const MICROSECONDS_PER_TICK: u64 = 10_000;
@@ -44,9 +42,7 @@ async fn record_samples(sink: Sink) {
         sink.record(Event::Host(sample)).await;
         let looked = Instant::now();
         while looked.elapsed() < PERIOD {
-            let asleep = Instant::now();
-            sleep(NAP).await;
-            late += asleep.elapsed().saturating_sub(NAP);
+            late += oversleep().await;
         }
     }
 }

@@ -12,6 +12,7 @@ mod drain_and_audit;
 mod exec;
 mod host;
 pub mod interrupt;
+pub mod kubernetes;
 mod open_files;
 mod preflight;
 mod quota_brake;
@@ -36,6 +37,7 @@ use crate::scenario::{self, Unavailable};
 use crate::terminal::{Screen, note};
 use crate::testbed::{Backend, Prepared};
 
+use kubernetes::InPod;
 pub use preflight::Preflight;
 pub use setup::RunError;
 use setup::{Setup, blocking, check_capabilities, new_run_tag};
@@ -107,6 +109,18 @@ pub async fn preflight(mut options: RunOptions) -> Result<Option<Preflight>, Run
     Preflight::of(&options.scenario, options.seed, &prepared, &Keyspace::new(prepared.prefix(&new_run_tag()))).await
 }
 
+/// Finds out which etcd the cluster of a scenario has, and what may be done to it. On Kubernetes that takes a start of its pods.
+///
+/// # Errors
+/// What a run on it would be refused for.
+pub async fn describe(scenario: &Scenario) -> Result<Prepared, RunError> {
+    if scenario.cluster.backend == Backend::Kubernetes {
+        return kubernetes::describe(scenario).await;
+    }
+    let cluster = scenario.cluster.clone();
+    Ok(blocking(move || Prepared::new(&cluster)).await??)
+}
+
 /// Names the faults that were left out.
 pub fn note_left_out(faults: &[(&'static str, Unavailable)]) {
     for (name, why) in faults {
@@ -155,17 +169,45 @@ async fn check_releases(options: &RunOptions, prepared: &Prepared) -> Result<(),
     checked.map_err(|error| RunError::Refused(error.to_string()))
 }
 
+/// A run that was started, and has a record however it went on.
+struct Recorded {
+    directory: PathBuf,
+    conducted: Result<(), RunError>,
+}
+
 async fn run_in(mut options: RunOptions, interrupted: Option<CancellationToken>) -> Result<Finished, RunError> {
-    let mut prepared = prepare(&mut options.scenario, options.seed).await?;
+    if options.program.is_some() && (options.scenario.cluster.backend == Backend::Kubernetes || options.scenario.load.drivers.is_some()) {
+        return Err(RunError::Refused(
+            "exec runs one program on this machine; remove load.drivers and the backend \"kubernetes\"".to_owned(),
+        ));
+    }
+    let page = options.page.clone();
+    let recorded = if options.scenario.cluster.backend == Backend::Kubernetes {
+        kubernetes::launch(options, interrupted).await?
+    } else {
+        let prepared = prepare(&mut options.scenario, options.seed).await?;
+        record(options, prepared, None, interrupted).await?
+    };
+    judge(recorded, page).await
+}
+
+/// Conducts a run in this process, unless it is refused.
+async fn record(
+    mut options: RunOptions,
+    mut prepared: Prepared,
+    in_pod: Option<InPod>,
+    interrupted: Option<CancellationToken>,
+) -> Result<Recorded, RunError> {
+    let is_alone = in_pod.as_ref().map_or(interrupted.is_none(), |in_pod| in_pod.is_alone);
     if options.skip_unavailable_faults {
         note_left_out(&options.scenario.leave_out_unavailable(&prepared.capabilities()));
         note_left_out(&options.scenario.leave_out_housekeeping(&prepared.capabilities()));
     }
     let etcd = prepared.etcd();
-    if let (None, Some(defect)) = (&interrupted, &etcd.known_bad) {
+    if let Some(defect) = etcd.known_bad.as_ref().filter(|_| is_alone) {
         tracing::warn!("etcd {} {defect}. Choose another release with --etcd, unless you want to reproduce it", etcd.version);
     }
-    if let (None, Some(remark)) = (&interrupted, etcd.release().and_then(outdated_table_remark)) {
+    if let Some(remark) = etcd.release().and_then(outdated_table_remark).filter(|_| is_alone) {
         note(remark);
     }
     let run_tag = new_run_tag();
@@ -176,16 +218,20 @@ async fn run_in(mut options: RunOptions, interrupted: Option<CancellationToken>)
         note(preflight.render(Screen::of_stderr()).trim_end());
     }
     prepared.try_writes(&keys).await?;
-    let setup = Setup::new(options, prepared, run_tag, keys)?;
-    let conducted = conduct::conduct(&setup, interrupted).await;
-    let directory = setup.directory.clone();
+    let setup = Setup::new(options, prepared, run_tag, keys, in_pod)?;
+    let conducted = conduct::conduct(&setup, is_alone, interrupted).await;
+    Ok(Recorded { directory: setup.directory, conducted })
+}
+
+async fn judge(Recorded { directory: path, conducted }: Recorded, page: Option<Page>) -> Result<Finished, RunError> {
+    let directory = path.clone();
     // The record is worth judging even when it could not be completed.
     let judge = move || {
         let report = report::build(&directory, scenario::terms)?;
         report::write(&report, &directory).map(|()| report.result)
     };
     let judged = blocking(judge).await?;
-    if let (Some(page), Ok(result)) = (&setup.options.page, &judged) {
+    if let (Some(page), Ok(result)) = (&page, &judged) {
         page.conclude(result);
     }
     match (conducted, &judged) {
@@ -193,6 +239,6 @@ async fn run_in(mut options: RunOptions, interrupted: Option<CancellationToken>)
         (Err(failure), Ok(result)) if result.verdict == report::RunVerdict::Violation => tracing::error!("{failure}"),
         (conducted, _) => conducted?,
     }
-    let result = judged.map_err(|error| RunError::Internal(format!("cannot check {}: {error}", setup.directory.display())))?;
-    Ok(Finished { result, directory: setup.directory })
+    let result = judged.map_err(|error| RunError::Internal(format!("cannot check {}: {error}", path.display())))?;
+    Ok(Finished { result, directory: path })
 }

@@ -3,12 +3,14 @@
 use std::fs;
 use std::path::PathBuf;
 
+use ticketcd_judge::history::driver::DriverInfo;
 use ticketcd_judge::history::run_dir::RunDir;
 use ticketcd_judge::history::run_info::{FORMAT_VERSION, Profile, RunInfo, TestbedInfo};
 use ticketcd_judge::model::Keyspace;
 
 use super::directory::{self, DirectoryError};
 use super::exec::Exec;
+use super::kubernetes::InPod;
 use super::{RunOptions, host};
 use crate::fault::{Plan, UnavailableFault};
 use crate::record::clock::wall_time;
@@ -27,7 +29,9 @@ pub enum RunError {
     #[error("{0}")]
     Testbed(#[from] TestbedError),
     /// The testbed cannot carry out the plan.
-    #[error("{0}. Leave out what the cluster does not allow with --skip-unavailable-faults; `cluster.external.hooks` allows more")]
+    #[error(
+        "{0}. Leave out what the cluster does not allow with --skip-unavailable-faults; `cluster.external.hooks` or --allow delete-pod allows more"
+    )]
     Unavailable(#[from] UnavailableFault),
     /// The testbed cannot carry out the maintenance of the load.
     #[error("{0}; allow it with --allow, set load.housekeeping to 0s, or leave it out with --skip-unavailable-faults")]
@@ -38,6 +42,9 @@ pub enum RunError {
     /// The run could not be started or recorded.
     #[error("{0}")]
     NotCarriedOut(String),
+    /// Ctrl-C came before there was anything to record.
+    #[error("interrupted before the run began")]
+    Interrupted,
     #[error("{0}")]
     Internal(String),
 }
@@ -65,18 +72,23 @@ pub(super) struct Setup {
     pub(super) info: RunInfo,
     /// The user's program, if one makes the load.
     pub(super) exec: Option<Exec>,
+    /// Set where this process is the coordinator of a run on Kubernetes.
+    pub(super) in_pod: Option<InPod>,
 }
 
 impl Setup {
     /// Makes the run directory and writes the resolved scenario into it. Every key of the run is one of `keys`.
-    pub(super) fn new(options: RunOptions, prepared: Prepared, run_tag: String, keys: Keyspace) -> Result<Self, RunError> {
+    pub(super) fn new(
+        options: RunOptions,
+        prepared: Prepared,
+        run_tag: String,
+        keys: Keyspace,
+        in_pod: Option<InPod>,
+    ) -> Result<Self, RunError> {
         let supervisor = PathBuf::from(THIS_PROGRAM);
         let scenario = &options.scenario;
         let exec = options.program.as_deref().map(|command| Exec::prepare(command, scenario, &prepared.capabilities())).transpose()?;
-        let directory = match &options.directory {
-            Some(path) => directory::create(path)?,
-            None => directory::create_default(&scenario.name)?,
-        };
+        let directory = directory::create_for(options.directory.as_deref(), &scenario.name)?;
         let unwritable = |error| DirectoryError::Unwritable { path: directory.clone(), error };
         fs::create_dir(RunDir::new(&directory).members()).map_err(unwritable)?;
         fs::write(RunDir::new(&directory).scenario(), scenario.to_toml()).map_err(unwritable)?;
@@ -107,10 +119,12 @@ impl Setup {
             },
             host: host::describe(),
             expect: scenario.expect.clone(),
+            drivers: DriverInfo::sharing(scenario.load.buyers, scenario.load.drivers.unwrap_or(0)),
+            pods: in_pod.as_ref().map(|in_pod| in_pod.pods.clone()).unwrap_or_default(),
             program: None,
         };
         exec.iter().for_each(|exec| exec.describe(scenario, &mut info));
-        let setup = Self { plan: scenario.fault_plan(options.seed), options, directory, prepared, supervisor, keys, info, exec };
+        let setup = Self { plan: scenario.fault_plan(options.seed), options, directory, prepared, supervisor, keys, info, exec, in_pod };
         // Written again once the members are known. Written now so that a failure before that leaves a readable record.
         setup.write_info(&setup.info)?;
         Ok(setup)

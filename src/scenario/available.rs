@@ -4,7 +4,7 @@ use super::units::Span;
 use super::{Scenario, limits};
 use crate::fault::Inject;
 use crate::fault::settings::check_fault;
-use crate::testbed::{Backend, Capabilities, Capability};
+use crate::testbed::{Capabilities, Capability};
 
 /// Why a fault cannot be injected: the testbed lacks something, or the cluster has no such members.
 pub type Unavailable = String;
@@ -19,7 +19,7 @@ impl Scenario {
 
     /// The same for faults that have no target in a cluster of this size, before anything is known but the scenario.
     pub fn leave_out_without_target(&mut self) -> Vec<(&'static str, Unavailable)> {
-        let (members, is_external) = (self.cluster.members, self.cluster.backend == Backend::External);
+        let (members, is_external) = (self.cluster.members, self.cluster.exists());
         // How many members an existing cluster has is known later.
         self.leave_out(|inject| if is_external { Ok(()) } else { fits(inject, members) })
     }

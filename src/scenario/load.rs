@@ -15,6 +15,11 @@ use crate::shop::purchase::{Alternatives, OptimisticSettings, Strategy};
 pub struct Load {
     /// Number of buyers, or of clients of another workload. Each runs one operation at a time.
     pub buyers: u32,
+    /// Number of processes that share the buyers: pods on Kubernetes, else processes on this machine. By default the run's own process
+    /// runs all of them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 64))]
+    pub drivers: Option<u8>,
     /// What the load does. Another workload than the shop has no dataset, no strategy and no mix.
     pub workload: Workload,
     /// The purchase strategy: a name, or a table with its settings, such as `strategy.hold = { ttl = "4s" }`.
@@ -62,6 +67,7 @@ impl Default for Load {
     fn default() -> Self {
         Self {
             buyers: 100,
+            drivers: None,
             workload: Workload::Shop,
             strategy: Strategy::Optimistic(OptimisticSettings::default()),
             alternatives: Alternatives::default(),

@@ -7,7 +7,7 @@ use ticketcd_judge::known_defects::KnownDefect;
 use super::library::SUITE_PREFIX;
 use super::types::{Known, Scenario, Workload};
 use crate::release::Version;
-use crate::testbed::{Backend, Capabilities};
+use crate::testbed::Capabilities;
 
 /// The bug that makes members diverge when a transaction that writes also reads an old revision.
 const DIVERGES_ON_OLD_READS: &str = "etcd#18667";
@@ -30,7 +30,7 @@ pub fn short_name(scenario: &Scenario) -> &str {
 
 /// Gives the members etcd's assertions and the user's flags. An existing cluster has its own flags, and gets no faults.
 pub fn adapt_cluster(scenario: &mut Scenario, flags: &[String]) {
-    if scenario.cluster.backend == Backend::External {
+    if scenario.cluster.exists() {
         scenario.cluster.flags.clear();
         scenario.faults.clear();
         scenario.random_faults = None;

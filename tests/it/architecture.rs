@@ -16,7 +16,7 @@ const OF_SHOP: &[&str] = &["shop", "dataset"];
 const OF_TESTBED: &[&str] = &["net", "release", "snapshot", "testbed", "fault"];
 
 /// The modules of the program, each of which uses only those before it, all of the above, and the report.
-const OF_PROGRAM: &[&str] = &["scenario", "load", "live", "run", "hunt", "cli"];
+const OF_PROGRAM: &[&str] = &["scenario", "load", "drivers", "live", "run", "hunt", "cli"];
 
 /// The packages, each of which uses only those before it; the program comes last.
 const CRATES: [&str; 10] = ["history", "judge", "synth", "base", "report", "wire", "client", "proxy", "shop", "testbed"];
@@ -228,7 +228,7 @@ fn the_report_measures_then_decides_then_renders() {
 
 #[test]
 fn only_the_table_of_backends_names_one() {
-    const BACKENDS: [&str; 3] = ["local", "docker", "external"];
+    const BACKENDS: [&str; 4] = ["local", "docker", "external", "kubernetes"];
     let uses = module_uses_within(&root().join("crates/testbed/src"), Some("testbed"));
     for (module, used) in &uses {
         let named: Vec<&str> = BACKENDS.into_iter().filter(|backend| used.contains(*backend)).collect();

@@ -20,6 +20,7 @@ mod docker;
 mod documented_commands;
 mod documented_runs;
 mod downloads;
+mod drivers;
 mod end_to_end;
 mod error_table;
 mod etcd;

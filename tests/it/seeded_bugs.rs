@@ -64,7 +64,7 @@ const QUICK: [&str; 5] = [
 /// Seconds of load in each try: on a busy machine a short one may not reach a bug.
 const TRIES: [u64; 3] = [2, 5, 12];
 
-fn seeded_etcd() -> &'static Path {
+pub fn seeded_etcd() -> &'static Path {
     static BUILT: OnceLock<PathBuf> = OnceLock::new();
     BUILT.get_or_init(|| go_build(".", "seeded-etcd"))
 }

@@ -10,6 +10,7 @@ use crate::annotation::{CancelPlaced, OrderClosed, OrderPlaced, QueryClosed};
 use crate::audit::{AuditClosed, AuditPage};
 use crate::call::{Invoke, Return};
 use crate::coding::{is_default, recorded};
+use crate::driver::{DriverLost, DriverSample};
 pub use crate::fault::{FaultEvent, FaultStage};
 pub use crate::invalid::Invalid;
 pub use crate::member::{MemberChange, MemberEvent};
@@ -72,6 +73,8 @@ pub enum Event {
     SnapshotPage(SnapshotPage),
     /// A step of the search for the highest rate ended.
     RateStep(RateStep),
+    DriverSample(DriverSample),
+    DriverLost(DriverLost),
     /// Something is known of the user's program that makes the load.
     Program(ProgramEvent),
 }
@@ -82,8 +85,39 @@ recorded!(enum Event {
     11 => Fault(value), 12 => Member(value), 13 => Sample(value), 14 => Load(value), 15 => Calibrated(value), 16 => AuditPage(value),
     17 => AuditClosed(value), 18 => WorkerClosed(value), 19 => Invalid(value), 20 => Ended(value), 21 => CancelPlaced(value),
     22 => Metrics(value), 23 => Host(value), 24 => TokensRenewed(value), 25 => SnapshotPage(value), 26 => RateStep(value),
+    27 => DriverSample(value), 28 => DriverLost(value),
     30 => Program(value),
 });
+
+impl Event {
+    /// When it happened, as far as that decides its place among the events of several processes.
+    pub fn time(&self) -> Option<Nanos> {
+        Some(match self {
+            Self::Invoke(Invoke { sent, .. })
+            | Self::OrderPlaced(OrderPlaced { sent, .. })
+            | Self::CancelPlaced(CancelPlaced { sent, .. }) => *sent,
+            Self::Return(Return { done, .. })
+            | Self::OrderClosed(OrderClosed { done, .. })
+            | Self::QueryClosed(QueryClosed { done, .. }) => *done,
+            Self::WatchOpened(WatchOpened { at, .. })
+            | Self::WatchBatch(WatchBatch { at, .. })
+            | Self::WatchClosed(WatchClosed { at, .. })
+            | Self::ProgressRequested(ProgressRequested { at, .. })
+            | Self::StreamProgress(StreamProgress { at, .. })
+            | Self::TokensRenewed(TokensRenewed { at, .. })
+            | Self::Phase(PhaseBegan { at, .. })
+            | Self::Fault(FaultEvent { at, .. })
+            | Self::Member(MemberEvent { at, .. })
+            | Self::Sample(MemberSample { at, .. })
+            | Self::Load(LoadSample { at, .. })
+            | Self::Calibrated(Calibrated { at, .. })
+            | Self::AuditClosed(AuditClosed { at, .. })
+            | Self::Invalid(Invalid { at, .. })
+            | Self::Ended(Ended { at, .. }) => *at,
+            _ => return None,
+        })
+    }
+}
 
 /// Up to this size a compiler moves an event without calling a function, and one is moved several times before it is checked: what is
 /// large and rare in it is kept apart.

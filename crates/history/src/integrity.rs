@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+use crate::driver::DriverLoss;
 use crate::frame::{BoundFile, Closing};
 use crate::run_file::{self, MEMBER_LOG_BYTES_MAX};
 
@@ -75,6 +76,13 @@ pub enum RecordFlaw {
         first: CallFlaw,
         /// How many there are.
         count: u64,
+    },
+    /// A driver was lost, and with it the last requests that it sent.
+    DriverLost {
+        /// `d1`, …
+        driver: String,
+        /// Why.
+        cause: DriverLoss,
     },
 }
 

@@ -38,12 +38,14 @@ pub enum InvalidReason {
     FaultWithoutEffect { fault: u32, kind: String },
     /// The program sent no request with which the load begins: any, or with `key` a put of a key with that prefix.
     ProgramIdle { key: String },
+    /// A pod of the run was evicted, deleted or could not be reached. `role` is as in [`PodInfo`](crate::run_info::PodInfo).
+    PodLost { role: String, detail: String },
 }
 
 recorded!(enum InvalidReason {
     0 => NeverHealthy(value), 1 => InterruptedBeforeHealthy, 2 => NotRecorded, 3 => StepFailed { step, detail },
     4 => FaultAborted { detail }, 5 => ForeignProcess { member, pid }, 6 => ContainerRemoved { member, container },
-    7 => FaultWithoutEffect { fault, kind },
+    7 => FaultWithoutEffect { fault, kind }, 8 => PodLost { role, detail },
     40 => ProgramIdle { key },
 });
 

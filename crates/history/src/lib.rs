@@ -5,6 +5,8 @@
 //! processes ([`member`]), faults ([`fault`]), audits ([`audit`]), metrics ([`metrics`]). What a client meant by its calls is an annotation
 //! ([`annotation`]): a history without any is judged by the same etcd checks.
 //!
+//! The load may come from several processes ([`driver`]), whose events are merged ([`merging`]).
+//!
 //! A run directory ([`run_dir`], [`run_info`]) is what people share. Its history file is written ([`writer`]) and read
 //! ([`reader`], [`read_ahead`]) in frames, and the reader reports any change after the run ([`integrity`]).
 
@@ -16,6 +18,7 @@ pub mod blob;
 pub mod byte_budget;
 pub mod call;
 mod coding;
+pub mod driver;
 pub mod event;
 pub mod fault;
 pub mod fault_lines;
@@ -27,6 +30,7 @@ mod known;
 pub mod maintenance;
 pub mod member;
 pub mod membership;
+pub mod merging;
 pub mod metrics;
 pub mod program;
 pub mod read_ahead;

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::driver::DriverInfo;
 use crate::program::ProgramInfo;
 use crate::store::{CompatibleStore, Feature};
 
@@ -52,6 +53,23 @@ pub struct RunInfo {
     /// Set where a user's program made the load, through the recording proxy. What it sent past the proxy is not in the record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub program: Option<ProgramInfo>,
+    /// The processes that ran the load; none where the run's own process did.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub drivers: Vec<DriverInfo>,
+    /// Where its parts ran, on Kubernetes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pods: Vec<PodInfo>,
+}
+
+/// A pod that took part in a run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct PodInfo {
+    /// `coordinator`, or the name of a member or a driver: `m1`, `d1`.
+    pub role: String,
+    /// Its name in Kubernetes.
+    pub name: String,
+    /// The node that it ran on.
+    pub node: String,
 }
 
 /// How ticketcd was built.

@@ -125,7 +125,7 @@ impl ApiWorkload {
 impl Workload for ApiWorkload {
     fn worker(self: Arc<Self>, number: u32, client: RecordingClient) -> Box<dyn Worker> {
         let random = stream(self.seed, "choices", number);
-        let values = Values::new(client.worker(), VALUE_BYTES);
+        let values = Values::of_load(number, VALUE_BYTES);
         Box::new(ApiWorker { shared: self, client, random, values, leases: Leases::default(), seen: Vec::new() })
     }
 }

@@ -1,5 +1,7 @@
 //! The load.
 
+use ticketcd_judge::history::driver::DRIVERS_MAX;
+
 use super::super::limits;
 use super::super::types::{Arrivals, Boards, Cancellations, Dataset, Housekeeping, Load, Pinning, Queries, Scenario, Strategy, Workload};
 use super::super::units::Rate;
@@ -7,9 +9,11 @@ use super::{Checked, Problem, between};
 use crate::settings::problem::{span, span_or_none, within_load};
 use crate::settings::workload::weights;
 use crate::shop::purchase::StrategyScope;
+use crate::testbed::Backend;
 
 pub(super) fn load(Scenario { load, dataset, cluster, .. }: &Scenario) -> Checked {
     between("load.buyers", load.buyers, 1, limits::BUYERS_MAX)?;
+    placement(load, cluster.backend)?;
     span("load.duration", load.duration, limits::SPAN_MAX)?;
     span_or_none("load.warm_up", load.warm_up, limits::SPAN_MAX)?;
     arrivals(load)?;
@@ -29,6 +33,22 @@ pub(super) fn load(Scenario { load, dataset, cluster, .. }: &Scenario) -> Checke
     operations(load)?;
     housekeeping(&load.housekeeping)?;
     between("load.channels", load.channels.into(), 1, limits::CHANNELS_MAX.into())
+}
+
+/// Whether the load can run in other processes than this one, if it is to.
+fn placement(load: &Load, backend: Backend) -> Checked {
+    if let Some(drivers) = load.drivers {
+        between("load.drivers", drivers.into(), 1, DRIVERS_MAX.into())?;
+        if u32::from(drivers) > load.buyers {
+            let problem = Problem::new("load.drivers", format!("{drivers} is more than the buyers that they share: {}", load.buyers));
+            return Err(problem.help("use fewer drivers, or raise load.buyers"));
+        }
+    }
+    if matches!(load.strategy, Strategy::Command(_)) && (load.drivers.is_some() || backend == Backend::Kubernetes) {
+        return Err(Problem::new("load.strategy", "runs a script of this machine, which drivers and pods do not have")
+            .help("use another strategy, or neither drivers nor Kubernetes"));
+    }
+    Ok(())
 }
 
 fn keep_alive(load: &Load) -> Checked {

@@ -8,7 +8,6 @@ use super::limits;
 use super::types::{Dataset, Lesson, Scenario};
 use crate::fault::settings::{check_random, check_timetable};
 use crate::settings::problem::{Checked, Problem, between};
-use crate::testbed::Backend;
 
 /// The first thing that does not make sense, in the order of the file format.
 pub(super) fn validate(scenario: &Scenario) -> Checked {
@@ -26,7 +25,7 @@ pub(super) fn validate(scenario: &Scenario) -> Checked {
     objectives::objectives(scenario)?;
     objectives::known(&scenario.known)?;
     // How many members an existing cluster has is known when it was looked at: one endpoint may lead to all of them.
-    let is_external = scenario.cluster.backend == Backend::External;
+    let is_external = scenario.cluster.exists();
     faults(scenario, if is_external { *limits::MEMBERS.end() } else { scenario.cluster.members })
 }
 

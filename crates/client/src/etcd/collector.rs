@@ -95,6 +95,30 @@ pub struct CollectorProgress {
     compacted: Arc<AtomicI64>,
 }
 
+/// Keeps a [`CollectorProgress`] up to date in a process that has no collectors: a driver.
+#[derive(Debug)]
+pub struct MirroredProgress {
+    collectors: Vec<watch::Sender<Revision>>,
+    pub progress: CollectorProgress,
+}
+
+impl MirroredProgress {
+    pub fn new(members: usize) -> Self {
+        let collectors: Vec<_> = (0..members).map(|_| watch::Sender::new(0)).collect();
+        let progress =
+            CollectorProgress { collectors: collectors.iter().map(watch::Sender::subscribe).collect(), compacted: Arc::default() };
+        Self { collectors, progress }
+    }
+
+    /// Takes over what [`CollectorProgress::of_each`] and [`CollectorProgress::compacted`] returned where the collectors are.
+    pub fn update(&self, of_each: &[Revision], compacted: Revision) {
+        for (collector, revision) in self.collectors.iter().zip(of_each) {
+            collector.send_replace(*revision);
+        }
+        self.progress.note_compaction(compacted);
+    }
+}
+
 impl CollectorProgress {
     /// A compaction up to this revision was acknowledged.
     pub fn note_compaction(&self, revision: Revision) {

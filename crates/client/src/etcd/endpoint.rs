@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 /// Where clients reach a member.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Endpoint {
     /// A Unix socket: a member of our own, past the link proxy.
     Unix(PathBuf),
@@ -121,7 +121,7 @@ impl fmt::Display for Endpoint {
 }
 
 /// Credentials for a cluster we did not start. Files are PEM.
-#[derive(Clone, Default, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Security {
     pub ca_certificate: Option<PathBuf>,
     pub certificate: Option<PathBuf>,

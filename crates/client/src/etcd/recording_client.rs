@@ -157,6 +157,10 @@ impl RecordingClient {
         self.sink.record(Event::Invoke(invoke)).await;
         // Only now: a call that is dropped while it waits for the recorder must leave no gap in the sequence.
         self.sequence = id.sequence;
+        if matches!(request, Request::Compact(_)) {
+            // The checks accept "compacted" from any client only after this request in the history.
+            self.sink.outlast_clock_error().await;
+        }
         id
     }
 

@@ -3,27 +3,70 @@
 use std::time::{Duration, Instant, SystemTime};
 
 use chrono::{DateTime, Utc};
+use serde::{Deserialize, Serialize};
 use ticketcd_judge::history::{Nanos, nanos};
 
 /// A clock that counts nanoseconds from its start. Copies agree.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     began: Instant,
+    /// What it showed then.
+    origin: Nanos,
+    drift_ppm: i32,
 }
+
+/// How wrong a clock is made, to test that the checks do not depend on it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Skew {
+    /// By how much it is ahead.
+    pub offset_ms: i32,
+    /// By how much it runs faster.
+    pub drift_ppm: i32,
+}
+
+const MILLION: i64 = 1_000_000;
 
 impl Clock {
     pub fn start() -> Self {
-        Self { began: Instant::now() }
+        Self { began: Instant::now(), origin: 0, drift_ppm: 0 }
+    }
+
+    /// The clock of a driver. It begins at the time of its machine, so that its offset is that between two machines.
+    pub fn of_machine(skew: Skew) -> Self {
+        Self {
+            began: Instant::now(),
+            origin: unix_nanos().saturating_add_signed(i64::from(skew.offset_ms) * MILLION),
+            drift_ppm: skew.drift_ppm,
+        }
     }
 
     pub fn now(&self) -> Nanos {
-        nanos(self.began.elapsed())
+        let elapsed = nanos(self.began.elapsed());
+        (self.origin + elapsed).saturating_add_signed(self.drift(elapsed))
     }
 
     /// A moment of this clock as an instant, to sleep until.
     pub fn instant(&self, at: Nanos) -> Instant {
-        self.began + Duration::from_nanos(at)
+        let shown = at.saturating_sub(self.origin);
+        self.began + Duration::from_nanos(shown.saturating_add_signed(-self.drift(shown)))
     }
+
+    fn drift(&self, during: Nanos) -> i64 {
+        (during / 1_000).cast_signed().saturating_mul(self.drift_ppm.into()) / 1_000
+    }
+}
+
+/// Sleeps briefly, and returns by how much it woke up late: then this process waited for a CPU.
+pub async fn oversleep() -> Duration {
+    const NAP: Duration = Duration::from_millis(20);
+    let asleep = Instant::now();
+    tokio::time::sleep(NAP).await;
+    asleep.elapsed().saturating_sub(NAP)
+}
+
+/// The time of this machine. A clock that is set beyond the year 2116 shows that, so that differences do not overflow.
+pub fn unix_nanos() -> Nanos {
+    nanos(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()).min(1 << 62)
 }
 
 /// From 1970 to 30 December 9999: every time zone has a date for all of it.

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Instant;
 
+use ticketcd_judge::history::driver::DriverIndex;
 use ticketcd_judge::history::event::Event;
+use ticketcd_judge::history::merging::clock::UNCERTAINTY_MAX;
 use ticketcd_judge::history::{Nanos, nanos};
 use tokio::sync::mpsc;
 
@@ -15,8 +17,11 @@ mod recorder;
 pub mod unanswered;
 
 pub use clock::Clock;
-pub use recorder::{Reader, Recorder, RecorderError};
+pub use recorder::{Lane, Reader, Recorder, RecorderError};
 pub use unanswered::Unanswered;
+
+/// Events that may wait for the recorder before producers have to.
+const QUEUE_LENGTH: usize = 65_536;
 
 /// What every producer of a run needs: the clock, ids and the queue of events. Cloning shares all of it.
 #[derive(Clone, Debug)]
@@ -33,17 +38,27 @@ struct Shared {
     subscriptions: AtomicU32,
     waited: AtomicU64,
     unanswered: Unanswered,
+    /// Whether the events are merged with those of other processes.
+    is_merged: bool,
 }
 
 impl Sink {
     /// The producers' end of a recorder's queue. The clock starts now.
-    fn new(queue: Option<mpsc::Sender<Event>>) -> Self {
-        Self { clock: Clock::start(), queue, shared: Arc::default() }
+    fn new(queue: Option<mpsc::Sender<Event>>, is_merged: bool) -> Self {
+        Self { clock: Clock::start(), queue, shared: Arc::new(Shared { is_merged, ..Shared::default() }) }
+    }
+
+    /// The sink of a driver, and the other end of its queue, from which the coordinator's polls are served.
+    pub fn of_driver(driver: DriverIndex, clock: Clock) -> (Self, mpsc::Receiver<Event>) {
+        let (queue, events) = mpsc::channel(QUEUE_LENGTH);
+        let first = driver.first_id();
+        let shared = Shared { workers: first.into(), subscriptions: first.into(), is_merged: true, ..Shared::default() };
+        (Self { clock, queue: Some(queue), shared: Arc::new(shared) }, events)
     }
 
     /// Nothing is recorded: for commands that are no run.
     pub fn discarding() -> Self {
-        Self::new(None)
+        Self::new(None, false)
     }
 
     pub fn clock(&self) -> Clock {
@@ -74,6 +89,14 @@ impl Sink {
     /// How many events wait for the recorder.
     pub fn backlog(&self) -> usize {
         self.queue.as_ref().map_or(0, |queue| queue.max_capacity() - queue.capacity())
+    }
+
+    /// Waits until what was recorded so far precedes, in the history, whatever any other process records from then on. This is Spanner's
+    /// commit wait.
+    pub async fn outlast_clock_error(&self) {
+        if self.shared.is_merged {
+            tokio::time::sleep(UNCERTAINTY_MAX).await;
+        }
     }
 
     /// How long producers have waited for the recorder so far, all together.

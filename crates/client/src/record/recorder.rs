@@ -1,18 +1,22 @@
 //! The readers' end of the record.
 
+use std::sync::mpsc::{Receiver, SyncSender, TryRecvError, sync_channel};
 use std::task::{Context, Poll, Waker};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::io_reason;
+use ticketcd_judge::history::merging::merge::{Merge, Placed};
+use ticketcd_judge::history::{Nanos, io_reason};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use super::Sink;
+use super::{Clock, QUEUE_LENGTH, Sink};
 
-/// Events that may wait for the recorder before producers have to.
-const QUEUE_LENGTH: usize = 65_536;
+/// Batches of all drivers that may wait for the recorder before their polls have to.
+const DELIVERIES_MAX: usize = 256;
+/// The lane of this process in a merge; those of the drivers follow.
+const OWN_LANE: usize = 0;
 /// Events handed out between two looks at the clock.
 const BATCH_LENGTH: usize = 1024;
 /// Pause when the queue is empty. Producers never wake the recorder: under load that would be a system call for nearly every event.
@@ -58,15 +62,28 @@ impl Recorder {
     /// Starts the thread. It ends when every clone of the sink is gone, or when a reader fails; producers never wait for
     /// a recorder that has ended.
     pub fn start(readers: Vec<Box<dyn Reader>>) -> std::io::Result<(Sink, Self)> {
-        let (sender, receiver) = mpsc::channel(QUEUE_LENGTH);
+        Self::with_drivers(readers, 0).map(|(sink, _, recorder)| (sink, recorder))
+    }
+
+    /// The same for a run with so many drivers, whose events are merged with those of the sink. Each has a lane; the thread ends when
+    /// these are gone too.
+    pub fn with_drivers(readers: Vec<Box<dyn Reader>>, drivers: usize) -> std::io::Result<(Sink, Vec<Lane>, Self)> {
+        let (sender, own) = mpsc::channel(QUEUE_LENGTH);
+        let sink = Sink::new(Some(sender), drivers > 0);
+        let (deliver, deliveries) = sync_channel(DELIVERIES_MAX);
+        let lanes = (1..=drivers).map(|number| Lane { index: OWN_LANE + number, deliver: deliver.clone() }).collect();
+        let source = match drivers {
+            0 => Source::Own(own),
+            _ => Source::Merged(Merged { own, clock: sink.clock(), deliveries, merge: Merge::new(1 + drivers) }),
+        };
         let ended = CancellationToken::new();
         // A guard, so that a reader that panics ends the run too.
         let at_end = ended.clone().drop_guard();
         let thread = std::thread::Builder::new().name("recorder".to_owned()).spawn(move || {
             let _at_end = at_end;
-            hand_out(receiver, readers)
+            hand_out(source, readers)
         })?;
-        Ok((Sink::new(Some(sender)), Self { thread, ended }))
+        Ok((sink, lanes, Self { thread, ended }))
     }
 
     /// Cancelled when the recorder has ended, which before the sinks are gone means that it failed.
@@ -80,12 +97,97 @@ impl Recorder {
     }
 }
 
+/// The way of one driver's events into the record. Nothing is recorded beyond the time up to which it is complete. Dropping it ends it.
+#[derive(Debug)]
+pub struct Lane {
+    index: usize,
+    deliver: SyncSender<Delivery>,
+}
+
+#[derive(Debug)]
+struct Delivery {
+    lane: usize,
+    events: Vec<Placed>,
+    complete_until: Nanos,
+}
+
+impl Lane {
+    /// Adds the next events, as for [`Merge::add`]. Blocks while the recorder is behind.
+    pub fn add(&self, events: Vec<Placed>, complete_until: Nanos) {
+        // The recorder has failed, which ends the run.
+        let _ = self.deliver.send(Delivery { lane: self.index, events, complete_until });
+    }
+}
+
+impl Drop for Lane {
+    fn drop(&mut self) {
+        self.add(Vec::new(), Nanos::MAX);
+    }
+}
+
+/// Where the recorder takes events from.
+enum Source {
+    Own(mpsc::Receiver<Event>),
+    Merged(Merged),
+}
+
+struct Merged {
+    own: mpsc::Receiver<Event>,
+    clock: Clock,
+    deliveries: Receiver<Delivery>,
+    merge: Merge,
+}
+
+impl Source {
+    /// Adds the next events to an empty batch, if there are any. Returns whether more can come.
+    fn fill(&mut self, batch: &mut Vec<Event>) -> bool {
+        match self {
+            Self::Own(own) => own.poll_recv_many(&mut Context::from_waker(Waker::noop()), batch, BATCH_LENGTH) != Poll::Ready(0),
+            Self::Merged(merged) => merged.fill(batch),
+        }
+    }
+}
+
+impl Merged {
+    fn fill(&mut self, batch: &mut Vec<Event>) -> bool {
+        self.take_ready(batch);
+        // Nothing is received while there is work left, so that slow readers hold up the producers.
+        if !batch.is_empty() {
+            return true;
+        }
+        let is_open = self.receive();
+        self.take_ready(batch);
+        is_open || !batch.is_empty()
+    }
+
+    fn take_ready(&mut self, batch: &mut Vec<Event>) {
+        batch.extend(std::iter::from_fn(|| self.merge.pop()).take(BATCH_LENGTH));
+    }
+
+    /// Passes what has arrived to the merge. Returns whether more can arrive.
+    fn receive(&mut self) -> bool {
+        // In this order: all that was recorded by then is among the queued events.
+        let is_closed = self.own.is_closed();
+        let complete_until = if is_closed { Nanos::MAX } else { self.clock.now() };
+        let queued = self.own.len();
+        let own = std::iter::from_fn(|| self.own.try_recv().ok()).take(queued).map(Placed::from).collect();
+        self.merge.add(OWN_LANE, own, complete_until);
+        for _ in 0..DELIVERIES_MAX {
+            match self.deliveries.try_recv() {
+                Ok(Delivery { lane, events, complete_until }) => self.merge.add(lane, events, complete_until),
+                Err(TryRecvError::Empty) => break,
+                Err(TryRecvError::Disconnected) => return !is_closed,
+            }
+        }
+        true
+    }
+}
+
 fn show(event: &Event, readers: &mut [Box<dyn Reader>]) -> std::io::Result<()> {
     readers.iter_mut().try_for_each(|reader| reader.observe(event))
 }
 
-fn hand_out(mut receiver: mpsc::Receiver<Event>, mut readers: Vec<Box<dyn Reader>>) -> Result<(), RecorderError> {
-    let mut never_woken = Context::from_waker(Waker::noop());
+fn hand_out(mut source: Source, mut readers: Vec<Box<dyn Reader>>) -> Result<(), RecorderError> {
     let mut batch = Vec::with_capacity(BATCH_LENGTH);
     let mut idle_due = Instant::now() + IDLE_INTERVAL;
     loop {
@@ -94,10 +196,11 @@ fn hand_out(mut receiver: mpsc::Receiver<Event>, mut readers: Vec<Box<dyn Reader
             readers.iter_mut().try_for_each(|reader| reader.idle())?;
             idle_due = Instant::now() + IDLE_INTERVAL;
         }
-        match receiver.poll_recv_many(&mut never_woken, &mut batch, BATCH_LENGTH) {
-            Poll::Ready(0) => return Ok(readers.into_iter().try_for_each(Reader::finish)?),
-            Poll::Ready(_) => {}
-            Poll::Pending => std::thread::sleep(EMPTY_PAUSE),
+        if !source.fill(&mut batch) {
+            return Ok(readers.into_iter().try_for_each(Reader::finish)?);
+        }
+        if batch.is_empty() {
+            std::thread::sleep(EMPTY_PAUSE);
         }
         for event in batch.drain(..) {
             // A watch message can be larger than a frame of the record.

@@ -52,6 +52,12 @@ impl Unanswered {
         *last = at.max(*last);
     }
 
+    /// A request that may be carried out whatever the key space has become was given up, by another process.
+    pub fn note_any(&self, at: Nanos) {
+        let mut given_up = self.lock();
+        given_up.unconditional = given_up.unconditional.max(at);
+    }
+
     /// Those so far.
     pub fn given_up(&self) -> GivenUp {
         self.lock().clone()

@@ -28,6 +28,7 @@ impl Explain for InvalidReason {
             Self::ProgramIdle { key } => {
                 format!("the program put no key with the prefix {key:?} (program.begins_with_key) before its exit or program.start_timeout")
             }
+            Self::PodLost { role, detail } => format!("the pod of {role} was lost during the run: {detail}"),
             Self::FaultWithoutEffect { fault, kind } => format!(
                 "fault {}, {}, had nothing to act on while it was in force: let it last longer, or begin it under more load",
                 fault + 1,

@@ -3,6 +3,7 @@
 //! The record contains enums, numbers and ids. Their text is their [`Explain`], or a function here if several facts form one
 //! sentence.
 
+mod driver;
 mod fault;
 mod invalid;
 mod member;
@@ -12,6 +13,7 @@ mod store;
 
 use itertools::Itertools;
 
+pub use driver::drivers_of_orders;
 pub use fault::{applied, fault_name, healed, not_recovered};
 pub use member::{all_missing, releases};
 pub use order::{call_name, order_names};

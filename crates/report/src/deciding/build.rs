@@ -104,7 +104,8 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
     }
     let members_on_this_host = info.testbed.members_on_this_host;
     let restored = info.testbed.restored;
-    let mut result = describe(info);
+    let drivers = statistics.resources.drivers.results(&info.drivers, statistics.timeline.load().as_ref());
+    let mut result = RunResult { drivers, ..describe(info) };
     result.revenue = judgement.findings.iter_mut().flat_map(|finding| std::mem::take(&mut finding.revenue)).collect();
     result.stock = judgement.findings.iter_mut().flat_map(|finding| std::mem::take(&mut finding.stock)).collect();
     result.checks = judgement.findings;
@@ -217,6 +218,7 @@ pub fn describe(info: RunInfo) -> RunResult {
         members: members.collect(),
         etcd: info.etcd,
         host: info.host,
+        pods: info.pods,
         ..RunResult::default()
     }
 }

@@ -1,5 +1,6 @@
 //! Flaws in the files of a run, in English.
 
+use ticketcd_judge::explain::Explain as _;
 use ticketcd_judge::history::integrity::{CallFlaw, ChainBreak, RecordFlaw};
 
 use crate::numbers::counted;
@@ -23,6 +24,9 @@ pub fn describe(flaw: &RecordFlaw, ended: bool) -> String {
         }
         RecordFlaw::FileChanged { name } => format!("{name} was modified after the run"),
         RecordFlaw::FileMissing { name } => format!("{name} is missing or cannot be read"),
+        RecordFlaw::DriverLost { driver, cause } => {
+            format!("driver {driver} was lost ({}), so the history lacks its last requests", cause.in_words())
+        }
         RecordFlaw::Calls { first, count } => {
             let more = if *count > 1 { format!(", and {}", counted(count - 1, "more flaw")) } else { String::new() };
             format!("the history is not as a run records it ({}{more}), so its findings are not evidence", describe_call(*first))

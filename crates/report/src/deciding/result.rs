@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use ticketcd_base::printable;
 use ticketcd_judge::checks::check_infos;
 use ticketcd_judge::core::verdict::{AnomalyGroup, EventStock, Finding, RevenueRow, Verdict};
-use ticketcd_judge::history::run_info::{EtcdInfo, HostInfo, Profile, StockLayout};
+use ticketcd_judge::history::run_info::{EtcdInfo, HostInfo, PodInfo, Profile, StockLayout};
 use ticketcd_judge::program::WARNINGS;
 
 use crate::deciding::objectives::ObjectiveResult;
@@ -17,6 +17,7 @@ use crate::deciding::waivers::WaiverResult;
 use crate::measuring::availability::LoadAvailability;
 use crate::measuring::bottleneck::LimitResult;
 use crate::measuring::coverage::Coverage;
+use crate::measuring::drivers::DriverResult;
 use crate::measuring::latency::{Clock, LatencyLine, Spectrum, main_line};
 use crate::measuring::rate_search::CapacityResult;
 use crate::measuring::resources::ResourcesResult;
@@ -73,6 +74,12 @@ pub struct RunResult {
     pub members: Vec<MemberResult>,
     /// The machine.
     pub host: HostInfo,
+    /// The processes that ran the load, with `load.drivers`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub drivers: Vec<DriverResult>,
+    /// Where the parts of the run ran, on Kubernetes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pods: Vec<PodInfo>,
     /// How much load there was.
     pub load: LoadResult,
     /// What its clients could get done: outages and failed requests. None when the counted load sent no request.

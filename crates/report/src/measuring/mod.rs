@@ -5,6 +5,7 @@ pub mod bottleneck;
 pub mod coverage;
 pub(crate) mod delivery;
 pub(crate) mod downtime;
+pub mod drivers;
 pub mod failure_causes;
 pub mod failures;
 pub mod latency;

@@ -8,6 +8,7 @@ use ticketcd_judge::history::event::Event;
 use ticketcd_judge::history::metrics::{HostSample, MemberMetrics, MetricsSample, Timer};
 use ticketcd_judge::history::{MemberIndex, Nanos};
 
+use crate::measuring::drivers::Drivers;
 use crate::measuring::windows::Window;
 use crate::numbers::MIB;
 
@@ -98,11 +99,11 @@ pub struct HostResources {
     pub processors: f64,
     /// Processor time of everything on the machine, in percent of all processors.
     pub busy_percent: f64,
-    /// Processor time of this program, in percent of one processor.
+    /// Processor time of this program, with its drivers on this machine, in percent of one processor.
     pub own_cpu_percent: f64,
     /// Memory of this program, at most.
     pub own_resident_mib: f64,
-    /// Share of the time that this program waited for a processor when it wanted to wake up.
+    /// Share of the time that this program, or the driver that did so most, waited for a processor when it wanted to wake up.
     #[serde(default)]
     pub own_late_share: f64,
 }
@@ -111,6 +112,7 @@ pub struct HostResources {
 pub struct Samples {
     members: Vec<MetricsSample>,
     host: Vec<HostSample>,
+    pub(crate) drivers: Drivers,
     /// What members said of themselves.
     statuses: Vec<StatusSample>,
 }
@@ -131,6 +133,7 @@ impl Samples {
     pub fn observe(&mut self, event: &Event) {
         match event {
             Event::Metrics(sample) => self.members.push(sample.clone()),
+            Event::DriverSample(_) | Event::DriverLost(_) => self.drivers.observe(event),
             Event::Host(sample) => self.host.push(sample.clone()),
             Event::Sample(sample) => {
                 let Some(status) = &sample.status else { return };
@@ -150,7 +153,12 @@ impl Samples {
         let host: Vec<&HostSample> = self.host.iter().filter(|sample| window.contains(sample.at)).collect();
         let pending: u64 = members.iter().map(|member| member.proposals_pending).sum();
         let proposal_ms = applied_per_second.map(|rate| pending as f64 / rate * 1e3);
-        ResourcesResult { members, proposal_ms, host: host_resources(&host) }
+        let with_drivers = |host: HostResources| HostResources {
+            own_cpu_percent: host.own_cpu_percent + self.drivers.local_cpu_percent(window),
+            own_late_share: host.own_late_share.max(self.drivers.late_share_max(window)),
+            ..host
+        };
+        ResourcesResult { members, proposal_ms, host: host_resources(&host).map(with_drivers) }
     }
 
     /// Entries that the cluster applied a second. Nothing while it applied none.

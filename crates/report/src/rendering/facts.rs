@@ -15,6 +15,7 @@ use crate::measuring::latency::{Clock, Statistic, Timed};
 use crate::measuring::statistics::{LoadResult, WarmUpResult};
 use crate::measuring::windows::FaultResult;
 use crate::numbers::{count, counted, counted_of, mebibytes, percent, precise_percent, rate, seconds};
+use crate::rendering::placement;
 use crate::table::{Outcome, Table, capitalized};
 
 /// Longest explanation of one anomaly, in lines.
@@ -133,6 +134,7 @@ pub(crate) fn load(result: &RunResult) -> Vec<(&'static str, Vec<String>)> {
         format!("{}: {memory} memory, {database} database, {} CPU", member.name, percent(member.cpu_percent / 100.0))
     });
     lines.push(("Members", members.collect()));
+    lines.extend(placement::lines(result));
     if limited_by.by != LimitKind::NotKnown {
         lines.push(("Limit", vec![limited_by.sentence.clone()]));
         lines.extend(limited_by.also.iter().map(|sentence| ("", vec![format!("also near its limit: {sentence}")])));

@@ -12,6 +12,7 @@ pub(crate) mod junit;
 pub(crate) mod markdown;
 pub mod matrix;
 pub mod matrix_page;
+mod placement;
 pub(crate) mod program;
 pub mod summary;
 pub(crate) mod surroundings;

@@ -1,8 +1,9 @@
 //! The links between members, and between clients and members, under control.
 //!
 //! A [`Proxy`] listens in front of each member, on the TCP port that others know the member by. The [`LinkTable`] holds
-//! the state of every directed link, and the proxies obey it.
+//! the state of every directed link, and the proxies obey it. The processes of a run talk to each other through [`control`].
 
+pub mod control;
 pub mod link_table;
 pub mod peer_header;
 mod peer_owner;

@@ -1,6 +1,6 @@
 //! The table of backends: the only place that knows all of them.
 
-use super::{Backend, Cluster, Prepared, TestbedError, docker, external, local};
+use super::{Backend, Cluster, Prepared, TestbedError, docker, external, kubernetes, local};
 use crate::release::EtcdBinary;
 
 impl Prepared {
@@ -14,6 +14,7 @@ impl Prepared {
         match cluster.backend {
             Backend::Local => local::prepare(cluster, later),
             Backend::Docker => docker::prepare(cluster),
+            Backend::Kubernetes => Err(kubernetes::KubernetesError::OnlyInRuns.into()),
             Backend::External => external::prepare(cluster),
         }
     }

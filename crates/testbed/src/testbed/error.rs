@@ -25,6 +25,9 @@ pub enum TestbedError {
     /// The container engine cannot be used.
     #[error(transparent)]
     Engine(#[from] EngineError),
+    /// Kubernetes cannot be used.
+    #[error(transparent)]
+    Kubernetes(#[from] KubernetesError),
     /// An external cluster is not fit for a run, or could not be controlled.
     #[error(transparent)]
     External(#[from] ExternalError),
@@ -82,6 +85,35 @@ pub struct EngineError(pub(super) String);
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct ExternalError(pub(super) String);
+
+/// A run on Kubernetes could not be started. A `role` is `coordinator`, or the name of a member or a driver.
+#[derive(Debug, thiserror::Error)]
+pub enum KubernetesError {
+    #[error("only `run`, `capacity` and `verify` start a cluster on Kubernetes")]
+    OnlyInRuns,
+    #[error("no image of ticketcd is named: build one from deploy/Containerfile, and pass --ticketcd-image or set TICKETCD_IMAGE")]
+    NoTicketcdImage,
+    #[error("no image of etcd is named: pass --image, or --selector for a cluster that exists already")]
+    NoEtcdImage,
+    #[error("kubectl is not on the PATH: install it to run on Kubernetes")]
+    NoKubectl,
+    #[error("kubectl cannot {what}: {reason}")]
+    Kubectl { what: String, reason: String },
+    #[error("you lack permissions in the namespace {namespace}: {missing}. deploy/kubernetes/role.yaml has the Role that a run needs")]
+    Forbidden { namespace: String, missing: String },
+    #[error("the image {image} cannot be pulled: {reason}. Check its name, or set cluster.kubernetes.image_pull_secret")]
+    NotPulled { image: String, reason: String },
+    #[error("the pod of {role} cannot be scheduled: {reason} Request less, or wait longer with cluster.kubernetes.schedule_timeout")]
+    Unschedulable { role: String, reason: String },
+    #[error("the pod of {role} did not start: {reason}")]
+    NotStarted { role: String, reason: String },
+    #[error("the coordinator cannot reach the pod of {role}: {reason}. A NetworkPolicy must allow traffic between the pods of the run")]
+    Unreachable { role: String, reason: String },
+    #[error("the image {image} has no etcd on its PATH that runs: {reason}")]
+    NoEtcd { image: String, reason: String },
+    #[error("interrupted before the pods were running")]
+    Interrupted,
+}
 
 fn quoted(reason: Option<&str>) -> String {
     reason.map(|reason| format!(": {reason}")).unwrap_or_default()

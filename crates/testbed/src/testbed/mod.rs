@@ -15,6 +15,7 @@ pub mod external;
 mod flags;
 mod health;
 mod host;
+pub mod kubernetes;
 mod lifecycle;
 pub mod local;
 mod member;
@@ -39,7 +40,7 @@ pub use host::program;
 pub use lifecycle::Lifecycle;
 pub use member::{Member, MemberControl, Termination};
 pub use prepare::{Prepared, StartOptions};
-pub use settings::{Backend, Cluster, External, Maintenance, PerMember};
+pub use settings::{Backend, Cluster, External, Kubernetes, Maintenance, PerMember, SecretKeys};
 
 use crate::etcd::{Client, ClientError, Endpoint, Security};
 use crate::net::{LinkTable, Proxy, ProxyOptions, Side};
@@ -76,14 +77,15 @@ pub enum Route {
 }
 
 /// How a client reaches a member.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Access {
     pub endpoint: Endpoint,
     pub security: Security,
 }
 
 impl Access {
-    pub(crate) async fn connect(&self, channels: u8) -> Result<Client, ClientError> {
+    /// A client of the member, with so many connections; connecting itself is lazy.
+    pub async fn connect(&self, channels: u8) -> Result<Client, ClientError> {
         Client::connect(&self.endpoint, &self.security, channels).await
     }
 }

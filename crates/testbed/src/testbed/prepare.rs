@@ -36,6 +36,11 @@ pub(super) trait Source: Any + Debug + Send + Sync {
     fn snapshot(&self) -> Option<&Snapshot> {
         None
     }
+
+    /// The source that this one adds something to.
+    fn wrapped(&self) -> Option<&dyn Source> {
+        None
+    }
 }
 
 /// How a prepared testbed is started.

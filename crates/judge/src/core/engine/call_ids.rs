@@ -16,7 +16,7 @@ use ticketcd_history::integrity::{CallFlaw, RecordFlaw};
 #[derive(Default)]
 pub(super) struct CallIds {
     workers: FxHashMap<u32, Worker>,
-    /// Whether the run gave up, which leaves its workers unclosed.
+    /// Whether the run gave up or lost a driver, which leaves workers unclosed.
     was_abandoned: bool,
     first_flaw: Option<CallFlaw>,
     flaws: u64,

@@ -8,6 +8,7 @@ use crate::core::check::{Basis, CheckInfo, End};
 use crate::core::panic_guard::INTERNAL_ERRORS;
 use crate::core::shared_cluster::{SharedMeaning, SharedScope};
 use crate::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
+use crate::explain::drivers_of_orders;
 use ticketcd_history::Revision;
 use ticketcd_history::integrity::RecordFlaw;
 
@@ -109,6 +110,8 @@ impl Consequences<'_> {
             self.excuse(finding);
             self.distrust(finding);
             self.distrust_calls(finding);
+            self.distrust_without_driver(finding);
+            self.name_drivers(finding);
             // What looks like a bug of etcd is a new one in another store.
             if self.end.info.etcd.release().is_none() {
                 finding.anomalies.iter_mut().for_each(|group| group.known_defect = None);
@@ -191,6 +194,25 @@ impl Consequences<'_> {
             blame(finding, Revision::MIN, "calls that are duplicated or missing in the history");
             finding.verdict = Verdict::Unknown;
             finding.reason = Some("Calls are duplicated or missing in the history.".to_owned());
+        }
+    }
+
+    /// The last requests of a lost driver may have been applied, and are not in the history. What the responses that are there
+    /// contradict stays a violation, and so does what the members show by themselves.
+    fn distrust_without_driver(&self, finding: &mut Finding) {
+        if matches!(self.basis(finding), Some(Basis::Deliveries | Basis::EarlierResponses | Basis::MemberLogs)) {
+            return;
+        }
+        let lost = self.flaws.iter().find_map(|flaw| if let RecordFlaw::DriverLost { driver, .. } = flaw { Some(driver) } else { None });
+        let Some(driver) = lost else { return };
+        blame(finding, Revision::MIN, &format!("the loss of driver {driver}"));
+        finding.verdict = Verdict::Unknown;
+        finding.reason = Some(format!("It needs every request, and the last ones of driver {driver} are missing."));
+    }
+
+    fn name_drivers(&self, finding: &mut Finding) {
+        for anomaly in finding.anomalies.iter_mut().flat_map(AnomalyGroup::shown_mut) {
+            anomaly.explanation.extend(drivers_of_orders(self.end.info, &anomaly.orders));
         }
     }
 }

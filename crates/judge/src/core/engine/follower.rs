@@ -13,6 +13,7 @@ use ticketcd_history::Revision;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Event, FaultEvent, FaultStage};
 use ticketcd_history::fault::{DiskChange, FaultAction};
+use ticketcd_history::integrity::RecordFlaw;
 use ticketcd_history::request::Request;
 use ticketcd_history::watch::{WatchBatch, WatchBody};
 
@@ -23,6 +24,7 @@ pub(super) struct Follower {
     /// The requests without a response.
     open_calls: FxHashMap<CallId, CallRequest>,
     pub(super) call_ids: CallIds,
+    pub(super) lost_drivers: Vec<RecordFlaw>,
     pub(super) log: RevisionLog,
     /// The view of a revision beside its events.
     view: Option<Box<dyn View>>,
@@ -87,6 +89,10 @@ impl Follower {
                 }
                 Event::QueryClosed(query) => self.call_ids.operated(query.worker),
                 Event::Invalid(_) => self.call_ids.abandoned(),
+                Event::DriverLost(lost) => {
+                    self.call_ids.abandoned();
+                    self.lost_drivers.push(RecordFlaw::DriverLost { driver: lost.driver.name(), cause: lost.cause });
+                }
                 Event::Ended(_) => {
                     self.call_ids.ended();
                     self.complete = true;

@@ -101,8 +101,9 @@ impl Judge {
 
     /// The first violation so far, in a sentence after the name of its check: polled during the load.
     pub fn violation(&self) -> Option<String> {
+        let has_all_calls = || self.follower.call_ids.flaw().is_none() && self.follower.lost_drivers.is_empty();
         match &self.dispatch {
-            Dispatch::Here(group, _) => group.checks.alarm().filter(|_| self.follower.call_ids.flaw().is_none()),
+            Dispatch::Here(group, _) => group.checks.alarm().filter(|_| has_all_calls()),
             Dispatch::Apart(_) => None,
         }
     }
@@ -117,6 +118,7 @@ impl Judge {
     /// not evidence.
     pub fn finish_flawed(mut self, directory: Option<&Path>, mut flaws: Vec<RecordFlaw>) -> Judgement {
         flaws.extend(self.follower.call_ids.flaw());
+        flaws.append(&mut self.follower.lost_drivers);
         let no_events = Arc::default();
         match &mut self.dispatch {
             Dispatch::Here(group, implied) => {

@@ -60,6 +60,8 @@ pub struct Sessions {
     is_of_program: bool,
     workers: FxHashMap<u32, Session>,
     responders: Responders,
+    /// Whether calls were widened by the error of a clock: then those of a worker seem to overlap, although they never do.
+    are_calls_widened: bool,
     compared: u64,
     anomalies: Anomalies,
 }
@@ -106,7 +108,13 @@ impl Check for Sessions {
 
 impl Sessions {
     pub fn new(info: &RunInfo) -> Self {
-        Self { run_tag: info.run_tag.clone(), is_of_program: info.program.is_some(), responders: Responders::new(info), ..Self::default() }
+        Self {
+            run_tag: info.run_tag.clone(),
+            is_of_program: info.program.is_some(),
+            responders: Responders::new(info),
+            are_calls_widened: !info.drivers.is_empty(),
+            ..Self::default()
+        }
     }
 
     fn answered(&mut self, invoke: &Invoke, done: Nanos, answer: &Answer) {
@@ -119,7 +127,7 @@ impl Sessions {
         let responder = self.responders.of(invoke, answer);
         let session = self.workers.entry(invoke.id.worker).or_default();
         let seen = Seen { at: done, revision: answer.revision, source: invoke.id.sequence };
-        let before = |seen: &Option<Seen>| seen.filter(|seen| seen.at <= invoke.sent);
+        let before = |seen: &Option<Seen>| seen.filter(|seen| self.are_calls_widened || seen.at <= invoke.sent);
         // A revision must be so far ahead of the last one, at least.
         let mut require = |kind, last: Option<Seen>, revision, ahead: Revision| {
             if let Some(last) = last.filter(|last| revision < last.revision + ahead) {

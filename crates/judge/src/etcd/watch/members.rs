@@ -29,8 +29,8 @@ pub(super) struct Member {
     since: Nanos,
     /// What it is known to have reached, from watch deliveries and from the headers of responses.
     pub(super) reached: Reached,
-    /// The highest revision that it has certainly compacted.
-    pub(super) compacted: Revision,
+    /// The revisions that it has certainly compacted.
+    pub(super) compacted: Reached,
     /// What it has delivered to its collector.
     pub(super) collected: Reached,
 }
@@ -66,7 +66,10 @@ impl Members {
             _ => 0,
         };
         let member = self.of(invoke.member);
-        member.compacted = compacted.max(member.compacted);
+        if compacted > member.compacted.newest() {
+            member.compacted.note(returned.done, compacted, ());
+            member.compacted.forget_before(returned.done.saturating_sub(REMEMBERED));
+        }
         // The header of every response carries the revision of the member that sent it.
         if matches!(invoke.request, Request::Range(_) | Request::Put(_) | Request::Delete(_) | Request::Txn(_)) {
             member.note(returned.done, answer.revision);
@@ -91,7 +94,9 @@ impl Member {
 
     /// Its process was started or ended at this time.
     pub(super) fn restarted(&mut self, at: Nanos) {
-        (self.since, self.compacted, self.reached) = (at.max(self.since), 0, Reached::default());
+        self.since = at.max(self.since);
+        self.compacted = Reached::default();
+        self.reached = Reached::default();
     }
 }
 

@@ -304,7 +304,8 @@ impl Watch {
     fn open(&mut self, opened: &WatchOpened) {
         self.opened += 1;
         let member = self.members.of(opened.member);
-        let (newest, certain) = (member.reached.newest(), member.compacted);
+        let newest = member.reached.newest();
+        let certain = member.compacted.revision_by(opened.at);
         // A member that was restarted unnoticed may have gone back.
         let had = if self.is_shared { 0 } else { member.reached.revision_by(opened.at) };
         let compacted = (opened.start_revision > 0 && opened.start_revision < certain).then_some(certain);

@@ -82,7 +82,7 @@ impl ExternalCluster {
 /// What concerns a cluster that exists already. One that the run starts is empty, and nothing of it is left.
 impl Prepared {
     fn existing(&self) -> Option<&ExternalCluster> {
-        (&*self.source as &dyn Any).downcast_ref()
+        (self.source.wrapped().unwrap_or(&*self.source) as &dyn Any).downcast_ref()
     }
 
     /// The members that exist already; none where the run starts them.

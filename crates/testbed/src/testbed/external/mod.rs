@@ -31,8 +31,7 @@ use super::lifecycle::Lifecycle;
 use super::member::Member;
 use super::prepare::Source;
 use super::settings::external::DEFAULT_PREFIX;
-use super::settings::hooks::HookKind;
-use super::{Access, Capabilities, Capability, LOOPBACK, Prepared, StartOptions, Testbed, TestbedError, start_proxy};
+use super::{Access, Capabilities, Prepared, StartOptions, Testbed, TestbedError, start_proxy};
 use crate::etcd::{ClientError, Endpoint};
 use crate::net::{LinkTable, Side};
 use crate::record::Sink;
@@ -56,23 +55,11 @@ fn capabilities(settings: &External, found: &[FoundMember]) -> Capabilities {
         None => true,
     };
     Capabilities {
-        allowed: 0,
-        // Its owner may have turned that off, which nobody can see from outside; etcd's default is assumed.
-        syncs_writes: true,
-        owns_key_space: false,
-        collects_from_first_revision: false,
-        restarts_for_audit: false,
         members_on_this_host: found.iter().all(is_here),
         // A proxy hides more than a load balancer does.
         gateway: found.iter().filter_map(|member| member.gateway).max_by_key(|gateway| *gateway == Gateway::Proxy),
+        ..settings.capabilities()
     }
-    .with(Capability::Kill, settings.hooks.allow(HookKind::Kill))
-    .with(Capability::Terminate, settings.hooks.allow(HookKind::Terminate))
-    .with(Capability::Pause, settings.hooks.allow(HookKind::Pause))
-    .with(Capability::Start, settings.hooks.allow(HookKind::Start))
-    .with(Capability::ShapeClientLinks, true)
-    .with(Capability::Compact, settings.allow.contains(&Maintenance::Compact))
-    .with(Capability::Defragment, settings.allow.contains(&Maintenance::Defragment))
 }
 
 #[async_trait]
@@ -93,7 +80,7 @@ async fn start(prepared: &Prepared, cluster: &ExternalCluster, start: StartOptio
         let client = harness.connect(1).await?;
         let mut load = harness.clone();
         if start.shape_clients {
-            let proxy = start_proxy(Side::Clients, found.index, LOOPBACK, found.endpoint.clone(), &links).await?;
+            let proxy = start_proxy(Side::Clients, found.index, start.listen, found.endpoint.clone(), &links).await?;
             load.endpoint = Endpoint::Url(proxy.url());
             if let Some(parts) = found.endpoint.parts().filter(|parts| parts.with_tls) {
                 load.endpoint = Endpoint::Url(format!("https://{}", proxy.address()));

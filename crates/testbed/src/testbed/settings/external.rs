@@ -5,11 +5,12 @@ use std::path::PathBuf;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::hooks::Hooks;
+use super::hooks::{HookKind, Hooks};
 use crate::etcd::{Endpoint, EndpointError};
 use crate::settings::limits;
 use crate::settings::problem::{Checked, Problem};
 use crate::settings::units::Bound;
+use crate::testbed::capabilities::{Capabilities, Capability};
 
 /// The prefix of every run that has none of its own.
 pub(in crate::testbed) const DEFAULT_PREFIX: &str = "ticketcd/";
@@ -44,7 +45,7 @@ pub struct External {
     /// File that contains the password of `user`, in its first line.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub password_file: Option<PathBuf>,
-    /// Maintenance of the whole cluster that the load may do: `"compact"`, `"defragment"`. Nothing by default.
+    /// What the run may do to the whole cluster: `"compact"`, `"defragment"`, `"delete-pod"`. Nothing by default.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub allow: Vec<Maintenance>,
     /// Quota of the members' databases, such as `"8GiB"`: the load stops at 90% of it. By default the quota that a member reports, or
@@ -66,14 +67,42 @@ pub enum Maintenance {
     Compact,
     /// Defragment its members, one after the other: each does not respond meanwhile.
     Defragment,
+    /// Delete the pod of a member, for the faults `kill`, `terminate` and `restart`; with `cluster.kubernetes.selector`.
+    #[serde(rename = "delete-pod")]
+    DeletePod,
 }
 
 impl Maintenance {
     /// All of them, by their names.
-    pub const ALL: [(&str, Self); 2] = [("compact", Self::Compact), ("defragment", Self::Defragment)];
+    pub const ALL: [(&str, Self); 3] = [("compact", Self::Compact), ("defragment", Self::Defragment), ("delete-pod", Self::DeletePod)];
+}
+
+fn path(name: &str) -> String {
+    format!("cluster.external.{name}")
 }
 
 impl External {
+    /// What may be done on the cluster, as far as that is known before it was looked at.
+    pub(in crate::testbed) fn capabilities(&self) -> Capabilities {
+        Capabilities {
+            allowed: 0,
+            // Its owner may have turned that off, which nobody can see from outside; etcd's default is assumed.
+            syncs_writes: true,
+            owns_key_space: false,
+            collects_from_first_revision: false,
+            restarts_for_audit: false,
+            members_on_this_host: false,
+            gateway: None,
+        }
+        .with(Capability::Kill, self.hooks.allow(HookKind::Kill))
+        .with(Capability::Terminate, self.hooks.allow(HookKind::Terminate))
+        .with(Capability::Pause, self.hooks.allow(HookKind::Pause))
+        .with(Capability::Start, self.hooks.allow(HookKind::Start))
+        .with(Capability::ShapeClientLinks, true)
+        .with(Capability::Compact, self.allow.contains(&Maintenance::Compact))
+        .with(Capability::Defragment, self.allow.contains(&Maintenance::Defragment))
+    }
+
     /// The endpoints.
     ///
     /// # Errors
@@ -99,7 +128,6 @@ impl External {
 
     /// Whether the settings make sense for so many members.
     pub(in crate::testbed) fn check(&self, members: u8) -> Checked {
-        let path = |name: &str| format!("cluster.external.{name}");
         let endpoints = self.endpoints().map_err(|error| match error {
             EndpointError::Empty => Problem::new(path("endpoints"), "is empty")
                 .help("name the client URL of each member: endpoints = [\"http://127.0.0.1:2379\"]"),
@@ -119,6 +147,11 @@ impl External {
             return Err(Problem::new("cluster.members", format!("is {members}, and cluster.external.endpoints names {count}"))
                 .help(format!("set cluster.members = {count}")));
         }
+        self.check_use()
+    }
+
+    /// Whether the settings but the endpoints make sense.
+    pub(in crate::testbed) fn check_use(&self) -> Checked {
         if self.cert.is_some() != self.key.is_some() {
             return Err(Problem::new(path(if self.cert.is_some() { "cert" } else { "key" }), "needs the other one")
                 .help("a client certificate consists of cluster.external.cert and cluster.external.key"));

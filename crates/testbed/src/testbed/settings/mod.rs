@@ -2,6 +2,7 @@
 
 pub(super) mod external;
 pub(super) mod hooks;
+mod kubernetes;
 
 use std::path::PathBuf;
 
@@ -10,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use ticketcd_judge::explain::quantity::counted;
 
 pub use external::{External, Maintenance};
+pub use kubernetes::{Kubernetes, SecretKeys};
 
 use super::capabilities::Capabilities;
 use crate::settings::limits;
@@ -45,11 +47,14 @@ pub enum Backend {
     Docker,
     /// A cluster that exists already.
     External,
+    /// Pods, or a cluster that exists already; the load runs in pods too.
+    Kubernetes,
 }
 
 impl Backend {
     /// All of them, by their names.
-    pub const ALL: [(&str, Self); 3] = [("local", Self::Local), ("docker", Self::Docker), ("external", Self::External)];
+    pub const ALL: [(&str, Self); 4] =
+        [("local", Self::Local), ("docker", Self::Docker), ("external", Self::External), ("kubernetes", Self::Kubernetes)];
 }
 
 /// One for all members, or one for each in their order.
@@ -119,16 +124,20 @@ pub struct Cluster {
     /// of the snapshot are the same afterwards.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshot: Option<PathBuf>,
-    /// An image that contains etcd, for the backend `"docker"`; by default one is built from the binary that `etcd` names.
+    /// An image that contains etcd, for the backends `"docker"` and `"kubernetes"`. For Docker, one is built by default from the binary that
+    /// `etcd` names.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
     /// Memory of each member in MiB, for the backend `"docker"`; a member that needs more is killed by the kernel. No limit by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 64, max = 1048576))]
     pub memory_mib: Option<u32>,
-    /// The cluster that exists already, for the backend `"external"`.
+    /// The cluster that exists already, for the backends `"external"` and `"kubernetes"`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub external: Option<External>,
+    /// The pods of the run, for the backend `"kubernetes"`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kubernetes: Option<Kubernetes>,
     /// Whether members serve clients with TLS only and demand a certificate of them; the certificates are made at the start. For the
     /// backend `"local"`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -159,6 +168,7 @@ impl Default for Cluster {
             image: None,
             memory_mib: None,
             external: None,
+            kubernetes: None,
             tls: false,
             auth: false,
             assertions: false,
@@ -176,6 +186,16 @@ fn refuse(settings: &[(&str, bool)], message: &str, help: &str) -> Checked {
 }
 
 impl Cluster {
+    /// Whether it exists already, so that the run starts no member.
+    pub fn exists(&self) -> bool {
+        self.backend == Backend::External || self.external.is_some() || self.selector().is_some()
+    }
+
+    /// The label selector of its pods, if it exists already on Kubernetes.
+    pub fn selector(&self) -> Option<&str> {
+        self.kubernetes.as_ref()?.selector.as_deref()
+    }
+
     /// What may be done to members that the run starts with these settings. The keys of a snapshot belong to somebody else.
     pub(super) fn own_capabilities(&self) -> Capabilities {
         let is_unsynced = |flag: &String| matches!(flag.as_str(), "--unsafe-no-fsync" | "--unsafe-no-fsync=true");
@@ -235,11 +255,25 @@ impl Cluster {
 
     /// Whether an existing cluster is named exactly where one is used.
     fn check_external(&self) -> Checked {
+        if self.exists() && matches!(self.backend, Backend::External | Backend::Kubernetes) {
+            let started_with = [
+                ("etcd", self.etcd.is_some()),
+                ("image", self.image.is_some()),
+                ("flags", !self.flags.is_empty()),
+                ("assertions", self.assertions),
+            ];
+            refuse(&started_with, "is for members that the run starts, and this cluster exists already", "leave it out")?;
+        }
         match (&self.external, self.backend) {
-            (None, Backend::Local | Backend::Docker) => Ok(()),
-            (Some(external), Backend::External) => {
-                let started_with = [("etcd", self.etcd.is_some()), ("flags", !self.flags.is_empty()), ("assertions", self.assertions)];
-                refuse(&started_with, "is for members that the run starts, and this cluster exists already", "leave it out")?;
+            (None, Backend::Local | Backend::Docker | Backend::Kubernetes) => Ok(()),
+            (Some(external), Backend::Kubernetes) if self.selector().is_some() => {
+                let endpoints = [("external.endpoints", !external.endpoints.is_empty())];
+                refuse(&endpoints, "and cluster.kubernetes.selector both name a cluster", "leave one of them out")?;
+                external.check_use()
+            }
+            (Some(external), Backend::External | Backend::Kubernetes) => {
+                let deletes = [("external.allow", external.allow.contains(&Maintenance::DeletePod))];
+                refuse(&deletes, "has \"delete-pod\", and no pods are named", "name them with --selector instead of --endpoints")?;
                 external.check(self.members)
             }
             (None, Backend::External) => Err(Problem::new("cluster.backend", "is \"external\", and no cluster is named")
@@ -249,13 +283,45 @@ impl Cluster {
         }
     }
 
+    /// Whether nothing is named that pods do not have: files and commands of this machine.
+    fn check_kubernetes(&self) -> Checked {
+        if self.backend != Backend::Kubernetes {
+            return refuse(
+                &[("kubernetes", self.kubernetes.is_some())],
+                "is for the backend \"kubernetes\" only",
+                "add --backend kubernetes",
+            );
+        }
+        refuse(
+            &[("etcd", self.etcd.is_some())],
+            "names a binary of this machine, and pods run an image",
+            "name an image of etcd with --image",
+        )?;
+        let external = self.external.clone().unwrap_or_default();
+        let files = [
+            ("external.cacert", external.cacert.is_some()),
+            ("external.cert", external.cert.is_some()),
+            ("external.password_file", external.password_file.is_some()),
+        ];
+        refuse(&files, "is a file of this machine, and the load runs in pods", "put it into a Secret, and name that with --secret")?;
+        let hooks = [("external.hooks", !external.hooks.is_empty())];
+        refuse(&hooks, "are commands of this machine, and the load runs in pods", "use --selector and --allow delete-pod")?;
+        let settings = self.kubernetes.clone().unwrap_or_default();
+        let unused = [("kubernetes.secret", settings.secret.is_some() && !self.exists())];
+        refuse(&unused, "is for a cluster that exists already", "name its pods with --selector")?;
+        settings.check()
+    }
+
     /// Whether the settings make sense.
     pub fn check(&self) -> Checked {
         let (least, most) = (*limits::MEMBERS.start(), *limits::MEMBERS.end());
         between("cluster.members", self.members.into(), least.into(), most.into())
             .map_err(|problem| problem.help("etcd recommends no more than 7; 3 tolerate the failure of one, and 5 of two"))?;
         self.check_etcd()?;
-        if self.backend != Backend::Docker {
+        self.check_kubernetes()?;
+        if self.backend == Backend::Kubernetes {
+            refuse(&[("memory_mib", self.memory_mib.is_some())], "is for Docker", "set cluster.kubernetes.member_memory instead")?;
+        } else if self.backend != Backend::Docker {
             let of_containers = [("image", self.image.is_some()), ("memory_mib", self.memory_mib.is_some())];
             refuse(&of_containers, "is for containers only", "add cluster.backend = \"docker\"")?;
         }

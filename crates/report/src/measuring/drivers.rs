@@ -1,0 +1,94 @@
+//! The drivers of a run: their clocks, their CPU time, and whether they were lost.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use ticketcd_judge::history::driver::{DriverIndex, DriverInfo, DriverLoss, DriverSample};
+use ticketcd_judge::history::event::Event;
+
+use crate::measuring::windows::Window;
+
+/// A process that ran a part of the load.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct DriverResult {
+    /// `d1`, …
+    pub name: String,
+    /// The number of its first buyer. An order id is `run-buyer-sequence`.
+    pub first_buyer: u32,
+    /// How many buyers it had.
+    pub buyers: u32,
+    /// By how many milliseconds its clock was ahead of the coordinator's at the end; none if that was never measured.
+    pub clock_offset_ms: Option<f64>,
+    /// By how many parts per million its clock ran faster than the coordinator's.
+    pub clock_drift_ppm: Option<f64>,
+    /// By how many milliseconds any of its times may be off. Its calls are widened by up to that much at both ends.
+    pub clock_error_ms: Option<f64>,
+    /// CPU time during the counted load, in percent of one CPU.
+    pub cpu_percent: Option<f64>,
+    /// Why it was lost, if it was.
+    pub lost: Option<DriverLoss>,
+}
+
+#[derive(Default)]
+pub(crate) struct Drivers {
+    samples: BTreeMap<DriverIndex, Vec<DriverSample>>,
+    lost: BTreeMap<DriverIndex, DriverLoss>,
+}
+
+impl Drivers {
+    pub(crate) fn observe(&mut self, event: &Event) {
+        match event {
+            Event::DriverSample(sample) => self.samples.entry(sample.driver).or_default().push(sample.clone()),
+            Event::DriverLost(lost) => {
+                self.lost.insert(lost.driver, lost.cause);
+            }
+            _ => {}
+        }
+    }
+
+    /// The CPU time of all drivers on the coordinator's machine, in percent of one CPU.
+    pub(crate) fn local_cpu_percent(&self, window: &Window) -> f64 {
+        let local = self.samples.values().filter(|samples| samples.first().is_some_and(|sample| sample.is_local));
+        local.filter_map(|samples| cpu_percent(samples, window)).sum()
+    }
+
+    /// The largest share of the time that a driver waited for a CPU.
+    pub(crate) fn late_share_max(&self, window: &Window) -> f64 {
+        let late = |samples: &Vec<DriverSample>| slope(during(samples, window), |sample| sample.late_us as f64 * 1e3);
+        self.samples.values().filter_map(late).fold(0.0, f64::max)
+    }
+
+    pub(crate) fn results(&self, drivers: &[DriverInfo], load: Option<&Window>) -> Vec<DriverResult> {
+        DriverIndex::all(u8::MAX).zip(drivers).map(|(driver, info)| self.result(driver, info, load)).collect()
+    }
+
+    fn result(&self, driver: DriverIndex, info: &DriverInfo, load: Option<&Window>) -> DriverResult {
+        let samples = self.samples.get(&driver).map_or(&[][..], Vec::as_slice);
+        DriverResult {
+            name: driver.name(),
+            first_buyer: info.buyers.start,
+            buyers: info.buyers.end.saturating_sub(info.buyers.start),
+            clock_offset_ms: samples.last().map(|sample| sample.offset as f64 / 1e6),
+            clock_drift_ppm: slope(samples.iter(), |sample| sample.offset as f64).map(|slope| slope * 1e6),
+            clock_error_ms: samples.iter().map(|sample| sample.error).max().map(|error| error as f64 / 1e6),
+            cpu_percent: load.and_then(|load| cpu_percent(samples, load)),
+            lost: self.lost.get(&driver).copied(),
+        }
+    }
+}
+
+fn during<'a>(samples: &'a [DriverSample], window: &'a Window) -> impl DoubleEndedIterator<Item = &'a DriverSample> {
+    samples.iter().filter(|sample| window.contains(sample.at))
+}
+
+fn cpu_percent(samples: &[DriverSample], window: &Window) -> Option<f64> {
+    slope(during(samples, window), |sample| sample.cpu_us as f64 * 1e3).map(|slope| slope * 100.0)
+}
+
+/// By how much a number of nanoseconds grew per nanosecond, from the first sample to the last.
+fn slope<'a>(mut samples: impl DoubleEndedIterator<Item = &'a DriverSample>, nanos: fn(&DriverSample) -> f64) -> Option<f64> {
+    let first = samples.next()?;
+    let last = samples.next_back().filter(|last| last.at > first.at)?;
+    Some((nanos(last) - nanos(first)) / (last.at - first.at) as f64)
+}

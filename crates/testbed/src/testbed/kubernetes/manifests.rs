@@ -1,0 +1,225 @@
+//! The objects of a run. All meet the Pod Security level `restricted`.
+//!
+//! The coordinator's Job owns the others. It ends when the command disconnects, or at its deadline, and Kubernetes then deletes it with
+//! all that it owns.
+
+use std::time::Duration;
+
+use serde_json::{Map, Value, json};
+use ticketcd_judge::history::MemberIndex;
+use ticketcd_judge::history::driver::DriverIndex;
+
+use super::KubernetesError;
+use super::supervisor::{LOADER, PROGRAM};
+use crate::testbed::Cluster;
+use crate::testbed::settings::Kubernetes;
+
+/// Names the image of ticketcd where the settings do not.
+pub const IMAGE_VARIABLE: &str = "TICKETCD_IMAGE";
+
+/// The role of a pod, and the name of its container.
+pub const COORDINATOR: &str = "coordinator";
+pub(super) const DRIVER: &str = "driver";
+
+pub(super) const ROLE_LABEL: &str = "ticketcd/role";
+const RUN_LABEL: &str = "ticketcd/run";
+
+/// Where the coordinator and the drivers may write.
+pub const WORK_DIRECTORY: &str = "/work";
+/// Where they have the files of the Secret.
+pub const SECRET_DIRECTORY: &str = "/secret";
+
+const SUPERVISOR_DIRECTORY: &str = "/supervisor";
+const DATA_VOLUME: &str = "/var/lib/etcd";
+pub(super) const DATA_DIRECTORY: &str = "/var/lib/etcd/data";
+
+/// The user `nonroot` of distroless images.
+const USER: u32 = 65_532;
+
+/// What the objects of a run are made from.
+#[derive(Clone, Debug)]
+pub struct Manifests {
+    /// Of the coordinator's Job. The other names begin with it.
+    pub name: String,
+    pub settings: Kubernetes,
+    ticketcd_image: String,
+    /// How many members the run starts, and their image.
+    members: Option<(u8, String)>,
+    drivers: u8,
+    deadline: Duration,
+    token_digest: String,
+}
+
+impl Manifests {
+    /// The objects of a run that ends within `deadline`, with a new name.
+    ///
+    /// # Errors
+    /// When an image is not named.
+    pub fn new(cluster: &Cluster, drivers: u8, deadline: Duration, token_digest: String) -> Result<Self, KubernetesError> {
+        let mut settings = cluster.kubernetes.clone().unwrap_or_default();
+        let of_variable = || std::env::var(IMAGE_VARIABLE).ok().filter(|image| !image.trim().is_empty());
+        let ticketcd_image = settings.ticketcd_image.clone().or_else(of_variable).ok_or(KubernetesError::NoTicketcdImage)?;
+        settings.ticketcd_image = Some(ticketcd_image.clone());
+        let members =
+            if cluster.exists() { None } else { Some((cluster.members, cluster.image.clone().ok_or(KubernetesError::NoEtcdImage)?)) };
+        let name = format!("ticketcd-{:08x}", rand::random::<u32>());
+        Ok(Self { name, settings, ticketcd_image, members, drivers, deadline, token_digest })
+    }
+
+    /// All objects as one list. The owner has no uid before it is created.
+    pub fn list(&self) -> Value {
+        let items: Vec<Value> = [self.owner()].into_iter().chain(self.owned("UID-OF-THE-JOB")).collect();
+        json!({ "apiVersion": "v1", "kind": "List", "items": items })
+    }
+
+    /// Selects the pods of the run.
+    pub(super) fn selector(&self) -> String {
+        format!("{RUN_LABEL}={}", self.name)
+    }
+
+    /// The roles of its pods: the coordinator, the members, the drivers.
+    pub(super) fn roles(&self) -> Vec<String> {
+        let members = (0..self.members.as_ref().map_or(0, |(members, _)| *members)).map(|member| MemberIndex(member).name());
+        [COORDINATOR.to_owned()].into_iter().chain(members).chain(DriverIndex::all(self.drivers).map(DriverIndex::name)).collect()
+    }
+
+    /// The Job that creates the pod with a role; a member has none.
+    pub(super) fn job_of(&self, role: &str) -> String {
+        if role == COORDINATOR { self.name.clone() } else { format!("{}-{DRIVER}", self.name) }
+    }
+
+    pub(super) fn owner(&self) -> Value {
+        let spec = json!({
+            "activeDeadlineSeconds": self.deadline.as_secs(),
+            "ttlSecondsAfterFinished": 0,
+            "backoffLimit": 0,
+            "template": self.load_pod(COORDINATOR, &["pod".to_owned(), "hold".to_owned()]),
+        });
+        json!({ "apiVersion": "batch/v1", "kind": "Job", "metadata": self.metadata(&self.name, COORDINATOR, None), "spec": spec })
+    }
+
+    pub(super) fn owned(&self, owner_uid: &str) -> Vec<Value> {
+        let members = self.members.iter().flat_map(|(members, image)| (0..*members).map(move |member| (MemberIndex(member), image)));
+        let members = members.map(|(member, image)| self.member(member, image, owner_uid));
+        members.chain((self.drivers > 0).then(|| self.drivers(owner_uid))).collect()
+    }
+
+    fn drivers(&self, owner_uid: &str) -> Value {
+        let spec = json!({
+            "activeDeadlineSeconds": self.deadline.as_secs(),
+            "completionMode": "Indexed",
+            "completions": self.drivers,
+            "parallelism": self.drivers,
+            // A driver that fails is not replaced, and does not end the others.
+            "backoffLimitPerIndex": 0,
+            "template": self.load_pod(DRIVER, &self.listening(DRIVER)),
+        });
+        json!({ "apiVersion": "batch/v1", "kind": "Job", "metadata": self.metadata(&self.job_of(DRIVER), DRIVER, Some(owner_uid)), "spec": spec })
+    }
+
+    /// The template of a pod that runs ticketcd with these arguments.
+    fn load_pod(&self, role: &str, arguments: &[String]) -> Value {
+        let mut volumes = vec![json!({ "name": "work", "emptyDir": {} })];
+        let mut mounts = vec![json!({ "name": "work", "mountPath": WORK_DIRECTORY })];
+        if let Some(secret) = &self.settings.secret {
+            // Optional, so that a missing one is reported by the coordinator at once, and is no pod that waits.
+            volumes.push(json!({ "name": "secret", "secret": { "secretName": secret, "optional": true } }));
+            mounts.push(json!({ "name": "secret", "mountPath": SECRET_DIRECTORY, "readOnly": true }));
+        }
+        let command: Vec<&str> = [PROGRAM].into_iter().chain(arguments.iter().map(String::as_str)).collect();
+        let resources = resources(&self.settings.load_cpu, &self.settings.load_memory);
+        let mut container = container(role, &self.ticketcd_image, &command, &resources, mounts);
+        container["env"] = json!([pod_ip(), { "name": "HOME", "value": WORK_DIRECTORY }, { "name": "TMPDIR", "value": WORK_DIRECTORY }]);
+        json!({ "metadata": { "labels": self.labels(role) }, "spec": self.pod_spec(role, &container, volumes) })
+    }
+
+    /// A bare pod: no controller may replace or restart a member behind the run's back.
+    fn member(&self, member: MemberIndex, image: &str, owner_uid: &str) -> Value {
+        let role = member.name();
+        let resources = resources(&self.settings.member_cpu, &self.settings.member_memory);
+        let supervisor = json!({ "name": "supervisor", "mountPath": SUPERVISOR_DIRECTORY });
+        let install = [PROGRAM, "pod", "install", SUPERVISOR_DIRECTORY];
+        let install = container("install", &self.ticketcd_image, &install, &resources, vec![supervisor.clone()]);
+        let [loader, program] = [LOADER, PROGRAM].map(|file| format!("{SUPERVISOR_DIRECTORY}/{file}"));
+        let arguments = self.listening("member");
+        let loading = [loader.as_str(), "--library-path", SUPERVISOR_DIRECTORY, program.as_str()];
+        let command: Vec<&str> = loading.into_iter().chain(arguments.iter().map(String::as_str)).collect();
+        let mut etcd =
+            container("etcd", image, &command, &resources, vec![supervisor, json!({ "name": "data", "mountPath": DATA_VOLUME })]);
+        etcd["env"] = json!([pod_ip()]);
+        let mut spec = self.pod_spec("member", &etcd, vec![json!({ "name": "supervisor", "emptyDir": {} }), self.data_volume()]);
+        spec["initContainers"] = json!([install]);
+        spec["activeDeadlineSeconds"] = self.deadline.as_secs().into();
+        json!({ "apiVersion": "v1", "kind": "Pod", "metadata": self.metadata(&format!("{}-{role}", self.name), &role, Some(owner_uid)), "spec": spec })
+    }
+
+    fn data_volume(&self) -> Value {
+        let Some(class) = &self.settings.storage_class else { return json!({ "name": "data", "emptyDir": {} }) };
+        let size = json!({ "requests": { "storage": self.settings.storage_size } });
+        let claim = json!({ "accessModes": ["ReadWriteOnce"], "storageClassName": class, "resources": size });
+        json!({ "name": "data", "ephemeral": { "volumeClaimTemplate": { "spec": claim } } })
+    }
+
+    /// The arguments of a process that waits for the coordinator.
+    fn listening(&self, what: &str) -> Vec<String> {
+        vec!["pod".to_owned(), what.to_owned(), "--listen=$(POD_IP)".to_owned(), format!("--token-digest={}", self.token_digest)]
+    }
+
+    /// A pod avoids the nodes of its like most, and those of the run's other pods where there are more nodes.
+    fn pod_spec(&self, component: &str, container: &Value, volumes: Vec<Value>) -> Value {
+        let avoid = |weight: u32, labels: Value| json!({ "weight": weight, "podAffinityTerm": { "topologyKey": "kubernetes.io/hostname", "labelSelector": { "matchLabels": labels } } });
+        let its_like = json!({ RUN_LABEL: self.name, "app.kubernetes.io/component": component });
+        let avoided = [avoid(100, its_like), avoid(10, json!({ RUN_LABEL: self.name }))];
+        let pull_secrets: Vec<Value> = self.settings.image_pull_secret.iter().map(|name| json!({ "name": name })).collect();
+        json!({
+            "restartPolicy": "Never",
+            "terminationGracePeriodSeconds": 1,
+            "automountServiceAccountToken": false,
+            "enableServiceLinks": false,
+            "imagePullSecrets": pull_secrets,
+            "securityContext": {
+                "runAsNonRoot": true, "runAsUser": USER, "runAsGroup": USER, "fsGroup": USER, "seccompProfile": { "type": "RuntimeDefault" },
+            },
+            "affinity": { "podAntiAffinity": { "preferredDuringSchedulingIgnoredDuringExecution": avoided } },
+            "containers": [container],
+            "volumes": volumes,
+        })
+    }
+
+    fn labels(&self, role: &str) -> Value {
+        let component = if [COORDINATOR, DRIVER].contains(&role) { role } else { "member" };
+        json!({ "app.kubernetes.io/name": "ticketcd", "app.kubernetes.io/component": component, RUN_LABEL: self.name, ROLE_LABEL: role })
+    }
+
+    fn metadata(&self, name: &str, role: &str, owner_uid: Option<&str>) -> Value {
+        let mut metadata = json!({ "name": name, "labels": self.labels(role) });
+        if let Some(uid) = owner_uid {
+            metadata["ownerReferences"] = json!([{ "apiVersion": "batch/v1", "kind": "Job", "name": self.name, "uid": uid }]);
+        }
+        metadata
+    }
+}
+
+fn container(name: &str, image: &str, command: &[&str], resources: &Value, mounts: Vec<Value>) -> Value {
+    json!({
+        "name": name,
+        "image": image,
+        "command": command,
+        "resources": resources,
+        "volumeMounts": mounts,
+        // So that the status of a pod says why it failed.
+        "terminationMessagePolicy": "FallbackToLogsOnError",
+        "securityContext": { "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": { "drop": ["ALL"] } },
+    })
+}
+
+/// Requests and limits are equal: a measurement must not depend on what a node has to spare.
+fn resources(cpu: &Option<String>, memory: &Option<String>) -> Value {
+    let named = [("cpu", cpu), ("memory", memory)].into_iter();
+    let quantities: Map<String, Value> = named.filter_map(|(name, quantity)| Some((name.to_owned(), quantity.clone()?.into()))).collect();
+    json!({ "requests": quantities, "limits": quantities })
+}
+
+fn pod_ip() -> Value {
+    json!({ "name": "POD_IP", "valueFrom": { "fieldRef": { "fieldPath": "status.podIP" } } })
+}

@@ -1,0 +1,250 @@
+//! A driver: it runs its share of the workers, and hands their events to the coordinator.
+
+use std::error::Error;
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+
+use nix::sys::resource::{UsageWho, getrusage};
+use nix::sys::time::TimeValLike as _;
+use ticketcd_judge::history::driver::{DriverIndex, DriverInfo};
+use ticketcd_judge::history::event::Event;
+use ticketcd_judge::history::merging::packet::PacketWriter;
+use ticketcd_judge::history::nanos;
+use ticketcd_judge::model::Keyspace;
+use tokio::sync::{mpsc, oneshot};
+use tokio_util::sync::CancellationToken;
+
+use super::protocol::{Assignment, Command, Connection, POLL_TIMEOUT, Poll, Status, Welcome};
+use crate::dataset::Dataset;
+use crate::etcd::collector::MirroredProgress;
+use crate::etcd::{Client, CollectorProgress, Watches};
+use crate::load::workload::Workload;
+use crate::load::{
+    ApiWorkload, Generator as _, Interval, KubernetesWorkload, KvWorkload, OrderGenerator, Share, ShopWorkload, Surroundings,
+    WatchWorkload, Workers,
+};
+use crate::net::control;
+use crate::record::clock::oversleep;
+use crate::record::{Clock, Sink};
+use crate::scenario::types::Workload as WorkloadSettings;
+use crate::scenario::{self, Scenario};
+use crate::shop::{Shop, StrategyContext};
+use crate::testbed::Access;
+
+/// Why the workers could not be made.
+type NotAssigned = Box<dyn Error + Send + Sync>;
+
+/// What the task that carries out commands shares with the thread that responds to polls.
+#[derive(Default)]
+struct Shared {
+    status: Mutex<Status>,
+    load: OnceLock<AssignedLoad>,
+}
+
+struct AssignedLoad {
+    workers: Workers,
+    watches: Option<Watches>,
+    collectors: MirroredProgress,
+}
+
+impl Shared {
+    fn status(&self) -> MutexGuard<'_, Status> {
+        self.status.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Is a driver until the coordinator has all its events.
+///
+/// # Errors
+/// When the coordinator is gone before that.
+pub async fn serve(mut coordinator: Connection) -> io::Result<()> {
+    coordinator.set_timeout(POLL_TIMEOUT)?;
+    let Welcome { driver, skew } = control::receive(&mut coordinator)?;
+    let clock = Clock::of_machine(skew);
+    let (sink, events) = Sink::of_driver(driver, clock);
+    let shared = Arc::new(Shared::default());
+    let (commands, received) = mpsc::unbounded_channel();
+    let responder = Responder { coordinator, clock, events, commands, shared: Arc::clone(&shared), packet: PacketWriter::default() };
+    let (ended, end) = oneshot::channel();
+    std::thread::Builder::new().name("polls".to_owned()).spawn(move || ended.send(responder.run()))?;
+    tokio::select! {
+        ended = end => match ended.map_err(io::Error::other)? {
+            // The run ended before it needed this driver.
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof && shared.load.get().is_none() => Ok(()),
+            ended => ended,
+        },
+        never = obey(driver, received, &shared, &sink) => never,
+        never = tokio::spawn(measure_lateness(Arc::clone(&shared))) => Ok(never?),
+    }
+}
+
+/// It never returns. As a task it waits in line with the workers.
+async fn measure_lateness(shared: Arc<Shared>) {
+    loop {
+        let late = oversleep().await;
+        shared.status().late_us += nanos(late) / 1_000;
+    }
+}
+
+/// Responds to polls, on a thread of its own: a busy runtime would delay the reading of the clock, and widen every call.
+struct Responder {
+    coordinator: Connection,
+    clock: Clock,
+    events: mpsc::Receiver<Event>,
+    commands: mpsc::UnboundedSender<Command>,
+    shared: Arc<Shared>,
+    packet: PacketWriter,
+}
+
+impl Responder {
+    fn run(mut self) -> io::Result<()> {
+        loop {
+            let poll = control::receive_bytes(&mut self.coordinator)?;
+            // In this order: every event before that time, and of all that the status counts, is among the queued ones.
+            control::send(&mut self.coordinator, &self.clock.now())?;
+            self.accept(serde_json::from_slice(&poll)?);
+            let status = self.status();
+            control::send(&mut self.coordinator, &status)?;
+            self.send_events()?;
+            if status.is_finished {
+                return Ok(());
+            }
+        }
+    }
+
+    fn accept(&self, poll: Poll) {
+        if let Some(load) = self.shared.load.get() {
+            load.collectors.update(&poll.collected, poll.compacted);
+        }
+        for command in poll.commands {
+            // It is received until the process ends.
+            let _ = self.commands.send(command);
+        }
+    }
+
+    fn status(&self) -> Status {
+        let mut status = self.shared.status().clone();
+        if let Some(load) = self.shared.load.get() {
+            status.counts = load.workers.counts();
+            status.compacted = load.collectors.progress.compacted();
+        }
+        let cpu = getrusage(UsageWho::RUSAGE_SELF).map(|usage| usage.user_time() + usage.system_time());
+        Status { cpu_us: cpu.map_or(0, |cpu| cpu.num_microseconds().unsigned_abs()), ..status }
+    }
+
+    fn send_events(&mut self) -> io::Result<()> {
+        for _ in 0..self.events.len() {
+            let Ok(event) = self.events.try_recv() else { break };
+            self.packet.append(&event);
+            if self.packet.is_full() {
+                control::send_bytes(&mut self.coordinator, &self.packet.take())?;
+            }
+        }
+        let last = self.packet.take();
+        if !last.is_empty() {
+            control::send_bytes(&mut self.coordinator, &last)?;
+        }
+        control::send_bytes(&mut self.coordinator, &[])
+    }
+}
+
+/// Carries out commands. It never returns.
+async fn obey(driver: DriverIndex, mut commands: mpsc::UnboundedReceiver<Command>, shared: &Shared, sink: &Sink) -> io::Result<()> {
+    let mut next = commands.recv().await;
+    while let Some(command) = next.take() {
+        match (command, shared.load.get()) {
+            (Command::Assign(assignment), _) => match assign(driver, *assignment, sink).await {
+                Ok(load) => drop(shared.load.get_or_init(|| load)),
+                Err(error) => shared.status().failure = Some(error.to_string()),
+            },
+            (Command::Generate(interval), Some(load)) => next = generate(&load.workers, interval, &mut commands).await,
+            (Command::CloseWorkers, Some(load)) => load.workers.close().await,
+            (Command::Finish { revision, grace }, load) => {
+                if let Some(watches) = load.and_then(|load| load.watches.as_ref()) {
+                    watches.close(revision, grace).await;
+                }
+                shared.status().is_finished = true;
+            }
+            (Command::Stop, _) | (Command::Generate(_) | Command::CloseWorkers, None) => {}
+        }
+        shared.status().completed += 1;
+        if next.is_none() {
+            next = commands.recv().await;
+        }
+    }
+    std::future::pending().await
+}
+
+/// Generates load until the next command comes, and returns that when no operation is in flight any more.
+async fn generate(workers: &Workers, interval: Interval, commands: &mut mpsc::UnboundedReceiver<Command>) -> Option<Command> {
+    let over = CancellationToken::new();
+    let next = async {
+        let _ends = over.drop_guard_ref();
+        commands.recv().await
+    };
+    tokio::join!(next, workers.generate(interval, &over)).0
+}
+
+async fn assign(driver: DriverIndex, mut assignment: Assignment, sink: &Sink) -> Result<AssignedLoad, NotAssigned> {
+    if let Some(file) = &assignment.password_file {
+        let text = std::fs::read_to_string(file)?;
+        assignment.passwords().for_each(|password| text.lines().next().unwrap_or_default().clone_into(password));
+    }
+    let scenario = scenario::parse("the coordinator's scenario", &assignment.scenario)?;
+    let settings = &scenario.load;
+    let collectors = MirroredProgress::new(assignment.members.len());
+    let mut watches = None;
+    if let Some(boards) = settings.watches() {
+        let clients = connect(&assignment.members, 1).await?;
+        watches = Some(Watches::start_on(&assignment.etcd, &clients, &boards, settings.timeout.0, collectors.progress.clone(), sink));
+    }
+    let workload = workload(&scenario, &assignment, collectors.progress.clone(), watches.clone())?;
+    let drivers = DriverInfo::sharing(settings.buyers, settings.drivers.unwrap_or(1));
+    let position = usize::from(driver.position);
+    let workers = drivers.get(position).ok_or("the scenario has fewer drivers")?.buyers.clone();
+    let clients = connect(&assignment.members, settings.channels).await?;
+    let workers = Workers::new(settings, Share { workers, of: drivers.len(), position }, assignment.seed, workload, &clients, sink.clone());
+    Ok(AssignedLoad { workers, watches, collectors })
+}
+
+async fn connect(members: &[Access], channels: u8) -> Result<Vec<Client>, NotAssigned> {
+    let mut clients = Vec::new();
+    for member in members {
+        clients.push(member.connect(channels).await?);
+    }
+    Ok(clients)
+}
+
+/// The workload of a scenario whose keys the coordinator has written.
+fn workload(
+    scenario: &Scenario,
+    assignment: &Assignment,
+    progress: CollectorProgress,
+    watches: Option<Watches>,
+) -> Result<Box<dyn Workload>, NotAssigned> {
+    let load = &scenario.load;
+    let seed = assignment.seed;
+    let keys = Keyspace::new(assignment.prefix.as_str());
+    Ok(match &load.workload {
+        WorkloadSettings::Shop => {
+            let orders = OrderGenerator::of(scenario, &Dataset::generate(&scenario.dataset, seed, &keys)?.catalogue);
+            let strategy = load.strategy.start(&StrategyContext::of(load.buyers));
+            let shop = Shop { keys, run_tag: assignment.run_tag.as_str().into(), date: assignment.date.as_str().into(), strategy };
+            let watches = watches.map(|watches| WatchWorkload::new(watches, &load.housekeeping));
+            Box::new(ShopWorkload::new(scenario, seed, shop, orders, watches))
+        }
+        WorkloadSettings::Kv(settings) => Box::new(KvWorkload::new(settings, seed, keys)),
+        WorkloadSettings::Kubernetes(settings) => {
+            Box::new(KubernetesWorkload::new(settings, load.buyers, seed, keys, watches).prepared_elsewhere())
+        }
+        WorkloadSettings::Api(settings) => {
+            let compacts = !load.housekeeping.compact_every.0.is_zero();
+            Box::new(ApiWorkload::new(
+                settings,
+                seed,
+                &keys,
+                Surroundings { owns_key_space: assignment.owns_key_space, compacts, progress, watches },
+            ))
+        }
+    })
+}

@@ -1,0 +1,158 @@
+//! The thread of the coordinator that polls one driver, measures its clock, and passes its events to the record.
+
+use std::io::{self, ErrorKind};
+use std::process::Child;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use ticketcd_judge::history::call::{CallOutcome, Return};
+use ticketcd_judge::history::driver::{DriverIndex, DriverLoss, DriverLost, DriverSample};
+use ticketcd_judge::history::event::Event;
+use ticketcd_judge::history::merging::clock::{DriverClock, Probe};
+use ticketcd_judge::history::merging::merge::Placed;
+use ticketcd_judge::history::merging::packet::PacketReader;
+use ticketcd_judge::history::{Nanos, nanos};
+use tokio::sync::watch;
+
+use super::protocol::{Command, Connection, POLL_TIMEOUT, Poll, RESPONSE_TIMEOUT, Status, Welcome};
+use crate::etcd::CollectorProgress;
+use crate::net::control;
+use crate::record::clock::{Skew, unix_nanos};
+use crate::record::{Lane, Sink};
+
+/// The history and the progress display are behind by about this much.
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
+
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(super) struct Poller {
+    pub(super) driver: DriverIndex,
+    pub(super) connection: Connection,
+    /// The driver, where it is a child of this process.
+    pub(super) process: Option<Child>,
+    pub(super) commands: Receiver<Command>,
+    /// Dropped when the driver has finished or is lost.
+    pub(super) status: watch::Sender<Status>,
+    /// Set before the driver has anything to do.
+    pub(super) progress: Arc<OnceLock<CollectorProgress>>,
+    pub(super) lane: Lane,
+    pub(super) sink: Sink,
+}
+
+/// The response to a poll.
+struct Response {
+    probe: Probe,
+    status: Status,
+    events: Vec<Event>,
+}
+
+impl Poller {
+    /// Polls until the driver has finished, is lost, or is not needed any more.
+    pub(super) fn run(mut self, skew: Skew) {
+        if let Err(cause) = self.poll_to_end(skew) {
+            self.record_loss(cause);
+        }
+        if let Some(mut process) = self.process.take() {
+            // It has exited already, unless it was lost.
+            let _ = process.kill().and_then(|()| process.wait());
+        }
+    }
+
+    fn poll_to_end(&mut self, skew: Skew) -> Result<(), DriverLoss> {
+        self.connection.set_timeout(RESPONSE_TIMEOUT).map_err(loss)?;
+        control::send(&mut self.connection, &Welcome { driver: self.driver, skew }).map_err(loss)?;
+        // The time of this machine at which the run's clock began.
+        let epoch = unix_nanos().cast_signed() - self.sink.now().cast_signed();
+        let mut packets = PacketReader::default();
+        let mut clock = DriverClock::new(self.poll(Vec::new(), &mut packets).map_err(loss)?.probe);
+        let mut sample_due = 0;
+        let mut is_assigned = false;
+        loop {
+            let commands = match self.commands.recv_timeout(POLL_INTERVAL) {
+                Ok(command) => vec![command],
+                Err(RecvTimeoutError::Timeout) => Vec::new(),
+                Err(RecvTimeoutError::Disconnected) => return if is_assigned { Err(DriverLoss::Disconnected) } else { Ok(()) },
+            };
+            if !is_assigned {
+                // The first polls wait for the driver to start, and no event has a time of theirs.
+                clock.take_error();
+                is_assigned = !commands.is_empty();
+            }
+            let Response { probe, status, events } = self.poll(commands, &mut packets).map_err(loss)?;
+            clock.observe(probe)?;
+            let mut events = clock.place(events)?;
+            self.note_unanswered(&events);
+            if is_assigned && (probe.received >= sample_due || status.is_finished) {
+                sample_due = probe.received + nanos(SAMPLE_INTERVAL);
+                let sample = DriverSample {
+                    driver: self.driver,
+                    at: clock.polled(),
+                    offset: -clock.offset().saturating_add(epoch),
+                    error: clock.take_error(),
+                    cpu_us: status.cpu_us,
+                    late_us: status.late_us,
+                    is_local: self.process.is_some(),
+                };
+                events.push(Event::DriverSample(sample).into());
+            }
+            self.lane.add(events, clock.polled());
+            if let Some(progress) = self.progress.get() {
+                progress.note_compaction(status.compacted);
+            }
+            let is_finished = status.is_finished;
+            self.status.send_replace(status);
+            if is_finished {
+                return Ok(());
+            }
+        }
+    }
+
+    fn poll(&mut self, commands: Vec<Command>, packets: &mut PacketReader) -> io::Result<Response> {
+        let progress = self.progress.get();
+        let collected = progress.map(CollectorProgress::of_each).unwrap_or_default();
+        let poll = serde_json::to_vec(&Poll { commands, collected, compacted: progress.map_or(0, CollectorProgress::compacted) })?;
+        let sent = self.sink.now();
+        control::send_bytes(&mut self.connection, &poll)?;
+        let shown: Nanos = control::receive(&mut self.connection)?;
+        let probe = Probe { sent, shown, received: self.sink.now() };
+        let status = control::receive(&mut self.connection)?;
+        let mut events = Vec::new();
+        loop {
+            let packet = control::receive_bytes(&mut self.connection)?;
+            if packet.is_empty() {
+                return Ok(Response { probe, status, events });
+            }
+            packets.decode(packet, &mut events).map_err(|error| io::Error::new(ErrorKind::InvalidData, error))?;
+        }
+    }
+
+    /// The drain has to outlast requests without a response.
+    fn note_unanswered(&self, events: &[Placed]) {
+        let given_up = |placed: &Placed| match &placed.event {
+            Event::Return(Return { done, outcome: CallOutcome::Unknown { .. }, .. }) => Some(*done),
+            _ => None,
+        };
+        if let Some(last) = events.iter().filter_map(given_up).max() {
+            self.sink.unanswered().note_any(last);
+        }
+    }
+
+    fn record_loss(&self, cause: DriverLoss) {
+        let at = self.sink.now();
+        // A pod that cannot be reached goes on until it misses the polls.
+        let is_cut_off = cause == DriverLoss::Silent && self.process.is_none();
+        self.sink.unanswered().note_any(if is_cut_off { at + nanos(POLL_TIMEOUT - RESPONSE_TIMEOUT) } else { at });
+        self.status.send_modify(|status| status.counts.ended = status.counts.started);
+        // It has no place of its own: it follows the driver's last event, and precedes the effects of what is missing.
+        self.lane.add(vec![Event::DriverLost(DriverLost { driver: self.driver, at, cause }).into()], Nanos::MAX);
+    }
+}
+
+fn loss(error: io::Error) -> DriverLoss {
+    match error.kind() {
+        ErrorKind::WouldBlock | ErrorKind::TimedOut => DriverLoss::Silent,
+        ErrorKind::InvalidData => DriverLoss::Malformed,
+        _ => DriverLoss::Disconnected,
+    }
+}

@@ -1,0 +1,178 @@
+//! All drivers of a run, as one generator of load.
+
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt as _;
+use std::path::PathBuf;
+use std::process::{Child, Stdio};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock, mpsc};
+use std::time::Duration;
+
+use ticketcd_judge::history::driver::DriverIndex;
+use ticketcd_judge::history::{Revision, io_reason};
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use super::poller::Poller;
+use super::protocol::{Assignment, Command, Connection, Status};
+use crate::etcd::CollectorProgress;
+use crate::load::workload::Pending;
+use crate::load::{Counts, Generator, Interval};
+use crate::net::control::Token;
+use crate::record::clock::Skew;
+use crate::record::{Lane, Sink};
+use crate::testbed::kubernetes::{CONTROL_PORT, KubernetesError};
+
+/// Makes the clocks of drivers wrong, to test the checks: `OFFSET_MS:DRIFT_PPM` for each, separated by commas.
+pub const SKEW_VARIABLE: &str = "TICKETCD_DRIVER_SKEW";
+
+/// Where the drivers of a run are.
+pub enum Placement {
+    /// Children of this process, which are yet to be started from this file.
+    Processes { program: PathBuf },
+    /// Pods that wait for the holder of the token.
+    Pods { addresses: Vec<IpAddr>, token: Token },
+}
+
+/// The drivers of a run could not be started.
+#[derive(Debug, thiserror::Error)]
+pub enum DriverError {
+    #[error("cannot start driver {}: {}", .0.name(), io_reason(.1))]
+    NotStarted(DriverIndex, io::Error),
+    #[error(transparent)]
+    Unreachable(KubernetesError),
+    #[error("driver {}: {reason}", driver.name())]
+    NotAssigned { driver: DriverIndex, reason: String },
+    #[error("{SKEW_VARIABLE} has {0:?}; write OFFSET_MS:DRIFT_PPM for each driver, such as 2000:200,-2000:-200")]
+    Skew(String),
+}
+
+/// Dropping it disconnects the drivers, which then exit.
+pub struct Drivers {
+    drivers: Vec<Driver>,
+    /// Commands that each was sent.
+    sent: AtomicU64,
+    progress: Arc<OnceLock<CollectorProgress>>,
+}
+
+struct Driver {
+    index: DriverIndex,
+    commands: mpsc::Sender<Command>,
+    status: watch::Receiver<Status>,
+}
+
+impl Drivers {
+    /// Connects to one driver for each lane, and polls it from then on.
+    ///
+    /// # Errors
+    /// When one cannot be started or reached.
+    pub async fn start(placement: Placement, lanes: Vec<Lane>, sink: &Sink) -> Result<Self, DriverError> {
+        let mut skews = skews(&std::env::var(SKEW_VARIABLE).unwrap_or_default())?.into_iter();
+        let placement = Arc::new(placement);
+        let progress = Arc::default();
+        let mut drivers = Vec::new();
+        for (index, lane) in DriverIndex::all(u8::MAX).zip(lanes) {
+            let not_started = |error| DriverError::NotStarted(index, error);
+            let placement = Arc::clone(&placement);
+            let connected = tokio::task::spawn_blocking(move || placement.connect(index)).await;
+            let (connection, process) = connected.map_err(|error| not_started(error.into()))??;
+            let (commands, received) = mpsc::channel();
+            let status = watch::Sender::default();
+            drivers.push(Driver { index, commands, status: status.subscribe() });
+            let progress = Arc::clone(&progress);
+            let poller = Poller { driver: index, connection, process, commands: received, status, progress, lane, sink: sink.clone() };
+            let skew = skews.next().unwrap_or_default();
+            std::thread::Builder::new().name(index.name()).spawn(move || poller.run(skew)).map_err(not_started)?;
+        }
+        Ok(Self { drivers, sent: AtomicU64::new(0), progress })
+    }
+
+    /// Has every driver make its workers. They learn how far the collectors are from `progress`.
+    ///
+    /// # Errors
+    /// When one cannot.
+    pub async fn assign(&self, assignment: Assignment, progress: CollectorProgress) -> Result<(), DriverError> {
+        self.progress.get_or_init(|| progress);
+        self.carry_out(Command::Assign(Box::new(assignment))).await;
+        let failure =
+            |driver: &Driver| Some(DriverError::NotAssigned { driver: driver.index, reason: driver.status.borrow().failure.clone()? });
+        self.drivers.iter().find_map(failure).map_or(Ok(()), Err)
+    }
+
+    /// Closes the drivers' watches, each of which may first receive everything up to `revision` until `grace` is over. When it returns,
+    /// all that the drivers did is on its way into the record. Finishing again does nothing.
+    pub async fn finish(&self, revision: Revision, grace: Duration) {
+        self.carry_out(Command::Finish { revision, grace }).await;
+    }
+
+    /// Returns how many commands there were with this one.
+    fn send(&self, command: &Command) -> u64 {
+        for driver in &self.drivers {
+            // One that is lost or has finished takes none.
+            let _ = driver.commands.send(command.clone());
+        }
+        self.sent.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
+    /// Waits until every driver has completed a command, or is gone.
+    async fn carry_out(&self, command: Command) {
+        let number = self.send(&command);
+        for driver in &self.drivers {
+            let _ = driver.status.clone().wait_for(|status| status.completed >= number).await;
+        }
+    }
+}
+
+impl Generator for Drivers {
+    fn generate<'a>(&'a self, interval: Interval, over: &'a CancellationToken) -> Pending<'a, ()> {
+        Box::pin(async move {
+            self.send(&Command::Generate(interval));
+            over.cancelled().await;
+            self.carry_out(Command::Stop).await;
+        })
+    }
+
+    fn counts(&self) -> Counts {
+        self.drivers.iter().fold(Counts::default(), |all, driver| all + driver.status.borrow().counts)
+    }
+
+    fn close(&self) -> Pending<'_, ()> {
+        Box::pin(self.carry_out(Command::CloseWorkers))
+    }
+}
+
+impl Placement {
+    /// It blocks.
+    fn connect(&self, driver: DriverIndex) -> Result<(Connection, Option<Child>), DriverError> {
+        match self {
+            Self::Processes { program } => {
+                let spawn = || -> io::Result<_> {
+                    let (ours, theirs) = UnixStream::pair()?;
+                    let mut command = std::process::Command::new(program);
+                    // Ctrl-C is for the coordinator, which drains the load.
+                    command.arg("driver").stdin(OwnedFd::from(theirs)).stdout(Stdio::null()).process_group(0);
+                    Ok((Connection::Process(ours), Some(command.spawn()?)))
+                };
+                spawn().map_err(|error| DriverError::NotStarted(driver, error))
+            }
+            Self::Pods { addresses, token } => {
+                let address = addresses.get(usize::from(driver.position)).ok_or_else(|| io::ErrorKind::NotFound.into());
+                let stream = address.and_then(|address| token.dial(SocketAddr::new(*address, CONTROL_PORT)));
+                let unreachable = |error| KubernetesError::Unreachable { role: driver.name(), reason: io_reason(&error) };
+                Ok((Connection::Pod(stream.map_err(unreachable).map_err(DriverError::Unreachable)?), None))
+            }
+        }
+    }
+}
+
+fn skews(text: &str) -> Result<Vec<Skew>, DriverError> {
+    let skew = |text: &str| {
+        let (offset, drift) = text.trim().split_once(':')?;
+        Some(Skew { offset_ms: offset.parse().ok()?, drift_ppm: drift.parse().ok()? })
+    };
+    let named = text.split(',').filter(|part| !part.trim().is_empty());
+    named.map(|part| skew(part).ok_or_else(|| DriverError::Skew(part.to_owned()))).collect()
+}

@@ -1,0 +1,142 @@
+//! What the coordinator and a driver send each other.
+//!
+//! After a [`Welcome`], the coordinator sends a [`Poll`] and reads the whole response before it sends the next: the driver's time, its
+//! [`Status`], and packets of events up to an empty one.
+
+use std::io::{self, Read, Write};
+use std::net::TcpStream;
+use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use ticketcd_judge::history::Revision;
+use ticketcd_judge::history::driver::DriverIndex;
+use ticketcd_judge::history::run_info::EtcdInfo;
+
+use crate::load::{Counts, Interval};
+use crate::record::clock::Skew;
+use crate::testbed::Access;
+
+/// A driver that does not respond for so long is lost.
+pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A driver that is not polled for so long exits, so that it does not load a cluster for which nobody records.
+pub(super) const POLL_TIMEOUT: Duration = Duration::from_secs(20);
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Welcome {
+    pub(super) driver: DriverIndex,
+    pub(super) skew: Skew,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Poll {
+    pub(super) commands: Vec<Command>,
+    /// How far each collector is, and the last acknowledged compaction: watches start relative to them.
+    pub(super) collected: Vec<Revision>,
+    pub(super) compacted: Revision,
+}
+
+/// A driver carries them out in their order, and counts each as completed then.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) enum Command {
+    /// Make the workers.
+    Assign(Box<Assignment>),
+    /// Generate load until the next command comes.
+    Generate(Interval),
+    /// Only end what is being generated.
+    Stop,
+    CloseWorkers,
+    /// Close the watches, each of which may first receive everything up to the revision, and exit.
+    Finish {
+        revision: Revision,
+        grace: Duration,
+    },
+}
+
+/// All that a driver needs to make its workers.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Assignment {
+    /// In TOML.
+    pub scenario: String,
+    pub seed: u64,
+    pub run_tag: String,
+    pub prefix: String,
+    /// The date of every purchase.
+    pub date: String,
+    pub owns_key_space: bool,
+    pub etcd: EtcdInfo,
+    /// How the load reaches each member.
+    pub members: Vec<Access>,
+    /// Where the password of their user is, if they do not have it.
+    pub password_file: Option<PathBuf>,
+}
+
+impl Assignment {
+    /// The same for drivers that have the password in a file, so that it does not cross the network.
+    #[must_use]
+    pub fn with_password_in(mut self, file: PathBuf) -> Self {
+        self.passwords().for_each(String::clear);
+        Self { password_file: Some(file), ..self }
+    }
+
+    pub(super) fn passwords(&mut self) -> impl Iterator<Item = &mut String> {
+        self.members.iter_mut().filter_map(|member| member.security.user.as_mut()).map(|(_, password)| password)
+    }
+}
+
+/// What a driver reports with every poll. The events of all that it counts follow.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Status {
+    /// Commands that it has completed.
+    pub(super) completed: u64,
+    /// Why it could not make its workers.
+    pub(super) failure: Option<String>,
+    pub(super) counts: Counts,
+    /// The last compaction that it knows to be acknowledged.
+    pub(super) compacted: Revision,
+    pub(super) cpu_us: u64,
+    pub(super) late_us: u64,
+    /// Whether this is its last response.
+    pub(super) is_finished: bool,
+}
+
+/// The connection between the coordinator and a driver.
+#[derive(Debug)]
+pub enum Connection {
+    Pod(TcpStream),
+    Process(UnixStream),
+}
+
+impl Connection {
+    pub(super) fn set_timeout(&self, timeout: Duration) -> io::Result<()> {
+        let timeout = Some(timeout);
+        match self {
+            Self::Pod(stream) => stream.set_read_timeout(timeout).and_then(|()| stream.set_write_timeout(timeout)),
+            Self::Process(stream) => stream.set_read_timeout(timeout).and_then(|()| stream.set_write_timeout(timeout)),
+        }
+    }
+}
+
+impl Read for Connection {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        match self {
+            Self::Pod(stream) => stream.read(buffer),
+            Self::Process(stream) => stream.read(buffer),
+        }
+    }
+}
+
+impl Write for Connection {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        match self {
+            Self::Pod(stream) => stream.write(bytes),
+            Self::Process(stream) => stream.write(bytes),
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

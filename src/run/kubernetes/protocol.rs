@@ -1,0 +1,142 @@
+//! What the user's command and the coordinator send each other. The coordinator begins, with its version.
+
+use std::io::{self, Write};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use serde::{Deserialize, Serialize};
+use ticketcd_judge::history::run_info::{EtcdInfo, PodInfo};
+
+use crate::net::control::{self, Token};
+use crate::run::RunError;
+
+/// Both must be the same program: the messages are no interface.
+pub(super) const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// What the coordinator is to do.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Order {
+    /// In TOML.
+    pub(super) scenario: String,
+    pub(super) seed: u64,
+    pub(super) skip_unavailable_faults: bool,
+    pub(super) fail_fast: bool,
+    pub(super) only_checks: Option<Vec<String>>,
+    pub(super) job: Job,
+    pub(super) token: Token,
+    /// The coordinator's own address.
+    pub(super) address: IpAddr,
+    /// The addresses of the pods of members that the run starts, and of drivers.
+    pub(super) members: Vec<IpAddr>,
+    pub(super) drivers: Vec<IpAddr>,
+    /// The name and the client address of each pod of a cluster that exists already.
+    pub(super) existing: Vec<(String, SocketAddr)>,
+    pub(super) pods: Vec<PodInfo>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Job {
+    /// Only report the cluster's etcd.
+    Describe,
+    /// A run that shows its progress.
+    RunAlone,
+    RunOneOfMany,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum ToCoordinator {
+    Order(Box<Order>),
+    /// Ctrl-C.
+    Interrupt,
+    /// The response to the request with this number, in JSON; or why it failed.
+    Response(u64, Result<serde_json::Value, String>),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum FromCoordinator {
+    /// The bytes of a file of the run directory from this offset on follow. Nothing of the file lies behind them.
+    File {
+        name: String,
+        offset: u64,
+    },
+    Request(u64, Request),
+    Etcd(EtcdInfo),
+    /// The last message.
+    Done(Result<(), Failed>),
+}
+
+/// What the coordinator needs the API server for.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Request {
+    /// The pods of the run that were evicted or deleted.
+    Disruptions,
+    DeletePod {
+        name: String,
+        is_graceful: bool,
+    },
+    /// The address of the pod that replaces a deleted one.
+    Replacement {
+        name: String,
+    },
+}
+
+/// A [`RunError`], as far as its exit code and its text go.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Failed {
+    Refused(String),
+    NotCarriedOut(String),
+    Internal(String),
+}
+
+impl From<RunError> for Failed {
+    fn from(error: RunError) -> Self {
+        let text = error.to_string();
+        match error {
+            RunError::Unavailable(_) | RunError::NotAllowed(_) | RunError::Refused(_) => Self::Refused(text),
+            RunError::Internal(_) => Self::Internal(text),
+            _ => Self::NotCarriedOut(text),
+        }
+    }
+}
+
+impl From<Failed> for RunError {
+    fn from(failed: Failed) -> Self {
+        match failed {
+            Failed::Refused(text) => Self::Refused(text),
+            Failed::NotCarriedOut(text) => Self::NotCarriedOut(text),
+            Failed::Internal(text) => Self::Internal(text),
+        }
+    }
+}
+
+/// One direction of the stream, for several threads. Cloning shares it.
+#[derive(Clone)]
+pub(super) struct Outbox(Arc<Mutex<Box<dyn Write + Send>>>);
+
+impl Outbox {
+    pub(super) fn new(stream: impl Write + Send + 'static) -> Self {
+        Self(Arc::new(Mutex::new(Box::new(stream))))
+    }
+
+    pub(super) fn send(&self, message: &impl Serialize) -> io::Result<()> {
+        control::send(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner), message)
+    }
+
+    /// Sends a message and the bytes that follow it.
+    pub(super) fn send_with(&self, message: &impl Serialize, bytes: &[u8]) -> io::Result<()> {
+        let mut stream = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        control::send(&mut *stream, message)?;
+        control::send_bytes(&mut *stream, bytes)
+    }
+
+    /// Ends the stream. What is sent afterwards goes nowhere.
+    pub(super) fn close(&self) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Box::new(io::sink());
+    }
+}
+
+impl std::fmt::Debug for Outbox {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("Outbox")
+    }
+}

@@ -1,0 +1,147 @@
+//! A namespace of the cluster of `tools/one-node`, and runs in it.
+
+use std::fs::{self, File};
+use std::io::Write as _;
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+
+pub const ETCD_IMAGE: &str = "localhost/etcd:test";
+
+/// Runs kubectl as the administrator, and returns what it printed.
+pub fn kubectl(arguments: &str, input: Option<&Value>) -> String {
+    // The tests create and delete what they like, so never on a cluster of somebody's own.
+    assert!(std::env::var_os("ONE_NODE_STATE").is_some(), "run these tests with `make test-kubernetes`");
+    let mut command = Command::new("kubectl");
+    command.args(arguments.split(' ')).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.spawn().unwrap();
+    child.stdin.take().unwrap().write_all(input.map(Value::to_string).unwrap_or_default().as_bytes()).unwrap();
+    let output = child.wait_with_output().unwrap();
+    assert!(output.status.success(), "kubectl {arguments}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// Waits until the condition holds; fails the test after two minutes.
+pub fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
+    let deadline = Instant::now() + Duration::from_secs(120);
+    while !holds() {
+        assert!(Instant::now() < deadline, "still not: {what}");
+        std::thread::sleep(Duration::from_millis(250));
+    }
+}
+
+pub struct Namespace {
+    pub name: &'static str,
+    pub directory: tempfile::TempDir,
+}
+
+impl Namespace {
+    /// One that enforces the Pod Security level `restricted`, and whose user has only the Role `ticketcd`.
+    pub fn new(name: &'static str) -> Self {
+        kubectl(&format!("create namespace {name}"), None);
+        let namespace = Self { name, directory: tempfile::tempdir().unwrap() };
+        kubectl(&format!("label namespace {name} pod-security.kubernetes.io/enforce=restricted"), None);
+        namespace.kubectl(concat!("apply -f ", env!("CARGO_MANIFEST_DIR"), "/deploy/kubernetes/role.yaml"));
+        namespace.kubectl("create serviceaccount user");
+        namespace.grant("ticketcd");
+        let mut config: Value = serde_json::from_str(&kubectl("config view --raw -o=json", None)).unwrap();
+        config["users"][0]["user"]["token"] = namespace.kubectl("create token user").trim().into();
+        fs::write(namespace.path("kubeconfig"), config.to_string()).unwrap();
+        namespace.kubectl("wait --for=create serviceaccount/default");
+        namespace
+    }
+
+    pub fn grant(&self, role: &str) {
+        self.kubectl(&format!("create rolebinding {role} --role={role} --serviceaccount={}:user", self.name));
+    }
+
+    pub fn kubectl(&self, arguments: &str) -> String {
+        kubectl(&format!("--namespace={} {arguments}", self.name), None)
+    }
+
+    pub fn create(&self, object: &Value) {
+        kubectl(&format!("--namespace={} create -f -", self.name), Some(object));
+    }
+
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.directory.path().join(name)
+    }
+
+    /// Starts ticketcd as its user, with these arguments and settings. The record goes into the folder `out`.
+    pub fn start(&self, out: &str, arguments: &str, settings: &[&str]) -> Run {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_ticketcd"));
+        command.args(arguments.split(' ')).args(["--namespace", self.name, "--json", "--out", out]);
+        command.args(settings.iter().flat_map(|setting| ["--set", setting]));
+        command.env("KUBECONFIG", self.path("kubeconfig")).env("TICKETCD_IMAGE", "localhost/ticketcd:test").current_dir(&self.directory);
+        let [output, errors] = ["json", "log"].map(|extension| self.path(out).with_extension(extension));
+        let child = command.stdout(File::create(&output).unwrap()).stderr(File::create(&errors).unwrap()).spawn().unwrap();
+        Run { child, output, errors }
+    }
+
+    /// The same on members that the run starts.
+    pub fn start_in_pods(&self, out: &str, arguments: &str, settings: &[&str]) -> Run {
+        self.start(out, &format!("{arguments} --backend kubernetes --image {ETCD_IMAGE}"), settings)
+    }
+
+    /// The name of a pod of a run with this role: `coordinator`, `driver`, `m1`.
+    pub fn pod(&self, role: &str) -> String {
+        self.kubectl(&format!("get pods --selector=ticketcd/role={role} -o=jsonpath={{.items[0].metadata.name}}"))
+    }
+
+    pub fn evict(&self, role: &str) {
+        let pod = self.pod(role);
+        let eviction = serde_json::json!({ "apiVersion": "policy/v1", "kind": "Eviction", "metadata": { "name": pod } });
+        kubectl(&format!("create --raw /api/v1/namespaces/{}/pods/{pod}/eviction -f -", self.name), Some(&eviction));
+    }
+
+    pub fn await_nothing_left(&self) {
+        eventually("the objects of the run are gone", || {
+            self.kubectl("get jobs,pods -l app.kubernetes.io/name=ticketcd -o=name").is_empty()
+        });
+    }
+}
+
+pub struct Run {
+    pub child: Child,
+    output: PathBuf,
+    errors: PathBuf,
+}
+
+pub struct Ended {
+    pub code: i32,
+    /// Null where there is none.
+    pub result: Value,
+    /// Standard error, in one line.
+    pub printed: String,
+}
+
+impl Run {
+    fn printed(&self) -> String {
+        fs::read_to_string(&self.errors).unwrap().split_whitespace().collect::<Vec<_>>().join(" ")
+    }
+
+    /// Waits until the load is running, and a progress line has shown sales: the record has reached this machine by then.
+    pub fn await_load(mut self) -> Self {
+        eventually("the load runs", || {
+            assert!(self.child.try_wait().unwrap().is_none(), "{}", self.printed());
+            self.printed().matches("steady load").count() >= 2
+        });
+        self
+    }
+
+    pub fn end(mut self) -> Ended {
+        let code = self.child.wait().unwrap().code().unwrap();
+        let result = serde_json::from_slice(&fs::read(&self.output).unwrap()).unwrap_or_default();
+        Ended { code, result, printed: self.printed() }
+    }
+}
+
+impl Ended {
+    #[track_caller]
+    pub fn assert(&self, code: i32, expected: &str) {
+        let all = format!("{} {}", self.printed, self.result["reasons"]);
+        assert!(self.code == code && all.contains(expected), "exit code {}: {all}", self.code);
+    }
+}

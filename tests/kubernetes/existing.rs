@@ -1,0 +1,86 @@
+//! An etcd that runs in a StatefulSet already, and demands a client certificate.
+
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use serde_json::json;
+
+use crate::cluster::{ETCD_IMAGE, Namespace};
+use crate::create_volumes;
+
+const RUN: &str = "run quickstart --selector app=etcd --secret etcd --server-name etcd.test";
+const SMALL: [&str; 3] = ["load.buyers=10", "dataset.users=20", "load.duration=4s"];
+
+/// One certificate for the member and its clients.
+fn create_secret(namespace: &Namespace) {
+    let mut authority = CertificateParams::default();
+    authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    authority.distinguished_name.push(DnType::CommonName, "authority");
+    let authority = CertifiedIssuer::self_signed(authority, KeyPair::generate().unwrap()).unwrap();
+    let key = KeyPair::generate().unwrap();
+    let certificate = CertificateParams::new(["etcd.test".to_owned()]).unwrap().signed_by(&key, &authority).unwrap();
+    let files = json!({ "ca.crt": authority.pem(), "tls.crt": certificate.pem(), "tls.key": key.serialize_pem() });
+    namespace.create(&json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "etcd" }, "stringData": files }));
+}
+
+/// One member: the node has no DNS, by which several would find each other at new addresses.
+fn create_stateful_set(namespace: &Namespace) {
+    create_volumes(namespace, "lasting", 1);
+    let command = [
+        "etcd",
+        "--data-dir=/data/etcd",
+        "--listen-client-urls=https://0.0.0.0:2379",
+        "--advertise-client-urls=https://$(POD_IP):2379",
+        "--cert-file=/tls/tls.crt",
+        "--key-file=/tls/tls.key",
+        "--trusted-ca-file=/tls/ca.crt",
+        "--client-cert-auth",
+        "--enable-grpc-gateway=false",
+    ];
+    let pod = json!({
+        "enableServiceLinks": false,
+        "securityContext": { "runAsNonRoot": true, "runAsUser": 1000, "seccompProfile": { "type": "RuntimeDefault" } },
+        "volumes": [{ "name": "tls", "secret": { "secretName": "etcd" } }],
+        "containers": [{
+            "name": "etcd", "image": ETCD_IMAGE, "command": command,
+            "env": [{ "name": "POD_IP", "valueFrom": { "fieldRef": { "fieldPath": "status.podIP" } } }],
+            "readinessProbe": { "tcpSocket": { "port": 2379 }, "periodSeconds": 1 },
+            "volumeMounts": [{ "name": "tls", "mountPath": "/tls" }, { "name": "data", "mountPath": "/data" }],
+            "securityContext": { "allowPrivilegeEscalation": false, "capabilities": { "drop": ["ALL"] } },
+        }],
+    });
+    let claim =
+        json!({ "accessModes": ["ReadWriteOnce"], "storageClassName": "lasting", "resources": { "requests": { "storage": "1Gi" } } });
+    let spec = json!({
+        "selector": { "matchLabels": { "app": "etcd" } },
+        "template": { "metadata": { "labels": { "app": "etcd" } }, "spec": pod },
+        "volumeClaimTemplates": [{ "metadata": { "name": "data" }, "spec": claim }],
+    });
+    namespace.create(&json!({ "apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": { "name": "etcd" }, "spec": spec }));
+    namespace.kubectl("rollout status statefulset/etcd --timeout=120s");
+}
+
+#[test]
+fn it_is_found_by_its_labels_and_loses_a_pod_only_where_that_is_allowed() {
+    let namespace = Namespace::new("existing");
+    namespace.start("run", RUN, &["fault=[]"]).end().assert(64, "app=etcd matches 0 pods in the namespace existing");
+    create_secret(&namespace);
+    create_stateful_set(&namespace);
+    let uid = || namespace.kubectl("get pod etcd-0 -o=jsonpath={.metadata.uid}");
+    let first = uid();
+
+    let calm = [&SMALL[..], &["fault=[]"]].concat();
+    namespace.start("run", &RUN.replace("--secret etcd", "--secret absent"), &calm).end().assert(6, "the Secret absent does not exist");
+    // Both runs have one prefix, which the second finds empty only if the first has removed its keys.
+    namespace.start("calm", &format!("{RUN} --prefix shop/ --drivers 2"), &calm).end().assert(0, "removed at the end");
+
+    let kill = [r#"fault=[{at="1s",inject.kill={target="leader"}}]"#, "load.duration=120s", "load.ends_with_faults=true"];
+    let kill = [&SMALL[..], &kill].concat();
+    namespace.start("run", RUN, &kill).end().assert(64, "cannot kill a member");
+    let allowed = format!("{RUN} --prefix shop/ --allow delete-pod");
+    namespace.start("run", &allowed, &kill).end().assert(6, "you lack permissions in the namespace existing: delete pods");
+    assert_eq!(uid(), first);
+
+    namespace.grant("ticketcd-delete-pod");
+    namespace.start("run", &allowed, &kill).end().assert(0, "killed m1");
+    assert_ne!(uid(), first);
+    namespace.await_nothing_left();
+}

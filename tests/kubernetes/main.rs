@@ -1,0 +1,150 @@
+//! Runs on a real Kubernetes of one node: `make test-kubernetes`. Each has the Role of `deploy/kubernetes` and no more, in a namespace
+//! that admits only `restricted` pods.
+
+mod cluster;
+mod existing;
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+use cluster::{ETCD_IMAGE, Namespace, kubectl};
+
+/// A load that lasts until something ends it.
+const LASTING: [&str; 3] = ["fault=[]", "load.buyers=10", "load.duration=120s"];
+
+fn roles(result: &Value) -> Vec<&str> {
+    result["pods"].as_array().unwrap().iter().map(|pod| pod["role"].as_str().unwrap()).collect()
+}
+
+/// Volumes of a storage class, on the node's disk.
+fn create_volumes(namespace: &Namespace, class: &str, count: usize) {
+    let on_any_node =
+        json!({ "required": { "nodeSelectorTerms": [{ "matchExpressions": [{ "key": "kubernetes.io/os", "operator": "Exists" }] }] } });
+    for number in 0..count {
+        let name = format!("{class}-{number}");
+        let path = namespace.path(&name);
+        fs::create_dir(&path).unwrap();
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o777)).unwrap();
+        let spec = json!({
+            "storageClassName": class, "capacity": { "storage": "8Gi" }, "accessModes": ["ReadWriteOnce"], "local": { "path": path },
+            "nodeAffinity": on_any_node,
+        });
+        kubectl(
+            "create -f -",
+            Some(&json!({ "apiVersion": "v1", "kind": "PersistentVolume", "metadata": { "name": name }, "spec": spec })),
+        );
+    }
+}
+
+#[test]
+fn quickstart_passes_with_its_faults_and_leaves_nothing() {
+    let namespace = Namespace::new("quickstart");
+    let ended = namespace.start_in_pods("run", "run quickstart", &[]).end();
+    ended.assert(0, "was the leader");
+    assert!(ended.printed.starts_with("Kubernetes context one-node (https://10.88.0.1:6443), namespace quickstart"), "{}", ended.printed);
+    assert_eq!(ended.result["faults"].as_array().unwrap().iter().map(|fault| &fault["kind"]).collect::<Vec<_>>(), ["kill", "partition"]);
+    assert_eq!(roles(&ended.result), ["coordinator", "m1", "m2", "m3"]);
+    let checked = Command::new(env!("CARGO_BIN_EXE_ticketcd")).arg("check").arg(namespace.path("run")).output().unwrap();
+    assert!(checked.status.success(), "{}", String::from_utf8_lossy(&checked.stdout));
+    namespace.await_nothing_left();
+}
+
+#[test]
+fn three_drivers_oversell_and_the_explanation_names_orders_of_different_ones() {
+    let namespace = Namespace::new("oversell");
+    let ended = namespace.start_in_pods("run", "run naive-oversell --drivers 3", &[]).end();
+    ended.assert(1, "oversold");
+    assert_eq!(roles(&ended.result)[4..], ["d1", "d2", "d3"]);
+    let groups = ended.result["checks"].as_array().unwrap().iter().flat_map(|check| check["anomalies"].as_array().unwrap());
+    let anomalies = groups.flat_map(|group| ["first", "worst", "last"].map(|which| &group[which]));
+    let sentences: Vec<&str> = anomalies.flat_map(|anomaly| anomaly["explanation"].as_array().unwrap()).filter_map(Value::as_str).collect();
+    assert!(sentences.iter().any(|sentence| sentence.starts_with("Driver d") && sentence.contains("; d")), "{sentences:#?}");
+    namespace.await_nothing_left();
+}
+
+#[test]
+fn members_on_volumes_are_paused_and_restarted_while_the_links_of_drivers_are_slow() {
+    let namespace = Namespace::new("volumes");
+    create_volumes(&namespace, "fast", 3);
+    let faults = r#"fault=[
+        {at="1s",inject.pause={target="follower",for="1s"}},
+        {at="3s",inject.restart={target="follower"}},
+        {at="5s",inject.latency={on={clients="any"},delay="20ms",for="1s"}},
+    ]"#;
+    let resources = ["cluster.kubernetes.storage_class=fast", "cluster.kubernetes.member_memory=512Mi"];
+    let load = [faults, "load.buyers=20", "load.duration=30s", "load.ends_with_faults=true"];
+    namespace.start_in_pods("run", "run quickstart --drivers 2", &[&resources[..], &load].concat()).end().assert(0, "paused m");
+    assert!(namespace.path("fast-0/data/member/wal").is_dir());
+    cluster::eventually("the claims are gone", || namespace.kubectl("get persistentvolumeclaims -o=name").is_empty());
+}
+
+#[test]
+fn nothing_is_left_after_the_command_was_killed() {
+    let namespace = Namespace::new("killed");
+    let mut run =
+        namespace.start_in_pods("run", "run quickstart --drivers 1", &[&LASTING[..], &["load.duration=30m"]].concat()).await_load();
+    assert_eq!(namespace.kubectl("get jobs,pods -o=name").lines().count(), 7);
+    run.child.kill().unwrap();
+    run.child.wait().unwrap();
+    namespace.await_nothing_left();
+}
+
+#[test]
+fn ctrl_c_ends_the_load_and_fetches_the_record() {
+    let namespace = Namespace::new("interrupted");
+    let run = namespace.start_in_pods("run", "run quickstart", &[&LASTING[..], &["cluster.members=1"]].concat()).await_load();
+    assert!(Command::new("kill").args(["-INT", &run.child.id().to_string()]).status().unwrap().success());
+    let ended = run.end();
+    ended.assert(130, "Interrupted");
+    assert_eq!(ended.result["verdict"], "pass");
+    namespace.await_nothing_left();
+}
+
+#[test]
+fn an_eviction_makes_the_run_invalid() {
+    let namespace = Namespace::new("evicted");
+    for (role, named, duration) in [("m1", "m1", "120s"), ("driver", "d1", "15s"), ("coordinator", "coordinator", "120s")] {
+        let duration = format!("load.duration={duration}");
+        let settings = [&LASTING[..], &["cluster.members=1", &duration]].concat();
+        let run = namespace.start_in_pods(role, "run quickstart --drivers 1", &settings).await_load();
+        namespace.evict(role);
+        run.end().assert(4, &format!("the pod of {named} was lost during the run: it was evicted"));
+        namespace.await_nothing_left();
+    }
+}
+
+#[test]
+fn what_keeps_the_pods_from_running_is_named() {
+    let namespace = Namespace::new("obstacles");
+    let one = ["cluster.members=1", "fault=[]"];
+    let run = |image: &str, settings: &[&str]| {
+        namespace.start("run", &format!("run kv --backend kubernetes --image {image}"), &[&one, settings].concat()).end()
+    };
+    run("localhost/absent:test", &[]).assert(6, "the image localhost/absent:test cannot be pulled");
+    run("localhost/pause:test", &[]).assert(6, "the image localhost/pause:test has no etcd on its PATH");
+    let too_much = ["cluster.kubernetes.member_cpu=\"4000\"", "cluster.kubernetes.schedule_timeout=2s"];
+    run(ETCD_IMAGE, &too_much).assert(6, "Insufficient cpu");
+    namespace.await_nothing_left();
+    namespace.kubectl("delete rolebinding ticketcd");
+    run(ETCD_IMAGE, &[]).assert(6, "you lack permissions in the namespace obstacles: create jobs, delete jobs, create pods");
+}
+
+#[test]
+fn a_dry_run_prints_what_the_api_server_accepts_and_creates_nothing() {
+    let namespace = Namespace::new("dry");
+    let manifests = namespace.start_in_pods("run", "run quickstart --drivers 2 --dry-run", &[]).end().result;
+    let accepted = kubectl("--namespace=dry create --dry-run=server -o=name -f -", Some(&manifests));
+    assert_eq!(
+        accepted.lines().map(|name| name.split('/').next().unwrap()).collect::<Vec<_>>(),
+        ["job.batch", "pod", "pod", "pod", "job.batch"]
+    );
+    let [owner, owned @ ..] = &manifests["items"].as_array().unwrap()[..] else { panic!("{manifests}") };
+    for object in owned {
+        assert_eq!(object["metadata"]["ownerReferences"][0]["name"], owner["metadata"]["name"]);
+        assert!(object["spec"]["activeDeadlineSeconds"].is_u64() && owner["spec"]["activeDeadlineSeconds"].is_u64());
+    }
+    assert_eq!(namespace.kubectl("get jobs,pods -o=name"), "");
+}
