@@ -10,7 +10,7 @@ TICKETCD = target/debug/ticketcd
 DIST_BINARY ?= target/dist/ticketcd
 EXAMPLES = reports/example
 
-.PHONY: seeded-bugs bench-compare demo install test test-quick install-releases releases fuzz hunt build etcd check format schemas anomalies snapshots figures example dist target/dist/ticketcd clean
+.PHONY: seeded-bugs bench-compare demo install test test-quick test-kubernetes install-releases releases fuzz hunt build etcd check format schemas anomalies snapshots figures example dist target/dist/ticketcd clean
 
 # Who runs these for the first time waits for the compiler: what only a second build would use is not written. `cargo build` writes it.
 demo test: export CARGO_INCREMENTAL ?= 0
@@ -30,6 +30,11 @@ test: build etcd
 test-quick: build
 	$(CARGO) test --locked --workspace --lib --quiet
 	$(CARGO) test --locked --workspace --test it --quiet -- architecture:: documented_commands:: examples:: golden:: screens::
+
+# Runs on a real Kubernetes of one node, which lives in namespaces of its own: it needs root, and the programs that tools/one-node names.
+test-kubernetes: build
+	$(CARGO) test --locked --workspace --test kubernetes --no-run
+	tools/one-node $(TICKETCD) "$$($(TICKETCD) etcd install $(ETCD_GOOD))" tools/count-tests $(CARGO) test --locked --workspace --test kubernetes
 
 build:
 	$(CARGO) build --locked
@@ -77,7 +82,7 @@ releases: install-releases
 
 check:
 	$(CARGO) fmt --all --check
-	$(CARGO) clippy --locked --workspace --all-targets --features parquet -- -D warnings
+	$(CARGO) clippy --locked --workspace --all-targets --test kubernetes --features parquet -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps
 
 format:
@@ -109,6 +114,7 @@ bench-compare: build
 	$(CARGO) bench --locked --profile dist --bench driver -- $(CURDIR)/docs/performance.md
 	$(CARGO) bench --locked --profile dist --bench peers -- $(CURDIR)/docs/performance.md
 	$(CARGO) bench --locked --profile dist --bench failover -- $(CURDIR)/docs/performance.md
+	$(CARGO) bench --locked --profile dist --bench drivers -- $(CURDIR)/docs/performance.md
 	$(CARGO) bench --locked --profile dist --bench proxy -- $(CURDIR)/docs/performance.md
 
 # The two runs that are under version control, for readers who do not run anything: one that passes, one that fails.

@@ -17,10 +17,15 @@ use nix::unistd::Pid;
 use crate::documented_commands::{pages, value, words};
 use crate::support::{etcd_binary, ticketcd_binary};
 
+const ON_KUBERNETES: &str = "it needs Kubernetes; tests/kubernetes makes runs there";
+
 const ON_KINE: &str = "tests/it/kine.rs runs it on kine";
 
 /// Commands that are not run here. Each must be in the documentation.
-const NOT_RUN: [(&str, &str); 33] = [
+const NOT_RUN: [(&str, &str); 36] = [
+    ("ticketcd run quickstart --backend kubernetes --image $ETCD_IMAGE --ticketcd-image $TICKETCD_IMAGE", ON_KUBERNETES),
+    ("ticketcd capacity --backend kubernetes --image $ETCD_IMAGE --drivers 4 --namespace load-test", ON_KUBERNETES),
+    ("ticketcd run kv --selector app=etcd --secret etcd-client --server-name etcd.example --namespace storage", ON_KUBERNETES),
     ("ticketcd exec -- ./my-service --etcd {endpoints}", "there is no such program; tests/it/exec.rs runs others"),
     ("ticketcd exec exec-shop -- go run -C docs/examples/shop-go . naive", EXAMPLE),
     ("npm ci --prefix docs/examples/shop-js", EXAMPLE),
