@@ -15,7 +15,11 @@ use crate::support::{Prerequisite, eventually, require, ticketcd_binary, unwrapp
 
 const SKEW: &str = "2000:200,-2000:-200,0:0";
 
-const WAIVER: &str = r#"known=[{issue="etcd/prev-kv-at-creation",check="watch",until="9999-12-31"}]"#;
+/// Bugs that no release of etcd has fixed, and that watches and a paused leader meet now and then.
+const WAIVER: &str = r#"known=[
+    {issue="etcd/prev-kv-at-creation",check="watch",until="9999-12-31"},
+    {issue="etcd/resumed-leader",check="leases",until="9999-12-31"},
+]"#;
 
 /// A run of three drivers whose clocks are wrong, into the folder `run`.
 fn command(directory: &Path, scenario: &str, settings: &[&str]) -> Command {

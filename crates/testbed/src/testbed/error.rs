@@ -103,7 +103,9 @@ pub enum KubernetesError {
     Forbidden { namespace: String, missing: String },
     #[error("the image {image} cannot be pulled: {reason}. Check its name, or set cluster.kubernetes.image_pull_secret")]
     NotPulled { image: String, reason: String },
-    #[error("the pod of {role} cannot be scheduled: {reason} Request less, or wait longer with cluster.kubernetes.schedule_timeout")]
+    #[error(
+        "the pod of {role} cannot be scheduled: {reason}. Check its resources and storage class, or wait longer with cluster.kubernetes.schedule_timeout"
+    )]
     Unschedulable { role: String, reason: String },
     #[error("the pod of {role} did not start: {reason}")]
     NotStarted { role: String, reason: String },

@@ -8,8 +8,7 @@ use serde_json::{Value, json};
 use ticketcd_judge::history::io_reason;
 
 use super::KubernetesError;
-use super::pod::Pod;
-use crate::printable;
+use super::pod::{Pod, clause};
 use crate::testbed::settings::Kubernetes;
 
 /// An API server that does not respond is reported in time. A stream has no such limit.
@@ -92,7 +91,7 @@ impl Kubectl {
     pub(super) fn last_warning(&self, name: &str) -> Option<String> {
         let about = format!("--field-selector=type=Warning,involvedObject.name={name}");
         let events = items(self.request("list events", &["get", "events", "-o=json", &about], None).ok()?);
-        events.last()?["message"].as_str().map(printable::cell)
+        events.last()?["message"].as_str().map(clause)
     }
 
     /// Requests that an object is deleted, with a grace period in seconds or its own. What it owns follows.
@@ -154,5 +153,5 @@ fn run(mut command: Command, what: &str, input: Option<&Value>) -> Result<Vec<u8
     // What comes before it are warnings and retries.
     let errors = String::from_utf8_lossy(&output.stderr);
     let reason = errors.lines().rfind(|line| !line.trim().is_empty());
-    Err(failed(reason.map_or_else(|| output.status.to_string(), |line| printable::cell(line.trim_start_matches("error: ")))))
+    Err(failed(reason.map_or_else(|| output.status.to_string(), |line| clause(line.trim_start_matches("error: ")))))
 }

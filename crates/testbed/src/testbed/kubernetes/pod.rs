@@ -124,10 +124,15 @@ fn container_obstacle(container: &Value) -> Option<Obstacle> {
     }
 }
 
+/// A message of Kubernetes, to stand in a sentence. It is not cut: its cause comes last.
+pub(super) fn clause(message: &str) -> String {
+    printable::text(message.trim_end_matches('.')).into_owned()
+}
+
 /// The message of a condition or a state, else its reason.
 fn explanation(state: &Value) -> String {
     let texts = ["message", "reason"].into_iter().filter_map(|field| state[field].as_str());
-    texts.map(str::trim).find(|text| !text.is_empty()).map_or_else(|| "no reason is given".to_owned(), printable::cell)
+    texts.map(str::trim).find(|text| !text.is_empty()).map_or_else(|| "no reason is given".to_owned(), clause)
 }
 
 #[cfg(test)]
@@ -139,7 +144,7 @@ mod tests {
     #[test]
     fn the_kubelets_own_evictions_and_its_memory_limit_are_disruptions() {
         let evicted = Pod::new(json!({ "status": { "phase": "Failed", "reason": "Evicted", "message": "The node was low on memory." } }));
-        assert_eq!(evicted.disruption().unwrap(), "it was evicted (The node was low on memory.)");
+        assert_eq!(evicted.disruption().unwrap(), "it was evicted (The node was low on memory)");
         let ended = |reason: &str| {
             Pod::new(json!({ "status": { "containerStatuses": [{ "state": { "terminated": { "reason": reason, "exitCode": 137 } } }] } }))
         };
