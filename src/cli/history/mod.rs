@@ -42,7 +42,7 @@ pub struct Cat {
 }
 
 /// The kinds of events: the first word of a printed line.
-const KINDS: [&str; 28] = [
+const KINDS: [&str; 30] = [
     "phase",
     "order_placed",
     "order_closed",
@@ -71,6 +71,8 @@ const KINDS: [&str; 28] = [
     "snapshot_page",
     "rate_step",
     "program",
+    "driver_sample",
+    "driver_lost",
 ];
 
 pub(super) fn execute(command: Command) -> Result<Exit, Failure> {
