@@ -1,5 +1,5 @@
-//! What it costs to split a load among drivers: the throughput of three beside one, and merging and checking the histories of 32 beside
-//! checking one history.
+//! What it costs to split a load among drivers: the throughput of three beside one, and recording and checking the events of 32 beside
+//! those of one process.
 //!
 //! `make bench-compare` writes the tables into `docs/performance.md`. `cargo bench --bench drivers -- [FILE] [ROUNDS] [EXPONENT]` measures
 //! otherwise, with 10^EXPONENT synthetic operations.
@@ -21,7 +21,7 @@ use tables::spread;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Of the two ways to check, each pair takes a minute.
+/// Each pair takes minutes.
 const MERGE_ROUNDS_MAX: u64 = 3;
 
 fn main() {

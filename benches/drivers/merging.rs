@@ -1,12 +1,10 @@
-//! One synthetic run, checked from its history, and from the histories of drivers with wrong clocks.
+//! One synthetic run, recorded and checked: from one process, and from drivers with wrong clocks.
 //!
-//! Each way is measured in a process of its own. Both decompress, decode and check every event. The second one also puts the events on
-//! one clock and merges them, which a real run does while it records.
+//! Each way is measured in a process of its own, and does what a run does: it writes the events into a history, and checks that. Files
+//! stand for the processes that the events come from. Those of drivers are put on one clock and merged on the way.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::Arc;
-use std::sync::mpsc::{SyncSender, sync_channel};
 use std::time::Instant;
 
 use nix::sys::resource::{UsageWho, getrusage};
@@ -21,7 +19,6 @@ use ticketcd_judge::history::merging::merge::{Merge, Placed};
 use ticketcd_judge::history::read_ahead::ReadAhead;
 use ticketcd_judge::history::reader::HistoryReader;
 use ticketcd_judge::history::run_dir::RunDir;
-use ticketcd_judge::history::spares::Spares;
 use ticketcd_judge::history::writer::HistoryWriter;
 use ticketcd_synth::{Size, run_info, write_run};
 
@@ -32,7 +29,6 @@ const BUYERS: u32 = 1_024;
 /// The coordinator's follows those of the drivers.
 const OWN_LANE: usize = DRIVERS as usize;
 const ROUND_TRIP: Nanos = 200_000;
-const BATCH_LENGTH: usize = 2_048;
 
 /// The arguments with which this program measures one way.
 const ONE: &str = "--check-one";
@@ -60,7 +56,7 @@ fn measure(way: &str, directory: &Path) -> [f64; 2] {
     serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", String::from_utf8_lossy(&output.stderr)))
 }
 
-/// Checks the run in one way and prints the figures, if the arguments ask for that.
+/// Records and checks the run in one way and prints the figures, if the arguments ask for that.
 pub(crate) fn measure_if_asked() -> bool {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let [way, directory] = &arguments[..] else { return false };
@@ -71,17 +67,20 @@ pub(crate) fn measure_if_asked() -> bool {
     let began = Instant::now();
     let mut info = run.read_info().expect("run.json");
     info.drivers = DriverInfo::sharing(BUYERS, if way == MERGED { DRIVERS } else { 0 });
-    let mut judge = Judge::in_parallel(&info, standard_checks(&info));
+    let recorded = run.path().join("recorded.zst");
+    let mut history = HistoryWriter::create(&recorded).expect("a file");
+    let mut record = |event: &Event| history.append(event).expect("it is written");
     if way == ONE {
-        ReadAhead::new(HistoryReader::open(&run.history()).expect("the history")).for_each(|events| judge.take(&events.expect("events")));
+        HistoryReader::open(&run.history()).expect("the history").for_each(|event| record(&event.expect("an event")));
     } else {
-        let (batches, merged) = sync_channel(6);
-        let directory = run.path().to_owned();
-        std::thread::spawn(move || merge(&directory, &batches));
-        merged.iter().for_each(|events| judge.take(&events));
+        merge(run.path(), record);
     }
+    history.finish(Vec::new()).expect("it is written");
+    let mut judge = Judge::in_parallel(&info, standard_checks(&info));
+    ReadAhead::new(HistoryReader::open(&recorded).expect("the history")).for_each(|events| judge.take(&events.expect("events")));
     let judgement = judge.finish(Some(run.path()));
     let seconds = began.elapsed().as_secs_f64();
+    std::fs::remove_file(recorded).expect("it is removed");
     let failed: Vec<_> = judgement.findings.iter().filter(|finding| finding.verdict != Verdict::Pass).collect();
     assert!(judgement.verdict == Verdict::Pass, "{:?} {failed:#?}", judgement.flaws);
     println!("[{seconds}, {}]", getrusage(UsageWho::RUSAGE_SELF).expect("its usage").max_rss() as f64 / 1024.0);
@@ -155,31 +154,19 @@ impl Source {
     }
 }
 
-fn merge(directory: &Path, batches: &SyncSender<Arc<Vec<Event>>>) {
+fn merge(directory: &Path, mut record: impl FnMut(&Event)) {
     let open =
         |lane| Source { lane, file: HistoryReader::open(&file_of(directory, lane)).expect("a file"), clock: None, complete_until: 0 };
     let mut sources: Vec<Source> = (0..=OWN_LANE).map(open).collect();
     let mut merge = Merge::new(sources.len());
-    let mut spares = Spares::default();
     let mut frame = Vec::new();
-    let mut is_complete = false;
-    while !is_complete {
-        let mut batch: Arc<Vec<Event>> = spares.take().unwrap_or_default();
-        let events = Arc::get_mut(&mut batch).expect("nothing else holds a spare");
-        events.clear();
-        while events.len() < BATCH_LENGTH && !is_complete {
-            if let Some(event) = merge.pop() {
-                events.push(event);
-            } else if let Some(source) =
-                sources.iter_mut().filter(|source| source.complete_until < Nanos::MAX).min_by_key(|source| source.complete_until)
-            {
-                let placed = source.poll(&mut frame);
-                merge.add(source.lane, placed, source.complete_until);
-            } else {
-                is_complete = true;
-            }
+    while let Some(source) =
+        sources.iter_mut().filter(|source| source.complete_until < Nanos::MAX).min_by_key(|source| source.complete_until)
+    {
+        let placed = source.poll(&mut frame);
+        merge.add(source.lane, placed, source.complete_until);
+        while let Some(event) = merge.pop() {
+            record(&event);
         }
-        spares.remember(&batch);
-        batches.send(batch).expect("the judge takes it");
     }
 }
