@@ -69,7 +69,12 @@ fn it_is_found_by_its_labels_and_loses_a_pod_only_where_that_is_allowed() {
 
     let calm = [&SMALL[..], &["fault=[]"]].concat();
     namespace.start("run", &RUN.replace("--secret etcd", "--secret absent"), &calm).end().assert(6, "the Secret absent does not exist");
-    // Both runs have one prefix, which the second finds empty only if the first has removed its keys.
+    // All runs have one prefix, which each finds empty only if the one before has removed its keys.
+    let mut killed =
+        namespace.start("killed", &format!("{RUN} --prefix shop/"), &[&calm[..], &["load.duration=30m"]].concat()).await_load();
+    killed.child.kill().unwrap();
+    killed.child.wait().unwrap();
+    namespace.await_nothing_left();
     namespace.start("calm", &format!("{RUN} --prefix shop/ --drivers 2"), &calm).end().assert(0, "removed at the end");
 
     let kill = [r#"fault=[{at="1s",inject.kill={target="leader"}}]"#, "load.duration=120s", "load.ends_with_faults=true"];
