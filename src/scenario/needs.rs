@@ -9,7 +9,7 @@ use super::Scenario;
 use super::types::{ReadMode, Workload};
 
 impl Scenario {
-    /// What its load needs and a store lacks, in words; `None` if it can run there.
+    /// Names the features that its load needs and a store lacks; `None` if it can run there.
     pub fn unsupported_by(&self, store: &EtcdInfo) -> Option<String> {
         let lacking = self.needs().into_iter().filter(|feature| !store.supports(*feature));
         Some(lacking.map(|feature| feature.in_words()).join(", ")).filter(|words| !words.is_empty())

@@ -1,6 +1,6 @@
 //! A watch that was resumed with a gap: it broke, its process watched the same keys again, and a change in between was never delivered.
 //!
-//! The process has made up for the gap if it reads these keys at a later revision, as after a compaction, or if another of its watches of
+//! The gap is harmless if the process reads these keys at a later revision, as after a compaction, or if another of its watches of
 //! them covers the change. A watch that the process closed itself is not resumed by the next one.
 
 use std::collections::BTreeMap;

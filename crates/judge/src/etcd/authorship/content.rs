@@ -138,7 +138,7 @@ fn put_difference(put: &Put, event: &WatchEvent, before: Option<(&Versions, Revi
     })
 }
 
-/// A put among the events of a revision that has no version, in words.
+/// Describes the first put of a revision that has no version.
 pub(super) fn missing_version(events: &[WatchEvent]) -> Option<String> {
     let put = events.iter().find(|event| !event.deleted && event.kv.version == 0)?;
     Some(format!("{} has version 0, which no existing key has", put.kv.key.to_text()))
