@@ -2,7 +2,7 @@
 //!
 //! Data flows one way, and every module uses only those before it in this list: those of the other packages, then scenario, load, drivers, live, run, hunt, cli.
 
-pub use ticketcd_base::{printable, settings, terminal};
+pub use ticketcd_base::{platform, printable, settings, terminal};
 pub use ticketcd_client::{etcd, record};
 pub use ticketcd_proxy as proxy;
 pub use ticketcd_report as report;

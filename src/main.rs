@@ -21,6 +21,9 @@ const EXIT_USAGE: u8 = 64;
 /// Enough for any load. A hard limit may be a billion, and programs that inherit it may try to close every descriptor below it.
 const OPEN_FILES_WANTED: rlim_t = 1 << 16;
 
+/// macOS may reject a limit above its `OPEN_MAX`, whatever the hard limit is.
+const OPEN_FILES_ON_MACOS: rlim_t = 10_240;
+
 fn main() -> ExitCode {
     let cli = match Cli::of_arguments() {
         Ok(cli) => cli,
@@ -53,7 +56,8 @@ fn main() -> ExitCode {
 /// limit nevertheless is invalid and names it.
 fn raise_open_files_limit() {
     let Ok((soft, hard)) = getrlimit(Resource::RLIMIT_NOFILE) else { return };
-    if let Err(error) = setrlimit(Resource::RLIMIT_NOFILE, hard.min(OPEN_FILES_WANTED).max(soft), hard) {
+    let raise_to = |wanted| setrlimit(Resource::RLIMIT_NOFILE, hard.min(wanted).max(soft), hard);
+    if let Err(error) = raise_to(OPEN_FILES_WANTED).or_else(|_| raise_to(OPEN_FILES_ON_MACOS)) {
         tracing::debug!("the limit of open files stays at {soft}: {error}");
     }
 }

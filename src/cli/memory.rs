@@ -3,13 +3,13 @@
 //! The limit is on what the process has in memory, as the kernel counts it. It is looked at every few milliseconds, so that it is
 //! exceeded by what is allocated in between.
 
-use std::fs;
 use std::str::FromStr;
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::thread;
 use std::time::Duration;
 
 use super::Failure;
+use crate::platform;
 
 /// How often the memory is looked at.
 const INTERVAL: Duration = Duration::from_millis(5);
@@ -42,8 +42,7 @@ impl std::fmt::Display for Memory {
 impl Memory {
     /// Nine tenths of what is available on the machine and in the control group of this process. None where that is not known.
     fn available() -> Option<Self> {
-        let group = fs::read_to_string("/sys/fs/cgroup/memory.max").ok().and_then(|text| text.trim().parse::<u64>().ok());
-        let bytes = bytes_in("/proc/meminfo", "MemAvailable:")?.min(group.unwrap_or(u64::MAX));
+        let bytes = platform::current().available_bytes()?;
         Some(Self((bytes / 10 * 9) >> 20 << 20))
     }
 
@@ -59,7 +58,7 @@ impl Memory {
         let limit_or_available = limit.or_else(Self::available);
         while ended.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
             if let Some(bound) = limit_or_available
-                && bytes_in("/proc/self/status", "VmRSS:").is_some_and(|bytes| bytes > bound.0)
+                && platform::current().resident_bytes().is_some_and(|bytes| bytes > bound.0)
             {
                 let next = match limit {
                     Some(_) => "Allow more with --memory",
@@ -70,13 +69,6 @@ impl Memory {
         }
         Ok(worker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
     }
-}
-
-/// An amount that the kernel states in a line of a file.
-fn bytes_in(file: &str, name: &str) -> Option<u64> {
-    let text = fs::read_to_string(file).ok()?;
-    let kib = text.lines().find_map(|line| line.strip_prefix(name)?.trim().strip_suffix("kB"))?;
-    kib.trim().parse::<u64>().ok()?.checked_mul(1 << 10)
 }
 
 #[cfg(test)]

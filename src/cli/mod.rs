@@ -258,9 +258,9 @@ fn interruptible(what_happens_now: &'static str) -> Result<CancellationToken, Fa
 const STANDARD: RawFd = 2;
 
 /// Closes every descriptor but the standard ones when another program is started. What this program opens itself is closed anyway; this
-/// is about what a shell or a CI system left open. A system without `/proc` keeps them.
+/// is about what a shell or a CI system left open. A system without `/dev/fd` keeps them.
 fn keep_descriptors() {
-    let Ok(open) = fs::read_dir("/proc/self/fd") else { return };
+    let Ok(open) = fs::read_dir("/dev/fd") else { return };
     let numbers: Vec<RawFd> = open.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
     for number in numbers.into_iter().filter(|number| *number > STANDARD) {
         // SAFETY: it is borrowed for this call alone, which fails when it has been closed since, as that of the listing has.

@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use super::{Exit, Failure, cannot};
+use crate::platform;
 use crate::testbed::local::{scratch, supervisor};
 use crate::testbed::{TestbedError, docker};
 
@@ -31,8 +32,7 @@ pub(super) struct Args {
 }
 
 pub(super) fn execute(args: Args) -> Result<Exit, Failure> {
-    // The kernel has named this process after `THIS_PROGRAM`. The name is only for `ps` and `top`.
-    let _ = nix::sys::prctl::set_name(c"ticketcd");
+    platform::current().restore_process_name();
     let program = args.command.first().map(|program| program.display().to_string()).unwrap_or_default();
     let failed = cannot(Failure::NotCarriedOut, format!("run {program}"));
     let as_member = ["supervisor".into(), "--parent".into()];

@@ -4,8 +4,6 @@ use std::error::Error;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use nix::sys::resource::{UsageWho, getrusage};
-use nix::sys::time::TimeValLike as _;
 use ticketcd_judge::history::driver::{DriverIndex, DriverInfo};
 use ticketcd_judge::history::event::Event;
 use ticketcd_judge::history::merging::packet::PacketWriter;
@@ -15,6 +13,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
 use super::protocol::{Assignment, Command, Connection, POLL_TIMEOUT, Poll, Status, Welcome};
+use crate::platform;
 use crate::dataset::Dataset;
 use crate::etcd::collector::MirroredProgress;
 use crate::etcd::{Client, CollectorProgress, Watches};
@@ -128,8 +127,7 @@ impl Responder {
             status.counts = load.workers.counts();
             status.compacted = load.collectors.progress.compacted();
         }
-        let cpu = getrusage(UsageWho::RUSAGE_SELF).map(|usage| usage.user_time() + usage.system_time());
-        Status { cpu_us: cpu.map_or(0, |cpu| cpu.num_microseconds().unsigned_abs()), ..status }
+        Status { cpu_us: platform::own_cpu_us().unwrap_or(0), ..status }
     }
 
     fn send_events(&mut self) -> io::Result<()> {

@@ -16,7 +16,7 @@ use crate::fault::{Plan, UnavailableFault};
 use crate::record::clock::wall_time;
 use crate::scenario::fingerprint;
 use crate::scenario::types::{Housekeeping, Scenario};
-use crate::testbed::local::supervisor::THIS_PROGRAM;
+use crate::platform;
 use crate::testbed::{Capabilities, Capability, MissingCapability, Prepared, TestbedError};
 
 /// A run that could not be made.
@@ -85,7 +85,7 @@ impl Setup {
         keys: Keyspace,
         in_pod: Option<InPod>,
     ) -> Result<Self, RunError> {
-        let supervisor = PathBuf::from(THIS_PROGRAM);
+        let supervisor = platform::current().this_program();
         let scenario = &options.scenario;
         let exec = options.program.as_deref().map(|command| Exec::prepare(command, scenario, &prepared.capabilities())).transpose()?;
         let directory = directory::create_for(options.directory.as_deref(), &scenario.name)?;

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The modules that all parts share, each of which uses only those before it.
-const OF_BASE: &[&str] = &["printable", "terminal", "settings"];
+const OF_BASE: &[&str] = &["platform", "printable", "terminal", "settings"];
 
 /// The folders of the report, each of which uses only those before it, and numbers and tables.
 const OF_REPORT: &[&str] = &["measuring", "deciding", "rendering"];

@@ -1,6 +1,8 @@
-//! What all parts of the program share: how text is shown, and the settings of a run as plain data.
+//! What all parts of the program share: the operating system, how text is shown, and the settings of a run as plain data.
 //!
-//! Every module uses only those before it in this list: printable, terminal, settings.
+//! Every module uses only those before it in this list: platform, printable, terminal, settings.
+
+pub mod platform;
 
 pub mod printable;
 

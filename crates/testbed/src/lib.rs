@@ -2,7 +2,7 @@
 //!
 //! Every module uses only those before it in this list: net, release, snapshot, testbed, fault.
 
-use ticketcd_base::{printable, settings, terminal};
+use ticketcd_base::{platform, printable, settings, terminal};
 use ticketcd_client::{etcd, record};
 
 pub mod net;

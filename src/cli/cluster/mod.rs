@@ -17,7 +17,7 @@ use super::{Exit, Failure, cannot, interruptible, note_wrapped, print};
 use crate::etcd::Security;
 use crate::record::{Reader, Recorder, Sink};
 use crate::terminal::note;
-use crate::testbed::local::supervisor::THIS_PROGRAM;
+use crate::platform;
 use crate::testbed::{Cluster, Prepared, Route, StartOptions, Testbed, TestbedError};
 use fault::ControlSocket;
 
@@ -83,7 +83,7 @@ async fn run(up: Up) -> Result<Exit, Failure> {
     }
     let prepared = tokio::task::spawn_blocking(move || Prepared::new(&settings)).await??;
     let (sink, recorder) = Recorder::start(vec![Box::new(ExitReporter)]).map_err(cannot(Failure::Internal, "start the recorder"))?;
-    let mut options = StartOptions { shape_peers: true, shape_clients: true, ..StartOptions::new(THIS_PROGRAM.into()) };
+    let mut options = StartOptions { shape_peers: true, shape_clients: true, ..StartOptions::new(platform::current().this_program()) };
     options.listen = up.listen.unwrap_or(options.listen);
     let outcome = keep(&prepared, options, sink, &interrupted).await;
     // It ends when every sink is gone, and each member's goes with its process.

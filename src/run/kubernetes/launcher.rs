@@ -285,6 +285,3 @@ impl Drop for Stream {
     }
 }
 
-fn announce(text: &str) {
-    note(Screen::of_stderr().message(&printable::text(text)));
-}

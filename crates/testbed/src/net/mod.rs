@@ -6,13 +6,11 @@
 pub mod control;
 pub mod link_table;
 pub mod peer_header;
-mod peer_owner;
 mod proxy;
 mod pump;
 mod queue;
 mod raft_stream;
 
 pub use link_table::{Flow, Link, LinkState, LinkTable};
-pub use peer_owner::own_process;
 pub use proxy::{Proxy, ProxyOptions, Side};
 pub use raft_stream::RaftMessages;

@@ -14,7 +14,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::link_table::{Connection, Dialer, Direction, Flow, LinkTable};
 use super::peer_header::{self, HEADER_BYTES_MAX};
-use super::peer_owner;
+use crate::platform;
 use super::pump::{Cut, Pump, Stream};
 use crate::etcd::{Endpoint, unix_socket};
 
@@ -110,7 +110,7 @@ async fn accept(listener: TcpListener, route: Arc<Route>, running: CancellationT
 async fn serve(mut dialer: TcpStream, from: SocketAddr, route: Arc<Route>, cut: CancellationToken) {
     let Ok(own) = dialer.local_addr() else { return };
     // It reads a file of the kernel's, as long as the machine has connections.
-    let is_foreign = tokio::task::spawn_blocking(move || peer_owner::is_foreign(from, own)).await.unwrap_or(false);
+    let is_foreign = tokio::task::spawn_blocking(move || platform::current().is_other_user(from, own)).await.unwrap_or(false);
     let carried = if is_foreign { None } else { cut.run_until_cancelled(carry(&mut dialer, &route, &cut)).await };
     if !matches!(carried, Some(Ok(()))) {
         // The dialer sees a cut connection as a reset. Where that is not possible, a close serves.

@@ -1,10 +1,14 @@
-//! etcd's release archive: a tar file, and a file of checksums beside it.
+//! etcd's release archive: a tar file for Linux or a zip file for macOS, and a file of checksums beside it.
 
+use std::env::consts::{ARCH, OS};
+use std::ffi::OsStr;
 use std::fs::File;
 use std::io::Read;
+use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
-use flate2::read::GzDecoder;
+use flate2::read::{DeflateDecoder, GzDecoder};
+use rawzip::{RECOMMENDED_BUFFER_SIZE, ZipArchive};
 
 use super::Version;
 use super::binary::sha256;
@@ -22,7 +26,7 @@ const KNOWN_ARCHIVES: &str = include_str!("archives.sha256");
 
 /// Downloads a version into `directory`, and returns one of its programs: `etcd`, or a tool. The others are beside it.
 pub(super) fn fetch(base_url: &str, version: &Version, program: &'static str, directory: &Path) -> Result<PathBuf, FetchError> {
-    let name = archive_name(version).ok_or_else(|| format!("it has no archive for {} that can be unpacked here", std::env::consts::OS))?;
+    let name = archive_name(version, OS, ARCH).ok_or_else(|| format!("it has no archive for {OS} on {ARCH}"))?;
     let server = Server::at(base_url)?;
     let folder = format!("{base_url}/v{version}");
     // The checksums are small and come first: a host without the version, or no host, is detected at once.
@@ -33,7 +37,7 @@ pub(super) fn fetch(base_url: &str, version: &Version, program: &'static str, di
     if let Some(known) = checksum_of(KNOWN_ARCHIVES, &name) {
         verify(&name, &expected, &known)?;
     }
-    let archive = directory.join("archive.tar.gz");
+    let archive = directory.join(&name);
     let mut body = server.get(&format!("{folder}/{name}"))?.into_with_config().limit(BYTES_MAX).reader();
     std::io::copy(&mut body, &mut File::create(&archive)?)?;
     verify(&name, &sha256(&archive)?, &expected)?;
@@ -47,15 +51,19 @@ pub(super) fn verify(name: &str, found: &str, expected: &str) -> Result<(), Fetc
     if found == expected { Ok(()) } else { Err(format!("rejected {name}: its SHA-256 is {found}, expected {expected}").into()) }
 }
 
-fn archive_name(version: &Version) -> Option<String> {
-    let architecture = match std::env::consts::ARCH {
+fn archive_name(version: &Version, system: &str, architecture: &str) -> Option<String> {
+    let architecture = match architecture {
         "x86_64" => "amd64",
         "aarch64" => "arm64",
         "powerpc64" => "ppc64le",
         "s390x" => "s390x",
         _ => return None,
     };
-    (std::env::consts::OS == "linux").then(|| format!("etcd-v{version}-linux-{architecture}.tar.gz"))
+    match system {
+        "linux" => Some(format!("etcd-v{version}-linux-{architecture}.tar.gz")),
+        "macos" => Some(format!("etcd-v{version}-darwin-{architecture}.zip")),
+        _ => None,
+    }
 }
 
 /// The checksum that a `SHA256SUMS` file gives a file.
@@ -68,13 +76,29 @@ fn checksum_of(checksums: &str, name: &str) -> Option<String> {
 
 /// Writes only etcd and its tools, each under its own name.
 fn unpack(archive: &Path, directory: &Path) -> Result<(), FetchError> {
+    let program_at = |path: &Path| ["etcd"].into_iter().chain(TOOLS).find(|program| path.ends_with(program));
+    if archive.extension().is_some_and(|extension| extension == "zip") {
+        return unzip(archive, directory, program_at);
+    }
     let mut tar = tar::Archive::new(GzDecoder::new(File::open(archive)?));
     for entry in tar.entries()? {
         let entry = entry?;
-        let path = entry.path()?;
-        let program = ["etcd"].into_iter().chain(TOOLS).find(|program| path.ends_with(program));
-        if let Some(program) = program.filter(|_| entry.header().entry_type().is_file()) {
+        if let Some(program) = program_at(&entry.path()?).filter(|_| entry.header().entry_type().is_file()) {
             std::io::copy(&mut entry.take(BYTES_MAX), &mut File::create(directory.join(program))?)?;
+        }
+    }
+    Ok(())
+}
+
+/// Writes the files of a zip archive for whose path `program_at` has a name. Programs are deflated in every archive that is known.
+pub(super) fn unzip(archive: &Path, directory: &Path, program_at: impl Fn(&Path) -> Option<&'static str>) -> Result<(), FetchError> {
+    let mut buffer = vec![0; RECOMMENDED_BUFFER_SIZE];
+    let zip = ZipArchive::from_file(File::open(archive)?, &mut buffer)?;
+    let mut entries = zip.entries(&mut buffer);
+    while let Some(entry) = entries.next_entry()? {
+        if let Some(program) = program_at(Path::new(OsStr::from_bytes(entry.file_path().as_ref()))).filter(|_| !entry.is_dir()) {
+            let content = DeflateDecoder::new(zip.get_entry(entry.wayfinder())?.reader());
+            std::io::copy(&mut content.take(BYTES_MAX), &mut File::create(directory.join(program))?)?;
         }
     }
     Ok(())
@@ -92,14 +116,14 @@ mod tests {
     use std::io::{BufRead, BufReader, Write};
     use std::net::TcpListener;
 
-    use super::{archive_name, checksum_of, fetch};
+    use super::{ARCH, OS, archive_name, checksum_of, fetch, unpack};
     use crate::release::Version;
 
     #[test]
     fn a_server_with_another_build_and_its_checksum_is_refused() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
-        let name = archive_name(&Version::new(3, 5, 16)).unwrap();
+        let name = archive_name(&Version::new(3, 5, 16), OS, ARCH).unwrap();
         let sums = format!("{}  {name}\n", "0".repeat(64));
         // It answers one request: the archive must not be asked for.
         let server = std::thread::spawn(move || {
@@ -115,6 +139,29 @@ mod tests {
         let fetched = fetch(&url, &Version::new(3, 5, 16), "etcd", directory.path());
         server.join().unwrap();
         assert!(fetched.unwrap_err().to_string().starts_with(&format!("rejected {name}: its SHA-256 is 000")));
+    }
+
+    #[test]
+    fn the_archive_for_macos_is_a_zip_of_which_only_the_programs_are_unpacked() {
+        let name = archive_name(&Version::new(3, 6, 4), "macos", "aarch64").unwrap();
+        assert_eq!(name, "etcd-v3.6.4-darwin-arm64.zip");
+        let directory = tempfile::tempdir().unwrap();
+        let archive = directory.path().join(&name);
+        let mut zip = rawzip::ZipArchiveWriter::new(std::fs::File::create(&archive).unwrap());
+        zip.new_dir("etcd-v3.6.4-darwin-arm64/Documentation/etcdctl/").create().unwrap();
+        for file in ["etcd", "etcdutl", "README.md"] {
+            let path = format!("etcd-v3.6.4-darwin-arm64/{file}");
+            let (mut entry, config) = zip.new_file(path.as_str()).compression_method(rawzip::CompressionMethod::DEFLATE).start().unwrap();
+            let mut writer = config.wrap(flate2::write::DeflateEncoder::new(&mut entry, flate2::Compression::default()));
+            writer.write_all(file.as_bytes()).unwrap();
+            let (encoder, descriptor) = writer.finish().unwrap();
+            encoder.finish().unwrap();
+            entry.finish(descriptor).unwrap();
+        }
+        zip.finish().unwrap();
+        unpack(&archive, directory.path()).unwrap();
+        let content = |file| std::fs::read_to_string(directory.path().join(file)).ok();
+        assert_eq!(["etcd", "etcdutl", "etcdctl", "README.md"].map(content), [Some("etcd".into()), Some("etcdutl".into()), None, None]);
     }
 
     #[test]

@@ -60,8 +60,8 @@ pub(super) enum FetchError {
     Http(#[from] ureq::Error),
     #[error("cannot write the downloaded file: {}", io_reason(.0))]
     File(#[from] io::Error),
-    #[error("the wheel cannot be unpacked: {0}")]
-    Wheel(#[from] rawzip::Error),
+    #[error("the zip archive cannot be unpacked: {0}")]
+    Zip(#[from] rawzip::Error),
     #[error(transparent)]
     Process(#[from] ProcessError),
     /// The file that it provided is not usable.

@@ -31,6 +31,8 @@ const AGAIN: &str = "copy it again, or save a new one with `etcdctl snapshot sav
 /// The cause, and the next step.
 #[derive(Debug, thiserror::Error)]
 pub enum Problem {
+    #[error("restoring it needs Linux")]
+    NeedsLinux,
     #[error("{}", io_reason(.0))]
     Unreadable(#[from] io::Error),
     #[error("the file is empty, so the snapshot is incomplete; {AGAIN}")]

@@ -14,7 +14,6 @@ mod progress;
 mod raft;
 
 use std::fs::File;
-use std::os::fd::AsRawFd as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -25,6 +24,7 @@ use ticketcd_judge::history::run_info::Restored;
 pub use blockers::Blocker;
 pub use error::{Problem, SnapshotError};
 
+use crate::platform;
 use crate::release::{EtcdBinary, Etcdutl, ReleaseError, RestoredMember, Version};
 use crate::settings::units::ReleaseLine;
 use database::Database;
@@ -58,8 +58,10 @@ pub struct Snapshot {
     pub remarks: Vec<String>,
     /// The size of the database.
     bytes: u64,
-    /// A copy of it without a name.
-    database: File,
+    /// A copy of it without a name, which lasts as long as it is open.
+    _database: File,
+    /// Where `etcdutl` can open that copy.
+    database_path: PathBuf,
     etcdutl: Etcdutl,
 }
 
@@ -73,6 +75,9 @@ impl Snapshot {
     }
 
     fn checked(path: &Path, destination: Destination<'_>) -> Result<Self, Problem> {
+        if !platform::current().is_linux() {
+            return Err(Problem::NeedsLinux);
+        }
         let files = Files::at(path)?;
         let database = Database::read(&files.database)?;
         check_release(database.line, &destination.etcd.version)?;
@@ -101,7 +106,8 @@ impl Snapshot {
             boundaries,
             remarks: remarks(&database, &raft, &destination.etcd.version),
             bytes: database.bytes,
-            database: copy,
+            database_path: platform::current().path_of(&copy).ok_or(Problem::NeedsLinux)?,
+            _database: copy,
             etcdutl: Etcdutl::of(destination.etcd)?,
         })
     }
@@ -125,8 +131,7 @@ impl Snapshot {
     /// # Errors
     /// When `etcdutl` fails.
     pub fn restore(&self, member: &RestoredMember) -> Result<(), ReleaseError> {
-        let opened = format!("/proc/{}/fd/{}", std::process::id(), self.database.as_raw_fd());
-        self.etcdutl.restore(Path::new(&opened), member)
+        self.etcdutl.restore(&self.database_path, member)
     }
 }
 

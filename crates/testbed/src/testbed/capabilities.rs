@@ -102,7 +102,7 @@ impl fmt::Display for Capability {
             Self::ShapeClientLinks => "shape the links between clients and members",
             Self::Disconnect => "take a member off its network",
             Self::StorageFaults => {
-                "reach the disks of members, which needs the local backend and FUSE (/dev/fuse, and root or fusermount3)"
+                "reach the disks of members, which needs the local backend on Linux and FUSE (/dev/fuse, and root or fusermount3)"
             }
             Self::Compact => "compact the history",
             Self::Defragment => "defragment members",

@@ -37,6 +37,7 @@ use super::prepare::Source;
 use super::{Access, Capabilities, Capability, Cluster, LOOPBACK, Prepared, StartOptions, Testbed, TestbedError, start_proxy};
 use crate::etcd::{Endpoint, Security};
 use crate::net::{LinkTable, Proxy, Side};
+use crate::platform;
 use crate::record::Sink;
 use crate::release::{self, EtcdBinary};
 
@@ -84,6 +85,10 @@ impl Source for Image {
 
 /// Finds out whether the engine answers and has an etcd to run. It blocks, on a thread where that is allowed.
 pub(super) fn prepare(cluster: &Cluster) -> Result<Prepared, TestbedError> {
+    // Elsewhere the engine runs in a virtual machine, whose networks the link proxies cannot listen on.
+    if !platform::current().is_linux() {
+        return Err(EngineError("members in containers need Linux: run without --backend docker".to_owned()).into());
+    }
     Handle::current().block_on(connect())?;
     let etcd = match &cluster.image {
         Some(reference) => Handle::current().block_on(image::etcd(reference))?,

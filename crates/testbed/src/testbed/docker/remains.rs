@@ -4,7 +4,6 @@
 //! testbed does, and removes it when the pipe closes. What is left even so, after a power failure for example, the next run removes.
 
 use std::collections::HashMap;
-use std::fs;
 
 use testcontainers::bollard::Docker;
 use testcontainers::bollard::query_parameters::{
@@ -13,7 +12,7 @@ use testcontainers::bollard::query_parameters::{
 };
 
 use super::{EngineError, failed};
-use crate::testbed::host::process_tree::Process;
+use crate::platform;
 
 /// The label of everything that this program makes. Its value is the owner's.
 pub(super) const OWNER: &str = "ticketcd.owner";
@@ -25,24 +24,18 @@ pub(super) const RUN: &str = "ticketcd.run";
 /// was started, because another process may get its id.
 pub(super) fn owner() -> String {
     let pid = std::process::id();
-    format!("{}/{pid}/{}", place(), started(pid).unwrap_or_default())
+    format!("{}/{pid}/{}", platform::current().pid_namespace(), started(pid).unwrap_or_default())
 }
 
 /// Whether an owner has certainly ended. Of one in another name space nothing is known.
 fn has_ended(owner: &str) -> bool {
     let mut parts = owner.rsplitn(3, '/');
     let (start, pid) = (parts.next(), parts.next().and_then(|pid| pid.parse().ok()));
-    parts.next() == Some(&place()) && pid.and_then(started) != start.and_then(|start| start.parse().ok())
-}
-
-fn place() -> String {
-    let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
-    let processes = fs::read_link("/proc/self/ns/pid").map(|link| link.display().to_string()).unwrap_or_default();
-    format!("{}/{processes}", boot.trim())
+    parts.next() == Some(&platform::current().pid_namespace()) && pid.and_then(started) != start.and_then(|start| start.parse().ok())
 }
 
 fn started(pid: u32) -> Option<u64> {
-    Process::read(pid).map(|process| process.started)
+    platform::current().process(pid).map(|process| process.started)
 }
 
 /// The labels of everything that a run makes.

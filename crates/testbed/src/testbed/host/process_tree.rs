@@ -1,14 +1,15 @@
 //! The processes that were started for a member, whatever they are: etcd itself, or a wrapper script with etcd below it.
 //!
-//! All of them are in the member's process group, or below the supervisor, which adopts the processes that lose their parent (it
-//! is a child subreaper). A process can leave its group (`setsid`), but not its supervisor.
+//! All of them are in the member's process group, or below the supervisor, which adopts the processes that lose their parent (on
+//! Linux it is a child subreaper). A process can leave its group (`setsid`), but not its supervisor.
 
 use std::collections::HashSet;
-use std::fs;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::{self, Signal};
 use nix::unistd::Pid;
+
+use crate::platform::{self, Process};
 
 /// How often a signal is sent again to processes that were started meanwhile.
 const ROUNDS_MAX: usize = 50;
@@ -16,53 +17,6 @@ const ROUNDS_MAX: usize = 50;
 const KILLED_TIMEOUT: Duration = Duration::from_secs(30);
 /// Pause between two looks at the processes.
 const INTERVAL: Duration = Duration::from_millis(2);
-
-/// A process as the kernel describes it in `/proc/PID/stat`.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(in crate::testbed) struct Process {
-    pub(in crate::testbed) pid: u32,
-    parent: u32,
-    group: u32,
-    /// The letter of its state: `T` is stopped, `Z` and `X` have ended.
-    state: char,
-    /// When it was started, clock ticks since the boot. With the id it names one process, even when ids are reused.
-    pub(in crate::testbed) started: u64,
-}
-
-impl Process {
-    /// The process with an id, ended or not; none when there is none.
-    pub(in crate::testbed) fn read(pid: u32) -> Option<Self> {
-        parse(pid, &fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
-    }
-
-    /// Whether it runs or is stopped: a zombie has ended.
-    pub(in crate::testbed) fn is_alive(&self) -> bool {
-        !matches!(self.state, 'Z' | 'X' | 'x')
-    }
-
-    /// Sends it a signal, if it is still there.
-    pub(in crate::testbed) fn signal(&self, signal: Signal) {
-        if self.still_runs() {
-            to_process(self.pid, signal);
-        }
-    }
-
-    /// Whether the same process is still there.
-    pub(in crate::testbed) fn still_runs(&self) -> bool {
-        Self::read(self.pid).is_some_and(|now| now.started == self.started && now.is_alive())
-    }
-}
-
-/// The fields behind the command's name, which may itself hold parentheses and spaces.
-fn parse(pid: u32, stat: &str) -> Option<Process> {
-    let (_, behind_name) = stat.rsplit_once(')')?;
-    let mut fields = behind_name.split_whitespace();
-    let state = fields.next()?.chars().next()?;
-    let parent = fields.next()?.parse().ok()?;
-    let group = fields.next()?.parse().ok()?;
-    let started = fields.nth(16)?.parse().ok()?;
-    Some(Process { pid, parent, group, state, started })
-}
 
 /// What was started for a member.
 #[derive(Clone, Copy)]
@@ -76,9 +30,7 @@ pub(in crate::testbed) struct ProcessTree {
 impl ProcessTree {
     /// The processes that have not ended.
     pub(in crate::testbed) fn alive(self) -> Vec<Process> {
-        let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-        let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-        self.select(pids.filter_map(Process::read).collect()).into_iter().filter(Process::is_alive).collect()
+        self.select(platform::current().processes()).into_iter().filter(Process::is_alive).collect()
     }
 
     /// Those of all processes that are in the group or below the supervisor.
@@ -88,7 +40,9 @@ impl ProcessTree {
         while let Some(child) = all.iter().find(|process| below.contains(&process.parent) && !below.contains(&process.pid)) {
             below.insert(child.pid);
         }
-        let is_ours = |process: &Process| process.pid != self.supervisor && (process.group == self.group || below.contains(&process.pid));
+        // Neither the supervisor nor the `ps` that it runs belongs to the member.
+        let own_group = all.iter().find(|process| process.pid == self.supervisor).map(|supervisor| supervisor.group);
+        let is_ours = |process: &Process| Some(process.group) != own_group && (process.group == self.group || below.contains(&process.pid));
         all.into_iter().filter(is_ours).collect()
     }
 
@@ -102,7 +56,7 @@ impl ProcessTree {
         let mut sent_to = HashSet::new();
         for _ in 0..ROUNDS_MAX {
             let others = self.alive().into_iter().filter(|process| process.group != self.group && sent_to.insert(process.pid));
-            let reached = others.filter(|process| to_process(process.pid, signal)).count();
+            let reached = others.filter(|process| platform::send(process.pid, signal)).count();
             // A process that was just about to fork has a child that did not get the signal.
             if reached == 0 {
                 break;
@@ -137,26 +91,14 @@ fn to_group(group: u32, signal: Signal) -> bool {
     i32::try_from(group).is_ok_and(|group| signal::killpg(Pid::from_raw(group), signal).is_ok())
 }
 
-fn to_process(pid: u32, signal: Signal) -> bool {
-    i32::try_from(pid).is_ok_and(|pid| signal::kill(Pid::from_raw(pid), signal).is_ok())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn the_kernel_describes_a_process_behind_its_name() {
-        let stat = "4711 (etcd (a) b) T 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 99 20";
-        assert_eq!(parse(4711, stat), Some(Process { pid: 4711, parent: 1, group: 2, state: 'T', started: 99 }));
-        assert_eq!(parse(1, ""), None);
-        assert!(Process::read(std::process::id()).unwrap().still_runs());
-    }
-
-    #[test]
     fn a_process_that_left_the_group_is_still_below_the_supervisor() {
         let process = |pid, parent, group| Process { pid, parent, group, state: 'S', started: 0 };
-        let all = vec![process(30, 20, 30), process(20, 10, 20), process(10, 1, 10), process(40, 1, 20), process(50, 1, 50)];
+        let all = vec![process(30, 20, 30), process(20, 10, 20), process(10, 1, 10), process(60, 10, 10), process(40, 1, 20), process(50, 1, 50)];
         let tree = ProcessTree { supervisor: 10, group: 20 };
         let pids: Vec<u32> = tree.select(all).iter().map(|process| process.pid).collect();
         assert_eq!(pids, [30, 20, 40]);

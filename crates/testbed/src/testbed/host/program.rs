@@ -13,8 +13,9 @@ use ticketcd_judge::history::member::ProcessExit;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
-use super::process_tree::{Process, ProcessTree};
+use super::process_tree::ProcessTree;
 use super::supervisor::Report;
+use crate::platform::{self, Process};
 
 /// A program that was started. Dropping it kills all of its processes.
 pub struct Program {
@@ -65,7 +66,7 @@ impl Program {
         let mut reports = BufReader::new(supervisor.stdout.take().ok_or_else(ended)?).lines();
         let Some(Report::Started(group)) = reports.next_line().await?.as_deref().and_then(Report::parse) else { return Err(ended()) };
         let tree = ProcessTree { supervisor: supervisor.id().ok_or_else(ended)?, group };
-        Ok(Self { supervisor, pipe, reports, tree, first: Process::read(group) })
+        Ok(Self { supervisor, pipe, reports, tree, first: platform::current().process(group) })
     }
 
     /// The id of its first process.
@@ -78,7 +79,7 @@ impl Program {
         if let Some(Report::Ended(exit)) = self.reports.next_line().await.ok().flatten().as_deref().and_then(Report::parse) {
             return exit;
         }
-        // The kernel has killed only the first process with the supervisor.
+        // The kernel has killed at most the first process with the supervisor.
         self.tree.signal(Signal::SIGKILL);
         // It has ended; this only reaps it.
         let _ = self.supervisor.try_wait();

@@ -11,7 +11,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use super::{disk, supervisor};
+use super::supervisor;
+use crate::platform;
 use crate::testbed::{TestbedError, ignore_missing};
 
 /// How long the cleaner tries: members that are being killed may write a moment longer.
@@ -62,7 +63,9 @@ pub(in crate::testbed) fn directory(given: Option<PathBuf>, program: &Path, clea
 pub fn keep(directory: &Path) -> io::Result<()> {
     supervisor::await_end_of_run()?;
     // A harness that was killed has left the disks of its members mounted.
-    disk::unmount_below(directory);
+    for mount in platform::current().unmount_below(directory) {
+        tracing::debug!("{} stays mounted", mount.display());
+    }
     let deadline = Instant::now() + REMOVAL_TIMEOUT;
     loop {
         match ignore_missing(fs::remove_dir_all(directory)) {

@@ -2,8 +2,8 @@
 //!
 //! The harness executes its own binary again as the supervisor and holds a pipe to its standard input. The supervisor starts
 //! the member in a process group of its own and reports on its standard output, see [`Report`]. When the pipe closes, however
-//! the harness ended, the supervisor kills the group. When the supervisor itself is killed, the kernel kills the member: the
-//! member is executed by a second stage that first asks for a signal at its parent's death, which survives the execution.
+//! the harness ended, the supervisor kills the group. When the supervisor itself is killed, the harness does, and on Linux the
+//! kernel too: the member is executed by a second stage that first asks for a signal at its parent's death.
 //!
 //! A member may be a wrapper that starts etcd as its child. So signals go to every process of the member, see
 //! `process_tree`, and the member has ended when all of them have.
@@ -21,25 +21,26 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use nix::sys::prctl;
+use nix::poll::{PollFd, PollFlags, poll};
 use nix::sys::signal::{SigSet, Signal};
-use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid, waitpid};
+use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, dup2_stdout, getppid};
 use serde::{Deserialize, Serialize};
 use ticketcd_judge::history::member::ProcessExit;
 
 use super::capped_log;
 use super::process_tree::{ProcessTree, end_the_rest};
-
-/// The running program, also after its file was replaced or removed, as a build or an update does.
-pub const THIS_PROGRAM: &str = "/proc/self/exe";
+use crate::platform;
+pub use crate::platform::THIS_PROGRAM;
 
 /// How long the processes that a member leaves behind may take to end by themselves: a wrapper may end before its etcd.
 const REST_GRACE: Duration = Duration::from_secs(5);
 
 /// How long the log is waited for after the end of a member's processes.
 const LOG_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long `poll` is trusted to notice a hang-up before it is called again.
+const POLL_MILLISECONDS: u16 = 1_000;
 
 /// A line that the supervisor writes on its standard output.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -71,7 +72,7 @@ pub fn supervise(second_stage: &[OsString], command: &[OsString]) -> io::Result<
     Report::Started(child.id()).write();
     kill_at_hang_up(tree)?;
     // The harness sends SIGTERM to all of them. etcd ends at once when it gets another one while it is ending.
-    let is_asked_to_end = await_end_of_first(child.id())? == Some(Signal::SIGTERM);
+    let is_asked_to_end = platform::current().await_exit(&mut child)? == Some(Signal::SIGTERM);
     end_the_rest(tree, (!is_asked_to_end).then_some(Signal::SIGTERM), REST_GRACE);
     // All processes of the member have ended, so that nothing holds the pipe of its log but a process that the member gave it to.
     let deadline = Instant::now() + LOG_TIMEOUT;
@@ -90,7 +91,7 @@ pub fn supervise_and_pass_on(second_stage: &[OsString], command: &[OsString]) ->
     // Else the harness would not see that the command closed its output.
     dup2_stdout(File::open("/dev/null")?)?;
     kill_at_hang_up(tree)?;
-    await_end_of_first(child.id())?;
+    platform::current().await_exit(&mut child)?;
     // What it started and left behind does not outlive it either.
     end_the_rest(tree, None, Duration::ZERO);
     Ok(exit_code(reap(&mut child)?))
@@ -102,7 +103,7 @@ pub fn supervise_program(second_stage: &[OsString], command: &[OsString]) -> io:
     let (mut child, tree) = start(second_stage, command, |stage| stage.stdin(Stdio::null()).stdout(io::stderr()))?;
     Report::Started(child.id()).write();
     kill_at_hang_up(tree)?;
-    await_end_of_first(child.id())?;
+    platform::current().await_exit(&mut child)?;
     end_the_rest(tree, Some(Signal::SIGTERM), REST_GRACE);
     Report::Ended(exit_of(reap(&mut child)?)).write();
     Ok(())
@@ -112,9 +113,9 @@ pub fn supervise_program(second_stage: &[OsString], command: &[OsString]) -> io:
 /// parent's death is tied to the thread that forked.
 fn start(second_stage: &[OsString], command: &[OsString], streams: fn(&mut Command) -> &mut Command) -> io::Result<(Child, ProcessTree)> {
     block_terminal_signals()?;
-    prctl::set_child_subreaper(true)?;
+    platform::current().adopt_orphans()?;
     let supervisor = std::process::id();
-    let mut stage = Command::new(THIS_PROGRAM);
+    let mut stage = Command::new(platform::current().this_program());
     stage.args(second_stage).arg(supervisor.to_string()).arg("--").args(command).process_group(0);
     let child = streams(&mut stage).spawn()?;
     let tree = ProcessTree { supervisor, group: child.id() };
@@ -157,37 +158,22 @@ pub fn await_end_of_run() -> io::Result<()> {
 /// When the command cannot be executed, or the parent is dead already.
 pub fn become_member(parent: u32, command: &[OsString]) -> io::Result<Infallible> {
     let (program, arguments) = command.split_first().ok_or_else(|| io::Error::other("no command"))?;
-    prctl::set_pdeathsig(Signal::SIGKILL)?;
+    platform::current().die_with_parent()?;
     if u32::try_from(getppid().as_raw()).ok() != Some(parent) {
         return Err(io::Error::other("the supervisor is gone"));
     }
-    // Our allocator does without transparent huge pages, and processes inherit that. The command decides for itself.
-    prctl::set_thp_disable(false)?;
-    // So it is with the signals that the supervisor blocks: a shell script would never see SIGTERM.
+    platform::current().allow_huge_pages()?;
+    // The signals that the supervisor blocks are inherited: a shell script would never see SIGTERM.
     SigSet::empty().thread_set_mask()?;
     Err(Command::new(program).args(arguments).exec())
 }
 
 /// Returns when the harness has closed its end of standard input, or is gone. Reads nothing: what is in it is the command's.
 fn await_hang_up() {
-    // Asked for no event, `poll` returns only at a hang-up or an error. After an error there is no way to know, and nothing to wait for.
-    while poll(&mut [PollFd::new(io::stdin().as_fd(), PollFlags::empty())], PollTimeout::NONE) == Err(Errno::EINTR) {}
-}
-
-/// Waits until the first process of a member has ended, and leaves it unreaped: as long as it is, nothing else gets its id, and
-/// with that the id of its group. Adopted processes that end meanwhile are reaped. Returns the signal that ended it, if one did.
-fn await_end_of_first(first: u32) -> io::Result<Option<Signal>> {
-    loop {
-        match waitid(Id::All, WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT) {
-            Ok(WaitStatus::Exited(pid, _)) if u32::try_from(pid.as_raw()) == Ok(first) => return Ok(None),
-            Ok(WaitStatus::Signaled(pid, signal, _)) if u32::try_from(pid.as_raw()) == Ok(first) => return Ok(Some(signal)),
-            Ok(WaitStatus::Exited(pid, _) | WaitStatus::Signaled(pid, ..)) => {
-                // It is there to be reaped, and nobody else does.
-                let _ = waitpid(pid, Some(WaitPidFlag::WNOHANG));
-            }
-            Ok(_) | Err(Errno::EINTR) => {}
-            Err(error) => return Err(error.into()),
-        }
+    // macOS reports a hang-up only when it is asked for, and may return early, or miss it, while there is input.
+    // After an error there is no way to know, and nothing to wait for.
+    while let Ok(0) | Err(Errno::EINTR) = poll(&mut [PollFd::new(io::stdin().as_fd(), PollFlags::POLLHUP)], POLL_MILLISECONDS) {
+        std::thread::sleep(Duration::from_millis(10));
     }
 }
 

@@ -13,7 +13,6 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
-use itertools::Itertools as _;
 use nix::errno::Errno;
 use nix::sys::signal::{SigSet, Signal, killpg};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
@@ -22,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use ticketcd_judge::history::io_reason;
 use ticketcd_judge::history::member::ProcessExit;
 
+use crate::platform;
 use crate::net::control;
 use crate::testbed::{flags, lock};
 
@@ -65,11 +65,10 @@ pub(super) type Greeting = Result<String, String>;
 pub fn install(directory: &Path) -> io::Result<()> {
     let program = std::env::current_exe()?;
     fs::copy(&program, directory.join(PROGRAM))?;
-    let maps = fs::read_to_string("/proc/self/maps")?;
-    for library in maps.lines().filter_map(|line| line.find('/').map(|start| Path::new(&line[start..]))).unique() {
+    for library in platform::current().mapped_files()? {
         let name = library.file_name().unwrap_or_default().to_string_lossy();
         if name.contains(".so") {
-            fs::copy(library, directory.join(if name.starts_with("ld-") { LOADER } else { &name }))?;
+            fs::copy(&library, directory.join(if name.starts_with("ld-") { LOADER } else { &name }))?;
         }
     }
     if directory.join(LOADER).exists() { Ok(()) } else { Err(io::Error::other("this build of ticketcd has no dynamic loader")) }
@@ -95,9 +94,7 @@ impl Coordinator {
 /// there is a second thread.
 pub fn serve(mut stream: TcpStream) -> io::Result<()> {
     exit_on_termination()?;
-    // Our allocator does without transparent huge pages, and processes inherit that.
-    #[cfg(target_os = "linux")]
-    nix::sys::prctl::set_thp_disable(false)?;
+    platform::current().allow_huge_pages()?;
     control::send(&mut stream, &version())?;
     let coordinator = Coordinator(Arc::new(Mutex::new(stream.try_clone()?)));
     let beating = coordinator.clone();

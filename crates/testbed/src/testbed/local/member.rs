@@ -22,7 +22,8 @@ use crate::etcd::unix_socket;
 use crate::release::EtcdBinary;
 use crate::testbed::driver::Driver;
 use crate::testbed::flags::{self, Setting};
-use crate::testbed::host::process_tree::{Process, ProcessTree};
+use crate::platform::{self, Process};
+use crate::testbed::host::process_tree::ProcessTree;
 use crate::testbed::host::supervisor::Report;
 use crate::testbed::lifecycle::Lifecycle;
 use crate::testbed::{Server, TestbedError, ignore_missing, lock};
@@ -245,7 +246,7 @@ async fn answering_on(socket: &Path, tree: ProcessTree) -> Option<Answering> {
     let server = if tree.contains(pid) { Server::Own } else { Server::Foreign(pid) };
     // There is nothing to read about one of another name space. One that has ended meanwhile, by a kill right after its start for example,
     // answers no more, and is no foreign one because it is missing among those that run.
-    let process = Process::read(pid).or_else(|| (pid == 0).then(Process::default));
+    let process = platform::current().process(pid).or_else(|| (pid == 0).then(Process::default));
     process.filter(Process::is_alive).map(|process| Answering { process, server })
 }
 
@@ -259,7 +260,7 @@ async fn await_end(mut reports: Reports, mut supervisor: Child, tree: ProcessTre
     // Reaped so that no zombie is left; how it ended matters only when it did not report the member's exit.
     let supervised = supervisor.wait().await;
     if exit.is_none() {
-        // The kernel has killed the first process with its supervisor, but not what that one had started.
+        // The kernel has killed at most the first process with its supervisor, and not what that one had started.
         tree.signal(Signal::SIGKILL);
         // One that had left the group is not below the supervisor any more, but it is known.
         if let Some(Answering { process, server: Server::Own }) = server.get() {

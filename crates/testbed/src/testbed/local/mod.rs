@@ -132,10 +132,6 @@ pub(super) fn prepare(cluster: &Cluster, later: &[EtcdBinary]) -> Result<Prepare
     })
 }
 
-fn announce(text: &str) {
-    note(Screen::of_stderr().message(&printable::text(text)));
-}
-
 /// Where members differ, the oldest version counts, because it has the most defects; no single build is named then.
 fn describe(builds: &[EtcdBinary]) -> EtcdInfo {
     let oldest = builds.iter().min_by(|left, right| left.version.cmp(&right.version)).map(EtcdBinary::info).unwrap_or_default();

@@ -14,7 +14,6 @@ use fuser::{
     BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, LockOwner, OpenFlags, Owner,
     RenameFlags, ReplyAttr, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyWrite, Request, TimeOrNow, WriteFlags,
 };
-use nix::fcntl::{FallocateFlags, fallocate};
 
 use super::{Refusal, Shared, SyncScope};
 use crate::testbed::lock;
@@ -156,8 +155,7 @@ impl Files {
         self.disk.check_write(&file, offset + length)?;
         let new_length = file.metadata()?.len().max(offset + length);
         lock(&self.disk.cache).contents.before_resize(number, &file, new_length)?;
-        let size = |bytes| i64::try_from(bytes).map_err(io::Error::other);
-        Ok(fallocate(&*file, FallocateFlags::from_bits_retain(mode), size(offset)?, size(length)?)?)
+        crate::platform::current().allocate(&file, mode, offset, length)
     }
 
     fn sync(&self, handle: FileHandle, scope: SyncScope) -> io::Result<()> {

@@ -12,27 +12,23 @@ use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::Path;
 use std::sync::{Arc, Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use fuser::{BackgroundSession, Config, MountOption};
 use nix::errno::Errno;
-use nix::mount::{MntFlags, umount2};
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::platform;
 use crate::testbed::lock;
 use cache::{Cache, Power};
 use files::{Files, Names};
 
 /// The kernel's interface to programs that serve files.
 const FUSE_DEVICE: &str = "/dev/fuse";
-
-/// What mounts for users who may not do it themselves, and what unmounts for them.
-const MOUNT_HELPERS: [&str; 2] = ["fusermount3", "fusermount"];
 
 /// Requests that are served at the same time: etcd syncs its log and its database while it reads.
 const THREADS: usize = 8;
@@ -116,7 +112,7 @@ struct Shared {
 /// Whether members can have such disks on this machine. Only a mount shows it: a security profile may forbid what permissions allow.
 pub fn is_possible() -> bool {
     static IS_POSSIBLE: LazyLock<bool> = LazyLock::new(|| {
-        if OpenOptions::new().read(true).write(true).open(FUSE_DEVICE).is_err() {
+        if !platform::current().is_linux() || OpenOptions::new().read(true).write(true).open(FUSE_DEVICE).is_err() {
             return false;
         }
         // Without a temporary directory no member starts, and that error names the cause.
@@ -253,18 +249,5 @@ impl Shared {
             return Err(Errno::EIO.into());
         }
         Ok(cache)
-    }
-}
-
-/// Unmounts the disks below a directory that a harness has left behind.
-pub(super) fn unmount_below(directory: &Path) {
-    // The kernel's list escapes spaces.
-    let list = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
-    let mounts = list.lines().filter_map(|line| line.split(' ').nth(1)).map(|path| PathBuf::from(path.replace("\\040", " ")));
-    for mount in mounts.filter(|mount| mount.starts_with(directory)) {
-        let unmounts = |helper| Command::new(helper).args(["-u", "-z"]).arg(&mount).output().is_ok_and(|output| output.status.success());
-        if umount2(&mount, MntFlags::MNT_DETACH).is_err() && !MOUNT_HELPERS.into_iter().any(unmounts) {
-            tracing::debug!("{} stays mounted", mount.display());
-        }
     }
 }

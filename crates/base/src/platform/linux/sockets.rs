@@ -21,9 +21,9 @@ pub(super) fn is_foreign(dialer: SocketAddr, own: SocketAddr) -> bool {
     owner.is_some_and(|owner| owner != geteuid().as_raw())
 }
 
-/// The process at the other end of a connection over the loopback; 0 where it is not found, and none if it is another user's.
-pub fn own_process(dialer: SocketAddr, own: SocketAddr) -> Option<u32> {
-    (!is_foreign(dialer, own)).then(|| inode(dialer, own).and_then(|inode| holder(&inode)).unwrap_or(0))
+/// The process at the other end of a connection over the loopback.
+pub(super) fn dialing_process(dialer: SocketAddr, own: SocketAddr) -> Option<u32> {
+    holder(&inode(dialer, own)?)
 }
 
 /// The inode of the dialer's socket. One of IPv6, as Java has them, shows an address of IPv4 at the end of its own.
@@ -42,8 +42,7 @@ fn inode(dialer: SocketAddr, own: SocketAddr) -> Option<String> {
 /// A process that has a socket open. The newest are looked at first.
 fn holder(inode: &str) -> Option<u32> {
     let socket = format!("socket:[{inode}]");
-    let mut processes: Vec<u32> =
-        fs::read_dir("/proc").ok()?.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
+    let mut processes: Vec<u32> = super::proc::pids().collect();
     processes.sort_unstable();
     processes.into_iter().rfind(|process| {
         let mut descriptors = fs::read_dir(format!("/proc/{process}/fd")).into_iter().flatten().flatten();
@@ -94,7 +93,7 @@ mod tests {
         let (accepted, _) = listener.accept().unwrap();
         let (peer, own) = (accepted.peer_addr().unwrap(), accepted.local_addr().unwrap());
         assert!(!is_foreign(peer, own));
-        assert_eq!(own_process(peer, own), Some(std::process::id()));
+        assert_eq!(dialing_process(peer, own), Some(std::process::id()));
         let table = fs::read_to_string("/proc/net/tcp").unwrap();
         let (IpAddr::V4(from), IpAddr::V4(to)) = (peer.ip(), own.ip()) else { panic!() };
         assert_eq!(owner(&table, (from, peer.port()), (to, own.port())), Some(geteuid().as_raw()));
