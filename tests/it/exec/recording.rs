@@ -156,6 +156,9 @@ async fn requests_past_the_proxy_give_unknown_and_no_violation() {
     let lease = etcd.lease_grant(600, None).await.unwrap().id();
     etcd.put("leased", "value", Some(PutOptions::new().with_lease(lease))).await.unwrap();
     past.lease_revoke(lease).await.unwrap();
+    // etcd catches up all watches that are behind in one pass, the collector's too. A compaction before it would leave a gap in the log.
+    let mut changes = past.watch("key", Some(etcd_client::WatchOptions::new().with_start_revision(1))).await.unwrap();
+    while changes.message().await.unwrap().unwrap().events().is_empty() {}
     past.compact(revision, None).await.unwrap();
     etcd.get("key", Some(GetOptions::new().with_revision(revision - 1))).await.unwrap_err();
     let ended = run.exit(0).await;
