@@ -3,14 +3,14 @@
 CARGO ?= cargo
 ETCD_GOOD ?= latest
 ETCD_BAD ?= 3.5.1
-# Defects that no release of etcd has fixed.
+# Bugs that no release of etcd has fixed.
 HUNT_FLAGS ?= --for 20m --waive etcd\#22294,etcd/prev-kv-at-creation,etcd/resumed-leader
 TICKETCD = target/debug/ticketcd
 # What `make dist` packs; another binary that exists is packed as it is: DIST_BINARY=target/debug/ticketcd.
 DIST_BINARY ?= target/dist/ticketcd
 EXAMPLES = reports/example
 
-.PHONY: seeded-bugs bench-compare demo install test test-quick test-kubernetes install-releases releases fuzz hunt build etcd check format schemas anomalies snapshots figures example dist target/dist/ticketcd clean
+.PHONY: seeded-bugs bench-compare demo install test test-quick test-kubernetes install-releases releases fuzz hunt build etcd check check-macos format schemas anomalies snapshots figures example dist target/dist/ticketcd clean
 
 # Who runs these for the first time waits for the compiler: what only a second build would use is not written. `cargo build` writes it.
 demo test: export CARGO_INCREMENTAL ?= 0
@@ -52,7 +52,7 @@ hunt: build
 seeded-bugs: build
 	tools/seeded-bugs $(TICKETCD) target/seeded-bugs $(BUGS)
 
-# The newest known-good release for the tests, and a known-bad one whose defect the tests must detect.
+# The newest known-good release for the tests, and a known-bad one whose bug the tests must detect.
 etcd: build
 	$(TICKETCD) etcd install $(ETCD_GOOD)
 	$(TICKETCD) etcd install $(ETCD_BAD)
@@ -84,6 +84,11 @@ check:
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --locked --workspace --all-targets --test kubernetes --features parquet -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps
+
+# Whether the Rust code compiles for macOS, on any system. Nothing is linked or run, so `true` stands in for the C compiler.
+check-macos:
+	rustup target add aarch64-apple-darwin
+	CC_aarch64_apple_darwin=true AR_aarch64_apple_darwin=true SDKROOT=/ $(CARGO) clippy --locked --workspace --target aarch64-apple-darwin -- -D warnings
 
 format:
 	$(CARGO) fmt --all

@@ -236,6 +236,19 @@ fn only_the_table_of_backends_names_one() {
     }
 }
 
+/// What breaks this does not compile on macOS, or is silently wrong there.
+#[test]
+fn only_the_platform_uses_what_only_linux_has() {
+    let sources = CRATES.map(|name| root().join("crates").join(name).join("src")).into_iter().chain([root().join("src")]);
+    let files = sources.flat_map(|source| rust_files(&source));
+    for file in files.filter(|file| !file.starts_with(root().join("crates/base/src/platform"))) {
+        let source = fs::read_to_string(&file).unwrap();
+        for name in ["\"/proc", "\"/sys/", "prctl", "nix::mount", "cfg(target_os"] {
+            assert!(!source.contains(name), "{} uses {name}", file.display());
+        }
+    }
+}
+
 /// Any history of etcd can be judged, whether a shop made it or not.
 #[test]
 fn what_judges_etcd_knows_no_shop() {

@@ -58,6 +58,7 @@ mod net;
 mod objectives;
 mod ordinary_user;
 mod pages;
+mod portable;
 mod published_interfaces;
 mod queries;
 mod rehearse;
