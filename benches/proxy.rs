@@ -94,7 +94,7 @@ fn throughput(peers: &Path, scratch: &Path, rounds: u64, seconds: u64) -> String
     let bench = Bench { runtime, peers, scratch, seconds, members, clients, grpc_proxies };
 
     let mut table =
-        "| request | direct, per second | `grpc-proxy` | recording proxy | the same with collectors | recording proxy by `grpc-proxy` |\n\
+        "| request | direct, per second | `grpc-proxy` | recording proxy | the same with collectors | recording proxy relative to `grpc-proxy` |\n\
                      |---|---:|---:|---:|---:|---:|\n"
             .to_owned();
     // It warms the cluster up, and writes the keys.

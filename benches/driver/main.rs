@@ -1,7 +1,7 @@
 //! What a purchase costs the client: the driver of ticketcd against a loop of `etcd-client` that sends the same requests.
 //!
 //! `make bench-compare` measures all variants in turn, each on a new cluster, then what the parts of the driver cost ([`parts`]) and
-//! whole runs ([`runs`]), and writes the tables into `docs/performance.md`. Processor time is that of this process; members and their
+//! whole runs ([`runs`]), and writes the tables into `docs/performance.md`. CPU time is that of this process; members and their
 //! supervisors are others.
 //! `cargo bench --bench driver -- [FILE] [ROUNDS] [SECONDS]` measures otherwise.
 
@@ -290,7 +290,7 @@ async fn connect(endpoint: &str) -> etcd_client::Client {
     etcd_client::Client::from_channel(etcd_client::Channel::Tonic(channel), None).await.expect("a client")
 }
 
-/// Processor time and time since a moment.
+/// CPU time and time since a moment.
 struct Meter {
     began: Instant,
     cpu_us: i64,
@@ -319,7 +319,7 @@ fn cpu_us() -> i64 {
 type Figure = fn(&Measured) -> f64;
 
 fn table(measured: &[Vec<Measured>], starts: Vec<f64>, rounds: u64) -> String {
-    let mut table = "| members | buyers | client | CPU µs a purchase | purchases/s | CPU, ratio | throughput, ratio |\n".to_owned();
+    let mut table = "| members | buyers | client | CPU µs per purchase | purchases/s | CPU, ratio | throughput, ratio |\n".to_owned();
     table.push_str("|---:|---:|---|---:|---:|---:|---:|\n");
     for ((members, buyers, variant), of_variant) in VARIANTS.iter().zip(measured) {
         let is_reference = |(other_members, other_buyers, _): &(u8, u32, Variant)| (other_members, other_buyers) == (members, buyers);
@@ -345,7 +345,7 @@ fn table(measured: &[Vec<Measured>], starts: Vec<f64>, rounds: u64) -> String {
     let processors = std::thread::available_parallelism().map_or(0, usize::from);
     let _ = write!(
         table,
-        "\nMedian (lowest–highest) of {rounds} rounds; {build}, etcd {etcd}, {processors} processors for everything. Members were healthy {} s \
+        "\nMedian (lowest–highest) of {rounds} rounds; {build}, etcd {etcd}, {processors} CPUs for everything. Members were healthy {} s \
          after their start.",
         spread(starts, 2)
     );

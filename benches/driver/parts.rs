@@ -30,7 +30,7 @@ pub(crate) fn table(rounds: u64, seconds: u64) -> String {
         }
         measured.push(order.map(|variant| (variant, measure(round, MEMBERS, BUYERS, variant, seconds).0)).into());
     }
-    let mut table = "| with, against without | throughput, ratio | CPU a purchase, ratio |\n|---|---:|---:|\n".to_owned();
+    let mut table = "| with, relative to without | throughput, ratio | CPU per purchase, ratio |\n|---|---:|---:|\n".to_owned();
     for (part, with, without) in PARTS {
         let ratios = |figure: Figure| {
             let of = |round: &[(Variant, Measured)], variant| round.iter().find(|(other, _)| *other == variant).map(|(_, one)| figure(one));

@@ -53,7 +53,7 @@ pub(crate) fn table(runs: u64) -> String {
     row("purchases/s, 60% of what the cluster can do", |one| one.purchases_per_second, 0);
     row("99% of them begin at most this late, ms", |one| one.late_ms, 1);
     row("from the end of the load to the verdict, s", |one| one.verdict_seconds, 1);
-    row("history, bytes a request", |one| one.bytes_per_call, 0);
+    row("history, bytes per request", |one| one.bytes_per_call, 0);
     table
 }
 

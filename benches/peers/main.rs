@@ -1,6 +1,6 @@
 //! ticketcd beside programs in Go that do the same: a loop of puts of the shape of etcd's own `benchmark put`, and the checker Porcupine.
 //!
-//! `make bench-compare` measures them in turns on one cluster and writes the tables into `docs/performance.md`; it needs Go. Processor time
+//! `make bench-compare` measures them in turns on one cluster and writes the tables into `docs/performance.md`; it needs Go. CPU time
 //! is that of the whole client process: for ticketcd that includes seeding, recording, auditing and judging.
 //! `cargo bench --bench peers -- [FILE] [ROUNDS] [SECONDS]` measures otherwise.
 
@@ -64,7 +64,7 @@ fn main() {
     }
 }
 
-/// Runs a program to its end. Returns what it wrote, and the seconds of processor time that it took.
+/// Runs a program to its end. Returns what it wrote, and the seconds of CPU time that it took.
 fn measured(command: &mut Command) -> (Vec<u8>, f64) {
     let seconds = || {
         let usage = getrusage(UsageWho::RUSAGE_CHILDREN).expect("the usage of this process");
@@ -89,7 +89,7 @@ fn puts(peers: &Path, scratch: &Path, rounds: u64, seconds: u64) -> String {
     let testbed = runtime.block_on(start());
     let urls: Vec<String> = testbed.members().filter_map(|member| testbed.advertised_url(member)).collect();
     let endpoints = urls.join(",");
-    let mut table = "| clients | ticketcd by | throughput, ratio | CPU a put, ratio |\n|---:|---|---:|---:|\n".to_owned();
+    let mut table = "| clients | ticketcd relative to | throughput, ratio | CPU per put, ratio |\n|---:|---|---:|---:|\n".to_owned();
     for clients in CLIENTS {
         let ours = |round: u64| {
             let out = scratch.join(format!("run-{clients}-{round}"));
@@ -127,7 +127,7 @@ fn puts(peers: &Path, scratch: &Path, rounds: u64, seconds: u64) -> String {
     let processors = std::thread::available_parallelism().map_or(0, usize::from);
     table.push_str(&format!(
         "\nMedian (lowest–highest) of {rounds} rounds of {seconds} s, in turns on one cluster of etcd {etcd}, \
-         {processors} processors for everything."
+         {processors} CPUs for everything."
     ));
     table
 }

@@ -282,10 +282,10 @@ fn query_failure(error: QueryError) -> Failure {
         QueryError::NotAnswered(ref call) if is_refusal(&call.code) => {
             format!("the cluster rejected the request: {error}. Pass a user with read permission with --user")
         }
-        QueryError::NotAnswered(_) => format!("no member answered: {error}. Is a majority of the members running?"),
+        QueryError::NotAnswered(_) => format!("no member responded: {error}. Is a majority of the members running?"),
         QueryError::Compacted { .. } => format!("{error}; try again"),
         QueryError::Json { .. } => format!("the keys under this prefix are not a shop's: {error}"),
-        QueryError::Misfit(_) => format!("{error}. Is this endpoint an etcd? Compare its answer with etcdctl's"),
+        QueryError::Misfit(_) => format!("{error}. Is this endpoint an etcd? Compare its response with etcdctl's"),
         QueryError::TooLarge => format!("{error}; ask for less, such as one event type"),
     })
 }

@@ -60,7 +60,7 @@ const STEPS: [Step; 3] = [
         scenario: "demo-faults",
         title: "3. Faults: the leader is killed and a member is partitioned while {buyers} buyers buy.",
         check: None,
-        explanation: "Sales stall briefly and continue. Unanswered orders are resolved by their ids; nothing is lost.",
+        explanation: "Sales stall briefly and continue. Orders without a response are resolved by their ids; nothing is lost.",
     },
 ];
 

@@ -77,7 +77,7 @@ pub(super) fn known_defect(name: &str) -> Result<KnownDefect, String> {
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let seed = args.seed.unwrap_or_else(new_seed);
     if let Err(missing) = local::capabilities(&Cluster::default()).require(&[Capability::StorageFaults]) {
-        note_wrapped(&format!("left out: faults of disks, because {missing}"));
+        note_wrapped(&format!("skipped: disk faults, because {missing}"));
     }
     let etcd = resolve(args.etcd.clone()).await?;
     if let Some(only) = args.only {
@@ -86,7 +86,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
         return conclude(&finished.result, &finished.directory, &Judged { expect: None, json: args.json });
     }
     if let Some(defect) = &etcd.known_bad {
-        tracing::warn!("etcd {} has a known defect: it {defect}", etcd.version);
+        tracing::warn!("etcd {} has a known bug: it {defect}", etcd.version);
     }
     if let Some(remark) = outdated_table_remark(&etcd.version.to_string()) {
         note_wrapped(&remark);

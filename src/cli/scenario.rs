@@ -59,6 +59,6 @@ fn metrics() -> String {
     let rule = "An objective is met when its metric is below a time (\"250ms\"), above a number (1000) or below a share (\"5%\"), for \
                 example:";
     let example = "[[objective]]\nmetric = \"purchase.response.p99\"\n\
-                   phase = \"after fault 1\"   # \"steady\", the whole load, when it is left out\nbelow = \"250ms\"\n";
+                   phase = \"after fault 1\"   # \"steady\", the whole load, by default\nbelow = \"250ms\"\n";
     format!("{}\n{}\n{example}", described.collect::<String>(), screen.wrapped("", rule))
 }

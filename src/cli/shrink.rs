@@ -89,7 +89,7 @@ pub(super) async fn shorten(
     std::fs::write(&path, shortest.scenario.to_short_toml()).map_err(cannot_write(&path))?;
     let known = match shortest.shown.iter().filter_map(Found::defect).find_map(KnownDefect::named) {
         Some(defect) => format!("It resembles {}: {}.", defect.name, defect.title),
-        None => format!("It resembles no defect that etcd {} is known to have.", printable::text(&result.etcd.version)),
+        None => format!("It resembles no bug that etcd {} is known to have.", printable::text(&result.etcd.version)),
     };
     let path = path.display().to_string();
     print(&format!("{}.\n{known}\nrun it: ticketcd run {} --seed {seed}\n", how_often(&shortest), printable::text(&path)))?;

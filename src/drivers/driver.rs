@@ -13,7 +13,6 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
 use super::protocol::{Assignment, Command, Connection, POLL_TIMEOUT, Poll, Status, Welcome};
-use crate::platform;
 use crate::dataset::Dataset;
 use crate::etcd::collector::MirroredProgress;
 use crate::etcd::{Client, CollectorProgress, Watches};
@@ -23,6 +22,7 @@ use crate::load::{
     WatchWorkload, Workers,
 };
 use crate::net::control;
+use crate::platform;
 use crate::record::clock::oversleep;
 use crate::record::{Clock, Sink};
 use crate::scenario::types::Workload as WorkloadSettings;

@@ -90,11 +90,11 @@ pub struct Found {
     pub kind: String,
     /// How many of it.
     pub count: u64,
-    /// The issue under which it is known, if it is: by a waiver, or because it has the shape of a known defect of this etcd release.
+    /// The issue under which it is known, if it is: by a waiver, or because it has the shape of a known bug of this etcd release.
     pub issue: Option<String>,
     /// Whether it is waived, so that it fails nothing.
     pub is_waived: bool,
-    /// The known defect of this etcd release whose canary shows the same, if it is not known as one.
+    /// The known bug of this etcd release whose canary shows the same, if it is not known as one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resembles: Option<String>,
 }
@@ -164,7 +164,7 @@ fn outcome(result: &RunResult) -> Outcome {
     }
 }
 
-/// What a run of this scenario found, with the known defects that it resembles.
+/// What a run of this scenario found, with the known bugs that it resembles.
 pub fn findings(result: &RunResult, scenario: &Scenario) -> Vec<Found> {
     let mut findings = found(&result.checks, &result.known);
     for found in findings.iter_mut().filter(|found| found.issue.is_none()) {

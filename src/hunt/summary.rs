@@ -32,7 +32,7 @@ pub struct Summary {
     pub outcomes: Vec<OutcomeCount>,
     /// What is wrong and not known, by check and kind, the earliest first.
     pub findings: Vec<Group>,
-    /// What is wrong and has the shape of a known defect of this release of etcd, but is not waived.
+    /// What is wrong and has the shape of a known bug of this release of etcd, but is not waived.
     pub known_defects: Vec<Group>,
     /// What is wrong, known and waived.
     pub waived: Vec<Group>,
@@ -62,7 +62,7 @@ pub struct Group {
     pub issue: Option<String>,
     /// Whether it is waived.
     pub is_waived: bool,
-    /// The known defect that it resembles, if it is not known as one.
+    /// The known bug that it resembles, if it is not known as one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resembles: Option<String>,
     /// In how many runs.

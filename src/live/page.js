@@ -4,7 +4,7 @@
 const INTERVAL = 500;
 // How long what a button breaks stays broken, unless it is healed before.
 const BROKEN_FOR = "10s";
-const STATES = { leads: "leads", follows: "follows", down: "down", unresponsive: "no answer", stopped: "stopped", starting: "starting" };
+const STATES = { leads: "leads", follows: "follows", down: "down", unresponsive: "no response", stopped: "stopped", starting: "starting" };
 const BUTTONS = {
   Kill: (target) => ({ kill: { target, restart_after: BROKEN_FOR } }),
   Pause: (target) => ({ pause: { target, for: BROKEN_FOR } }),
@@ -75,7 +75,7 @@ function showButtons({ members, is_open }) {
 function showLoad({ load, orders, is_shop }) {
   const last = load.at(-1) ?? { answered: 0, tail: 0 };
   const answered = load.reduce((sum, second) => sum + second.answered, 0);
-  byId("sold-name").textContent = is_shop ? "Orders sold" : "Answered in a minute";
+  byId("sold-name").textContent = is_shop ? "Orders sold" : "Succeeded in a minute";
   byId("sold").textContent = (is_shop ? orders.sold : answered).toLocaleString("en");
   byId("rate").textContent = last.answered.toLocaleString("en");
   byId("tail").textContent = last.answered === 0 ? "–" : last.tail < 1000 ? `${Math.round(last.tail)} ms` : `${(last.tail / 1000).toFixed(1)} s`;

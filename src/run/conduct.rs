@@ -208,7 +208,7 @@ async fn drive(context: &RunContext<'_>, workload: Box<dyn Workload>, clients: &
     let mut base_rate = 0.0;
     if load.needs_calibration() {
         context.enter(Phase::Calibration).await;
-        let rate = load.calibrate(&context.stop).await.ok_or("the cluster answered no operation while the load was calibrated");
+        let rate = load.calibrate(&context.stop).await.ok_or("no operation succeeded while the load was calibrated");
         base_rate = rate.map_err(failed(RunStep::Calibrate))?;
     }
     context.enter(Phase::WarmUp).await;

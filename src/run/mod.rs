@@ -124,7 +124,7 @@ pub async fn describe(scenario: &Scenario) -> Result<Prepared, RunError> {
 /// Names the faults that were left out.
 pub fn note_left_out(faults: &[(&'static str, Unavailable)]) {
     for (name, why) in faults {
-        note(Screen::of_stderr().message(&format!("left out: {}, because {why}", name.replace('_', " "))));
+        note(Screen::of_stderr().message(&format!("skipped: {}, because {why}", name.replace('_', " "))));
     }
 }
 

@@ -212,13 +212,13 @@ fn sentence(notice: &Notice) -> String {
             "{endpoint} is a grpc-proxy, and the members behind it are not known: every request goes through it, the members are not \
              compared with each other, and serializable reads may come from its cache"
         ),
-        Notice::Learner { name } if name.is_empty() => "a learner that has not started yet is left out".to_owned(),
+        Notice::Learner { name } if name.is_empty() => "a learner that has not started yet is skipped".to_owned(),
         Notice::Learner { name } => format!("{} is a learner: it gets no requests, and its data is not checked", printable::cell(name)),
         Notice::LeftOut { name, urls } => {
             let name = if name.is_empty() { "a member without a name" } else { name };
             match urls.as_slice() {
-                [] => format!("{} advertises no address, and is left out", printable::cell(name)),
-                urls => format!("{} does not answer at {}, and is left out", printable::cell(name), printable::cell(&urls.join(", "))),
+                [] => format!("{} advertises no address, and is skipped", printable::cell(name)),
+                urls => format!("{} does not respond at {}, and is skipped", printable::cell(name), printable::cell(&urls.join(", "))),
             }
         }
     }

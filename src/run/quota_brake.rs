@@ -61,7 +61,7 @@ pub(super) async fn watch(found: Vec<FoundMember>, mut view: watch::Receiver<Vie
                 // The sampler must not wait for standard error.
                 drop(view);
                 let state = format!("The database of {} has {} of its quota of {}", member.name(), size(database_bytes), size(quota_bytes));
-                note(Screen::of_stderr().message(&format!("\n{state}. Stopping the load before the cluster refuses writes.")));
+                note(Screen::of_stderr().message(&format!("\n{state}. Stopping the load before the cluster rejects writes.")));
                 // Nothing else sets it.
                 let _ = stopped.set(LoadStopped::NearQuota { member, database_bytes, quota_bytes });
                 return stop.cancel();

@@ -13,10 +13,10 @@ use super::exec::Exec;
 use super::kubernetes::InPod;
 use super::{RunOptions, host};
 use crate::fault::{Plan, UnavailableFault};
+use crate::platform;
 use crate::record::clock::wall_time;
 use crate::scenario::fingerprint;
 use crate::scenario::types::{Housekeeping, Scenario};
-use crate::platform;
 use crate::testbed::{Capabilities, Capability, MissingCapability, Prepared, TestbedError};
 
 /// A run that could not be made.
@@ -30,11 +30,11 @@ pub enum RunError {
     Testbed(#[from] TestbedError),
     /// The testbed cannot carry out the plan.
     #[error(
-        "{0}. Leave out what the cluster does not allow with --skip-unavailable-faults; `cluster.external.hooks` or --allow delete-pod allows more"
+        "{0}. Skip what the cluster does not allow with --skip-unavailable-faults; `cluster.external.hooks` or --allow delete-pod allows more"
     )]
     Unavailable(#[from] UnavailableFault),
     /// The testbed cannot carry out the maintenance of the load.
-    #[error("{0}; allow it with --allow, set load.housekeeping to 0s, or leave it out with --skip-unavailable-faults")]
+    #[error("{0}; allow it with --allow, set load.housekeeping to 0s, or skip it with --skip-unavailable-faults")]
     NotAllowed(#[from] MissingCapability),
     /// The run would not fit an existing cluster.
     #[error("{0}")]

@@ -19,7 +19,7 @@ impl Scenario {
         }
         if load.strategy.retry() == Retry::Blind {
             advice.push(
-                "strategy.optimistic.retry = \"blind\" sells an unanswered order twice, although optimistic is safe otherwise; \
+                "strategy.optimistic.retry = \"blind\" sells an order twice when its response is lost, although optimistic is safe otherwise; \
                  set it to \"same-guard\" to retry safely."
                     .to_owned(),
             );

@@ -57,7 +57,7 @@ impl Scenario {
         let too_late = self.faults.iter().filter(|fault| fault.at.0 + fault.inject.lasts() + RECOVERY > to.0);
         if let Some(first) = too_late.map(|fault| fault.at).min() {
             let named = |fault: ScheduledFault| format!("{} at {}", fault.inject.name().replace('_', " "), time(fault.at));
-            lost.push_str(&format!("; left out: {}", self.faults.extract_if(.., |fault| fault.at >= first).map(named).join(", ")));
+            lost.push_str(&format!("; skipped: {}", self.faults.extract_if(.., |fault| fault.at >= first).map(named).join(", ")));
         }
         // Parts of the run are named after the faults. Those of faults that are drawn at random are known only later.
         let fault_of = |phase: &str| phase.rsplit_once(" fault ").and_then(|(_, number)| number.parse::<usize>().ok());
@@ -104,7 +104,7 @@ mod tests {
         let whole = flash_sale();
         let [from, to, second, third] =
             [whole.load.duration, scenario.load.duration, whole.faults[1].at, whole.faults[2].at].map(|span| span.0.as_secs());
-        assert_eq!(lost, format!("the load is shortened from {from} s to {to} s; left out: partition at {second} s, pause at {third} s"));
+        assert_eq!(lost, format!("the load is shortened from {from} s to {to} s; skipped: partition at {second} s, pause at {third} s"));
         assert_eq!(scenario.faults, flash_sale().faults[..1]);
     }
 

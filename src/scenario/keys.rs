@@ -169,7 +169,7 @@ fn has_keys(node: &Value) -> bool {
 fn words_of_definition(name: &str) -> Option<&'static str> {
     Some(match name {
         "Span" => "time",
-        "Rate" => "rate: operations a second, or a share such as `\"60%\"`",
+        "Rate" => "rate: operations per second, or a percentage such as `\"60%\"`",
         "Bound" => "time, share or number",
         "Target" => "target: `leader`, `follower`, `any`, `minority`, `majority`, `all` or a member such as `m1`",
         "PerMember" => "text, or a list with one for each member",

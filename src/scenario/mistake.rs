@@ -47,8 +47,8 @@ impl Mistake {
             "a sequence" => "a list".to_owned(),
             "a string" => "text".to_owned(),
             "f64" => "a number".to_owned(),
-            "u8" => format!("a whole number from 0 to {}", u8::MAX),
-            "u32" => format!("a whole number from 0 to {}", u32::MAX),
+            "u8" => format!("an integer from 0 to {}", u8::MAX),
+            "u32" => format!("an integer from 0 to {}", u32::MAX),
             words => words.to_owned(),
         }))
     }

@@ -198,7 +198,7 @@ async fn members_that_are_reached_through_a_balancer_only_are_judged_by_what_one
     assert!(text.contains("cannot be reached one by one"), "{text}");
     assert_eq!(balancer.reached.lock().unwrap().len(), 3);
     let result = cluster.result("behind");
-    assert!(!has(&result, "replicas") && result["notes"].to_string().contains("Several members answered at one address"), "{result:#}");
+    assert!(!has(&result, "replicas") && result["notes"].to_string().contains("Several members responded at one address"), "{result:#}");
     assert!(passed(&result, "watch")["events"].as_u64() > Some(0));
     assert!(passed(&result, "serializable")["reads_judged"].as_u64() > Some(0));
     passed(&result, "ledger");
@@ -237,7 +237,7 @@ async fn a_healthy_run_on_one_member_passes_without_the_faults_that_it_lacks() {
     let (code, text) =
         cluster.ended(&["run", "broken.toml", "--seed", "1", "--skip-unavailable-faults", "--out", "one"], &cluster.url(0)).await;
     assert_eq!(code, 0, "{text}");
-    assert!(text.contains("left out: partition"), "{text}");
+    assert!(text.contains("skipped: partition"), "{text}");
     assert!(!has(&cluster.result("one"), "replicas"));
 
     // What a load will write is not known beforehand: it is measured, and never a reason to refuse a cluster with etcd's default quota.
@@ -276,7 +276,7 @@ async fn a_hidden_quota_is_kept_when_it_is_named_and_invalidates_the_run_when_it
     fs::write(cluster.directory.path().join("large.toml"), large).unwrap();
 
     let (code, text) = cluster.ended(&["run", "large.toml", "--quota", "16MiB", "--out", "named"], &url).await;
-    assert!(matches!(code, 0 | 2) && text.contains("Stopping the load before the cluster refuses writes"), "{text}");
+    assert!(matches!(code, 0 | 2) && text.contains("Stopping the load before the cluster rejects writes"), "{text}");
     cluster.put("others").await;
 
     let (code, text) = cluster.ended(&["run", "large.toml", "--out", "hidden"], &url).await;
@@ -295,7 +295,7 @@ async fn the_load_ends_before_the_quota_is_reached() {
     fs::write(cluster.directory.path().join("large.toml"), large).unwrap();
     let (code, text) = cluster.ended(&["run", "large.toml", "--seed", "1", "--out", "large"], &cluster.url(0)).await;
     assert_eq!(code, 0, "{text}");
-    assert!(text.contains("Stopping the load before the cluster refuses writes"), "{text}");
+    assert!(text.contains("Stopping the load before the cluster rejects writes"), "{text}");
     assert!(cluster.result("large")["notes"].to_string().contains("The load was stopped early"), "{text}");
     let status = cluster.client(0).await.status(TIMEOUT).await.unwrap();
     assert!(status.errors.is_empty() && status.database_bytes.unsigned_abs() < QUOTA, "{status:?}");

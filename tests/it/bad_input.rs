@@ -198,6 +198,6 @@ fn a_flag_that_one_of_several_releases_lacks_is_refused_before_the_first_run() {
     let output = ticketcd(directory.path(), &["run", "mine.toml", "--etcd", &format!("{old},{new}"), "--out", "runs"]);
     let error = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(64), "{error}");
-    assert!(error.contains("etcd 3.7.4 refuses the flags of the cluster: it has no flag --enable-v2"), "{error}");
+    assert!(error.contains("etcd 3.7.4 rejects the flags of the cluster: it has no flag --enable-v2"), "{error}");
     assert!(!directory.path().join("runs").exists(), "nothing was run");
 }

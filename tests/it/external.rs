@@ -240,7 +240,7 @@ async fn a_shared_cluster_is_tested_below_a_prefix_and_left_as_it_was() {
     // Without a prefix it could not tell its own keys from those of others. Only a user who may read all keys gets that far.
     root.user_grant_role(USER, "root").await.unwrap();
     let (code, text) = ended(cluster.command(&["run", "unsafe.toml", "--prefix", "", "--out", "refused"])).await;
-    assert!(code == 6 && text.contains("a run cannot tell its own from those of others") && text.contains("leave --prefix out"), "{text}");
+    assert!(code == 6 && text.contains("a run cannot tell its own from those of others") && text.contains("omit --prefix"), "{text}");
 
     // Others find what they wrote, and nothing else has changed.
     let mut after = cluster.foreign().await;

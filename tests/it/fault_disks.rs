@@ -257,5 +257,5 @@ fn faults_of_disks_are_left_out_where_the_device_opens_and_a_mount_is_forbidden(
     let directory = tempfile::tempdir().unwrap();
     command.args(["--set", "cluster.members=1", "--set", "load.duration=3s", "--skip-unavailable-faults"]).current_dir(directory.path());
     let output = command.output().unwrap();
-    assert!(output.status.success() && String::from_utf8_lossy(&output.stderr).contains("left out: power"), "{output:?}");
+    assert!(output.status.success() && String::from_utf8_lossy(&output.stderr).contains("skipped: power"), "{output:?}");
 }

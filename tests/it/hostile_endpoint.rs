@@ -55,7 +55,7 @@ async fn against(wrong: Wrong, command: &[&str]) -> (i32, String) {
 /// What a command ends with. `Wrong::Nothing` has only the answers of a shop that is never written to.
 fn expected(wrong: Wrong, command: &[&str]) -> (i32, &'static str) {
     let is_dataset = command[0] == "dataset";
-    let slow = if is_dataset { "tried for 1s" } else { "no answer within 400 ms" };
+    let slow = if is_dataset { "tried for 1s" } else { "no response within 400 ms" };
     match (wrong, command) {
         // Its marker was not written by this program, and so on: what the answer is made of does not matter, or not yet.
         (
@@ -80,7 +80,7 @@ fn expected(wrong: Wrong, command: &[&str]) -> (i32, &'static str) {
         (Wrong::OtherAnswer, ["query" | "buy", ..]) => (6, "failed to decode"),
         (Wrong::OtherAnswer, _) if is_dataset => (6, "failed to decode"),
         (Wrong::EmptyParts, _) => (6, "the answer has an operation without a response"),
-        (Wrong::OtherAnswer | Wrong::FewerParts, _) => (6, "it answers another kind of request"),
+        (Wrong::OtherAnswer | Wrong::FewerParts, _) => (6, "it belongs to another kind of request"),
         (Wrong::NegativeCount, _) => (6, "its number of keys contradicts the keys"),
         // All answers are of one cluster: with a single endpoint there is no other to compare it with.
         (Wrong::OtherCluster, ["query" | "buy", ..]) => (0, ""),
@@ -88,7 +88,7 @@ fn expected(wrong: Wrong, command: &[&str]) -> (i32, &'static str) {
         (Wrong::OtherCluster, ["dataset", "load", ..]) => (6, "not written by this program"),
         (Wrong::OtherCluster, _) => (1, ""),
         (Wrong::OldRevision, _) => (6, "its revision contradicts the request or the keys"),
-        (Wrong::NoHeader, _) => (6, "the answer has no header"),
+        (Wrong::NoHeader, _) => (6, "the response has no header"),
         (Wrong::Garbage, _) => (6, "failed to decode"),
         (Wrong::Huge, _) => (6, "too large"),
         (Wrong::DeepValues, _) => (6, "the keys under this prefix are not a shop's"),

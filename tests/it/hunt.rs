@@ -95,7 +95,7 @@ fn a_machine_without_fuse_hunts_without_faults_of_disks() {
     let arguments = [env!("CARGO_BIN_EXE_ticketcd"), "hunt", "--seed", &seed, "--runs", "1", "--json"];
     let output = without_fuse().args(arguments).current_dir(directory.path()).output().unwrap();
     let said = String::from_utf8_lossy(&output.stderr);
-    assert!(said.contains("left out: faults of disks"), "{said}");
+    assert!(said.contains("skipped: disk faults"), "{said}");
     assert_eq!(summary(&output)["runs"][0]["faults"], Value::Array(Vec::new()), "{said}");
 }
 
@@ -120,5 +120,5 @@ fn a_release_that_is_newer_than_the_table_of_defects_gets_its_date() {
     fs::set_permissions(&etcd, fs::Permissions::from_mode(0o755)).unwrap();
     let output = hunt(directory.path(), &["--runs", "1", "--etcd", "./etcd"]).output().unwrap();
     let said = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(said.matches("The table of known defects is of 20").count(), 1, "{said}");
+    assert_eq!(said.matches("The table of known bugs is of 20").count(), 1, "{said}");
 }

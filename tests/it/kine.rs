@@ -172,7 +172,7 @@ async fn capacity_measures_the_store_and_leaves_it_clean() {
     let result = kine.json("run/result.json");
     // Whether a rate is sustained in so short a search is up to the machine.
     assert_eq!(exit, if result["capacity"]["per_second"].is_null() { 3 } else { 0 }, "{text}");
-    assert!(!result["capacity"]["steps"].as_array().unwrap().is_empty() && text.contains("left out: compaction"), "{text}");
+    assert!(!result["capacity"]["steps"].as_array().unwrap().is_empty() && text.contains("skipped: compaction"), "{text}");
     assert_eq!(kine.content().await.1, before);
 }
 

@@ -88,7 +88,7 @@ async fn a_learner_among_the_endpoints_is_named_and_nothing_is_written() {
             let Output { status, stderr, .. } = command.output().await.unwrap();
             let text = String::from_utf8_lossy(&stderr);
             assert_eq!(status.code(), Some(6), "{text}");
-            assert!(text.contains(&format!("{} is a learner", learner.url)) && text.contains("leave it out, or promote it"), "{text}");
+            assert!(text.contains(&format!("{} is a learner", learner.url)) && text.contains("omit it, or promote it"), "{text}");
         }
         // It is named, too, where it is no endpoint.
         if !auth {

@@ -50,7 +50,7 @@ recorded!(AuditClosed { stage, member, at, outcome });
 pub enum AuditFailure {
     /// It answered, but its state changed during each attempt. These are from before and after the content was read the last time.
     #[error(
-        "not at rest: applied index {} then {}, revision {} then {}, hash {} then {}",
+        "not quiescent: applied index {} then {}, revision {} then {}, hash {} then {}",
         before.applied_index, after.applied_index, before.revision, after.revision, before.hash, after.hash
     )]
     NotAtRest { before: AuditStatus, after: AuditStatus },

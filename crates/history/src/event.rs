@@ -242,7 +242,7 @@ recorded!(LoadSample { at, offered, started, shed, in_flight, recorder_wait + wa
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Calibrated {
     pub at: Nanos,
-    /// Operations a second, times 1000.
+    /// Operations per second, times 1000.
     pub millihertz: u64,
 }
 
@@ -253,7 +253,7 @@ recorded!(Calibrated { at, millihertz });
 pub struct RateStep {
     pub from: Nanos,
     pub until: Nanos,
-    /// Operations a second, times 1000.
+    /// Operations per second, times 1000.
     pub millihertz: u64,
     /// Operations that were due.
     pub offered: u64,
@@ -303,7 +303,7 @@ recorded!(Ended { at, interrupted; stopped });
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LoadStopped {
-    /// The database of a member came near the size at which etcd refuses writes.
+    /// The database of a member came near the size at which etcd rejects writes.
     NearQuota { member: MemberIndex, database_bytes: u64, quota_bytes: u64 },
 }
 

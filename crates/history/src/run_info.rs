@@ -151,7 +151,7 @@ pub struct EtcdInfo {
     pub sha256: String,
     /// Where the binary is; empty for a cluster we did not start.
     pub path: String,
-    /// A known defect that makes this build unfit for use, if there is one.
+    /// A known bug that makes this build unfit for use, if there is one.
     pub known_bad: Option<String>,
     /// Set where it is not etcd, but a store that speaks its API.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -168,7 +168,7 @@ pub const KNOWN_DEFECTS: [KnownDefect; 38] = [
     // A member that starts again applies what it had refused, too: then writes that it acknowledged after that may be gone.
     defect(
         "etcd#18667",
-        "a transaction that reads a compacted or future revision is refused, and other members apply it",
+        "a transaction that reads a compacted or future revision is rejected, and other members apply it",
         &["authorship", "branch", "conservation", "divergence", "ledger", "reads", "replicas", "revenue", "watch"],
         &[(7, 0)],
     )
@@ -350,7 +350,7 @@ pub fn outdated_table_remark(version: &str) -> Option<String> {
     let (minor, patch) = NEWEST_IN_TABLE.into_iter().find(|(line, _)| *line == release.0).or_else(|| NEWEST_IN_TABLE.into_iter().max())?;
     (release > (minor, patch)).then(|| {
         format!(
-            "The table of known defects is of {TABLE_DATE} and ends with etcd 3.{minor}.{patch}: \
+            "The table of known bugs is of {TABLE_DATE} and ends with etcd 3.{minor}.{patch}: \
              etcd {version} may have fixed some of them, and may have others."
         )
     })

@@ -192,7 +192,7 @@ impl End {
         match (self, answer) {
             (Self::Status { code: OK, .. }, Some(answer)) if answer.revision > 0 => CallOutcome::Ok(answer),
             (Self::Status { code: OK, .. }, _) => {
-                CallOutcome::Unknown { code: CallOutcome::MALFORMED.to_owned(), message: "the answer has no header".to_owned() }
+                CallOutcome::Unknown { code: CallOutcome::MALFORMED.to_owned(), message: "the response has no header".to_owned() }
             }
             (Self::Status { code, message }, _) => classify_status(request, *code, message.clone()),
             _ => self.unknown(),

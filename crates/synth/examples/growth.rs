@@ -34,7 +34,7 @@ fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let largest: u32 = arguments.first().and_then(|argument| argument.parse().ok()).unwrap_or(6);
     let buyers: u32 = arguments.get(2).and_then(|argument| argument.parse().ok()).unwrap_or(1_000);
-    println!("| operations | tickets | events | history | generated in | judged in | processor time | peak memory |");
+    println!("| operations | tickets | events | history | generated in | checked in | CPU time | peak memory |");
     println!("|---:|---:|---:|---:|---:|---:|---:|---:|");
     let mut all = Vec::new();
     for exponent in 4..=largest {
@@ -82,7 +82,7 @@ fn measure(size: &Size) -> Measured {
     }
 }
 
-/// Processor time of this process so far.
+/// CPU time of this process so far.
 fn processor_seconds() -> f64 {
     const TICKS_PER_SECOND: f64 = 100.0;
     let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();

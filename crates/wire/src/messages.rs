@@ -14,7 +14,7 @@ use ticketcd_history::watch::{WatchBody, WatchEvent};
 
 /// An answer of etcd that the protocol does not allow: it has no header, or does not fit the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the answer {0}")]
+#[error("the response {0}")]
 pub struct Malformed(&'static str);
 
 impl Malformed {

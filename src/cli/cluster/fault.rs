@@ -99,7 +99,7 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
         Ok(Ok(())) => print(&format!("{}\n", args.action.done())),
         Ok(Err(reason)) => Err(Failure::NotCarriedOut(reason)),
         Err(error) if error.kind() == ErrorKind::UnexpectedEof => Err(Failure::not_carried_out("the cluster ended before it replied")),
-        Err(error) => Err(Failure::NotCarriedOut(format!("the cluster does not answer: {}", io_reason(&error)))),
+        Err(error) => Err(Failure::NotCarriedOut(format!("the cluster does not respond: {}", io_reason(&error)))),
     }
 }
 

@@ -15,9 +15,9 @@ use tokio_util::sync::CancellationToken;
 use super::run_flags::ClusterFlags;
 use super::{Exit, Failure, cannot, interruptible, note_wrapped, print};
 use crate::etcd::Security;
+use crate::platform;
 use crate::record::{Reader, Recorder, Sink};
 use crate::terminal::note;
-use crate::platform;
 use crate::testbed::{Cluster, Prepared, Route, StartOptions, Testbed, TestbedError};
 use fault::ControlSocket;
 

@@ -23,7 +23,7 @@ use crate::printable;
 use crate::run::setup::{blocking, check_capabilities};
 use crate::run::{Recorded, RunError, RunOptions, directory, interrupt, note_left_out};
 use crate::scenario::{Scenario, limits};
-use crate::terminal::{Screen, note};
+use crate::terminal::announce;
 use crate::testbed::kubernetes::manifests::{COORDINATOR, Manifests};
 use crate::testbed::kubernetes::{self, Deployment, Kubectl, KubernetesError, Pod, UNUSED_TIMEOUT};
 use crate::testbed::{Cluster, Maintenance, Prepared, TestbedError};
@@ -284,4 +284,3 @@ impl Drop for Stream {
         let _ = self.kubectl.wait();
     }
 }
-

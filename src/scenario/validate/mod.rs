@@ -35,7 +35,7 @@ fn faults(scenario: &Scenario, members: u8) -> Checked {
     check_timetable(&scenario.faults, load, members)?;
     if scenario.load.ends_with_faults && scenario.faults.is_empty() {
         let problem = Problem::new("load.ends_with_faults", "is set, and the scenario has no fault with a time");
-        return Err(problem.help("add a `[[fault]]`, or leave it out"));
+        return Err(problem.help("add a `[[fault]]`, or omit it"));
     }
     scenario.random_faults.as_ref().map_or(Ok(()), |random| check_random(random, load, members))
 }

@@ -43,7 +43,7 @@ fn check(path: &str, objective: &Objective, scenario: &Scenario) -> Checked {
         (Unit::PerSecond | Unit::Count, None) => refused("a number such as 1000"),
         (Unit::Share, None) => refused("a share such as \"5%\""),
         (Unit::Bytes, None) => refused("a size such as \"500MB\""),
-        (Unit::Processors, None) => refused("processor time such as \"150%\", where 100% is one processor"),
+        (Unit::Processors, None) => refused("CPU time such as \"150%\", where 100% is one core"),
         (Unit::Share, Some(share)) if !(0.0..=1.0).contains(&share) => refused("a share from 0% to 100%"),
         (_, Some(number)) if number < 0.0 => refused("a number that is not negative"),
         _ => Ok(()),
@@ -83,7 +83,7 @@ pub(super) fn known(known: &[Known]) -> Checked {
     for (index, entry) in known.iter().enumerate() {
         let path = format!("known.{index}");
         if entry.issue.trim().is_empty() {
-            return Err(Problem::new(format!("{path}.issue"), "names no issue").help("say where the defect is known: \"etcd#18667\""));
+            return Err(Problem::new(format!("{path}.issue"), "names no issue").help("say where the bug is known: \"etcd#18667\""));
         }
         check_name(&format!("{path}.check"), &entry.check)?;
         if !entry.until.parse::<NaiveDate>().is_ok_and(|date| date.to_string() == entry.until) {
@@ -97,12 +97,12 @@ pub(super) fn known(known: &[Known]) -> Checked {
 pub(super) fn canary(canary: &Canary) -> Checked {
     let Some(defect) = KnownDefect::named(&canary.defect) else {
         let help = format!("the known ones are {}", KNOWN_DEFECTS.iter().map(|defect| defect.name).join(", "));
-        return Err(Problem::new("canary.defect", format!("{:?} is no known defect of etcd", canary.defect)).help(help));
+        return Err(Problem::new("canary.defect", format!("{:?} is no known bug of etcd", canary.defect)).help(help));
     };
     let checks = check_infos().into_iter().filter(|info| defect.checks.contains(&info.name));
     let kinds: Vec<&str> = checks.flat_map(|info| info.kinds).map(|kind| kind.name).collect();
     if canary.anomalies.is_empty() {
-        return Err(Problem::new("canary.anomalies", "is empty, so that nothing would show the defect"));
+        return Err(Problem::new("canary.anomalies", "is empty, so that nothing would show the bug"));
     }
     let Some((index, kind)) = canary.anomalies.iter().find_position(|kind| !kinds.contains(&kind.as_str())) else { return Ok(()) };
     let message = format!("{kind:?} is no anomaly that {} is found by", defect.name);

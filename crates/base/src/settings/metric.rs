@@ -207,7 +207,7 @@ impl Metric {
         (
             Self::FailedShare,
             "failed_share",
-            "Operations of all kinds that the cluster refused, did not respond to in time or could not be reached for, of all that ended; of \
+            "Operations of all kinds that the cluster rejected, did not respond to in time or could not be reached for, of all that ended; of \
              the whole load only.",
         ),
         (
@@ -233,7 +233,7 @@ impl Metric {
         (
             Self::Members(Resource::Processor),
             "members.cpu_max",
-            "The mean processor time of the busiest member: 100% is one processor that is always busy.",
+            "The mean CPU time of the busiest member: 100% is one core that is always busy.",
         ),
     ];
 

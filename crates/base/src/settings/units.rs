@@ -125,7 +125,7 @@ impl fmt::Display for Span {
 /// A rate: operations a second, or a share of what calibration reached. Written `500` or `"60%"`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Rate {
-    /// Operations a second.
+    /// Operations per second.
     PerSecond(f64),
     /// A share of the calibrated rate; 1.0 is all of it.
     Share(f64),
@@ -359,7 +359,7 @@ written_as_text!(Span, "Span", SPAN, deserialize_str, {
 });
 written_as_text!(Rate, "Rate", RATE, deserialize_any, {
     "type": ["number", "string"],
-    "description": "Operations a second, or a share of the calibrated rate: 500, \"60%\".",
+    "description": "Operations per second, or a percentage of the calibrated rate: 500, \"60%\".",
     "minimum": 0
 });
 written_as_text!(Bound, "Bound", BOUND, deserialize_any, {

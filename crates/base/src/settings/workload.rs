@@ -97,12 +97,12 @@ impl KvSettings {
             return Err(Problem::new(at("key_size"), message).help(format!("set it to at least {digits}")));
         }
         if self.txn_ops > self.key_space_size {
-            let message = format!("each of the {} writes of a transaction needs a key of its own", self.txn_ops);
+            let message = format!("each of the {} writes of a transaction needs a different key", self.txn_ops);
             return Err(Problem::new(at("txn_ops"), message).help("set key_space_size to at least as many"));
         }
         if u64::from(self.txn_ops) * u64::from(self.key_size + self.val_size) > u64::from(limits::VALUE_BYTES_MAX) {
             let most = limits::VALUE_BYTES_MAX;
-            return Err(Problem::new(at("txn_ops"), format!("a transaction would have more than {most} bytes, which etcd refuses")));
+            return Err(Problem::new(at("txn_ops"), format!("a transaction would have more than {most} bytes, which etcd rejects")));
         }
         Ok(())
     }

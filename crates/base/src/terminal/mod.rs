@@ -17,3 +17,8 @@ pub fn note(line: impl Display) {
     // A line that cannot be printed cannot be reported either.
     let _ = writeln!(std::io::stderr(), "{line}");
 }
+
+/// Prints a message on standard error, wrapped to the terminal. It may quote text from outside.
+pub fn announce(text: &str) {
+    note(Screen::of_stderr().message(&crate::printable::text(text)));
+}

@@ -216,7 +216,7 @@ mod tests {
             (unknown("Unavailable", "transport error"), true, false),
             (unknown("Unavailable", "etcdserver: leader changed"), true, false),
             (unknown("Cancelled", "context canceled"), true, false),
-            (unknown(CallOutcome::TIMEOUT, "no answer within 2000 ms"), false, false),
+            (unknown(CallOutcome::TIMEOUT, "no response within 2000 ms"), false, false),
             (refused("ResourceExhausted", "etcdserver: too many requests"), false, false),
             (refused("OutOfRange", "etcdserver: mvcc: required revision has been compacted"), false, false),
         ] {

@@ -88,7 +88,7 @@ pub enum ClientError {
     /// The member answered with an error, or the connection broke. `code` is the name of the gRPC code.
     #[error("{endpoint} returned {}: {}", printable::cell(code), printable::cell(message))]
     Call { endpoint: Endpoint, code: String, message: String },
-    #[error("the answer of {endpoint} does not fit the request: {misfit}")]
+    #[error("the response of {endpoint} does not fit the request: {misfit}")]
     Misfit { endpoint: Endpoint, misfit: Misfit },
     #[error("{endpoint} did not respond within {} ms", after.as_millis())]
     Timeout { endpoint: Endpoint, after: Duration },

@@ -17,7 +17,7 @@ pub enum ConnectFailure {
     /// Nothing accepts connections at a Unix socket; its path identifies the member.
     #[error("unix connect error: {}: {reason}", path.display())]
     Unix { path: PathBuf, reason: String },
-    #[error("tcp connect error: no answer within {} s", .0.as_secs())]
+    #[error("tcp connect error: no response within {} s", .0.as_secs())]
     Silent(Duration),
     #[error("the host name cannot be resolved: {0}")]
     Host(String),
@@ -28,18 +28,18 @@ pub enum ConnectFailure {
     ServerCertificate(CertificateFault),
     #[error("it requires a client certificate")]
     ClientCertificateMissing,
-    #[error("it refused the client certificate{0}")]
+    #[error("it rejected the client certificate{0}")]
     ClientCertificateRefused(&'static str),
     #[error("it serves with TLS, which http:// does without")]
     ServesWithTls,
     #[error("it serves without TLS, which https:// demands")]
     ServesWithoutTls,
-    #[error("what answers there does not speak gRPC")]
+    #[error("the server does not speak gRPC")]
     OtherProtocol,
     /// The two sides found nothing in common, or one of them gave up.
     #[error("the TLS handshake failed: {0}")]
     Handshake(String),
-    #[error("it closed the connection without an answer")]
+    #[error("it closed the connection without a response")]
     Closed,
 }
 
@@ -77,7 +77,7 @@ pub(super) fn of_tls(error: &io::Error, tls: &Tls, security: &Security) -> Conne
         Some(Error::InvalidCertificate(error)) => ConnectFailure::ServerCertificate(fault(error, security)),
         Some(Error::AlertReceived(alert)) => refusal(*alert, tls),
         Some(Error::PeerIncompatible(reason)) => ConnectFailure::Handshake(format!("the server is too old or too restricted ({reason:?})")),
-        Some(Error::InvalidMessage(_)) => ConnectFailure::Handshake("the answer is not TLS".to_owned()),
+        Some(Error::InvalidMessage(_)) => ConnectFailure::Handshake("the response is not TLS".to_owned()),
         Some(error) => ConnectFailure::Handshake(error.to_string()),
         // In TLS 1.3 a server looks at the client's certificate after the handshake, and its reason may be lost with the connection.
         None if is_refused && !tls.has_certificate() => ConnectFailure::ClientCertificateMissing,

@@ -186,7 +186,7 @@ async fn connect(remote: Arc<Remote>) -> Result<TokioIo<FirstAnswer>, ConnectFai
     }
     let tls = Tls::of(security, endpoint).map_err(|error| ConnectFailure::Credentials(error.to_string()))?;
     let connecting = tls.grpc.connect(server_name(endpoint, security)?, stream);
-    let silent = || ConnectFailure::Handshake(format!("no answer within {} s", HANDSHAKE_TIMEOUT.as_secs()));
+    let silent = || ConnectFailure::Handshake(format!("no response within {} s", HANDSHAKE_TIMEOUT.as_secs()));
     let stream = timeout(HANDSHAKE_TIMEOUT, connecting).await.map_err(|_| silent())?;
     let stream = stream.map_err(|error| connect_failure::of_tls(&error, &tls, security))?;
     Ok(TokioIo::new(FirstAnswer::new(Box::new(stream), remote, Some(tls))))

@@ -259,7 +259,7 @@ pub(super) fn was_not_sent(code: &str, message: &str) -> bool {
 
 /// The outcome of a call that was given up.
 pub(super) fn timed_out(timeout: Duration) -> CallOutcome {
-    CallOutcome::Unknown { code: TIMEOUT.to_owned(), message: format!("no answer within {} ms", timeout.as_millis()) }
+    CallOutcome::Unknown { code: TIMEOUT.to_owned(), message: format!("no response within {} ms", timeout.as_millis()) }
 }
 
 /// Whether an error of the transport proves that the member has not processed the request: there was no connection, the connection ended

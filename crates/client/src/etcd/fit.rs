@@ -10,7 +10,7 @@ use ticketcd_judge::history::request::{AnswerBody, Range, RangeAnswer, RevisionF
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Misfit {
     /// It is the answer to a request of another kind, or has another number of parts.
-    #[error("it answers another kind of request")]
+    #[error("it belongs to another kind of request")]
     Kind,
     #[error("it has a key outside the requested range")]
     OutsideRange,

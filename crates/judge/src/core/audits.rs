@@ -137,7 +137,7 @@ impl Audit {
         if self.repeated {
             Some("was read twice, and the two readings cannot be separated,")
         } else if (facts.read_at.is_none() && facts.before != facts.after) || read_elsewhere {
-            Some("was not at rest while it was read")
+            Some("was not quiescent while it was read")
         } else {
             None
         }

@@ -99,7 +99,7 @@ impl Explain for FaultAction {
                     LinkChange::Restored => "links restored".to_owned(),
                     LinkChange::Congested { loss_percent, bytes_per_second } => {
                         let loss = (*loss_percent > 0).then(|| format!("losing {loss_percent}% of the packets"));
-                        let limit = bytes_per_second.map(|limit| format!("delivering at most {} a second", counted(limit, "byte")));
+                        let limit = bytes_per_second.map(|limit| format!("delivering at most {} per second", counted(limit, "byte")));
                         format!("{} {links}", loss.into_iter().chain(limit).join(" and "))
                     }
                     LinkChange::HoldingMessages { types, .. } if types.len() == RaftMessage::ALL.len() => {
@@ -212,7 +212,7 @@ impl Explain for FaultEffect {
             Self::TrafficStopped { bytes } => format!("{} not delivered on these links", counted(*bytes, "byte")),
             Self::TrafficDelivered { bytes } => format!("{} delivered on these links", counted(*bytes, "byte")),
             Self::SyncsDelayed { member, syncs } => format!("{} waited for {}", member.name(), counted(*syncs, "slow sync")),
-            Self::WritesRefused { member, writes } => format!("the disk of {} refused {}", member.name(), counted(*writes, "write")),
+            Self::WritesRefused { member, writes } => format!("the disk of {} rejected {}", member.name(), counted(*writes, "write")),
             Self::UnsyncedLost { member, bytes } => format!("{} lost {} that it had not synced", member.name(), counted(*bytes, "byte")),
             Self::NameChangesLost { member, changes } => {
                 format!("{} lost {} that it had not synced", member.name(), counted(*changes, "directory change"))

@@ -13,7 +13,7 @@ impl Explain for InvalidReason {
             Self::StepFailed { step, detail } => format!("{} failed: {detail}", step.in_words()),
             Self::FaultAborted { detail } => format!("a fault was not carried out to its end: {detail}"),
             Self::ForeignProcess { member, pid } => format!(
-                "process {pid} answers on the socket of {}, and it is none of the processes that were started for this member: faults \
+                "process {pid} listens on the socket of {}, and it is none of the processes that were started for this member: faults \
                  would not reach it; let --etcd name etcd itself, or a script that starts it as its child",
                 member.name()
             ),

@@ -26,7 +26,7 @@ impl Explain for RejectionCause {
             Self::Overflow => "price or count too large",
             Self::Unavailable => "member unavailable",
             Self::TimedOut => "read without response",
-            Self::RefusedByEtcd => "refused by etcd",
+            Self::RefusedByEtcd => "error from etcd",
             Self::NoLock => "no lease or lock granted",
             Self::NotPaid => "reserved but not paid",
             Self::Cancelled => "cancelled by the buyer",

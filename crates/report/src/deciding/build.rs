@@ -47,7 +47,7 @@ pub enum ReportError {
     #[error(transparent)]
     History(#[from] HistoryError),
     /// Its files are of two runs.
-    #[error("run.json and history.zst belong to different runs: no member in run.json answered a request in the history")]
+    #[error("run.json and history.zst belong to different runs: no member in run.json responded to a request in the history")]
     TwoRuns,
 }
 
@@ -176,12 +176,12 @@ fn left_out(check: &CheckInfo) -> String {
 /// Which checks were left out, because the run had no client for each of several members.
 fn compared_less(info: &RunInfo) -> Option<String> {
     let why = match info.testbed.gateway {
-        Some(Gateway::Balancer) => "Several members answered at one address: they were not compared with each other (replicas).",
+        Some(Gateway::Balancer) => "Several members responded at one address: they were not compared with each other (replicas).",
         Some(Gateway::Proxy) => {
-            "A grpc-proxy answered for the cluster: the members were not compared with each other (replicas), and serializable reads, \
+            "A grpc-proxy responded for the cluster: the members were not compared with each other (replicas), and serializable reads, \
              which may come from its cache, not with earlier ones (serializable)."
         }
-        None if info.is_shared() && info.members.len() == 1 => "One member answered: there was none to compare it with (replicas).",
+        None if info.is_shared() && info.members.len() == 1 => "One member responded: there was none to compare it with (replicas).",
         None => return None,
     };
     Some(why.to_owned())

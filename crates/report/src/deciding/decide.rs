@@ -71,7 +71,7 @@ fn reasons_invalid(statistics: &Statistics) -> Vec<String> {
         reasons.push(format!("fault {number}, {kind} ({target}), was not injected: {why}"));
     }
     if reasons.is_empty() && statistics.load().achieved == 0 {
-        reasons.push("no operation of the counted load was completed".to_owned());
+        reasons.push("no operation of the measurement window was completed".to_owned());
     }
     let (offered, shed) = statistics.undisturbed_offer();
     if offered > 0 && shed as f64 > SHED_SHARE_MAX * offered as f64 {
@@ -97,7 +97,7 @@ fn nothing_sold(load: &LoadResult) -> Option<String> {
     (load.sold == 0).then(|| {
         let [sold_out, conflict, rejected, unknown] = [load.sold_out, load.conflict, load.rejected, load.unknown].map(count);
         format!(
-            "no order of the counted load was sold ({sold_out} sold out, {conflict} abandoned after conflicts or in a queue, \
+            "no order of the measurement window was sold ({sold_out} sold out, {conflict} abandoned after conflicts or in a queue, \
              {rejected} rejected, {unknown} unknown), so the run does not show how this load sells: use a longer load.duration, more \
              stock (dataset.stock) or fewer buyers (load.buyers)"
         )
@@ -280,7 +280,7 @@ mod tests {
         };
         let nothing = decided(OrderOutcome::Conflict, true);
         assert_eq!((nothing.verdict, nothing.exit_code), (RunVerdict::Unknown, 2));
-        assert!(nothing.reasons[0].contains("no order of the counted load was sold") && nothing.reasons[0].contains("1 abandoned"));
+        assert!(nothing.reasons[0].contains("no order of the measurement window was sold") && nothing.reasons[0].contains("1 abandoned"));
         assert_eq!(decided(OrderOutcome::Sold { revision: 3 }, true).exit_code, 0);
         assert_eq!(decided(OrderOutcome::Conflict, false).exit_code, 0, "buyers that only look around sell nothing");
     }

@@ -24,12 +24,12 @@ pub(crate) fn notes(restored: Restored, result: &RunResult) -> impl Iterator<Ite
         ),
         (
             restored.had_space_alarm,
-            "The snapshot has the alarm NOSPACE, which was disarmed for this run. Its own cluster refuses writes until it has room and \
+            "The snapshot has the alarm NOSPACE, which was disarmed for this run. The source cluster rejects writes until it has room and \
              `etcdctl alarm disarm` is run.",
         ),
         (
             restored.had_corruption_alarm,
-            "The snapshot has the alarm CORRUPT, which was disarmed for this run. Members of its own cluster differ, and this run shows \
+            "The snapshot has the alarm CORRUPT, which was disarmed for this run. Members of the source cluster differ, and this run shows \
              nothing about which of them is right.",
         ),
         (

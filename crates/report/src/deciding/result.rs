@@ -113,7 +113,7 @@ pub struct RunResult {
     /// The objectives of the scenario, and what was measured.
     #[serde(default)]
     pub objectives: Vec<ObjectiveResult>,
-    /// The known defects of the scenario, and the state of their waivers.
+    /// The known bugs of the scenario, and the state of their waivers.
     #[serde(default)]
     pub known: Vec<WaiverResult>,
     /// The parts of the verdict, where the load was a user's program.

@@ -43,7 +43,7 @@ pub enum WaiverState {
 }
 
 impl WaiverResult {
-    /// Holds the known defects against what was found in a run that began at `started` (RFC 3339).
+    /// Holds the known bugs against what was found in a run that began at `started` (RFC 3339).
     pub fn all(known: &[Known], findings: &[Finding], started: &str) -> Vec<Self> {
         let judge = |entry: &Known| {
             let violated = findings.iter().filter(|finding| finding.name == entry.check && finding.verdict == Verdict::Violation);

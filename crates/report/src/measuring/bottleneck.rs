@@ -178,12 +178,12 @@ fn conflicts(pressure: &Pressure) -> Option<(LimitKind, String)> {
 type Figure = fn(&MemberResources) -> Option<f64>;
 
 fn one_member(members: &[MemberResources]) -> Option<(LimitKind, String)> {
-    let figures: [(&str, Figure); 2] = [("WAL fsync", |member| member.fsync_ms), ("telling its status", |member| member.status_ms)];
+    let figures: [(&str, Figure); 2] = [("WAL fsync", |member| member.fsync_ms), ("a status request", |member| member.status_ms)];
     figures.into_iter().find_map(|(what, figure)| {
         let times = members.iter().filter_map(|member| Some((figure(member)?, member)));
         let ((slowest, member), (next, _)) = times.sorted_by(|(one, _), (other, _)| other.total_cmp(one)).next_tuple()?;
         let role = if member.leads { "the leader" } else { "a follower" };
-        let takes = format!("{what} takes it {}, and the others at most {}", milliseconds(slowest), milliseconds(next));
+        let takes = format!("{what} takes {} there, and at most {} on the others", milliseconds(slowest), milliseconds(next));
         (slowest >= SLOW_MS && slowest >= SLOWER * next).then(|| (LimitKind::OneMember, format!("{}, {role}: {takes}", member.name)))
     })
 }
@@ -191,7 +191,7 @@ fn one_member(members: &[MemberResources]) -> Option<(LimitKind, String)> {
 /// Processors may be free, and this program may not use them: a container has its limits.
 fn own_processor(resources: &ResourcesResult) -> Option<(LimitKind, String)> {
     let share = resources.host.as_ref()?.own_late_share;
-    let sentence = || format!("ticketcd: it has too little processor time, and waited for it {} of the time", percent(share));
+    let sentence = || format!("ticketcd: it has too little CPU time, and waited for it {} of the time", percent(share));
     (share >= OWN_LATE_SHARE).then(|| (LimitKind::OwnClient, sentence()))
 }
 
@@ -397,8 +397,8 @@ mod tests {
             resources.members[1] = MemberResources { fsync_ms: Some(fsync_ms), status_ms: Some(status_ms), leads, ..member("m2") };
             resources
         };
-        assert_limit(&slow(30.0, 0.5, false), &pressed(), LimitKind::OneMember, &["m2, a follower", "fsync takes it 30 ms"]);
-        assert_limit(&slow(1.0, 40.0, true), &pressed(), LimitKind::OneMember, &["m2, the leader", "status takes it 40 ms"]);
+        assert_limit(&slow(30.0, 0.5, false), &pressed(), LimitKind::OneMember, &["m2, a follower", "fsync takes 30 ms there"]);
+        assert_limit(&slow(1.0, 40.0, true), &pressed(), LimitKind::OneMember, &["m2, the leader", "a status request takes 40 ms there"]);
         assert_limit(&slow(3.0, 1.5, true), &pressed(), LimitKind::AnswerTime, &[]);
     }
 
@@ -406,7 +406,7 @@ mod tests {
     fn a_program_that_waits_for_a_processor_is_the_limit() {
         let mut resources = calm();
         resources.host.as_mut().unwrap().own_late_share = 0.6;
-        assert_limit(&resources, &pressed(), LimitKind::OwnClient, &["too little processor time", "60%"]);
+        assert_limit(&resources, &pressed(), LimitKind::OwnClient, &["too little CPU time", "60%"]);
     }
 
     #[test]

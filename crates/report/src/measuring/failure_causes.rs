@@ -198,7 +198,7 @@ mod tests {
             (1, 2, "Unknown", "transport error"),
             (1, 3, "Unavailable", "unix connect error: /tmp/m2/client:1: Connection refused"),
             (1, 3, "Unavailable", "http2 error"),
-            (0, 3, CallOutcome::TIMEOUT, "no answer within 2000 ms"),
+            (0, 3, CallOutcome::TIMEOUT, "no response within 2000 ms"),
             (0, 5, "Unavailable", "etcdserver: request timed out"),
             (2, 20, "Unavailable", "tcp connect error: Too many open files"),
             (2, 21, "ResourceExhausted", "etcdserver: too many requests"),

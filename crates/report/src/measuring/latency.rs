@@ -73,7 +73,7 @@ pub struct LatencyLine {
     pub clock: Clock,
     /// Operations that were timed.
     pub count: u64,
-    /// Operations a second that succeeded.
+    /// Operations per second that succeeded.
     #[serde(default)]
     pub per_second: f64,
     /// Of these, orders sold a second.

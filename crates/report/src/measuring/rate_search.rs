@@ -67,7 +67,7 @@ pub struct CapacityStep {
     pub phase: String,
     /// The rate, operations a second.
     pub offered_per_second: f64,
-    /// Operations a second that succeeded.
+    /// Operations per second that succeeded.
     pub succeeded_per_second: f64,
     /// Median response time of the load's main operation.
     pub p50_ms: Option<f64>,

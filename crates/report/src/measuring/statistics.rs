@@ -80,9 +80,9 @@ pub struct LoadResult {
     /// How late operations began, when the scenario sets their moments.
     #[serde(default)]
     pub start_lateness: Option<StartLateness>,
-    /// Orders sold a second, while the load lasted.
+    /// Orders sold per second, while the load lasted.
     pub purchases_per_second: f64,
-    /// Operations a second that succeeded, of all kinds, while the load lasted.
+    /// Operations per second that succeeded, of all kinds, while the load lasted.
     pub operations_per_second: f64,
     /// The closed-loop rate that shares of a rate refer to, operations a second, if it was measured.
     pub calibrated_per_second: Option<f64>,
@@ -93,7 +93,7 @@ pub struct LoadResult {
     pub began_seconds: f64,
     /// Seconds the load lasted.
     pub seconds: f64,
-    /// What was sold before the counted load, in calibration and warm-up. The checks verify it like everything else.
+    /// What was sold before the measurement window, in calibration and warm-up. The checks verify it like everything else.
     #[serde(default)]
     pub warm_up: WarmUpResult,
     /// How evenly it served its buyers.
@@ -135,7 +135,7 @@ pub struct RejectedOrders {
     pub orders: u64,
 }
 
-/// What happened before the counted load began.
+/// What happened before the measurement window began.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct WarmUpResult {
     /// Orders sold.

@@ -25,7 +25,7 @@ pub struct FaultResult {
     pub members: Vec<String>,
     /// When it was injected, seconds since the counted load began (`load.began_seconds`).
     pub start_seconds: Option<f64>,
-    /// When it was healed and the members it hit answered again, seconds since the counted load began.
+    /// When it was healed and the members it hit responded again, seconds since the counted load began.
     pub end_seconds: Option<f64>,
     /// How long the members it hit took to answer again after it was healed, seconds.
     #[serde(default)]
@@ -50,7 +50,7 @@ pub struct FaultHistory {
     pub described: FaultResult,
     /// When it was injected.
     pub from: Option<Nanos>,
-    /// When it was healed and the members it hit answered again.
+    /// When it was healed and the members it hit responded again.
     pub until: Option<Nanos>,
     /// When it ended, whether it was recovered from or not.
     pub ended: Option<Nanos>,

@@ -28,10 +28,10 @@ pub struct CanaryResult {
     pub exit_code: u8,
     /// Whether it was interrupted by Ctrl-C.
     pub interrupted: bool,
-    /// The date of the table of known defects, in a sentence, where the release is newer than the table.
+    /// The date of the table of known bugs, in a sentence, where the release is newer than the table.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outdated_table: Option<String>,
-    /// Every known defect that was asked for.
+    /// Every known bug that was asked for.
     pub defects: Vec<DefectResult>,
 }
 
@@ -78,7 +78,7 @@ pub enum Outcome {
     Back,
     /// The defect.
     Shown,
-    /// A violation that no known defect explains.
+    /// A violation that no known bug explains.
     OtherViolation,
     /// No sign of the defect, which does not prove that the release is without it.
     NotShown,
@@ -187,7 +187,7 @@ impl CanaryResult {
         let mut sentences = Vec::new();
         sentences.extend(names(Outcome::Back).map(|names| format!("{release} shows {names} again, which it is known to be without.")));
         let unexplained = names(Outcome::OtherViolation);
-        sentences.extend(unexplained.map(|names| format!("No known defect explains what the canary of {names} found: see its run.")));
+        sentences.extend(unexplained.map(|names| format!("No known bug explains what the canary of {names} found: see its run.")));
         sentences.extend(names(Outcome::NoEvidence).map(|names| format!("There was not enough evidence for {names}.")));
         let (open, fixed): (Vec<_>, Vec<_>) = of(Outcome::Shown).partition(|defect| defect.is_open_in_line);
         if !fixed.is_empty() {
@@ -208,7 +208,7 @@ impl CanaryResult {
 }
 
 fn defects(count: usize) -> String {
-    counted(count as u64, "known defect")
+    counted(count as u64, "known bug")
 }
 
 /// By the precedence of exit codes.
@@ -275,17 +275,17 @@ mod tests {
     #[test]
     fn a_release_that_is_newer_than_the_table_gets_its_date() {
         let verdict = |version| result(version, &[("etcd#13766", Outcome::NotShown)]).verdict();
-        assert!(verdict("3.7.99").contains("The table of known defects is of 20"), "{}", verdict("3.7.99"));
-        assert_eq!(verdict("3.7.5"), "etcd 3.7.5 shows none of 1 known defect.");
+        assert!(verdict("3.7.99").contains("The table of known bugs is of 20"), "{}", verdict("3.7.99"));
+        assert_eq!(verdict("3.7.5"), "etcd 3.7.5 shows none of 1 known bug.");
     }
 
     #[test]
     fn the_table_never_says_that_a_defect_is_absent() {
         let text = render(&result("3.7.4", &[("etcd#13766", Outcome::NotShown), ("etcd#18667", Outcome::NotShown)]), Screen::none());
         assert!(text.contains("no        3.6.0     not shown") && text.contains("no        3.7.0     not shown"), "{text}");
-        assert!(text.ends_with("\netcd 3.7.4 shows none of 2 known defects.\n"), "{text}");
+        assert!(text.ends_with("\netcd 3.7.4 shows none of 2 known bugs.\n"), "{text}");
         let text = render(&result("3.7.4", &[("etcd#13766", Outcome::NotShown), ("etcd#20271", Outcome::NotRun)]), Screen::none());
-        assert!(text.ends_with("none of 1 known defect. Not looked for: etcd#20271.\n"), "{text}");
+        assert!(text.ends_with("none of 1 known bug. Not looked for: etcd#20271.\n"), "{text}");
         let text = render(&result("3.7.4", &[("etcd#18667", Outcome::NotShown), ("etcd#13766", Outcome::Back)]), Screen::none());
         assert!(text.lines().nth(1).is_some_and(|line| line.starts_with("etcd#13766") && line.contains("BACK")), "{text}");
         assert!(text.ends_with("\netcd 3.7.4 shows etcd#13766 again, which it is known to be without.\n"), "{text}");

@@ -87,8 +87,8 @@ pub(crate) fn verdict(result: &RunResult) -> Vec<String> {
     let mut sentences = vec![headline(result)];
     if result.interrupted {
         let when = match result.load.seconds {
-            load if load > 0.0 => format!("{} into the counted load", seconds(load)),
-            _ => "before the counted load".to_owned(),
+            load if load > 0.0 => format!("{} into the measurement window", seconds(load)),
+            _ => "before the measurement window".to_owned(),
         };
         sentences.push(format!("The run was interrupted {when}; the verdict covers what was recorded."));
     }
@@ -109,7 +109,10 @@ pub(crate) fn load(result: &RunResult) -> Vec<(&'static str, Vec<String>)> {
         // nothing is claimed about earlier sales.
         let sold = of_ledger(checks, "acknowledged").filter(|sold| *sold > 0);
         let before = sold.map(|sold| format!("; {} acknowledged before that", counted(sold, "order"))).unwrap_or_default();
-        return vec![("Load", vec![format!("the run was stopped before the counted load began, during or before the warm-up{before}")])];
+        return vec![(
+            "Load",
+            vec![format!("the run was stopped before the measurement window began, during or before the warm-up{before}")],
+        )];
     }
     let mut lines = if load.orders() > 0 { orders(result) } else { Vec::new() };
     lines.extend((load.unknown > 0).then(|| ("Unknown", vec![unanswered(load.unknown, checks)])));
@@ -147,7 +150,7 @@ pub(crate) fn load(result: &RunResult) -> Vec<(&'static str, Vec<String>)> {
 }
 
 pub(crate) fn load_table(result: &RunResult) -> Table {
-    Table::new(&["", "counted load"]).with(load(result).into_iter().map(|(label, parts)| [label.to_owned(), parts.join(" · ")]))
+    Table::new(&["", "measurement window"]).with(load(result).into_iter().map(|(label, parts)| [label.to_owned(), parts.join(" · ")]))
 }
 
 /// How fast orders were sold, and what became of them: the parts add up to the whole. Then why orders were rejected.
@@ -286,7 +289,7 @@ pub(crate) fn explanations(findings: &[Finding], screen: Screen) -> String {
         let title = format!("{} · {}", finding.name, group_title(group));
         text.push_str(&format!("\n{}{}", screen.wrapped("  ", &title), explanation(&group.first, screen)));
         if let Some(KnownDefect { name, title, .. }) = group.known_defect.as_deref().and_then(KnownDefect::named) {
-            text.push_str(&screen.wrapped("    ", &format!("This is a known defect of etcd, {name}: {title}.")));
+            text.push_str(&screen.wrapped("    ", &format!("This is a known bug of etcd, {name}: {title}.")));
             text.push_str(&format!(
                 "    To waive it, and nothing else, add this to the scenario:\n      [[known]]\n      issue = \"{name}\"\n      \
                  check = \"{}\"\n      until = \"YYYY-MM-DD\"\n",

@@ -87,11 +87,11 @@ pub struct MatrixRow {
     pub faults: BTreeSet<String>,
     /// Orders sold.
     pub sold: u64,
-    /// Orders sold a second.
+    /// Orders sold per second.
     pub purchases_per_second: f64,
     /// Orders given up after conflicts.
     pub conflict: u64,
-    /// Orders without an answer.
+    /// Orders without a response.
     pub unknown: u64,
     /// Buyers who placed an order.
     #[serde(default)]

@@ -144,7 +144,7 @@ impl Summary<'_> {
         let what = [result.scenario.clone(), result.strategy.clone(), etcd, members, format!("seed {}", result.seed)];
         self.text.push_str(&format!("{}\n", self.screen.wrapped_parts("", &what, " · ")));
         if let Some(defect) = &result.etcd.known_bad {
-            let sentence = format!("This etcd build has a known defect: it {defect}");
+            let sentence = format!("This etcd build has a known bug: it {defect}");
             self.text.push_str(&format!("{}\n", self.screen.wrapped("  ", &sentence)));
         }
         self.verdict();
@@ -383,7 +383,7 @@ mod tests {
         let checks = ledger(&[("acknowledged", 57)]);
         let result = RunResult { verdict: RunVerdict::Violation, checks, ..describe(RunInfo::default()) };
         for text in [render(&result, Screen::none()), brief(&result, Screen::none())] {
-            assert!(text.contains("before the counted load began") && text.contains("; 57"), "{text}");
+            assert!(text.contains("before the measurement window began") && text.contains("; 57"), "{text}");
             assert!(!text.contains("  Sold  "), "{text}");
             assert!(text.lines().all(|line| line.chars().count() <= COLUMNS), "{text}");
         }
@@ -475,7 +475,10 @@ mod tests {
         let load = LoadResult { achieved: 1, seconds: 4.2, ..LoadResult::default() };
         let result = RunResult { verdict: RunVerdict::Pass, interrupted: true, load, ..describe(RunInfo::default()) };
         let text = render(&result, Screen::plain(140));
-        assert!(text.contains("The run was interrupted 4.2 s into the counted load; the verdict covers what was recorded."), "{text}");
+        assert!(
+            text.contains("The run was interrupted 4.2 s into the measurement window; the verdict covers what was recorded."),
+            "{text}"
+        );
         assert!(last_line(&result, std::path::Path::new("g"), Screen::none()).starts_with("pass, interrupted · seed 0 · g"));
     }
 

@@ -86,8 +86,8 @@ pub enum DatasetError {
         message: String,
     },
     #[error(
-        "the answer to the request to {what} does not fit the request: {misfit}. \
-             Is this endpoint an etcd? Compare its answer with etcdctl's"
+        "the response to the request to {what} does not fit the request: {misfit}. \
+             Is this endpoint an etcd? Compare its response with etcdctl's"
     )]
     Malformed {
         what: &'static str,

@@ -81,7 +81,7 @@ async fn hand_over(testbed: &Testbed, to: MemberIndex) -> Result<(), ActionFailu
         }
     }
     let refused = |detail: &str| ActionFailure::Refused { detail: detail.to_owned() };
-    let (next, leader) = (next.ok_or_else(|| refused("it does not answer"))?, leader.ok_or_else(|| refused("there is no leader"))?);
+    let (next, leader) = (next.ok_or_else(|| refused("it does not respond"))?, leader.ok_or_else(|| refused("there is no leader"))?);
     leader.move_leader(next, REQUEST_TIMEOUT).await.map_err(|error| refused(&error.to_string()))
 }
 
@@ -159,7 +159,7 @@ async fn ask<'a, T, Asked: Future<Output = Result<T, ClientError>>>(
     request: impl Fn(&'a Client) -> Asked,
 ) -> Result<T, ActionFailure> {
     let began = Instant::now();
-    let mut refusal = "no other member answers".to_owned();
+    let mut refusal = "no other member responds".to_owned();
     for (_, client) in clients.iter().cycle() {
         match request(client).await {
             Ok(answer) => return Ok(answer),

@@ -68,7 +68,7 @@ pub fn check_timetable(timetable: &[ScheduledFault], load: Span, members: u8) ->
     for (index, fault) in timetable.iter().enumerate() {
         if fault.after_previous && index == 0 {
             let problem = Problem::new("fault.0.after_previous", "is set for the first fault, which has none before it");
-            return Err(problem.help("leave it out: `at` counts from the start of the counted load then"));
+            return Err(problem.help("omit it: `at` counts from the start of the measurement window then"));
         }
         // Its heal may come later: healing is part of the recovery phase. Its beginning must meet load.
         within_load(format!("fault.{index}.at"), fault.at, load)?;
@@ -91,7 +91,7 @@ pub fn check_random(random: &RandomFaults, load: Span, members: u8) -> Checked {
         return Err(Problem::new("random_faults.calm_before_end", message));
     }
     if random.pool.is_empty() {
-        return Err(Problem::new("random_faults.pool", "is empty, so there is nothing to draw from"));
+        return Err(Problem::new("random_faults.pool", "is empty, so there is nothing to choose from"));
     }
     for (index, entry) in random.pool.iter().enumerate() {
         check_fault(&format!("random_faults.pool.{index}"), entry, members)?;

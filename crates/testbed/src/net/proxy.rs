@@ -14,9 +14,9 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::link_table::{Connection, Dialer, Direction, Flow, LinkTable};
 use super::peer_header::{self, HEADER_BYTES_MAX};
-use crate::platform;
 use super::pump::{Cut, Pump, Stream};
 use crate::etcd::{Endpoint, unix_socket};
+use crate::platform;
 
 /// Pause after a failed accept: the process is out of descriptors, and some other connection has to end first.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(20);

@@ -54,7 +54,7 @@ pub enum UpgradePathError {
     Unsupported(Version),
     #[error(
         "the way back from {newer} to {older} cannot be rehearsed: --back uses etcd's downgrade API, which works from {DOWNGRADES_FROM} on, \
-         and not the procedure with --next-cluster-version-compatible of 3.4.32 and later; leave out --back, or begin with 3.5"
+         and not the procedure with --next-cluster-version-compatible of 3.4.32 and later; omit --back, or begin with 3.5"
     )]
     NoWayBack { newer: ReleaseLine, older: ReleaseLine },
 }

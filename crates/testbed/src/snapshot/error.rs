@@ -67,8 +67,8 @@ pub enum Problem {
     )]
     TooOld { line: ReleaseLine, etcd: Version },
     #[error(
-        "the database has {}, and members would refuse every write with their quota of {}; raise --quota-backend-bytes in cluster.flags, \
-         or leave it out",
+        "the database has {}, and members would reject every write with their quota of {}; raise --quota-backend-bytes in cluster.flags, \
+         or omit it",
         size(*bytes), size(*quota)
     )]
     AboveQuota { bytes: u64, quota: u64 },

@@ -64,7 +64,7 @@ pub enum TestbedError {
     #[error("{member} still runs as process {pid}")]
     WithoutEffect { member: String, pid: u32 },
     /// The process that answers on a member's socket is none of those that were started for it.
-    #[error("process {pid} answers on the socket of {}, and it was not started for this member", member.name())]
+    #[error("process {pid} listens on the socket of {}, and it was not started for this member", member.name())]
     ForeignProcess { member: MemberIndex, pid: u32 },
     /// A member did not become healthy in time.
     #[error("{} is not healthy after {} s{}", member.name(), waited.as_secs(), quoted(reason.as_deref()))]
@@ -93,7 +93,7 @@ pub enum KubernetesError {
     OnlyInRuns,
     #[error("no image of ticketcd is named: build one from deploy/Containerfile, and pass --ticketcd-image or set TICKETCD_IMAGE")]
     NoTicketcdImage,
-    #[error("no image of etcd is named: pass --image, or --selector for a cluster that exists already")]
+    #[error("no image of etcd is named: pass --image, or --selector for an existing cluster")]
     NoEtcdImage,
     #[error("kubectl is not on the PATH: install it to run on Kubernetes")]
     NoKubectl,

@@ -82,7 +82,7 @@ impl Abandoned {
         let explanation = vec![
             format!("Lease {id:x} has a TTL of {ttl:.0} s, was not renewed, and had to expire at {due_at:.3} s."),
             format!(
-                "At {seen:.3} s, {late:.1} s later, it still existed. Meanwhile one leader committed writes, and no fault was in force."
+                "At {seen:.3} s, {late:.1} s later, it still existed. During that time one leader committed writes, and no fault was in force."
             ),
         ];
         // In milliseconds.

@@ -176,7 +176,7 @@ impl Check for Leases {
             ("early_across_leader_change", review.early_across_leader_change),
         ]);
         let early = review.early_across_leader_change;
-        let remark = format!("{} ended early, but the leader may have changed meanwhile.", counted(early, "lease"));
+        let remark = format!("{} ended early, but the leader may have changed in between.", counted(early, "lease"));
         // A log that starts late lacks the attachments before it.
         let anomalies = if end.info.records_every_write() { review.anomalies } else { Anomalies::new() };
         let finding = anomalies.into_finding(&CHECK, counts, one_reason(&reasons));

@@ -52,9 +52,9 @@ static DIFFERENT_HASH: AnomalyKind = AnomalyKind::new("different_hash", "Quiesce
 static DIFFERENT_CONTENT: AnomalyKind = AnomalyKind::new("different_content", "Quiescent members have different values of a key.");
 static DIFFERENT_REVISION: AnomalyKind =
     AnomalyKind::new("different_revision", "Quiescent members are at different revisions at the same applied index.")
-        .undetectable_if_shared("other clients write meanwhile, so that no member is quiescent");
+        .undetectable_if_shared("other clients write during the audit, so that no member is quiescent");
 static DIFFERENT_LEASES: AnomalyKind = AnomalyKind::new("different_leases", "Quiescent members have different leases.")
-    .undetectable_if_shared("leases of other clients are granted and expire meanwhile");
+    .undetectable_if_shared("leases of other clients are granted and expire during the audit");
 static LOST_AFTER_RESTART: AnomalyKind = AnomalyKind::new("lost_after_restart", "A member lost data when all members were restarted.")
     .undetectable_if_shared("the members are not restarted for a second audit");
 
@@ -213,7 +213,7 @@ impl Replicas {
             }
         } else {
             let applied = format!("Member {two} had applied index {} and {one} index {index}", b.applied_index);
-            reasons.push(format!("{applied}, {when}: at least one was not at rest."));
+            reasons.push(format!("{applied}, {when}: at least one was not quiescent."));
         }
         let comparable = a.revision == b.revision && a.compact_revision == b.compact_revision && a.revision > a.compact_revision;
         if comparable && a.hash != b.hash {

@@ -119,7 +119,7 @@ fn quantity<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error>
     impl serde::de::Visitor<'_> for QuantityVisitor {
         type Value = i64;
         fn expecting(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-            formatter.write_str("a whole number, or one in a string")
+            formatter.write_str("an integer, or one in a string")
         }
         fn visit_i64<E: serde::de::Error>(self, number: i64) -> Result<i64, E> {
             Ok(number)

@@ -209,7 +209,7 @@ impl Check for Refusal {
         let mut reasons: Vec<String> = (self.position == 0).then(|| "No revision was delivered.".to_owned()).into_iter().collect();
         reasons.extend(gaps(end, self.malformed));
         if beyond > 0 && end.log.missing == 0 {
-            reasons.push(format!("{beyond} refusals are beyond the last delivered revision {}.", self.position));
+            reasons.push(format!("{beyond} rejections are beyond the last delivered revision {}.", self.position));
         }
         let counts = evidence([
             ("refused", self.refused),
@@ -218,7 +218,7 @@ impl Check for Refusal {
             ("beyond_log", beyond),
             ("revisions", self.revisions),
         ]);
-        let remark = (self.refused == 0).then(|| "No order was refused as sold out.".to_owned());
+        let remark = (self.refused == 0).then(|| "No order was rejected as sold out.".to_owned());
         let finding = self.anomalies.into_finding(&CHECK, counts, one_reason(&reasons));
         Finding { reason: finding.reason.or(remark), ..finding }
     }

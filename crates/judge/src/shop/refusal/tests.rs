@@ -114,7 +114,7 @@ fn without_a_refusal_it_passes() {
     let mut shop = shop(10);
     shop.buy(1, "ann", "e1", &[("pink", 1)], RequestOutcome::Answered);
     let finding = judge(&shop.finish());
-    assert_eq!((finding.verdict, finding.reason.as_deref()), (Verdict::Pass, Some("No order was refused as sold out.")));
+    assert_eq!((finding.verdict, finding.reason.as_deref()), (Verdict::Pass, Some("No order was rejected as sold out.")));
 }
 
 #[test]

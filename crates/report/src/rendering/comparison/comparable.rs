@@ -82,7 +82,7 @@ pub enum Obstacle {
         directory: String,
     },
     /// Other programs took a large share of the machine's processor time meanwhile.
-    #[error("{directory} was disturbed: other programs took {} of the processor time", percent(*.share))]
+    #[error("{directory} was disturbed: other programs took {} of the CPU time", percent(*.share))]
     Disturbed {
         /// The run's directory.
         directory: String,

@@ -182,7 +182,7 @@ fn tick(milliseconds: f64) -> String {
 /// The class of a call, and its label.
 fn looks(call: &CallFact) -> (&'static str, String) {
     match (call.kind, call.end) {
-        (_, CallEnd::Refused) => ("doubtful", "refused".to_owned()),
+        (_, CallEnd::Refused) => ("doubtful", "rejected".to_owned()),
         (_, CallEnd::Unknown) => ("doubtful", "unknown".to_owned()),
         (CallKind::Lease, _) => ("read", "lease".to_owned()),
         (CallKind::Read, CallEnd::Answered(revision) | CallEnd::Wrote(revision)) => ("read", format!("read at {revision}")),

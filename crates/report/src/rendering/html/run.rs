@@ -89,7 +89,7 @@ impl Page<'_> {
             Chart::over_time(id, title, unit, lines.collect(), self.bands())
         };
         [
-            chart("throughput", "Operations a second", "", &THROUGHPUT[usize::from(self.has_no_shop())..]),
+            chart("throughput", "Operations per second", "", &THROUGHPUT[usize::from(self.has_no_shop())..]),
             chart("latency", "Latency of the operations that were due in each second", " ms", &LATENCY),
             chart("waiting", "Operations in flight, and shed because every buyer was busy", "", &WAITING),
         ]

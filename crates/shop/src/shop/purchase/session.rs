@@ -30,7 +30,7 @@ impl Lease {
         let request = Request::LeaseGrant { id: 0, ttl: ttl.as_secs() as i64 };
         match CallError::answer(caller.call(Purpose::Purchase, &[], request).await).map(|answer| answer.body) {
             Ok(AnswerBody::Lease { id, ttl: ttl @ 0.. }) => Ok(Self { id, ttl: Duration::from_secs(ttl as u64), renewed }),
-            Ok(_) => Err(rejected(RejectionCause::NoLock, "the answer to a lease request has no lease")),
+            Ok(_) => Err(rejected(RejectionCause::NoLock, "the response to a lease request has no lease")),
             Err(error) => Err(rejected(RejectionCause::NoLock, format!("no lease was granted: {error}"))),
         }
     }
@@ -105,7 +105,7 @@ impl Session {
         self.lease = Some(lease);
         let outcome = match outcome {
             CallOutcome::Ok(Answer { revision, body: AnswerBody::Lock { key }, .. }) => return Ok(Held { key, since: revision }),
-            CallOutcome::Ok(_) => rejected(RejectionCause::NoLock, "the answer to a lock request has no key"),
+            CallOutcome::Ok(_) => rejected(RejectionCause::NoLock, "the response to a lock request has no key"),
             CallOutcome::Unknown { code, .. } if code == errors::TIMEOUT => OrderOutcome::Conflict,
             CallOutcome::Refused { code, message } | CallOutcome::Unknown { code, message } => {
                 rejected(RejectionCause::NoLock, format!("the lock could not be acquired: {}", CallError { code, message }))

@@ -227,7 +227,7 @@ async fn move_stock(keys: &Keyspace, caller: &mut RecordingClient, events: &[Str
     Ok(())
 }
 
-/// Writes what `plan` makes of the stock. A step without an answer is safe to repeat: the guards of the lost one fail once the new one is
+/// Writes what `plan` makes of the stock. A step without a response is safe to repeat: the guards of the lost one fail once the new one is
 /// written, and the new one is not needed if the lost one was written.
 async fn step(
     keys: &Keyspace,

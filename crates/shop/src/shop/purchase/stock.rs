@@ -51,7 +51,7 @@ pub enum ReadError {
     /// The request was refused, or not answered.
     #[error("the stock could not be read: {0}")]
     NotAnswered(#[from] CallError),
-    #[error("the answer does not fit the request")]
+    #[error("the response does not fit the request")]
     Shape,
     /// A value is not what the shop keeps under its key.
     #[error("{}: {}", printable::cell(key), printable::cell(&source.to_string()))]

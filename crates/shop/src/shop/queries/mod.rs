@@ -35,7 +35,7 @@ pub enum QueryError {
         revision: Revision,
         times: u32,
     },
-    #[error("an answer does not fit its request: {0}")]
+    #[error("a response does not fit its request: {0}")]
     Misfit(#[from] Misfit),
     /// There is more to read than a query holds in memory.
     #[error("there is more to read than {} MiB, the limit of a query", QUERY_BYTES_MAX >> 20)]

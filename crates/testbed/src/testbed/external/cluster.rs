@@ -20,7 +20,7 @@ use crate::etcd::{Client, ClientError, Security, variables};
 use crate::release::{self, Version};
 use crate::testbed::{Cluster, Prepared, TestbedError};
 
-/// A cluster that exists already.
+/// An existing cluster.
 #[derive(Clone, Debug)]
 pub(super) struct ExternalCluster {
     id: u64,
@@ -114,7 +114,7 @@ impl Prepared {
             }
             (count, prefix) => format!("there are {count} keys below the prefix {prefix:?}"),
         };
-        Err(ExternalError(format!("{reason}: leave --prefix out, so that the run has a prefix of its own")).into())
+        Err(ExternalError(format!("{reason}: omit --prefix, so that the run has a dedicated prefix")).into())
     }
 
     /// Finds out how the responses of a store that is not etcd differ, with a key of the run that is deleted again. Nothing is sent to etcd.

@@ -57,7 +57,7 @@ impl ExternalMember {
         let deadline = Instant::now() + timeout.0;
         while self.answers().await != is_healing {
             if Instant::now() >= deadline {
-                let state = if is_healing { "does not answer" } else { "still answers" };
+                let state = if is_healing { "does not respond" } else { "still responds" };
                 return Err(of_member(ExternalError(format!("the {} command succeeded, but the member {state}", kind.name()))).into());
             }
             tokio::time::sleep(INTERVAL).await;

@@ -1,4 +1,4 @@
-//! A cluster that exists already, and that others may use meanwhile.
+//! An existing cluster, which others may use during the run.
 //!
 //! Nothing is started or stopped here but by the commands of the cluster's owner. A run reads and writes below its prefix only.
 
@@ -44,7 +44,7 @@ impl ExternalError {
 
     /// A member does not vote.
     fn learner(endpoint: &Endpoint) -> Self {
-        Self(format!("{endpoint} is a learner, which serves no linearizable reads and no writes: leave it out, or promote it"))
+        Self(format!("{endpoint} is a learner, which serves no linearizable reads and no writes: omit it, or promote it"))
     }
 }
 

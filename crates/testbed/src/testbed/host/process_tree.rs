@@ -98,7 +98,8 @@ mod tests {
     #[test]
     fn a_process_that_left_the_group_is_still_below_the_supervisor() {
         let process = |pid, parent, group| Process { pid, parent, group, state: 'S', started: 0 };
-        let all = vec![process(30, 20, 30), process(20, 10, 20), process(10, 1, 10), process(60, 10, 10), process(40, 1, 20), process(50, 1, 50)];
+        let all =
+            vec![process(30, 20, 30), process(20, 10, 20), process(10, 1, 10), process(60, 10, 10), process(40, 1, 20), process(50, 1, 50)];
         let tree = ProcessTree { supervisor: 10, group: 20 };
         let pids: Vec<u32> = tree.select(all).iter().map(|process| process.pid).collect();
         assert_eq!(pids, [30, 20, 40]);

@@ -21,8 +21,8 @@ use serde::{Deserialize, Serialize};
 use ticketcd_judge::history::io_reason;
 use ticketcd_judge::history::member::ProcessExit;
 
-use crate::platform;
 use crate::net::control;
+use crate::platform;
 use crate::testbed::{flags, lock};
 
 /// How often a supervisor shows that it is there.

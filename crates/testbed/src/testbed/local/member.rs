@@ -19,10 +19,10 @@ use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
 use super::{CLIENT_SOCKET, DATA, Disk, PEER_SOCKET};
 use crate::etcd::unix_socket;
+use crate::platform::{self, Process};
 use crate::release::EtcdBinary;
 use crate::testbed::driver::Driver;
 use crate::testbed::flags::{self, Setting};
-use crate::platform::{self, Process};
 use crate::testbed::host::process_tree::ProcessTree;
 use crate::testbed::host::supervisor::Report;
 use crate::testbed::lifecycle::Lifecycle;

@@ -28,11 +28,10 @@ use super::prepare::Source;
 use super::{Access, Capabilities, Capability, Cluster, LOOPBACK, PerMember, Prepared, StartOptions, Testbed, TestbedError, start_proxy};
 use crate::etcd::Endpoint;
 use crate::net::{LinkTable, Side};
-use crate::printable;
 use crate::record::Sink;
 use crate::release::{self, EtcdBinary, RestoredMember};
 use crate::snapshot::{Destination, Snapshot};
-use crate::terminal::{Screen, note};
+use crate::terminal::announce;
 
 /// What may be done on a local testbed of members with etcd's default settings, on any machine.
 pub const CAPABILITIES: Capabilities = Capabilities::OF_OWN_MEMBERS;

@@ -15,7 +15,7 @@ use crate::testbed::capabilities::{Capabilities, Capability};
 /// The prefix of every run that has none of its own.
 pub(in crate::testbed) const DEFAULT_PREFIX: &str = "ticketcd/";
 
-/// A cluster that exists already, for the backend `"external"`. A run writes below its prefix and nowhere else.
+/// An existing cluster, for the backend `"external"`. A run writes below its prefix and nowhere else.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct External {

@@ -105,7 +105,7 @@ impl Hooks {
             let Some(command) = self.get(kind) else { continue };
             let problem = |message: String| Problem::new(format!("{path}.{}", kind.name()), message);
             if command.trim().is_empty() {
-                return Err(problem("is empty".to_owned()).help("leave it out, or write a shell command"));
+                return Err(problem("is empty".to_owned()).help("omit it, or write a shell command"));
             }
             if !self.allow(kind) {
                 let healer = kind.healer().name();

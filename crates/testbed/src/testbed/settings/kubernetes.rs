@@ -114,7 +114,7 @@ impl Kubernetes {
             ("storage_class", &self.storage_class),
         ];
         if let Some((name, _)) = named.iter().find(|(_, value)| value.as_ref().is_some_and(|value| value.trim().is_empty())) {
-            return Err(Problem::new(path(name), "is empty").help("give it a value, or leave it out"));
+            return Err(Problem::new(path(name), "is empty").help("give it a value, or omit it"));
         }
         between(&path("port"), self.port.into(), 1, u16::MAX.into())?;
         span(&path("schedule_timeout"), self.schedule_timeout, SCHEDULE_TIMEOUT_MAX)

@@ -45,9 +45,9 @@ pub enum Backend {
     Local,
     /// Containers on this machine's engine.
     Docker,
-    /// A cluster that exists already.
+    /// An existing cluster.
     External,
-    /// Pods, or a cluster that exists already; the load runs in pods too.
+    /// Pods, or an existing cluster; the load runs in pods too.
     Kubernetes,
 }
 
@@ -262,7 +262,7 @@ impl Cluster {
                 ("flags", !self.flags.is_empty()),
                 ("assertions", self.assertions),
             ];
-            refuse(&started_with, "is for members that the run starts, and this cluster exists already", "leave it out")?;
+            refuse(&started_with, "is for members that the run starts, and this is an existing cluster", "omit it")?;
         }
         match (&self.external, self.backend) {
             (None, Backend::Local | Backend::Docker | Backend::Kubernetes) => Ok(()),
@@ -308,7 +308,7 @@ impl Cluster {
         refuse(&hooks, "are commands of this machine, and the load runs in pods", "use --selector and --allow delete-pod")?;
         let settings = self.kubernetes.clone().unwrap_or_default();
         let unused = [("kubernetes.secret", settings.secret.is_some() && !self.exists())];
-        refuse(&unused, "is for a cluster that exists already", "name its pods with --selector")?;
+        refuse(&unused, "is for an existing cluster", "name its pods with --selector")?;
         settings.check()
     }
 
@@ -339,13 +339,13 @@ impl Cluster {
         self.check_external()?;
         if self.backend != Backend::Local {
             let of_processes = [("tls", self.tls), ("auth", self.auth), ("snapshot", self.snapshot.is_some())];
-            refuse(&of_processes, "is for the backend \"local\" only", "leave it out")?;
+            refuse(&of_processes, "is for the backend \"local\" only", "omit it")?;
         }
         span("cluster.election_timeout", self.election_timeout, limits::ELECTION_TIMEOUT_MAX)?;
         span("cluster.heartbeat_interval", self.heartbeat_interval, limits::ELECTION_TIMEOUT_MAX)?;
         let (election, heartbeat, least) = (self.election_timeout, self.heartbeat_interval, limits::HEARTBEATS_PER_ELECTION);
         if election.0 < heartbeat.0 * least {
-            let message = format!("{election} is less than {least} heartbeat intervals of {heartbeat}, which etcd refuses");
+            let message = format!("{election} is less than {least} heartbeat intervals of {heartbeat}, which etcd rejects");
             return Err(Problem::new("cluster.election_timeout", message));
         }
         for (index, flag) in self.flags.iter().enumerate() {
