@@ -247,5 +247,7 @@ pub(super) fn check_room(bytes: u64) -> Result<(), Problem> {
 
 fn free_bytes() -> Result<u64, Problem> {
     let disk = nix::sys::statvfs::statvfs(&std::env::temp_dir()).map_err(|errno| Problem::Unwritable(errno.into()))?;
-    Ok(disk.blocks_available().saturating_mul(disk.fragment_size()))
+    #[allow(clippy::useless_conversion, reason = "it has 32 bits on macOS")]
+    let blocks = u64::from(disk.blocks_available());
+    Ok(blocks.saturating_mul(disk.fragment_size()))
 }
