@@ -201,16 +201,25 @@ impl Client {
     }
 
     async fn send(&self, connection: &etcd_client::Client, request: &Request) -> Result<CallOutcome, etcd_client::Error> {
+        let reply = match request {
+            Request::Range(range) if range.stream => wire::range_stream(connection, range).await?,
+            Request::Range(range) => wire::range(connection, range).await?,
+            Request::Put(put) => wire::put(connection, put).await?,
+            Request::Txn(txn) => wire::txn(connection, txn).await?,
+            // Boxed: its future is large, and would be copied with that of every request.
+            _ => return Box::pin(self.send_other(connection, request)).await,
+        };
+        Ok(outcome_of(self.checked(reply)))
+    }
+
+    /// Sends a request that a load does not send all the time.
+    async fn send_other(&self, connection: &etcd_client::Client, request: &Request) -> Result<CallOutcome, etcd_client::Error> {
         let answer = match request {
-            Request::Range(range) if range.stream => self.checked(wire::range_stream(connection, range).await?),
-            Request::Range(range) => self.checked(wire::range(connection, range).await?),
-            Request::Put(put) => self.checked(wire::put(connection, put).await?),
             Request::Delete(delete) => {
                 let response = wire::kv(connection).delete(delete.key.as_bytes(), Some(messages::delete_options(delete))).await?;
                 let prev_kvs = messages::key_values(&response.0.prev_kvs);
                 self.answer(response.header(), AnswerBody::Delete { deleted: response.deleted(), prev_kvs })
             }
-            Request::Txn(txn) => self.checked(wire::txn(connection, txn).await?),
             Request::Compact(compact) => {
                 let options = CompactionOptions::new().with_if(compact.physical, CompactionOptions::with_physical);
                 let response = wire::kv(connection).compact(compact.revision, Some(options)).await?;
@@ -258,14 +267,13 @@ impl Client {
                 let body = AnswerBody::Maintenance(MaintenanceAnswer::Defragmented);
                 Ok(Answer { member_id: 0, revision: 0, raft_term: 0, body })
             }
-            Request::Maintenance(_) | Request::Membership(_) | Request::Auth(_) => {
-                // Only other clients send these; a history may hold them.
+            _ => {
+                // Only other clients send the rest; a history may hold them.
                 let message = "this client sends no such request".to_owned();
                 return Ok(CallOutcome::Refused { code: "Unimplemented".to_owned(), message });
             }
         };
-        let unknown = |error: Malformed| CallOutcome::Unknown { code: Malformed::CODE.to_owned(), message: error.to_string() };
-        Ok(answer.map_or_else(unknown, CallOutcome::Ok))
+        Ok(outcome_of(answer))
     }
 
     /// Reads a range without a record of it, as the harness does for itself. A store without serializable reads gets a linearizable one.
@@ -466,4 +474,9 @@ impl Client {
     fn malformed(&self, error: Malformed) -> ClientError {
         ClientError::Call { endpoint: self.endpoint().clone(), code: Malformed::CODE.to_owned(), message: error.to_string() }
     }
+}
+
+/// A malformed response leaves open whether the request was applied.
+fn outcome_of(answer: Result<Answer, Malformed>) -> CallOutcome {
+    answer.map_or_else(|error| CallOutcome::Unknown { code: Malformed::CODE.to_owned(), message: error.to_string() }, CallOutcome::Ok)
 }
