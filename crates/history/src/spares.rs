@@ -11,10 +11,10 @@ impl<Held> Spares<Held> {
     /// More than are in flight between the reader and the last check. Some are held for longer, by calls that do not end.
     const COUNT_MAX: usize = 128;
 
-    /// One without another owner.
+    /// One without another owner: the last that was given out, which is most likely still in the CPU's cache.
     pub fn take(&mut self) -> Option<Arc<Held>> {
-        let unused = self.0.iter().position(|spare| Arc::strong_count(spare) == 1)?;
-        Some(self.0.swap_remove(unused))
+        let unused = self.0.iter().rposition(|spare| Arc::strong_count(spare) == 1)?;
+        Some(self.0.remove(unused))
     }
 
     /// Remembers one that is given out.

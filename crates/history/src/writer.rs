@@ -16,7 +16,7 @@ use crate::frame::{
 use crate::run_info::FORMAT_VERSION;
 
 /// A frame is ended when it has this many bytes. More would only keep more events in memory while they are checked.
-const FRAME_BYTES: usize = 128 << 10;
+const FRAME_BYTES: usize = 64 << 10;
 
 /// A frame is ended when its first event has waited this long. With the time until the next [`HistoryWriter::flush_if_due`], no more
 /// than 250 ms are lost by a crash of the harness.

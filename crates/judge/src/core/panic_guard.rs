@@ -15,7 +15,7 @@ pub(crate) const INTERNAL_ERRORS: &str = "internal_errors";
 /// Checks of which each is dropped if it panics: its verdict is then unknown, and the others continue.
 pub(crate) struct GuardedChecks {
     /// Each check, or the finding that it failed.
-    checks: Vec<Result<Box<dyn Check>, Finding>>,
+    checks: Vec<Result<Box<dyn Check>, Box<Finding>>>,
     /// The indexes of the checks that use a kind of observation, by kind; `None` before the first.
     observed_by: [Option<Vec<usize>>; ObservationKind::Delivery as usize + 1],
 }
@@ -34,7 +34,7 @@ impl GuardedChecks {
                 && let Err(panic) = catch_unwind(AssertUnwindSafe(|| check.observe(observation)))
             {
                 // The check is dropped, so its inconsistent state is never used.
-                self.checks[index] = Err(failure(check.info(), panic));
+                self.checks[index] = Err(Box::new(failure(check.info(), panic)));
             }
         }
     }
@@ -53,7 +53,7 @@ impl GuardedChecks {
             let info = check.info();
             catch_unwind(AssertUnwindSafe(|| check.applies().then(|| check.finish(end)))).unwrap_or_else(|panic| Some(failure(info, panic)))
         };
-        self.checks.into_iter().filter_map(|check| check.map_or_else(Some, finish)).collect()
+        self.checks.into_iter().filter_map(|check| check.map_or_else(|failed| Some(*failed), finish)).collect()
     }
 }
 

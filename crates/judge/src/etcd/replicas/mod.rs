@@ -20,8 +20,9 @@ mod tests;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use indexmap::IndexMap;
 use itertools::Itertools;
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use crate::core::anomalies::{Anomalies, evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
@@ -62,7 +63,7 @@ static LOST_AFTER_RESTART: AnomalyKind = AnomalyKind::new("lost_after_restart", 
 pub struct Replicas {
     audits: Audits,
     /// The members that have a key-value, by the stage of the audit.
-    contents: FxHashMap<KeyValue, [MemberSet; 2]>,
+    contents: IndexMap<KeyValue, [MemberSet; 2], FxBuildHasher>,
     /// Keys deleted after the first audit began, with the revision of the last deletion.
     deleted: FxHashMap<Blob, Revision>,
     auditing: bool,
@@ -147,13 +148,14 @@ impl Replicas {
 
     fn page(&mut self, page: &AuditPage) {
         self.auditing = true;
+        let mut next = 0;
         for kv in &page.kvs {
-            // Not `entry`: nearly every key-value exists already, and `entry` would clone its bytes.
-            let replicas = match self.contents.get_mut(kv) {
-                Some(replicas) => replicas,
-                None => self.contents.entry(kv.clone()).or_default(),
-            };
-            replicas[page.stage as usize] |= set_of(page.member);
+            // Every member lists its keys in the same order, so nearly all are found without hashing them.
+            let is_next = self.contents.get_index(next).is_some_and(|(known, _)| known == kv);
+            let known = if is_next { Some(next) } else { self.contents.get_index_of(kv) };
+            let index = known.unwrap_or_else(|| self.contents.insert_full(kv.clone(), [0; 2]).0);
+            self.contents[index][page.stage as usize] |= set_of(page.member);
+            next = index + 1;
         }
     }
 
