@@ -79,7 +79,7 @@ fn expected(wrong: Wrong, command: &[&str]) -> (i32, &'static str) {
         (Wrong::OtherKeys, _) => (6, "it has a key outside the requested range"),
         (Wrong::OtherAnswer, ["query" | "buy", ..]) => (6, "failed to decode"),
         (Wrong::OtherAnswer, _) if is_dataset => (6, "failed to decode"),
-        (Wrong::EmptyParts, _) => (6, "the answer has an operation without a response"),
+        (Wrong::EmptyParts, _) => (6, "the response has an operation without a response"),
         (Wrong::OtherAnswer | Wrong::FewerParts, _) => (6, "it belongs to another kind of request"),
         (Wrong::NegativeCount, _) => (6, "its number of keys contradicts the keys"),
         // All answers are of one cluster: with a single endpoint there is no other to compare it with.

@@ -70,7 +70,7 @@ fn a_flag_that_a_later_release_dropped_is_named_before_anything_starts() {
     let refused = ticketcd(&[&way[..], &["--set", r#"cluster.flags=["--enable-v2=true"]"#, "--out", out.to_str().unwrap()]].concat());
     let error = unwrapped(&refused.stderr);
     assert_eq!(refused.status.code(), Some(64), "{error}");
-    assert!(error.contains(&format!("etcd {} refuses", new.version)) && error.contains("no flag --enable-v2"), "{error}");
+    assert!(error.contains(&format!("etcd {} rejects", new.version)) && error.contains("no flag --enable-v2"), "{error}");
     assert!(!out.exists());
 }
 
