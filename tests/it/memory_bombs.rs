@@ -55,12 +55,12 @@ fn check(run: &str, flags: &[&str]) -> (i32, String, u64) {
     let status = format!("/proc/{}/status", child.id());
     let mut peak = 0;
     loop {
-        // It only grows; a process that has ended has none.
+        // The last reading counts: until `exec` has completed, it is that of this process. One that has ended has none.
         let high = fs::read_to_string(&status).ok().and_then(|text| {
             let line = text.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
             line.trim().strip_suffix("kB")?.trim().parse::<u64>().ok()
         });
-        peak = peak.max(high.unwrap_or(0) << 10);
+        peak = high.map_or(peak, |kibibytes| kibibytes << 10);
         if child.try_wait().unwrap().is_some() {
             break;
         }
