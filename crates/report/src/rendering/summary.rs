@@ -383,7 +383,8 @@ mod tests {
         let checks = ledger(&[("acknowledged", 57)]);
         let result = RunResult { verdict: RunVerdict::Violation, checks, ..describe(RunInfo::default()) };
         for text in [render(&result, Screen::none()), brief(&result, Screen::none())] {
-            assert!(text.contains("before the measurement window began") && text.contains("; 57"), "{text}");
+            let unwrapped = text.split_whitespace().collect::<Vec<_>>().join(" ");
+            assert!(unwrapped.contains("before the measurement window began") && unwrapped.contains("; 57"), "{text}");
             assert!(!text.contains("  Sold  "), "{text}");
             assert!(text.lines().all(|line| line.chars().count() <= COLUMNS), "{text}");
         }
