@@ -54,10 +54,15 @@ impl KvWorkload {
         Self { settings: settings.clone(), keys, seed, mix, next: AtomicU64::new(0), popularity }
     }
 
+    /// How many keys are written before the load: all of them if it reads any, else none.
+    pub fn seeded_keys(settings: &KvSettings) -> u32 {
+        if settings.range == 0 { 0 } else { settings.key_space_size }
+    }
+
     /// Writes every key, where the load will read them.
     pub async fn prepare(&self, mut client: RecordingClient) -> Result<(), CallError> {
-        let KvSettings { range, key_space_size, key_size, val_size, .. } = self.settings;
-        let written = if range == 0 { 0 } else { key_space_size };
+        let KvSettings { key_space_size, key_size, val_size, .. } = self.settings;
+        let written = Self::seeded_keys(&self.settings);
         let mut values = Values::new(client.worker(), val_size);
         let together = KEYS_TOGETHER.min(BYTES_TOGETHER / (key_size + val_size)).max(1);
         for first in (0..written).step_by(together as usize) {

@@ -9,7 +9,7 @@ use ticketcd_judge::model::Keyspace;
 use super::quota_brake::{NO_QUOTA, limit, quota_of, size};
 use super::setup::RunError;
 use crate::dataset::Dataset;
-use crate::load::ApiWorkload;
+use crate::load::{ApiWorkload, KvWorkload};
 use crate::printable;
 use crate::report::numbers::{count, counted, duration};
 use crate::scenario::types::{Arrivals, Load, Scenario, Workload};
@@ -63,7 +63,7 @@ fn planned(scenario: &Scenario, seed: u64, keys: &Keyspace, operations: f64) -> 
             let bytes = u64::from(settings.key_size) + u64::from(settings.val_size) + OVERHEAD_BYTES;
             let all = [settings.put, settings.range, settings.txn];
             let puts = written(settings.put, &all) + written(settings.txn, &all) * f64::from(settings.txn_ops);
-            let keys = u64::from(settings.key_space_size);
+            let keys = u64::from(KvWorkload::seeded_keys(settings));
             Planned { keys, bytes: keys * bytes, load_bytes: puts as u64 * bytes }
         }
         Workload::Kubernetes(settings) => {
@@ -221,5 +221,21 @@ fn sentence(notice: &Notice) -> String {
                 urls => format!("{} does not respond at {}, and is skipped", printable::cell(name), printable::cell(&urls.join(", "))),
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::settings::workload::KvSettings;
+
+    #[test]
+    fn a_key_space_takes_room_before_the_load_only_if_it_is_read() {
+        let planned_keys = |range| {
+            let mut scenario = Scenario::new("large");
+            scenario.load.workload = Workload::Kv(KvSettings { range, key_space_size: 10_000_000, ..KvSettings::default() });
+            planned(&scenario, 1, &Keyspace::new(""), 0.0).unwrap().keys
+        };
+        assert_eq!([0, 1].map(planned_keys), [0, 10_000_000]);
     }
 }
