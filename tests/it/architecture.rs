@@ -204,7 +204,7 @@ fn circle(mut uses: BTreeMap<String, BTreeSet<String>>) -> BTreeMap<String, BTre
 
 #[test]
 fn the_modules_of_a_crate_form_no_circle() {
-    // That one has a single module.
+    // The two modules of that one do not use each other.
     for name in CRATES.into_iter().filter(|name| *name != "wire") {
         let uses = module_uses(&root().join("crates").join(name).join("src"));
         assert!(uses.len() > 1 && uses.values().any(|used| !used.is_empty()), "the modules of {name} were not found");

@@ -243,9 +243,9 @@ fn every_command_has_a_manual_page() {
 #[test]
 fn log_lines_have_no_colour_codes_when_standard_error_is_no_terminal() {
     let directory = tempfile::tempdir().unwrap();
-    // Nobody answers there, which the libraries log.
+    // Nobody answers there, which is logged.
     let mut command = ticketcd(directory.path(), &["query", "search", "--endpoints", "127.0.0.1:1"]);
     let output = command.env("RUST_LOG", "trace").output().unwrap();
     let log = String::from_utf8(output.stderr).unwrap();
-    assert!(log.contains("TRACE") && !log.contains('\u{1b}'), "{log}");
+    assert!(log.contains("DEBUG") && !log.contains('\u{1b}'), "{log}");
 }

@@ -4,6 +4,7 @@
 //! and receives all the time, and is optimised in every build. Its futures are boxed: those of an `async fn` would be compiled by the caller.
 
 pub mod messages;
+pub mod transport;
 
 use std::pin::Pin;
 

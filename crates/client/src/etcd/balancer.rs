@@ -164,7 +164,7 @@ impl Subchannel {
                 self.client.get_or_init(|| client)
             }
         };
-        // `tonic` connects only for a request, and may need one more to notice that its last connection has ended.
+        // A channel connects only for a request, and the first may still go to the connection that is ending.
         let probe = async {
             let _ = client.server(CONNECT_TIMEOUT).await;
             client.server(CONNECT_TIMEOUT).await.map(drop)

@@ -1,7 +1,7 @@
 //! How a connection to one member is made: Unix socket or TCP, with or without TLS. And how one ends that never answers: HTTP/2 reports only
 //! that it is gone, and a server that refuses a client says so, if at all, after the connection was made.
 
-use std::io::{self, IoSlice};
+use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
@@ -10,15 +10,14 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use etcd_client::{Channel, ConnectOptions, Error};
-use hyper_util::rt::TokioIo;
 use ticketcd_judge::history::io_reason;
+use ticketcd_wire::transport::{self, Connector, Stream};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_util::io::InspectReader;
 use tonic::codegen::http::Uri;
-use tower::service_fn;
 
 use super::client::ClientError;
 use super::connect_failure::{self, ConnectFailure};
@@ -40,10 +39,6 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// A member closes connections that ping more often than every 5 s with calls in flight, or without any (etcd's
 /// `--grpc-keepalive-min-time`). Calls have timeouts of their own; this is for streams, and for calls that wait longer.
 const KEEP_ALIVE: KeepAlive = KeepAlive { interval: Span::milliseconds(5_500), timeout: Span::seconds(2) };
-
-/// HTTP/2 flow control: what may be on its way, bytes. The default of 64 KiB makes large ranges wait for round trips.
-const STREAM_WINDOW_BYTES: u32 = 8 << 20;
-const CONNECTION_WINDOW_BYTES: u32 = 32 << 20;
 
 /// How a client of HTTP/2 begins: the preface, and settings without any.
 const HTTP_2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
@@ -128,31 +123,29 @@ pub(super) async fn open(remote: &Arc<Remote>, renewal: Renewal) -> Result<etcd_
 }
 
 async fn open_as(remote: &Arc<Remote>, user: Option<&(String, String)>, renewal: Renewal) -> Result<etcd_client::Client, ClientError> {
-    let connected = Channel::Tonic(channel(remote)?);
+    let connected = channel(remote)?;
     let options =
         user.map(|(name, password)| ConnectOptions::new().with_user(name, password).with_auto_token_refresh(renewal == Renewal::ByLibrary));
     remote.ask(AUTHENTICATE_TIMEOUT, etcd_client::Client::from_channel(connected, options)).await
 }
 
-fn channel(remote: &Arc<Remote>) -> Result<tonic::transport::Channel, ClientError> {
+fn channel(remote: &Arc<Remote>) -> Result<Channel, ClientError> {
     let Remote { endpoint, security, .. } = &**remote;
     let with_tls = uses_tls(endpoint, security);
     if with_tls {
         // What is wrong with a file is reported before anything is sent.
         Tls::of(security, endpoint)?;
     }
-    // The scheme of an endpoint would make `tonic` use its own TLS; that of the origin is what the server sees.
-    let origin: Uri = origin(endpoint, with_tls);
-    let KeepAlive { interval, timeout } = remote.keep_alive;
-    let remote = Arc::clone(remote);
-    let mut builder = tonic::transport::Endpoint::from_static("http://localhost")
-        .origin(origin)
-        .initial_stream_window_size(STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
-    if !interval.0.is_zero() {
-        builder = builder.http2_keep_alive_interval(interval.0).keep_alive_timeout(timeout.0).keep_alive_while_idle(false);
-    }
-    Ok(builder.connect_with_connector_lazy(service_fn(move |_| connect(Arc::clone(&remote)))))
+    let KeepAlive { interval: Span(interval), timeout: Span(timeout) } = remote.keep_alive;
+    let keep_alive = (!interval.is_zero()).then_some(transport::KeepAlive { interval, timeout });
+    Ok(transport::channel(origin(endpoint, with_tls), keep_alive, connector(Arc::clone(remote))))
+}
+
+fn connector(remote: Arc<Remote>) -> Connector {
+    Box::new(move || {
+        let connecting = connect(Arc::clone(&remote));
+        Box::pin(async { Ok(Box::new(connecting.await?) as Box<dyn Stream>) })
+    })
 }
 
 /// Whether an endpoint is reached with TLS.
@@ -173,23 +166,19 @@ fn origin(endpoint: &Endpoint, with_tls: bool) -> Uri {
     uri.unwrap_or_else(|_| Uri::from_static("http://localhost"))
 }
 
-/// Anything that bytes go through.
-pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
-impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
-
 /// Connects once.
-async fn connect(remote: Arc<Remote>) -> Result<TokioIo<FirstAnswer>, ConnectFailure> {
+async fn connect(remote: Arc<Remote>) -> Result<FirstAnswer, ConnectFailure> {
     let Remote { endpoint, security, .. } = &*remote;
     let stream = reach(endpoint).await?;
     if !uses_tls(endpoint, security) {
-        return Ok(TokioIo::new(FirstAnswer::new(stream, remote, None)));
+        return Ok(FirstAnswer::new(stream, remote, None));
     }
     let tls = Tls::of(security, endpoint).map_err(|error| ConnectFailure::Credentials(error.to_string()))?;
     let connecting = tls.grpc.connect(server_name(endpoint, security)?, stream);
     let silent = || ConnectFailure::Handshake(format!("no response within {} s", HANDSHAKE_TIMEOUT.as_secs()));
     let stream = timeout(HANDSHAKE_TIMEOUT, connecting).await.map_err(|_| silent())?;
     let stream = stream.map_err(|error| connect_failure::of_tls(&error, &tls, security))?;
-    Ok(TokioIo::new(FirstAnswer::new(Box::new(stream), remote, Some(tls))))
+    Ok(FirstAnswer::new(Box::new(stream), remote, Some(tls)))
 }
 
 pub(super) fn host(endpoint: &Endpoint) -> &str {
@@ -313,14 +302,6 @@ impl AsyncRead for FirstAnswer {
 impl AsyncWrite for FirstAnswer {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.stream).poll_write(context, bytes).map_err(|error| self.noted(error))
-    }
-
-    fn poll_write_vectored(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(context, bytes).map_err(|error| self.noted(error))
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {

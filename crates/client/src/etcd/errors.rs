@@ -11,14 +11,14 @@
 //! passes on is none either. gRPC sends all of these with the code `Unknown` and their text. An error of etcd is therefore known by
 //! its whole text, and by its code or `Unknown`.
 
-use std::error::Error as _;
 use std::time::Duration;
 
 use etcd_client::Error;
 use ticketcd_judge::history::api_error::ApiError;
 use ticketcd_judge::history::call::CallOutcome;
 use ticketcd_judge::history::request::{Answer, Request};
-use tonic::{Code, ConnectError, Status};
+use ticketcd_wire::transport::TransportError;
+use tonic::{Code, Status};
 
 use super::connect_failure::ConnectFailure;
 use crate::printable;
@@ -262,20 +262,14 @@ pub(super) fn timed_out(timeout: Duration) -> CallOutcome {
     CallOutcome::Unknown { code: TIMEOUT.to_owned(), message: format!("no response within {} ms", timeout.as_millis()) }
 }
 
-/// Whether an error of the transport proves that the member has not processed the request: there was no connection, the connection ended
-/// before the request's turn, or the member says so with GOAWAY or REFUSED_STREAM (RFC 9113, section 8.7).
-fn is_unprocessed(error: &(dyn std::error::Error + 'static)) -> bool {
-    let is_declined = |error: &h2::Error| error.is_remote() && (error.is_go_away() || error.reason() == Some(h2::Reason::REFUSED_STREAM));
-    error.is::<ConnectError>()
-        || error.downcast_ref().is_some_and(hyper::Error::is_canceled)
-        || error.downcast_ref().is_some_and(is_declined)
-}
-
 /// Classes what `etcd-client` returned for a request.
 pub fn classify(request: &Request, error: &Error) -> CallOutcome {
     let (code, message) = describe(error);
     let effect = match error {
-        Error::GRpcStatus(status) => effect(request, status.code(), status.message(), !sources(status).any(is_unprocessed)),
+        Error::GRpcStatus(status) => {
+            let is_unprocessed = TransportError::of(status).is_some_and(TransportError::is_unprocessed);
+            effect(request, status.code(), status.message(), !is_unprocessed)
+        }
         Error::LeaseKeepAliveError(message) => effect(request, Code::NotFound, message, true),
         // Found wrong before anything was sent.
         Error::InvalidArgs(_) | Error::InvalidUri(_) | Error::InvalidMetadataValue(_) => Effect::None,
@@ -295,12 +289,7 @@ pub fn classify_status(request: &Request, code: i32, message: String) -> CallOut
 /// The name of an error's gRPC code, or of its kind where it has none, and its message: the reason where connecting failed.
 pub(super) fn describe(error: &Error) -> (String, String) {
     match error {
-        Error::GRpcStatus(status) => {
-            let message = connect_failure(error).map_or_else(|| status.message().to_owned(), ToString::to_string);
-            // Only an error of the transport has a source. gRPC names `Unavailable` for those; `tonic` has several codes.
-            let code = if status.source().is_some() { Code::Unavailable } else { status.code() };
-            (format!("{code:?}"), message)
-        }
+        Error::GRpcStatus(status) => (format!("{:?}", status.code()), status.message().to_owned()),
         Error::LeaseKeepAliveError(message) if message == LEASE_GONE => (format!("{:?}", Code::NotFound), message.clone()),
         other => ("Client".to_owned(), other.to_string()),
     }
@@ -309,12 +298,8 @@ pub(super) fn describe(error: &Error) -> (String, String) {
 /// Why there was no connection to send a request on, if that is what the error is.
 pub(super) fn connect_failure(error: &Error) -> Option<&ConnectFailure> {
     let Error::GRpcStatus(status) = error else { return None };
-    sources(status).find_map(|error| error.downcast_ref())
-}
-
-/// What caused a status, step by step.
-fn sources(status: &Status) -> impl Iterator<Item = &(dyn std::error::Error + 'static)> {
-    std::iter::successors(status.source(), |&error| error.source())
+    let TransportError::NotConnected(cause) = TransportError::of(status)? else { return None };
+    cause.downcast_ref()
 }
 
 /// etcd refused a request, or its answer was lost. For a read the two are the same: nothing was written. Its text is one line, whatever

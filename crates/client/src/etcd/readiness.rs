@@ -1,4 +1,4 @@
-//! Whether a connection takes requests: gRPC's connectivity state `READY`, which `tonic` does not expose.
+//! Whether a connection takes requests: gRPC's connectivity state `READY`, which `h2` does not expose.
 //!
 //! A connection is ready from the server's first SETTINGS frame until its GOAWAY frame or the end of the connection. An open socket is not
 //! enough: a member that is starting accepts connections long before it serves them, and so does a proxy in front of one that is down.

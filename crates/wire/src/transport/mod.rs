@@ -1,0 +1,140 @@
+//! The channel under `etcd-client`: gRPC calls to one endpoint, directly on `h2`.
+//!
+//! `tonic`'s own channel passes each request through three more tasks, and writes each of 256 bytes or more with a system call of its own.
+//! Here a call opens its stream itself, and requests that are ready together are written together.
+
+mod body;
+mod connection;
+mod keep_alive;
+
+use std::error::Error;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use etcd_client::Channel;
+use http::header::{HeaderValue, USER_AGENT};
+use http::{Request, Response, Uri};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::watch;
+use tonic::Status;
+use tonic::body::Body;
+use tower::util::BoxCloneSyncService;
+use tower::{BoxError, service_fn};
+
+use self::connection::Connection;
+pub use self::keep_alive::KeepAlive;
+
+const AGENT: HeaderValue = HeaderValue::from_static(concat!("ticketcd/", env!("CARGO_PKG_VERSION")));
+
+/// Anything that bytes go through.
+pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
+
+/// Makes one connection to the endpoint, within a bounded time.
+pub type Connector = Box<dyn Fn() -> Pin<Box<dyn Future<Output = Result<Box<dyn Stream>, BoxError>> + Send>> + Send + Sync>;
+
+/// Why a call ended without a status from the server. It is the source of the status `Unavailable` that the caller gets.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum TransportError {
+    /// With the error of the [`Connector`].
+    #[error("{0}")]
+    NotConnected(Arc<dyn Error + Send + Sync>),
+    #[error("the connection was closed before the request was sent")]
+    NotSent,
+    /// The server states that it has not processed the request (RFC 9113, section 8.7).
+    #[error("the server declined the request (GOAWAY or REFUSED_STREAM)")]
+    Declined,
+    #[error("no response to a keep-alive ping within {} ms", .0.as_millis())]
+    PingTimeout(Duration),
+    #[error("transport error: connection closed")]
+    Closed,
+    #[error("HTTP/2: {0}")]
+    Protocol(Arc<h2::Error>),
+}
+
+impl TransportError {
+    /// Whether it proves that the server has not processed the request.
+    pub fn is_unprocessed(&self) -> bool {
+        matches!(self, Self::NotConnected(_) | Self::NotSent | Self::Declined)
+    }
+
+    /// The one that caused a status, unless the server sent that.
+    pub fn of(status: &Status) -> Option<&Self> {
+        status.source()?.downcast_ref()
+    }
+}
+
+impl From<TransportError> for Status {
+    fn from(error: TransportError) -> Self {
+        let mut status = Self::unavailable(error.to_string());
+        status.set_source(Arc::new(error));
+        status
+    }
+}
+
+/// A channel that connects for its first call, and again for the first call after a connection has ended. Requests name the scheme and
+/// authority of `origin`.
+pub fn channel(origin: Uri, keep_alive: Option<KeepAlive>, connect: Connector) -> Channel {
+    let transport = Arc::new(Transport { origin, keep_alive, connect, attempt: Mutex::default() });
+    Channel::Custom(BoxCloneSyncService::new(service_fn(move |request| Arc::clone(&transport).call(request))))
+}
+
+/// The result of an attempt to connect, once it has one.
+type Attempt = watch::Receiver<Option<Result<Connection, TransportError>>>;
+
+struct Transport {
+    origin: Uri,
+    keep_alive: Option<KeepAlive>,
+    connect: Connector,
+    /// The latest one.
+    attempt: Mutex<Option<Attempt>>,
+}
+
+impl Transport {
+    async fn call(self: Arc<Self>, mut request: Request<Body>) -> Result<Response<Body>, BoxError> {
+        let mut uri = std::mem::take(request.uri_mut()).into_parts();
+        uri.scheme = self.origin.scheme().cloned();
+        uri.authority = self.origin.authority().cloned();
+        *request.uri_mut() = Uri::from_parts(uri)?;
+        request.headers_mut().insert(USER_AGENT, AGENT);
+        let connection = self.connection().await.map_err(Status::from)?;
+        Ok(connection.send(request).await.map_err(Status::from)?)
+    }
+
+    /// The connection that takes calls. All calls that find none wait for the same attempt.
+    async fn connection(&self) -> Result<Connection, TransportError> {
+        let mut attempt = {
+            let mut latest = self.attempt.lock().unwrap_or_else(PoisonError::into_inner);
+            match latest.as_ref().map(|attempt| (attempt, attempt.borrow().clone())) {
+                Some((_, Some(Ok(connection)))) if connection.is_open() => return Ok(connection),
+                Some((connecting, None)) => connecting.clone(),
+                _ => latest.insert(self.start_attempt()).clone(),
+            }
+        };
+        let result = attempt.wait_for(Option::is_some).await.ok().and_then(|result| result.clone());
+        result.unwrap_or(Err(TransportError::NotSent))
+    }
+
+    /// Connects in a task of its own: otherwise calls whose timeout is shorter than a handshake would never get a connection.
+    fn start_attempt(&self) -> Attempt {
+        let (result, attempt) = watch::channel(None);
+        let connecting = (self.connect)();
+        let keep_alive = self.keep_alive;
+        let origin = self.origin.clone();
+        tokio::spawn(async move {
+            let connection = match connecting.await {
+                Ok(stream) => Connection::open(stream, keep_alive).await,
+                Err(error) => Err(TransportError::NotConnected(error.into())),
+            };
+            if let Err(error) = &connection {
+                tracing::debug!("cannot connect to {origin}: {error}");
+            }
+            result.send_replace(Some(connection));
+        });
+        attempt
+    }
+}
+
+#[cfg(test)]
+mod tests;
