@@ -38,8 +38,14 @@ impl Review<'_> {
     pub(super) fn ttls(&mut self, id: i64, lease: &Lease, granted_ttl: i64) {
         let mut renewals: Vec<&Use> = lease.uses.iter().filter(|used| used.may_renew()).collect();
         renewals.sort_by_key(|used| used.sent);
+        // The TTL begins when the leader applies the grant, which a follower may have acknowledged long before (`lessor.Grant`).
+        let first_of_leader = lease.uses.iter().find(|used| matches!(used.result, UseResult::Renewed { .. } | UseResult::Inspected { .. }));
+        let applied_by = |used: &&Use| match used.result {
+            UseResult::Granted { .. } => first_of_leader.map_or(Nanos::MAX, |first| first.done),
+            UseResult::MaybeRenewed => Nanos::MAX,
+            _ => used.done,
+        };
         // For each of them, by when it and all that were sent before it had been applied.
-        let applied_by = |used: &&Use| if used.result == UseResult::MaybeRenewed { Nanos::MAX } else { used.done };
         let applied: Vec<Nanos> = renewals.iter().map(applied_by).scan(0, running_max).collect();
         for used in &lease.uses {
             let however = match used.result {
@@ -52,9 +58,9 @@ impl Review<'_> {
                     };
                     let sent_before = renewals.partition_point(|renewal| renewal.sent < used.done);
                     let renewed_by = applied[..sent_before].last().copied().unwrap_or(Nanos::MAX);
-                    // etcd rounds towards 0.
+                    // etcd rounds towards 0, and some time has always passed.
                     let least = last.owed_until.checked_sub(used.done).map(|left| left / SECOND);
-                    let most = ttl_nanos(granted_ttl).saturating_sub(used.sent.saturating_sub(renewed_by)) / SECOND;
+                    let most = ttl_nanos(granted_ttl).saturating_sub(used.sent.saturating_sub(renewed_by).max(1)) / SECOND;
                     match least {
                         Some(least) if ttl < least.cast_signed() => format!("By its last renewal at least {least} s were left."),
                         _ if ttl > most.cast_signed() => format!("By its last renewal at most {most} s were left."),

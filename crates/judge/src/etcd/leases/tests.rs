@@ -278,3 +278,22 @@ fn a_response_has_the_keys_and_the_time_that_are_left() {
         assert_eq!(wrong, ["wrong_lease_response"]);
     }
 }
+
+#[test]
+fn the_ttl_of_a_grant_may_begin_as_late_as_the_first_response_of_the_leader() {
+    let inspected = |times| {
+        let (mut etcd, lease) = leased();
+        for _ in 0..times {
+            etcd.wait(SECOND + SECOND / 10);
+            etcd.call(1, Request::LeaseTimeToLive { id: lease, keys: false });
+            etcd.edit_answer(|answer| {
+                let AnswerBody::LeaseTimeToLive { ttl, .. } = &mut answer.body else { panic!("{answer:?}") };
+                *ttl = 1;
+            });
+        }
+        keep_writing(&mut etcd, 1);
+        anomalies_of(&etcd.finish(), CHECK.name)
+    };
+    assert_eq!(inspected(1), [""; 0]);
+    assert_eq!(inspected(2), ["wrong_lease_response"]);
+}
