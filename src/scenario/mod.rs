@@ -29,6 +29,7 @@ mod validate;
 use std::sync::LazyLock;
 
 use sha2::{Digest, Sha256};
+use ticketcd_judge::history::blob::to_hex;
 
 use crate::report::terms::{ProgramTerms, Terms};
 
@@ -82,7 +83,7 @@ pub fn schema() -> serde_json::Value {
 
 /// SHA-256 of a scenario's text, in hexadecimal: what a record names its scenario by.
 pub fn fingerprint(text: &str) -> String {
-    Sha256::digest(text.as_bytes()).iter().map(|byte| format!("{byte:02x}")).collect()
+    to_hex(&Sha256::digest(text.as_bytes()))
 }
 
 /// What a run with the scenario in `text` owes, as its report needs it.

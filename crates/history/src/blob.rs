@@ -52,7 +52,7 @@ impl Blob {
     #[inline]
     fn short(bytes: &[u8], length: usize) -> Option<Self> {
         let length = u8::try_from(length).ok().filter(|length| usize::from(*length) <= SHORT_MAX)?;
-        // Copying a fixed number takes no call. What comes behind the length is never looked at.
+        // Copying a fixed number takes no call. What comes behind the length has no meaning.
         let bytes = match bytes.first_chunk() {
             Some(bytes) => *bytes,
             None => {
@@ -138,8 +138,25 @@ impl Clone for Blob {
 }
 
 impl PartialEq for Blob {
+    #[inline]
     fn eq(&self, other: &Self) -> bool {
-        self.as_bytes() == other.as_bytes()
+        match (&self.0, &other.0) {
+            (Bytes::Short { length, bytes }, Bytes::Short { length: other_length, bytes: other }) => {
+                length == other_length && common_prefix(bytes, other) >= usize::from(*length)
+            }
+            _ => self.as_bytes() == other.as_bytes(),
+        }
+    }
+}
+
+/// How many bytes two arrays begin with alike. Two overlapping words cost less than a call of `memcmp`.
+#[inline]
+fn common_prefix(one: &[u8; SHORT_MAX], other: &[u8; SHORT_MAX]) -> usize {
+    let head = |bytes: &[u8; SHORT_MAX]| bytes.first_chunk().map_or(0, |word| u128::from_le_bytes(*word));
+    let tail = |bytes: &[u8; SHORT_MAX]| bytes.last_chunk().map_or(0, |word| u64::from_le_bytes(*word));
+    match head(one) ^ head(other) {
+        0 => SHORT_MAX - size_of::<u64>() + (tail(one) ^ tail(other)).trailing_zeros() as usize / 8,
+        difference => difference.trailing_zeros() as usize / 8,
     }
 }
 
@@ -159,6 +176,7 @@ impl Ord for Blob {
 
 /// As its bytes are hashed: see the implementation of [`std::borrow::Borrow`].
 impl Hash for Blob {
+    #[inline]
     fn hash<State: Hasher>(&self, state: &mut State) {
         self.as_bytes().hash(state);
     }
@@ -190,6 +208,11 @@ struct Hex {
     hex: String,
 }
 
+/// Bytes as lower-case hexadecimal digits, two digits each.
+pub fn to_hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
 /// The bytes that digits stand for, two digits each.
 fn from_hex(digits: &str) -> Option<Vec<u8>> {
     let digit = |byte: u8| char::from(byte).to_digit(16).and_then(|digit| u8::try_from(digit).ok());
@@ -202,7 +225,7 @@ impl Serialize for Blob {
         if serializer.is_human_readable() {
             match self.as_str() {
                 Some(text) => serializer.serialize_str(text),
-                None => Hex { hex: self.as_bytes().iter().map(|byte| format!("{byte:02x}")).collect() }.serialize(serializer),
+                None => Hex { hex: to_hex(self.as_bytes()) }.serialize(serializer),
             }
         } else {
             serializer.serialize_bytes(self.as_bytes())
@@ -257,6 +280,20 @@ mod tests {
             let blob = Blob::from(&text[..length]);
             assert_eq!((blob.as_str(), blob.len(), blob.is_empty()), (Some(&text[..length]), length, length == 0));
             assert_eq!((&blob.clone(), &blob.share()), (&blob, &blob));
+        }
+    }
+
+    #[test]
+    fn only_the_bytes_within_its_length_decide_whether_two_are_equal() {
+        let zeros = Arc::new(vec![0; 40]);
+        for length in 0..=SHORT_MAX + 1 {
+            for place in 0..=SHORT_MAX + 1 {
+                let mut changed = vec![0; 40];
+                changed[place] = 0x80;
+                let [one, other] = [&zeros, &Arc::new(changed)].map(|buffer| Blob::part(buffer, 0..length));
+                assert_eq!(one == other, place >= length, "byte {place} of {length}");
+            }
+            assert_ne!(Blob::part(&zeros, 0..length), Blob::part(&zeros, 0..length + 1));
         }
     }
 

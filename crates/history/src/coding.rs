@@ -4,7 +4,7 @@
 //! any fields it is its number alone. [`recorded`] implements that for a type, in both directions, from one list.
 //!
 //! Reading is what limits a check of many operations. Nearly every number, length and variant is a head of one or a few bytes, which is
-//! read without a call.
+//! read without a call. Decoders are inlined up to the next list, so that a value is not copied at each level.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -170,7 +170,7 @@ impl<'frame> Input<'frame> {
         Some(())
     }
 
-    #[inline]
+    #[inline(always)]
     fn span(&mut self) -> Option<Span> {
         let Some(length) = self.head(BYTES) else {
             let back = self.head(NEGATIVE)?;
@@ -183,7 +183,7 @@ impl<'frame> Input<'frame> {
         Some(span)
     }
 
-    #[inline]
+    #[inline(always)]
     fn blob(&self, span: Span) -> Option<Blob> {
         // Half of all range ends are empty.
         if span.start == span.end { Some(Blob::default()) } else { Blob::part(self.buffer, span.start as usize..span.end as usize) }
@@ -234,6 +234,7 @@ macro_rules! recorded {
                 output.head($crate::coding::UNSIGNED, match self { $(Self::$variant => $number),+ });
             }
 
+            #[inline(always)]
             fn decode(input: &mut $crate::coding::Input<'_>) -> Option<Self> {
                 match input.head($crate::coding::UNSIGNED)? {
                     $($number => Some(Self::$variant),)+
@@ -256,6 +257,7 @@ macro_rules! recorded {
                 }
             }
 
+            #[inline(always)]
             fn decode(input: &mut $crate::coding::Input<'_>) -> Option<Self> {
                 if input.head($crate::coding::ARRAY)? != 2 {
                     return None;
@@ -277,6 +279,7 @@ macro_rules! recorded {
                 $crate::coding::encode_fields!(output: $($field),* $(; $($optional),+)? $(+ $added)?);
             }
 
+            #[inline(always)]
             fn decode(input: &mut $crate::coding::Input<'_>) -> Option<Self> {
                 $crate::coding::decode_fields!(input: $($field),* $(; $($optional),+)? $(+ $added)?);
                 Some(Self { $($field,)* $($($optional,)+)? $($added,)? })
@@ -475,6 +478,7 @@ impl Recorded for Blob {
         }
     }
 
+    #[inline(always)]
     fn decode(input: &mut Input<'_>) -> Option<Self> {
         let span = input.span()?;
         input.blob(span)
@@ -490,6 +494,7 @@ impl Recorded for KeyValue {
         encode_fields!(output: key, value, create_revision, mod_revision, version; lease);
     }
 
+    #[inline(always)]
     fn decode(input: &mut Input<'_>) -> Option<Self> {
         let KeyValueSpans { key, value, create_revision, mod_revision, version, lease } = input.key_value()?;
         let (key, value) = (input.blob(key)?, input.blob(value)?);

@@ -467,6 +467,7 @@ type Left<'call> = (std::slice::Iter<'call, TxnOp>, std::slice::Iter<'call, TxnA
 impl<'call> Iterator for CarriedOut<'call> {
     type Item = (&'call TxnOp, &'call TxnAnswer);
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         loop {
             match (self.innermost.0.next(), self.innermost.1.next()) {

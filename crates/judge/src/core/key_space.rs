@@ -14,6 +14,7 @@ use std::sync::{Mutex, PoisonError};
 use rustc_hash::FxHashMap;
 
 use crate::core::excerpt::first_difference;
+use crate::core::galloping::partition_point_from_end;
 use ticketcd_history::request::KeyValue;
 use ticketcd_history::watch::WatchEvent;
 use ticketcd_history::{Blob, Revision};
@@ -277,11 +278,8 @@ impl KeyOrder {
 
 /// The version of a chain at a revision.
 fn at(chain: &[KeyValue], revision: Revision) -> Option<&KeyValue> {
-    // Usually it is one of the last; a hot key has thousands.
-    const NEAR: usize = 16;
-    let near = chain.iter().rev().take(NEAR).find(|version| version.mod_revision <= revision);
-    let shown = near.or_else(|| chain.get(chain.partition_point(|version| version.mod_revision <= revision).checked_sub(1)?));
-    shown.filter(|version| !version.is_bare())
+    let until = partition_point_from_end(chain, chain.len(), |version| version.mod_revision <= revision);
+    chain[..until].last().filter(|version| !version.is_bare())
 }
 
 /// Drops the versions that no revision from `oldest` on needs.

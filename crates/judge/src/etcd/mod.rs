@@ -9,7 +9,6 @@ pub mod divergence;
 pub mod errors;
 pub mod leases;
 pub mod logs;
-mod reached;
 pub mod reads;
 pub mod real_time;
 pub mod recovery;

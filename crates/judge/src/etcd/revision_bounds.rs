@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 
-use super::reached::Reached;
+use crate::core::reached::Reached;
 use ticketcd_history::call::Invoke;
 use ticketcd_history::request::Answer;
 use ticketcd_history::{Nanos, Revision};

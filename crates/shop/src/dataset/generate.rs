@@ -211,6 +211,7 @@ fn pick(random: &mut ChaCha8Rng, list: &[&'static str]) -> &'static str {
 #[cfg(test)]
 mod tests {
     use sha2::{Digest, Sha256};
+    use ticketcd_judge::history::blob::to_hex;
 
     use super::*;
 
@@ -226,7 +227,7 @@ mod tests {
             hash.update(entry.value.as_bytes());
             hash.update([0]);
         }
-        hash.finalize().iter().take(8).map(|byte| format!("{byte:02x}")).collect()
+        to_hex(&hash.finalize()[..8])
     }
 
     #[test]

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
+use ticketcd_judge::history::blob::to_hex;
 
 /// The longest message: an event may have 64 MiB.
 const BYTES_MAX: u32 = 128 << 20;
@@ -67,7 +68,7 @@ impl Token {
 
     /// SHA-256, hexadecimal.
     pub fn digest(&self) -> String {
-        Sha256::digest(self.0).iter().map(|byte| format!("{byte:02x}")).collect()
+        to_hex(&Sha256::digest(self.0))
     }
 
     /// Connects to a process that [admits](admit) this token, and may not be listening yet.

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use ticketcd_judge::history::blob::to_hex;
 use ticketcd_judge::history::run_info::EtcdInfo;
 use ticketcd_judge::history::{integrity, io_reason};
 
@@ -96,7 +97,7 @@ impl Reported {
 
 /// SHA-256 of a file, in hexadecimal.
 pub(super) fn sha256(path: &Path) -> std::io::Result<String> {
-    Ok(integrity::sha256(File::open(path)?)?.iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(to_hex(&integrity::sha256(File::open(path)?)?))
 }
 
 #[cfg(test)]

@@ -14,10 +14,10 @@ use rustc_hash::FxHashMap;
 
 use self::requested::Requested;
 use super::calls::{Call, is_ordered, ranges, revisions_requested};
-use super::reached::Reached;
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
+use crate::core::reached::Reached;
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
 use ticketcd_history::api_error::ApiError;

@@ -1,6 +1,7 @@
 //! The response to a range, compared with the key space.
 
 use std::cmp::Ordering;
+use std::iter::FusedIterator;
 
 use itertools::{EitherOrBoth, Itertools};
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -69,23 +70,37 @@ impl Mismatch {
 
 /// The first difference between a response and the key space; `None` if there is none.
 pub(super) fn mismatch(range: &Range, found: &RangeAnswer, view: View<'_>, versions: &Versions) -> Option<Mismatch> {
+    if range.range_end.is_empty() {
+        // Most reads are of one key, and its look-up costs less than the iterators of a range do.
+        let expected = versions.get(range.key.as_bytes(), view.revision_of(&range.key));
+        mismatch_with(expected.into_iter(), range, found, view, versions)
+    } else {
+        mismatch_with(view.range(KeyRange::new(&range.key, &range.range_end), versions).fuse(), range, found, view, versions)
+    }
+}
+
+/// The same, given the keys that the range has.
+fn mismatch_with<'key>(
+    mut expected: impl FusedIterator<Item = &'key KeyValue>,
+    range: &Range,
+    found: &RangeAnswer,
+    view: View<'_>,
+    versions: &Versions,
+) -> Option<Mismatch> {
     let limit = usize::try_from(range.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
-    let mut expected = view.range(KeyRange::new(&range.key, &range.range_end), versions).fuse();
     if range.sort != Sort::default() || range.revision_filter() != RevisionFilter::default() {
         return sorted_mismatch(range, found, expected.collect(), limit, versions);
     }
     let mut answered = found.kvs.iter();
     for (agreeing, right) in expected.by_ref().take(if range.count_only { 0 } else { limit }).enumerate() {
         let Some(kv) = answered.next() else { return Some(missing(right)) };
-        match kv.key.cmp(&right.key) {
-            Ordering::Less => return Some(differing(kv, None, versions)),
-            Ordering::Greater => return Some(missing(right)),
-            Ordering::Equal if same(kv, right, range.keys_only) => {}
-            Ordering::Equal => {
-                let stored = |kv: &KeyValue| versions.get(kv.key.as_bytes(), view.revision_of(&kv.key));
-                let others_agree = agreeing > 0 || answered.any(|kv| stored(kv).is_some_and(|right| same(kv, right, range.keys_only)));
-                return Some(differing(kv, Some(right), versions).beside(others_agree));
-            }
+        if kv.key != right.key {
+            return Some(if kv.key < right.key { differing(kv, None, versions) } else { missing(right) });
+        }
+        if !same(kv, right, range.keys_only) {
+            let stored = |kv: &KeyValue| versions.get(kv.key.as_bytes(), view.revision_of(&kv.key));
+            let others_agree = agreeing > 0 || answered.any(|kv| stored(kv).is_some_and(|right| same(kv, right, range.keys_only)));
+            return Some(differing(kv, Some(right), versions).beside(others_agree));
         }
     }
     if let Some(kv) = answered.next() {

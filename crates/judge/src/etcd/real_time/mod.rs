@@ -26,6 +26,7 @@ use super::calls::{Call, revision_read};
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
+use crate::core::galloping::partition_point_from_end;
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
 use crate::explain::order_names;
@@ -179,11 +180,9 @@ impl Frontier {
         self.marks.splice(place..place + lower, []).collect()
     }
 
-    /// The index after the marks up to and at a time. It is nearly always one of the last.
+    /// The index after the marks up to and at a time.
     fn place_after(&self, at: Nanos) -> usize {
-        const NEAR: usize = 32;
-        let skipped = self.marks.len().checked_sub(NEAR).filter(|near| self.marks[*near].at <= at).unwrap_or(0);
-        skipped + self.marks[skipped..].partition_point(|mark| mark.at <= at)
+        partition_point_from_end(&self.marks, self.marks.len(), |mark| mark.at <= at)
     }
 }
 

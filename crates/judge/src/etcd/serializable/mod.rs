@@ -18,12 +18,12 @@ mod tests;
 use rustc_hash::FxHashMap;
 
 use super::calls::{Call, revision_read};
-use super::reached::{Mark, Reached};
 use super::real_time::{BEYOND_WHAT_EXISTS, never_existed};
 use super::responders::Responders;
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
+use crate::core::reached::{Mark, Reached};
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
 use crate::explain::quantity::duration;

@@ -18,11 +18,11 @@ mod tests;
 use rustc_hash::FxHashMap;
 
 use super::calls::revision_read;
-use super::reached::Mark;
 use super::responders::Responders;
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
+use crate::core::reached::Mark;
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
 use crate::explain::order_names;

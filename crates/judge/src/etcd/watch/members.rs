@@ -2,8 +2,8 @@
 
 use rustc_hash::FxHashMap;
 
+use crate::core::reached::Reached;
 use crate::etcd::compaction::requested::Requested;
-use crate::etcd::reached::Reached;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::request::{Compact, Request};
 use ticketcd_history::{MemberIndex, Nanos, Revision};

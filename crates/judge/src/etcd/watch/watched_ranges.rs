@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use rustc_hash::FxHashMap;
 
+use crate::core::galloping::partition_point_from_end;
 use crate::core::key_space::{KeyRange, Versions};
 use crate::core::revision_log::event_hash;
 use ticketcd_history::request::{KeyValue, prefix_end};
@@ -135,8 +136,8 @@ impl WatchedRange {
 
     /// The changes from one revision up to and including another.
     pub(super) fn between(&self, first: Revision, last: Revision) -> &[Change] {
-        let changes = &self.changes[self.changes.partition_point(|change| change.revision < first)..];
-        &changes[..changes.partition_point(|change| change.revision <= last)]
+        let changes = &self.changes[..partition_point_from_end(&self.changes, self.changes.len(), |change| change.revision <= last)];
+        &changes[partition_point_from_end(changes, changes.len(), |change| change.revision < first)..]
     }
 }
 

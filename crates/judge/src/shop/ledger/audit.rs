@@ -57,7 +57,6 @@ impl Ledger {
     pub(super) fn page(&mut self, page: &AuditPage) {
         let mut cache = std::mem::take(&mut self.values_read);
         for kv in &page.kvs {
-            let Some(ShopKey::Purchase { user, event }) = self.keys.parse(kv.key.as_bytes()) else { continue };
             if let Some(read) = cache.find(&kv.key) {
                 // A value that the member had already is parsed again: its orders may be duplicates.
                 if read.value == kv.value && read.had.add(page.stage, set_of(page.member)) == 0 {
@@ -65,6 +64,7 @@ impl Ledger {
                 }
                 self.update_orders(read);
             }
+            let Some(ShopKey::Purchase { user, event }) = self.keys.parse(kv.key.as_bytes()) else { continue };
             let Ok(purchases) = parse_purchases(kv.value.as_bytes()) else {
                 self.unreadable_values += 1;
                 continue;

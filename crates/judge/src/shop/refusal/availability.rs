@@ -2,6 +2,7 @@
 
 use rustc_hash::FxHashMap;
 
+use crate::core::galloping::partition_point_from_end;
 use crate::shop::find_or_add;
 use crate::shop::replay::ShopChange;
 use ticketcd_history::{Blob, Revision};
@@ -45,7 +46,7 @@ impl Availability {
     /// searched from the end. None if the ticket did not exist before the window.
     pub(super) fn least(&self, event: &Blob, kind: &Blob, from: Revision, until: Revision, enough: i64) -> Option<i64> {
         let ticket = self.events.get(event)?.iter().find(|ticket| ticket.kind == *kind)?;
-        let end = ticket.history.partition_point(|(revision, _)| *revision <= until);
+        let end = partition_point_from_end(&ticket.history, ticket.history.len(), |(revision, _)| *revision <= until);
         let mut least = i64::MAX;
         // A ticket that is sold out usually stays so: the last value decides immediately.
         for (revision, available) in ticket.history.get(..end)?.iter().rev() {

@@ -26,6 +26,7 @@ use super::{anomaly, gaps};
 use crate::core::anomalies::{Anomalies, evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
+use crate::core::reached::Reached;
 use crate::core::verdict::{Anomaly, Finding};
 use crate::shop::model::Keyspace;
 use crate::shop::replay::{self, ShopChange};
@@ -53,7 +54,7 @@ pub struct Refusal {
     run_tag: Box<str>,
     keys: Keyspace,
     available: Availability,
-    revealed: RevisionFrontier,
+    revealed: Reached,
     open: FxHashMap<OrderKey, OpenOrder>,
     /// Refusals that the log has not reached, in the order of their revisions.
     pending: VecDeque<Refused>,
@@ -79,39 +80,8 @@ struct Refused {
     done: Nanos,
 }
 
-/// Steps that are kept: older ones are needed only if the record is out of order by that much.
+/// Revisions of responses that are kept: older ones are needed only if the record is out of order by that much.
 const KEPT: usize = 1 << 16;
-
-/// The highest revision of any response, over time.
-#[derive(Default)]
-struct RevisionFrontier {
-    /// Each revision with the time at which it was received: both increase.
-    steps: VecDeque<(Nanos, Revision)>,
-}
-
-impl RevisionFrontier {
-    /// A response carried the revision.
-    fn advance(&mut self, at: Nanos, revision: Revision) {
-        if revision <= self.highest() {
-            return;
-        }
-        let at = self.steps.back().map_or(at, |(last, _)| at.max(*last));
-        self.steps.push_back((at, revision));
-        if self.steps.len() > KEPT {
-            self.steps.pop_front();
-        }
-    }
-
-    fn highest(&self) -> Revision {
-        self.steps.back().map_or(0, |(_, revision)| *revision)
-    }
-
-    /// The highest that had been received before a time; 0 if that is no longer known.
-    fn before(&self, at: Nanos) -> Revision {
-        let count = self.steps.partition_point(|(received, _)| *received < at);
-        count.checked_sub(1).and_then(|last| self.steps.get(last)).map_or(0, |(_, revision)| *revision)
-    }
-}
 
 impl Refusal {
     pub fn new(info: &RunInfo) -> Self {
@@ -122,7 +92,7 @@ impl Refusal {
         let Some(order) = self.open.remove(&closed.order) else { return };
         if closed.outcome == OrderOutcome::SoldOut {
             self.refused += 1;
-            self.pending.push_back(Refused { order, until: self.revealed.highest(), done: closed.done });
+            self.pending.push_back(Refused { order, until: self.revealed.newest(), done: closed.done });
             self.judge_reached();
         }
     }
@@ -189,11 +159,13 @@ impl Check for Refusal {
     fn observe(&mut self, observation: &Observation<'_>) {
         match observation {
             Observation::Event(Event::OrderPlaced(placed)) => {
-                self.open.insert(placed.order, OpenOrder { placed: placed.clone(), from: self.revealed.before(placed.sent) });
+                let from = placed.sent.checked_sub(1).map_or(0, |before| self.revealed.revision_by(before));
+                self.open.insert(placed.order, OpenOrder { placed: placed.clone(), from });
             }
             Observation::Event(Event::OrderClosed(closed)) => self.closed(closed),
             Observation::Call(_, Some(Return { outcome: CallOutcome::Ok(answer), done, .. })) => {
-                self.revealed.advance(*done, answer.revision)
+                self.revealed.note(*done, answer.revision, ());
+                self.revealed.keep_last(KEPT);
             }
             Observation::Revision(revision) if !revision.after_hole => self.revision(revision),
             _ => {}

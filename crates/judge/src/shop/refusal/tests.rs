@@ -1,4 +1,4 @@
-use super::{Refusal, RevisionFrontier};
+use super::Refusal;
 use crate::core::engine::Judge;
 use crate::core::verdict::{Finding, Verdict};
 use crate::testing::{Record, RequestOutcome, Shape, Simulation};
@@ -137,15 +137,4 @@ fn a_hole_and_a_record_that_was_cut_off_leave_it_unknown() {
     let mut record = refused().finish();
     record.events.retain(|event| !matches!(event, Event::OrderClosed(_) | Event::Ended(_)));
     assert_eq!(judge(&record).verdict, Verdict::Unknown);
-}
-
-#[test]
-fn what_was_received_later_was_not_received_before() {
-    let mut frontier = RevisionFrontier::default();
-    // Responses are recorded out of order.
-    for (at, revision) in [(10, 3), (30, 7), (20, 5), (40, 8), (25, 9)] {
-        frontier.advance(at, revision);
-    }
-    assert_eq!([10, 11, 30, 31, 40, 41].map(|at| frontier.before(at)), [0, 3, 3, 7, 7, 9]);
-    assert_eq!(frontier.highest(), 9);
 }
