@@ -259,6 +259,7 @@ fn pressure(result: &RunResult, statistics: &Statistics, terms: Option<&Terms>, 
         attempts_lost_share: statistics.attempts_lost_share(),
         purchase_ms: result.steady_main(Clock::Service).map(|line| line.p50_ms),
         members_on_this_host,
+        members: statistics.resources.members().count(),
     }
 }
 

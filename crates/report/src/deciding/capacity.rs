@@ -149,6 +149,7 @@ pub(crate) fn result(
             purchase_ms: main_line(lines, &window.name, Clock::Service).map(|line| line.p50_ms),
             attempts_lost_share: statistics.attempts_lost_share(),
             members_on_this_host,
+            members: statistics.resources.members().count(),
             ..Pressure::default()
         };
         Some(bottleneck::decide(&statistics.resources.during(&window), &pressure))

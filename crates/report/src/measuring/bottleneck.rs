@@ -112,6 +112,8 @@ pub struct Pressure {
     pub purchase_ms: Option<f64>,
     /// Whether the members run on this machine.
     pub members_on_this_host: bool,
+    /// How many members there are, with those whose metrics could not be read twice.
+    pub members: usize,
 }
 
 pub fn decide(resources: &ResourcesResult, pressure: &Pressure) -> LimitResult {
@@ -202,15 +204,14 @@ fn processors(resources: &ResourcesResult, pressure: &Pressure) -> Option<(Limit
         return None;
     }
     let (members, own, others) = shares(host, resources, pressure.members_on_this_host);
-    // A store that is not etcd has no metrics that state its CPU time.
-    if pressure.members_on_this_host && members == 0.0 && others > own {
-        let parts = format!("ticketcd {}, the rest {}; the members do not report theirs", percent(own), percent(others));
-        let busy = format!("{} of {:.0} CPUs were busy ({parts})", percent(busy), host.processors);
-        return Some((LimitKind::OtherPrograms, format!("CPU time of the members or of other programs on this machine: {busy}")));
-    }
-    let of_members = if pressure.members_on_this_host { format!("members {}, ", percent(members)) } else { String::new() };
-    let parts = format!("{of_members}ticketcd {}, other programs {}", percent(own), percent(others));
-    let (kind, whose) = if others > members.max(own) {
+    // A store that is not etcd has no metrics that state its CPU time, and a short load may have one sample of a member.
+    let lacks_a_member = pressure.members_on_this_host && (members == 0.0 || resources.members.len() < pressure.members);
+    let of_members = if members > 0.0 { format!("members {}, ", percent(members)) } else { String::new() };
+    let rest = if lacks_a_member { "unmeasured members and other programs" } else { "other programs" };
+    let parts = format!("{of_members}ticketcd {}, {rest} {}", percent(own), percent(others));
+    let (kind, whose) = if others > members.max(own) && lacks_a_member {
+        (LimitKind::OtherPrograms, "CPU time of the members or of other programs on this machine")
+    } else if others > members.max(own) {
         (LimitKind::OtherPrograms, "CPU time of other programs on this machine")
     } else if own >= members {
         (LimitKind::OwnClient, "ticketcd's CPU time")
@@ -421,7 +422,15 @@ mod tests {
         assert_limit(&busy(60.0, 100.0), &pressed(), LimitKind::ServerCpu, &["95% of 4", "members 75%", "ticketcd 15%"]);
         assert_limit(&busy(240.0, 40.0), &pressed(), LimitKind::OwnClient, &["ticketcd 60%"]);
         assert_limit(&busy(20.0, 20.0), &pressed(), LimitKind::OtherPrograms, &["other programs 75%"]);
-        assert_limit(&busy(20.0, 0.0), &pressed(), LimitKind::OtherPrograms, &["of the members or of other programs", "the rest 90%"]);
+        assert_limit(
+            &busy(20.0, 0.0),
+            &pressed(),
+            LimitKind::OtherPrograms,
+            &["of the members or of other programs", "unmeasured members and other programs 90%"],
+        );
+        let of_five = Pressure { members: 5, ..pressed() };
+        assert_limit(&busy(20.0, 20.0), &of_five, LimitKind::OtherPrograms, &["of the members or of", "members and other programs 75%"]);
+        assert_limit(&busy(60.0, 100.0), &of_five, LimitKind::ServerCpu, &["members 75%", "unmeasured members and other programs"]);
         // The processors of members elsewhere are not ours.
         let external = Pressure { members_on_this_host: false, ..pressed() };
         assert_limit(&busy(240.0, 400.0), &external, LimitKind::OwnClient, &["ticketcd 60%, other programs 35%"]);

@@ -145,11 +145,16 @@ impl Samples {
         }
     }
 
+    /// The members whose metrics were requested, in their order.
+    pub(crate) fn members(&self) -> impl Iterator<Item = MemberIndex> {
+        self.members.iter().map(|sample| sample.member).sorted_unstable().dedup()
+    }
+
     /// The figures of a part of the run.
     pub fn during(&self, window: &Window) -> ResourcesResult {
-        let members = self.members.iter().map(|sample| sample.member).sorted_unstable().dedup();
         let applied_per_second = self.applied_per_second(window);
-        let members: Vec<MemberResources> = members.filter_map(|member| self.of_member(member, window, applied_per_second)).collect();
+        let members: Vec<MemberResources> =
+            self.members().filter_map(|member| self.of_member(member, window, applied_per_second)).collect();
         let host: Vec<&HostSample> = self.host.iter().filter(|sample| window.contains(sample.at)).collect();
         let pending: u64 = members.iter().map(|member| member.proposals_pending).sum();
         let proposal_ms = applied_per_second.map(|rate| pending as f64 / rate * 1e3);
