@@ -12,7 +12,7 @@ use ticketcd::record::Sink;
 use ticketcd_judge::history::run_dir::RunDir;
 use tokio::process::Command;
 
-use crate::support::{eventually, is_alive, start_testbed, ticketcd_binary, unwrapped};
+use crate::support::{Prerequisite, eventually, require, start_testbed, ticketcd_binary, unwrapped};
 
 /// A working directory, with the temporary directory of its commands in it.
 struct Laptop(TempDir);
@@ -46,7 +46,7 @@ impl Laptop {
     /// The live processes whose working directory is below this one.
     fn processes(&self) -> Vec<u32> {
         let works_here = |pid: &u32| fs::read_link(format!("/proc/{pid}/cwd")).is_ok_and(|cwd| cwd.starts_with(self.0.path()));
-        platform::current().processes().iter().map(|process| process.pid).filter(works_here).filter(|pid| is_alive(*pid)).collect()
+        platform::current().processes().iter().filter(|process| process.is_alive()).map(|process| process.pid).filter(works_here).collect()
     }
 
     fn is_clean(&self) -> bool {
@@ -56,6 +56,9 @@ impl Laptop {
 
 #[tokio::test]
 async fn the_demo_runs_and_can_be_checked() {
+    if !require(Prerequisite::Ps) {
+        return;
+    }
     let laptop = Laptop::new();
     let text = laptop.expect(0, &["demo", "--out", "demo"]).await;
     assert!(text.contains("All three runs ended as expected."), "{text}");
@@ -71,6 +74,9 @@ async fn the_demo_runs_and_can_be_checked() {
 
 #[tokio::test]
 async fn a_lesson_runs_and_a_member_can_be_paused() {
+    if !require(Prerequisite::Ps) {
+        return;
+    }
     let laptop = Laptop::new();
     assert!(laptop.expect(0, &["lesson", "oversell", "--no-wait", "--out", "lesson"]).await.contains("Answer 2"));
     let pause = r#"fault=[{at="1s",inject.pause={target="follower",for="1s"}}]"#;
@@ -81,6 +87,9 @@ async fn a_lesson_runs_and_a_member_can_be_paused() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_existing_cluster_is_tested() {
+    if !require(Prerequisite::Ps) {
+        return;
+    }
     let directory = tempfile::tempdir().unwrap();
     let testbed = start_testbed(directory.path(), 1, Sink::discarding()).await.unwrap();
     testbed.await_healthy(Duration::from_secs(60)).await.unwrap();
@@ -92,6 +101,9 @@ async fn an_existing_cluster_is_tested() {
 
 #[tokio::test]
 async fn nothing_outlives_a_run_that_is_killed() {
+    if !require(Prerequisite::Ps) {
+        return;
+    }
     let laptop = Laptop::new();
     let mut run = laptop.command(&["run", "demo-safe", "--set", "load.duration=10m", "--out", "run"]);
     let mut run = run.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
