@@ -54,7 +54,7 @@ struct Round {
 }
 
 fn main() {
-    let (document, rounds, seconds) = tables::arguments(5, 10);
+    let (document, rounds, seconds) = tables::arguments(11, 5);
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let peers = go::build(scratch.path());
     let measured = [puts(&peers, scratch.path(), rounds, seconds), judging(&peers, scratch.path(), rounds)].join("\n\n");
