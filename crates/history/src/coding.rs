@@ -17,7 +17,8 @@ use crate::{Blob, MemberIndex, OrderKey};
 const LISTS_MAX: u8 = 51;
 
 /// Elements of a list that room is made for before they are decoded: a file cannot reserve memory by a count that it claims.
-const RESERVED_MAX: u64 = 64;
+/// A page of an audit fits.
+const RESERVED_MAX: u64 = 1_024;
 
 /// The major types of CBOR (section 3.1) that are used.
 pub(crate) const UNSIGNED: u8 = 0;
