@@ -47,6 +47,16 @@ impl<Source> Reached<Source> {
         self.by(at).map_or(0, |mark| mark.revision)
     }
 
+    /// The highest revision that was known before a time. Of two things at the same time, neither is known to come first.
+    pub(crate) fn before(&self, at: Nanos) -> Option<&Mark<Source>> {
+        self.by(at.checked_sub(1)?)
+    }
+
+    /// The same, without what showed it; 0 if none was known.
+    pub(crate) fn revision_before(&self, at: Nanos) -> Revision {
+        self.before(at).map_or(0, |mark| mark.revision)
+    }
+
     pub(crate) fn first_above(&self, revision: Revision) -> Option<&Mark<Source>> {
         self.0.get(partition_point_from_end(&self.0, self.0.len(), |mark| mark.revision <= revision))
     }
@@ -78,6 +88,7 @@ mod tests {
             reached.note(at, revision, ());
         }
         assert_eq!([9, 10, 29, 30, 39, 40].map(|at| reached.revision_by(at)), [0, 3, 3, 7, 7, 9]);
+        assert_eq!([0, 10, 11, 40, 41].map(|at| reached.revision_before(at)), [0, 0, 3, 7, 9]);
         assert_eq!(reached.newest(), 9);
     }
 }

@@ -37,7 +37,7 @@ impl<Claim> RevisionBounds<Claim> {
     }
 
     pub(super) fn lowest(&self, invoke: &Invoke) -> Revision {
-        self.known.revision_by(invoke.sent.saturating_sub(1))
+        self.known.revision_before(invoke.sent)
     }
 
     pub(super) fn wait(&mut self, invoke: &Invoke, done: Nanos, claim: Claim) {

@@ -130,7 +130,7 @@ impl Compaction {
 
     /// A call succeeded, which it can only while this revision is available.
     fn require_uncompacted(&mut self, invoke: &Invoke, done: Nanos, needed: Revision, response: &str) {
-        let Some(compaction) = self.acknowledged.by(invoke.sent.saturating_sub(1)).filter(|compaction| compaction.revision > needed) else {
+        let Some(compaction) = self.acknowledged.before(invoke.sent).filter(|compaction| compaction.revision > needed) else {
             return;
         };
         let acknowledged = format!("A compaction at revision {} was acknowledged at {:.3} s", compaction.revision, seconds(compaction.at));

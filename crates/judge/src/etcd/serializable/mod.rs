@@ -121,7 +121,7 @@ impl Serializable {
                 self.stalest = self.stalest.max(invoke.sent - missed.at);
             }
             let reached = responder.and_then(|(member, since)| self.reached.get(&member).filter(|(of, _)| *of == since));
-            if let Some(before) = reached.and_then(|(_, reached)| reached.by(invoke.sent - 1)) {
+            if let Some(before) = reached.and_then(|(_, reached)| reached.before(invoke.sent)) {
                 self.compared += 1;
                 if revision < before.revision {
                     let (sent, who) = (seconds(invoke.sent), source.describe(""));

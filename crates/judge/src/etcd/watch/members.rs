@@ -60,9 +60,7 @@ impl Members {
                 revision
             }
             // Asked last: it looks at every operation of a transaction.
-            _ if self.compactions.newest() > 0 && invoke.request.is_linearizable() => {
-                self.compactions.revision_by(invoke.sent.saturating_sub(1))
-            }
+            _ if self.compactions.newest() > 0 && invoke.request.is_linearizable() => self.compactions.revision_before(invoke.sent),
             _ => 0,
         };
         let member = self.of(invoke.member);

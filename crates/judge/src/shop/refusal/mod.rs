@@ -159,7 +159,7 @@ impl Check for Refusal {
     fn observe(&mut self, observation: &Observation<'_>) {
         match observation {
             Observation::Event(Event::OrderPlaced(placed)) => {
-                let from = placed.sent.checked_sub(1).map_or(0, |before| self.revealed.revision_by(before));
+                let from = self.revealed.revision_before(placed.sent);
                 self.open.insert(placed.order, OpenOrder { placed: placed.clone(), from });
             }
             Observation::Event(Event::OrderClosed(closed)) => self.closed(closed),
