@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::side::{Run, Side};
-use crate::deciding::result::RunVerdict;
+use crate::deciding::result::{RunResult, RunVerdict};
 use crate::measuring::bottleneck::others_share;
 use crate::numbers::percent;
 
@@ -163,7 +163,7 @@ pub(super) fn examine(baseline: &Side, candidate: &Side) -> (Vec<Difference>, Ve
     let runs = || baseline.iter().chain(candidate);
     for (place, run) in runs().enumerate() {
         let directory = || run.described.directory.clone();
-        let disturbed = others_share(&run.result.resources).filter(|share| *share > DISTURBED_SHARE);
+        let disturbed = disturbance(&run.result);
         let is_repeated = runs().take(place).any(|other| other.identity() == run.identity());
         obstacles.extend((run.result.verdict == RunVerdict::Invalid).then(|| Obstacle::Invalid { directory: directory() }));
         obstacles.extend(run.result.interrupted.then(|| Obstacle::Interrupted { directory: directory() }));
@@ -171,4 +171,10 @@ pub(super) fn examine(baseline: &Side, candidate: &Side) -> (Vec<Difference>, Ve
         obstacles.extend(is_repeated.then(|| Obstacle::Repeated { directory: directory() }));
     }
     (differences, obstacles)
+}
+
+/// The share of the CPU time that other programs took, if it is too large. They cannot be told from a member whose CPU time is not known.
+fn disturbance(result: &RunResult) -> Option<f64> {
+    let has_every_member = result.resources.members.len() >= result.members.len();
+    others_share(&result.resources).filter(|share| has_every_member && *share > DISTURBED_SHARE)
 }

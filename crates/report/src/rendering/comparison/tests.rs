@@ -7,11 +7,11 @@ use ticketcd_judge::history::run_info::{Profile, RunInfo};
 
 use super::*;
 use crate::deciding::build::describe;
-use crate::deciding::result::{RunResult, RunVerdict};
+use crate::deciding::result::{MemberResult, RunResult, RunVerdict};
 use crate::measuring::availability::{AvailabilityResult, LoadAvailability, Outage};
 use crate::measuring::bottleneck::LimitResult;
 use crate::measuring::latency::{Sample, write_log};
-use crate::measuring::resources::{HostResources, ResourcesResult};
+use crate::measuring::resources::{HostResources, MemberResources, ResourcesResult};
 use crate::measuring::series::SecondResult;
 use crate::measuring::windows::{FaultResult, Window};
 
@@ -179,6 +179,21 @@ fn strategies_and_builds_of_etcd_may_differ_and_are_named() {
     let keys: Vec<&str> = comparison.differences.iter().map(|difference| difference.key.as_str()).collect();
     assert_eq!(keys, ["strategy", "version"]);
     assert!(render(&comparison, Screen::plain(100)).contains("strategy: optimistic → lock"));
+}
+
+#[test]
+fn the_cpu_time_of_an_unmeasured_member_is_no_disturbance() {
+    let host = HostResources { processors: 2.0, busy_percent: 90.0, own_cpu_percent: 20.0, own_resident_mib: 0.0, own_late_share: 0.0 };
+    let is_refused_with = |members| {
+        let mut runs = [Made::new(1), Made::new(2)];
+        for run in &mut runs {
+            run.result.members = vec![MemberResult { name: "m1".to_owned(), id: "1".to_owned(), log: None, releases: Vec::new() }];
+            run.result.resources =
+                ResourcesResult { members: vec![MemberResources::default(); members], host: Some(host.clone()), proposal_ms: None };
+        }
+        compared(&runs[..1], &runs[1..], false).is_err()
+    };
+    assert_eq!([0, 1].map(is_refused_with), [false, true]);
 }
 
 #[test]
