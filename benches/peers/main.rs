@@ -184,8 +184,8 @@ fn judging(peers: &Path, scratch: &Path, rounds: u64) -> String {
     let (question, checks) = (0..rounds).map(round).unzip();
     format!(
         "Porcupine was asked one question about a record of a million operations on {TICKETS} tickets: whether the reads and writes of each ticket are\n\
-         linearizable. The general search of ticketcd takes {} times as long to answer it. From the file to the verdicts of all checks,\n\
-         `ticketcd check` takes {} times as long. Median (lowest–highest) of {rounds} rounds.",
+         linearizable. The general search of ticketcd takes {} times as long to answer it. All checks together, from the file\n\
+         to their verdicts, take {} times as long. Median (lowest–highest) of {rounds} rounds.",
         spread(question, 2),
         spread(checks, 2)
     )
