@@ -3,6 +3,7 @@
 //! With `move_leader` the leader hands over to another member, as before maintenance. With `new_disk` a member's machine is lost with its
 //! disk, and is replaced as etcd's documentation says: remove the member, add one as a learner, and promote it once it has caught up.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use schemars::JsonSchema;
@@ -14,7 +15,7 @@ use tokio::time::Instant;
 use super::process_faults::take_down;
 use super::settings::{Scope, one_second};
 use super::{Aim, Facts, Fault, FaultExecutor, Healing, Injected, Injection, Pending, ResolvedTarget};
-use crate::etcd::{Client, ClientError};
+use crate::etcd::{Client, ClientError, ListedMember};
 use crate::settings::problem::{Checked, Problem};
 use crate::settings::units::{Span, Target};
 use crate::testbed::{Capability, Route, Testbed};
@@ -154,9 +155,9 @@ async fn clients(testbed: &Testbed, without: &[MemberIndex]) -> Vec<(MemberIndex
 ///
 /// # Errors
 /// The last refusal, when none has agreed for half a minute.
-async fn ask<'a, T, Asked: Future<Output = Result<T, ClientError>>>(
-    clients: &'a [(MemberIndex, Client)],
-    request: impl Fn(&'a Client) -> Asked,
+async fn ask<'a, Member, T, Refusal: Display, Asked: Future<Output = Result<T, Refusal>>>(
+    clients: &'a [(MemberIndex, Member)],
+    request: impl Fn(&'a Member) -> Asked,
 ) -> Result<T, ActionFailure> {
     let began = Instant::now();
     let mut refusal = "no other member responds".to_owned();
@@ -201,7 +202,7 @@ async fn join(executor: &FaultExecutor, member: MemberIndex, readdress: bool, he
         let updated = ask(others, |client| client.readdress(id, vec![peer_url.clone()], REQUEST_TIMEOUT));
         actions.push(action(member, MembershipChange::Readdress, &updated.await));
     }
-    let listed = ask(others, |client| client.member_list(REQUEST_TIMEOUT)).await?;
+    let listed = members_with(id, others, |client| client.member_list(REQUEST_TIMEOUT)).await?;
     if listed.iter().any(|listed| listed.id == id && !listed.is_learner) {
         effects.push(FaultEffect::VoteWithoutPromotion { member });
     }
@@ -214,6 +215,25 @@ async fn join(executor: &FaultExecutor, member: MemberIndex, readdress: bool, he
     let promoted = ask(others, |client| promote(client, id)).await;
     actions.push(action(member, MembershipChange::Promote, &promoted));
     promoted.map(|()| effects.push(FaultEffect::MemberReplaced { member, id }))
+}
+
+/// The members, as listed by one that knows of this one. A list is not linearizable: a member that lags behind omits a new one, and etcd
+/// does not start with an `--initial-cluster` that lacks its own name.
+async fn members_with<'a, Member, Listed: Future<Output = Result<Vec<ListedMember>, ClientError>>>(
+    id: u64,
+    others: &'a [(MemberIndex, Member)],
+    list: impl Fn(&'a Member) -> Listed,
+) -> Result<Vec<ListedMember>, ActionFailure> {
+    let complete = |listed: Result<Vec<ListedMember>, ClientError>| match listed {
+        Ok(listed) if listed.iter().any(|listed| listed.id == id) => Ok(listed),
+        Ok(_) => Err("the new member is not listed".to_owned()),
+        Err(error) => Err(error.to_string()),
+    };
+    ask(others, |member| {
+        let listed = list(member);
+        async move { complete(listed.await) }
+    })
+    .await
 }
 
 /// Adds a learner at this address, unless there is one already: an earlier request may have had no answer.
@@ -232,5 +252,22 @@ async fn promote(client: &Client, id: u64) -> Result<(), ClientError> {
     match listed.iter().find(|listed| listed.id == id) {
         Some(listed) if !listed.is_learner => Ok(()),
         _ => client.promote(id, REQUEST_TIMEOUT).await,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn listed(ids: &[u64]) -> Vec<ListedMember> {
+        let member = |&id| ListedMember { id, name: String::new(), peer_urls: Vec::new(), client_urls: Vec::new(), is_learner: false };
+        ids.iter().map(member).collect()
+    }
+
+    #[tokio::test]
+    async fn a_member_that_lags_behind_does_not_decide_the_initial_cluster() {
+        let others = [(MemberIndex(1), listed(&[2, 3])), (MemberIndex(2), listed(&[2, 3, 9]))];
+        let members = members_with(9, &others, |members| async { Ok(members.clone()) }).await.unwrap();
+        assert_eq!(members.iter().map(|member| member.id).collect::<Vec<_>>(), [2, 3, 9]);
     }
 }
