@@ -78,7 +78,7 @@ impl Iterator for ReadAhead {
 
     fn next(&mut self) -> Option<Self::Item> {
         let batch = match &mut self.0 {
-            Source::OnDemand(batches) => batches.next_batch(),
+            Source::OnDemand(batches) => batches.next_batch().map(|next| next.map(|(batch, _)| batch)),
             Source::Ahead(thread) => thread.next_batch(),
         };
         batch.transpose()
@@ -96,23 +96,25 @@ impl Batches {
         Self { reader, spares: Spares::default() }
     }
 
-    fn next_batch(&mut self) -> Result<Option<Batch>, HistoryError> {
+    /// The next batch, with its [`encoded_bytes_max`].
+    fn next_batch(&mut self) -> Result<Option<(Batch, u64)>, HistoryError> {
         // One that is used again still has its events: they are dropped by the thread that allocated them.
         let mut batch = self.spares.take().unwrap_or_default();
         if !self.reader.next_batch(Arc::make_mut(&mut batch))? {
             return Ok(None);
         }
+        let bytes = encoded_bytes_max(&batch);
         // The memory of a large one is not worth keeping, nor are its events until it is used again.
-        if encoded_bytes_max(&batch) <= SHARED_FRAME_BYTES_MAX as u64 {
+        if bytes <= SHARED_FRAME_BYTES_MAX as u64 {
             self.spares.remember(&batch);
         }
-        Ok(Some(batch))
+        Ok(Some((batch, bytes)))
     }
 
     /// Sends batches until the file ends, or the receiver is gone.
     fn send_all(mut self, sender: &SyncSender<(Batch, Held)>, budget: &ByteBudget) -> Result<Tail, HistoryError> {
-        while let Some(batch) = self.next_batch()? {
-            let held = budget.hold(encoded_bytes_max(&batch));
+        while let Some((batch, bytes)) = self.next_batch()? {
+            let held = budget.hold(bytes);
             if sender.send((batch, held)).is_err() {
                 break;
             }

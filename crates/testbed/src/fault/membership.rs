@@ -217,8 +217,8 @@ async fn join(executor: &FaultExecutor, member: MemberIndex, readdress: bool, he
     promoted.map(|()| effects.push(FaultEffect::MemberReplaced { member, id }))
 }
 
-/// The members, as listed by one that knows of this one. A list is not linearizable: a member that lags behind omits a new one, and etcd
-/// does not start with an `--initial-cluster` that lacks its own name.
+/// The first member list that includes `id`. `MemberList` is not linearizable: a lagging member omits a new one, and etcd does not start
+/// with an `--initial-cluster` that lacks its own name.
 async fn members_with<'a, Member, Listed: Future<Output = Result<Vec<ListedMember>, ClientError>>>(
     id: u64,
     others: &'a [(MemberIndex, Member)],

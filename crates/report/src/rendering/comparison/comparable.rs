@@ -173,7 +173,7 @@ pub(super) fn examine(baseline: &Side, candidate: &Side) -> (Vec<Difference>, Ve
     (differences, obstacles)
 }
 
-/// The share of the CPU time that other programs took, if it is too large. They cannot be told from a member whose CPU time is not known.
+/// The CPU share of other programs, if it exceeds the threshold. `None` if a member has no CPU metrics: its CPU time would count as theirs.
 fn disturbance(result: &RunResult) -> Option<f64> {
     let has_every_member = result.resources.members.len() >= result.members.len();
     others_share(&result.resources).filter(|share| has_every_member && *share > DISTURBED_SHARE)
