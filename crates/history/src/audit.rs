@@ -71,16 +71,21 @@ impl Recorded for Result<AuditFacts, AuditFailure> {
         }
     }
 
-    fn decode(input: &mut Input<'_>) -> Option<Self> {
-        match (input.head(ARRAY)?, input.head(UNSIGNED)?) {
-            (2, 0) => AuditFacts::decode(input).map(Ok),
+    fn blank() -> Self {
+        Ok(AuditFacts::blank())
+    }
+
+    fn fill(&mut self, input: &mut Input<'_>) -> Option<()> {
+        *self = match (input.head(ARRAY)?, input.head(UNSIGNED)?) {
+            (2, 0) => Ok(AuditFacts::decode(input)?),
             // Early runs of format 3 contain a failure as text.
             (2, 1) => match String::decode(input) {
-                Some(detail) => Some(Err(AuditFailure::NotAnswered { detail })),
-                None => AuditFailure::decode(input).map(Err),
+                Some(detail) => Err(AuditFailure::NotAnswered { detail }),
+                None => Err(AuditFailure::decode(input)?),
             },
-            _ => None,
-        }
+            _ => return None,
+        };
+        Some(())
     }
 }
 

@@ -39,29 +39,41 @@ const _: () = assert!(size_of::<Blob>() == 24);
 impl Blob {
     /// The part of a buffer that lies in a range; none when the buffer has no such part, or one of 4 GiB or more.
     #[inline]
-    pub(crate) fn part(buffer: &Arc<Vec<u8>>, range: Range<usize>) -> Option<Self> {
-        let length = buffer.get(range.clone())?.len();
-        if length <= SHORT_MAX {
-            return Self::short(buffer.get(range.start..)?, length);
-        }
-        let (start, length) = (u32::try_from(range.start).ok()?, u32::try_from(length).ok()?);
-        Some(Self(Bytes::Part { buffer: Arc::clone(buffer), start, length }))
+    fn part(buffer: &Arc<Vec<u8>>, range: Range<usize>) -> Option<Self> {
+        let mut part = Self::default();
+        part.set_to_part(buffer, range)?;
+        Some(part)
     }
 
-    /// The first bytes of these, so many. None when there are too many of them.
+    /// The same in place.
+    #[inline(always)]
+    pub(crate) fn set_to_part(&mut self, buffer: &Arc<Vec<u8>>, range: Range<usize>) -> Option<()> {
+        let length = buffer.get(range.clone())?.len();
+        if length > SHORT_MAX {
+            let start = u32::try_from(range.start).ok()?;
+            let length = u32::try_from(length).ok()?;
+            self.0 = Bytes::Part { buffer: Arc::clone(buffer), start, length };
+        } else if let (Bytes::Short { length: own, bytes }, Some(source)) = (&mut self.0, buffer.get(range.start..)?.first_chunk()) {
+            // Copying a fixed number takes no call. What comes behind the length has no meaning.
+            *bytes = *source;
+            *own = length as u8;
+        } else {
+            self.set_to_copy(buffer.get(range)?);
+        }
+        Some(())
+    }
+
+    #[cold]
+    fn set_to_copy(&mut self, bytes: &[u8]) {
+        *self = bytes.into();
+    }
+
+    /// None when there are too many bytes.
     #[inline]
-    fn short(bytes: &[u8], length: usize) -> Option<Self> {
-        let length = u8::try_from(length).ok().filter(|length| usize::from(*length) <= SHORT_MAX)?;
-        // Copying a fixed number takes no call. What comes behind the length has no meaning.
-        let bytes = match bytes.first_chunk() {
-            Some(bytes) => *bytes,
-            None => {
-                let mut padded = [0; SHORT_MAX];
-                padded.get_mut(..length.into())?.copy_from_slice(bytes.get(..length.into())?);
-                padded
-            }
-        };
-        Some(Self(Bytes::Short { length, bytes }))
+    fn short(source: &[u8]) -> Option<Self> {
+        let mut bytes = [0; SHORT_MAX];
+        bytes.get_mut(..source.len())?.copy_from_slice(source);
+        Some(Self(Bytes::Short { length: source.len() as u8, bytes }))
     }
 
     /// The same bytes. Unlike a clone it keeps the whole buffer that they are a part of.
@@ -192,7 +204,7 @@ impl<Source: AsRef<[u8]>> From<Source> for Blob {
     #[inline]
     fn from(source: Source) -> Self {
         let bytes = source.as_ref();
-        Self::short(bytes, bytes.len()).unwrap_or_else(|| Self(Bytes::Whole(bytes.into())))
+        Self::short(bytes).unwrap_or_else(|| Self(Bytes::Whole(bytes.into())))
     }
 }
 

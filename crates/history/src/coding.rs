@@ -4,7 +4,8 @@
 //! any fields it is its number alone. [`recorded`] implements that for a type, in both directions, from one list.
 //!
 //! Reading is what limits a check of many operations. Nearly every number, length and variant is a head of one or a few bytes, which is
-//! read without a call. Decoders are inlined up to the next list, so that a value is not copied at each level.
+//! read without a call. A value is decoded in place, field by field: one that is returned is copied at each level, and a copy of what
+//! was just written stalls the CPU, because store forwarding fails.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -36,8 +37,19 @@ const NULL: u8 = 0xf6;
 pub(crate) trait Recorded: Sized {
     fn encode(&self, output: &mut Output);
 
+    /// A value to decode into: numbers are 0, lists are empty, and an enum has its first variant, which must not hold a `Box`.
+    fn blank() -> Self;
+
+    /// Decodes into a [blank](Self::blank) value. `None` when something else comes next: the value then has no meaning.
+    fn fill(&mut self, input: &mut Input<'_>) -> Option<()>;
+
     /// `None` when something else comes next.
-    fn decode(input: &mut Input<'_>) -> Option<Self>;
+    #[inline(always)]
+    fn decode(input: &mut Input<'_>) -> Option<Self> {
+        let mut value = Self::blank();
+        value.fill(input)?;
+        Some(value)
+    }
 }
 
 /// What a frame has so far.
@@ -100,11 +112,8 @@ impl<'frame> Input<'frame> {
     /// Reads a head of this major type with its argument. `None`, and nothing is read, when something else comes next.
     #[inline(always)]
     pub(crate) fn head(&mut self, major: u8) -> Option<u64> {
-        let (first, rest) = self.content.get(self.position..)?.split_first()?;
-        if first >> 5 != major {
-            return None;
-        }
-        let bytes = match first & 0x1f {
+        // With another major type, the difference is none of these.
+        let bytes = match self.content.get(self.position)?.wrapping_sub(major << 5) {
             argument @ 0..=0x17 => {
                 self.position += 1;
                 return Some(u64::from(argument));
@@ -112,6 +121,7 @@ impl<'frame> Input<'frame> {
             long @ 0x18..=0x1b => 1_usize << (long - 0x18),
             _ => return None,
         };
+        let rest = self.content.get(self.position + 1..)?;
         // Eight bytes are read whatever its length is: a branch for each length would often be predicted wrongly.
         let argument = match rest.first_chunk() {
             Some(next) => u64::from_be_bytes(*next) >> (64 - 8 * bytes),
@@ -146,10 +156,15 @@ impl<'frame> Input<'frame> {
 
     /// Reads a field that is left out where it, and all behind it, have their default.
     #[inline(always)]
-    pub(crate) fn optional<Field: Recorded + Default>(&mut self, left: &mut u64) -> Option<Field> {
-        let Some(rest) = left.checked_sub(1) else { return Some(Field::default()) };
-        *left = rest;
-        if self.take(NULL) { Some(Field::default()) } else { Field::decode(self) }
+    pub(crate) fn optional<Field: Recorded + Default>(&mut self, field: &mut Field, left: &mut u64) -> Option<()> {
+        if let Some(rest) = left.checked_sub(1) {
+            *left = rest;
+            if !self.take(NULL) {
+                return field.fill(self);
+            }
+        }
+        *field = Field::default();
+        Some(())
     }
 
     /// Passes over fields that a later version added.
@@ -185,13 +200,13 @@ impl<'frame> Input<'frame> {
     }
 
     #[inline(always)]
-    fn blob(&self, span: Span) -> Option<Blob> {
+    fn fill_blob(&self, blob: &mut Blob, span: Span) -> Option<()> {
         // Half of all range ends are empty.
-        if span.start == span.end { Some(Blob::default()) } else { Blob::part(self.buffer, span.start as usize..span.end as usize) }
+        if span.start == span.end { Some(()) } else { blob.set_to_part(self.buffer, span.start as usize..span.end as usize) }
     }
 
     /// A key-value in full, or one that was mentioned before.
-    #[inline]
+    #[inline(always)]
     fn key_value(&mut self) -> Option<KeyValueSpans> {
         if let Some(back) = self.head(NEGATIVE) {
             return self.read.key_value(back);
@@ -202,7 +217,8 @@ impl<'frame> Input<'frame> {
         let mut left = self.head(ARRAY)?.checked_sub(5)?;
         let (key, value) = (self.span()?, self.span()?);
         let (create_revision, mod_revision, version) = (i64::decode(self)?, i64::decode(self)?, i64::decode(self)?);
-        let lease = self.optional(&mut left)?;
+        let mut lease = 0;
+        self.optional(&mut lease, &mut left)?;
         if left > 0 {
             self.skip(left)?;
         }
@@ -216,6 +232,12 @@ impl<'frame> Input<'frame> {
 #[cold]
 fn argument_at_end(rest: &[u8], bytes: usize) -> Option<u64> {
     Some(rest.get(..bytes)?.iter().fold(0, |argument, byte| argument << 8 | u64::from(*byte)))
+}
+
+/// Replaces the blank of an enum. That owns no memory, so the call that would drop it is saved, and the value is built in its place.
+#[inline(always)]
+pub(crate) fn replace_blank<Value>(blank: &mut Value, value: Value) {
+    std::mem::forget(std::mem::replace(blank, value));
 }
 
 /// Whether a field need not be written.
@@ -236,11 +258,17 @@ macro_rules! recorded {
             }
 
             #[inline(always)]
-            fn decode(input: &mut $crate::coding::Input<'_>) -> Option<Self> {
-                match input.head($crate::coding::UNSIGNED)? {
-                    $($number => Some(Self::$variant),)+
-                    _ => None,
-                }
+            fn blank() -> Self {
+                $crate::coding::first!($(Self::$variant),+)
+            }
+
+            #[inline(always)]
+            fn fill(&mut self, input: &mut $crate::coding::Input<'_>) -> Option<()> {
+                *self = match input.head($crate::coding::UNSIGNED)? {
+                    $($number => Self::$variant,)+
+                    _ => return None,
+                };
+                Some(())
             }
         }
     };
@@ -259,14 +287,26 @@ macro_rules! recorded {
             }
 
             #[inline(always)]
-            fn decode(input: &mut $crate::coding::Input<'_>) -> Option<Self> {
+            fn blank() -> Self {
+                $crate::coding::first!($({
+                    $crate::coding::blank_fields!($($value)? $($($field)* $($optional)? $($added)?)?);
+                    Self::$variant $(($value))? $({ $($field,)* $($optional,)? $($added,)? })?
+                }),+)
+            }
+
+            #[inline(always)]
+            fn fill(&mut self, input: &mut $crate::coding::Input<'_>) -> Option<()> {
                 if input.head($crate::coding::ARRAY)? != 2 {
                     return None;
                 }
                 match input.head($crate::coding::UNSIGNED)? {
                     $($number => {
-                        $crate::coding::decode_fields!(input: $($value)? $($($field),* $(; $optional)? $(+ $added)?)?);
-                        Some(Self::$variant $(($value))? $({ $($field,)* $($optional,)? $($added,)? })?)
+                        $crate::coding::blank_fields!($($value)? $($($field)* $($optional)? $($added)?)?);
+                        $crate::coding::replace_blank(self, Self::$variant $(($value))? $({ $($field,)* $($optional,)? $($added,)? })?);
+                        #[allow(irrefutable_let_patterns, reason = "an enum may have one variant")]
+                        let Self::$variant $(($value))? $({ $($field,)* $($optional,)? $($added,)? })? = self else { return None };
+                        $crate::coding::fill_fields!(input: $($value)? $($($field),* $(; $optional)? $(+ $added)?)?);
+                        Some(())
                     })+
                     _ => None,
                 }
@@ -281,11 +321,32 @@ macro_rules! recorded {
             }
 
             #[inline(always)]
-            fn decode(input: &mut $crate::coding::Input<'_>) -> Option<Self> {
-                $crate::coding::decode_fields!(input: $($field),* $(; $($optional),+)? $(+ $added)?);
-                Some(Self { $($field,)* $($($optional,)+)? $($added,)? })
+            fn blank() -> Self {
+                $crate::coding::blank_fields!($($field)* $($($optional)+)? $($added)?);
+                Self { $($field,)* $($($optional,)+)? $($added,)? }
+            }
+
+            #[inline(always)]
+            fn fill(&mut self, input: &mut $crate::coding::Input<'_>) -> Option<()> {
+                let Self { $($field,)* $($($optional,)+)? $($added,)? } = self;
+                $crate::coding::fill_fields!(input: $($field),* $(; $($optional),+)? $(+ $added)?);
+                Some(())
             }
         }
+    };
+}
+
+/// The first of some expressions.
+macro_rules! first {
+    ($first:expr $(, $others:expr)*) => {
+        $first
+    };
+}
+
+/// Declares variables of these names with blank values.
+macro_rules! blank_fields {
+    ($($field:ident)*) => {
+        $(let $field = $crate::coding::Recorded::blank();)*
     };
 }
 
@@ -307,21 +368,21 @@ macro_rules! encode_fields {
     };
 }
 
-/// Reads the array of these fields into variables of their names.
-macro_rules! decode_fields {
+/// Reads the array of the fields that these variables refer to.
+macro_rules! fill_fields {
     ($input:ident: $($field:ident),* $(; $($optional:ident),+)? $(+ $added:ident)?) => {
         #[allow(unused_mut, reason = "most types have no optional fields")]
         let mut left = $input.head($crate::coding::ARRAY)?.checked_sub(<[&str]>::len(&[$(stringify!($field)),*]) as u64)?;
-        $(let $field = $crate::coding::Recorded::decode($input)?;)*
-        $($(let $optional = $input.optional(&mut left)?;)+)?
-        $(let $added = $input.optional(&mut left)?;)?
+        $($crate::coding::Recorded::fill($field, $input)?;)*
+        $($($input.optional($optional, &mut left)?;)+)?
+        $($input.optional($added, &mut left)?;)?
         if left > 0 {
             $input.skip(left)?;
         }
     };
 }
 
-pub(crate) use {decode_fields, encode_fields, recorded};
+pub(crate) use {blank_fields, encode_fields, fill_fields, first, recorded};
 
 recorded!(OrderKey { buyer, sequence });
 
@@ -331,8 +392,14 @@ impl Recorded for u64 {
     }
 
     #[inline(always)]
-    fn decode(input: &mut Input<'_>) -> Option<Self> {
-        input.head(UNSIGNED)
+    fn blank() -> Self {
+        0
+    }
+
+    #[inline(always)]
+    fn fill(&mut self, input: &mut Input<'_>) -> Option<()> {
+        *self = input.head(UNSIGNED)?;
+        Some(())
     }
 }
 
@@ -346,11 +413,17 @@ impl Recorded for i64 {
     }
 
     #[inline(always)]
-    fn decode(input: &mut Input<'_>) -> Option<Self> {
-        match input.head(UNSIGNED) {
-            Some(number) => number.try_into().ok(),
-            None => Self::try_from(input.head(NEGATIVE)?).ok().map(|number| !number),
-        }
+    fn blank() -> Self {
+        0
+    }
+
+    #[inline(always)]
+    fn fill(&mut self, input: &mut Input<'_>) -> Option<()> {
+        *self = match input.head(UNSIGNED) {
+            Some(number) => number.try_into().ok()?,
+            None => !Self::try_from(input.head(NEGATIVE)?).ok()?,
+        };
+        Some(())
     }
 }
 
@@ -363,8 +436,14 @@ macro_rules! recorded_as {
             }
 
             #[inline(always)]
-            fn decode(input: &mut Input<'_>) -> Option<Self> {
-                <$wide>::decode(input)?.try_into().ok()
+            fn blank() -> Self {
+                0
+            }
+
+            #[inline(always)]
+            fn fill(&mut self, input: &mut Input<'_>) -> Option<()> {
+                *self = <$wide>::decode(input)?.try_into().ok()?;
+                Some(())
             }
         }
     )+};
@@ -378,8 +457,14 @@ impl Recorded for bool {
     }
 
     #[inline(always)]
-    fn decode(input: &mut Input<'_>) -> Option<Self> {
-        if input.take(FALSE) { Some(false) } else { input.take(TRUE).then_some(true) }
+    fn blank() -> Self {
+        false
+    }
+
+    #[inline(always)]
+    fn fill(&mut self, input: &mut Input<'_>) -> Option<()> {
+        *self = input.take(TRUE);
+        (*self || input.take(FALSE)).then_some(())
     }
 }
 
@@ -388,8 +473,14 @@ impl Recorded for MemberIndex {
         self.0.encode(output);
     }
 
-    fn decode(input: &mut Input<'_>) -> Option<Self> {
-        u8::decode(input).map(Self)
+    #[inline(always)]
+    fn blank() -> Self {
+        Self(0)
+    }
+
+    #[inline(always)]
+    fn fill(&mut self, input: &mut Input<'_>) -> Option<()> {
+        self.0.fill(input)
     }
 }
 
@@ -398,8 +489,14 @@ impl Recorded for String {
         output.string(TEXT, self.as_bytes());
     }
 
-    fn decode(input: &mut Input<'_>) -> Option<Self> {
-        std::str::from_utf8(input.string(TEXT)?).ok().map(str::to_owned)
+    #[inline(always)]
+    fn blank() -> Self {
+        Self::new()
+    }
+
+    fn fill(&mut self, input: &mut Input<'_>) -> Option<()> {
+        std::str::from_utf8(input.string(TEXT)?).ok()?.clone_into(self);
+        Some(())
     }
 }
 
@@ -408,8 +505,14 @@ impl Recorded for [u8; 32] {
         output.string(BYTES, self);
     }
 
-    fn decode(input: &mut Input<'_>) -> Option<Self> {
-        input.string(BYTES)?.try_into().ok()
+    #[inline(always)]
+    fn blank() -> Self {
+        [0; 32]
+    }
+
+    fn fill(&mut self, input: &mut Input<'_>) -> Option<()> {
+        *self = input.string(BYTES)?.try_into().ok()?;
+        Some(())
     }
 }
 
@@ -421,8 +524,14 @@ impl<Value: Recorded> Recorded for Option<Value> {
         }
     }
 
-    fn decode(input: &mut Input<'_>) -> Option<Self> {
-        if input.take(NULL) { Some(None) } else { Value::decode(input).map(Some) }
+    #[inline(always)]
+    fn blank() -> Self {
+        None
+    }
+
+    #[inline(always)]
+    fn fill(&mut self, input: &mut Input<'_>) -> Option<()> {
+        if input.take(NULL) { Some(()) } else { self.insert(Value::blank()).fill(input) }
     }
 }
 
@@ -431,8 +540,13 @@ impl<Value: Recorded> Recorded for Box<Value> {
         Value::encode(self, output);
     }
 
-    fn decode(input: &mut Input<'_>) -> Option<Self> {
-        Value::decode(input).map(Self::new)
+    #[inline(always)]
+    fn blank() -> Self {
+        Self::new(Value::blank())
+    }
+
+    fn fill(&mut self, input: &mut Input<'_>) -> Option<()> {
+        Value::fill(self, input)
     }
 }
 
@@ -442,9 +556,16 @@ impl<First: Recorded, Second: Recorded> Recorded for (First, Second) {
         encode_fields!(output: first, second);
     }
 
-    fn decode(input: &mut Input<'_>) -> Option<Self> {
-        decode_fields!(input: first, second);
-        Some((first, second))
+    #[inline(always)]
+    fn blank() -> Self {
+        (First::blank(), Second::blank())
+    }
+
+    #[inline(always)]
+    fn fill(&mut self, input: &mut Input<'_>) -> Option<()> {
+        let (first, second) = self;
+        fill_fields!(input: first, second);
+        Some(())
     }
 }
 
@@ -454,21 +575,35 @@ impl<Element: Recorded> Recorded for Vec<Element> {
         self.iter().for_each(|element| element.encode(output));
     }
 
-    /// Into memory of its size: nearly all lists have one to three elements, and a list that grows element by element begins with room for
-    /// four.
-    fn decode(input: &mut Input<'_>) -> Option<Self> {
+    #[inline(always)]
+    fn blank() -> Self {
+        Self::new()
+    }
+
+    #[inline(always)]
+    fn fill(&mut self, input: &mut Input<'_>) -> Option<()> {
         let count = input.head(ARRAY)?;
         if input.lists == LISTS_MAX {
             return None;
         }
-        input.lists += 1;
-        let mut list = Self::with_capacity(count.min(RESERVED_MAX) as usize);
-        for _ in 0..count {
-            list.push(Element::decode(input)?);
-        }
-        input.lists -= 1;
-        Some(list)
+        if count == 0 { Some(()) } else { fill_list(self, count, input) }
     }
+}
+
+/// Decodes the elements of a list into memory of its size: nearly all lists have one to three elements, and a list that grows element by
+/// element begins with room for four.
+fn fill_list<Element: Recorded>(list: &mut Vec<Element>, count: u64, input: &mut Input<'_>) -> Option<()> {
+    input.lists += 1;
+    *list = Vec::with_capacity(count.min(RESERVED_MAX) as usize);
+    while let left @ 1.. = count - list.len() as u64 {
+        let filled = list.len();
+        list.resize_with(filled + left.min(RESERVED_MAX) as usize, Element::blank);
+        for element in &mut list[filled..] {
+            element.fill(input)?;
+        }
+    }
+    input.lists -= 1;
+    Some(())
 }
 
 impl Recorded for Blob {
@@ -480,9 +615,14 @@ impl Recorded for Blob {
     }
 
     #[inline(always)]
-    fn decode(input: &mut Input<'_>) -> Option<Self> {
+    fn blank() -> Self {
+        Self::default()
+    }
+
+    #[inline(always)]
+    fn fill(&mut self, input: &mut Input<'_>) -> Option<()> {
         let span = input.span()?;
-        input.blob(span)
+        input.fill_blob(self, span)
     }
 }
 
@@ -496,10 +636,19 @@ impl Recorded for KeyValue {
     }
 
     #[inline(always)]
-    fn decode(input: &mut Input<'_>) -> Option<Self> {
+    fn blank() -> Self {
+        Self::default()
+    }
+
+    #[inline(always)]
+    fn fill(&mut self, input: &mut Input<'_>) -> Option<()> {
         let KeyValueSpans { key, value, create_revision, mod_revision, version, lease } = input.key_value()?;
-        let (key, value) = (input.blob(key)?, input.blob(value)?);
-        Some(Self { key, value, create_revision, mod_revision, version, lease })
+        self.create_revision = create_revision;
+        self.mod_revision = mod_revision;
+        self.version = version;
+        self.lease = lease;
+        input.fill_blob(&mut self.key, key)?;
+        input.fill_blob(&mut self.value, value)
     }
 }
 
@@ -618,6 +767,16 @@ mod tests {
     fn a_list_reserves_no_memory_for_what_it_only_claims() {
         let claims = [0x9b, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff];
         assert!(decode::<Vec<KeyValue>>(&claims).is_none());
+    }
+
+    #[test]
+    fn a_list_is_whole_however_much_room_was_made_for_it() {
+        for count in [0, 1, RESERVED_MAX, RESERVED_MAX + 1, 3 * RESERVED_MAX + 7] {
+            let list = Vec::from_iter(1..=count);
+            let bytes = encode(&list);
+            assert_eq!(decode(&bytes), Some(list));
+            assert_eq!(decode::<Vec<u64>>(&bytes[..bytes.len() - 1]), None);
+        }
     }
 
     /// A transaction with so many within each other.

@@ -87,9 +87,10 @@ pub struct BoundFile {
 
 recorded!(BoundFile { name, sha256 });
 
-/// The hash of a frame, which the next one carries, from format version 5 on.
-pub(crate) fn frame_hash(header: &[u8], compressed: &[u8]) -> Chain {
-    blake3::Hasher::new().update(header).update(compressed).finalize().into()
+/// The hash of a frame without its checksum, which the next one carries, from format version 5 on. In one piece, BLAKE3 hashes its
+/// chunks side by side.
+pub(crate) fn frame_hash(encoded: &[u8]) -> Chain {
+    blake3::hash(encoded).into()
 }
 
 /// The hash that the first frame carries.

@@ -23,7 +23,7 @@ const PROCESSORS_MIN: usize = 3;
 /// Batches that are decoded ahead. More would only take memory: one side is always the slower one.
 const BATCHES_AHEAD: usize = 6;
 
-/// Bytes of the frames of batches that wait for someone, as [`encoded_bytes_max`] counts them.
+/// Bytes of the frames of batches that wait for someone.
 pub const BYTES_AHEAD_MAX: u64 = 24 * SHARED_FRAME_BYTES_MAX as u64;
 
 /// The most bytes that the frame of these events has. A frame of several records is small; one of a single record is measured.
@@ -96,14 +96,14 @@ impl Batches {
         Self { reader, spares: Spares::default() }
     }
 
-    /// The next batch, with its [`encoded_bytes_max`].
+    /// The next batch, with the bytes of its frame.
     fn next_batch(&mut self) -> Result<Option<(Batch, u64)>, HistoryError> {
         // One that is used again still has its events: they are dropped by the thread that allocated them.
         let mut batch = self.spares.take().unwrap_or_default();
         if !self.reader.next_batch(Arc::make_mut(&mut batch))? {
             return Ok(None);
         }
-        let bytes = encoded_bytes_max(&batch);
+        let bytes = self.reader.frame_bytes();
         // The memory of a large one is not worth keeping, nor are its events until it is used again.
         if bytes <= SHARED_FRAME_BYTES_MAX as u64 {
             self.spares.remember(&batch);
@@ -167,6 +167,7 @@ mod tests {
     use crate::audit::{AuditPage, AuditStage};
     use crate::call::{CallId, Invoke};
     use crate::event::Ended;
+    use crate::frame::RECORD_HEADER_BYTES;
     use crate::ids::MemberIndex;
     use crate::request::{KeyValue, Request, Txn, TxnOp};
     use crate::writer::HistoryWriter;
@@ -249,7 +250,7 @@ mod tests {
             writer.append(&Event::AuditPage(page.clone())).unwrap();
         }
         writer.finish(Vec::new()).unwrap();
-        let bytes = encoded_bytes_max(&[Event::AuditPage(page)]);
+        let bytes = encoded_bytes_max(&[Event::AuditPage(page)]) + RECORD_HEADER_BYTES as u64;
         assert!(bytes > SHARED_FRAME_BYTES_MAX as u64, "{bytes}");
         let budget = ByteBudget::new(2 * bytes);
         let ahead = ReadAhead::within(HistoryReader::open(&path).unwrap(), budget.clone());

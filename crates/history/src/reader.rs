@@ -64,7 +64,9 @@ pub struct HistoryReader {
     decompressor: Decompressor<'static>,
     /// Bytes that are left in the file behind what was read.
     left: u64,
-    compressed: Vec<u8>,
+    /// The last frame as it is in the file.
+    encoded: Vec<u8>,
+    frame_bytes: usize,
     buffers: Spares<Vec<u8>>,
     /// Events of the last frame that were not returned yet.
     batch: vec::IntoIter<Event>,
@@ -120,7 +122,8 @@ impl HistoryReader {
             file,
             decompressor,
             left: length.saturating_sub(FILE_HEADER_BYTES as u64),
-            compressed: Vec::new(),
+            encoded: Vec::new(),
+            frame_bytes: 0,
             buffers: Spares::default(),
             batch: Vec::new().into_iter(),
             events: 0,
@@ -136,6 +139,11 @@ impl HistoryReader {
     /// How the file ends; known after the last event.
     pub fn tail(&self) -> &Tail {
         &self.tail
+    }
+
+    /// The bytes of the last frame that was read, uncompressed.
+    pub(crate) fn frame_bytes(&self) -> u64 {
+        self.frame_bytes as u64
     }
 
     /// Reads the events of the next frame that has any, in the place of those given. `false` at the end.
@@ -159,17 +167,13 @@ impl HistoryReader {
 
     /// Adds the events of a frame. One that is malformed ends the history.
     fn decode(&mut self, frame: &Frame, events: &mut Vec<Event>) {
-        events.reserve(frame.records as usize);
+        events.resize_with(frame.records as usize, Event::blank);
         let mut input = Input::new(&frame.buffer, frame.bytes, &mut self.known);
-        while let Some(end) = frame.record_end(input.position) {
-            input.position += RECORD_HEADER_BYTES;
-            match Event::decode(&mut input) {
-                // A record that says it is longer than it is ends elsewhere than at its end.
-                Some(event) if input.position == end => events.push(event),
-                _ => break,
-            }
+        if let Some(malformed) = events.iter_mut().position(|event| frame.fill(event, &mut input).is_none()) {
+            events.truncate(malformed);
         }
         self.events += events.len() as u64;
+        self.frame_bytes = frame.bytes;
         self.ended = events.len() < frame.records as usize;
         self.malformed = self.ended.then(|| HistoryError::Malformed { path: self.path.clone(), number: self.events + 1 });
         if frame.bytes <= SPARE_BYTES_MAX {
@@ -197,10 +201,12 @@ impl HistoryReader {
         if whole > self.left {
             return Err(cut_off());
         }
-        self.compressed.resize(header.compressed_bytes as usize, 0);
-        self.file.read_exact(&mut self.compressed)?;
+        self.encoded.clear();
+        self.encoded.extend(encoded);
+        self.encoded.resize(whole as usize, 0);
+        self.file.read_exact(&mut self.encoded[FRAME_HEADER_BYTES..])?;
         let bytes = header.bytes as usize;
-        let (content, chain) = whole_content(self.version, &header, &self.compressed).ok_or_else(cut_off)?;
+        let (content, chain) = whole_content(self.version, &header, &self.encoded).ok_or_else(cut_off)?;
         // It is whole. Is it the next one?
         if header.number != self.frames {
             return Ok(Err(ChainBreak::Number { found: header.number }));
@@ -240,6 +246,15 @@ impl Iterator for HistoryReader {
 }
 
 impl Frame {
+    /// Decodes the next record into a blank event.
+    fn fill(&self, event: &mut Event, input: &mut Input<'_>) -> Option<()> {
+        let end = self.record_end(input.position)?;
+        input.position += RECORD_HEADER_BYTES;
+        event.fill(input)?;
+        // A record that says it is longer than it is ends elsewhere than at its end.
+        (input.position == end).then_some(())
+    }
+
     /// Where the record ends that begins at a position, by its header.
     fn record_end(&self, position: usize) -> Option<usize> {
         let length = u32::from_le_bytes(*self.buffer.get(position..self.bytes)?.first_chunk()?);
@@ -254,14 +269,15 @@ impl Frame {
 
 /// What a frame has behind its header, and the hash that the next frame carries, when it is as it was written. A damaged header makes
 /// nobody allocate memory.
-fn whole_content<'frame>(version: u32, header: &FrameHeader, compressed: &'frame [u8]) -> Option<(&'frame [u8], Chain)> {
+fn whole_content<'frame>(version: u32, header: &FrameHeader, encoded: &'frame [u8]) -> Option<(&'frame [u8], Chain)> {
     if version < STREAM_VERSION {
+        let compressed = encoded.get(FRAME_HEADER_BYTES..)?;
         let size = zstd::zstd_safe::get_frame_content_size(compressed).ok().flatten();
         return (size == Some(header.bytes.into())).then(|| (compressed, older_chain(header, compressed)));
     }
-    let (content, checksum) = compressed.split_last_chunk::<CHECKSUM_BYTES>()?;
-    let hash = frame_hash(&header.encode(), content);
-    hash.starts_with(checksum).then_some((content, hash))
+    let (hashed, checksum) = encoded.split_last_chunk::<CHECKSUM_BYTES>()?;
+    let hash = frame_hash(hashed);
+    hash.starts_with(checksum).then_some((hashed.get(FRAME_HEADER_BYTES..)?, hash))
 }
 
 /// Fills the target exactly with what all of the content stands for.

@@ -430,12 +430,13 @@ impl Txn {
 
     /// The operations of both branches that are no transaction themselves, those of nested transactions included.
     pub fn operations(&self) -> impl Iterator<Item = &TxnOp> {
-        let mut left: Vec<std::slice::Iter<'_, TxnOp>> = vec![self.failure.iter(), self.success.iter()];
+        let mut innermost = self.success.iter().chain(&self.failure);
+        let mut outer = Vec::new();
         std::iter::from_fn(move || {
             loop {
-                match left.last_mut()?.next() {
-                    None => drop(left.pop()),
-                    Some(TxnOp::Txn(txn)) => left.extend([txn.failure.iter(), txn.success.iter()]),
+                match innermost.next() {
+                    None => innermost = outer.pop()?,
+                    Some(TxnOp::Txn(txn)) => outer.push(std::mem::replace(&mut innermost, txn.success.iter().chain(&txn.failure))),
                     Some(operation) => return Some(operation),
                 }
             }

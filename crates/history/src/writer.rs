@@ -106,10 +106,9 @@ impl HistoryWriter {
             number: self.frames,
             chain: self.chain,
         };
-        let header = header.encode();
-        self.chain = frame_hash(&header, encoded);
+        encoded.splice(..0, header.encode());
+        self.chain = frame_hash(encoded);
         encoded.extend(self.chain.iter().take(CHECKSUM_BYTES));
-        encoded.splice(..0, header);
         self.file.write_all(encoded)?;
         encoded.clear();
         self.frames = self.frames.checked_add(1).ok_or_else(|| io::Error::other("a history holds no more than 2^32 frames"))?;
