@@ -238,7 +238,16 @@ struct KeyOrder(Mutex<Vec<Prefixed>>);
 #[derive(Debug)]
 struct Prefixed {
     prefix: Blob,
-    keys: BTreeSet<Blob>,
+    sorted: BTreeSet<Blob>,
+    /// Those that came since the order was last used: the range of a watch is read once, when it opens.
+    unsorted: Vec<Blob>,
+}
+
+impl Prefixed {
+    fn keys(&mut self) -> &mut BTreeSet<Blob> {
+        self.sorted.extend(self.unsorted.drain(..));
+        &mut self.sorted
+    }
 }
 
 impl KeyOrder {
@@ -251,22 +260,23 @@ impl KeyOrder {
                 prefix = &[];
             }
             orders.retain(|order| !order.prefix.as_bytes().starts_with(prefix));
-            orders.push(Prefixed { prefix: prefix.into(), keys: all.filter(|key| key.as_bytes().starts_with(prefix)).cloned().collect() });
+            let sorted = all.filter(|key| key.as_bytes().starts_with(prefix)).cloned().collect();
+            orders.push(Prefixed { prefix: prefix.into(), sorted, unsorted: Vec::new() });
             orders.len() - 1
         });
-        let from_start = orders[place].keys.range::<[u8], _>((Bound::Included(range.key), Bound::Unbounded));
+        let from_start = orders[place].keys().range::<[u8], _>((Bound::Included(range.key), Bound::Unbounded));
         from_start.take_while(|key| range.contains(key.as_bytes())).cloned().collect()
     }
 
     fn insert(&mut self, key: &Blob) {
         for order in self.of_key(key) {
-            order.keys.insert(key.clone());
+            order.unsorted.push(key.clone());
         }
     }
 
     fn remove(&mut self, key: &Blob) {
         for order in self.of_key(key) {
-            order.keys.remove(key);
+            order.keys().remove(key);
         }
     }
 
@@ -425,6 +435,9 @@ mod tests {
                 assert_eq!(order.of_range(range, present.iter().copied()).iter().collect::<Vec<_>>(), expected, "{first}");
             }
         }
+        // One that goes before any range is read again.
+        order.insert(&"0:new".into());
+        order.remove(&"0:new".into());
         names.iter().for_each(|key| order.remove(key));
         assert_eq!(order.of_range(KeyRange::new(&"".into(), &"\0".into()), std::iter::empty()), [] as [Blob; 0]);
     }

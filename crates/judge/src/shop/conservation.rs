@@ -97,7 +97,7 @@ fn judge_event(case: &Case<'_>) -> Option<(&'static AnomalyKind, Anomaly)> {
     let (name, current, left) = (case.event.name_in_words(), case.event.current?, case.event.owed()?);
     let mut explanation = vec![case.sentence(&format!("the counter of {name} is {current}, but its tickets have {left} left"))];
     explanation.extend(case.changed_tickets().flat_map(sales_in_words));
-    let orders = case.changed_tickets().flat_map(TicketStock::last_sales).map(|sale| sale.order.clone()).dedup().collect();
+    let orders = case.changed_tickets().flat_map(TicketStock::last_sales).map(|sale| sale.order.to_text()).dedup().collect();
     let anomaly = super::anomaly(Some(case.revision.revision), &[case.keys.event(case.event.id.to_text())], orders, explanation);
     Some((&EVENT_COUNTER, Anomaly { severity: left.abs_diff(current), ..anomaly }))
 }
@@ -106,6 +106,6 @@ fn judge_event(case: &Case<'_>) -> Option<(&'static AnomalyKind, Anomaly)> {
 fn sales_in_words(ticket: &TicketStock) -> impl Iterator<Item = String> {
     ticket.last_sales().map(|sale| {
         let ((verb, quantity), kind) = (sale.effect(), ticket.kind.to_text());
-        format!("Order {} of user {} wrote that revision: it {verb} {quantity} {kind}.", sale.order, sale.user.to_text())
+        format!("Order {} of user {} wrote that revision: it {verb} {quantity} {kind}.", sale.order.to_text(), sale.user.to_text())
     })
 }

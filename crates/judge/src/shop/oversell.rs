@@ -86,7 +86,7 @@ fn describe(case: &Case<'_>, ticket: &TicketStock, wrong_by: i64, what: &str, co
     let mut sales = ticket.last_sales().map(|sale| {
         let (verb, quantity) = sale.effect();
         let noun = if quantity == 1 { "ticket" } else { "tickets" };
-        format!("order {} of user {} {verb} {quantity} {kind} {noun} of {event}", sale.order, sale.user.to_text())
+        format!("order {} of user {} {verb} {quantity} {kind} {noun} of {event}", sale.order.to_text(), sale.user.to_text())
     });
     let sales = sales.join(", ");
     let cause = if sales.is_empty() { format!("{} was changed without a sale", case.name_of(ticket)) } else { sales };

@@ -6,7 +6,7 @@ use ticketcd_history::{Blob, Revision};
 #[derive(Clone)]
 pub(in crate::shop) struct Sale {
     pub(in crate::shop) revision: Revision,
-    pub(in crate::shop) order: String,
+    pub(in crate::shop) order: Blob,
     pub(in crate::shop) user: Blob,
     /// How many it bought; negative if it returned them.
     pub(in crate::shop) bought: i64,
@@ -53,7 +53,7 @@ impl Sale {
     }
 
     fn name_in_words(&self) -> String {
-        format!("{} of user {} (revision {})", self.order, self.user.to_text(), self.revision)
+        format!("{} of user {} (revision {})", self.order.to_text(), self.user.to_text(), self.revision)
     }
 }
 

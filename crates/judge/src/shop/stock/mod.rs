@@ -73,7 +73,7 @@ impl Case<'_> {
             explanation.push(format!("So far, {} sales of this ticket wrote a wrong stock; this is the last of them.", ticket.conflicts));
         }
         let conflicting = conflict.into_iter().flat_map(|conflict| conflict.erased.iter().chain([&conflict.by]));
-        let orders = ticket.last_sales().chain(conflicting).map(|sale| sale.order.clone()).sorted_unstable().dedup().collect();
+        let orders = ticket.last_sales().chain(conflicting).map(|sale| sale.order.to_text()).sorted_unstable().dedup().collect();
         let key = self.keys.ticket(self.event.id.to_text(), ticket.kind.to_text());
         Anomaly { severity, ..anomaly(Some(ticket.revision), &[key], orders, explanation) }
     }

@@ -125,11 +125,11 @@ impl TicketStock {
         self.held = self.held.saturating_add(held);
         self.held_in_revision = self.held_in_revision.saturating_add(held);
         let mut in_revision = self.sales.iter_mut().rev().take_while(|sale| sale.revision == self.revision);
-        if let Some(sale) = order.and_then(|order| in_revision.find(|sale| sale.order == order)) {
+        if let Some(sale) = order.and_then(|order| in_revision.find(|sale| sale.order.as_bytes() == order.as_bytes())) {
             (sale.bought, sale.held) = (sale.bought.saturating_add(bought), sale.held.saturating_add(held));
             return;
         }
-        let order = order.unwrap_or("without an id").to_owned();
+        let order = order.unwrap_or("without an id").into();
         self.sales.push_back(Sale { revision: self.revision, order, user: user.clone(), bought, held, shard: None, before: None, left: 0 });
     }
 
