@@ -1,38 +1,39 @@
-//! Checks in groups, each on its own thread.
+//! Checks in groups, which run in parallel.
 //!
 //! Observations are collected in batches that all groups share. Each group processes them at its own pace, up to a bounded
 //! lag. Every check receives the same observations in the same order as on one thread, so the verdicts are the same.
 
 use std::num::NonZero;
 use std::sync::Arc;
-use std::sync::mpsc::{SyncSender, sync_channel};
-use std::thread::{self, JoinHandle};
+use std::thread;
 
 use super::batch::{Events, Implied};
 use super::check_group::CheckGroup;
+use super::pool::{Consumer, Pool};
 use crate::core::check::ObservationKind::{Annotation, Call, Read};
 use crate::core::check::{Check, End};
 use crate::core::verdict::Finding;
 use ticketcd_history::SHARED_FRAME_BYTES_MAX;
-use ticketcd_history::byte_budget::{ByteBudget, Held};
 use ticketcd_history::event::Event;
 use ticketcd_history::read_ahead::{BYTES_AHEAD_MAX, encoded_bytes_max};
 use ticketcd_history::spares::Spares;
 
-/// Batches that a group may lag behind. More would only take memory.
-const BATCHES_BEHIND: usize = 6;
-
 /// Events and what they imply, on their way to the groups.
-struct Batch {
+pub(super) struct Batch {
     events: Arc<Vec<Event>>,
     implied: Arc<Vec<Implied>>,
-    _held: Held,
+}
+
+impl Consumer for CheckGroup {
+    type Item = Batch;
+
+    fn consume(&mut self, batch: &Batch) {
+        self.take(Events::Shared(&batch.events), &batch.implied);
+    }
 }
 
 pub(super) struct Groups {
-    groups: Vec<(SyncSender<Arc<Batch>>, JoinHandle<CheckGroup>)>,
-    /// What the batches on their way may take.
-    budget: ByteBudget,
+    pool: Pool<CheckGroup>,
     /// What batches imply: their memory is used again.
     spares: Spares<Vec<Implied>>,
 }
@@ -50,16 +51,9 @@ impl Groups {
         let mut shares: Vec<Vec<Box<dyn Check>>> = (0..count).map(|_| Vec::new()).collect();
         first.into_iter().zip((0..half).cycle()).for_each(|(check, share)| shares[share].push(check));
         others.into_iter().zip((count - half..count).cycle()).for_each(|(check, share)| shares[share].push(check));
-        let start = |checks| {
-            let (sender, batches) = sync_channel::<Arc<Batch>>(BATCHES_BEHIND);
-            let take_all = move || {
-                let mut group = CheckGroup::new(checks);
-                batches.iter().for_each(|batch| group.take(Events::Shared(&batch.events), &batch.implied));
-                group
-            };
-            (sender, thread::spawn(take_all))
-        };
-        Self { groups: shares.into_iter().map(start).collect(), budget: ByteBudget::new(BYTES_AHEAD_MAX), spares: Spares::default() }
+        // One processor is that of the caller.
+        let threads = (processors - 1).min(count);
+        Self { pool: Pool::new(shares.into_iter().map(CheckGroup::new), threads, BYTES_AHEAD_MAX), spares: Spares::default() }
     }
 
     /// Passes events to all checks, with what `imply` adds for them.
@@ -75,25 +69,14 @@ impl Groups {
         if bytes <= SHARED_FRAME_BYTES_MAX as u64 {
             self.spares.remember(&implied);
         }
-        let batch = Arc::new(Batch { events: Arc::clone(events), implied, _held: self.budget.hold(bytes) });
-        for (group, _) in &self.groups {
-            // A group ends only when all its checks have failed, and panics are caught: then there is no receiver.
-            let _ = group.send(Arc::clone(&batch));
-        }
+        self.pool.broadcast(Batch { events: Arc::clone(events), implied }, bytes);
     }
 
     /// Finishes every group on its own thread.
     pub(super) fn finish(self, end: &End<'_>) -> Vec<Finding> {
-        // All channels are closed before the first thread is joined.
-        let (_, groups): (Vec<_>, Vec<_>) = self.groups.into_iter().unzip();
         thread::scope(|scope| {
-            let finish = |group: JoinHandle<CheckGroup>| scope.spawn(move || joined(group.join()).finish(end));
-            let finishing: Vec<_> = groups.into_iter().map(finish).collect();
-            finishing.into_iter().flat_map(|findings| joined(findings.join())).collect()
+            let finishing: Vec<_> = self.pool.finish().into_iter().map(|group| scope.spawn(move || group.finish(end))).collect();
+            finishing.into_iter().flat_map(|findings| findings.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))).collect()
         })
     }
-}
-
-fn joined<T>(result: thread::Result<T>) -> T {
-    result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }

@@ -6,6 +6,7 @@ mod check_group;
 mod consequences;
 mod follower;
 mod groups;
+mod pool;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -34,7 +35,7 @@ pub struct Judge {
 enum Dispatch {
     /// On this thread, immediately: their findings are available at any time. The list is empty between two events.
     Here(Box<CheckGroup>, Vec<Implied>),
-    /// On separate threads, with a delay.
+    /// On a thread pool, with a delay.
     Apart(Groups),
 }
 
@@ -67,7 +68,7 @@ impl Judge {
         Self::with(info, checks, |checks| Dispatch::Here(Box::new(CheckGroup::new(checks)), Vec::new()))
     }
 
-    /// A judge that runs its checks on separate threads: faster, with the same verdicts. It cannot report a violation before
+    /// A judge that runs its checks in parallel: faster, with the same verdicts. It cannot report a violation before
     /// the end.
     pub fn in_parallel(info: &RunInfo, checks: Vec<Box<dyn Check>>) -> Self {
         Self::with(info, checks, |checks| Dispatch::Apart(Groups::new(checks)))
