@@ -45,6 +45,8 @@ const LOOPS: [(&str, &str); 2] = [("put", "the loop"), ("put-and-watch", "the lo
 /// A million, as the text says.
 const OPERATIONS: u64 = 1_000_000;
 const TICKETS: u32 = 100;
+/// A round of judging is short, and its ratio varies more than that of the puts: it has so many times as many.
+const JUDGING_FACTOR: u64 = 3;
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What both programs did in the same round.
@@ -57,7 +59,7 @@ fn main() {
     let (document, rounds, seconds) = tables::arguments(11, 5);
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let peers = go::build(scratch.path());
-    let measured = [puts(&peers, scratch.path(), rounds, seconds), judging(&peers, scratch.path(), rounds)].join("\n\n");
+    let measured = [puts(&peers, scratch.path(), rounds, seconds), judging(&peers, scratch.path(), JUDGING_FACTOR * rounds)].join("\n\n");
     println!("{measured}");
     if let Some(path) = document {
         tables::replace(&path, "peers", &measured);
