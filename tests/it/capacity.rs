@@ -10,9 +10,11 @@ use crate::support::ticketcd_binary;
 fn a_search_ends_with_a_rate_that_was_held_and_one_that_was_not() {
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().join("run").display().to_string();
-    // Four clients that wait a second for each answer hold some rate, and not every one: how fast the machine is does not matter.
-    let arguments = ["capacity", "kv", "--objective", "put.response.p99 below 1s", "--set", "load.buyers=4"];
-    let shorter = ["--set", "load.arrivals.search.step=1s", "--set", "load.duration=25s", "--json", "--out", &out];
+    // Four clients over slow links hold some rate, and not every one. The links decide which: a limit of the machine would move with
+    // what else runs on it.
+    let slow_links = r#"fault=[{at="0s",inject.latency={on.peers="all",delay="5ms",for="29s"}}]"#;
+    let arguments = ["capacity", "kv", "--objective", "put.response.p99 below 1s", "--set", "load.buyers=4", "--set", slow_links];
+    let shorter = ["--set", "load.arrivals.search.step=1s", "--set", "load.duration=30s", "--json", "--out", &out];
     let output = Command::new(ticketcd_binary()).args(arguments).args(shorter).output().unwrap();
     let result: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", String::from_utf8_lossy(&output.stderr)));
     let capacity = &result["capacity"];
