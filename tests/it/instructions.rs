@@ -16,7 +16,7 @@ use crate::support::{Prerequisite, require};
 
 /// The functions below, in the order of [`work`], and the most instructions that each may take for an event: a tenth more than when it was
 /// measured last. Raise a limit only for something that is worth it.
-const LIMITS: [(&str, u64); 3] = [("write_history", 5_340), ("read_history", 3_390), ("judge_history", 9_330)];
+const LIMITS: [(&str, u64); 3] = [("write_history", 4_760), ("read_history", 3_080), ("judge_history", 9_330)];
 
 const SIZE: Size = Size { operations: 10_000, tickets: 10, buyers: 500, seed: 1 };
 
