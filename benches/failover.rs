@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use ticketcd::report::RunResult;
 use ticketcd::report::numbers::counted;
-use ticketcd_judge::history::run_dir::RunDir;
+use ticketcd_history::run_dir::RunDir;
 
 use tables::spread;
 

@@ -5,11 +5,11 @@
 use std::hint::black_box;
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
+use ticketcd_history::event::Event;
+use ticketcd_history::reader::HistoryReader;
+use ticketcd_history::writer::HistoryWriter;
 use ticketcd_judge::checks::{online_checks, standard_checks};
 use ticketcd_judge::core::engine::Judge;
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::reader::HistoryReader;
-use ticketcd_judge::history::writer::HistoryWriter;
 use ticketcd_judge::linearizability::register::{Action, Register};
 use ticketcd_judge::linearizability::{History, Operation, is_linearizable};
 use ticketcd_synth::testing::{Record, RequestOutcome as Fate, Shape, Simulation};

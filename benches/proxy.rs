@@ -25,8 +25,8 @@ use ticketcd::record::{Reader, Recorder, Sink};
 use ticketcd::report::numbers::count;
 use ticketcd::scenario::types::Cluster;
 use ticketcd::testbed::{Prepared, Route, StartOptions};
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::writer::HistoryWriter;
+use ticketcd_history::event::Event;
+use ticketcd_history::writer::HistoryWriter;
 use tokio::runtime::Runtime;
 
 use tables::spread;

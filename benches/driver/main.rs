@@ -30,9 +30,9 @@ use ticketcd::record::{Reader, Recorder, Sink};
 use ticketcd::scenario::types::{Cluster, Popularity, Scenario, Stock};
 use ticketcd::shop::{Shop, StrategyContext};
 use ticketcd::testbed::{Access, Prepared, Route, StartOptions, Testbed};
-use ticketcd_judge::history::event::{Event, Phase};
-use ticketcd_judge::history::writer::HistoryWriter;
-use ticketcd_judge::model::Keyspace;
+use ticketcd_history::event::{Event, Phase};
+use ticketcd_history::writer::HistoryWriter;
+use ticketcd_model::Keyspace;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 

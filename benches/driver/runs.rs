@@ -6,9 +6,9 @@ use std::process::{Command, Stdio};
 use std::time::Instant;
 
 use serde_json::Value;
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::reader::HistoryReader;
-use ticketcd_judge::history::run_dir::RunDir;
+use ticketcd_history::event::Event;
+use ticketcd_history::reader::HistoryReader;
+use ticketcd_history::run_dir::RunDir;
 
 use crate::spread;
 

@@ -8,18 +8,18 @@ use std::process::Command;
 use std::time::Instant;
 
 use nix::sys::resource::{UsageWho, getrusage};
+use ticketcd_history::Nanos;
+use ticketcd_history::driver::DriverInfo;
+use ticketcd_history::event::Event;
+use ticketcd_history::merging::clock::{DriverClock, Probe};
+use ticketcd_history::merging::merge::{Merge, Placed};
+use ticketcd_history::read_ahead::ReadAhead;
+use ticketcd_history::reader::HistoryReader;
+use ticketcd_history::run_dir::RunDir;
+use ticketcd_history::writer::HistoryWriter;
 use ticketcd_judge::checks::standard_checks;
 use ticketcd_judge::core::engine::Judge;
 use ticketcd_judge::core::verdict::Verdict;
-use ticketcd_judge::history::Nanos;
-use ticketcd_judge::history::driver::DriverInfo;
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::merging::clock::{DriverClock, Probe};
-use ticketcd_judge::history::merging::merge::{Merge, Placed};
-use ticketcd_judge::history::read_ahead::ReadAhead;
-use ticketcd_judge::history::reader::HistoryReader;
-use ticketcd_judge::history::run_dir::RunDir;
-use ticketcd_judge::history::writer::HistoryWriter;
 use ticketcd_synth::{Size, run_info, write_run};
 
 use crate::tables::spread;

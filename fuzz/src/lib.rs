@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use tempfile::TempDir;
+use ticketcd_history::event::Event;
+use ticketcd_history::reader::HistoryReader;
+use ticketcd_history::run_dir::RunDir;
+use ticketcd_history::run_info::RunInfo;
 use ticketcd_judge::checks::standard_checks;
 use ticketcd_judge::core::engine::Judge;
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::reader::HistoryReader;
-use ticketcd_judge::history::run_dir::RunDir;
-use ticketcd_judge::history::run_info::RunInfo;
 use ticketcd_synth::{Size, run_info, write_run};
 
 /// The run that targets change a part of.

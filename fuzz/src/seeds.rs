@@ -7,7 +7,7 @@ use std::fs;
 use std::path::Path;
 
 use ticketcd_fuzz::{Run, history_of, records_of};
-use ticketcd_judge::history::run_dir::RunDir;
+use ticketcd_history::run_dir::RunDir;
 
 libfuzzer_sys::fuzz_target!(
     init: {
@@ -73,7 +73,11 @@ impl Message {
     fn bytes(mut self, field: u8, value: &[u8]) -> Self {
         self.0.push(field << 3 | 2);
         let length = value.len();
-        if length < 128 { self.0.push(length as u8) } else { self.0.extend([length as u8 | 0x80, (length >> 7) as u8]) }
+        if length < 128 {
+            self.0.push(length as u8)
+        } else {
+            self.0.extend([length as u8 | 0x80, (length >> 7) as u8])
+        }
         self.0.extend(value);
         self
     }
@@ -95,7 +99,10 @@ fn endpoint(put: &impl Fn(&str, &str, &[u8])) {
         parts.iter().fold(headed().number(2, 1), part)
     };
     let sub = || Message::default().bytes(1, &Message::default().number(3, 20).0);
-    let event = kv("event:e1", r#"{"name":"Rock","description":"","location":"Bonn","type":"concert","date":"01-06-2026 20:00","current_quantity":6}"#);
+    let event = kv(
+        "event:e1",
+        r#"{"name":"Rock","description":"","location":"Bonn","type":"concert","date":"01-06-2026 20:00","current_quantity":6}"#,
+    );
     let ticket = kv("ticket:e1:pink", r#"{"total_quantity":8,"current_quantity":6,"price":49.90}"#);
     let user = kv("user:ann", r#"{"name":"Ann","email":"a","password":"x","role":"customer"}"#);
     let bought = kv("purchase:ann:e1", r#"[{"date":"01-05-2026 10:00","tickets":[{"type":"pink","quantity":2,"price":49.90}]}]"#);
@@ -116,9 +123,17 @@ fn endpoint(put: &impl Fn(&str, &str, &[u8])) {
     put("endpoint", "status", &with(4, &[headed().bytes(2, b"3.5.30").number(3, 9).number(4, 1).number(5, 7).number(6, 2).number(7, 7)]));
     let put_event = Message::default().bytes(2, &event.0).bytes(3, &event.0);
     let deleted = Message::default().number(1, 1).bytes(2, &ticket.0);
-    put("endpoint", "watch", &with(5, &[headed().number(3, 1), headed().bytes(11, &put_event.0).bytes(11, &deleted.0), headed().number(4, 1).number(5, 3)]));
+    put(
+        "endpoint",
+        "watch",
+        &with(5, &[headed().number(3, 1), headed().bytes(11, &put_event.0).bytes(11, &deleted.0), headed().number(4, 1).number(5, 3)]),
+    );
     put("endpoint", "account", &with(6, &[txn(&[range(sub(), &[user]), range(sub(), &[bought])]), range(headed(), &[event.clone()])]));
     put("endpoint", "revenue", &with(7, &[txn(&[range(sub(), &[index.clone()]), none(), none()]), range(headed(), &[ticket.clone()])]));
-    put("endpoint", "search", &with(8, &[txn(&[none(), none(), range(sub(), &[index])]), range(headed(), &[ticket]), range(headed(), &[event.clone()])]));
+    put(
+        "endpoint",
+        "search",
+        &with(8, &[txn(&[none(), none(), range(sub(), &[index])]), range(headed(), &[ticket]), range(headed(), &[event.clone()])]),
+    );
     put("endpoint", "names", &with(9, &[range(headed(), &[event])]));
 }

@@ -13,10 +13,10 @@ use ticketcd::etcd::{Client, Endpoint, RecordingClient, Security, Watch, WatchRa
 use ticketcd::record::Sink;
 use ticketcd::shop::queries::names::nearest_name;
 use ticketcd::shop::queries::{Named, Search, account_of, events_of, revenue_of_all};
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::request::{AnswerBody, Delete, Put, Range, Request, Txn, TxnOp};
-use ticketcd_judge::model::Keyspace;
+use ticketcd_history::MemberIndex;
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::request::{AnswerBody, Delete, Put, Range, Request, Txn, TxnOp};
+use ticketcd_model::Keyspace;
 use tokio::net::UnixListener;
 use tokio::runtime::Runtime;
 

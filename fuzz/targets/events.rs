@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 
 use libfuzzer_sys::fuzz_target;
 use ticketcd_fuzz::{Run, history_of, read_and_judge, records_of, write};
-use ticketcd_judge::history::run_dir::RunDir;
+use ticketcd_history::run_dir::RunDir;
 
 static RUN: LazyLock<(Run, u32, PathBuf)> = LazyLock::new(|| {
     let run = Run::synthetic();

@@ -5,9 +5,9 @@ use std::sync::LazyLock;
 
 use libfuzzer_sys::fuzz_target;
 use ticketcd_fuzz::{Run, mended, read_and_judge, write};
-use ticketcd_judge::history::read_ahead::ReadAhead;
-use ticketcd_judge::history::reader::HistoryReader;
-use ticketcd_judge::history::run_dir::RunDir;
+use ticketcd_history::read_ahead::ReadAhead;
+use ticketcd_history::reader::HistoryReader;
+use ticketcd_history::run_dir::RunDir;
 
 static RUN: LazyLock<Run> = LazyLock::new(Run::synthetic);
 

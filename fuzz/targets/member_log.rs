@@ -5,10 +5,10 @@ use std::sync::{Arc, LazyLock};
 
 use libfuzzer_sys::fuzz_target;
 use ticketcd_fuzz::{Run, write};
+use ticketcd_history::MemberIndex;
+use ticketcd_history::run_dir::RunDir;
 use ticketcd_judge::checks::standard_checks;
 use ticketcd_judge::core::engine::Judge;
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::run_dir::RunDir;
 
 static RUN: LazyLock<Run> = LazyLock::new(|| {
     let mut run = Run::synthetic();

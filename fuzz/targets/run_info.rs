@@ -7,7 +7,7 @@ use libfuzzer_sys::fuzz_target;
 use ticketcd::printable::is_hidden;
 use ticketcd::{report, scenario};
 use ticketcd_fuzz::{Run, write};
-use ticketcd_judge::history::run_dir::RunDir;
+use ticketcd_history::run_dir::RunDir;
 
 static RUN: LazyLock<Run> = LazyLock::new(Run::synthetic);
 

@@ -2,9 +2,9 @@
 
 use serde::Serialize;
 use sha2::{Digest, Sha256};
-use ticketcd_judge::history::annotation::OrderOutcome;
-use ticketcd_judge::history::{OrderKey, Revision};
-use ticketcd_judge::model::Cents;
+use ticketcd_history::annotation::OrderOutcome;
+use ticketcd_history::{OrderKey, Revision};
+use ticketcd_model::Cents;
 
 use super::connection::{Access, COMMAND_TIMEOUT, ShopSession};
 use super::exit::CodeMeaning;
@@ -259,7 +259,7 @@ mod tests {
         assert_eq!(tag, run_tag(1_790_000_000_000, "ann"));
         assert_ne!(tag, run_tag(1_790_000_000_000, "bob"));
         assert_ne!(tag, run_tag(1_790_000_000_001, "ann"));
-        let id: ticketcd_judge::history::OrderId = format!("{tag}-77-1").parse().unwrap();
+        let id: ticketcd_history::OrderId = format!("{tag}-77-1").parse().unwrap();
         assert_eq!((&*id.run, id.key), (tag.as_str(), OrderKey { buyer: 77, sequence: 1 }));
     }
 }

@@ -1,7 +1,7 @@
 //! `ticketcd capacity`: how much a cluster holds.
 
 use clap::ValueHint;
-use ticketcd_judge::history::run_info::{Profile, WorkloadKind};
+use ticketcd_history::run_info::{Profile, WorkloadKind};
 
 use crate::report::result::DEVELOPMENT_BUILD;
 use crate::scenario::{self, types::Load};

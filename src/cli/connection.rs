@@ -8,9 +8,9 @@ use std::time::Duration;
 use clap::ValueHint;
 use clap::builder::BoolishValueParser;
 use itertools::Itertools;
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::request::Range;
-use ticketcd_judge::model::Keyspace;
+use ticketcd_history::MemberIndex;
+use ticketcd_history::request::Range;
+use ticketcd_model::Keyspace;
 use tokio::time::{Instant, timeout_at};
 
 use super::{Failure, note_wrapped};

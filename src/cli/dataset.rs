@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::{Value, json};
-use ticketcd_judge::model::Keyspace;
+use ticketcd_model::Keyspace;
 use tokio_util::sync::CancellationToken;
 
 use super::connection::{Access, Connection};

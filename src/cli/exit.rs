@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::io;
 use std::panic::AssertUnwindSafe;
 
-use ticketcd_judge::history::io_reason;
+use ticketcd_history::io_reason;
 use tokio::task::JoinError;
 
 use super::buy;

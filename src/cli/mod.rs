@@ -70,7 +70,7 @@ pub struct Cli {
 
 /// `0.1.0 (dev profile)`.
 fn version() -> String {
-    format!("{} ({} profile)", env!("CARGO_PKG_VERSION"), ticketcd_judge::history::run_info::Profile::CURRENT.name())
+    format!("{} ({} profile)", env!("CARGO_PKG_VERSION"), ticketcd_history::run_info::Profile::CURRENT.name())
 }
 
 #[derive(Subcommand)]

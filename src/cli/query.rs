@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use clap::Subcommand;
 use serde::Serialize;
-use ticketcd_judge::history::Revision;
-use ticketcd_judge::model::records::{Purchase, PurchasedTicket};
-use ticketcd_judge::model::{Cents, Total};
+use ticketcd_history::Revision;
+use ticketcd_model::records::{Purchase, PurchasedTicket};
+use ticketcd_model::{Cents, Total};
 
 use super::connection::{Access, COMMAND_TIMEOUT, ShopSession};
 use super::{Exit, Failure, print_as};
@@ -327,7 +327,7 @@ fn events_table(answer: &Events<'_>, screen: Screen) -> String {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::model::records::{EventRecord, parse_purchases};
+    use ticketcd_model::records::{EventRecord, parse_purchases};
 
     use super::*;
     use crate::shop::queries::Revenue as TypeRevenue;

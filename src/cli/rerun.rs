@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::ValueHint;
-use ticketcd_judge::history::run_dir::RunDir;
+use ticketcd_history::run_dir::RunDir;
 
 use crate::report::matrix::MATRIX;
 use crate::report::synthetic;

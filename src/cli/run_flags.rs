@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::ValueHint;
 use clap::builder::PossibleValuesParser;
-use ticketcd_judge::history::{io_reason, nanos};
+use ticketcd_history::{io_reason, nanos};
 
 use super::connection::TlsFlags;
 use super::kubernetes_flags::KubernetesFlags;

@@ -10,7 +10,7 @@ use axum::http::{StatusCode, header};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::get;
 use clap::ValueHint;
-use ticketcd_judge::history::run_file;
+use ticketcd_history::run_file;
 
 use crate::report::index::index;
 use crate::terminal::note;

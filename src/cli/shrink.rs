@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use clap::ValueHint;
-use ticketcd_judge::history::run_dir::RunDir;
+use ticketcd_history::run_dir::RunDir;
 use ticketcd_judge::known_defects::KnownDefect;
 use tokio_util::sync::CancellationToken;
 

@@ -4,11 +4,11 @@ use std::error::Error;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use ticketcd_judge::history::driver::{DriverIndex, DriverInfo};
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::merging::packet::PacketWriter;
-use ticketcd_judge::history::nanos;
-use ticketcd_judge::model::Keyspace;
+use ticketcd_history::driver::{DriverIndex, DriverInfo};
+use ticketcd_history::event::Event;
+use ticketcd_history::merging::packet::PacketWriter;
+use ticketcd_history::nanos;
+use ticketcd_model::Keyspace;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 

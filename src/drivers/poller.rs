@@ -6,13 +6,13 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use ticketcd_judge::history::call::{CallOutcome, Return};
-use ticketcd_judge::history::driver::{DriverIndex, DriverLoss, DriverLost, DriverSample};
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::merging::clock::{DriverClock, Probe};
-use ticketcd_judge::history::merging::merge::Placed;
-use ticketcd_judge::history::merging::packet::PacketReader;
-use ticketcd_judge::history::{Nanos, nanos};
+use ticketcd_history::call::{CallOutcome, Return};
+use ticketcd_history::driver::{DriverIndex, DriverLoss, DriverLost, DriverSample};
+use ticketcd_history::event::Event;
+use ticketcd_history::merging::clock::{DriverClock, Probe};
+use ticketcd_history::merging::merge::Placed;
+use ticketcd_history::merging::packet::PacketReader;
+use ticketcd_history::{Nanos, nanos};
 use tokio::sync::watch;
 
 use super::protocol::{Command, Connection, POLL_TIMEOUT, Poll, RESPONSE_TIMEOUT, Status, Welcome};

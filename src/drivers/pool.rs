@@ -11,8 +11,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, mpsc};
 use std::time::Duration;
 
-use ticketcd_judge::history::driver::DriverIndex;
-use ticketcd_judge::history::{Revision, io_reason};
+use ticketcd_history::driver::DriverIndex;
+use ticketcd_history::{Revision, io_reason};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 

@@ -10,9 +10,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::Revision;
-use ticketcd_judge::history::driver::DriverIndex;
-use ticketcd_judge::history::run_info::EtcdInfo;
+use ticketcd_history::Revision;
+use ticketcd_history::driver::DriverIndex;
+use ticketcd_history::run_info::EtcdInfo;
 
 use crate::load::{Counts, Interval};
 use crate::record::clock::Skew;

@@ -8,7 +8,7 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::io_reason;
+use ticketcd_history::io_reason;
 
 use super::draw::DRAW_VERSION;
 use super::record::Record;

@@ -19,8 +19,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use ticketcd_judge::history::io_reason;
-use ticketcd_judge::history::run_dir::RunDir;
+use ticketcd_history::io_reason;
+use ticketcd_history::run_dir::RunDir;
 use ticketcd_judge::known_defects::KnownDefect;
 use tokio::task::{JoinError, JoinSet};
 use tokio_util::sync::CancellationToken;

@@ -38,7 +38,7 @@ fn exercised(scenario: &Scenario, seed: u64) -> BTreeSet<String> {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::history::run_info::RunInfo;
+    use ticketcd_history::run_info::RunInfo;
 
     use super::*;
     use crate::report::build::describe;

@@ -197,8 +197,8 @@ fn found(checks: &[Finding], known: &[WaiverResult]) -> Vec<Found> {
 mod tests {
     use std::collections::BTreeMap;
 
+    use ticketcd_history::run_info::RunInfo;
     use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup};
-    use ticketcd_judge::history::run_info::RunInfo;
 
     use super::super::draw::draw;
     use super::*;

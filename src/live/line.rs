@@ -4,8 +4,8 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::{Nanos, seconds};
+use ticketcd_history::event::Event;
+use ticketcd_history::{Nanos, seconds};
 
 use super::state::State;
 use crate::printable;

@@ -6,11 +6,11 @@ use std::time::Duration;
 use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 use serde::Serialize;
+use ticketcd_history::annotation::OrderOutcome;
+use ticketcd_history::event::{Event, FaultStage};
+use ticketcd_history::fault::{FaultAction, Link, LinkChange};
+use ticketcd_history::{Blob, Nanos, OrderKey, nanos, seconds};
 use ticketcd_judge::explain::{Explain, fault_name};
-use ticketcd_judge::history::annotation::OrderOutcome;
-use ticketcd_judge::history::event::{Event, FaultStage};
-use ticketcd_judge::history::fault::{FaultAction, Link, LinkChange};
-use ticketcd_judge::history::{Blob, Nanos, OrderKey, nanos, seconds};
 
 use super::state::{MemberState, Orders, State};
 use crate::dataset::Catalogue;

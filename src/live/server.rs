@@ -10,7 +10,7 @@ use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
-use ticketcd_judge::history::run_file;
+use ticketcd_history::run_file;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 

@@ -5,11 +5,11 @@
 
 use rustc_hash::FxHashMap;
 use serde::Serialize;
+use ticketcd_history::annotation::OrderOutcome;
+use ticketcd_history::event::{Event, FaultStage, MemberChange, Phase};
+use ticketcd_history::program::{ProgramChange, ProgramEvent};
+use ticketcd_history::{MemberIndex, Nanos, OrderKey};
 use ticketcd_judge::explain::{self, Explain};
-use ticketcd_judge::history::annotation::OrderOutcome;
-use ticketcd_judge::history::event::{Event, FaultStage, MemberChange, Phase};
-use ticketcd_judge::history::program::{ProgramChange, ProgramEvent};
-use ticketcd_judge::history::{MemberIndex, Nanos, OrderKey};
 
 use crate::report::numbers::{self, count, counted};
 
@@ -290,10 +290,10 @@ fn describe_stage(stage: &FaultStage) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::history::Blob;
-    use ticketcd_judge::history::annotation::{OrderClosed, OrderPlaced};
-    use ticketcd_judge::history::event::{MemberSample, MemberStatus, PhaseBegan};
-    use ticketcd_judge::history::member::{MemberEvent, ProcessExit};
+    use ticketcd_history::Blob;
+    use ticketcd_history::annotation::{OrderClosed, OrderPlaced};
+    use ticketcd_history::event::{MemberSample, MemberStatus, PhaseBegan};
+    use ticketcd_history::member::{MemberEvent, ProcessExit};
 
     use super::*;
 

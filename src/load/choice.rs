@@ -4,7 +4,7 @@ use rand::RngExt;
 use rand::distr::Distribution;
 use rand_chacha::ChaCha8Rng;
 use rand_distr::Zipf;
-use ticketcd_judge::history::annotation::Purpose;
+use ticketcd_history::annotation::Purpose;
 
 use crate::scenario::types::Popularity as PopularitySettings;
 

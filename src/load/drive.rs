@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ticketcd_judge::history::event::{Calibrated, Event, LoadSample, Phase, RateStep};
-use ticketcd_judge::history::{nanos, seconds};
+use ticketcd_history::event::{Calibrated, Event, LoadSample, Phase, RateStep};
+use ticketcd_history::{nanos, seconds};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 

@@ -4,7 +4,7 @@ use std::ops::{Add, Sub};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::Nanos;
+use ticketcd_history::Nanos;
 use tokio_util::sync::CancellationToken;
 
 use super::workload::Pending;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use ticketcd_judge::history::annotation::Purpose;
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::maintenance::MaintenanceRequest;
-use ticketcd_judge::history::request::Request;
-use ticketcd_judge::history::{MemberIndex, Nanos, Revision};
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::maintenance::MaintenanceRequest;
+use ticketcd_history::request::Request;
+use ticketcd_history::{MemberIndex, Nanos, Revision};
 use tokio_util::sync::CancellationToken;
 
 use super::workload::close_operation;

@@ -9,12 +9,12 @@ use std::time::{Duration, Instant};
 
 use rand_chacha::ChaCha8Rng;
 use rustc_hash::FxHashMap;
-use ticketcd_judge::history::annotation::Purpose;
-use ticketcd_judge::history::request::{Answer, AnswerBody, Put, Range, Request, Txn, TxnAnswer, TxnAnswerBody, TxnOp};
-use ticketcd_judge::history::run_info::EtcdInfo;
-use ticketcd_judge::history::store::Feature;
-use ticketcd_judge::history::{Blob, Nanos, Revision};
-use ticketcd_judge::model::Keyspace;
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::request::{Answer, AnswerBody, Put, Range, Request, Txn, TxnAnswer, TxnAnswerBody, TxnOp};
+use ticketcd_history::run_info::EtcdInfo;
+use ticketcd_history::store::Feature;
+use ticketcd_history::{Blob, Nanos, Revision};
+use ticketcd_model::Keyspace;
 
 use super::choice::{Weights, position};
 use super::workload::{Pending, Values, Worker, Workload, close_operation};

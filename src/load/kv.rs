@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use ticketcd_judge::history::annotation::Purpose;
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::request::{Put, Range, Request, Txn, TxnOp};
-use ticketcd_judge::history::{Blob, Nanos};
-use ticketcd_judge::model::Keyspace;
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::request::{Put, Range, Request, Txn, TxnOp};
+use ticketcd_history::{Blob, Nanos};
+use ticketcd_model::Keyspace;
 
 use super::choice::{Popularity, Weights};
 use super::workload::{Pending, Values, Worker, Workload, close_operation};

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use ticketcd_judge::history::annotation::{Purpose, QueryClosed};
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::{Blob, Nanos};
+use ticketcd_history::annotation::{Purpose, QueryClosed};
+use ticketcd_history::event::Event;
+use ticketcd_history::{Blob, Nanos};
 
 use crate::etcd::RecordingClient;
 pub use crate::shop::purchase::Pending;

@@ -4,9 +4,9 @@ use std::collections::HashMap;
 use std::io;
 
 use hdrhistogram::Histogram;
-use ticketcd_judge::history::annotation::{OrderOutcome, Purpose};
-use ticketcd_judge::history::event::{Event, Phase};
-use ticketcd_judge::history::{Nanos, OrderKey};
+use ticketcd_history::annotation::{OrderOutcome, Purpose};
+use ticketcd_history::event::{Event, Phase};
+use ticketcd_history::{Nanos, OrderKey};
 use tokio_util::sync::CancellationToken;
 
 use crate::record::Reader;
@@ -166,8 +166,8 @@ impl Reader for Abort {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::history::annotation::{OrderClosed, OrderPlaced};
-    use ticketcd_judge::history::event::PhaseBegan;
+    use ticketcd_history::annotation::{OrderClosed, OrderPlaced};
+    use ticketcd_history::event::PhaseBegan;
 
     use super::*;
 
@@ -210,7 +210,7 @@ mod tests {
 
     /// Whether a load of plain writes is stopped of which one of ten fails.
     fn is_stopped_without_orders(objective: &str, below: &str) -> bool {
-        use ticketcd_judge::history::annotation::QueryClosed;
+        use ticketcd_history::annotation::QueryClosed;
 
         let objective = toml::from_str(&format!("metric = \"{objective}\"\nbelow = \"{below}\"\nabort = true")).unwrap();
         let stop = CancellationToken::new();

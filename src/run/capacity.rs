@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use ticketcd_judge::history::event::Event;
+use ticketcd_history::event::Event;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio_util::sync::CancellationToken;
 

@@ -4,12 +4,12 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::event::{Ended, Event, Invalid, Phase};
-use ticketcd_judge::history::invalid::{InvalidReason, RunStep};
-use ticketcd_judge::history::io_reason;
-use ticketcd_judge::history::run_dir::RunDir;
-use ticketcd_judge::history::snapshot::SnapshotStage;
+use ticketcd_history::MemberIndex;
+use ticketcd_history::event::{Ended, Event, Invalid, Phase};
+use ticketcd_history::invalid::{InvalidReason, RunStep};
+use ticketcd_history::io_reason;
+use ticketcd_history::run_dir::RunDir;
+use ticketcd_history::snapshot::SnapshotStage;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;

@@ -4,13 +4,13 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ticketcd_judge::history::event::{Event, Phase, PhaseBegan};
-use ticketcd_judge::history::invalid::{InvalidReason, NeverHealthy, RunStep};
-use ticketcd_judge::history::run_dir::RunDir;
-use ticketcd_judge::history::run_info::{MemberInfo, RunInfo};
-use ticketcd_judge::history::snapshot::SnapshotStage;
-use ticketcd_judge::history::store::Feature;
-use ticketcd_judge::history::{MemberIndex, Revision, nanos};
+use ticketcd_history::event::{Event, Phase, PhaseBegan};
+use ticketcd_history::invalid::{InvalidReason, NeverHealthy, RunStep};
+use ticketcd_history::run_dir::RunDir;
+use ticketcd_history::run_info::{MemberInfo, RunInfo};
+use ticketcd_history::snapshot::SnapshotStage;
+use ticketcd_history::store::Feature;
+use ticketcd_history::{MemberIndex, Revision, nanos};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 

@@ -4,7 +4,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use ticketcd_judge::history::io_reason;
+use ticketcd_history::io_reason;
 
 /// Where runs go by default.
 pub const DEFAULT_PARENT: &str = "reports";

@@ -4,12 +4,13 @@ use std::error::Error;
 use std::time::Duration;
 
 use itertools::Itertools;
-use ticketcd_judge::history::audit::AuditStage;
-use ticketcd_judge::history::event::Phase;
-use ticketcd_judge::history::invalid::{InvalidReason, RunStep};
-use ticketcd_judge::history::request::{Answer, AnswerBody, Range};
-use ticketcd_judge::history::snapshot::SnapshotStage;
-use ticketcd_judge::history::{Blob, MemberIndex, Nanos};
+use ticketcd_history::audit::AuditStage;
+use ticketcd_history::event::Phase;
+use ticketcd_history::invalid::{InvalidReason, RunStep};
+use ticketcd_history::request::{Answer, AnswerBody, Range};
+use ticketcd_history::snapshot::SnapshotStage;
+use ticketcd_history::{Blob, MemberIndex, Nanos};
+use ticketcd_judge::explain::all_missing;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -85,9 +86,14 @@ fn warn<T>(what: &str, result: Result<T, impl std::fmt::Display>) {
     }
 }
 
+async fn await_all_healthy(context: &RunContext<'_>) -> Result<(), NotAtRest> {
+    let healthy = context.sampler.await_all_healthy(HEALTH_TIMEOUT).await;
+    healthy.map_err(|late| format!("after {:.1} s: {}", late.after.as_secs_f64(), all_missing(&late.missing)).into())
+}
+
 /// Brings the stock back to the tickets, also while a member is down.
 async fn restore_stock(context: &RunContext<'_>, opened: &OpenShop) -> Result<(), NotAtRest> {
-    warn("before restoring the stock", worth_waiting(context, context.sampler.await_all_healthy(HEALTH_TIMEOUT)).await);
+    warn("before restoring the stock", worth_waiting(context, await_all_healthy(context)).await);
     let mut caller = context.caller(SETTLE_TIMEOUT);
     let settled = tokio::select! {
         biased;
@@ -103,7 +109,7 @@ async fn restore_stock(context: &RunContext<'_>, opened: &OpenShop) -> Result<()
 /// # Errors
 /// Why the cluster is not at rest.
 async fn settle(context: &RunContext<'_>) -> Result<(), NotAtRest> {
-    worth_waiting(context, context.sampler.await_all_healthy(HEALTH_TIMEOUT)).await?;
+    worth_waiting(context, await_all_healthy(context)).await?;
     let setup = context.setup;
     let written = barrier(&context.direct, &context.sink, &setup.keys, &setup.info.run_tag, HEALTH_TIMEOUT);
     let revision = worth_waiting(context, written).await?;
@@ -122,7 +128,7 @@ async fn settle(context: &RunContext<'_>) -> Result<(), NotAtRest> {
 /// # Errors
 /// Why the cluster is not at rest.
 async fn catch_up(context: &RunContext<'_>) -> Result<(), NotAtRest> {
-    worth_waiting(context, context.sampler.await_all_healthy(HEALTH_TIMEOUT)).await?;
+    worth_waiting(context, await_all_healthy(context)).await?;
     let everything = Range { key: Blob::from(&[0][..]), range_end: Blob::from(&[0][..]), count_only: true, ..Range::default() };
     for client in &context.direct {
         worth_waiting(context, client.range(&everything, HEALTH_TIMEOUT)).await?;

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::metrics::HostSample;
-use ticketcd_judge::history::run_info::HostInfo;
+use ticketcd_history::event::Event;
+use ticketcd_history::metrics::HostSample;
+use ticketcd_history::run_info::HostInfo;
 use tokio::time::Instant;
 
 use super::open_files;

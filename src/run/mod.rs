@@ -23,10 +23,10 @@ mod setup;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
+use ticketcd_history::MemberIndex;
 use ticketcd_judge::explain;
-use ticketcd_judge::history::MemberIndex;
 use ticketcd_judge::known_defects::outdated_table_remark;
-use ticketcd_judge::model::Keyspace;
+use ticketcd_model::Keyspace;
 use tokio_util::sync::CancellationToken;
 
 use crate::fault;

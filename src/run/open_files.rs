@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use nix::errno::Errno;
 use nix::sys::resource::{Resource, getrlimit};
-use ticketcd_judge::history::event::{Event, Invalid};
-use ticketcd_judge::history::invalid::{InvalidReason, RunStep};
+use ticketcd_history::event::{Event, Invalid};
+use ticketcd_history::invalid::{InvalidReason, RunStep};
 
 use crate::record::Sink;
 use crate::report::numbers::count;

@@ -1,10 +1,10 @@
 //! The look at an existing cluster before a run: what is there, what the run will do to it, and whether there is room for that.
 
 use itertools::Itertools;
+use ticketcd_history::nanos;
+use ticketcd_history::run_info::Gateway;
 use ticketcd_judge::explain;
-use ticketcd_judge::history::nanos;
-use ticketcd_judge::history::run_info::Gateway;
-use ticketcd_judge::model::Keyspace;
+use ticketcd_model::Keyspace;
 
 use super::quota_brake::{NO_QUOTA, limit, quota_of, size};
 use super::setup::RunError;

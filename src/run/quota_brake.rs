@@ -5,8 +5,8 @@ use std::collections::HashMap;
 use std::io;
 use std::sync::{Arc, OnceLock};
 
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::event::{Event, LoadStopped};
+use ticketcd_history::MemberIndex;
+use ticketcd_history::event::{Event, LoadStopped};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 

@@ -2,12 +2,12 @@
 
 use std::io;
 
+use ticketcd_history::event::Event;
+use ticketcd_history::fault_lines::FaultLines;
+use ticketcd_history::run_dir::RunDir;
+use ticketcd_history::writer::HistoryWriter;
 use ticketcd_judge::checks::online_checks;
 use ticketcd_judge::core::engine::Judge;
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::fault_lines::FaultLines;
-use ticketcd_judge::history::run_dir::RunDir;
-use ticketcd_judge::history::writer::HistoryWriter;
 use ticketcd_proxy::Recordable;
 use tokio_util::sync::CancellationToken;
 

@@ -3,10 +3,10 @@
 use std::fs;
 use std::path::PathBuf;
 
-use ticketcd_judge::history::driver::DriverInfo;
-use ticketcd_judge::history::run_dir::RunDir;
-use ticketcd_judge::history::run_info::{FORMAT_VERSION, Profile, RunInfo, TestbedInfo};
-use ticketcd_judge::model::Keyspace;
+use ticketcd_history::driver::DriverInfo;
+use ticketcd_history::run_dir::RunDir;
+use ticketcd_history::run_info::{FORMAT_VERSION, Profile, RunInfo, TestbedInfo};
+use ticketcd_model::Keyspace;
 
 use super::directory::{self, DirectoryError};
 use super::exec::Exec;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use itertools::Itertools;
-use ticketcd_judge::history::nanos;
+use ticketcd_history::nanos;
 
 use super::types::{Scenario, ScheduledFault};
 use super::units::Span;

@@ -2,7 +2,7 @@
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::run_info::WorkloadKind;
+use ticketcd_history::run_info::WorkloadKind;
 
 use crate::settings::types::{Arrivals, Boards, Cancellations, Closed, Housekeeping, KeepAlive, Mix, Pinning, Queries};
 use crate::settings::units::Span;

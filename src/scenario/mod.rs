@@ -29,7 +29,7 @@ mod validate;
 use std::sync::LazyLock;
 
 use sha2::{Digest, Sha256};
-use ticketcd_judge::history::blob::to_hex;
+use ticketcd_history::blob::to_hex;
 
 use crate::report::terms::{ProgramTerms, Terms};
 
@@ -40,7 +40,7 @@ pub use reference::reference;
 pub use source::Source;
 pub use types::Scenario;
 
-pub use crate::settings::expectation::Expectation;
+pub use crate::report::expectation::Expectation;
 pub use crate::settings::{limits, metric, nearest, streams, units};
 
 /// The scenario of the library with this name, or the one in the file at this path, with overrides such as

@@ -1,9 +1,9 @@
 //! What a scenario needs of etcd's API, for stores that have only a part of it.
 
 use itertools::Itertools as _;
+use ticketcd_history::run_info::{EtcdInfo, StockLayout};
+use ticketcd_history::store::Feature;
 use ticketcd_judge::explain::Explain;
-use ticketcd_judge::history::run_info::{EtcdInfo, StockLayout};
-use ticketcd_judge::history::store::Feature;
 
 use super::Scenario;
 use super::types::{ReadMode, Workload};
@@ -36,7 +36,7 @@ impl Scenario {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::history::store::CompatibleStore;
+    use ticketcd_history::store::CompatibleStore;
 
     use super::*;
     use crate::scenario::load;

@@ -5,7 +5,7 @@ use std::io::Read;
 use std::path::Path;
 
 use itertools::Itertools;
-use ticketcd_judge::history::{io_reason, text};
+use ticketcd_history::{io_reason, text};
 
 use super::limits::FILE_BYTES_MAX;
 use super::{CANARIES, LESSONS, STORE_SUITE, SUITE, ScenarioError, library, nearest};

@@ -1,7 +1,7 @@
 //! The suite of `ticketcd verify`: ordinary scenarios, adapted to the etcd and the testbed that they run on.
 
 use itertools::Itertools as _;
-use ticketcd_judge::history::run_info::EtcdInfo;
+use ticketcd_history::run_info::EtcdInfo;
 use ticketcd_judge::known_defects::KnownDefect;
 
 use super::library::SUITE_PREFIX;

@@ -19,7 +19,7 @@ const OF_TESTBED: &[&str] = &["net", "release", "snapshot", "testbed", "fault"];
 const OF_PROGRAM: &[&str] = &["scenario", "load", "drivers", "live", "run", "hunt", "cli"];
 
 /// The packages, each of which uses only those before it; the program comes last.
-const CRATES: [&str; 10] = ["history", "judge", "synth", "base", "report", "wire", "client", "proxy", "shop", "testbed"];
+const CRATES: [&str; 11] = ["history", "model", "base", "wire", "client", "proxy", "shop", "judge", "synth", "report", "testbed"];
 
 /// A file longer than this holds more than one concept.
 const LINES_MAX: usize = 800;

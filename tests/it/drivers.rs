@@ -7,8 +7,8 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 use ticketcd::drivers::SKEW_VARIABLE;
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::reader::HistoryReader;
+use ticketcd_history::event::Event;
+use ticketcd_history::reader::HistoryReader;
 
 use crate::seeded_bugs::seeded_etcd;
 use crate::support::{Prerequisite, eventually, require, ticketcd_binary, unwrapped};

@@ -18,9 +18,9 @@ use ticketcd::release::EtcdBinary;
 use ticketcd::settings::units::Span;
 use ticketcd::testbed::Testbed;
 use ticketcd::testbed::local::{self, LocalOptions};
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::request::{Put, Request};
+use ticketcd_history::MemberIndex;
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::request::{Put, Request};
 
 use crate::support::{etcd, etcd_binary, eventually, local_options};
 
@@ -159,8 +159,8 @@ async fn refuse_leases_and_revisions(provoked: &mut Provoked, client: &mut Clien
     provoked.refused(observer, future, client.get("a", at(newest + 100))).await;
     provoked.refused(observer, future, client.compact(newest + 100, None)).await;
     // The client expects its error, but the table does not (etcd issue 18667): the transaction is not sent here.
-    let request = Request::Txn(ticketcd_judge::history::request::Txn {
-        success: vec![ticketcd_judge::history::request::TxnOp::Put(Put::default())],
+    let request = Request::Txn(ticketcd_history::request::Txn {
+        success: vec![ticketcd_history::request::TxnOp::Put(Put::default())],
         ..Default::default()
     });
     let error = client.get("a", at(newest - 1)).await.unwrap_err();

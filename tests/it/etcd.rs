@@ -5,16 +5,14 @@ use std::time::Duration;
 use ticketcd::etcd::audit::audit;
 use ticketcd::etcd::barrier::barrier;
 use ticketcd::etcd::{Client, Collectors, Endpoint, Security};
-use ticketcd_judge::history::annotation::Purpose;
-use ticketcd_judge::history::audit::AuditStage;
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::request::{
-    Answer, AnswerBody, Delete, Guard, GuardTarget, Put, Range, Relation, Request, Txn, TxnAnswerBody, TxnOp,
-};
-use ticketcd_judge::history::watch::WatchBody;
-use ticketcd_judge::history::{Blob, MemberIndex, Revision};
-use ticketcd_judge::model::Keyspace;
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::audit::AuditStage;
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::event::Event;
+use ticketcd_history::request::{Answer, AnswerBody, Delete, Guard, GuardTarget, Put, Range, Relation, Request, Txn, TxnAnswerBody, TxnOp};
+use ticketcd_history::watch::WatchBody;
+use ticketcd_history::{Blob, MemberIndex, Revision};
+use ticketcd_model::Keyspace;
 
 use crate::member::{Kept, Member, TIMEOUT, eventually};
 

@@ -1,17 +1,17 @@
 //! Requests that our own load never sends, but any history may hold: a real etcd answers them, and the checks must agree.
 
 use ticketcd::etcd::{Collectors, RecordingClient};
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::event::Event;
+use ticketcd_history::request::{
+    Delete, Guard, GuardTarget, Put, Range, Relation, Request, RevisionFilter, Sort, SortOrder, SortTarget, Txn, TxnOp,
+};
+use ticketcd_history::run_info::{RunInfo, TestbedInfo};
+use ticketcd_history::{Blob, MemberIndex};
 use ticketcd_judge::checks::standard_checks;
 use ticketcd_judge::core::engine::Judge;
 use ticketcd_judge::core::verdict::{Finding, Verdict};
-use ticketcd_judge::history::annotation::Purpose;
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::request::{
-    Delete, Guard, GuardTarget, Put, Range, Relation, Request, RevisionFilter, Sort, SortOrder, SortTarget, Txn, TxnOp,
-};
-use ticketcd_judge::history::run_info::{RunInfo, TestbedInfo};
-use ticketcd_judge::history::{Blob, MemberIndex};
 
 use crate::member::{Kept, Member, TIMEOUT};
 

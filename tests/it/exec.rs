@@ -13,9 +13,9 @@ use serde_json::Value;
 use tempfile::TempDir;
 use ticketcd::report::RunResult;
 use ticketcd::report::program::ProgramResult;
+use ticketcd_history::event::Event;
+use ticketcd_history::reader::HistoryReader;
 use ticketcd_judge::core::verdict::Finding;
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::reader::HistoryReader;
 
 use crate::support::{eventually, ticketcd_binary};
 

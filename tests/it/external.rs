@@ -15,7 +15,7 @@ use ticketcd::etcd::Endpoint;
 use ticketcd::record::Recorder;
 use ticketcd::testbed::local::{self, LocalOptions};
 use ticketcd::testbed::{Access, Route, Testbed};
-use ticketcd_judge::history::MemberIndex;
+use ticketcd_history::MemberIndex;
 use tokio::process::Command;
 use tokio::task::JoinHandle;
 

@@ -11,13 +11,13 @@ use ticketcd::report::RunResult;
 use ticketcd::report::failure_causes::FailureCause;
 use ticketcd::report::objectives::ObjectiveOutcome;
 use ticketcd::scenario::types::KeepAlive;
-use ticketcd_judge::history::annotation::Purpose;
-use ticketcd_judge::history::call::{CallOutcome, Invoke, Return};
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::reader::HistoryReader;
-use ticketcd_judge::history::request::{Put, Request};
-use ticketcd_judge::history::run_dir::RunDir;
-use ticketcd_judge::history::{MemberIndex, Nanos};
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::call::{CallOutcome, Invoke, Return};
+use ticketcd_history::event::Event;
+use ticketcd_history::reader::HistoryReader;
+use ticketcd_history::request::{Put, Request};
+use ticketcd_history::run_dir::RunDir;
+use ticketcd_history::{MemberIndex, Nanos};
 
 use crate::support::{eventually, ticketcd_binary};
 

@@ -14,12 +14,12 @@ use ticketcd::record::{Reader, Recorder, Sink};
 use ticketcd::settings::units::{Span, Target};
 use ticketcd::testbed::local::{self, LocalOptions};
 use ticketcd::testbed::{Route, Testbed};
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::event::{Event, FaultStage, MemberChange};
-use ticketcd_judge::history::fault::{FaultEffect, NoTarget, NotInjected};
-use ticketcd_judge::history::member::ProcessExit;
-use ticketcd_judge::history::request::{Put, Request};
+use ticketcd_history::MemberIndex;
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::event::{Event, FaultStage, MemberChange};
+use ticketcd_history::fault::{FaultEffect, NoTarget, NotInjected};
+use ticketcd_history::member::ProcessExit;
+use ticketcd_history::request::{Put, Request};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 

@@ -11,9 +11,9 @@ use ticketcd::fault::{Disk as DiskFault, DiskTrouble, Inject, PowerLoss};
 use ticketcd::settings::streams::stream;
 use ticketcd::settings::units::{Span, Target};
 use ticketcd::testbed::{Disk, DiskState, Loss, NameOrder, Refusal, Route};
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::fault::FaultEffect;
-use ticketcd_judge::history::request::{Put, Request};
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::fault::FaultEffect;
+use ticketcd_history::request::{Put, Request};
 use tokio_util::sync::CancellationToken;
 
 use crate::fault::{Bench, FOR_EVER, M2, PATIENCE, put};

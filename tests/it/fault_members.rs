@@ -4,7 +4,7 @@ use ticketcd::etcd::sampler::{View, await_view};
 use ticketcd::fault::{Congestion, Direction, HoldMessages, Inject, LinkSet, MoveLeader, NewDisk};
 use ticketcd::settings::units::{Span, Target};
 use ticketcd::testbed::Route;
-use ticketcd_judge::history::fault::{FaultEffect, RaftMessage};
+use ticketcd_history::fault::{FaultEffect, RaftMessage};
 use ticketcd_judge::known_defects::KnownDefect;
 use tokio_util::sync::CancellationToken;
 

@@ -5,11 +5,11 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use ticketcd_history::event::Event;
+use ticketcd_history::reader::HistoryReader;
+use ticketcd_history::run_dir::RunDir;
 use ticketcd_judge::checks::check_run;
 use ticketcd_judge::core::verdict::Verdict;
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::reader::HistoryReader;
-use ticketcd_judge::history::run_dir::RunDir;
 
 /// What a golden run must give.
 #[derive(serde::Deserialize)]

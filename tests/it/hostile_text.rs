@@ -6,8 +6,8 @@ use std::process::{Command, Output};
 
 use serde_json::Value;
 use ticketcd::printable::is_hidden;
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::request::{Put, Request};
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::request::{Put, Request};
 
 use crate::member::{Member, TIMEOUT};
 

@@ -4,12 +4,12 @@ use std::hint::black_box;
 use std::path::Path;
 use std::process::Command;
 
+use ticketcd_history::event::Event;
+use ticketcd_history::reader::HistoryReader;
+use ticketcd_history::run_info::RunInfo;
+use ticketcd_history::writer::HistoryWriter;
 use ticketcd_judge::checks::standard_checks;
 use ticketcd_judge::core::engine::Judge;
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::reader::HistoryReader;
-use ticketcd_judge::history::run_info::RunInfo;
-use ticketcd_judge::history::writer::HistoryWriter;
 use ticketcd_synth::{Size, generate, run_info};
 
 use crate::support::{Prerequisite, require};

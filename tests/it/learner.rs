@@ -10,7 +10,7 @@ use ticketcd::etcd::{Endpoint, Security, page};
 use ticketcd::net::{LinkTable, Proxy, ProxyOptions, Side};
 use ticketcd::record::Sink;
 use ticketcd::testbed::{Route, local};
-use ticketcd_judge::history::MemberIndex;
+use ticketcd_history::MemberIndex;
 use tokio::process::{Child, Command};
 
 use crate::support::{etcd_binary, eventually, local_options, ticketcd_binary};

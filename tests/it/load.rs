@@ -12,13 +12,13 @@ use ticketcd::scenario::types::{self, Arrivals, Constant, Mix, NaiveSettings, Sc
 use ticketcd::scenario::units::{Rate, Span};
 use ticketcd::shop::queries::{Search, orders_of, revenue_of, search};
 use ticketcd::shop::{Order, Shop, StockCache, StrategyContext};
-use ticketcd_judge::history::annotation::{OrderOutcome, Purpose};
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::event::{Event, Phase};
-use ticketcd_judge::history::request::{AnswerBody, Put, Range, Request};
-use ticketcd_judge::history::{Blob, MemberIndex, OrderKey};
-use ticketcd_judge::model::records::{EventRecord, Ticket};
-use ticketcd_judge::model::{Cents, Keyspace};
+use ticketcd_history::annotation::{OrderOutcome, Purpose};
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::event::{Event, Phase};
+use ticketcd_history::request::{AnswerBody, Put, Range, Request};
+use ticketcd_history::{Blob, MemberIndex, OrderKey};
+use ticketcd_model::records::{EventRecord, Ticket};
+use ticketcd_model::{Cents, Keyspace};
 use tokio_util::sync::CancellationToken;
 
 use crate::member::Member;

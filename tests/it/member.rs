@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use ticketcd::etcd::{Client, Endpoint, Security};
 use ticketcd::record::{Reader, Recorder, Sink};
-use ticketcd_judge::history::event::Event;
+use ticketcd_history::event::Event;
 
 use crate::support::etcd_binary;
 

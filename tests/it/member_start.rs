@@ -11,7 +11,7 @@ use ticketcd::record::Sink;
 use ticketcd::release::EtcdBinary;
 use ticketcd::testbed::local::{self, LocalOptions};
 use ticketcd::testbed::{Testbed, TestbedError};
-use ticketcd_judge::history::MemberIndex;
+use ticketcd_history::MemberIndex;
 
 use crate::support::{etcd_binary, eventually, local_options, ticketcd_binary, unwrapped};
 

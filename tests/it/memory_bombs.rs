@@ -6,12 +6,12 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::Duration;
 
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::audit::{AuditPage, AuditStage};
-use ticketcd_judge::history::event::{Ended, Event};
-use ticketcd_judge::history::request::KeyValue;
-use ticketcd_judge::history::run_dir::RunDir;
-use ticketcd_judge::history::writer::HistoryWriter;
+use ticketcd_history::MemberIndex;
+use ticketcd_history::audit::{AuditPage, AuditStage};
+use ticketcd_history::event::{Ended, Event};
+use ticketcd_history::request::KeyValue;
+use ticketcd_history::run_dir::RunDir;
+use ticketcd_history::writer::HistoryWriter;
 
 const MIB: u64 = 1 << 20;
 /// What may be allocated between two looks at the memory on a busy machine. Without a limit it would be two gigabytes.

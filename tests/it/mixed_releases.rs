@@ -9,9 +9,9 @@ use ticketcd::record::Recorder;
 use ticketcd::release::EtcdBinary;
 use ticketcd::testbed::Route;
 use ticketcd::testbed::local::{self, LocalOptions};
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::fault::ProcessOperation;
-use ticketcd_judge::history::request::{Put, Range, Request};
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::fault::ProcessOperation;
+use ticketcd_history::request::{Put, Range, Request};
 
 use crate::support::{local_options, newest_of_line};
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use ticketcd::etcd::Endpoint;
 use ticketcd::net::{Flow, Link, LinkState, LinkTable, Proxy, ProxyOptions, Side};
-use ticketcd_judge::history::MemberIndex;
+use ticketcd_history::MemberIndex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 

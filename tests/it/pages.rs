@@ -7,12 +7,12 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use ticketcd::report::matrix::{MatrixResult, MatrixRow};
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::integrity::Tail;
-use ticketcd_judge::history::invalid::{Invalid, InvalidReason, RunStep};
-use ticketcd_judge::history::reader::HistoryReader;
-use ticketcd_judge::history::run_dir::RunDir;
-use ticketcd_judge::history::writer::HistoryWriter;
+use ticketcd_history::event::Event;
+use ticketcd_history::integrity::Tail;
+use ticketcd_history::invalid::{Invalid, InvalidReason, RunStep};
+use ticketcd_history::reader::HistoryReader;
+use ticketcd_history::run_dir::RunDir;
+use ticketcd_history::writer::HistoryWriter;
 
 use crate::browser::{end, headless};
 use crate::support::chromium;

@@ -9,7 +9,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 use ticketcd::platform;
 use ticketcd::record::Sink;
-use ticketcd_judge::history::run_dir::RunDir;
+use ticketcd_history::run_dir::RunDir;
 use tokio::process::Command;
 
 use crate::support::{Prerequisite, eventually, require, start_testbed, ticketcd_binary, unwrapped};

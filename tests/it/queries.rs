@@ -19,12 +19,12 @@ use ticketcd::shop::queries::{
     FoundEvent, PAGE_KEYS_MAX, QueryError, Search, account_of, event_of, events_of, revenue_of, revenue_of_all, search,
 };
 use ticketcd::shop::{Order, Shop, StockCache, StrategyContext};
-use ticketcd_judge::history::annotation::OrderOutcome;
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::request::{AnswerBody, Delete, KeyValue, Put, Request, TxnAnswerBody};
-use ticketcd_judge::history::{MemberIndex, OrderKey};
-use ticketcd_judge::model::Keyspace;
+use ticketcd_history::annotation::OrderOutcome;
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::event::Event;
+use ticketcd_history::request::{AnswerBody, Delete, KeyValue, Put, Request, TxnAnswerBody};
+use ticketcd_history::{MemberIndex, OrderKey};
+use ticketcd_model::Keyspace;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 

@@ -20,9 +20,9 @@ use ticketcd::report::{RunResult, RunVerdict, matrix, summary};
 use ticketcd::scenario::metric::Unit;
 use ticketcd::scenario::types::Pinning;
 use ticketcd::terminal::Screen;
+use ticketcd_history::annotation::{Purpose, RejectionCause};
+use ticketcd_history::run_info::{EtcdInfo, MemberInfo, RunInfo};
 use ticketcd_judge::core::verdict::{Finding, Verdict};
-use ticketcd_judge::history::annotation::{Purpose, RejectionCause};
-use ticketcd_judge::history::run_info::{EtcdInfo, MemberInfo, RunInfo};
 
 /// The widths of terminals for which the screens are kept.
 const WIDTHS: [usize; 2] = [80, 120];

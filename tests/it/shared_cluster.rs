@@ -14,16 +14,16 @@ use ticketcd::record::Sink;
 use ticketcd::scenario::types::{self, Scenario};
 use ticketcd::shop::{Shop, StrategyContext};
 use ticketcd::testbed::Route;
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::event::{Ended, Event, Phase, PhaseBegan};
+use ticketcd_history::request::{Put, Request, Txn, TxnOp};
+use ticketcd_history::run_info::{MemberInfo, RunInfo};
+use ticketcd_history::watch::{WatchBatch, WatchBody};
+use ticketcd_history::{Blob, MemberIndex};
 use ticketcd_judge::checks::standard_checks;
 use ticketcd_judge::core::engine::{Judge, Judgement};
 use ticketcd_judge::core::verdict::Verdict;
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::event::{Ended, Event, Phase, PhaseBegan};
-use ticketcd_judge::history::request::{Put, Request, Txn, TxnOp};
-use ticketcd_judge::history::run_info::{MemberInfo, RunInfo};
-use ticketcd_judge::history::watch::{WatchBatch, WatchBody};
-use ticketcd_judge::history::{Blob, MemberIndex};
-use ticketcd_judge::model::Keyspace;
+use ticketcd_model::Keyspace;
 use tokio_util::sync::CancellationToken;
 
 use crate::member::{Kept, TIMEOUT};
@@ -162,7 +162,7 @@ async fn enter(sink: &Sink, phase: Phase) {
 }
 
 fn sold(events: &[Event]) -> usize {
-    use ticketcd_judge::history::annotation::OrderOutcome::Sold;
+    use ticketcd_history::annotation::OrderOutcome::Sold;
     events.iter().filter(|event| matches!(event, Event::OrderClosed(closed) if matches!(closed.outcome, Sold { .. }))).count()
 }
 

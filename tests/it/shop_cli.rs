@@ -4,8 +4,8 @@ use std::process::{Command, Output};
 
 use serde_json::{Value, json};
 use ticketcd::etcd::Client;
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::request::{AnswerBody, Put, Range, Request};
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::request::{AnswerBody, Put, Range, Request};
 
 use crate::member::{Member, TIMEOUT};
 

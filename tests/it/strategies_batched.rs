@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use ticketcd::scenario::types::{BatchedSettings, Load, Strategy};
 use ticketcd::shop::PurchaseResult;
-use ticketcd_judge::history::annotation::{OrderOutcome, Purpose};
-use ticketcd_judge::history::call::Invoke;
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::request::{Request, TxnOp};
+use ticketcd_history::annotation::{OrderOutcome, Purpose};
+use ticketcd_history::call::Invoke;
+use ticketcd_history::event::Event;
+use ticketcd_history::request::{Request, TxnOp};
 use tokio::task::JoinSet;
 
 use crate::fixtures::shop::{ShopFixture, is_sold, memory, order, purchases};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ticketcd::scenario::types::{self, CommandSettings, Load};
 use ticketcd::scenario::units::Span;
 use ticketcd::shop::{PurchaseResult, Shop, StrategyContext, StrategyError, Supervision};
-use ticketcd_judge::history::annotation::OrderOutcome;
+use ticketcd_history::annotation::OrderOutcome;
 use tokio::task::JoinSet;
 
 use crate::fixtures::shop::{EVENT, ShopFixture, is_sold, order};

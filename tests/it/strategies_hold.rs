@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use ticketcd::scenario::types::{self, HoldSettings, QuotedSettings, Strategy};
 use ticketcd::scenario::units::Span;
-use ticketcd_judge::history::annotation::{OrderOutcome, RejectionCause};
-use ticketcd_judge::history::request::Request;
-use ticketcd_judge::model::{Cents, ShopKey};
+use ticketcd_history::annotation::{OrderOutcome, RejectionCause};
+use ticketcd_history::request::Request;
+use ticketcd_model::{Cents, ShopKey};
 
 use crate::fixtures::contention::{ContentionFixture, Contents, memory, order};
 use crate::member::{Kept, TIMEOUT};
@@ -119,7 +119,7 @@ async fn what_expires_before_it_is_paid_is_not_bought() {
         let before = fixture.books(0).await.sold;
         eventually("it is reserved or bought", async || {
             let (_, kvs) = fixture.everything(0).await;
-            let alive = |kv: &&ticketcd_judge::history::request::KeyValue| {
+            let alive = |kv: &&ticketcd_history::request::KeyValue| {
                 matches!(fixture.keys.parse(kv.key.as_bytes()), Some(ShopKey::HoldAlive { .. }))
             };
             match kvs.iter().find(alive) {

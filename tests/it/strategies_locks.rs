@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use ticketcd::scenario::types::{self, FencedLockSettings, LockSettings, Stall, Strategy};
 use ticketcd::scenario::units::Span;
-use ticketcd_judge::history::Blob;
-use ticketcd_judge::history::annotation::OrderOutcome;
-use ticketcd_judge::history::request::{Answer, AnswerBody, Delete, Request};
+use ticketcd_history::Blob;
+use ticketcd_history::annotation::OrderOutcome;
+use ticketcd_history::request::{Answer, AnswerBody, Delete, Request};
 
 use crate::fixtures::contention::{ContentionFixture, Contents, memory, order};
 use crate::member::{Kept, TIMEOUT};
@@ -112,8 +112,8 @@ async fn a_lease_is_kept_alive_while_its_buyer_waits_for_the_lock() {
     ));
     let buying = tokio::spawn(async move { (shop.buy(&mut caller, &mut memory, &order(0, 1, 1)).await.outcome, caller, memory) });
     let renewed = || {
-        let alive = |event: &ticketcd_judge::history::event::Event| {
-            use ticketcd_judge::history::event::Event;
+        let alive = |event: &ticketcd_history::event::Event| {
+            use ticketcd_history::event::Event;
             matches!(event, Event::Invoke(invoke) if matches!(invoke.request, Request::LeaseKeepAlive { .. }))
         };
         kept.events().iter().filter(|event| alive(event)).count()

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ticketcd::scenario::types::{Load, ShardedSettings, Strategy};
-use ticketcd_judge::history::annotation::OrderOutcome;
+use ticketcd_history::annotation::OrderOutcome;
 use tokio::task::JoinSet;
 
 use crate::fixtures::shop::{EVENT, ShopFixture, is_sold, memory, order, purchases};

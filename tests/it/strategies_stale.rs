@@ -5,11 +5,11 @@ use ticketcd::record::Sink;
 use ticketcd::scenario::types::{self, ReadMode};
 use ticketcd::shop::{Shop, StrategyContext};
 use ticketcd::testbed::{Route, Testbed};
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::annotation::OrderOutcome;
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::request::{AnswerBody, Put, Range, Request};
-use ticketcd_judge::model::Keyspace;
+use ticketcd_history::MemberIndex;
+use ticketcd_history::annotation::OrderOutcome;
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::request::{AnswerBody, Put, Range, Request};
+use ticketcd_model::Keyspace;
 
 use crate::fixtures::shop::{EVENT, memory, order};
 use crate::member::{Kept, TIMEOUT};

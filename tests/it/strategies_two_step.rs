@@ -20,7 +20,7 @@ async fn a_crowd_buys_a_ticket_out_exactly_and_each_purchase_has_two_revisions()
             // A conflict is no refusal: the buyer comes again.
             for sequence in 0..50 {
                 let bought = shop.buy(&mut caller, &mut memory(), &order(buyer, sequence, &format!("u{buyer}"), &[("pink", 1)])).await;
-                let is_over = is_sold(&bought) || bought.outcome == ticketcd_judge::history::annotation::OrderOutcome::SoldOut;
+                let is_over = is_sold(&bought) || bought.outcome == ticketcd_history::annotation::OrderOutcome::SoldOut;
                 result = Some(bought);
                 if is_over {
                     break;

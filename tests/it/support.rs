@@ -12,8 +12,8 @@ use ticketcd::release::{EtcdBinary, Etcdutl, ReleaseError};
 use ticketcd::settings::units::Span;
 use ticketcd::testbed::local::{self, LocalOptions};
 use ticketcd::testbed::{Cluster, StartOptions, Testbed, TestbedError};
-use ticketcd_judge::model::Cents;
-use ticketcd_judge::model::records::EventRecord;
+use ticketcd_model::Cents;
+use ticketcd_model::records::EventRecord;
 
 /// The etcd that tests run: the one that runs use by default.
 pub fn etcd() -> EtcdBinary {

@@ -11,9 +11,9 @@ use nix::unistd::Pid;
 use ticketcd::net::{Flow, Link, LinkState};
 use ticketcd::record::{Reader, Recorder};
 use ticketcd::testbed::{MemberControl, Termination, Testbed, TestbedError};
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::event::{Event, MemberChange};
-use ticketcd_judge::history::member::ProcessExit;
+use ticketcd_history::MemberIndex;
+use ticketcd_history::event::{Event, MemberChange};
+use ticketcd_history::member::ProcessExit;
 
 use crate::support::{etcd_binary, eventually, is_alive, is_stopped, start_testbed, ticketcd_binary};
 

@@ -11,10 +11,10 @@ use tempfile::TempDir;
 use ticketcd::etcd::watches::{Start, WatchRequest, Watches};
 use ticketcd::etcd::{Client, Collectors, Endpoint, Security};
 use ticketcd::scenario::types::Boards;
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::maintenance::MaintenanceRequest;
-use ticketcd_judge::history::request::{Answer, AnswerBody, Compact, Delete, Put, Range, Request, Txn, TxnOp};
+use ticketcd_history::MemberIndex;
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::maintenance::MaintenanceRequest;
+use ticketcd_history::request::{Answer, AnswerBody, Compact, Delete, Put, Range, Request, Txn, TxnOp};
 use tokio::process::Command;
 use tokio::task::JoinHandle;
 

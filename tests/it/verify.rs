@@ -8,8 +8,8 @@ use std::process::{Command, Output};
 use serde_json::Value;
 use ticketcd::record::Sink;
 use ticketcd::testbed::Route;
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::request::{AnswerBody, Range};
+use ticketcd_history::MemberIndex;
+use ticketcd_history::request::{AnswerBody, Range};
 
 use crate::fault::PATIENCE;
 use crate::support::{Prerequisite, etcd_binary, require, start_testbed, ticketcd_binary};

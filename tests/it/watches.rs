@@ -10,12 +10,12 @@ use ticketcd::record::Sink;
 use ticketcd::scenario::types;
 use ticketcd::scenario::units::Span;
 use ticketcd::testbed::{Route, Testbed};
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::request::{Put, Request};
-use ticketcd_judge::history::watch::{WatchBody, WatchEvent, WatchOpened, WatchRole};
-use ticketcd_judge::history::{MemberIndex, Revision};
-use ticketcd_judge::model::keys::prefix_end;
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::event::Event;
+use ticketcd_history::request::{Put, Request};
+use ticketcd_history::watch::{WatchBody, WatchEvent, WatchOpened, WatchRole};
+use ticketcd_history::{MemberIndex, Revision};
+use ticketcd_model::keys::prefix_end;
 
 use crate::member::{Kept, Member, TIMEOUT};
 use crate::support::{eventually, start_testbed};

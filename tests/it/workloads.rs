@@ -5,15 +5,15 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::Value;
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::event::Event;
+use ticketcd_history::reader::HistoryReader;
+use ticketcd_history::request::{AnswerBody, Request, TxnOp};
+use ticketcd_history::run_dir::RunDir;
+use ticketcd_history::writer::HistoryWriter;
 use ticketcd_judge::checks::check_run;
 use ticketcd_judge::core::verdict::Verdict;
-use ticketcd_judge::history::annotation::Purpose;
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::reader::HistoryReader;
-use ticketcd_judge::history::request::{AnswerBody, Request, TxnOp};
-use ticketcd_judge::history::run_dir::RunDir;
-use ticketcd_judge::history::writer::HistoryWriter;
 
 use crate::support::ticketcd_binary;
 

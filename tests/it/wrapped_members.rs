@@ -12,9 +12,9 @@ use ticketcd::record::{Recorder, Sink};
 use ticketcd::release::EtcdBinary;
 use ticketcd::testbed::local::{self, LocalOptions};
 use ticketcd::testbed::{MemberControl, Route, Server, Termination, Testbed, TestbedError};
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::invalid::{Invalid, InvalidReason};
+use ticketcd_history::MemberIndex;
+use ticketcd_history::event::Event;
+use ticketcd_history::invalid::{Invalid, InvalidReason};
 use tokio::net::{UnixListener, UnixStream};
 
 use crate::member::Kept;

@@ -138,6 +138,9 @@ pub enum StockLayout {
     Held,
 }
 
+/// [`EtcdInfo::path`] of a synthetic run.
+pub const SYNTHETIC: &str = "synthetic";
+
 /// An etcd build.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct EtcdInfo {

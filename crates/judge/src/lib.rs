@@ -7,7 +7,7 @@
 //! * [`core`]: what a check is, and what checks share: the engine, the log of revisions, the key space, the verdict. It is
 //!   independent of the shop.
 //! * [`etcd`]: the checks of etcd's guarantees, for any history of an etcd cluster.
-//! * [`shop`]: the shop's keys, records and money, its replay, and the checks of its rules.
+//! * [`shop`]: the replay of the shop, and the checks of its rules.
 //! * [`program`]: what a user's program did that is unsafe, as warnings.
 //! * [`explain`]: recorded facts in words.
 //! * [`known_defects`]: known defects of etcd, and how they are recognised.
@@ -22,8 +22,8 @@ pub mod linearizability;
 pub mod program;
 pub mod shop;
 
-pub use shop::model;
 pub use ticketcd_history as history;
+pub use ticketcd_model as model;
 
 #[cfg(test)]
 pub(crate) mod testing {

@@ -6,13 +6,13 @@
 use std::io;
 
 use ticketcd_client::record::Reader;
-use ticketcd_judge::history::Blob;
-use ticketcd_judge::history::call::{CallOutcome, Return};
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::program::{HASHED, HASHED_BYTES};
-use ticketcd_judge::history::request::{AnswerBody, GuardTarget, KeyValue, Request, Txn, TxnAnswer, TxnAnswerBody, TxnOp};
-use ticketcd_judge::history::watch::{WatchBatch, WatchBody};
-use ticketcd_judge::model::{Keyspace, ShopKey};
+use ticketcd_history::Blob;
+use ticketcd_history::call::{CallOutcome, Return};
+use ticketcd_history::event::Event;
+use ticketcd_history::program::{HASHED, HASHED_BYTES};
+use ticketcd_history::request::{AnswerBody, GuardTarget, KeyValue, Request, Txn, TxnAnswer, TxnAnswerBody, TxnOp};
+use ticketcd_history::watch::{WatchBatch, WatchBody};
+use ticketcd_model::{Keyspace, ShopKey};
 
 /// The largest response that fits into a frame of the history with room to spare, and what a key counts besides its bytes.
 const RESPONSE_BYTES_MAX: usize = 48 << 20;

@@ -11,12 +11,12 @@ use std::time::Duration;
 use rustc_hash::FxHashMap;
 use ticketcd_client::etcd::CollectorProgress;
 use ticketcd_client::record::Sink;
-use ticketcd_judge::history::annotation::{Purpose, QueryClosed};
-use ticketcd_judge::history::call::{CallId, CallOutcome, Invoke, Return};
-use ticketcd_judge::history::event::{Event, LoadSample, Phase, PhaseBegan, WorkerClosed};
-use ticketcd_judge::history::program::{ProgramChange, ProgramEvent};
-use ticketcd_judge::history::request::{Request, TxnOp};
-use ticketcd_judge::history::{Blob, MemberIndex, Nanos, Revision};
+use ticketcd_history::annotation::{Purpose, QueryClosed};
+use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
+use ticketcd_history::event::{Event, LoadSample, Phase, PhaseBegan, WorkerClosed};
+use ticketcd_history::program::{ProgramChange, ProgramEvent};
+use ticketcd_history::request::{Request, TxnOp};
+use ticketcd_history::{Blob, MemberIndex, Nanos, Revision};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 

@@ -2,12 +2,12 @@
 //!
 //! Each function returns none for a message that is malformed, or has a variant that is not known here.
 
-use ticketcd_judge::history::Blob;
-use ticketcd_judge::history::request::{
+use ticketcd_history::Blob;
+use ticketcd_history::request::{
     Answer, AnswerBody, Compact, Delete, Guard, GuardTarget, KeyValue, Put, Range, RangeAnswer, Relation, Request, RevisionFilter, Sort,
     SortOrder, SortTarget, Txn, TxnAnswer, TxnAnswerBody, TxnOp,
 };
-use ticketcd_judge::history::watch::{WatchEvent, WatchOptions};
+use ticketcd_history::watch::{WatchEvent, WatchOptions};
 
 use crate::protobuf::{Value, fields, numbered, one_of, repeated};
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use ticketcd_client::etcd::{CollectorProgress, Endpoint};
 use ticketcd_client::record::Sink;
-use ticketcd_judge::history::{Blob, MemberIndex, Nanos};
+use ticketcd_history::{Blob, MemberIndex, Nanos};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;

@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 use ticketcd_client::etcd::errors::classify_status;
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::request::{Answer, Request};
-use ticketcd_judge::history::watch::WatchEnd;
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::request::{Answer, Request};
+use ticketcd_history::watch::WatchEnd;
 
 use crate::frames::{Frame, Frames, Messages};
 use crate::hpack::Fields;

@@ -3,9 +3,9 @@
 use std::collections::VecDeque;
 
 use rustc_hash::{FxHashMap, FxHashSet};
-use ticketcd_judge::history::Nanos;
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::watch::{
+use ticketcd_history::Nanos;
+use ticketcd_history::event::Event;
+use ticketcd_history::watch::{
     ProgressRequested, StreamProgress, WatchBatch, WatchBody, WatchClosed, WatchEnd, WatchEvent, WatchOpened, WatchRole,
 };
 

@@ -15,7 +15,7 @@ mod rendering;
 #[cfg(test)]
 mod testing;
 
-pub use deciding::{capacity, decide, flaws, objectives, program, result, spread, terms, verification, waivers};
+pub use deciding::{capacity, decide, expectation, flaws, objectives, program, result, spread, terms, verification, waivers};
 pub use measuring::{
     availability, bottleneck, coverage, failure_causes, failures, latency, obstacles, rate_search, resources, series, statistics, upgrade,
     windows,

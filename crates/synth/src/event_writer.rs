@@ -6,7 +6,7 @@ use crate::client_watches::ClientWatches;
 use crate::mutation::{Mutation, MutationPlan};
 use ticketcd_history::event::Event;
 use ticketcd_history::run_info::RunInfo;
-use ticketcd_judge::model::Keyspace;
+use ticketcd_model::Keyspace;
 
 /// What receives the events of a run, one after the other.
 pub(crate) type Sink<'sink> = &'sink mut dyn FnMut(&Event) -> io::Result<()>;

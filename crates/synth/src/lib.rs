@@ -36,5 +36,5 @@ mod tests;
 
 pub use generate::{GenerateError, generate, generate_run, write_run};
 pub use mutation::Mutation;
-pub use run::{Generated, SYNTHETIC, Size, run_info, run_info_of, shared};
+pub use run::{Generated, Size, run_info, run_info_of, shared};
 pub use strategy::Strategy;

@@ -3,7 +3,7 @@
 use crate::mutation::Mutation;
 use crate::strategy::Strategy;
 use ticketcd_history::run_dir::RunDir;
-use ticketcd_history::run_info::{EtcdInfo, FORMAT_VERSION, MemberInfo, RunInfo, TestbedInfo};
+use ticketcd_history::run_info::{EtcdInfo, FORMAT_VERSION, MemberInfo, RunInfo, SYNTHETIC, TestbedInfo};
 use ticketcd_history::{MemberIndex, Nanos};
 
 pub(crate) const MEMBERS: u8 = 3;
@@ -12,9 +12,6 @@ pub(crate) const KILLED: MemberIndex = MemberIndex(1);
 
 /// The member that breaks a promise, where a mutation concerns a single member.
 pub(crate) const BROKEN: MemberIndex = MemberIndex(2);
-
-/// What `run.json` contains in place of the path of etcd.
-pub const SYNTHETIC: &str = "synthetic";
 
 pub(crate) const MILLISECOND: Nanos = 1_000_000;
 pub(crate) const SECOND: Nanos = 1_000_000_000;

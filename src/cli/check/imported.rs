@@ -5,7 +5,7 @@ use std::io::BufReader;
 use std::time::Instant;
 
 use serde_json::json;
-use ticketcd_judge::history::text::TextReader;
+use ticketcd_history::text::TextReader;
 use ticketcd_judge::linearizability::import::{jepsen, json_lines};
 use ticketcd_judge::linearizability::register::{Judgement, judge};
 use ticketcd_judge::linearizability::{Answer, Limit};

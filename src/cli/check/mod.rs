@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 
 use clap::{ValueEnum, ValueHint};
 use itertools::Itertools;
-use ticketcd_judge::history::reader::HistoryError;
-use ticketcd_judge::history::run_dir::{RunDir, RunDirError};
+use ticketcd_history::reader::HistoryError;
+use ticketcd_history::run_dir::{RunDir, RunDirError};
 
 use crate::report::{self, Report, ReportError, RunResult};
 use crate::scenario::{self, units::Span};

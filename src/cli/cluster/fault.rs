@@ -15,7 +15,7 @@ use clap::Subcommand;
 use itertools::Itertools;
 use nix::unistd::geteuid;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::{MemberIndex, io_reason};
+use ticketcd_history::{MemberIndex, io_reason};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{UnixListener, UnixStream};
 use tokio_util::task::AbortOnDropHandle;

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Subcommand;
+use ticketcd_history::MemberIndex;
+use ticketcd_history::event::{Event, MemberChange};
 use ticketcd_judge::explain::Explain;
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::event::{Event, MemberChange};
 use tokio_util::sync::CancellationToken;
 
 use super::run_flags::ClusterFlags;

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use ticketcd_judge::history::io_reason;
+use ticketcd_history::io_reason;
 
 use crate::report::numbers::count;
 

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::time::Instant;
 
 use clap::ValueHint;
-use ticketcd_judge::history::run_dir::RunDir;
-use ticketcd_judge::history::run_info::RunInfo;
+use ticketcd_history::run_dir::RunDir;
+use ticketcd_history::run_info::RunInfo;
 use ticketcd_synth::{Mutation, Size, Strategy, run_info, run_info_of, write_run};
 
 use crate::cli::{Exit, Failure, cannot, offered, print};

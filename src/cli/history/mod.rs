@@ -8,9 +8,9 @@ use std::path::PathBuf;
 
 use clap::builder::PossibleValuesParser;
 use clap::{Subcommand, ValueHint};
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::reader::HistoryReader;
-use ticketcd_judge::history::run_dir::RunDir;
+use ticketcd_history::event::Event;
+use ticketcd_history::reader::HistoryReader;
+use ticketcd_history::run_dir::RunDir;
 use ticketcd_synth::guide::{self, GuideError};
 
 use super::memory::Memory;
@@ -133,7 +133,7 @@ fn kind_of(event: &Event) -> String {
 mod tests {
     use std::collections::BTreeSet;
 
-    use ticketcd_judge::history::event::Ended;
+    use ticketcd_history::event::Ended;
 
     use super::*;
 

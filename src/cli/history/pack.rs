@@ -5,12 +5,12 @@ use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
 use clap::ValueHint;
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::io_reason;
-use ticketcd_judge::history::run_dir::RunDir;
-use ticketcd_judge::history::run_info::RunInfo;
-use ticketcd_judge::history::text::{self, TextReader};
-use ticketcd_judge::history::writer::HistoryWriter;
+use ticketcd_history::event::Event;
+use ticketcd_history::io_reason;
+use ticketcd_history::run_dir::RunDir;
+use ticketcd_history::run_info::RunInfo;
+use ticketcd_history::text::{self, TextReader};
+use ticketcd_history::writer::HistoryWriter;
 
 use crate::cli::{Exit, Failure, cannot, cannot_write, print};
 use crate::report::numbers::counted;

@@ -1,7 +1,7 @@
 //! Requests that etcd must reject, whatever its keys are.
 
-use ticketcd_judge::history::Blob;
-use ticketcd_judge::history::request::{Put, Request, Txn, TxnOp};
+use ticketcd_history::Blob;
+use ticketcd_history::request::{Put, Request, Txn, TxnOp};
 
 use super::leases::unknown_lease;
 use super::requests::Requests;

@@ -1,8 +1,8 @@
 //! The keys of the workload, in three areas: large values, the keys of leases, and the keys that all clients share.
 
-use ticketcd_judge::history::Blob;
-use ticketcd_judge::history::request::Range;
-use ticketcd_judge::model::Keyspace;
+use ticketcd_history::Blob;
+use ticketcd_history::request::Range;
+use ticketcd_model::Keyspace;
 
 use crate::settings::draws::Draws;
 use crate::shop::{get, scan};

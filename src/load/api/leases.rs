@@ -2,10 +2,10 @@
 
 use std::collections::VecDeque;
 
-use ticketcd_judge::history::annotation::Purpose;
-use ticketcd_judge::history::api_error::ApiError;
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::request::{Answer, AnswerBody, Put, Request};
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::api_error::ApiError;
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::request::{Answer, AnswerBody, Put, Request};
 
 use super::{ApiWorker, is_response};
 use crate::settings::draws::Draws;

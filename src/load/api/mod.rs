@@ -15,11 +15,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use rand_chacha::ChaCha8Rng;
-use ticketcd_judge::history::Nanos;
-use ticketcd_judge::history::annotation::Purpose;
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::request::{AnswerBody, Compact, Delete, KeyValue, Range, Request, Txn, TxnOp};
-use ticketcd_judge::model::Keyspace;
+use ticketcd_history::Nanos;
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::request::{AnswerBody, Compact, Delete, KeyValue, Range, Request, Txn, TxnOp};
+use ticketcd_model::Keyspace;
 
 use self::keys::Keys;
 use self::leases::Leases;

@@ -1,10 +1,10 @@
 //! Random requests of the KV service.
 
-use ticketcd_judge::core::key_space::KeyRange;
-use ticketcd_judge::history::request::{
+use ticketcd_history::request::{
     Delete, Guard, GuardTarget, KeyValue, Put, Range, Relation, RevisionFilter, Sort, SortOrder, SortTarget, Txn, TxnOp,
 };
-use ticketcd_judge::history::{Blob, Revision};
+use ticketcd_history::{Blob, Revision};
+use ticketcd_judge::core::key_space::KeyRange;
 
 use super::keys::Keys;
 use super::leases::Leases;

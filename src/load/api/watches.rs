@@ -1,6 +1,6 @@
 //! Random watches.
 
-use ticketcd_judge::history::request::Range;
+use ticketcd_history::request::Range;
 
 use super::ApiWorker;
 use crate::etcd::watches::{Delivery, Start, WatchRequest};

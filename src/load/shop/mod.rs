@@ -7,11 +7,11 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use rand_chacha::ChaCha8Rng;
-use ticketcd_judge::history::annotation::{OrderClosed, OrderOutcome, Purpose};
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::request::{Guard, GuardTarget, Range, Relation, Request, Txn, TxnOp};
-use ticketcd_judge::history::{Nanos, OrderKey};
+use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose};
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::event::Event;
+use ticketcd_history::request::{Guard, GuardTarget, Range, Relation, Request, Txn, TxnOp};
+use ticketcd_history::{Nanos, OrderKey};
 
 pub use order_generator::OrderGenerator;
 pub use watch_workload::WatchWorkload;

@@ -92,7 +92,7 @@ fn draw<'list>(list: &'list [String], random: &mut ChaCha8Rng) -> Option<&'list 
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::model::Cents;
+    use ticketcd_model::Cents;
 
     use super::*;
     use crate::dataset::{CatalogueEvent, CatalogueTicket};

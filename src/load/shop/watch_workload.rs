@@ -2,9 +2,9 @@
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::request::Range;
-use ticketcd_judge::model::Keyspace;
+use ticketcd_history::MemberIndex;
+use ticketcd_history::request::Range;
+use ticketcd_model::Keyspace;
 
 use super::order_generator::OrderGenerator;
 use crate::etcd::watches::{Start, WatchRequest, Watches};

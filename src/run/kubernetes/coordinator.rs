@@ -8,8 +8,8 @@ use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use ticketcd_judge::history::invalid::InvalidReason;
-use ticketcd_judge::history::run_info::PodInfo;
+use ticketcd_history::invalid::InvalidReason;
+use ticketcd_history::run_info::PodInfo;
 use tokio_util::sync::CancellationToken;
 
 use super::api::ApiClient;

@@ -7,10 +7,10 @@ use std::process::{Child, ChildStdout};
 use std::sync::Arc;
 use std::thread;
 
-use ticketcd_judge::history::invalid::InvalidReason;
-use ticketcd_judge::history::run_dir::RunDir;
-use ticketcd_judge::history::run_info::{EtcdInfo, PodInfo};
-use ticketcd_judge::history::{MemberIndex, io_reason};
+use ticketcd_history::invalid::InvalidReason;
+use ticketcd_history::run_dir::RunDir;
+use ticketcd_history::run_info::{EtcdInfo, PodInfo};
+use ticketcd_history::{MemberIndex, io_reason};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;

@@ -7,11 +7,11 @@ use std::io::{self, ErrorKind, Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::{Component, Path, PathBuf};
 use std::time::SystemTime;
 
-use ticketcd_judge::history::event::{Event, Invalid};
-use ticketcd_judge::history::invalid::InvalidReason;
-use ticketcd_judge::history::reader::HistoryReader;
-use ticketcd_judge::history::run_dir::RunDir;
-use ticketcd_judge::history::writer::HistoryWriter;
+use ticketcd_history::event::{Event, Invalid};
+use ticketcd_history::invalid::InvalidReason;
+use ticketcd_history::reader::HistoryReader;
+use ticketcd_history::run_dir::RunDir;
+use ticketcd_history::writer::HistoryWriter;
 
 const CHUNK_BYTES: u64 = 256 << 10;
 

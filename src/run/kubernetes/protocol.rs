@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::run_info::{EtcdInfo, PodInfo};
+use ticketcd_history::run_info::{EtcdInfo, PodInfo};
 
 use crate::net::control::{self, Token};
 use crate::run::RunError;

@@ -1,6 +1,6 @@
 //! The load.
 
-use ticketcd_judge::history::driver::DRIVERS_MAX;
+use ticketcd_history::driver::DRIVERS_MAX;
 
 use super::super::limits;
 use super::super::types::{Arrivals, Boards, Cancellations, Dataset, Housekeeping, Load, Pinning, Queries, Scenario, Strategy, Workload};

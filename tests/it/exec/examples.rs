@@ -7,9 +7,9 @@ use std::process::Command;
 use std::sync::OnceLock;
 
 use ticketcd::report::coverage::Guarantee;
+use ticketcd_history::event::{Event, FaultEvent, FaultStage};
+use ticketcd_history::watch::{WatchBatch, WatchBody, WatchRole};
 use ticketcd_judge::core::verdict::Verdict;
-use ticketcd_judge::history::event::{Event, FaultEvent, FaultStage};
-use ticketcd_judge::history::watch::{WatchBatch, WatchBody, WatchRole};
 
 use super::{Ended, Run};
 use crate::support::{Prerequisite, go_build_in, require};

@@ -9,11 +9,11 @@ use ticketcd::etcd::{Endpoint, Security};
 use ticketcd::proxy::{Options, Ports, Proxy};
 use ticketcd::record::{Reader, Recorder, Sink};
 use ticketcd::testbed::Route;
+use ticketcd_history::MemberIndex;
+use ticketcd_history::call::{CallOutcome, Return};
+use ticketcd_history::event::Event;
+use ticketcd_history::run_dir::RunDir;
 use ticketcd_judge::core::verdict::Verdict;
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::call::{CallOutcome, Return};
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::run_dir::RunDir;
 use tokio::time::timeout;
 
 use super::{Ended, Run};

@@ -2,11 +2,9 @@
 
 use serde_json::{Value, json};
 use ticketcd::etcd::Client;
-use ticketcd_judge::history::Blob;
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::request::{
-    Answer, AnswerBody, Delete, Guard, GuardTarget, Put, Range, Relation, Request, Txn, TxnAnswerBody, TxnOp,
-};
+use ticketcd_history::Blob;
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::request::{Answer, AnswerBody, Delete, Guard, GuardTarget, Put, Range, Relation, Request, Txn, TxnAnswerBody, TxnOp};
 
 use super::PREFIX;
 use super::naive::number;

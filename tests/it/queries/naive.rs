@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 use ticketcd::etcd::Client;
-use ticketcd_judge::history::request::{AnswerBody, Range};
-use ticketcd_judge::model::keys::prefix_end;
+use ticketcd_history::request::{AnswerBody, Range};
+use ticketcd_model::keys::prefix_end;
 
 use super::PREFIX;
 use crate::member::TIMEOUT;

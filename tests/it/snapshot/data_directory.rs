@@ -8,7 +8,7 @@ use etcd_client::MemberAddOptions;
 use ticketcd::release::{self, EtcdBinary};
 use ticketcd::snapshot::{Destination, Snapshot};
 use ticketcd::testbed::Route;
-use ticketcd_judge::history::MemberIndex;
+use ticketcd_history::MemberIndex;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 

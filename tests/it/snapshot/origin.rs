@@ -12,7 +12,7 @@ use ticketcd::record::Sink;
 use ticketcd::release::EtcdBinary;
 use ticketcd::testbed::local::{self, LocalOptions};
 use ticketcd::testbed::{Route, Testbed};
-use ticketcd_judge::history::MemberIndex;
+use ticketcd_history::MemberIndex;
 
 use crate::support::{eventually, local_options, ticketcd_binary, unwrapped};
 

@@ -7,8 +7,8 @@ use std::str::FromStr;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::annotation::Purpose;
+use ticketcd_history::MemberIndex;
+use ticketcd_history::annotation::Purpose;
 
 use super::units::Bound;
 use super::{did_you_mean, limits};

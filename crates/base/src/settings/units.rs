@@ -8,8 +8,8 @@ use std::time::Duration;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::fault::TargetRole;
+use ticketcd_history::MemberIndex;
+use ticketcd_history::fault::TargetRole;
 
 use super::suggest::did_you_mean;
 

@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use ticketcd_judge::history::audit::{AuditClosed, AuditFacts, AuditFailure, AuditPage, AuditStage, AuditStatus};
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::request::{KeyValue, Range};
-use ticketcd_judge::history::snapshot::{KeyState, SnapshotPage, SnapshotStage};
-use ticketcd_judge::history::{Blob, MemberIndex, Nanos, Revision};
+use ticketcd_history::audit::{AuditClosed, AuditFacts, AuditFailure, AuditPage, AuditStage, AuditStatus};
+use ticketcd_history::event::Event;
+use ticketcd_history::request::{KeyValue, Range};
+use ticketcd_history::snapshot::{KeyState, SnapshotPage, SnapshotStage};
+use ticketcd_history::{Blob, MemberIndex, Nanos, Revision};
 use tokio::time::Instant;
 
 use super::client::{Client, ClientError};

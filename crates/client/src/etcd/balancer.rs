@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::request::Request;
+use ticketcd_history::MemberIndex;
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::request::Request;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
@@ -187,7 +187,7 @@ impl Subchannel {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::history::request::{Put, Range, Txn, TxnOp};
+    use ticketcd_history::request::{Put, Range, Txn, TxnOp};
 
     use super::*;
 

@@ -5,10 +5,10 @@
 use std::time::Duration;
 
 use itertools::Itertools as _;
-use ticketcd_judge::history::annotation::Purpose;
-use ticketcd_judge::history::request::{Put, Request, Txn};
-use ticketcd_judge::history::{Blob, MemberIndex, Revision};
-use ticketcd_judge::model::Keyspace;
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::request::{Put, Request, Txn};
+use ticketcd_history::{Blob, MemberIndex, Revision};
+use ticketcd_model::Keyspace;
 use tokio::time::Instant;
 
 use super::ask_all;

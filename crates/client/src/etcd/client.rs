@@ -8,11 +8,11 @@ use etcd_client::{
     CompactionOptions, DowngradeOptions, LeaseGrantOptions, LeaseTimeToLiveOptions, LockOptions, MemberAddOptions, ResponseHeader,
 };
 use itertools::Itertools as _;
-use ticketcd_judge::history::Revision;
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::event::{MemberStatus, MemberVersions};
-use ticketcd_judge::history::maintenance::{MaintenanceAnswer, MaintenanceRequest};
-use ticketcd_judge::history::request::{Answer, AnswerBody, Range, RangeAnswer, Request};
+use ticketcd_history::Revision;
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::event::{MemberStatus, MemberVersions};
+use ticketcd_history::maintenance::{MaintenanceAnswer, MaintenanceRequest};
+use ticketcd_history::request::{Answer, AnswerBody, Range, RangeAnswer, Request};
 use ticketcd_wire::messages::{self, Malformed, WithIf as _};
 use ticketcd_wire::{self as wire, Reply};
 use tokio::time::{Instant, timeout_at};

@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::request::{Range, prefix_end};
-use ticketcd_judge::history::watch::{WatchBatch, WatchBody, WatchClosed, WatchEnd, WatchOpened, WatchOptions};
-use ticketcd_judge::history::{MemberIndex, Nanos, Revision};
+use ticketcd_history::event::Event;
+use ticketcd_history::request::{Range, prefix_end};
+use ticketcd_history::watch::{WatchBatch, WatchBody, WatchClosed, WatchEnd, WatchOpened, WatchOptions};
+use ticketcd_history::{MemberIndex, Nanos, Revision};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, MissedTickBehavior};

@@ -10,7 +10,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use etcd_client::{Channel, ConnectOptions, Error};
-use ticketcd_judge::history::io_reason;
+use ticketcd_history::io_reason;
 use ticketcd_wire::transport::{self, Connector, Stream};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::{TcpStream, lookup_host};

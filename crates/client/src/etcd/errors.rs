@@ -14,9 +14,9 @@
 use std::time::Duration;
 
 use etcd_client::Error;
-use ticketcd_judge::history::api_error::ApiError;
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::request::{Answer, Request};
+use ticketcd_history::api_error::ApiError;
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::request::{Answer, Request};
 use ticketcd_wire::transport::TransportError;
 use tonic::{Code, Status};
 
@@ -337,7 +337,7 @@ impl CallError {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::history::request::{Put, Range, Txn, TxnOp};
+    use ticketcd_history::request::{Put, Range, Txn, TxnOp};
 
     use super::*;
 

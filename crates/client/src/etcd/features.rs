@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use ticketcd_judge::history::Blob;
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::request::{Delete, Range, Request, Sort, SortOrder, SortTarget, Txn, TxnOp, prefix_end};
-use ticketcd_judge::history::store::Feature;
+use ticketcd_history::Blob;
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::request::{Delete, Range, Request, Sort, SortOrder, SortTarget, Txn, TxnOp, prefix_end};
+use ticketcd_history::store::Feature;
 use tokio::task::JoinSet;
 
 use super::client::Client;

@@ -3,8 +3,8 @@
 //! In a run, whatever a member answers is recorded, and the checks judge it. Here it is about the program itself: an endpoint that
 //! is no etcd, or a broken one, must not lead it in a circle or make it act on keys that it did not ask for.
 
-use ticketcd_judge::history::Revision;
-use ticketcd_judge::history::request::{AnswerBody, Range, RangeAnswer, RevisionFilter, Sort, Txn, TxnAnswer, TxnAnswerBody, TxnOp};
+use ticketcd_history::Revision;
+use ticketcd_history::request::{AnswerBody, Range, RangeAnswer, RevisionFilter, Sort, Txn, TxnAnswer, TxnAnswerBody, TxnOp};
 
 /// How an answer does not fit its request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -114,7 +114,7 @@ impl Pages {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::history::request::{KeyValue, Put};
+    use ticketcd_history::request::{KeyValue, Put};
 
     use super::*;
 

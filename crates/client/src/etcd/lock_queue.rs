@@ -8,8 +8,8 @@
 
 use std::time::Duration;
 
-use ticketcd_judge::history::Blob;
-use ticketcd_judge::history::request::{AnswerBody, Range, Sort, SortOrder, SortTarget, prefix_end};
+use ticketcd_history::Blob;
+use ticketcd_history::request::{AnswerBody, Range, Sort, SortOrder, SortTarget, prefix_end};
 use ticketcd_wire::{self as wire, Reply};
 
 use super::channel::Channel;

@@ -4,9 +4,9 @@
 
 use std::time::Duration;
 
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::metrics::{MemberMetrics, MetricsSample};
+use ticketcd_history::MemberIndex;
+use ticketcd_history::event::Event;
+use ticketcd_history::metrics::{MemberMetrics, MetricsSample};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
@@ -122,7 +122,7 @@ fn series(line: &str) -> Option<(&str, f64)> {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::history::metrics::Timer;
+    use ticketcd_history::metrics::Timer;
 
     use super::*;
 

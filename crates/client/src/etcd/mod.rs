@@ -38,8 +38,8 @@ pub use tls::{CertificateFault, CredentialError};
 pub use watch::{Watch, WatchRange, uses_requested_watch_id};
 pub use watches::Watches;
 
-use ticketcd_judge::history::watch::WatchEvent;
-use ticketcd_judge::history::{MemberIndex, Revision};
+use ticketcd_history::watch::WatchEvent;
+use ticketcd_history::{MemberIndex, Revision};
 use tokio::task::JoinSet;
 
 /// The member at a position of a list of clients. A cluster has at most 9 members.

@@ -7,8 +7,8 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use serde::Deserialize;
-use ticketcd_judge::history::event::MemberStatus;
-use ticketcd_judge::history::request::Range;
+use ticketcd_history::event::MemberStatus;
+use ticketcd_history::request::Range;
 use tokio::time::timeout;
 
 use super::client::Client;

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ticketcd_judge::history::annotation::Purpose;
-use ticketcd_judge::history::call::{CallId, CallOutcome, Invoke, Return};
-use ticketcd_judge::history::event::{Event, TokensRenewed, WorkerClosed};
-use ticketcd_judge::history::request::{Request, TxnOp};
-use ticketcd_judge::history::{MemberIndex, OrderKey};
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
+use ticketcd_history::event::{Event, TokensRenewed, WorkerClosed};
+use ticketcd_history::request::{Request, TxnOp};
+use ticketcd_history::{MemberIndex, OrderKey};
 use tokio::time::{Instant, sleep};
 
 use super::balancer::Balancer;

@@ -4,14 +4,12 @@
 //! faults and which health gates wait on. Requests bypass the link proxies, so that a member behind a partition still reports
 //! whom it follows.
 
-use std::fmt;
 use std::time::Duration;
 
-use ticketcd_judge::explain::all_missing;
-use ticketcd_judge::history::event::{Event, MemberSample, MemberStatus};
-pub use ticketcd_judge::history::fault::Leadership;
-use ticketcd_judge::history::fault::{HealthGap, ReportedLeader};
-use ticketcd_judge::history::{MemberIndex, Nanos};
+use ticketcd_history::event::{Event, MemberSample, MemberStatus};
+pub use ticketcd_history::fault::Leadership;
+use ticketcd_history::fault::{HealthGap, ReportedLeader};
+use ticketcd_history::{MemberIndex, Nanos};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
@@ -227,14 +225,6 @@ pub struct NotInTime<M = Vec<HealthGap>> {
     /// Whether members were still sampled at the end.
     pub is_sampled: bool,
 }
-
-impl fmt::Display for NotInTime {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "after {:.1} s: {}", self.after.as_secs_f64(), all_missing(&self.missing))
-    }
-}
-
-impl std::error::Error for NotInTime {}
 
 /// Waits until the view meets a condition, which returns what is missing while it does not.
 ///

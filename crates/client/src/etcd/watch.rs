@@ -3,8 +3,8 @@
 use std::fmt::Display;
 
 use etcd_client::{WatchOptions, WatchResponse, WatchStream};
-use ticketcd_judge::history::watch::{WatchBody, WatchEnd};
-use ticketcd_judge::history::{Blob, Revision};
+use ticketcd_history::watch::{WatchBody, WatchEnd};
+use ticketcd_history::{Blob, Revision};
 use ticketcd_wire::messages::{Malformed, WithIf as _, watch_body};
 
 use super::client::{Client, ClientError, open};

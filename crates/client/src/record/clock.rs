@@ -4,7 +4,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::{Nanos, nanos};
+use ticketcd_history::{Nanos, nanos};
 
 /// A clock that counts nanoseconds from its start. Copies agree.
 #[derive(Clone, Copy, Debug)]

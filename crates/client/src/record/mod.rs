@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Instant;
 
-use ticketcd_judge::history::driver::DriverIndex;
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::merging::clock::UNCERTAINTY_MAX;
-use ticketcd_judge::history::{Nanos, nanos};
+use ticketcd_history::driver::DriverIndex;
+use ticketcd_history::event::Event;
+use ticketcd_history::merging::clock::UNCERTAINTY_MAX;
+use ticketcd_history::{Nanos, nanos};
 use tokio::sync::mpsc;
 
 pub mod clock;
@@ -122,8 +122,8 @@ impl Sink {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::history::event::Ended;
-    use ticketcd_judge::history::request::Request;
+    use ticketcd_history::event::Ended;
+    use ticketcd_history::request::Request;
 
     use super::*;
 

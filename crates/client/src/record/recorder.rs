@@ -5,9 +5,9 @@ use std::task::{Context, Poll, Waker};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::merging::merge::{Merge, Placed};
-use ticketcd_judge::history::{Nanos, io_reason};
+use ticketcd_history::event::Event;
+use ticketcd_history::merging::merge::{Merge, Placed};
+use ticketcd_history::{Nanos, io_reason};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
@@ -220,7 +220,7 @@ fn hand_out(mut source: Source, mut readers: Vec<Box<dyn Reader>>) -> Result<(),
 mod tests {
     use std::sync::mpsc::{Sender, channel};
 
-    use ticketcd_judge::history::event::Ended;
+    use ticketcd_history::event::Ended;
 
     use super::*;
 

@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use ticketcd_judge::history::request::{Guard, GuardTarget, Relation, Request, TxnOp};
-use ticketcd_judge::history::{Blob, Nanos, Revision};
+use ticketcd_history::request::{Guard, GuardTarget, Relation, Request, TxnOp};
+use ticketcd_history::{Blob, Nanos, Revision};
 
 /// The last write of a key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -77,7 +77,7 @@ fn last_write(guard: &Guard) -> Option<(&Blob, Revision)> {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::history::request::{Put, Range, Txn};
+    use ticketcd_history::request::{Put, Range, Txn};
 
     use super::*;
 

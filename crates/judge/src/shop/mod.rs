@@ -5,7 +5,6 @@ pub mod holds;
 pub mod indexes;
 pub mod ledger;
 pub mod locks;
-pub mod model;
 pub mod oversell;
 pub mod refusal;
 mod replay;

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
-use super::model::records::{EventRecord, HoldRecord, Purchase, Shard, TextOf, Ticket, parse, parse_purchases};
-use super::model::{Keyspace, ShopKey};
 use crate::core::check::{SequencedRevision, View, Viewed};
 use ticketcd_history::Blob;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::watch::WatchEvent;
+use ticketcd_model::records::{EventRecord, HoldRecord, Purchase, Shard, TextOf, Ticket, parse, parse_purchases};
+use ticketcd_model::{Keyspace, ShopKey};
 
 /// A change of one key of the shop. `before` is what the replay had; `after` is `None` when the key was deleted.
 #[derive(Debug, PartialEq)]

@@ -4,19 +4,19 @@ use std::fmt::Display;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
+use ticketcd_history::call::{CallOutcome, Return};
+use ticketcd_history::event::{Event, LoadStopped};
+use ticketcd_history::read_ahead::ReadAhead;
+use ticketcd_history::reader::{HistoryError, HistoryReader};
+use ticketcd_history::releases::ReleasePeriod;
+use ticketcd_history::run_dir::{RunDir, RunDirError};
+use ticketcd_history::run_file::{self, RunFileError, SCENARIO_BYTES_MAX};
+use ticketcd_history::run_info::{Gateway, Profile, RunInfo};
+use ticketcd_history::{MemberIndex, io_reason};
 use ticketcd_judge::checks::standard_checks;
 use ticketcd_judge::core::check::CheckInfo;
 use ticketcd_judge::core::engine::Judge;
 use ticketcd_judge::explain;
-use ticketcd_judge::history::call::{CallOutcome, Return};
-use ticketcd_judge::history::event::{Event, LoadStopped};
-use ticketcd_judge::history::read_ahead::ReadAhead;
-use ticketcd_judge::history::reader::{HistoryError, HistoryReader};
-use ticketcd_judge::history::releases::ReleasePeriod;
-use ticketcd_judge::history::run_dir::{RunDir, RunDirError};
-use ticketcd_judge::history::run_file::{self, RunFileError, SCENARIO_BYTES_MAX};
-use ticketcd_judge::history::run_info::{Gateway, Profile, RunInfo};
-use ticketcd_judge::history::{MemberIndex, io_reason};
 
 use crate::deciding::decide::decide;
 use crate::deciding::program::ProgramRecord;

@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use ticketcd_base::settings::metric::Metric;
 use ticketcd_base::settings::types::Objective;
-use ticketcd_judge::history::event::RateStep;
+use ticketcd_history::event::RateStep;
 
 use crate::deciding::objectives::{self, Measured, ObjectiveOutcome};
 use crate::deciding::result::{RunResult, RunVerdict};

@@ -1,7 +1,7 @@
 //! One verdict from many findings: 1 violation, then 130 interrupted, 7 program failed, 4 invalid, 2 unknown, 3 objective missed, 0 pass.
 
+use super::expectation::Expectation;
 use itertools::Itertools as _;
-use ticketcd_base::settings::expectation::Expectation;
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, Verdict};
 
 use crate::deciding::objectives::ObjectiveOutcome;
@@ -151,9 +151,9 @@ mod tests {
     use std::collections::BTreeMap;
 
     use ticketcd_base::settings::types::Objective;
-    use ticketcd_judge::history::OrderKey;
-    use ticketcd_judge::history::annotation::{OrderClosed, OrderOutcome, OrderPlaced};
-    use ticketcd_judge::history::event::{Ended, Event, Phase, PhaseBegan};
+    use ticketcd_history::OrderKey;
+    use ticketcd_history::annotation::{OrderClosed, OrderOutcome, OrderPlaced};
+    use ticketcd_history::event::{Ended, Event, Phase, PhaseBegan};
 
     use super::*;
     use crate::deciding::objectives::ObjectiveResult;

@@ -1,7 +1,7 @@
 //! Flaws in the files of a run, in English.
 
+use ticketcd_history::integrity::{CallFlaw, ChainBreak, RecordFlaw};
 use ticketcd_judge::explain::Explain as _;
-use ticketcd_judge::history::integrity::{CallFlaw, ChainBreak, RecordFlaw};
 
 use crate::numbers::counted;
 

@@ -3,6 +3,7 @@
 pub mod build;
 pub mod capacity;
 pub mod decide;
+pub mod expectation;
 pub mod flaws;
 pub mod objectives;
 pub mod program;

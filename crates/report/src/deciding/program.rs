@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_history::event::Event;
+use ticketcd_history::member::ProcessExit;
+use ticketcd_history::program::{ProgramChange, ProgramInfo, ProgramStop};
 use ticketcd_judge::checks::is_of_shop;
 use ticketcd_judge::core::check::FaultWindow;
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, Verdict};
 use ticketcd_judge::explain::Explain as _;
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::member::ProcessExit;
-use ticketcd_judge::history::program::{ProgramChange, ProgramInfo, ProgramStop};
 use ticketcd_judge::program::Conduct;
 
 use crate::deciding::terms::ProgramTerms;

@@ -1,6 +1,6 @@
 //! What a reader must know about a run on a user's own data: what was changed in the copy, and what the run cannot show.
 
-use ticketcd_judge::history::run_info::Restored;
+use ticketcd_history::run_info::Restored;
 
 use crate::deciding::result::RunResult;
 use crate::measuring::upgrade::UpgradeChange;

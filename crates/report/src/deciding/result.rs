@@ -6,9 +6,9 @@ use chrono::{DateTime, Utc};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::printable;
+use ticketcd_history::run_info::{EtcdInfo, HostInfo, PodInfo, Profile, StockLayout};
 use ticketcd_judge::checks::check_infos;
 use ticketcd_judge::core::verdict::{AnomalyGroup, EventStock, Finding, RevenueRow, Verdict};
-use ticketcd_judge::history::run_info::{EtcdInfo, HostInfo, PodInfo, Profile, StockLayout};
 use ticketcd_judge::program::WARNINGS;
 
 use crate::deciding::objectives::ObjectiveResult;

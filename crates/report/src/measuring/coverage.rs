@@ -10,13 +10,13 @@ use itertools::Itertools as _;
 use rustc_hash::{FxHashMap, FxHashSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_history::Nanos;
+use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose};
+use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
+use ticketcd_history::event::Event;
+use ticketcd_history::request::{Range, Request, TxnOp};
+use ticketcd_history::watch::{WatchBatch, WatchBody, WatchRole};
 use ticketcd_judge::core::verdict::{Finding, Verdict};
-use ticketcd_judge::history::Nanos;
-use ticketcd_judge::history::annotation::{OrderClosed, OrderOutcome, Purpose};
-use ticketcd_judge::history::call::{CallId, CallOutcome, Invoke, Return};
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::request::{Range, Request, TxnOp};
-use ticketcd_judge::history::watch::{WatchBatch, WatchBody, WatchRole};
 
 use crate::measuring::windows::{FaultHistory, SECOND};
 use crate::table::{DOUBTFUL, GOOD, Table, plain};
@@ -281,8 +281,8 @@ fn read(range: &Range, is_local: bool) -> Guarantees {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::history::MemberIndex;
-    use ticketcd_judge::history::request::{Answer, AnswerBody, Put, RangeAnswer};
+    use ticketcd_history::MemberIndex;
+    use ticketcd_history::request::{Answer, AnswerBody, Put, RangeAnswer};
 
     use super::*;
     use crate::measuring::windows::FaultResult;

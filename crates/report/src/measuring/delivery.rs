@@ -6,11 +6,11 @@ use hdrhistogram::Histogram;
 use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 use ticketcd_base::settings::limits;
-use ticketcd_judge::history::call::{CallId, CallOutcome};
-use ticketcd_judge::history::event::{Event, Phase};
-use ticketcd_judge::history::request::Request;
-use ticketcd_judge::history::watch::{WatchBody, WatchRole};
-use ticketcd_judge::history::{MemberIndex, Nanos, Revision};
+use ticketcd_history::call::{CallId, CallOutcome};
+use ticketcd_history::event::{Event, Phase};
+use ticketcd_history::request::Request;
+use ticketcd_history::watch::{WatchBody, WatchRole};
+use ticketcd_history::{MemberIndex, Nanos, Revision};
 
 use crate::measuring::latency::{Clock, LatencyLine, Timed, empty_histogram, line};
 
@@ -106,11 +106,11 @@ impl Deliveries {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::history::Blob;
-    use ticketcd_judge::history::call::{Invoke, Return};
-    use ticketcd_judge::history::event::PhaseBegan;
-    use ticketcd_judge::history::request::{Answer, AnswerBody, KeyValue, Put};
-    use ticketcd_judge::history::watch::{WatchBatch, WatchEvent, WatchOpened, WatchOptions};
+    use ticketcd_history::Blob;
+    use ticketcd_history::call::{Invoke, Return};
+    use ticketcd_history::event::PhaseBegan;
+    use ticketcd_history::request::{Answer, AnswerBody, KeyValue, Put};
+    use ticketcd_history::watch::{WatchBatch, WatchEvent, WatchOpened, WatchOptions};
 
     use super::*;
     use crate::measuring::latency::Statistic;

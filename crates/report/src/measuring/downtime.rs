@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use ticketcd_judge::history::event::{Event, FaultEvent, FaultStage, MemberSample};
-use ticketcd_judge::history::{MemberIndex, Nanos};
+use ticketcd_history::event::{Event, FaultEvent, FaultStage, MemberSample};
+use ticketcd_history::{MemberIndex, Nanos};
 
 /// The kinds of faults that are steps.
 pub(crate) const REPLACE: &str = "replace";
@@ -49,7 +49,7 @@ impl Downtime {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::history::event::MemberStatus;
+    use ticketcd_history::event::MemberStatus;
 
     use super::*;
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::driver::{DriverIndex, DriverInfo, DriverLoss, DriverSample};
-use ticketcd_judge::history::event::Event;
+use ticketcd_history::driver::{DriverIndex, DriverInfo, DriverLoss, DriverSample};
+use ticketcd_history::event::Event;
 
 use crate::measuring::windows::Window;
 

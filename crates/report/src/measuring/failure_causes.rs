@@ -5,9 +5,9 @@ use std::cmp::Reverse;
 use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::fault::{FaultAction, ProcessAction, ProcessOperation};
-use ticketcd_judge::history::{MemberIndex, Nanos};
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::fault::{FaultAction, ProcessAction, ProcessOperation};
+use ticketcd_history::{MemberIndex, Nanos};
 
 use crate::measuring::windows::{FaultHistory, FaultResult, Timeline};
 use crate::numbers::count;
@@ -165,7 +165,7 @@ fn has_ended_process(fault: &FaultHistory, member: MemberIndex) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::history::fault::{ActionOutcome, ActionResult};
+    use ticketcd_history::fault::{ActionOutcome, ActionResult};
 
     use super::*;
     use crate::measuring::windows::SECOND;

@@ -9,11 +9,11 @@ use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::annotation::{OrderOutcome, Purpose, QueryClosed, RejectionCause};
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::watch::{WatchBatch, WatchClosed, WatchEnd};
-use ticketcd_judge::history::{MemberIndex, Nanos, OrderKey};
+use ticketcd_history::annotation::{OrderOutcome, Purpose, QueryClosed, RejectionCause};
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::event::Event;
+use ticketcd_history::watch::{WatchBatch, WatchClosed, WatchEnd};
+use ticketcd_history::{MemberIndex, Nanos, OrderKey};
 
 use crate::measuring::failure_causes::{FailedAttempt, FailureCause};
 
@@ -257,11 +257,11 @@ impl RequestErrors {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::history::annotation::{OrderClosed, OrderPlaced};
-    use ticketcd_judge::history::call::{CallId, Invoke, Return};
-    use ticketcd_judge::history::event::{Phase, PhaseBegan};
-    use ticketcd_judge::history::request::{Answer, AnswerBody, Put, Request};
-    use ticketcd_judge::history::watch::WatchOpened;
+    use ticketcd_history::annotation::{OrderClosed, OrderPlaced};
+    use ticketcd_history::call::{CallId, Invoke, Return};
+    use ticketcd_history::event::{Phase, PhaseBegan};
+    use ticketcd_history::request::{Answer, AnswerBody, Put, Request};
+    use ticketcd_history::watch::WatchOpened;
 
     use super::*;
     use crate::measuring::latency;

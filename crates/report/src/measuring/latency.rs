@@ -11,8 +11,8 @@ use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::Metric;
-use ticketcd_judge::history::Nanos;
-use ticketcd_judge::history::annotation::Purpose;
+use ticketcd_history::Nanos;
+use ticketcd_history::annotation::Purpose;
 
 use crate::measuring::windows::{SECOND, Window};
 use crate::numbers::{count, milliseconds, tenths};

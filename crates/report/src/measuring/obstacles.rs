@@ -6,10 +6,10 @@
 use std::collections::BTreeMap;
 
 use ticketcd_base::settings::metric::Timed;
-use ticketcd_judge::history::Nanos;
-use ticketcd_judge::history::annotation::Purpose;
-use ticketcd_judge::history::event::{Event, Phase};
-use ticketcd_judge::history::fault::{DiskChange, FaultAction};
+use ticketcd_history::Nanos;
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::event::{Event, Phase};
+use ticketcd_history::fault::{DiskChange, FaultAction};
 
 use crate::measuring::failures::FailedRequest;
 use crate::measuring::windows::{AFTERMATH, Timeline};
@@ -176,11 +176,11 @@ fn reason(obstacle: Obstacle, failed: &str, message: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::history::MemberIndex;
-    use ticketcd_judge::history::annotation::QueryClosed;
-    use ticketcd_judge::history::call::{CallId, CallOutcome, Return};
-    use ticketcd_judge::history::event::PhaseBegan;
-    use ticketcd_judge::history::watch::{WatchBatch, WatchBody};
+    use ticketcd_history::MemberIndex;
+    use ticketcd_history::annotation::QueryClosed;
+    use ticketcd_history::call::{CallId, CallOutcome, Return};
+    use ticketcd_history::event::PhaseBegan;
+    use ticketcd_history::watch::{WatchBatch, WatchBody};
 
     use super::*;
     use crate::measuring::statistics::Statistics;

@@ -4,9 +4,9 @@ use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::Resource;
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::metrics::{HostSample, MemberMetrics, MetricsSample, Timer};
-use ticketcd_judge::history::{MemberIndex, Nanos};
+use ticketcd_history::event::Event;
+use ticketcd_history::metrics::{HostSample, MemberMetrics, MetricsSample, Timer};
+use ticketcd_history::{MemberIndex, Nanos};
 
 use crate::measuring::drivers::Drivers;
 use crate::measuring::windows::Window;
@@ -266,7 +266,7 @@ fn host_resources(samples: &[&HostSample]) -> Option<HostResources> {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::history::event::{MemberSample, MemberStatus};
+    use ticketcd_history::event::{MemberSample, MemberStatus};
 
     use super::*;
 

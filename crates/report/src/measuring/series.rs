@@ -4,7 +4,7 @@ use hdrhistogram::Histogram;
 use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::Nanos;
+use ticketcd_history::Nanos;
 
 use crate::measuring::latency::{Clock, Sample, histogram, percentile_ms};
 use crate::measuring::statistics::Statistics;
@@ -111,8 +111,8 @@ pub fn longest_without_sales(seconds: &[SecondResult]) -> Option<(u64, u64)> {
 mod tests {
     use std::collections::BTreeMap;
 
-    use ticketcd_judge::history::annotation::Purpose;
-    use ticketcd_judge::history::event::{LoadSample, Phase};
+    use ticketcd_history::annotation::Purpose;
+    use ticketcd_history::event::{LoadSample, Phase};
 
     use super::*;
     use crate::measuring::statistics::Leader;

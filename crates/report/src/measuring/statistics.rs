@@ -9,11 +9,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::Metric;
 use ticketcd_base::settings::types::Pinning;
+use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose, RejectionCause};
+use ticketcd_history::event::{Event, LoadSample, LoadStopped, Phase};
+use ticketcd_history::releases::MemberReleases;
+use ticketcd_history::{Nanos, OrderKey};
 use ticketcd_judge::explain::Explain;
-use ticketcd_judge::history::annotation::{OrderClosed, OrderOutcome, Purpose, RejectionCause};
-use ticketcd_judge::history::event::{Event, LoadSample, LoadStopped, Phase};
-use ticketcd_judge::history::releases::MemberReleases;
-use ticketcd_judge::history::{Nanos, OrderKey};
 
 use crate::measuring::delivery::Deliveries;
 use crate::measuring::downtime::Downtime;

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::fault::{FaultAction, ProcessAction, ProcessOperation};
-use ticketcd_judge::history::{MemberIndex, Nanos};
+use ticketcd_history::fault::{FaultAction, ProcessAction, ProcessOperation};
+use ticketcd_history::{MemberIndex, Nanos};
 
 use crate::measuring::availability::AvailabilityResult;
 use crate::measuring::downtime::{CLUSTER_VERSION, REPLACE};

@@ -2,10 +2,10 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_history::Nanos;
+use ticketcd_history::event::{Event, FaultStage, Phase, RateStep};
+use ticketcd_history::fault::{FaultAction, NotInjected};
 use ticketcd_judge::explain::{self, Explain};
-use ticketcd_judge::history::Nanos;
-use ticketcd_judge::history::event::{Event, FaultStage, Phase, RateStep};
-use ticketcd_judge::history::fault::{FaultAction, NotInjected};
 
 use crate::measuring::availability::AvailabilityResult;
 

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use ticketcd_base::terminal::Screen;
-use ticketcd_judge::history::Nanos;
+use ticketcd_history::Nanos;
 
 use crate::deciding::result::RunResult;
 use crate::numbers::{count, milliseconds};

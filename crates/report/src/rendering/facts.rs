@@ -3,9 +3,9 @@
 use itertools::Itertools as _;
 use ticketcd_base::settings::types::Pinning;
 use ticketcd_base::terminal::Screen;
+use ticketcd_history::annotation::Purpose;
 use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
 use ticketcd_judge::explain::Explain;
-use ticketcd_judge::history::annotation::Purpose;
 use ticketcd_judge::known_defects::KnownDefect;
 
 use crate::deciding::result::{RunResult, RunVerdict, groups};
@@ -339,9 +339,9 @@ pub(crate) fn evidence(finding: &Finding) -> Vec<String> {
 mod tests {
     use std::collections::BTreeMap;
 
+    use ticketcd_history::run_info::RunInfo;
     use ticketcd_judge::checks::{check_names, standard_checks};
     use ticketcd_judge::core::engine::Judge;
-    use ticketcd_judge::history::run_info::RunInfo;
 
     use super::*;
     use crate::deciding::build::describe;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use askama::Template;
 use itertools::Itertools as _;
 use ticketcd_base::printable;
-use ticketcd_judge::history::run_file;
+use ticketcd_history::run_file;
 
 use crate::deciding::build::ReportError;
 use crate::deciding::result::{RunResult, RunVerdict};
@@ -131,7 +131,7 @@ fn summary(runs: &[(String, RunResult)]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::history::run_info::RunInfo;
+    use ticketcd_history::run_info::RunInfo;
 
     use super::*;
     use crate::deciding::build::describe;

@@ -178,8 +178,8 @@ impl Escaper for Xml {
 mod tests {
     use std::collections::BTreeMap;
 
+    use ticketcd_history::run_info::RunInfo;
     use ticketcd_judge::core::verdict::Verdict;
-    use ticketcd_judge::history::run_info::RunInfo;
 
     use super::*;
     use crate::deciding::build::describe;

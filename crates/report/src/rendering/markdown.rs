@@ -46,7 +46,7 @@ pub fn markdown(result: &RunResult) -> String {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::history::run_info::RunInfo;
+    use ticketcd_history::run_info::RunInfo;
 
     use super::*;
     use crate::deciding::build::describe;

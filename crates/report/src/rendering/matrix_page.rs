@@ -73,7 +73,7 @@ fn name(row: &MatrixRow, matrix: &MatrixResult) -> String {
 mod tests {
     use std::fs;
 
-    use ticketcd_judge::history::run_info::RunInfo;
+    use ticketcd_history::run_info::RunInfo;
 
     use super::*;
     use crate::deciding::build::describe;

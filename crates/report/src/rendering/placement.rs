@@ -1,7 +1,7 @@
 //! Where the load and the members ran, where that is more than one process on one machine: drivers and pods.
 
 use itertools::Itertools as _;
-use ticketcd_judge::history::run_info::PodInfo;
+use ticketcd_history::run_info::PodInfo;
 
 use crate::deciding::result::RunResult;
 use crate::measuring::drivers::DriverResult;

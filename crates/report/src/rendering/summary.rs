@@ -5,7 +5,7 @@ use std::path::Path;
 use itertools::Itertools as _;
 use ticketcd_base::printable;
 use ticketcd_base::terminal::{Screen, TITLE};
-use ticketcd_judge::model::Cents;
+use ticketcd_model::Cents;
 
 use crate::deciding::result::{RunResult, RunVerdict};
 use crate::deciding::waivers;
@@ -344,9 +344,9 @@ mod tests {
     use std::collections::BTreeMap;
 
     use ticketcd_base::terminal::COLUMNS;
+    use ticketcd_history::annotation::RejectionCause;
+    use ticketcd_history::run_info::RunInfo;
     use ticketcd_judge::core::verdict::{Finding, Verdict};
-    use ticketcd_judge::history::annotation::RejectionCause;
-    use ticketcd_judge::history::run_info::RunInfo;
 
     use super::*;
     use crate::deciding::build::describe;

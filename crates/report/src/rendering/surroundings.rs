@@ -6,16 +6,16 @@ use std::path::Path;
 
 use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
+use ticketcd_history::audit::{AuditPage, AuditStage};
+use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
+use ticketcd_history::event::Event;
+use ticketcd_history::read_ahead::ReadAhead;
+use ticketcd_history::reader::{HistoryError, HistoryReader};
+use ticketcd_history::request::{KeyValue, Request, TxnOp};
+use ticketcd_history::run_dir::RunDir;
+use ticketcd_history::watch::{WatchBatch, WatchBody, WatchEvent, WatchOpened, WatchRole};
+use ticketcd_history::{Blob, MemberIndex, Nanos, OrderId, OrderKey, Revision};
 use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup, Finding};
-use ticketcd_judge::history::audit::{AuditPage, AuditStage};
-use ticketcd_judge::history::call::{CallId, CallOutcome, Invoke, Return};
-use ticketcd_judge::history::event::Event;
-use ticketcd_judge::history::read_ahead::ReadAhead;
-use ticketcd_judge::history::reader::{HistoryError, HistoryReader};
-use ticketcd_judge::history::request::{KeyValue, Request, TxnOp};
-use ticketcd_judge::history::run_dir::RunDir;
-use ticketcd_judge::history::watch::{WatchBatch, WatchBody, WatchEvent, WatchOpened, WatchRole};
-use ticketcd_judge::history::{Blob, MemberIndex, Nanos, OrderId, OrderKey, Revision};
 
 use crate::deciding::result::groups;
 

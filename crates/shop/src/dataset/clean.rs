@@ -1,7 +1,7 @@
 //! Removing everything under a prefix, and nothing else.
 
-use ticketcd_judge::history::request::{Answer, AnswerBody, Delete, KeyValue, Range, Request, Txn, TxnOp};
-use ticketcd_judge::model::Keyspace;
+use ticketcd_history::request::{Answer, AnswerBody, Delete, KeyValue, Range, Request, Txn, TxnOp};
+use ticketcd_model::Keyspace;
 
 use super::{DatasetError, Progress, READ, Seeder, Target};
 use crate::etcd::Misfit;

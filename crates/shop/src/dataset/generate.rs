@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use rand::{Rng, RngExt};
 use rand_chacha::ChaCha8Rng;
-use ticketcd_judge::history::Blob;
-use ticketcd_judge::model::records::{EventRecord, Ticket, User};
-use ticketcd_judge::model::{Cents, Keyspace, ShopKey};
+use ticketcd_history::Blob;
+use ticketcd_model::records::{EventRecord, Ticket, User};
+use ticketcd_model::{Cents, Keyspace, ShopKey};
 
 use super::DatasetError;
 use super::vocabulary::{ADJECTIVES, ATTRACTIONS, EVENT_TYPES, FIRST_NAMES, LAST_NAMES, LOCATIONS, NOUNS, TICKET_TYPES};
@@ -211,7 +211,7 @@ fn pick(random: &mut ChaCha8Rng, list: &[&'static str]) -> &'static str {
 #[cfg(test)]
 mod tests {
     use sha2::{Digest, Sha256};
-    use ticketcd_judge::history::blob::to_hex;
+    use ticketcd_history::blob::to_hex;
 
     use super::*;
 

@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
-use ticketcd_judge::history::request::{self, AnswerBody, Request, Txn, TxnAnswer, TxnAnswerBody, TxnOp};
-use ticketcd_judge::history::{Blob, Revision};
+use ticketcd_history::request::{self, AnswerBody, Request, Txn, TxnAnswer, TxnAnswerBody, TxnOp};
+use ticketcd_history::{Blob, Revision};
 use tokio::task::JoinSet;
 
 use super::marker::{self, Marker};

@@ -1,10 +1,10 @@
 //! `meta:dataset`: what a prefix was filled from, so that loading can resume and nothing foreign is overwritten.
 
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::annotation::Purpose;
-use ticketcd_judge::history::request::{AnswerBody, Request, Txn, TxnOp};
-use ticketcd_judge::history::{Blob, Revision};
-use ticketcd_judge::model::Keyspace;
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::request::{AnswerBody, Request, Txn, TxnOp};
+use ticketcd_history::{Blob, Revision};
+use ticketcd_model::Keyspace;
 
 use super::{Dataset, DatasetError, Seeder};
 use crate::etcd::{CallError, RecordingClient};

@@ -15,9 +15,9 @@ pub use verify::{Verified, verify};
 
 use std::time::Duration;
 
-use ticketcd_judge::history::Revision;
-use ticketcd_judge::history::annotation::Purpose;
-use ticketcd_judge::history::request::{Answer, Range, RangeAnswer, Request};
+use ticketcd_history::Revision;
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::request::{Answer, Range, RangeAnswer, Request};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 

@@ -1,8 +1,8 @@
 //! Reading a dataset back and comparing it, key by key, at one revision.
 
-use ticketcd_judge::history::Revision;
-use ticketcd_judge::history::request::{KeyValue, Range};
-use ticketcd_judge::model::{Keyspace, ShopKey};
+use ticketcd_history::Revision;
+use ticketcd_history::request::{KeyValue, Range};
+use ticketcd_model::{Keyspace, ShopKey};
 
 use super::{Dataset, DatasetError, Entry, Progress, READ, Seeder, Target};
 use crate::etcd::audit::successor;

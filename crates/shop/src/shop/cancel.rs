@@ -15,10 +15,10 @@
 //! **Cost.** Two round trips: the prices that were paid are in the array and nowhere else. A conflict costs one more, for
 //! the failure branch reads the same keys. A cancellation without an answer is never tried again.
 
-use ticketcd_judge::history::annotation::{CancelPlaced, OrderOutcome, Purpose, RejectionCause};
-use ticketcd_judge::history::{Blob, Nanos, OrderKey};
-use ticketcd_judge::model::Cents;
-use ticketcd_judge::model::records::{Purchase, PurchasedTicket, parse_purchases};
+use ticketcd_history::annotation::{CancelPlaced, OrderOutcome, Purpose, RejectionCause};
+use ticketcd_history::{Blob, Nanos, OrderKey};
+use ticketcd_model::Cents;
+use ticketcd_model::records::{Purchase, PurchasedTicket, parse_purchases};
 
 use super::purchase::refusal::rejected;
 use super::purchase::stock::{ReadError, Stock, fetch, reads_with_parts};

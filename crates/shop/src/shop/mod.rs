@@ -14,9 +14,9 @@ pub use requests::{created, delete, get, json, put, scan, unchanged};
 use std::sync::Arc;
 
 use itertools::Itertools;
-use ticketcd_judge::history::annotation::OrderPlaced;
-use ticketcd_judge::history::{Nanos, OrderId, OrderKey};
-use ticketcd_judge::model::Keyspace;
+use ticketcd_history::annotation::OrderPlaced;
+use ticketcd_history::{Nanos, OrderId, OrderKey};
+use ticketcd_model::Keyspace;
 use tokio_util::sync::CancellationToken;
 
 use crate::etcd::RecordingClient;

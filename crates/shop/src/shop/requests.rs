@@ -1,7 +1,7 @@
 //! The reads, writes, guards and values that most requests consist of.
 
-use ticketcd_judge::history::request::{Delete, Guard, GuardTarget, Put, Range, Relation, prefix_end};
-use ticketcd_judge::history::{Blob, Revision};
+use ticketcd_history::request::{Delete, Guard, GuardTarget, Put, Range, Relation, prefix_end};
+use ticketcd_history::{Blob, Revision};
 
 pub fn get(key: Blob) -> Range {
     Range { key, ..Range::default() }

@@ -19,7 +19,7 @@ use ticketcd_history::event::{Event, Phase};
 use ticketcd_history::request::{Answer, AnswerBody, KeyValue, Request, prefix_end};
 use ticketcd_history::watch::{ProgressRequested, StreamProgress, WatchBatch, WatchBody, WatchEnd, WatchEvent, WatchOpened, WatchRole};
 use ticketcd_history::{Blob, MemberIndex, Nanos, Revision};
-use ticketcd_judge::model::Keyspace;
+use ticketcd_model::Keyspace;
 
 /// Client watches are numbered from here, so that none has the number of a collector.
 const FIRST_SUBSCRIPTION: u32 = 1_000;

@@ -6,7 +6,7 @@ use super::{RequestOutcome, SEEDER, Simulation};
 use ticketcd_history::annotation::{OrderOutcome, Purpose, RejectionCause};
 use ticketcd_history::request::{Guard, GuardTarget, Put, Relation, TxnOp};
 use ticketcd_history::{Blob, OrderKey, Revision};
-use ticketcd_judge::model::records::HoldRecord;
+use ticketcd_model::records::HoldRecord;
 
 /// An order whose tickets are reserved.
 #[derive(Clone, Debug)]

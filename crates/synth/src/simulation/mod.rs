@@ -32,8 +32,8 @@ use ticketcd_history::member::ProcessExit;
 use ticketcd_history::request::{Put, Request, Txn};
 use ticketcd_history::run_info::{RunInfo, StockLayout};
 use ticketcd_history::{Blob, MemberIndex, Nanos, OrderKey, Revision};
-use ticketcd_judge::model::records::{EventRecord, Ticket};
-use ticketcd_judge::model::{Cents, Keyspace};
+use ticketcd_model::records::{EventRecord, Ticket};
+use ticketcd_model::{Cents, Keyspace};
 
 /// The price of every simulated ticket.
 const PRICE: Cents = Cents(4_990);

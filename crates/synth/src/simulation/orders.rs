@@ -11,7 +11,7 @@ use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{Delete, Guard, GuardTarget, KeyValue, Put, Range, Relation, Request, Txn, TxnOp};
 use ticketcd_history::{Blob, OrderKey, Revision};
-use ticketcd_judge::model::records::{Purchase, PurchasedTicket};
+use ticketcd_model::records::{Purchase, PurchasedTicket};
 
 /// What becomes of the transaction of an order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

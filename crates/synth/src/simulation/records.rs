@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use ticketcd_history::Blob;
 use ticketcd_history::request::KeyValue;
-use ticketcd_judge::model::records::Purchase;
+use ticketcd_model::records::Purchase;
 
 const QUANTITY: &str = "\"current_quantity\":";
 

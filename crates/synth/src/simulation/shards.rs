@@ -6,7 +6,7 @@ use super::{RequestOutcome, SEEDER, Simulation};
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::request::{TxnOp, prefix_end};
 use ticketcd_history::{Blob, OrderKey, Revision};
-use ticketcd_judge::model::records::Shard;
+use ticketcd_model::records::Shard;
 
 impl Simulation {
     /// Moves the stock of every ticket of an event into so many shards.

@@ -3,8 +3,8 @@
 use std::pin::Pin;
 use std::time::Duration;
 
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::fault::{FaultAction, FaultEffect, NotRecovered};
+use ticketcd_history::MemberIndex;
+use ticketcd_history::fault::{FaultAction, FaultEffect, NotRecovered};
 
 use super::{Aim, FaultExecutor, ResolvedTarget, Scope};
 use crate::settings::problem::Checked;

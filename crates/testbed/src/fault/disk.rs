@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::fault::{DiskChange, FaultAction, FaultEffect, ProcessOperation};
-use ticketcd_judge::history::nanos;
+use ticketcd_history::fault::{DiskChange, FaultAction, FaultEffect, ProcessOperation};
+use ticketcd_history::nanos;
 
 use super::{Aim, Facts, Fault, FaultExecutor, Healing, Injected, Injection, Pending, ResolvedTarget, Scope};
 use crate::settings::limits;

@@ -2,7 +2,7 @@
 
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
-use ticketcd_judge::history::fault::RaftMessage;
+use ticketcd_history::fault::RaftMessage;
 
 use super::link_faults::{BlackHole, Congestion, HoldMessages, Latency, Reset};
 use super::membership::{MEMBERS_MIN, MoveLeader, NewDisk};

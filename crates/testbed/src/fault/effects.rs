@@ -4,8 +4,8 @@
 
 use std::collections::BTreeSet;
 
-use ticketcd_judge::history::fault::FaultEffect;
-use ticketcd_judge::history::{MemberIndex, Nanos};
+use ticketcd_history::fault::FaultEffect;
+use ticketcd_history::{MemberIndex, Nanos};
 
 use crate::etcd::sampler::{Leadership, View};
 
@@ -61,7 +61,7 @@ impl Effects {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::history::event::MemberStatus;
+    use ticketcd_history::event::MemberStatus;
 
     use super::*;
 

@@ -3,8 +3,8 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use ticketcd_judge::history::fault::{ActionFailure, ActionOutcome, NoTarget, ProcessAction, ProcessOperation};
-use ticketcd_judge::history::{MemberIndex, nanos};
+use ticketcd_history::fault::{ActionFailure, ActionOutcome, NoTarget, ProcessAction, ProcessOperation};
+use ticketcd_history::{MemberIndex, nanos};
 use tokio::task::JoinSet;
 
 use super::links::Links;

@@ -4,10 +4,10 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ticketcd_judge::history::event::{Event, FaultEvent, FaultStage, Invalid};
-use ticketcd_judge::history::fault::{FaultEffect, NoTarget, NotInjected, NotRecovered};
-use ticketcd_judge::history::invalid::InvalidReason;
-use ticketcd_judge::history::{MemberIndex, Nanos, nanos};
+use ticketcd_history::event::{Event, FaultEvent, FaultStage, Invalid};
+use ticketcd_history::fault::{FaultEffect, NoTarget, NotInjected, NotRecovered};
+use ticketcd_history::invalid::InvalidReason;
+use ticketcd_history::{MemberIndex, Nanos, nanos};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;

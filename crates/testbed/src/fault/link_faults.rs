@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::fault::{FaultAction, FaultEffect, LinkChange, RaftMessage};
-use ticketcd_judge::history::nanos;
+use ticketcd_history::fault::{FaultAction, FaultEffect, LinkChange, RaftMessage};
+use ticketcd_history::nanos;
 
 use super::{Facts, Fault, FaultExecutor, Healing, Injected, Injection, LinkSet, Pending, ResolvedTarget, Scope};
 use crate::net::{Flow, Link, LinkState, LinkTable};

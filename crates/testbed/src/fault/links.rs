@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use ticketcd_judge::history::MemberIndex;
+use ticketcd_history::MemberIndex;
 
 use crate::net::{Link, LinkState, LinkTable};
 use crate::testbed::lock;

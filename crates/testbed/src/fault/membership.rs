@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::fault::{ActionFailure, ActionOutcome, FaultAction, FaultEffect, MembershipChange, ProcessOperation};
+use ticketcd_history::MemberIndex;
+use ticketcd_history::fault::{ActionFailure, ActionOutcome, FaultAction, FaultEffect, MembershipChange, ProcessOperation};
 use tokio::time::Instant;
 
 use super::process_faults::take_down;

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::fault::ActionOutcome;
+use ticketcd_history::MemberIndex;
+use ticketcd_history::fault::ActionOutcome;
 
 use super::target::{Claim, MemberHealth};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::fault::LinkChange;
+use ticketcd_history::fault::LinkChange;
 
 use super::link_faults::shape;
 use super::{Aim, Direction, Facts, Fault, FaultExecutor, Injected, Pending, ResolvedTarget, Scope};
@@ -87,7 +87,7 @@ fn check_groups(scope: &Scope<'_>, groups: &[Vec<Target>]) -> Checked {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::history::fault::NoTarget;
+    use ticketcd_history::fault::NoTarget;
 
     use super::*;
     use crate::fault::links;

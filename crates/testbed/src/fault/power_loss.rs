@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::fault::{ActionFailure, ActionResult, DiskChange, FaultAction, FaultEffect, ProcessAction, ProcessOperation};
-use ticketcd_judge::history::{MemberIndex, io_reason};
+use ticketcd_history::fault::{ActionFailure, ActionResult, DiskChange, FaultAction, FaultEffect, ProcessAction, ProcessOperation};
+use ticketcd_history::{MemberIndex, io_reason};
 use tokio::task::{JoinSet, spawn_blocking};
 
 use super::process_faults::{sort_out, undo};

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::fault::{FaultAction, FaultEffect, ProcessAction, ProcessOperation};
-use ticketcd_judge::history::{MemberIndex, Nanos, nanos};
+use ticketcd_history::fault::{FaultAction, FaultEffect, ProcessAction, ProcessOperation};
+use ticketcd_history::{MemberIndex, Nanos, nanos};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;

@@ -2,8 +2,8 @@
 
 use itertools::Itertools;
 use rand::seq::SliceRandom;
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::fault::{FaultTarget, NoTarget};
+use ticketcd_history::MemberIndex;
+use ticketcd_history::fault::{FaultTarget, NoTarget};
 
 use super::links;
 use crate::net::Link;
@@ -194,7 +194,7 @@ fn small(count: usize) -> u8 {
 pub(super) mod tests {
     use std::collections::BTreeSet;
 
-    use ticketcd_judge::history::fault::TargetRole;
+    use ticketcd_history::fault::TargetRole;
 
     use super::*;
 

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::fault::{ActionFailure, FaultAction, FaultEffect, NotRecovered, ProcessAction, ProcessOperation};
-use ticketcd_judge::history::nanos;
+use ticketcd_history::fault::{ActionFailure, FaultAction, FaultEffect, NotRecovered, ProcessAction, ProcessOperation};
+use ticketcd_history::nanos;
 use tokio::time::Instant;
 
 use super::process_faults::sort_out;

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
-use ticketcd_judge::history::blob::to_hex;
+use ticketcd_history::blob::to_hex;
 
 /// The longest message: an event may have 64 MiB.
 const BYTES_MAX: u32 = 128 << 20;

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use ticketcd_judge::history::MemberIndex;
-pub use ticketcd_judge::history::fault::Link;
+use ticketcd_history::MemberIndex;
+pub use ticketcd_history::fault::Link;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 

@@ -8,7 +8,7 @@ use std::os::fd::AsFd;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use ticketcd_judge::history::fault::RaftMessage;
+use ticketcd_history::fault::RaftMessage;
 use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::watch;
 
@@ -372,7 +372,7 @@ impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
 mod tests {
     use std::sync::Mutex;
 
-    use ticketcd_judge::history::MemberIndex;
+    use ticketcd_history::MemberIndex;
     use tokio_util::sync::CancellationToken;
 
     use super::super::link_table::{Dialer, Link, LinkState};

@@ -4,7 +4,7 @@
 //! ends, in chunks; in it, each message has its length before it, 8 bytes, and is encoded as `raftpb.Message`. A second stream,
 //! `GET /raft/stream/msgapp/…`, has nothing but new entries of the log. Each is encoded by what came before it, so that they keep their order.
 
-use ticketcd_judge::history::fault::RaftMessage;
+use ticketcd_history::fault::RaftMessage;
 
 /// The beginning of a request for such a stream.
 const REQUEST: &[u8] = b"GET /raft/stream/message/";

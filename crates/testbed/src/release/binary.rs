@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use ticketcd_judge::history::blob::to_hex;
-use ticketcd_judge::history::run_info::EtcdInfo;
-use ticketcd_judge::history::{integrity, io_reason};
+use ticketcd_history::blob::to_hex;
+use ticketcd_history::run_info::EtcdInfo;
+use ticketcd_history::{integrity, io_reason};
 
 use super::process::{ProcessError, run_checked};
 use super::{ReleaseError, Version, known_bad};

@@ -9,7 +9,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::io_reason;
+use ticketcd_history::io_reason;
 
 use super::binary::sha256;
 use super::{Environment, ReleaseError, Version, cache};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use itertools::Itertools as _;
 use tempfile::TempDir;
-use ticketcd_judge::history::io_reason;
+use ticketcd_history::io_reason;
 
 use super::builds::{Source, write_note};
 use super::versions::{NEWEST_KNOWN_GOOD, is_good, is_wanted};

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use ticketcd_judge::history::io_reason;
+use ticketcd_history::io_reason;
 use tokio_rustls::rustls::{self, CertificateError};
 use ureq::http::Uri;
 use ureq::tls::{Certificate, RootCerts, TlsConfig};

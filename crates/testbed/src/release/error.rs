@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use ticketcd_judge::history::io_reason;
+use ticketcd_history::io_reason;
 
 use super::Version;
 use super::process::ProcessError;

@@ -5,7 +5,7 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use ticketcd_judge::history::io_reason;
+use ticketcd_history::io_reason;
 use tokio_util::sync::CancellationToken;
 
 pub mod binary;

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 
-use ticketcd_judge::history::io_reason;
+use ticketcd_history::io_reason;
 
 #[derive(Debug)]
 pub(super) struct Output {

@@ -8,7 +8,7 @@ use std::os::unix::fs::FileExt as _;
 use prost::Message as _;
 use serde::Deserialize;
 use sha2::{Digest as _, Sha256};
-use ticketcd_judge::history::Blob;
+use ticketcd_history::Blob;
 
 use super::Problem;
 use super::bolt::{self, Bolt, Bucket, Entry};

@@ -4,8 +4,8 @@ use std::io;
 use std::path::PathBuf;
 
 use itertools::Itertools as _;
+use ticketcd_history::io_reason;
 use ticketcd_judge::explain::quantity::count;
-use ticketcd_judge::history::io_reason;
 
 use super::{Blocker, size};
 use crate::release::{ReleaseError, Version};

@@ -10,7 +10,7 @@ use std::path::Path;
 
 use flate2::read::{DeflateDecoder, MultiGzDecoder};
 use rawzip::{CompressionMethod, RECOMMENDED_BUFFER_SIZE, ZipArchive};
-use ticketcd_judge::history::io_reason;
+use ticketcd_history::io_reason;
 
 use super::progress::Progress;
 use super::{Problem, bolt};

@@ -17,9 +17,9 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use ticketcd_history::Blob;
+use ticketcd_history::run_info::Restored;
 use ticketcd_judge::explain::quantity::{count, counted};
-use ticketcd_judge::history::Blob;
-use ticketcd_judge::history::run_info::Restored;
 
 pub use blockers::Blocker;
 pub use error::{Problem, SnapshotError};

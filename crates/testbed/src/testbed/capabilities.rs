@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use ticketcd_judge::history::run_info::Gateway;
+use ticketcd_history::run_info::Gateway;
 
 /// What may be done on a testbed, and what a run on it can rely on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,9 +4,9 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use ticketcd_history::member::ProcessExit;
+use ticketcd_history::{MemberIndex, io_reason};
 use ticketcd_judge::explain::Explain;
-use ticketcd_judge::history::member::ProcessExit;
-use ticketcd_judge::history::{MemberIndex, io_reason};
 
 use super::MissingCapability;
 use crate::etcd::ClientError;

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::event::{Event, MemberChange, MemberEvent};
-use ticketcd_judge::history::member::ProcessExit;
+use ticketcd_history::MemberIndex;
+use ticketcd_history::event::{Event, MemberChange, MemberEvent};
+use ticketcd_history::member::ProcessExit;
 use tokio::sync::watch;
 
 use super::TestbedError;

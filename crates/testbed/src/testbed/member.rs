@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use ticketcd_judge::history::MemberIndex;
+use ticketcd_history::MemberIndex;
 
 use super::driver::{Driver, Server};
 use super::lifecycle::Lifecycle;

@@ -29,7 +29,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use ticketcd_judge::history::MemberIndex;
+use ticketcd_history::MemberIndex;
 use tokio::task::JoinSet;
 
 pub use capabilities::{Capabilities, Capability, MissingCapability};

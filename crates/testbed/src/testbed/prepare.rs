@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use ticketcd_judge::history::run_info::EtcdInfo;
+use ticketcd_history::run_info::EtcdInfo;
 
 use super::settings::external::DEFAULT_PREFIX;
 use super::{Capabilities, Cluster, LOOPBACK, Testbed, TestbedError};

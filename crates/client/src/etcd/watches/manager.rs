@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use ticketcd_judge::history::event::{Event, TokensRenewed};
-use ticketcd_judge::history::watch::{
+use ticketcd_history::event::{Event, TokensRenewed};
+use ticketcd_history::watch::{
     ProgressRequested, StreamProgress, WatchBatch, WatchBody, WatchClosed, WatchEnd, WatchOpened, WatchOptions, WatchRole,
 };
-use ticketcd_judge::history::{MemberIndex, Nanos, Revision};
+use ticketcd_history::{MemberIndex, Nanos, Revision};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, MissedTickBehavior};
 

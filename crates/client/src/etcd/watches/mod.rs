@@ -12,9 +12,9 @@ mod stream;
 
 use std::time::Duration;
 
-use ticketcd_judge::history::run_info::EtcdInfo;
-use ticketcd_judge::history::store::Feature;
-use ticketcd_judge::history::{Blob, MemberIndex, Revision};
+use ticketcd_history::run_info::EtcdInfo;
+use ticketcd_history::store::Feature;
+use ticketcd_history::{Blob, MemberIndex, Revision};
 use tokio::sync::{mpsc, oneshot};
 
 use super::client::Client;

@@ -6,7 +6,7 @@
 
 use std::collections::{HashMap, VecDeque};
 
-use ticketcd_judge::history::watch::{WatchBody, WatchOpened};
+use ticketcd_history::watch::{WatchBody, WatchOpened};
 
 /// The watch id of a message for all watches of a stream, and of a refusal.
 pub(super) const ALL_WATCHES: i64 = -1;
@@ -119,7 +119,7 @@ fn watch_id(subscription: u32) -> i64 {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::history::MemberIndex;
+    use ticketcd_history::MemberIndex;
 
     use super::*;
 

@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use etcd_client::{WatchFilterType, WatchOptions, WatchRequestSender, WatchResponse, WatchResponseStream};
-use ticketcd_judge::history::watch::{WatchBody, WatchEnd, WatchOpened};
-use ticketcd_judge::history::{Nanos, Revision};
+use ticketcd_history::watch::{WatchBody, WatchEnd, WatchOpened};
+use ticketcd_history::{Nanos, Revision};
 use ticketcd_wire::messages::WithIf as _;
 use tokio::sync::mpsc;
 use tokio::time::Instant;

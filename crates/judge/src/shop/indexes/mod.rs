@@ -20,12 +20,12 @@ use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::audits::{Audits, stage_name};
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::verdict::{Anomaly, Finding};
-use crate::shop::model::records::EventRecord;
-use crate::shop::model::{Keyspace, ShopKey};
 use ticketcd_history::audit::{AuditClosed, AuditPage, AuditStage};
 use ticketcd_history::event::Event;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, MemberIndex, seconds};
+use ticketcd_model::records::EventRecord;
+use ticketcd_model::{Keyspace, ShopKey};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "indexes",

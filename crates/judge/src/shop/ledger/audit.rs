@@ -10,10 +10,10 @@ use rustc_hash::{FxBuildHasher, FxHashMap};
 use super::order::{Acknowledgement, ReplicaSet};
 use super::{DUPLICATE_ORDER, Ledger, Occurrence};
 use crate::core::audits::{members_of, set_of, stage_name};
-use crate::shop::model::ShopKey;
-use crate::shop::model::records::parse_purchases;
 use ticketcd_history::audit::{AuditPage, AuditStage};
 use ticketcd_history::{Blob, MemberIndex, OrderKey};
+use ticketcd_model::ShopKey;
+use ticketcd_model::records::parse_purchases;
 
 /// The last correct value of each key.
 #[derive(Default)]

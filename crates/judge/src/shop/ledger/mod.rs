@@ -36,8 +36,6 @@ use crate::core::audits::{Audits, set_of, stage_name};
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::Finding;
-use crate::shop::model::records::Purchase;
-use crate::shop::model::{Keyspace, ShopKey};
 use crate::shop::replay::{self, ShopChange};
 use ticketcd_history::annotation::{CancelPlaced, OrderClosed, OrderOutcome, Purpose};
 use ticketcd_history::audit::AuditStage;
@@ -45,6 +43,8 @@ use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, MemberIndex, Nanos, OrderId, OrderKey, Revision, seconds};
+use ticketcd_model::records::Purchase;
+use ticketcd_model::{Keyspace, ShopKey};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "ledger",

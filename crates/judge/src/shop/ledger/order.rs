@@ -5,9 +5,9 @@ use std::hash::Hasher;
 use rustc_hash::{FxHashMap, FxHasher};
 
 use crate::core::audits::MemberSet;
-use crate::shop::model::records::Purchase;
 use ticketcd_history::audit::AuditStage;
 use ticketcd_history::{Blob, Nanos, Revision};
+use ticketcd_model::records::Purchase;
 
 /// The outcome that the buyer received.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]

@@ -22,12 +22,12 @@ use crate::core::anomalies::{Anomalies, evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
 use crate::core::verdict::Finding;
-use crate::shop::model::{Keyspace, ShopKey};
 use crate::shop::replay::{self, ShopChange};
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::request::{AnswerBody, Request, Txn, TxnOp};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, Nanos, OrderId, OrderKey, Revision, seconds};
+use ticketcd_model::{Keyspace, ShopKey};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "locks",

@@ -28,13 +28,13 @@ use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
 use crate::core::reached::Reached;
 use crate::core::verdict::{Anomaly, Finding};
-use crate::shop::model::Keyspace;
 use crate::shop::replay::{self, ShopChange};
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome, OrderPlaced};
 use ticketcd_history::call::{CallOutcome, Return};
 use ticketcd_history::event::Event;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, Nanos, OrderId, OrderKey, Revision, seconds};
+use ticketcd_model::Keyspace;
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "refusal",

@@ -1,9 +1,9 @@
 //! The revenue of one event, counted in three ways.
 
 use crate::core::verdict::StockSecond;
-use crate::shop::model::Cents;
-use crate::shop::model::records::{PurchasedTicket, Ticket};
 use ticketcd_history::Blob;
+use ticketcd_model::Cents;
+use ticketcd_model::records::{PurchasedTicket, Ticket};
 
 /// The sums of one event, in cents.
 #[derive(Default)]

@@ -26,13 +26,13 @@ use crate::core::anomalies::{Anomalies, evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
 use crate::core::verdict::{Anomaly, EventStock, Finding, RevenueRow};
-use crate::shop::model::records::Purchase;
-use crate::shop::model::{Keyspace, Total};
 use crate::shop::replay::{self, EventState, ShopChange};
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome};
 use ticketcd_history::event::{Event, Phase};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, Nanos, OrderId, OrderKey, Revision, seconds};
+use ticketcd_model::records::Purchase;
+use ticketcd_model::{Keyspace, Total};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "revenue",

@@ -22,11 +22,11 @@ use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
 use crate::core::verdict::{Anomaly, Finding};
-use crate::shop::model::Keyspace;
-use crate::shop::model::records::{HoldRecord, Purchase};
 use crate::shop::replay::{self, ShopChange};
 use ticketcd_history::run_info::{RunInfo, StockLayout};
 use ticketcd_history::{Blob, Revision, seconds};
+use ticketcd_model::Keyspace;
+use ticketcd_model::records::{HoldRecord, Purchase};
 
 /// What a check of the stock verifies of each event that a revision changed.
 pub trait StockRule: Send {

@@ -6,8 +6,8 @@ use itertools::Itertools;
 
 use super::conflict::{Conflict, Sale};
 use crate::shop::find_or_add;
-use crate::shop::model::records::Ticket;
 use ticketcd_history::{Blob, Revision};
+use ticketcd_model::records::Ticket;
 
 /// Sales that are kept per ticket, to find the two that conflict.
 const RECENT_SALES: usize = 64;

@@ -9,11 +9,11 @@ use std::collections::BTreeMap;
 use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 use ticketcd_base::settings::metric::Access;
-use ticketcd_judge::history::Nanos;
-use ticketcd_judge::history::annotation::Purpose;
-use ticketcd_judge::history::call::{CallOutcome, Invoke, Return};
-use ticketcd_judge::history::event::{Event, Phase};
-use ticketcd_judge::history::request::Request;
+use ticketcd_history::Nanos;
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::call::{CallOutcome, Invoke, Return};
+use ticketcd_history::event::{Event, Phase};
+use ticketcd_history::request::Request;
 
 use crate::measuring::availability::{AvailabilityResult, LoadAvailability, Outage, RequestCounts};
 use crate::measuring::windows::{SECOND, Timeline, Window};

@@ -1,7 +1,7 @@
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::call::CallId;
-use ticketcd_judge::history::event::{FaultEvent, FaultStage, PhaseBegan};
-use ticketcd_judge::history::request::{Answer, AnswerBody, Put, Range};
+use ticketcd_history::MemberIndex;
+use ticketcd_history::call::CallId;
+use ticketcd_history::event::{FaultEvent, FaultStage, PhaseBegan};
+use ticketcd_history::request::{Answer, AnswerBody, Put, Range};
 
 use super::*;
 use crate::measuring::statistics::Statistics;

@@ -10,7 +10,7 @@ use itertools::Itertools as _;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use ticketcd_base::settings::metric::{Access, Clock, Metric, Resource, Statistic, Timed, Unit};
-use ticketcd_judge::history::annotation::Purpose;
+use ticketcd_history::annotation::Purpose;
 
 use super::side::{Latencies, Run, Side, quantile};
 use super::{ChangeOutcome, MetricChange};

@@ -2,7 +2,7 @@
 
 use askama::Template;
 use ticketcd_base::settings::metric::{Clock, Timed};
-use ticketcd_judge::history::annotation::Purpose;
+use ticketcd_history::annotation::Purpose;
 
 use super::Comparison;
 use super::side::{SecondLatencies, Side, quantile};
@@ -87,7 +87,7 @@ fn purchases(run: &RunResult, latency: &SecondLatencies, share: f64) -> Vec<Opti
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::history::run_info::RunInfo;
+    use ticketcd_history::run_info::RunInfo;
 
     use super::*;
     use crate::deciding::build::describe;

@@ -9,9 +9,9 @@ use hdrhistogram::serialization::Deserializer;
 use hdrhistogram::serialization::interval_log::{IntervalLogIterator, LogEntry};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::io_reason;
-use ticketcd_judge::history::run_file::{self, RunFileError};
-use ticketcd_judge::history::run_info::Profile;
+use ticketcd_history::io_reason;
+use ticketcd_history::run_file::{self, RunFileError};
+use ticketcd_history::run_info::Profile;
 
 use crate::deciding::result::{RunResult, RunVerdict};
 use crate::rendering::files::is_plain_name;
@@ -182,7 +182,7 @@ mod tests {
     fn a_matrix_stands_for_its_runs_and_a_variant_for_its_own() {
         let directory = tempfile::tempdir().unwrap();
         let mut matrix = MatrixResult::new("made".to_owned(), 1, 2, Vec::new());
-        let result = crate::deciding::build::describe(ticketcd_judge::history::run_info::RunInfo::default());
+        let result = crate::deciding::build::describe(ticketcd_history::run_info::RunInfo::default());
         for (variant, name) in [("lock", "lock-1"), ("hold", "hold-1"), ("lock", "lock-2"), ("lock", "../lock-3")] {
             matrix.add(MatrixRow { variant: variant.to_owned(), ..MatrixRow::new(&result, name.to_owned()) });
         }

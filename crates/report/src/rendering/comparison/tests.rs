@@ -2,8 +2,8 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
 use ticketcd_base::terminal::Screen;
-use ticketcd_judge::history::annotation::Purpose;
-use ticketcd_judge::history::run_info::{Profile, RunInfo};
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::run_info::{Profile, RunInfo};
 
 use super::*;
 use crate::deciding::build::describe;

@@ -3,7 +3,7 @@
 use itertools::Itertools as _;
 use ticketcd_base::settings::metric::Unit;
 use ticketcd_base::terminal::Screen;
-use ticketcd_judge::history::run_info::Profile;
+use ticketcd_history::run_info::Profile;
 
 use super::{ChangeOutcome, ComparedRun, Comparison, OUTAGE_REPETITIONS_MIN, REPETITIONS_MIN};
 use crate::deciding::result::{DEVELOPMENT_BUILD, RunVerdict};

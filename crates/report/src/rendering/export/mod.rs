@@ -50,9 +50,9 @@ pub fn write_operations(report: &Report, output: &mut dyn Write) -> io::Result<(
 pub(crate) mod tests {
     use std::path::PathBuf;
 
-    use ticketcd_judge::history::annotation::Purpose;
-    use ticketcd_judge::history::event::Phase;
-    use ticketcd_judge::history::run_info::RunInfo;
+    use ticketcd_history::annotation::Purpose;
+    use ticketcd_history::event::Phase;
+    use ticketcd_history::run_info::RunInfo;
 
     use super::*;
     use crate::deciding::build::describe;

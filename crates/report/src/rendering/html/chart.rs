@@ -242,7 +242,7 @@ fn number(value: f64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::history::annotation::Purpose;
+    use ticketcd_history::annotation::Purpose;
 
     use super::*;
     use crate::measuring::latency::{Clock, SpectrumPoint, Timed};

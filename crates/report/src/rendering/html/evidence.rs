@@ -2,10 +2,10 @@
 
 use askama::Template;
 use itertools::Itertools as _;
+use ticketcd_history::audit::AuditStage;
+use ticketcd_history::request::KeyValue;
+use ticketcd_history::{Nanos, Revision, seconds};
 use ticketcd_judge::core::audits::stage_name;
-use ticketcd_judge::history::audit::AuditStage;
-use ticketcd_judge::history::request::KeyValue;
-use ticketcd_judge::history::{Nanos, Revision, seconds};
 
 use super::nice_step;
 use super::run::fault_name;

@@ -6,7 +6,7 @@ use itertools::Itertools as _;
 use ticketcd_judge::checks::check_infos;
 use ticketcd_judge::core::verdict::{AnomalyGroup, EventStock, Finding, StockSecond};
 use ticketcd_judge::known_defects::KnownDefect;
-use ticketcd_judge::model::Cents;
+use ticketcd_model::Cents;
 
 use super::evidence::{self, Lanes};
 use super::{Band, CLASSES, Chart, Line};
@@ -278,8 +278,8 @@ pub(super) fn fault_name(fault: &FaultResult) -> String {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::history::annotation::Purpose;
-    use ticketcd_judge::history::run_info::RunInfo;
+    use ticketcd_history::annotation::Purpose;
+    use ticketcd_history::run_info::RunInfo;
 
     use super::*;
     use crate::deciding::build::describe;

@@ -5,11 +5,11 @@ use std::time::Duration;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rustc_hash::FxHashMap;
-use ticketcd_judge::history::annotation::{OrderOutcome, Purpose};
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::request::{Answer, AnswerBody, Request, Txn, TxnAnswer};
-use ticketcd_judge::history::{OrderKey, Revision};
-use ticketcd_judge::model::Cents;
+use ticketcd_history::annotation::{OrderOutcome, Purpose};
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::request::{Answer, AnswerBody, Request, Txn, TxnAnswer};
+use ticketcd_history::{OrderKey, Revision};
+use ticketcd_model::Cents;
 
 use super::refusal::refused;
 use super::session::Session;

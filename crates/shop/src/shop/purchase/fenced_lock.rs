@@ -23,7 +23,7 @@ use std::time::Duration;
 use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::annotation::OrderOutcome;
+use ticketcd_history::annotation::OrderOutcome;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::checkout::Checkout;

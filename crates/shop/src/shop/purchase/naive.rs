@@ -16,8 +16,8 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::annotation::OrderOutcome;
-use ticketcd_judge::history::request::{Guard, Txn};
+use ticketcd_history::annotation::OrderOutcome;
+use ticketcd_history::request::{Guard, Txn};
 
 use super::checkout::{Answered, Checkout, Sale};
 use super::strategy::{ActiveStrategy, Buying, StrategyContext, StrategyDraws, StrategyScope, StrategySettings};

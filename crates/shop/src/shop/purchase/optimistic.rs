@@ -23,11 +23,11 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::annotation::{OrderOutcome, Purpose};
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::request::{Answer, AnswerBody, Range, Request, Txn};
-use ticketcd_judge::history::{Blob, Revision};
-use ticketcd_judge::model::records::parse_purchases;
+use ticketcd_history::annotation::{OrderOutcome, Purpose};
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::request::{Answer, AnswerBody, Range, Request, Txn};
+use ticketcd_history::{Blob, Revision};
+use ticketcd_model::records::parse_purchases;
 
 use super::checkout::{Answered, Checkout, RetryPolicy};
 use super::stock::{Seen, Stock, raw};

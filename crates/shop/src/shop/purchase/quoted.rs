@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::request::{Range, TxnOp};
+use ticketcd_history::request::{Range, TxnOp};
 
 use super::checkout::{Answered, Checkout, RetryPolicy};
 use super::stock::Stock;

@@ -1,7 +1,7 @@
 //! Why an order is rejected: a cause that can be counted, and the details in words. Nothing was written.
 
-use ticketcd_judge::history::annotation::{OrderOutcome, RejectionCause};
-use ticketcd_judge::history::call::CallOutcome;
+use ticketcd_history::annotation::{OrderOutcome, RejectionCause};
+use ticketcd_history::call::CallOutcome;
 
 use super::stock::ReadError;
 use crate::etcd::{CallError, errors};

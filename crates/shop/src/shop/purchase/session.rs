@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use ticketcd_judge::history::annotation::{OrderOutcome, Purpose, RejectionCause};
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::request::{Answer, AnswerBody, Guard, Relation, Request};
-use ticketcd_judge::history::{Blob, Revision};
+use ticketcd_history::annotation::{OrderOutcome, Purpose, RejectionCause};
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::request::{Answer, AnswerBody, Guard, Relation, Request};
+use ticketcd_history::{Blob, Revision};
 use tokio_util::sync::CancellationToken;
 
 use super::refusal::rejected;
@@ -156,7 +156,7 @@ async fn keep(lease: &mut Lease, renewer: &mut RecordingClient, over: &Cancellat
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::history::request::GuardTarget;
+    use ticketcd_history::request::GuardTarget;
 
     use super::*;
 

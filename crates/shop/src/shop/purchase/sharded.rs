@@ -25,11 +25,11 @@ use std::sync::Arc;
 use itertools::Itertools;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::annotation::{OrderOutcome, Purpose};
-use ticketcd_judge::history::request::{Answer, AnswerBody, Request, Txn, TxnOp};
-use ticketcd_judge::history::run_info::StockLayout;
-use ticketcd_judge::model::Keyspace;
-use ticketcd_judge::model::records::{EventRecord, PurchasedTicket, Ticket};
+use ticketcd_history::annotation::{OrderOutcome, Purpose};
+use ticketcd_history::request::{Answer, AnswerBody, Request, Txn, TxnOp};
+use ticketcd_history::run_info::StockLayout;
+use ticketcd_model::Keyspace;
+use ticketcd_model::records::{EventRecord, PurchasedTicket, Ticket};
 
 use super::checkout::{Answered, Checkout, RetryPolicy};
 use super::stock::{Part, ReadError, Stock, fetch, reads_with_parts};

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use ticketcd_judge::history::annotation::Purpose;
-use ticketcd_judge::history::request::{Answer, AnswerBody, KeyValue, Request, Txn, TxnAnswer, TxnAnswerBody, TxnOp};
-use ticketcd_judge::history::{Blob, Revision};
-use ticketcd_judge::model::records::{EventRecord, Shard, Ticket};
-use ticketcd_judge::model::{Keyspace, ShopKey};
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::request::{Answer, AnswerBody, KeyValue, Request, Txn, TxnAnswer, TxnAnswerBody, TxnOp};
+use ticketcd_history::{Blob, Revision};
+use ticketcd_model::records::{EventRecord, Shard, Ticket};
+use ticketcd_model::{Keyspace, ShopKey};
 
 use crate::etcd::{CallError, RecordingClient};
 use crate::printable;

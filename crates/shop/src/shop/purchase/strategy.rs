@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::annotation::OrderOutcome;
-use ticketcd_judge::history::run_info::StockLayout;
+use ticketcd_history::annotation::OrderOutcome;
+use ticketcd_history::run_info::StockLayout;
 use tokio_util::sync::CancellationToken;
 
 use super::checkout::{Checkout, Sale};

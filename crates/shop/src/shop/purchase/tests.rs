@@ -1,10 +1,10 @@
 use std::sync::Arc;
 
-use ticketcd_judge::history::OrderKey;
-use ticketcd_judge::history::annotation::OrderOutcome;
-use ticketcd_judge::history::request::{GuardTarget, KeyValue, RangeAnswer, Relation, TxnAnswer, TxnAnswerBody, TxnOp};
-use ticketcd_judge::model::records::parse_purchases;
-use ticketcd_judge::model::{Cents, Keyspace};
+use ticketcd_history::OrderKey;
+use ticketcd_history::annotation::OrderOutcome;
+use ticketcd_history::request::{GuardTarget, KeyValue, RangeAnswer, Relation, TxnAnswer, TxnAnswerBody, TxnOp};
+use ticketcd_model::records::parse_purchases;
+use ticketcd_model::{Cents, Keyspace};
 
 use super::stock::{Seen, Stock, reads};
 use super::write::{Write, decide};

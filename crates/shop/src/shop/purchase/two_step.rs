@@ -14,8 +14,8 @@ use std::sync::Arc;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::Revision;
-use ticketcd_judge::history::annotation::OrderOutcome;
+use ticketcd_history::Revision;
+use ticketcd_history::annotation::OrderOutcome;
 
 use super::checkout::{Answered, Checkout, RetryPolicy, Sale};
 use super::stock::Stock;

@@ -1,10 +1,10 @@
 //! What an order changes in the stock, and the transaction that writes it. Pure, and exact.
 
-use ticketcd_judge::history::annotation::{OrderOutcome, RejectionCause};
-use ticketcd_judge::history::request::{Put, Txn, TxnOp};
-use ticketcd_judge::history::{Blob, Revision};
-use ticketcd_judge::model::records::{Purchase, PurchasedTicket, Shard};
-use ticketcd_judge::model::{Cents, Keyspace};
+use ticketcd_history::annotation::{OrderOutcome, RejectionCause};
+use ticketcd_history::request::{Put, Txn, TxnOp};
+use ticketcd_history::{Blob, Revision};
+use ticketcd_model::records::{Purchase, PurchasedTicket, Shard};
+use ticketcd_model::{Cents, Keyspace};
 
 use super::refusal::rejected;
 use super::stock::{Part, Seen, Stock, reads};

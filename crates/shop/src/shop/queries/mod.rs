@@ -14,7 +14,7 @@ pub use search::{Found, FoundEvent, Search, event_of, events_of, search};
 pub use snapshot::{PAGE_KEYS_MAX, QUERY_BYTES_MAX};
 pub use stock::TicketStock;
 
-use ticketcd_judge::history::Revision;
+use ticketcd_history::Revision;
 
 use crate::etcd::{CallError, Misfit};
 use crate::printable;

@@ -1,9 +1,9 @@
 //! Similar names that exist, for a mistyped one.
 
-use ticketcd_judge::history::Blob;
-use ticketcd_judge::history::annotation::Purpose;
-use ticketcd_judge::history::request::{KeyValue, Range, Request};
-use ticketcd_judge::model::Keyspace;
+use ticketcd_history::Blob;
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::request::{KeyValue, Range, Request};
+use ticketcd_model::Keyspace;
 
 use super::QueryError;
 use crate::etcd::{CallError, RecordingClient, fit};

@@ -1,10 +1,10 @@
 //! Query 1: everything a user has bought.
 
-use ticketcd_judge::history::Revision;
-use ticketcd_judge::history::annotation::Purpose;
-use ticketcd_judge::history::request::KeyValue;
-use ticketcd_judge::model::records::{EventRecord, Purchase, Ticket, parse_purchases};
-use ticketcd_judge::model::{Keyspace, ShopKey};
+use ticketcd_history::Revision;
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::request::KeyValue;
+use ticketcd_model::records::{EventRecord, Purchase, Ticket, parse_purchases};
+use ticketcd_model::{Keyspace, ShopKey};
 
 use super::QueryError;
 use super::snapshot::{Snapshot, at_one_revision, parse};

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use itertools::Itertools;
-use ticketcd_judge::history::Revision;
-use ticketcd_judge::history::annotation::Purpose;
-use ticketcd_judge::history::request::{KeyValue, Range};
-use ticketcd_judge::model::records::EventRecord;
-use ticketcd_judge::model::{Keyspace, ShopKey};
+use ticketcd_history::Revision;
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::request::{KeyValue, Range};
+use ticketcd_model::records::EventRecord;
+use ticketcd_model::{Keyspace, ShopKey};
 
 use super::QueryError;
 use super::snapshot::{Snapshot, at_one_revision, parse};

@@ -5,11 +5,11 @@
 
 use std::collections::VecDeque;
 
-use ticketcd_judge::history::Revision;
-use ticketcd_judge::history::annotation::Purpose;
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::request::{Answer, AnswerBody, KeyValue, Range, RangeAnswer, Request, Txn, TxnAnswerBody, TxnOp};
-use ticketcd_judge::model::Keyspace;
+use ticketcd_history::Revision;
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::request::{Answer, AnswerBody, KeyValue, Range, RangeAnswer, Request, Txn, TxnAnswerBody, TxnOp};
+use ticketcd_model::Keyspace;
 
 use super::QueryError;
 use crate::etcd::audit::successor;

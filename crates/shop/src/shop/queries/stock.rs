@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ticketcd_judge::history::Blob;
-use ticketcd_judge::history::request::{KeyValue, Range};
-use ticketcd_judge::model::records::{HoldRecord, Shard, Ticket};
-use ticketcd_judge::model::{Cents, Keyspace, ShopKey};
+use ticketcd_history::Blob;
+use ticketcd_history::request::{KeyValue, Range};
+use ticketcd_model::records::{HoldRecord, Shard, Ticket};
+use ticketcd_model::{Cents, Keyspace, ShopKey};
 
 use super::QueryError;
 use super::snapshot::{Snapshot, parse};

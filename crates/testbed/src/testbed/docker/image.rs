@@ -9,7 +9,7 @@ use testcontainers::core::WaitFor;
 use testcontainers::core::wait::ExitWaitStrategy;
 use testcontainers::runners::{AsyncBuilder, AsyncRunner};
 use testcontainers::{GenericBuildableImage, GenericImage, ImageExt, TestcontainersError};
-use ticketcd_judge::history::io_reason;
+use ticketcd_history::io_reason;
 
 use super::remains::{OWNER, RUN, labels, owner};
 use super::{EngineError, failed};

@@ -16,7 +16,7 @@ use testcontainers::bollard::query_parameters::{
     AttachContainerOptionsBuilder, KillContainerOptionsBuilder, LogsOptionsBuilder, WaitContainerOptionsBuilder,
 };
 use testcontainers::{ContainerAsync, ContainerRequest, GenericImage, ImageExt};
-use ticketcd_judge::history::member::ProcessExit;
+use ticketcd_history::member::ProcessExit;
 use tokio_stream::{Stream, StreamExt as _};
 
 use super::{CLIENT_PORT, DATA_VOLUME, EngineError, PEER_PORT, failed};

@@ -6,10 +6,10 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::sync::Arc;
 
-use ticketcd_judge::history::io_reason;
-use ticketcd_judge::history::run_info::EtcdInfo;
-use ticketcd_judge::history::store::CompatibleStore;
-use ticketcd_judge::model::Keyspace;
+use ticketcd_history::io_reason;
+use ticketcd_history::run_info::EtcdInfo;
+use ticketcd_history::store::CompatibleStore;
+use ticketcd_model::Keyspace;
 use tokio::runtime::Handle;
 
 use super::discovery::{Notice, TIMEOUT, discover};

@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use itertools::Itertools;
-use ticketcd_judge::history::event::MemberStatus;
-use ticketcd_judge::history::run_info::Gateway;
+use ticketcd_history::event::MemberStatus;
+use ticketcd_history::run_info::Gateway;
 use tokio::task::JoinSet;
 
 use super::ExternalError;

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::run_file;
+use ticketcd_history::MemberIndex;
+use ticketcd_history::run_file;
 
 use super::ExternalError;
 use super::hooks;

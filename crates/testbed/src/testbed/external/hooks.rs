@@ -6,7 +6,7 @@ use std::process::Stdio;
 
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
-use ticketcd_judge::history::io_reason;
+use ticketcd_history::io_reason;
 use tokio::process::Command;
 
 use super::ExternalError;

@@ -9,9 +9,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use ticketcd_history::Blob;
+use ticketcd_history::request::{AnswerBody, Range, prefix_end};
 use ticketcd_judge::explain::quantity::counted;
-use ticketcd_judge::history::Blob;
-use ticketcd_judge::history::request::{AnswerBody, Range, prefix_end};
 
 use super::{DEFAULT_PREFIX, heal};
 use crate::etcd::{Client, Endpoint};

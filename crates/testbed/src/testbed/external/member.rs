@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use nix::sys::signal::Signal;
-use ticketcd_judge::history::member::ProcessExit;
+use ticketcd_history::member::ProcessExit;
 
 use super::ExternalError;
 use super::heal::{Heal, PendingHeals};

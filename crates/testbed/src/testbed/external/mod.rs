@@ -15,7 +15,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use ticketcd_judge::history::run_info::Gateway;
+use ticketcd_history::run_info::Gateway;
 
 pub use super::error::ExternalError;
 pub use super::settings::external::{External, Maintenance};

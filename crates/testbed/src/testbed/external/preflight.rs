@@ -2,11 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::request::{AnswerBody, Put, Range, Request, Txn, TxnOp};
-use ticketcd_judge::history::run_info::Gateway;
-use ticketcd_judge::history::{Blob, MemberIndex, Revision};
-use ticketcd_judge::model::Keyspace;
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::request::{AnswerBody, Put, Range, Request, Txn, TxnOp};
+use ticketcd_history::run_info::Gateway;
+use ticketcd_history::{Blob, MemberIndex, Revision};
+use ticketcd_model::Keyspace;
 use tokio::task::JoinSet;
 
 use super::ExternalError;

@@ -6,10 +6,10 @@
 
 use std::collections::BTreeSet;
 
-use ticketcd_judge::history::request::{Answer, AnswerBody, Delete, Put, Range, Request, Txn, TxnAnswerBody, TxnOp};
-use ticketcd_judge::history::store::{CompatibleStore, Feature};
-use ticketcd_judge::history::watch::{WatchBody, WatchEvent};
-use ticketcd_judge::history::{Blob, Revision};
+use ticketcd_history::request::{Answer, AnswerBody, Delete, Put, Range, Request, Txn, TxnAnswerBody, TxnOp};
+use ticketcd_history::store::{CompatibleStore, Feature};
+use ticketcd_history::watch::{WatchBody, WatchEvent};
+use ticketcd_history::{Blob, Revision};
 use tokio::time::timeout;
 
 use super::ExternalError;

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{self, Read, Write};
 
-use ticketcd_judge::history::member::LOG_CUT;
+use ticketcd_history::member::LOG_CUT;
 
 /// Bytes of a log that are kept from its beginning, all starts of the member together.
 const HEAD_BYTES_MAX: usize = 64 << 20;

@@ -26,7 +26,7 @@ use nix::sys::signal::{SigSet, Signal};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, dup2_stdout, getppid};
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::member::ProcessExit;
+use ticketcd_history::member::ProcessExit;
 
 use super::capped_log;
 use super::process_tree::{ProcessTree, end_the_rest};

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use nix::sys::signal::Signal;
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::member::ProcessExit;
+use ticketcd_history::MemberIndex;
+use ticketcd_history::member::ProcessExit;
 
 use crate::etcd::Endpoint;
 use crate::net::{LinkTable, Proxy, Side};

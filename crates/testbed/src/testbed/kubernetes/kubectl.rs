@@ -5,7 +5,7 @@ use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, Stdio};
 
 use serde_json::{Value, json};
-use ticketcd_judge::history::io_reason;
+use ticketcd_history::io_reason;
 
 use super::KubernetesError;
 use super::pod::{Pod, clause};

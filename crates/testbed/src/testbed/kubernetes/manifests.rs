@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use serde_json::{Map, Value, json};
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::driver::DriverIndex;
+use ticketcd_history::MemberIndex;
+use ticketcd_history::driver::DriverIndex;
 
 use super::KubernetesError;
 use super::supervisor::{LOADER, PROGRAM};

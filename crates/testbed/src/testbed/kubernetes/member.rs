@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use nix::sys::signal::Signal;
-use ticketcd_judge::history::member::ProcessExit;
-use ticketcd_judge::history::{MemberIndex, io_reason};
+use ticketcd_history::member::ProcessExit;
+use ticketcd_history::{MemberIndex, io_reason};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 

@@ -21,8 +21,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::run_info::EtcdInfo;
+use ticketcd_history::MemberIndex;
+use ticketcd_history::run_info::EtcdInfo;
 
 pub use super::error::KubernetesError;
 pub use deletion::{DeletablePods, PodDeleter};

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use serde_json::Value;
-use ticketcd_judge::history::driver::DriverIndex;
+use ticketcd_history::driver::DriverIndex;
 
 use super::manifests::{DRIVER, ROLE_LABEL};
 use crate::printable;

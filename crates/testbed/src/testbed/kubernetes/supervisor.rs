@@ -18,8 +18,8 @@ use nix::sys::signal::{SigSet, Signal, killpg};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::io_reason;
-use ticketcd_judge::history::member::ProcessExit;
+use ticketcd_history::io_reason;
+use ticketcd_history::member::ProcessExit;
 
 use crate::net::control;
 use crate::platform;

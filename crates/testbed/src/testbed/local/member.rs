@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use nix::sys::signal::Signal;
-use ticketcd_judge::history::event::{Event, Invalid};
-use ticketcd_judge::history::invalid::InvalidReason;
-use ticketcd_judge::history::io_reason;
-use ticketcd_judge::history::member::ProcessExit;
+use ticketcd_history::event::{Event, Invalid};
+use ticketcd_history::invalid::InvalidReason;
+use ticketcd_history::io_reason;
+use ticketcd_history::member::ProcessExit;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 

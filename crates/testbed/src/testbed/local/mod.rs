@@ -13,8 +13,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
-use ticketcd_judge::history::MemberIndex;
-use ticketcd_judge::history::run_info::EtcdInfo;
+use ticketcd_history::MemberIndex;
+use ticketcd_history::run_info::EtcdInfo;
 
 pub use super::host::disk::Disk;
 pub use super::host::{disk, scratch, supervisor};

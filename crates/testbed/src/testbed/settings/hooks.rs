@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::MemberIndex;
+use ticketcd_history::MemberIndex;
 
 use crate::settings::problem::{Checked, Problem, span};
 use crate::settings::units::Span;

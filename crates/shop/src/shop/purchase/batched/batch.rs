@@ -1,11 +1,11 @@
 //! A batch: orders for one event, and the one transaction that carries out those that can be. Pure, and exact.
 
 use rustc_hash::{FxHashMap, FxHashSet};
-use ticketcd_judge::history::annotation::OrderOutcome;
-use ticketcd_judge::history::request::{Txn, TxnAnswer};
-use ticketcd_judge::history::{Blob, OrderId, Revision};
-use ticketcd_judge::model::records::Purchase;
-use ticketcd_judge::model::{Cents, Keyspace};
+use ticketcd_history::annotation::OrderOutcome;
+use ticketcd_history::request::{Txn, TxnAnswer};
+use ticketcd_history::{Blob, OrderId, Revision};
+use ticketcd_model::records::Purchase;
+use ticketcd_model::{Cents, Keyspace};
 
 use super::super::stock::{ReadError, Seen, Stock, found, raw};
 use super::super::write::{append, change, guarded, inner};

@@ -3,11 +3,11 @@
 use std::collections::VecDeque;
 
 use itertools::Itertools;
-use ticketcd_judge::history::annotation::{OrderOutcome, Purpose};
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::request::{Answer, AnswerBody, Request};
-use ticketcd_judge::history::{OrderKey, Revision};
-use ticketcd_judge::model::Cents;
+use ticketcd_history::annotation::{OrderOutcome, Purpose};
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::request::{Answer, AnswerBody, Request};
+use ticketcd_history::{OrderKey, Revision};
+use ticketcd_model::Cents;
 use tokio::sync::{mpsc, oneshot};
 
 use super::super::checkout::Sale;

@@ -28,7 +28,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::annotation::{OrderOutcome, RejectionCause};
+use ticketcd_history::annotation::{OrderOutcome, RejectionCause};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 

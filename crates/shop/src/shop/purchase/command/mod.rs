@@ -22,13 +22,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::Blob;
-use ticketcd_judge::history::annotation::{OrderOutcome, Purpose, RejectionCause};
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::request::{Answer, AnswerBody, Request, Txn, TxnOp};
-use ticketcd_judge::model::Cents;
-use ticketcd_judge::model::keys::ShopKey;
-use ticketcd_judge::model::records::parse_purchases;
+use ticketcd_history::Blob;
+use ticketcd_history::annotation::{OrderOutcome, Purpose, RejectionCause};
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::request::{Answer, AnswerBody, Request, Txn, TxnOp};
+use ticketcd_model::Cents;
+use ticketcd_model::keys::ShopKey;
+use ticketcd_model::records::parse_purchases;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 

@@ -2,8 +2,8 @@
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use ticketcd_judge::history::call::CallOutcome;
-use ticketcd_judge::history::request::{Answer, AnswerBody, Guard, GuardTarget, KeyValue, Range, RangeAnswer, Txn, TxnAnswerBody, TxnOp};
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::request::{Answer, AnswerBody, Guard, GuardTarget, KeyValue, Range, RangeAnswer, Txn, TxnAnswerBody, TxnOp};
 
 use crate::shop::{Order, Shop, delete, get, put, scan, unchanged};
 

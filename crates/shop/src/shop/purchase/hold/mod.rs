@@ -34,8 +34,8 @@ use rand_chacha::ChaCha8Rng;
 use rand_distr::Exp1;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_judge::history::annotation::{OrderOutcome, RejectionCause};
-use ticketcd_judge::history::run_info::StockLayout;
+use ticketcd_history::annotation::{OrderOutcome, RejectionCause};
+use ticketcd_history::run_info::StockLayout;
 use tokio_util::sync::CancellationToken;
 
 use self::release::{Expiry, release};

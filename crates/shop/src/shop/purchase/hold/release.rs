@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use ticketcd_judge::history::annotation::Purpose;
-use ticketcd_judge::history::request::{AnswerBody, Range, Request, Txn, TxnOp};
-use ticketcd_judge::model::{Keyspace, ShopKey};
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::request::{AnswerBody, Range, Request, Txn, TxnOp};
+use ticketcd_model::{Keyspace, ShopKey};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 

@@ -1,10 +1,10 @@
 //! What the steps of a reservation write: computed from the stock as seen. Pure, and exact.
 
-use ticketcd_judge::history::annotation::OrderOutcome;
-use ticketcd_judge::history::request::{Put, Txn, TxnAnswer, TxnOp};
-use ticketcd_judge::history::{Blob, Revision};
-use ticketcd_judge::model::records::HoldRecord;
-use ticketcd_judge::model::{Cents, Keyspace};
+use ticketcd_history::annotation::OrderOutcome;
+use ticketcd_history::request::{Put, Txn, TxnAnswer, TxnOp};
+use ticketcd_history::{Blob, Revision};
+use ticketcd_model::records::HoldRecord;
+use ticketcd_model::{Cents, Keyspace};
 
 use crate::shop::purchase::stock::{ReadError, Stock, found, raw};
 use crate::shop::purchase::write::{Change, transaction};

@@ -1,7 +1,7 @@
-use ticketcd_judge::history::Revision;
-use ticketcd_judge::history::annotation::OrderOutcome;
-use ticketcd_judge::history::request::{GuardTarget, Relation, Txn, TxnOp};
-use ticketcd_judge::model::records::{HoldRecord, parse_purchases};
+use ticketcd_history::Revision;
+use ticketcd_history::annotation::OrderOutcome;
+use ticketcd_history::request::{GuardTarget, Relation, Txn, TxnOp};
+use ticketcd_model::records::{HoldRecord, parse_purchases};
 
 use super::release::{Expiry, leased_keys, transaction};
 use super::reservation::{HoldEntry, Reservation};
@@ -12,7 +12,7 @@ const ALIVE: &str = "t/hold:alive:e1:r1-7-2";
 
 /// Keys with the revision of the last write that they are compared with.
 fn guarded(txn: &Txn) -> Vec<(String, Revision)> {
-    let guarded = |guard: &ticketcd_judge::history::request::Guard| match guard.target {
+    let guarded = |guard: &ticketcd_history::request::Guard| match guard.target {
         GuardTarget::ModRevision(revision) if guard.relation == Relation::Equal => Some((guard.key.to_text(), revision)),
         _ => None,
     };

@@ -3,9 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use ticketcd_base::settings::{did_you_mean, nearest};
 use ticketcd_judge::checks::check_names;
-
-use super::did_you_mean;
 
 /// A verdict that `expect` and `--expect` can name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,7 +46,7 @@ impl FromStr for Expectation {
             return Ok(Self::Violation(Some(named_check(check)?)));
         }
         let word = text.split(':').next().unwrap_or(text);
-        let nearest = super::nearest(word, Self::WORDS.map(|(word, _)| word)).filter(|near| *near != word);
+        let nearest = nearest(word, Self::WORDS.map(|(word, _)| word)).filter(|near| *near != word);
         Err(format!("{text:?} is no verdict: one of {}{}", Self::FORMS, did_you_mean(nearest)))
     }
 }
@@ -60,7 +59,7 @@ fn named_check(text: &str) -> Result<String, String> {
     if names.contains(&name.as_str()) {
         return Ok(name);
     }
-    match super::nearest(&name, names.iter().copied()) {
+    match nearest(&name, names.iter().copied()) {
         Some(near) => Err(format!("there is no check {text:?}; did you mean `violation:{near}`?")),
         None => Err(format!("there is no check {text:?}; the checks are {}", names.join(", "))),
     }
