@@ -1,9 +1,11 @@
 //! One direction of a connection as frames of HTTP/2 (RFC 9113), and the data of a stream as messages of gRPC.
 
+use bytes::{Bytes, BytesMut};
+
 use crate::hpack::{self, Fields};
 
 /// What a client begins with.
-const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+pub(crate) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 const FRAME_HEADER_BYTES: usize = 9;
 const MESSAGE_HEADER_BYTES: usize = 5;
@@ -11,14 +13,14 @@ const MESSAGE_HEADER_BYTES: usize = 5;
 /// The largest block of headers that is read: that of gRPC's own server.
 const BLOCK_BYTES_MAX: usize = 16 << 20;
 
-const DATA: u8 = 0;
-const HEADERS: u8 = 1;
+pub(crate) const DATA: u8 = 0;
+pub(crate) const HEADERS: u8 = 1;
 const RST_STREAM: u8 = 3;
 const GOAWAY: u8 = 7;
 const CONTINUATION: u8 = 9;
 
-const END_STREAM: u8 = 0x01;
-const END_HEADERS: u8 = 0x04;
+pub(crate) const END_STREAM: u8 = 0x01;
+pub(crate) const END_HEADERS: u8 = 0x04;
 const PADDED: u8 = 0x08;
 const PRIORITY: u8 = 0x20;
 
@@ -43,11 +45,11 @@ pub(crate) enum Frame<'bytes> {
     },
 }
 
-/// Bytes that are pieces with a header, which has their length.
+/// Splits a byte stream into length-prefixed pieces.
 #[derive(Default)]
 struct Pieces {
-    /// The beginning of the next piece.
-    partial: Vec<u8>,
+    /// The start of the next piece.
+    buffer: BytesMut,
 }
 
 impl Pieces {
@@ -56,21 +58,20 @@ impl Pieces {
         &mut self,
         bytes: &[u8],
         length: impl Fn(&[u8; HEADER]) -> Option<usize>,
-        mut each: impl FnMut(&[u8; HEADER], &[u8]) -> Option<()>,
+        mut each: impl FnMut([u8; HEADER], Bytes) -> Option<()>,
     ) -> Option<()> {
-        let is_joined = !self.partial.is_empty();
-        if is_joined {
-            self.partial.extend_from_slice(bytes);
-        }
-        let mut rest = if is_joined { &self.partial } else { bytes };
-        while let Some((header, behind)) = rest.split_first_chunk()
-            && let Some((body, behind)) = behind.split_at_checked(length(header)?)
-        {
+        self.buffer.extend_from_slice(bytes);
+        while let Some(&header) = self.buffer.first_chunk() {
+            let end = HEADER + length(&header)?;
+            if end > self.buffer.len() {
+                break;
+            }
+            let body = self.buffer.split_to(end).freeze().slice(HEADER..);
+            if self.buffer.is_empty() {
+                // An idle stream must not keep the allocation of its largest message.
+                self.buffer = BytesMut::new();
+            }
             each(header, body)?;
-            rest = behind;
-        }
-        if rest.len() != self.partial.len() || !is_joined {
-            self.partial = rest.to_vec();
         }
         Some(())
     }
@@ -102,12 +103,12 @@ impl Frames {
         let (preface, bytes) = bytes.split_at(self.preface.len().min(bytes.len()));
         self.preface = self.preface.strip_prefix(preface)?;
         let length = |header: &[u8; FRAME_HEADER_BYTES]| Some(u32::from_be_bytes([0, header[0], header[1], header[2]]) as usize);
-        self.pieces.split(bytes, length, |&[_, _, _, kind, flags, stream @ ..], body| {
+        self.pieces.split(bytes, length, |[_, _, _, kind, flags, stream @ ..], body| {
             let stream = stream_id(stream);
             match kind {
-                DATA => each(Frame::Data { stream, bytes: unpadded(flags, body)? }),
+                DATA => each(Frame::Data { stream, bytes: unpadded(flags, &body)? }),
                 HEADERS | CONTINUATION => {
-                    self.headers.add(kind, flags, body)?;
+                    self.headers.add(kind, flags, &body)?;
                     if flags & END_HEADERS != 0 {
                         each(Frame::Headers { stream, fields: self.headers.finish()?, is_last: self.headers.is_last });
                     }
@@ -156,7 +157,7 @@ pub(crate) struct Messages(Pieces);
 
 impl Messages {
     /// None at a message that is compressed or larger than `bytes_max`, or for which `each` returns none.
-    pub(crate) fn read(&mut self, bytes: &[u8], bytes_max: usize, mut each: impl FnMut(&[u8]) -> Option<()>) -> Option<()> {
+    pub(crate) fn read(&mut self, bytes: &[u8], bytes_max: usize, mut each: impl FnMut(Bytes) -> Option<()>) -> Option<()> {
         let length = |&[compressed, length @ ..]: &[u8; MESSAGE_HEADER_BYTES]| {
             Some(u32::from_be_bytes(length) as usize).filter(|length| compressed == 0 && *length <= bytes_max)
         };

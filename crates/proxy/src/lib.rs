@@ -2,7 +2,7 @@
 //!
 //! It terminates nothing. Each connection of the program has one connection to a member, and every byte is passed on as it is: streams,
 //! flow control, pings, deadlines and GOAWAY are those of the program and of etcd. On the way the bytes are read as HTTP/2 (`frames`,
-//! `hpack`), gRPC (`tap`, `watches`) and etcd's messages (`messages`), and become events of the run (`journal`).
+//! `hpack`), gRPC (`tap`, `watches`) and etcd's messages (`proto`, `messages`), and become events of the run (`journal`).
 //!
 //! A request is recorded before its last byte goes on, and a response before the program can have it. So the recorded interval of a call
 //! contains the one at the member, and a recorder that is behind slows the program down instead of losing an event.
@@ -14,10 +14,15 @@ mod hpack;
 mod huffman;
 mod journal;
 mod messages;
-mod protobuf;
+mod proto;
+mod replay;
 mod server;
 mod tap;
+#[cfg(test)]
+mod tests;
 mod watches;
 
 pub use hashing::{Recordable, Values};
+pub use replay::replay;
 pub use server::{Options, Ports, Proxy};
+pub use tap::Side;

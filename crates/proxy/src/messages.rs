@@ -1,20 +1,31 @@
-//! etcd's messages (`rpc.proto`, `kv.proto`, `v3lock.proto`) as the record has them. Fields are named in the order of their numbers.
+//! etcd's messages as the record has them. Responses are converted by `ticketcd_wire`, like those to our own client.
 //!
-//! Each function returns none for a message that is malformed, or has a variant that is not known here.
+//! Each function returns none for a message that is malformed, or has a variant that is not known here. Messages come as [`Bytes`]:
+//! from a slice, `prost` would copy every value twice.
 
-use ticketcd_history::Blob;
-use ticketcd_history::request::{
-    Answer, AnswerBody, Compact, Delete, Guard, GuardTarget, KeyValue, Put, Range, RangeAnswer, Relation, Request, RevisionFilter, Sort,
-    SortOrder, SortTarget, Txn, TxnAnswer, TxnAnswerBody, TxnOp,
+use bytes::Bytes;
+use etcd_client::proto::{
+    PbCompactionResponse, PbCompare, PbCompareTarget, PbDeleteResponse, PbLeaseGrantResponse, PbLeaseKeepAliveResponse,
+    PbLeaseLeasesResponse, PbLeaseRevokeResponse, PbLeaseTimeToLiveResponse, PbLockResponse, PbPutResponse, PbRangeResponse,
+    PbRangeStreamResponse, PbResponseHeader, PbTargetUnion, PbTxnOpRequest, PbTxnRequest, PbTxnRequestOp, PbTxnResponse, PbUnlockResponse,
+    PbWatchResponse,
 };
-use ticketcd_history::watch::{WatchEvent, WatchOptions};
+use etcd_client::{CompareOp, WatchFilterType};
+use prost::Message;
+use ticketcd_history::request::{
+    Answer, AnswerBody, Compact, Delete, Guard, GuardTarget, Put, Range, Relation, Request, RevisionFilter, Sort, SortOrder, SortTarget,
+    Txn, TxnAnswer, TxnAnswerBody, TxnOp,
+};
+use ticketcd_history::watch::{WatchBody, WatchOptions};
+use ticketcd_history::{Blob, Revision};
+use ticketcd_wire::messages::{key_values, previous, range_answer, txn_answer, watch_body};
 
-use crate::protobuf::{Value, fields, numbered, one_of, repeated};
+use crate::proto::{self, WatchRequestUnion};
 
-/// Transactions within each other that are read, at most: every reader of the record recurses into them.
-const NESTING_MAX: u32 = 16;
+/// How deep transactions may be nested: every reader of the record recurses into them. `prost` limits its own recursion, at about 50.
+pub(crate) const NESTING_MAX: u32 = 16;
 
-pub(crate) type ReadRequest = fn(&[u8]) -> Option<Request>;
+pub(crate) type ReadRequest = fn(Bytes) -> Option<Request>;
 
 /// The methods that are recorded.
 pub(crate) enum Method {
@@ -27,27 +38,26 @@ pub(crate) enum Method {
 impl Method {
     pub(crate) fn of(path: &[u8]) -> Option<Self> {
         Some(Self::Unary(match path {
-            b"/etcdserverpb.KV/Range" => |message| range(message).map(Request::Range),
-            b"/etcdserverpb.KV/RangeStream" => |message| Some(Request::Range(Range { stream: true, ..range(message)? })),
-            b"/etcdserverpb.KV/Put" => |message| put(message).map(Request::Put),
-            b"/etcdserverpb.KV/DeleteRange" => |message| delete(message).map(Request::Delete),
-            b"/etcdserverpb.KV/Txn" => |message| txn(message, NESTING_MAX).map(Request::Txn),
+            b"/etcdserverpb.KV/Range" => |message| kv_request(PbTxnOpRequest::RequestRange(decode(message)?)),
+            b"/etcdserverpb.KV/RangeStream" => range_stream,
+            b"/etcdserverpb.KV/Put" => |message| kv_request(PbTxnOpRequest::RequestPut(decode(message)?)),
+            b"/etcdserverpb.KV/DeleteRange" => |message| kv_request(PbTxnOpRequest::RequestDeleteRange(decode(message)?)),
+            b"/etcdserverpb.KV/Txn" => |message| txn(decode(message)?, NESTING_MAX).map(Request::Txn),
             b"/etcdserverpb.KV/Compact" => |message| {
-                numbered(message)
-                    .map(|[revision, physical]| Request::Compact(Compact { revision: revision.signed(), physical: physical.is_set() }))
+                decode(message).map(|proto::CompactionRequest { revision, physical }| Request::Compact(Compact { revision, physical }))
             },
             b"/etcdserverpb.Lease/LeaseGrant" => {
-                |message| numbered(message).map(|[ttl, id]| Request::LeaseGrant { id: id.signed(), ttl: ttl.signed() })
+                |message| decode(message).map(|proto::LeaseGrantRequest { id, ttl }| Request::LeaseGrant { id, ttl })
             }
-            b"/etcdserverpb.Lease/LeaseRevoke" => |message| numbered(message).map(|[id]| Request::LeaseRevoke { id: id.signed() }),
+            b"/etcdserverpb.Lease/LeaseRevoke" => |message| decode(message).map(|proto::IdRequest { id }| Request::LeaseRevoke { id }),
             b"/etcdserverpb.Lease/LeaseTimeToLive" => {
-                |message| numbered(message).map(|[id, keys]| Request::LeaseTimeToLive { id: id.signed(), keys: keys.is_set() })
+                |message| decode(message).map(|proto::LeaseTimeToLiveRequest { id, keys }| Request::LeaseTimeToLive { id, keys })
             }
             b"/etcdserverpb.Lease/LeaseLeases" => |_| Some(Request::Leases),
             b"/v3lockpb.Lock/Lock" => {
-                |message| numbered(message).map(|[name, lease]| Request::Lock { name: blob(name), lease: lease.signed() })
+                |message| decode(message).map(|proto::LockRequest { name, lease }| Request::Lock { name: name.into(), lease })
             }
-            b"/v3lockpb.Lock/Unlock" => |message| numbered(message).map(|[key]| Request::Unlock { key: blob(key) }),
+            b"/v3lockpb.Lock/Unlock" => |message| decode(message).map(|proto::UnlockRequest { key }| Request::Unlock { key: key.into() }),
             b"/etcdserverpb.Lease/LeaseKeepAlive" => return Some(Self::KeepAlive),
             b"/etcdserverpb.Watch/Watch" => return Some(Self::Watch),
             _ => return None,
@@ -55,105 +65,171 @@ impl Method {
     }
 }
 
-fn blob(value: Value<'_>) -> Blob {
-    value.bytes.into()
+fn decode<T: Message + Default>(message: Bytes) -> Option<T> {
+    T::decode(message).ok()
 }
 
-/// The variant of an enum with this number.
-fn variant<T: Copy>(variants: &[T], number: Value<'_>) -> Option<T> {
-    variants.get(usize::try_from(number.unsigned).ok()?).copied()
-}
-
-fn range(message: &[u8]) -> Option<Range> {
-    use SortTarget::{CreateRevision, Key, ModRevision, Version};
-    let [key, end, limit, revision, order, target, serializable, keys_only, count_only, bounds @ ..] = numbered::<13>(message)?;
-    let [min_mod, max_mod, min_create, max_create] = bounds.map(Value::signed);
-    let filter = RevisionFilter { min_mod, max_mod, min_create, max_create };
-    Some(Range {
-        key: blob(key),
-        range_end: blob(end),
-        // For etcd a negative one is the newest, too.
-        revision: revision.signed().max(0),
-        limit: limit.signed(),
-        serializable: serializable.is_set(),
-        keys_only: keys_only.is_set(),
-        count_only: count_only.is_set(),
-        sort: Sort {
-            order: variant(&[SortOrder::None, SortOrder::Ascend, SortOrder::Descend], order)?,
-            target: variant(&[Key, Version, CreateRevision, ModRevision, SortTarget::Value], target)?,
-        },
-        filter: (filter != RevisionFilter::default()).then(|| Box::new(filter)),
-        stream: false,
+/// A range, a put and a deletion are the same messages inside and outside a transaction, and `etcd-client` exports them only as operations.
+fn kv_request(request: PbTxnOpRequest) -> Option<Request> {
+    Some(match operation(request, NESTING_MAX)? {
+        TxnOp::Range(range) => Request::Range(range),
+        TxnOp::Put(put) => Request::Put(put),
+        TxnOp::Delete(delete) => Request::Delete(delete),
+        TxnOp::Txn(txn) => Request::Txn(*txn),
     })
 }
 
-fn put(message: &[u8]) -> Option<Put> {
-    let [key, value, lease, flags @ ..] = numbered::<6>(message)?;
-    let [prev_kv, ignore_value, ignore_lease] = flags.map(Value::is_set);
-    Some(Put { key: blob(key), value: blob(value), lease: lease.signed(), prev_kv, ignore_value, ignore_lease })
+fn range_stream(message: Bytes) -> Option<Request> {
+    let Request::Range(range) = kv_request(PbTxnOpRequest::RequestRange(decode(message)?))? else { return None };
+    Some(Request::Range(Range { stream: true, ..range }))
 }
 
-fn delete(message: &[u8]) -> Option<Delete> {
-    let [key, end, prev_kv] = numbered(message)?;
-    Some(Delete { key: blob(key), range_end: blob(end), prev_kv: prev_kv.is_set() })
+fn txn(request: PbTxnRequest, nesting_left: u32) -> Option<Txn> {
+    let branch = |branch: Vec<PbTxnRequestOp>| branch.into_iter().map(|op| operation(op.request?, nesting_left)).collect::<Option<_>>();
+    Some(Txn {
+        guards: request.compare.into_iter().map(guard).collect::<Option<_>>()?,
+        success: branch(request.success)?,
+        failure: branch(request.failure)?,
+    })
 }
 
-fn txn(message: &[u8], nesting: u32) -> Option<Txn> {
-    let operation = |message: &[u8]| match one_of(message)? {
-        (1, message) => range(message).map(TxnOp::Range),
-        (2, message) => put(message).map(TxnOp::Put),
-        (3, message) => delete(message).map(TxnOp::Delete),
-        (4, message) => Some(TxnOp::Txn(Box::new(txn(message, nesting.checked_sub(1)?)?))),
-        _ => None,
+fn operation(request: PbTxnOpRequest, nesting_left: u32) -> Option<TxnOp> {
+    Some(match request {
+        PbTxnOpRequest::RequestRange(range) => {
+            let filter = RevisionFilter {
+                min_mod: range.min_mod_revision,
+                max_mod: range.max_mod_revision,
+                min_create: range.min_create_revision,
+                max_create: range.max_create_revision,
+            };
+            TxnOp::Range(Range {
+                key: range.key.into(),
+                range_end: range.range_end.into(),
+                revision: range.revision,
+                limit: range.limit,
+                serializable: range.serializable,
+                keys_only: range.keys_only,
+                count_only: range.count_only,
+                sort: sort(range.sort_order, range.sort_target)?,
+                filter: (filter != RevisionFilter::default()).then(|| Box::new(filter)),
+                stream: false,
+            })
+        }
+        PbTxnOpRequest::RequestPut(put) => TxnOp::Put(Put {
+            key: put.key.into(),
+            value: put.value.into(),
+            lease: put.lease,
+            prev_kv: put.prev_kv,
+            ignore_value: put.ignore_value,
+            ignore_lease: put.ignore_lease,
+        }),
+        PbTxnOpRequest::RequestDeleteRange(delete) => {
+            TxnOp::Delete(Delete { key: delete.key.into(), range_end: delete.range_end.into(), prev_kv: delete.prev_kv })
+        }
+        PbTxnOpRequest::RequestTxn(nested) => TxnOp::Txn(Box::new(txn(nested, nesting_left.checked_sub(1)?)?)),
+    })
+}
+
+fn sort(order: i32, target: i32) -> Option<Sort> {
+    let order = match order.try_into().ok()? {
+        etcd_client::SortOrder::None => SortOrder::None,
+        etcd_client::SortOrder::Ascend => SortOrder::Ascend,
+        etcd_client::SortOrder::Descend => SortOrder::Descend,
     };
-    Some(Txn { guards: repeated(message, 1, guard)?, success: repeated(message, 2, operation)?, failure: repeated(message, 3, operation)? })
-}
-
-fn guard(message: &[u8]) -> Option<Guard> {
-    const RANGE_END: u64 = 64;
-    let [relation, target, key, version, created, modified, value, lease] = numbered(message)?;
-    let target = match target.unsigned {
-        0 => GuardTarget::Version(version.signed()),
-        1 => GuardTarget::CreateRevision(created.signed()),
-        2 => GuardTarget::ModRevision(modified.signed()),
-        3 => GuardTarget::Value(blob(value)),
-        4 => GuardTarget::Lease(lease.signed()),
-        _ => return None,
+    let target = match target.try_into().ok()? {
+        etcd_client::SortTarget::Key => SortTarget::Key,
+        etcd_client::SortTarget::Version => SortTarget::Version,
+        etcd_client::SortTarget::Create => SortTarget::CreateRevision,
+        etcd_client::SortTarget::Mod => SortTarget::ModRevision,
+        etcd_client::SortTarget::Value => SortTarget::Value,
     };
-    let relation = variant(&[Relation::Equal, Relation::Greater, Relation::Less, Relation::NotEqual], relation)?;
-    let range_end = repeated(message, RANGE_END, |end| Some(end.into()))?.pop().unwrap_or_default();
-    Some(Guard { key: blob(key), range_end, target, relation })
+    Some(Sort { order, target })
 }
 
-pub(crate) fn keep_alive(message: &[u8]) -> Option<Request> {
-    numbered(message).map(|[id]| Request::LeaseKeepAlive { id: id.signed() })
+fn guard(compare: PbCompare) -> Option<Guard> {
+    let relation = match compare.result.try_into().ok()? {
+        CompareOp::Equal => Relation::Equal,
+        CompareOp::Greater => Relation::Greater,
+        CompareOp::Less => Relation::Less,
+        CompareOp::NotEqual => Relation::NotEqual,
+    };
+    let target = match (compare.target.try_into().ok()?, compare.target_union) {
+        (PbCompareTarget::Version, Some(PbTargetUnion::Version(version))) => GuardTarget::Version(version),
+        (PbCompareTarget::Create, Some(PbTargetUnion::CreateRevision(revision))) => GuardTarget::CreateRevision(revision),
+        (PbCompareTarget::Mod, Some(PbTargetUnion::ModRevision(revision))) => GuardTarget::ModRevision(revision),
+        (PbCompareTarget::Value, Some(PbTargetUnion::Value(value))) => GuardTarget::Value(value.into()),
+        (PbCompareTarget::Lease, Some(PbTargetUnion::Lease(lease))) => GuardTarget::Lease(lease),
+        // etcd reads only the target's own operand, and one that is not set is zero (`compareKV`).
+        (PbCompareTarget::Version, _) => GuardTarget::Version(0),
+        (PbCompareTarget::Create, _) => GuardTarget::CreateRevision(0),
+        (PbCompareTarget::Mod, _) => GuardTarget::ModRevision(0),
+        (PbCompareTarget::Value, _) => GuardTarget::Value(Blob::default()),
+        (PbCompareTarget::Lease, _) => GuardTarget::Lease(0),
+    };
+    Some(Guard { key: compare.key.into(), range_end: compare.range_end.into(), target, relation })
+}
+
+pub(crate) fn keep_alive(message: Bytes) -> Option<Request> {
+    decode(message).map(|proto::IdRequest { id }| Request::LeaseKeepAlive { id })
 }
 
 /// The response to a request; of `RangeStream`, one chunk.
-pub(crate) fn answer(request: &Request, mut message: &[u8]) -> Option<Answer> {
-    if matches!(request, Request::Range(range) if range.stream) {
-        message = numbered::<1>(message)?[0].bytes;
-    }
-    let [header, second, third, fourth] = numbered(message)?;
-    let body = match request {
-        Request::Range(_) => AnswerBody::Range(range_answer(message)?),
-        Request::Put(_) => AnswerBody::Put { prev_kv: previous(second)? },
-        Request::Delete(_) => AnswerBody::Delete { deleted: second.signed(), prev_kvs: repeated(message, 3, key_value)? },
-        Request::Txn(_) => AnswerBody::Txn { succeeded: second.is_set(), responses: responses(message, NESTING_MAX)? },
-        Request::Compact(_) => AnswerBody::Compact,
-        Request::LeaseGrant { .. } | Request::LeaseKeepAlive { .. } => AnswerBody::Lease { id: second.signed(), ttl: third.signed() },
-        Request::LeaseRevoke { id } => AnswerBody::Lease { id: *id, ttl: 0 },
-        Request::LeaseTimeToLive { .. } => {
-            let keys = repeated(message, 5, |key| Some(key.into()))?;
-            AnswerBody::LeaseTimeToLive { id: second.signed(), ttl: third.signed(), granted: fourth.signed(), keys }
+pub(crate) fn answer(request: &Request, message: Bytes) -> Option<Answer> {
+    let (header, body) = match request {
+        Request::Range(range) => {
+            let response: PbRangeResponse =
+                if range.stream { decode::<PbRangeStreamResponse>(message)?.range_response.unwrap_or_default() } else { decode(message)? };
+            (response.header, AnswerBody::Range(range_answer(&response)))
         }
-        Request::Leases => AnswerBody::Leases(repeated(message, 2, |lease| numbered(lease).map(|[id]| id.signed()))?),
-        Request::Lock { .. } => AnswerBody::Lock { key: blob(second) },
-        Request::Unlock { .. } => AnswerBody::Unlock,
+        Request::Put(_) => {
+            let response: PbPutResponse = decode(message)?;
+            (response.header, AnswerBody::Put { prev_kv: previous(&response) })
+        }
+        Request::Delete(_) => {
+            let PbDeleteResponse { header, deleted, prev_kvs } = decode(message)?;
+            (header, AnswerBody::Delete { deleted, prev_kvs: key_values(&prev_kvs) })
+        }
+        Request::Txn(_) => {
+            let response: PbTxnResponse = decode(message)?;
+            let is_recordable = |body: &AnswerBody| matches!(body, AnswerBody::Txn { responses, .. } if nesting(responses) <= NESTING_MAX);
+            (response.header, txn_answer(&response).ok().filter(is_recordable)?)
+        }
+        Request::Compact(_) => (decode::<PbCompactionResponse>(message)?.header, AnswerBody::Compact),
+        Request::LeaseGrant { .. } => {
+            let PbLeaseGrantResponse { header, id, ttl, .. } = decode(message)?;
+            (header, AnswerBody::Lease { id, ttl })
+        }
+        Request::LeaseKeepAlive { .. } => {
+            let PbLeaseKeepAliveResponse { header, id, ttl } = decode(message)?;
+            (header, AnswerBody::Lease { id, ttl })
+        }
+        Request::LeaseRevoke { id } => (decode::<PbLeaseRevokeResponse>(message)?.header, AnswerBody::Lease { id: *id, ttl: 0 }),
+        Request::LeaseTimeToLive { .. } => {
+            let PbLeaseTimeToLiveResponse { header, id, ttl, granted_ttl, keys } = decode(message)?;
+            (header, AnswerBody::LeaseTimeToLive { id, ttl, granted: granted_ttl, keys: keys.into_iter().map(Blob::from).collect() })
+        }
+        Request::Leases => {
+            let PbLeaseLeasesResponse { header, leases } = decode(message)?;
+            (header, AnswerBody::Leases(leases.iter().map(|lease| lease.id).collect()))
+        }
+        Request::Lock { .. } => {
+            let PbLockResponse { header, key } = decode(message)?;
+            (header, AnswerBody::Lock { key: key.into() })
+        }
+        Request::Unlock { .. } => (decode::<PbUnlockResponse>(message)?.header, AnswerBody::Unlock),
         Request::Maintenance(_) | Request::Membership(_) | Request::Auth(_) => return None,
     };
-    let [_cluster, member, revision, term] = numbered(header.bytes)?;
-    Some(Answer { member_id: member.unsigned, revision: revision.signed(), raft_term: term.unsigned, body })
+    let PbResponseHeader { member_id, revision, raft_term, .. } = header.unwrap_or_default();
+    Some(Answer { member_id, revision, raft_term, body })
+}
+
+/// How deep transactions are nested in these responses.
+fn nesting(responses: &[TxnAnswer]) -> u32 {
+    let depth = |response: &TxnAnswer| match &response.body {
+        TxnAnswerBody::Txn { responses, .. } => 1 + nesting(responses),
+        _ => 0,
+    };
+    responses.iter().map(depth).max().unwrap_or(0)
 }
 
 /// Adds a chunk of `RangeStream` to those before it. Only the last one has a header, `more` and `count`.
@@ -165,141 +241,58 @@ pub(crate) fn join(before: Answer, mut chunk: Answer) -> Answer {
     chunk
 }
 
-fn revision_of(header: Value<'_>) -> Option<i64> {
-    numbered(header.bytes).map(|[_cluster, _member, revision]| revision.signed())
-}
-
-fn range_answer(message: &[u8]) -> Option<RangeAnswer> {
-    let [_header, _kvs, more, count] = numbered(message)?;
-    Some(RangeAnswer { kvs: repeated(message, 2, key_value)?, more: more.is_set(), count: count.signed() })
-}
-
-fn responses(message: &[u8], nesting: u32) -> Option<Vec<TxnAnswer>> {
-    repeated(message, 3, |response| {
-        let (kind, message) = one_of(response)?;
-        let [header, second] = numbered(message)?;
-        let body = match kind {
-            1 => TxnAnswerBody::Range(range_answer(message)?),
-            2 => TxnAnswerBody::Put { prev_kv: previous(second)? },
-            3 => TxnAnswerBody::Delete { deleted: second.signed(), prev_kvs: repeated(message, 3, key_value)? },
-            4 => TxnAnswerBody::Txn { succeeded: second.is_set(), responses: responses(message, nesting.checked_sub(1)?)? },
-            _ => return None,
-        };
-        Some(TxnAnswer { revision: revision_of(header)?, body })
-    })
-}
-
-fn key_value(message: &[u8]) -> Option<KeyValue> {
-    let [key, created, modified, version, value, lease] = numbered(message)?;
-    Some(KeyValue {
-        key: blob(key),
-        value: blob(value),
-        create_revision: created.signed(),
-        mod_revision: modified.signed(),
-        version: version.signed(),
-        lease: lease.signed(),
-    })
-}
-
-/// A field `prev_kv`. One that is there is not empty: it has a key.
-fn previous(field: Value<'_>) -> Option<Option<Box<KeyValue>>> {
-    if field.bytes.is_empty() { Some(None) } else { key_value(field.bytes).map(|kv| Some(Box::new(kv))) }
-}
-
 pub(crate) enum WatchRequest {
-    Create { key: Blob, range_end: Blob, start_revision: i64, options: WatchOptions },
+    Create(NewWatch),
     Cancel { id: i64 },
     Progress,
 }
 
-pub(crate) fn watch_request(message: &[u8]) -> Option<WatchRequest> {
-    const FILTERS: u64 = 5;
-    let message = match one_of(message)? {
-        (1, create) => create,
-        (2, cancel) => return numbered(cancel).map(|[id]| WatchRequest::Cancel { id: id.signed() }),
-        (3, _) => return Some(WatchRequest::Progress),
-        _ => return None,
-    };
-    let [key, end, start, progress, _filters, previous, _id, fragment] = numbered(message)?;
-    let mut options =
-        WatchOptions { previous: previous.is_set(), progress: progress.is_set(), fragment: fragment.is_set(), ..WatchOptions::default() };
-    fields(message, |number, value| {
-        // Filters come packed, a byte each, or one by one.
-        let single = value.is_number.then_some(value.unsigned);
-        for filter in value.bytes.iter().copied().map(u64::from).chain(single).filter(|_| number == FILTERS) {
-            options.no_put |= filter == 0;
-            options.no_delete |= filter == 1;
-        }
-        Some(())
-    })?;
-    // etcd takes the empty key for the lowest one.
-    let key = if key.bytes.is_empty() { [0].into() } else { blob(key) };
-    Some(WatchRequest::Create { key, range_end: blob(end), start_revision: start.signed(), options })
-}
-
-pub(crate) struct WatchResponse {
-    pub(crate) revision: i64,
+pub(crate) struct NewWatch {
+    /// With 0, etcd chooses one.
     pub(crate) id: i64,
-    pub(crate) is_created: bool,
-    pub(crate) is_cancelled: bool,
-    pub(crate) compact_revision: i64,
-    pub(crate) reason: String,
-    pub(crate) is_fragment: bool,
-    pub(crate) events: Vec<WatchEvent>,
+    pub(crate) key: Blob,
+    pub(crate) range_end: Blob,
+    pub(crate) start_revision: Revision,
+    pub(crate) options: WatchOptions,
 }
 
-pub(crate) fn watch_response(message: &[u8]) -> Option<WatchResponse> {
-    let event = |message: &[u8]| {
-        let [kind, kv, before] = numbered(message)?;
-        Some(WatchEvent { deleted: variant(&[false, true], kind)?, kv: key_value(kv.bytes)?, previous: previous(before)? })
-    };
-    let [header, id, created, cancelled, compacted, reason, fragment] = numbered(message)?;
-    Some(WatchResponse {
-        revision: revision_of(header)?,
-        id: id.signed(),
-        is_created: created.is_set(),
-        is_cancelled: cancelled.is_set(),
-        compact_revision: compacted.signed(),
-        reason: String::from_utf8_lossy(reason.bytes).into_owned(),
-        is_fragment: fragment.is_set(),
-        events: repeated(message, 11, event)?,
+pub(crate) fn watch_request(message: Bytes) -> Option<WatchRequest> {
+    Some(match decode::<proto::WatchRequest>(message)?.request? {
+        WatchRequestUnion::Create(create) => WatchRequest::Create(new_watch(create)),
+        WatchRequestUnion::Cancel(proto::IdRequest { id }) => WatchRequest::Cancel { id },
+        WatchRequestUnion::Progress(()) => WatchRequest::Progress,
     })
 }
 
-#[cfg(test)]
-mod tests {
-    use proptest::prelude::*;
+fn new_watch(create: proto::WatchCreateRequest) -> NewWatch {
+    let options = WatchOptions {
+        previous: create.prev_kv,
+        progress: create.progress_notify,
+        fragment: create.fragment,
+        no_put: create.filters.contains(&WatchFilterType::NoPut.into()),
+        no_delete: create.filters.contains(&WatchFilterType::NoDelete.into()),
+    };
+    // etcd replaces the empty key in the same way, before it looks at anything else in the request.
+    let key = if create.key.is_empty() { [0].into() } else { create.key.into() };
+    NewWatch { id: create.watch_id, key, range_end: create.range_end.into(), start_revision: create.start_revision, options }
+}
 
-    use super::*;
+pub(crate) struct WatchResponse {
+    pub(crate) id: i64,
+    pub(crate) revision: Revision,
+    /// Whether it answers a request for a new watch, which was created or rejected.
+    pub(crate) is_confirmation: bool,
+    pub(crate) is_fragment: bool,
+    pub(crate) body: WatchBody,
+}
 
-    fn field(number: u8, bytes: &[u8]) -> Vec<u8> {
-        [&[number << 3 | 2, bytes.len() as u8], bytes].concat()
-    }
-
-    #[test]
-    fn transactions_are_nested_up_to_a_limit() {
-        let nested = |depth: u32| (0..depth).fold(Vec::new(), |inner, _| field(2, &field(4, &inner)));
-        assert!(txn(&nested(NESTING_MAX), NESTING_MAX).is_some());
-        assert!(txn(&nested(NESTING_MAX + 1), NESTING_MAX).is_none());
-    }
-
-    #[test]
-    fn filters_are_read_packed_and_one_by_one() {
-        let filters = |create: &[u8]| match watch_request(&field(1, create)) {
-            Some(WatchRequest::Create { options, .. }) => (options.no_put, options.no_delete),
-            _ => panic!("no watch"),
-        };
-        assert_eq!(filters(&field(5, &[0, 1])), (true, true));
-        assert_eq!(filters(&field(5, &[])), (false, false));
-        assert_eq!(filters(&[5 << 3, 0]), (true, false));
-        assert_eq!(filters(&[5 << 3, 1]), (false, true));
-    }
-
-    proptest! {
-        #[test]
-        fn no_message_makes_it_panic(message in prop::collection::vec(0..40_u8, 0..40)) {
-            let _ = (txn(&message, NESTING_MAX), answer(&Request::Txn(Txn::default()), &message));
-            let _ = (watch_request(&message), watch_response(&message));
-        }
-    }
+pub(crate) fn watch_response(message: Bytes) -> Option<WatchResponse> {
+    let response: PbWatchResponse = decode(message)?;
+    Some(WatchResponse {
+        id: response.watch_id,
+        revision: response.header.unwrap_or_default().revision,
+        is_confirmation: response.created,
+        is_fragment: response.fragment,
+        body: watch_body(&etcd_client::WatchResponse(response)).ok()?,
+    })
 }

@@ -51,7 +51,8 @@ pub struct Options {
     pub begins_with_key: Blob,
     /// How far the collectors are, if there are any: a compaction is held back until one has its revision.
     pub collected: Option<CollectorProgress>,
-    /// The process that has made a connection, by the dialer's address and the proxy's own; none refuses it. It may block.
+    /// The process that has made a connection, by the dialer's address and the proxy's own; 0 if it is unknown, and none to refuse
+    /// the connection. It may block.
     pub process_of: fn(SocketAddr, SocketAddr) -> Option<u32>,
 }
 

@@ -6,6 +6,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use rustc_hash::FxHashMap;
 use ticketcd_client::etcd::errors::classify_status;
 use ticketcd_history::call::CallOutcome;
@@ -26,8 +27,9 @@ const RESPONSE_BYTES_MAX: usize = 512 << 20;
 const OK: i32 = 0;
 const UNKNOWN: i32 = 2;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Side {
+/// An end of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Side {
     Program,
     Member,
 }
@@ -147,7 +149,7 @@ impl Tap {
 }
 
 impl Exchange {
-    fn request(&mut self, message: &[u8], journal: &mut Journal) -> Option<()> {
+    fn request(&mut self, message: Bytes, journal: &mut Journal) -> Option<()> {
         match self {
             Self::Expected(read) => *self = Self::Unary { call: journal.invoke(read(message)?), answer: None },
             Self::Unary { .. } => return None,
@@ -157,7 +159,7 @@ impl Exchange {
         Some(())
     }
 
-    fn response(&mut self, message: &[u8], journal: &mut Journal) -> Option<()> {
+    fn response(&mut self, message: Bytes, journal: &mut Journal) -> Option<()> {
         match self {
             Self::Expected(_) => return None,
             Self::Unary { call, answer } => {

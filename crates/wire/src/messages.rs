@@ -116,11 +116,11 @@ fn compare(guard: &Guard) -> Compare {
     compare.with_range(guard.range_end.as_bytes())
 }
 
-pub(super) fn range_answer(response: &PbRangeResponse) -> RangeAnswer {
+pub fn range_answer(response: &PbRangeResponse) -> RangeAnswer {
     RangeAnswer { kvs: key_values(&response.kvs), more: response.more, count: response.count }
 }
 
-pub(super) fn txn_answer(response: &PbTxnResponse) -> Result<AnswerBody, Malformed> {
+pub fn txn_answer(response: &PbTxnResponse) -> Result<AnswerBody, Malformed> {
     Ok(AnswerBody::Txn { succeeded: response.succeeded, responses: operation_answers(response)? })
 }
 
@@ -143,7 +143,7 @@ fn operation_answer(response: &PbResponseOp) -> Result<TxnAnswer, Malformed> {
     Ok(TxnAnswer { revision: header.as_ref().map_or(0, |header| header.revision), body })
 }
 
-pub(super) fn previous(response: &PbPutResponse) -> Option<Box<KeyValue>> {
+pub fn previous(response: &PbPutResponse) -> Option<Box<KeyValue>> {
     response.prev_kv.as_ref().map(|kv| Box::new(key_value(kv)))
 }
 
