@@ -4,7 +4,7 @@ use clap::ValueHint;
 use ticketcd_history::run_info::{Profile, WorkloadKind};
 
 use crate::report::result::DEVELOPMENT_BUILD;
-use crate::scenario::{self, types::Load};
+use crate::scenario::{self, Override, types::Load};
 
 use super::output::Judged;
 use super::run_flags::{LiveFlags, RunFlags};
@@ -45,13 +45,13 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let duration = flags.budget.map_or_else(|| DURATION.to_owned(), |budget| budget.to_string());
     let shop = lasting_shop("capacity", "The highest rate that the cluster holds.").filter(|_| scenario.is_none());
     let search = [
-        "fault=[]".to_owned(),
-        "load.arrivals.search={}".to_owned(),
-        format!("load.buyers={}", load.buyers.max(BUYERS_MIN)),
-        format!("load.duration={duration:?}"),
+        Override::new("fault", toml::value::Array::new()),
+        Override::new("load.arrivals.search", toml::Table::new()),
+        Override::new("load.buyers", load.buyers.max(BUYERS_MIN)),
+        Override::new("load.duration", duration),
         super::objective::setting(&objectives)?,
     ];
-    flags.set = shop.chain(search).chain(std::mem::take(&mut flags.set)).collect();
+    flags.presets = shop.chain(search).collect();
     // There are no faults; this leaves out the maintenance that an existing cluster does not allow.
     flags.skip_unavailable_faults = true;
     if Profile::CURRENT == Profile::Dev {
@@ -65,9 +65,15 @@ pub(super) const SHOP: &str = "quickstart";
 
 /// What changes in that scenario, for a run of this name: its stock lasts. Buyers seldom meet at one ticket, so that latency shows what the
 /// members do and not who lost a race.
-pub(super) fn lasting_shop(name: &str, description: &str) -> impl Iterator<Item = String> {
-    let stock = ["dataset.popularity=\"uniform\"", "dataset.stock.min=4000", "dataset.stock.max=16000"];
-    [format!("name={name:?}"), format!("description={description:?}")].into_iter().chain(stock.map(str::to_owned))
+pub(super) fn lasting_shop(name: &str, description: &str) -> impl Iterator<Item = Override> {
+    let overrides = [
+        Override::new("name", name),
+        Override::new("description", description),
+        Override::new("dataset.popularity", "uniform"),
+        Override::new("dataset.stock.min", 4_000),
+        Override::new("dataset.stock.max", 16_000),
+    ];
+    overrides.into_iter()
 }
 
 /// The operation that a load is about.

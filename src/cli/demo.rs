@@ -86,7 +86,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
 
 /// Runs a step and returns whether it ended as expected; `None` when it was interrupted.
 async fn execute_step(step: &Step, args: &Args, directory: &Path, page: Option<Page>) -> Result<Option<bool>, Failure> {
-    let scenario = scenario::load(step.scenario, &args.cluster.overrides())?;
+    let scenario = scenario::load_with(step.scenario, &args.cluster.overrides())?;
     let screen = Screen::of_stdout();
     let buyers = count(scenario.load.buyers.into());
     print(&format!("{}\n", screen.wrapped("", &step.title.replace("{buyers}", &buyers))))?;

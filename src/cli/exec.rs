@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::ValueHint;
 
 use crate::run::RunOptions;
-use crate::scenario;
+use crate::scenario::{self, Override};
 
 use super::output::Judged;
 use super::run::{new_seed, run_once};
@@ -47,10 +47,10 @@ pub(super) struct Args {
 
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     // Flags are shorthands for keys, so that they end up in the resolved scenario.
-    let mut overrides = [args.set, args.cluster.overrides()].concat();
-    overrides.extend(args.fail_on_warnings.then(|| "program.fail_on_warnings=true".to_owned()));
-    overrides.extend(args.record_values.then(|| "program.record_values=true".to_owned()));
-    let options = RunOptions::new(scenario::load(&args.scenario, &overrides)?, args.seed.unwrap_or_else(new_seed), args.out);
+    let mut overrides = [Override::parse_all(&args.set)?, args.cluster.overrides()].concat();
+    overrides.extend(args.fail_on_warnings.then(|| Override::new("program.fail_on_warnings", true)));
+    overrides.extend(args.record_values.then(|| Override::new("program.record_values", true)));
+    let options = RunOptions::new(scenario::load_with(&args.scenario, &overrides)?, args.seed.unwrap_or_else(new_seed), args.out);
     let options = RunOptions { program: Some(args.command), fail_fast: args.fail_fast, ..options };
     run_once(options, LiveFlags::default(), &args.judged).await
 }

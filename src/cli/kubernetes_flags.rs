@@ -3,6 +3,7 @@
 use clap::builder::PossibleValuesParser;
 
 use super::run_flags::STARTED;
+use crate::scenario::Override;
 
 /// They follow the flags of the backend, whose choice they widen.
 #[derive(Default, clap::Args)]
@@ -33,9 +34,10 @@ fn with_pods(image: clap::Arg) -> clap::Arg {
 
 impl KubernetesFlags {
     /// The changes that these flags make to a scenario.
-    pub(super) fn overrides(&self) -> Vec<String> {
+    pub(super) fn overrides(&self) -> Vec<Override> {
         let settings = [("context", &self.context), ("namespace", &self.namespace), ("ticketcd_image", &self.ticketcd_image)];
-        let named = settings.into_iter().filter_map(|(key, value)| Some(format!("cluster.kubernetes.{key}={:?}", value.as_ref()?)));
-        named.chain(self.drivers.map(|drivers| format!("load.drivers={drivers}"))).collect()
+        let named =
+            settings.into_iter().filter_map(|(key, value)| Some(Override::new(format!("cluster.kubernetes.{key}"), value.as_deref()?)));
+        named.chain(self.drivers.map(|drivers| Override::new("load.drivers", drivers))).collect()
     }
 }

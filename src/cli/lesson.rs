@@ -42,7 +42,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let Some(name) = &args.lesson else {
         return print(&format!("{}\nBegin with `ticketcd lesson oversell`.\n", list(scenario::LESSONS)?));
     };
-    let scenario = scenario::load(&scenario_of(name), &args.cluster.overrides())?;
+    let scenario = scenario::load_with(&scenario_of(name), &args.cluster.overrides())?;
     let Some(lesson) = scenario.lesson.clone() else {
         return Err(Failure::Usage(format!("{name} has no [lesson] table: `ticketcd run` runs it")));
     };

@@ -20,7 +20,7 @@ use crate::testbed::Backend;
 
 use super::output::{Judged, append_step_summary, create_directory};
 use super::report::refresh_matrix;
-use super::run_flags::RunFlags;
+use super::run_flags::{RunFlags, etcd_override};
 use super::{Exit, Failure, cannot_write, interruptible, note_wrapped, print_as, shown, to_json};
 
 /// The variant of a plan that only repeats: nothing varies but the seed.
@@ -85,8 +85,8 @@ pub(super) async fn rerun(matrix: &Path, flags: &RunFlags, judged: &Judged) -> R
         let directory = plain.ok_or_else(|| refused(format!("{:?} is no directory of it", row.directory)))?;
         let info = directory.read_info().map_err(|error| refused(error.to_string()))?;
         // A cluster that existed before has the etcd it has.
-        let etcd = Some(info.etcd.path).filter(|path| !path.is_empty()).map(|path| format!("cluster.etcd={path:?}"));
-        let scenario = scenario::load(&directory.scenario().display().to_string(), etcd.as_slice())?;
+        let etcd = (!info.etcd.path.is_empty()).then(|| etcd_override(&info.etcd.path));
+        let scenario = scenario::load_with(&directory.scenario().display().to_string(), etcd.as_slice())?;
         Ok(PlannedRun { variant: row.variant, directory: row.directory, scenario, seed: info.seed })
     };
     let runs: Vec<PlannedRun> = recorded.rows.into_iter().map(planned).collect::<Result<_, Failure>>()?;

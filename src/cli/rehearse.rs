@@ -8,7 +8,7 @@ use crate::release::{UpgradePath, upgrade_path};
 use crate::report::numbers::counted;
 use crate::run::rehearsal;
 use crate::scenario::types::Pinning;
-use crate::scenario::{self, Scenario};
+use crate::scenario::{self, Override, Scenario};
 
 use super::capacity::{SHOP, lasting_shop};
 use super::output::Judged;
@@ -16,15 +16,8 @@ use super::run::{new_seed, run_once};
 use super::run_flags::{LiveFlags, RunFlags};
 use super::{Exit, Failure, note_wrapped, objective, offered};
 
-/// An open-loop load far below what the cluster reaches, so that latencies show the upgrade and not an overloaded machine. It has buyers to
-/// spare for the requests that wait for an election.
-const PACE: [&str; 2] = ["load.buyers=300", "load.arrivals.poisson.rate=\"20%\""];
-
 const NO_FAILOVER: &str = "warning: the clients of this scenario keep sending to a member that is down; to see what an application would, \
                            add --set load.members=failover";
-
-/// What changes further where members are killed: transactions that are guarded by a range. They show soonest that a member has lost its place.
-const FAULT_OVERRIDES: [&str; 2] = ["load.mix.purchase=60", "load.mix.range_guard=40"];
 
 /// Replaces the etcd of one member after the other while a shop sells tickets, waits for each to be healthy and for the cluster to have the
 /// new version, and verifies everything that was recorded. etcd skips no release line: the releases between are found, or installed.
@@ -83,13 +76,23 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     run_once(flags.options(scenario, args.seed.unwrap_or_else(new_seed)), LiveFlags::default(), &args.judged).await
 }
 
+/// The load of the default scenario. It is open-loop and far below what the cluster reaches, so that latencies show the upgrade and not
+/// an overloaded machine. It has buyers to spare for the requests that wait for an election.
+fn default_load(with_faults: bool) -> Vec<Override> {
+    let mut overrides = vec![Override::new("load.buyers", 300), Override::new("load.arrivals.poisson.rate", "20%")];
+    if with_faults {
+        // Transactions that are guarded by a range are the quickest to show that a killed member has lost its place.
+        overrides.extend([Override::new("load.mix.purchase", 60), Override::new("load.mix.range_guard", 40)]);
+    }
+    overrides
+}
+
 /// The scenario of the rehearsal, checked like one from a file.
 fn scenario_of(args: &Args, path: &UpgradePath) -> Result<Scenario, Failure> {
-    let with_faults = FAULT_OVERRIDES.iter().filter(|_| args.faults);
-    let pace = PACE.iter().chain(with_faults).map(|text| (*text).to_owned());
-    let shop = lasting_shop("rehearsal", "An etcd upgrade under load.").chain(pace).filter(|_| args.scenario.is_none());
+    let shop =
+        lasting_shop("rehearsal", "An etcd upgrade under load.").chain(default_load(args.faults)).filter(|_| args.scenario.is_none());
     let objectives = (!args.objective.is_empty()).then(|| objective::setting(&args.objective)).transpose()?;
-    let overrides: Vec<String> = shop.chain(objectives).chain(args.set.iter().cloned()).collect();
+    let overrides: Vec<Override> = shop.chain(objectives).chain(Override::parse_all(&args.set)?).collect();
     let rehearse = |scenario: &mut Scenario| {
         if let Some(snapshot) = &args.snapshot {
             scenario.cluster.snapshot = Some(snapshot.clone());

@@ -1,11 +1,12 @@
 //! Flags of the commands that run scenarios: on which cluster, how, and whether the run is shown while it happens.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::ValueHint;
 use clap::builder::PossibleValuesParser;
 use ticketcd_history::{io_reason, nanos};
+use toml::Value;
 
 use super::connection::TlsFlags;
 use super::kubernetes_flags::KubernetesFlags;
@@ -15,7 +16,7 @@ use crate::live::{Address, Page, open};
 use crate::report::numbers::duration;
 use crate::run::{self, RunOptions};
 use crate::scenario::units::Span;
-use crate::scenario::{self, Scenario};
+use crate::scenario::{self, Override, Scenario};
 use crate::terminal::note;
 use crate::testbed::{Backend, Cluster, Maintenance};
 
@@ -41,9 +42,9 @@ impl BackendFlags {
     }
 
     /// The changes that these flags make to a scenario.
-    pub(super) fn overrides(&self) -> Vec<String> {
-        let backend = self.chosen().map(|name| format!("cluster.backend={name:?}"));
-        let image = self.image.as_ref().map(|image| format!("cluster.image={image:?}"));
+    pub(super) fn overrides(&self) -> Vec<Override> {
+        let backend = self.chosen().map(|name| Override::new("cluster.backend", name));
+        let image = self.image.as_deref().map(|image| Override::new("cluster.image", image));
         backend.into_iter().chain(image).collect()
     }
 }
@@ -60,9 +61,8 @@ pub(super) struct ClusterFlags {
 
 impl ClusterFlags {
     /// The changes that these flags make to a scenario.
-    pub(super) fn overrides(&self) -> Vec<String> {
-        let etcd = self.etcd.iter().map(|etcd| format!("cluster.etcd={etcd:?}"));
-        etcd.chain(self.backend.overrides()).collect()
+    pub(super) fn overrides(&self) -> Vec<Override> {
+        self.etcd.as_deref().map(etcd_override).into_iter().chain(self.backend.overrides()).collect()
     }
 
     /// These settings, with what these flags say.
@@ -71,6 +71,18 @@ impl ClusterFlags {
         let backend = named.map_or(settings.backend, |(_, backend)| backend);
         Cluster { backend, etcd: self.etcd.map(Into::into), image: self.backend.image, ..settings }
     }
+}
+
+/// The override of `--etcd`.
+pub(super) fn etcd_override(version_or_path: &str) -> Override {
+    Override::new("cluster.etcd", version_or_path)
+}
+
+/// A path as a scenario stores it: absolute, because a run may be repeated from another directory.
+fn stored_path(path: &Path) -> Result<String, Failure> {
+    let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    let not_text = || Failure::Usage(format!("the path {} is not valid UTF-8; rename the file, or pass a link to it", absolute.display()));
+    absolute.to_str().map(str::to_owned).ok_or_else(not_text)
 }
 
 /// The flags that name an existing cluster.
@@ -118,45 +130,39 @@ impl ExternalFlags {
     ///
     /// # Errors
     /// When a password is among the arguments, where every user of the machine can read it.
-    pub(super) fn overrides(&self) -> Result<Vec<String>, Failure> {
-        let mut overrides = match &self.selector {
-            Some(selector) => vec!["cluster.backend=\"kubernetes\"".to_owned(), format!("cluster.kubernetes.selector={selector:?}")],
+    pub(super) fn overrides(&self) -> Result<Vec<Override>, Failure> {
+        let mut overrides = match self.selector.as_deref() {
+            Some(selector) => vec![Override::new("cluster.backend", "kubernetes"), Override::new("cluster.kubernetes.selector", selector)],
             None if self.endpoints.is_empty() => return Ok(Vec::new()),
             None => self.of_endpoints()?,
         };
-        overrides.extend(self.secret.iter().map(|secret| format!("cluster.kubernetes.secret={secret:?}")));
-        let quoted = |text: &str| format!("{text:?}");
-        let file = |path: &Option<PathBuf>| {
-            // A run is repeated from another directory, too.
-            let path = path.as_ref().map(|path| std::path::absolute(path).unwrap_or_else(|_| path.clone()));
-            path.map(|path| quoted(&path.display().to_string()))
-        };
-        let switch = |is_on: bool| is_on.then(|| "true".to_owned());
+        overrides.extend(self.secret.as_deref().map(|secret| Override::new("cluster.kubernetes.secret", secret)));
+        let file = |path: &Option<PathBuf>| path.as_deref().map(stored_path).transpose();
         let settings = [
-            ("cacert", file(&self.tls.cacert)),
-            ("cert", file(&self.tls.cert)),
-            ("key", file(&self.tls.key)),
-            ("password_file", file(&self.password_file)),
-            ("prefix", self.prefix.as_deref().map(quoted)),
-            ("server_name", self.tls.server_name.as_deref().map(quoted)),
-            ("user", self.user_name()?.map(quoted)),
-            ("insecure_skip_tls_verify", switch(self.tls.skip_tls_verify == Some(true))),
-            ("allow", (!self.allow.is_empty()).then(|| format!("{:?}", self.allow))),
-            ("quota", self.quota.as_deref().map(quoted)),
-            ("keep_data", switch(self.keep_data)),
+            ("cacert", file(&self.tls.cacert)?.map(Value::from)),
+            ("cert", file(&self.tls.cert)?.map(Value::from)),
+            ("key", file(&self.tls.key)?.map(Value::from)),
+            ("password_file", file(&self.password_file)?.map(Value::from)),
+            ("prefix", self.prefix.as_deref().map(Value::from)),
+            ("server_name", self.tls.server_name.as_deref().map(Value::from)),
+            ("user", self.user_name()?.map(Value::from)),
+            ("insecure_skip_tls_verify", self.tls.skip_tls_verify.filter(|is_set| *is_set).map(Value::from)),
+            ("allow", (!self.allow.is_empty()).then(|| self.allow.clone().into())),
+            ("quota", self.quota.as_deref().map(Value::from)),
+            ("keep_data", self.keep_data.then_some(true.into())),
         ];
-        overrides.extend(settings.into_iter().filter_map(|(name, value)| Some(format!("cluster.external.{name}={}", value?))));
+        overrides.extend(settings.into_iter().filter_map(|(name, value)| Some(Override::new(format!("cluster.external.{name}"), value?))));
         Ok(overrides)
     }
 
-    fn of_endpoints(&self) -> Result<Vec<String>, Failure> {
+    fn of_endpoints(&self) -> Result<Vec<Override>, Failure> {
         let with_tls = self.tls.cacert.is_some() || self.tls.cert.is_some() || self.tls.transport == Some(false);
         let endpoints = Endpoint::list(&self.endpoints, with_tls).map_err(Failure::usage)?;
         let endpoints: Vec<String> = endpoints.iter().map(ToString::to_string).collect();
         Ok(vec![
-            "cluster.backend=\"external\"".to_owned(),
-            format!("cluster.members={}", endpoints.len()),
-            format!("cluster.external.endpoints={endpoints:?}"),
+            Override::new("cluster.backend", "external"),
+            Override::new("cluster.members", u32::try_from(endpoints.len()).unwrap_or(u32::MAX)),
+            Override::new("cluster.external.endpoints", endpoints),
         ])
     }
 
@@ -197,6 +203,9 @@ pub(super) struct RunFlags {
     /// Override a key of the scenario, such as load.buyers=500
     #[arg(long, value_name = "KEY.PATH=VALUE")]
     pub set: Vec<String>,
+    // What the command itself changes in the scenario. `--set` comes after it.
+    #[arg(skip)]
+    pub presets: Vec<Override>,
     /// Time for everything, such as 5m: a load that does not fit is shortened, and faults after its end are skipped
     #[arg(long, value_name = "TIME")]
     pub budget: Option<Span>,
@@ -222,9 +231,11 @@ impl RunFlags {
     /// When the scenario cannot be used with them.
     pub(super) fn load(&self, name: &str, strategy: Option<&str>, etcd: Option<&str>) -> Result<Scenario, Failure> {
         // Flags are shorthands for keys, so that they are checked like keys and end up in the resolved scenario.
-        let mut overrides = [self.external.overrides()?, self.set.clone(), self.backend.overrides(), self.kubernetes.overrides()].concat();
-        overrides.extend(strategy.map(|strategy| format!("load.strategy={strategy:?}")));
-        overrides.extend(etcd.map(|etcd| format!("cluster.etcd={etcd:?}")));
+        let set = Override::parse_all(&self.set)?;
+        let mut overrides =
+            [self.external.overrides()?, self.presets.clone(), set, self.backend.overrides(), self.kubernetes.overrides()].concat();
+        overrides.extend(strategy.map(|strategy| Override::new("load.strategy", strategy)));
+        overrides.extend(etcd.map(etcd_override));
         let mut left_out = Vec::new();
         let mut scenario = scenario::load_adjusted(name, &overrides, |scenario| {
             if self.skip_unavailable_faults {

@@ -17,7 +17,7 @@ use super::kubernetes_flags::KubernetesFlags;
 use super::matrix::{self, Plan, PlannedRun};
 use super::output::Judged;
 use super::run::new_seed;
-use super::run_flags::{BackendFlags, EXISTING, ExternalFlags, RunFlags};
+use super::run_flags::{BackendFlags, EXISTING, ExternalFlags, RunFlags, etcd_override};
 use super::{Exit, Failure};
 
 /// What one seed of the suite takes on two cores, with time to spare.
@@ -64,9 +64,8 @@ pub(super) struct Args {
 
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let rounds = rounds(args.budget)?;
-    let etcd = args.etcd.iter().map(|etcd| format!("cluster.etcd={etcd:?}"));
-    let overrides: Vec<String> =
-        args.external.overrides()?.into_iter().chain(args.backend.overrides()).chain(args.kubernetes.overrides()).chain(etcd).collect();
+    let mut overrides = [args.external.overrides()?, args.backend.overrides(), args.kubernetes.overrides()].concat();
+    overrides.extend(args.etcd.as_deref().map(etcd_override));
     let load = |name| scenario::load_adjusted(name, &overrides, |scenario| suite::adapt_cluster(scenario, &args.etcd_flag));
     let mut scenarios: Vec<Scenario> = SUITE.iter().map(|file| load(file.name)).collect::<Result<_, _>>()?;
 

@@ -87,13 +87,13 @@ mod tests {
 
     #[test]
     fn a_smaller_cluster_is_no_reason_to_refuse_a_scenario_whose_faults_are_left_out() {
-        let single = ["cluster.members=1".to_owned()];
-        scenario::load("quickstart", &single).unwrap_err();
+        let single = [scenario::Override::new("cluster.members", 1)];
+        scenario::load_with("quickstart", &single).unwrap_err();
         let mut left_out = Vec::new();
         let loaded = scenario::load_adjusted("quickstart", &single, |scenario| left_out = scenario.leave_out_without_target()).unwrap();
         assert_eq!((left_out.len(), left_out[0].0, loaded.faults.len()), (1, "partition", 1));
         // A mistake is none of these reasons.
-        let wrong = [single[0].clone(), "fault.1.inject.partition.for=\"0s\"".to_owned()];
+        let wrong = [single[0].clone(), scenario::Override::new("fault.1.inject.partition.for", "0s")];
         scenario::load_adjusted("quickstart", &wrong, |scenario| drop(scenario.leave_out_without_target())).unwrap_err();
     }
 

@@ -36,6 +36,7 @@ use crate::report::terms::{ProgramTerms, Terms};
 pub use available::Unavailable;
 pub use error::ScenarioError;
 pub use library::{CANARIES, Embedded, LESSON_PREFIX, LESSONS, STORE_SUITE, SUITE, library};
+pub use overrides::Override;
 pub use reference::reference;
 pub use source::Source;
 pub use types::Scenario;
@@ -43,12 +44,20 @@ pub use types::Scenario;
 pub use crate::report::expectation::Expectation;
 pub use crate::settings::{limits, metric, nearest, streams, units};
 
-/// The scenario of the library with this name, or the one in the file at this path, with overrides such as
+/// The scenario of the library with this name, or the one in the file at this path, with arguments of `--set` such as
 /// `load.buyers=500` applied in their order.
 ///
 /// # Errors
 /// When there is no such scenario, when it cannot be read, or when it, or an override, has a key or value that is not allowed.
-pub fn load(name_or_path: &str, overrides: &[String]) -> Result<Scenario, ScenarioError> {
+pub fn load(name_or_path: &str, set: &[String]) -> Result<Scenario, ScenarioError> {
+    load_with(name_or_path, &Override::parse_all(set)?)
+}
+
+/// The same, with typed overrides.
+///
+/// # Errors
+/// As for [`load`].
+pub fn load_with(name_or_path: &str, overrides: &[Override]) -> Result<Scenario, ScenarioError> {
     load_adjusted(name_or_path, overrides, |_| {})
 }
 
@@ -56,7 +65,7 @@ pub fn load(name_or_path: &str, overrides: &[String]) -> Result<Scenario, Scenar
 ///
 /// # Errors
 /// As for [`load`].
-pub fn load_adjusted(name_or_path: &str, overrides: &[String], adjust: impl FnOnce(&mut Scenario)) -> Result<Scenario, ScenarioError> {
+pub fn load_adjusted(name_or_path: &str, overrides: &[Override], adjust: impl FnOnce(&mut Scenario)) -> Result<Scenario, ScenarioError> {
     overrides::load(&Source::find(name_or_path)?, overrides, adjust)
 }
 

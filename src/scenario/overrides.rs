@@ -1,4 +1,7 @@
-//! `--set key.path=value`: changes to a scenario on the command line, read as if they stood in the file.
+//! Changes to a scenario on the command line, read as if they stood in the file: `--set key.path=value`, and the flags that are
+//! shorthands for keys.
+
+use std::fmt;
 
 use itertools::Itertools;
 use toml::de::DeTable;
@@ -11,25 +14,48 @@ use super::{Scenario, ScenarioError, Source};
 /// Keys whose value is one choice of several: setting another choice replaces the one that is there.
 const CHOICES: [&str; 5] = ["arrivals", "strategy", "popularity", "inject", "on"];
 
-/// An override, taken apart.
-struct Override<'text> {
-    /// As it was given: `--set load.buyers=500`.
-    flag: String,
-    path: &'text str,
+/// A new value for one key of a scenario.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Override {
+    path: String,
     value: Value,
+    /// The argument of `--set`, if it came from one. Errors quote it as it was typed.
+    typed: Option<String>,
 }
 
-impl<'text> Override<'text> {
-    fn parse(text: &'text str) -> Result<Self, ScenarioError> {
-        let flag = format!("--set {text}");
+/// As the flag that would set it: `--set load.buyers=500`.
+impl fmt::Display for Override {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.typed {
+            Some(text) => write!(formatter, "--set {text}"),
+            None => write!(formatter, "--set {}={}", self.path, self.value),
+        }
+    }
+}
+
+impl Override {
+    /// Sets the key at a dotted `path`. A string stays that string, whatever it contains.
+    pub fn new(path: impl Into<String>, value: impl Into<Value>) -> Self {
+        Self { path: path.into(), value: value.into(), typed: None }
+    }
+
+    /// Parses the arguments of `--set`.
+    ///
+    /// # Errors
+    /// When one is not `key.path=value`.
+    pub fn parse_all(texts: &[String]) -> Result<Vec<Self>, ScenarioError> {
+        texts.iter().map(|text| Self::parse(text)).collect()
+    }
+
+    fn parse(text: &str) -> Result<Self, ScenarioError> {
         let help = "write --set key.path=value, such as --set load.buyers=500";
-        let wrong = |reason: &str| ScenarioError::new(format!("{flag}: {reason}")).help(Some(help.to_owned()));
+        let wrong = |reason: &str| ScenarioError::new(format!("--set {text}: {reason}")).help(Some(help.to_owned()));
         let (path, value) = text.split_once('=').ok_or_else(|| wrong("there is no `=`"))?;
         let path = path.trim();
         if path.split('.').any(|step| step.is_empty() || step.contains(char::is_whitespace)) {
             return Err(wrong("what is before the `=` is not a key path"));
         }
-        Ok(Self { flag, path, value: value_of(value.trim()) })
+        Ok(Self { path: path.to_owned(), value: value_of(value.trim()), typed: Some(text.to_owned()) })
     }
 
     /// Sets the value in a document. Tables that are not there yet are added.
@@ -42,7 +68,7 @@ impl<'text> Override<'text> {
             }
             _ => {}
         }
-        let unplaced = |reason: String| ScenarioError::new(format!("{}: {reason}", self.flag));
+        let unplaced = |reason: String| ScenarioError::new(format!("{self}: {reason}"));
         let mut here = document;
         for (index, step) in steps.iter().enumerate() {
             let (above, path) = (steps[..index].join("."), steps[..=index].join("."));
@@ -102,19 +128,18 @@ fn value_of(text: &str) -> Value {
 }
 
 /// Reads a scenario, applies the overrides in their order, and checks what comes out.
-pub(super) fn load(source: &Source, texts: &[String], adjust: impl FnOnce(&mut Scenario)) -> Result<Scenario, ScenarioError> {
+pub(super) fn load(source: &Source, overrides: &[Override], adjust: impl FnOnce(&mut Scenario)) -> Result<Scenario, ScenarioError> {
     // A mistake in the file itself is shown there.
     let original = source.scenario()?;
-    let overrides: Vec<_> = texts.iter().map(|text| Override::parse(text)).try_collect()?;
-    let mut scenario = if overrides.is_empty() { original } else { overridden(source, &overrides)? };
+    let mut scenario = if overrides.is_empty() { original } else { overridden(source, overrides)? };
     adjust(&mut scenario);
     let Err(problem) = validate(&scenario) else { return Ok(scenario) };
-    Err(match cause(&overrides, &problem.path) {
+    Err(match cause(overrides, &problem.path) {
         Some(flag) => ScenarioError::new(format!("{flag}: {}", problem.sentence())).help(problem.help),
         None if overrides.is_empty() => source.locate(problem),
         // It stands in the file, and may be right without the overrides.
         None => {
-            let with = format!("this is with {}", all(&overrides));
+            let with = format!("this is with {}", all(overrides));
             let help = if let Some(help) = &problem.help { format!("{help}; {with}") } else { with };
             source.locate(problem.help(help))
         }
@@ -122,7 +147,7 @@ pub(super) fn load(source: &Source, texts: &[String], adjust: impl FnOnce(&mut S
 }
 
 /// The scenario with the overrides, when their types are right.
-fn overridden(source: &Source, overrides: &[Override<'_>]) -> Result<Scenario, ScenarioError> {
+fn overridden(source: &Source, overrides: &[Override]) -> Result<Scenario, ScenarioError> {
     let mut document = Value::Table(toml::from_str(&source.text).map_err(|error| ScenarioError::new(error.message()))?);
     overrides.iter().try_for_each(|change| change.apply(&mut document))?;
     let text = toml::to_string(&document).map_err(|error| ScenarioError::new(format!("with the overrides this is not TOML: {error}")))?;
@@ -134,12 +159,12 @@ fn overridden(source: &Source, overrides: &[Override<'_>]) -> Result<Scenario, S
 }
 
 /// The last override that has to do with `path`, as it was given.
-fn cause(overrides: &[Override<'_>], path: &str) -> Option<String> {
-    overrides.iter().rfind(|change| related(change.path, path)).map(|change| change.flag.clone())
+fn cause(overrides: &[Override], path: &str) -> Option<String> {
+    overrides.iter().rfind(|change| related(&change.path, path)).map(ToString::to_string)
 }
 
-fn all(overrides: &[Override<'_>]) -> String {
-    overrides.iter().map(|change| &change.flag).join(" ")
+fn all(overrides: &[Override]) -> String {
+    overrides.iter().join(" ")
 }
 
 /// Whether one path is the other or leads to it.

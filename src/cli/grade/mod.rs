@@ -8,11 +8,13 @@ mod script;
 mod unpack;
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::ValueHint;
-use itertools::{Itertools, chain};
+use itertools::Itertools;
+use toml::Value;
 
 use crate::printable;
 use crate::report::matrix::{MatrixResult, MatrixRow};
@@ -20,7 +22,7 @@ use crate::report::numbers::count;
 use crate::report::summary::verdict_word;
 use crate::report::{PAGE, RunVerdict};
 use crate::run::{self, RunOptions};
-use crate::scenario::{self, Scenario};
+use crate::scenario::{self, Override, Scenario};
 use crate::terminal::{Screen, Table, note};
 
 use self::class::{Class, Submission};
@@ -31,9 +33,6 @@ use super::{Exit, Failure, offered, print_as};
 
 /// The folder of the output directory with what was unpacked. It stays, for `rerun`.
 const SUBMISSIONS: &str = "submissions";
-
-/// A load that is long enough to oversell, and leaves time for a class. A script that hangs loses two seconds for each order.
-const OVERRIDES: [&str; 2] = ["load.duration=\"5s\"", "load.buyers=40"];
 
 /// Runs every purchase script of a class in the same shop, each under the same seeds, and ranks them: those that are always correct come first,
 /// the fastest of them at the top. A shop that sells nothing is better than one that sells a ticket twice. docs/lesson.md has the exercise.
@@ -62,10 +61,15 @@ pub(super) struct Args {
 impl Args {
     /// The shop, with a script as its strategy.
     fn scenario(&self, command: &[String]) -> Result<Scenario, Failure> {
-        let command = toml::Value::from(command.to_vec());
-        let script = format!("load.strategy.command={{run={command},timeout=\"2s\",only_shop_keys=true}}");
-        let overrides = chain!(OVERRIDES.map(str::to_owned), [script], self.set.clone()).collect_vec();
-        Ok(scenario::load(&self.scenario, &overrides)?)
+        let strategy = [("run", Value::from(command.to_vec())), ("timeout", "2s".into()), ("only_shop_keys", true.into())];
+        // The load is long enough to oversell, and leaves time for a class. A script that hangs loses two seconds for each order.
+        let mut overrides = vec![
+            Override::new("load.duration", "5s"),
+            Override::new("load.buyers", 40),
+            Override::new("load.strategy.command", BTreeMap::from(strategy)),
+        ];
+        overrides.extend(Override::parse_all(&self.set)?);
+        Ok(scenario::load_with(&self.scenario, &overrides)?)
     }
 }
 
