@@ -195,7 +195,13 @@ async fn drive(
         date: "01-05-2026 20:00".into(),
         strategy: settings.strategy.start(&StrategyContext::of(settings.buyers)),
     };
-    let workload = ShopWorkload::new(scenario, 1, shop, OrderGenerator::of(scenario, &dataset.catalogue), None);
+    let workload = ShopWorkload::new(
+        &scenario.load,
+        1,
+        shop,
+        OrderGenerator::new(&scenario.load, scenario.dataset.popularity, &dataset.catalogue),
+        None,
+    );
     let mut load = Load::new(settings, 1, Box::new(workload), clients, sink.clone());
     let never = CancellationToken::new();
     load.drive(Phase::WarmUp, WARM_UP, 0.0, &never).await;

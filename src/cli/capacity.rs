@@ -1,10 +1,10 @@
 //! `ticketcd capacity`: how much a cluster holds.
 
 use clap::ValueHint;
-use ticketcd_history::run_info::{Profile, WorkloadKind};
+use ticketcd_history::run_info::Profile;
 
 use crate::report::result::DEVELOPMENT_BUILD;
-use crate::scenario::{self, Override, types::Load};
+use crate::scenario::{self, Override};
 
 use super::output::Judged;
 use super::run_flags::{LiveFlags, RunFlags};
@@ -39,7 +39,8 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let Args { scenario, objective, mut flags, judged } = args;
     let name = scenario.as_deref().unwrap_or(SHOP);
     let load = scenario::load(name, &[])?.load;
-    let mut objectives = if objective.is_empty() { vec![format!("{}.response.p99 {BOUND}", main_operation(&load))] } else { objective };
+    let mut objectives =
+        if objective.is_empty() { vec![format!("{}.response.p99 {BOUND}", load.workload.main_operation())] } else { objective };
     // Without any such rate, the run has missed its objective.
     objectives.push("capacity_per_second above 0".to_owned());
     let duration = flags.budget.map_or_else(|| DURATION.to_owned(), |budget| budget.to_string());
@@ -74,13 +75,4 @@ pub(super) fn lasting_shop(name: &str, description: &str) -> impl Iterator<Item 
         Override::new("dataset.stock.max", 16_000),
     ];
     overrides.into_iter()
-}
-
-/// The operation that a load is about.
-fn main_operation(load: &Load) -> &'static str {
-    match load.workload_kind() {
-        WorkloadKind::Shop => "purchase",
-        WorkloadKind::Kv | WorkloadKind::Api | WorkloadKind::Program => "put",
-        WorkloadKind::Kubernetes => "update",
-    }
 }

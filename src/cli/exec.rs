@@ -42,6 +42,8 @@ pub(super) struct Args {
     #[arg(long)]
     fail_fast: bool,
     #[command(flatten)]
+    live: LiveFlags,
+    #[command(flatten)]
     judged: Judged,
 }
 
@@ -52,5 +54,5 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     overrides.extend(args.record_values.then(|| Override::new("program.record_values", true)));
     let options = RunOptions::new(scenario::load_with(&args.scenario, &overrides)?, args.seed.unwrap_or_else(new_seed), args.out);
     let options = RunOptions { program: Some(args.command), fail_fast: args.fail_fast, ..options };
-    run_once(options, LiveFlags::default(), &args.judged).await
+    run_once(options, args.live, &args.judged).await
 }

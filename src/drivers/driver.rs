@@ -13,21 +13,15 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
 use super::protocol::{Assignment, Command, Connection, POLL_TIMEOUT, Poll, Status, Welcome};
-use crate::dataset::Dataset;
 use crate::etcd::collector::MirroredProgress;
-use crate::etcd::{Client, CollectorProgress, Watches};
-use crate::load::workload::Workload;
-use crate::load::{
-    ApiWorkload, Generator as _, Interval, KubernetesWorkload, KvWorkload, OrderGenerator, Share, ShopWorkload, Surroundings,
-    WatchWorkload, Workers,
-};
+use crate::etcd::{Client, Watches};
+use crate::load::workload::WorkloadContext;
+use crate::load::{Generator as _, Interval, Share, Workers};
 use crate::net::control;
 use crate::platform;
 use crate::record::clock::oversleep;
 use crate::record::{Clock, Sink};
-use crate::scenario::types::Workload as WorkloadSettings;
-use crate::scenario::{self, Scenario};
-use crate::shop::{Shop, StrategyContext};
+use crate::scenario;
 use crate::testbed::Access;
 
 /// Why the workers could not be made.
@@ -196,7 +190,17 @@ async fn assign(driver: DriverIndex, mut assignment: Assignment, sink: &Sink) ->
         let clients = connect(&assignment.members, 1).await?;
         watches = Some(Watches::start_on(&assignment.etcd, &clients, &boards, settings.timeout.0, collectors.progress.clone(), sink));
     }
-    let workload = workload(&scenario, &assignment, collectors.progress.clone(), watches.clone())?;
+    let keys = Keyspace::new(assignment.prefix.as_str());
+    let workload = settings.workload.start(&WorkloadContext {
+        plan: scenario.workload_plan(assignment.seed, &keys),
+        run_tag: &assignment.run_tag,
+        date: &assignment.date,
+        store: &assignment.etcd,
+        owns_key_space: assignment.owns_key_space,
+        progress: collectors.progress.clone(),
+        watches: watches.clone(),
+        supervision: None,
+    })?;
     let drivers = DriverInfo::sharing(settings.buyers, settings.drivers.unwrap_or(1));
     let position = usize::from(driver.position);
     let workers = drivers.get(position).ok_or("the scenario has fewer drivers")?.buyers.clone();
@@ -211,38 +215,4 @@ async fn connect(members: &[Access], channels: u8) -> Result<Vec<Client>, NotAss
         clients.push(member.connect(channels).await?);
     }
     Ok(clients)
-}
-
-/// The workload of a scenario whose keys the coordinator has written.
-fn workload(
-    scenario: &Scenario,
-    assignment: &Assignment,
-    progress: CollectorProgress,
-    watches: Option<Watches>,
-) -> Result<Box<dyn Workload>, NotAssigned> {
-    let load = &scenario.load;
-    let seed = assignment.seed;
-    let keys = Keyspace::new(assignment.prefix.as_str());
-    Ok(match &load.workload {
-        WorkloadSettings::Shop => {
-            let orders = OrderGenerator::of(scenario, &Dataset::generate(&scenario.dataset, seed, &keys)?.catalogue);
-            let strategy = load.strategy.start(&StrategyContext::of(load.buyers));
-            let shop = Shop { keys, run_tag: assignment.run_tag.as_str().into(), date: assignment.date.as_str().into(), strategy };
-            let watches = watches.map(|watches| WatchWorkload::new(watches, &load.housekeeping));
-            Box::new(ShopWorkload::new(scenario, seed, shop, orders, watches))
-        }
-        WorkloadSettings::Kv(settings) => Box::new(KvWorkload::new(settings, seed, keys)),
-        WorkloadSettings::Kubernetes(settings) => {
-            Box::new(KubernetesWorkload::new(settings, load.buyers, seed, keys, watches).prepared_elsewhere())
-        }
-        WorkloadSettings::Api(settings) => {
-            let compacts = !load.housekeeping.compact_every.0.is_zero();
-            Box::new(ApiWorkload::new(
-                settings,
-                seed,
-                &keys,
-                Surroundings { owns_key_space: assignment.owns_key_space, compacts, progress, watches },
-            ))
-        }
-    })
 }

@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 use super::poller::Poller;
 use super::protocol::{Assignment, Command, Connection, Status};
 use crate::etcd::CollectorProgress;
-use crate::load::workload::Pending;
+use crate::load::worker::Pending;
 use crate::load::{Counts, Generator, Interval};
 use crate::net::control::Token;
 use crate::record::clock::Skew;

@@ -17,8 +17,8 @@ use crate::run::RunError;
 use crate::scenario::streams::stream;
 use crate::scenario::suite::CATCH_UP;
 use crate::scenario::types::{
-    ApiSettings, Arrivals, Boards, Cancellations, Closed, Cluster, Constant, Dataset, Housekeeping, Inject, Known, KubernetesSettings,
-    KvSettings, Load, Mix, Pinning, Popularity, Queries, Ramp, ReadMode, Retry, Scenario, ScheduledFault, Spike, Stock, Strategy, Workload,
+    Arrivals, Boards, Cancellations, Closed, Cluster, Constant, Dataset, Housekeeping, Inject, Known, Load, Mix, Pinning, Popularity,
+    Queries, Ramp, ReadMode, Retry, Scenario, ScheduledFault, Spike, Stock, Strategy, Workload,
 };
 use crate::scenario::units::{Rate, Span};
 use crate::scenario::{self, ScenarioError};
@@ -110,7 +110,7 @@ fn fit(scenario: &mut Scenario, release: &Version) {
 
 /// What a drawn load does, in a word: a strategy that needs no settings, or another workload than the shop.
 pub fn subjects() -> Vec<&'static str> {
-    Strategy::names_with_defaults().into_iter().chain(["kv", "kubernetes", "api"]).collect()
+    Strategy::names_with_defaults().into_iter().chain(Workload::OTHERS.iter().copied()).collect()
 }
 
 fn dataset_and_load(draws: &mut Draws<'_>) -> (Dataset, Load) {
@@ -241,56 +241,7 @@ fn load(draws: &mut Draws<'_>, name: &str, buyers: u32, dataset: &mut Dataset) -
 
 fn workload(draws: &mut Draws<'_>) -> Workload {
     let weights = weights(draws, [90, 50, 50, 30, 50, 30, 50]);
-    match draws.number(0..100_u32) {
-        0..15 => {
-            let [create, delete, update, event, get, list, watch] = weights;
-            Workload::Kubernetes(KubernetesSettings {
-                objects: draws.magnitude(1, 5_000),
-                object_size: draws.one_of(&[64, 1_024, 4_096], 1_024),
-                create: create.max(1),
-                delete,
-                update,
-                event,
-                get,
-                list,
-                watch,
-                page_size: draws.one_of(&[10, 500], 500),
-                watches_max: draws.magnitude(1, 1_000),
-                ..KubernetesSettings::default()
-            })
-        }
-        15..30 => {
-            let [put, range, txn, ..] = weights;
-            let key_space_size = draws.magnitude(32, 20_000);
-            Workload::Kv(KvSettings {
-                put: put.max(1),
-                range,
-                txn,
-                val_size: draws.one_of(&[8, 1_024, 16_384], 8),
-                key_space_size,
-                txn_ops: draws.one_of(&[1, 4, 32], 1),
-                limit: draws.one_of(&[1, 10, 1_000], 1),
-                ..KvSettings::default()
-            })
-        }
-        30..55 => {
-            let [put, range, txn, delete, lease, watch, invalid] = weights;
-            // Without writes, reads and compares the checks have nothing to judge.
-            Workload::Api(ApiSettings {
-                keys: draws.magnitude(8, 500),
-                put: put.max(5),
-                range: range.max(5),
-                txn: txn.max(5),
-                delete: delete.div_ceil(4),
-                lease,
-                watch: watch.div_ceil(10),
-                invalid: invalid.div_ceil(4),
-                large_value_size: draws.one_of(&[8, 65_536], 8),
-                old_reads_in_writes: draws.percent(50),
-            })
-        }
-        _ => Workload::Shop,
-    }
+    Workload::draw(draws, weights)
 }
 
 /// Weights of operations, from none to dominant. Each has its chance, in percent, to be more than none.

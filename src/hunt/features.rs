@@ -6,7 +6,7 @@ use itertools::Itertools;
 use ticketcd_judge::known_defects::{Condition, KnownDefect};
 
 use crate::fault::{Inject, Plan, PlannedFault};
-use crate::scenario::types::{Arrivals, KubernetesSettings, KvSettings, Load, Pinning, ReadMode, Retry, Scenario, Strategy, Workload};
+use crate::scenario::types::{Arrivals, Load, Pinning, ReadMode, Retry, Scenario, Strategy, Workload};
 use crate::testbed::NameOrder;
 
 /// What is known only after a run: some orders were refused because nothing was left.
@@ -88,20 +88,7 @@ fn overlap(faults: &[PlannedFault]) -> bool {
 
 /// The operations of a load with their shares in percent, the largest first. A share below one percent is named as one.
 pub fn mix(load: &Load) -> Vec<(String, u32)> {
-    let weights = match &load.workload {
-        Workload::Shop => load.weights().map(|(key, weight)| (if key == "board" { "watch" } else { key }, weight)).to_vec(),
-        Workload::Kv(KvSettings { put, range, txn, .. }) => vec![("put", *put), ("range", *range), ("txn", *txn)],
-        Workload::Kubernetes(KubernetesSettings { create, delete, update, event, get, list, watch, .. }) => vec![
-            ("create", *create),
-            ("delete", *delete),
-            ("update", *update),
-            ("event", *event),
-            ("get", *get),
-            ("list", *list),
-            ("watch", *watch),
-        ],
-        Workload::Api(settings) => settings.weights().to_vec(),
-    };
+    let weights = load.workload.weights(load);
     let total: u64 = weights.iter().map(|(_, weight)| u64::from(*weight)).sum();
     let share = |weight: u32| (u64::from(weight) * 100 / total.max(1)).max(1) as u32;
     let shares = weights.into_iter().filter(|(_, weight)| *weight > 0).map(|(name, weight)| (name.to_owned(), share(weight)));

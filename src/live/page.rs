@@ -102,8 +102,9 @@ impl Page {
     }
 
     /// Shows a run that begins. The reader keeps the picture up to date.
-    pub fn begin(&self, scenario: &Scenario, plan: &Plan) -> Viewer {
+    pub fn begin(&self, scenario: &Scenario, plan: &Plan, is_shop: bool) -> Viewer {
         self.introduce(scenario);
+        self.board().is_shop = is_shop;
         self.board().lasts = (0..).zip(&plan.faults).map(|(number, planned)| (number, planned.inject.lasts())).collect();
         Viewer { painter: Painter::default(), began: Instant::now(), drawn: Instant::now(), page: self.clone() }
     }
@@ -119,10 +120,10 @@ impl Page {
     }
 
     /// Lets people break members of a cluster, until the load ends. What they ask for is received here.
-    pub fn take_wishes(&self, capabilities: Capabilities, members: u8) -> mpsc::Receiver<Intervention> {
-        let (asked, wishes) = mpsc::channel(ASKED_MAX);
+    pub fn interventions(&self, capabilities: Capabilities, members: u8) -> mpsc::Receiver<Intervention> {
+        let (asked, interventions) = mpsc::channel(ASKED_MAX);
         self.board().hand = Some(Hand { asked, capabilities, members });
-        wishes
+        interventions
     }
 
     /// Shows how the run ended. Another one may follow.

@@ -7,8 +7,8 @@ use rand_chacha::ChaCha8Rng;
 use rand_distr::Exp1;
 use ticketcd_history::Nanos;
 
-use crate::scenario::types::{Arrivals as ArrivalSettings, Constant};
-use crate::scenario::units::Rate;
+use crate::settings::types::{Arrivals as ArrivalSettings, Constant};
+use crate::settings::units::Rate;
 
 /// The moments at which operations are due: nanoseconds from the start of the load, ascending, all within it.
 #[derive(Debug)]
@@ -94,9 +94,9 @@ impl Iterator for Arrivals {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scenario::streams::stream;
-    use crate::scenario::types::{Ramp, Spike};
-    use crate::scenario::units::Span;
+    use crate::settings::streams::stream;
+    use crate::settings::types::{Ramp, Spike};
+    use crate::settings::units::Span;
 
     fn arrivals(settings: &ArrivalSettings, base_rate: f64, seconds: u64) -> Vec<Nanos> {
         Arrivals::new(settings.clone(), base_rate, Duration::from_secs(seconds), stream(1, "arrivals", 0)).collect()

@@ -6,7 +6,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_distr::Zipf;
 use ticketcd_history::annotation::Purpose;
 
-use crate::scenario::types::Popularity as PopularitySettings;
+use crate::settings::types::Popularity as PopularitySettings;
 
 /// Draws a position in a list, all alike; `None` of an empty one.
 pub fn position(length: usize, random: &mut ChaCha8Rng) -> Option<usize> {
@@ -59,7 +59,7 @@ impl Popularity {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scenario::streams::stream;
+    use crate::settings::streams::stream;
 
     fn draws(settings: PopularitySettings, length: usize, count: usize) -> Vec<usize> {
         let popularity = Popularity::new(settings, length);

@@ -10,12 +10,13 @@ use tokio_util::sync::CancellationToken;
 
 use super::arrivals::warm_up;
 use super::generator::{Counts, Generator, Interval};
+use super::settings::Load as LoadSettings;
 use super::workers::{Share, Workers};
-use super::workload::Workload;
+use super::workload::ActiveWorkload;
 use crate::etcd::Client;
 use crate::record::Sink;
-use crate::scenario::types::{Arrivals as ArrivalSettings, Closed, Constant, Load as LoadSettings};
-use crate::scenario::units::Rate;
+use crate::settings::types::{Arrivals as ArrivalSettings, Closed, Constant};
+use crate::settings::units::Rate;
 
 /// What the load gets to settle at a new rate before it is measured: connections are made and caches are filled.
 const SETTLE: Duration = Duration::from_secs(1);
@@ -41,7 +42,7 @@ pub struct Load {
 impl Load {
     /// The load of a scenario that does what `workload` does. `clients` are in the order of the members, one each, at least one. The
     /// caller records the phases.
-    pub fn new(settings: &LoadSettings, seed: u64, workload: Box<dyn Workload>, clients: &[Client], sink: Sink) -> Self {
+    pub fn new(settings: &LoadSettings, seed: u64, workload: Box<dyn ActiveWorkload>, clients: &[Client], sink: Sink) -> Self {
         Self::of(settings, Arc::new(Workers::new(settings, Share::whole(settings), seed, workload, clients, sink.clone())), sink)
     }
 

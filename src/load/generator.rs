@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use ticketcd_history::Nanos;
 use tokio_util::sync::CancellationToken;
 
-use super::workload::Pending;
-use crate::scenario::types::Arrivals;
+use super::worker::Pending;
+use crate::settings::types::Arrivals;
 
 pub trait Generator: Send + Sync {
     /// Generates load until `over`, and returns when no operation is in flight any more.

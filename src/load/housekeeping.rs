@@ -9,10 +9,10 @@ use ticketcd_history::request::Request;
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 use tokio_util::sync::CancellationToken;
 
-use super::workload::close_operation;
+use super::worker::close_operation;
 use crate::etcd::{Client, CollectorProgress, RecordingClient};
 use crate::record::Sink;
-use crate::scenario::types;
+use crate::settings::types;
 
 /// Longest time for a compaction: etcd gives up after 7 s, elections included.
 const COMPACT_TIMEOUT: Duration = Duration::from_secs(8);

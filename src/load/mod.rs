@@ -2,14 +2,17 @@
 //! cluster meanwhile.
 //!
 //! Workers are tasks. In the closed model each begins its next operation when the last is over; in the open model a
-//! dispatcher hands operations out when they are due, whether the cluster keeps up or not. What they do is a workload: buyers of the
-//! shop (`shop`), plain reads and writes (`kv`), the storage of an API server (`kubernetes`), or every kind of request (`api`).
+//! dispatcher hands operations out when they are due, whether the cluster keeps up or not. What they do is a workload, one of those
+//! in `table`.
 
 mod arrivals;
 mod choice;
 mod drive;
 mod generator;
 mod housekeeping;
+pub mod settings;
+pub mod table;
+pub mod worker;
 mod workers;
 pub mod workload;
 
@@ -19,11 +22,8 @@ mod kubernetes;
 mod kv;
 mod shop;
 
-pub use api::{ApiWorkload, Surroundings};
 pub use drive::Load;
 pub use generator::{Counts, Generator, Interval};
 pub use housekeeping::Housekeeping;
-pub use kubernetes::KubernetesWorkload;
-pub use kv::KvWorkload;
-pub use shop::{OrderGenerator, ShopWorkload, WatchWorkload};
+pub use shop::{OrderGenerator, ShopWorkload, write_dataset};
 pub use workers::{Share, Workers, balancer};

@@ -19,11 +19,13 @@ use tokio_util::sync::CancellationToken;
 
 use super::arrivals::Arrivals;
 use super::generator::{Counts, Generator, Interval};
-use super::workload::{Pending, Worker, Workload};
+use super::settings::Load as LoadSettings;
+use super::worker::{Pending, Worker};
+use super::workload::ActiveWorkload;
 use crate::etcd::{Balancer, Client, RecordingClient, member_of_worker};
 use crate::record::{Clock, Sink};
-use crate::scenario::streams::stream;
-use crate::scenario::types::{Arrivals as ArrivalSettings, Load as LoadSettings, Pinning};
+use crate::settings::streams::stream;
+use crate::settings::types::{Arrivals as ArrivalSettings, Pinning};
 
 /// Pause after an operation without an answer. A member that is down refuses at once: workers that retry at once
 /// would fill the record with refusals and take processor time from the members that are up.
@@ -55,7 +57,7 @@ impl Share {
 }
 
 pub struct Workers {
-    workload: Arc<dyn Workload>,
+    workload: Arc<dyn ActiveWorkload>,
     /// None while they work.
     idle: Mutex<Vec<Running>>,
     counters: Arc<Counters>,
@@ -94,8 +96,15 @@ impl Generator for Workers {
 
 impl Workers {
     /// Workers that do what `workload` does. `clients` are in the order of the members, one each, at least one.
-    pub fn new(settings: &LoadSettings, share: Share, seed: u64, workload: Box<dyn Workload>, clients: &[Client], sink: Sink) -> Self {
-        let workload: Arc<dyn Workload> = workload.into();
+    pub fn new(
+        settings: &LoadSettings,
+        share: Share,
+        seed: u64,
+        workload: Box<dyn ActiveWorkload>,
+        clients: &[Client],
+        sink: Sink,
+    ) -> Self {
+        let workload: Arc<dyn ActiveWorkload> = workload.into();
         let counters = Arc::new(Counters::default());
         let balancer = balancer(settings, clients);
         let worker = |number: u32| {

@@ -1,18 +1,62 @@
-//! The seam between when a load does something and what it does, and what workloads share. Arrivals, counting, calibration and draining
-//! are the same for every workload; a workload is a folder or a file beside this one.
+//! What a workload provides to the rest of the program. Arrivals, counting, calibration and draining are the same for all of them.
 
 use std::sync::Arc;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use ticketcd_history::annotation::{Purpose, QueryClosed};
-use ticketcd_history::event::Event;
-use ticketcd_history::{Blob, Nanos};
+use ticketcd_history::MemberIndex;
+use ticketcd_history::run_info::EtcdInfo;
+use ticketcd_history::store::Feature;
+use ticketcd_model::Keyspace;
 
-use crate::etcd::RecordingClient;
-pub use crate::shop::purchase::Pending;
+use super::settings::Load;
+use super::worker::{Pending, Worker};
+use crate::dataset::{Catalogue, DatasetError, Target};
+use crate::etcd::{CallError, CollectorProgress, RecordingClient, Watches};
+use crate::settings::draws::Draws;
+use crate::settings::limits;
+use crate::settings::problem::{Checked, Problem, between};
+use crate::settings::types::{Boards, Dataset};
+use crate::shop::purchase::StrategyError;
+use crate::shop::{Shop, Supervision};
 
-pub trait Workload: Send + Sync {
+/// Bytes that etcd stores beside a key and its value, about.
+pub const OVERHEAD_BYTES: u64 = 120;
+
+/// The settings of a workload in a scenario. `load` is the load that they are part of.
+pub trait WorkloadSettings: Sync {
+    /// Checks the bounds of the settings, which stand at `path`.
+    fn check(&self, path: &str, txn_operations_max: u32) -> Checked;
+
+    /// The weights of its operations, by name.
+    fn weights(&self, load: &Load) -> Vec<(&'static str, u32)>;
+
+    /// The operation whose latency `capacity` bounds by default.
+    fn main_operation(&self) -> &'static str;
+
+    /// The parts of etcd's API that it needs, of those that a compatible store may lack.
+    fn needs(&self, load: &Load) -> Vec<Feature>;
+
+    /// The settings of the watches that its clients open, if they open any.
+    fn watches(&self, _load: &Load) -> Option<Boards> {
+        None
+    }
+
+    /// Estimates the space that it takes in an existing cluster after a number of operations.
+    fn footprint(&self, plan: &WorkloadPlan<'_>, operations: f64) -> Result<Footprint, DatasetError>;
+
+    /// Starts the workload in a driver, on the keys that the coordinator has [seeded](Self::seed).
+    fn start(&self, context: &WorkloadContext<'_>) -> Result<Box<dyn ActiveWorkload>, DatasetError>;
+
+    /// Writes the keys that exist before the load, and starts the workload on them.
+    fn seed<'a>(&'a self, context: &'a WorkloadContext<'a>, target: &'a Target) -> Pending<'a, Result<Seeded, SeedError>>;
+
+    /// Random settings, for `hunt`. `weights` are random weights for its operations, of which some are 0.
+    fn draw(draws: &mut Draws<'_>, weights: [u32; 7]) -> Self
+    where
+        Self: Sized;
+}
+
+/// A workload in a run, with the state that its workers share.
+pub trait ActiveWorkload: Send + Sync {
     /// The worker with this number, from 0. Its requests go through `client`.
     fn worker(self: Arc<Self>, number: u32, client: RecordingClient) -> Box<dyn Worker>;
 
@@ -22,75 +66,87 @@ pub trait Workload: Send + Sync {
     }
 }
 
-/// One worker: it does one operation at a time, and each is recorded from beginning to end.
-pub trait Worker: Send + Sync {
-    fn client(&mut self) -> &mut RecordingClient;
-
-    /// Runs one operation that was due at `due`. Returns whether it was answered: an operation that was rejected or whose
-    /// outcome is unknown was not.
-    fn operate(&mut self, due: Nanos) -> Pending<'_, bool>;
-
-    /// Ends what it keeps, and marks its record as complete.
-    fn close(self: Box<Self>) -> Pending<'static, ()>;
+/// What is known of a run before it starts.
+#[derive(Clone, Copy)]
+pub struct WorkloadPlan<'a> {
+    pub load: &'a Load,
+    pub dataset: &'a Dataset,
+    pub seed: u64,
+    pub keys: &'a Keyspace,
 }
 
-/// Records the end of an operation that is no order. Returns whether it was answered.
-pub async fn close_operation(client: &RecordingClient, purpose: Purpose, due: Nanos, sent: Nanos, answered: bool) -> bool {
-    let sink = client.sink();
-    let closed = QueryClosed { worker: client.worker(), purpose, due, sent, done: sink.now(), answered };
-    sink.record(Event::QueryClosed(closed)).await;
-    answered
+/// The run that a workload is started for.
+pub struct WorkloadContext<'a> {
+    pub plan: WorkloadPlan<'a>,
+    /// The beginning of every order id.
+    pub run_tag: &'a str,
+    /// The date of purchases.
+    pub date: &'a str,
+    pub store: &'a EtcdInfo,
+    /// Whether the cluster has no keys of others.
+    pub owns_key_space: bool,
+    pub progress: CollectorProgress,
+    /// Present if the workload opens watches and this process runs its workers.
+    pub watches: Option<Watches>,
+    /// Absent in a driver, which runs no scripts.
+    pub supervision: Option<Supervision<'a>>,
 }
 
-/// Bits of the number of a worker in an id; 31 are left for its count.
-const WORKER_BITS: u32 = 17;
-/// Bytes of the id of a value.
-const ID_BYTES: usize = 8;
-
-/// The values of one worker, of a given length. Each is written once only: a revision can be attributed to the request that wrote it.
-pub struct Values {
-    worker: u32,
-    written: u64,
-    /// Bytes behind the id.
-    filling: String,
+/// What a workload writes.
+#[derive(Clone, Copy, Debug)]
+pub struct Footprint {
+    /// Keys before the load.
+    pub keys: u64,
+    /// Bytes that they take in the database.
+    pub bytes: u64,
+    /// Bytes that the load adds. Compaction returns them.
+    pub load_bytes: u64,
 }
 
-impl Values {
-    /// Values of `size` bytes, at least 8. No other worker has this number.
-    pub fn new(worker: u32, size: u32) -> Self {
-        Self { worker, written: 0, filling: ('a'..='z').cycle().take((size as usize).saturating_sub(ID_BYTES)).collect() }
-    }
+/// A workload whose keys are written.
+pub struct Seeded {
+    pub workload: Box<dyn ActiveWorkload>,
+    /// The shop and what it sells, if the workload has one.
+    pub sale: Option<(Shop, Arc<Catalogue>)>,
+}
 
-    /// The values of the worker of a load with this number, in whichever process it runs. They are numbered from the top: what writes the
-    /// keys before the load has one of the first numbers.
-    pub fn of_load(number: u32, size: u32) -> Self {
-        Self::new((1 << WORKER_BITS) - 1 - number, size)
-    }
-
-    /// A value that none was before.
-    pub fn fresh(&mut self) -> Blob {
-        self.written += 1;
-        let id = (self.written << WORKER_BITS) | u64::from(self.worker);
-        // Six bytes are eight characters.
-        let [_, _, bytes @ ..] = id.to_be_bytes();
-        let mut value = URL_SAFE_NO_PAD.encode(bytes);
-        value.push_str(&self.filling);
-        value.into()
+impl Seeded {
+    pub fn without_sale(workload: impl ActiveWorkload + 'static) -> Self {
+        Self { workload: Box::new(workload), sale: None }
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeSet;
+/// Why the keys of a workload were not written.
+#[derive(Debug, thiserror::Error)]
+pub enum SeedError {
+    #[error(transparent)]
+    Dataset(#[from] DatasetError),
+    #[error(transparent)]
+    Call(#[from] CallError),
+    /// The strategy could not move the stock to where it sells it from.
+    #[error(transparent)]
+    Stock(StrategyError),
+    #[error("the run was stopped")]
+    Stopped,
+}
 
-    use super::*;
+/// A client for the requests that seed a workload.
+pub fn seeding_client(target: &Target) -> RecordingClient {
+    RecordingClient::new(target.clients.clone(), MemberIndex(0), target.timeout, target.sink.clone())
+}
 
-    #[test]
-    fn values_have_their_size_and_are_written_once() {
-        let mut workers = [Values::new(1, 8), Values::new(2, 8), Values::new(100_000, 8)];
-        let values: BTreeSet<Blob> = (0..1_000).flat_map(|_| workers.each_mut().map(Values::fresh)).collect();
-        assert_eq!(values.len(), 3_000);
-        assert!(values.iter().all(|value| value.len() == 8));
-        assert_eq!(Values::new(1, 300).fresh().len(), 300);
+/// Checks the weights of operations, of which at least one must not be 0.
+pub fn check_weights<'key>(path: &str, weights: impl IntoIterator<Item = (&'key str, u32)>) -> Checked {
+    let mut sum = 0;
+    for (key, weight) in weights {
+        between(&format!("{path}.{key}"), weight, 0, limits::WEIGHT_MAX)?;
+        sum += weight;
     }
+    if sum == 0 { Err(Problem::new(path, "every weight is 0, so there is nothing to do")) } else { Ok(()) }
+}
+
+/// The share of `weight` in the sum of `weights`.
+pub fn share(weight: u32, weights: &[(&str, u32)]) -> f64 {
+    let sum: f64 = weights.iter().map(|(_, weight)| f64::from(*weight)).sum();
+    f64::from(weight) / sum.max(1.0)
 }

@@ -52,7 +52,7 @@ impl Reader for StepJudge {
 }
 
 /// Keeps one rate after the other until the answer is known, or until `over`. `peak` is what buyers reach who do not think.
-pub(super) async fn search(load: &mut Load, peak: f64, step: Duration, mut outcomes: Outcomes, over: &CancellationToken) {
+pub(super) async fn search(load: &mut Load, peak: f64, step: Duration, outcomes: &mut Outcomes, over: &CancellationToken) {
     let mut search = Search::new(peak);
     let mut number = 0;
     while let Some(rate) = search.next_rate() {

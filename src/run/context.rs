@@ -16,18 +16,23 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::host;
 use super::setup::{Setup, purchase_date};
+use crate::dataset::{Catalogue, RETRY_TIMEOUT, Target};
 use crate::drivers::{Assignment, Drivers, Placement};
 use crate::etcd::audit::read_snapshot;
 use crate::etcd::collector::Collectors;
 use crate::etcd::metrics::{MetricsReader, Source};
 use crate::etcd::sampler::{NotInTime, Sampler};
 use crate::etcd::{Client, CollectedRange, RecordingClient, Watches};
+use crate::load::workload::{SeedError, WorkloadPlan};
 use crate::record::{Lane, Sink};
 use crate::scenario::Scenario;
 use crate::testbed::{Route, StartOptions, Testbed, TestbedError};
 
 /// How long the members get to elect a leader when the cluster is new, and after everything was healed.
 pub(super) const HEALTH_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// How long one request may take that writes keys before the load, or removes them at the end.
+pub(super) const SEED_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long the keys of a snapshot are still read once the run is stopped.
 const STOPPED_READING_TIMEOUT: Duration = Duration::from_secs(10);
@@ -59,6 +64,21 @@ pub(super) struct RunContext<'run> {
 /// A step failed, for a reason that another part of the program or the operating system gives.
 pub(super) fn failed<E: Display>(step: RunStep) -> impl Fn(E) -> InvalidReason {
     move |error| InvalidReason::StepFailed { step, detail: error.to_string() }
+}
+
+/// The result of seeding. `None` if the run was stopped meanwhile, which does not make it invalid.
+pub(super) fn unless_stopped<T>(seeded: Result<T, SeedError>) -> Result<Option<T>, InvalidReason> {
+    match seeded {
+        Ok(seeded) => Ok(Some(seeded)),
+        Err(SeedError::Stopped) => Ok(None),
+        Err(SeedError::Stock(error)) => Err(failed(RunStep::PrepareStock)(error)),
+        Err(error) => Err(failed(RunStep::Seed)(error)),
+    }
+}
+
+/// Where keys are written before the load, or removed at the end.
+pub(super) fn target(clients: Vec<Client>, sink: Sink, stop: CancellationToken) -> Target {
+    Target { clients, sink, timeout: SEED_TIMEOUT, retry_timeout: RETRY_TIMEOUT, stop }
 }
 
 /// Starts the drivers of a run, or connects to their pods, if it has any. Each has a lane in the record.
@@ -178,6 +198,21 @@ impl RunContext<'_> {
                 read.map_err(|error| error.to_string())
             }
             () = given_up => Err("the run was stopped".to_owned()),
+        }
+    }
+
+    pub(super) fn workload_plan(&self) -> WorkloadPlan<'_> {
+        self.scenario.workload_plan(self.setup.options.seed, &self.setup.keys)
+    }
+
+    pub(super) fn seed_target(&self) -> Target {
+        target(self.direct.clone(), self.sink.clone(), self.stop.clone())
+    }
+
+    /// Shows what is on sale on the live page, if there is one.
+    pub(super) fn show_catalogue(&self, catalogue: &Catalogue) {
+        if let Some(page) = &self.setup.options.page {
+            page.sells(catalogue);
         }
     }
 

@@ -17,16 +17,15 @@ use ticketcd_history::{MemberIndex, Nanos, io_reason};
 use ticketcd_model::Keyspace;
 use ticketcd_proxy::{Options, Ports, Proxy, Values};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use super::conduct::{CALM_AFTER_FAULTS, SEED_TIMEOUT, write_dataset};
-use super::context::{HEALTH_TIMEOUT, RunContext, failed};
-use super::drain_and_audit::drain_and_audit;
+use super::context::{HEALTH_TIMEOUT, RunContext, SEED_TIMEOUT, failed, unless_stopped};
+use super::drain_and_audit::OpenShop;
+use super::load_source::LoadSource;
 use super::setup::RunError;
 use crate::etcd::variables;
-use crate::fault::{Ends, Injector};
-use crate::load::Housekeeping;
+use crate::load::write_dataset;
 use crate::net::own_process;
 use crate::printable;
 use crate::scenario::Scenario;
@@ -95,54 +94,76 @@ pub(super) fn recorded_values(scenario: &Scenario, keys: &Keyspace) -> Values {
     }
 }
 
-/// The phases of a run, from the dataset to the audit. What the program does before its load begins is the warm-up.
-pub(super) async fn go_through(context: &RunContext<'_>, exec: &Exec) -> Result<(), InvalidReason> {
-    if context.scenario.program_sells() {
-        context.enter(Phase::Seed).await;
-        write_dataset(context).await?;
-    }
-    if !context.stop.is_cancelled() {
-        run_program(context, exec).await?;
-        revoke_leases(context).await;
-    }
-    drain_and_audit(context, None).await
+/// A program whose load has begun.
+pub(super) struct ProgramLoad<'context> {
+    context: &'context RunContext<'context>,
+    /// The program and its proxy, until the program has ended.
+    running: Option<(Program, Proxy)>,
+    /// Set if the program exited during the warm-up.
+    exit: Option<ProcessExit>,
+    steady_began: Nanos,
 }
 
-/// When it returns, no process of the program is left and every fault is healed.
-async fn run_program(context: &RunContext<'_>, exec: &Exec) -> Result<(), InvalidReason> {
-    let settings = &context.scenario.program;
-    let clients = context.connect().await?;
-    let housekeeping = &context.scenario.load.housekeeping;
-    let housekeeping = Housekeeping::new(housekeeping, &clients, context.collectors.collector_progress(), &context.sink);
-    let proxy = start_proxy(context, exec).await?;
-    context.enter(Phase::WarmUp).await;
-    let mut program = start(context, exec).await?;
-    let exit = tokio::select! {
-        exit = program.exit() => Some(exit),
-        () = proxy.await_beginning() => None,
-        () = sleep(settings.start_timeout.0) => None,
-        () = context.stop.cancelled() => None,
-    };
-    let Some(began) = proxy.began() else {
+impl<'context> ProgramLoad<'context> {
+    /// Writes the dataset, starts the program and waits until its load begins: what it does before that is the warm-up. `None` if the
+    /// run is stopped first.
+    pub(super) async fn start(context: &'context RunContext<'context>, exec: &Exec) -> Result<Option<Self>, InvalidReason> {
+        let settings = &context.scenario.program;
+        if context.scenario.program_sells() {
+            context.enter(Phase::Seed).await;
+            if let Some(catalogue) = unless_stopped(write_dataset(&context.workload_plan(), &context.seed_target()).await)? {
+                context.show_catalogue(&catalogue);
+            }
+        }
+        if context.stop.is_cancelled() {
+            return Ok(None);
+        }
+        let proxy = start_proxy(context, exec).await?;
+        context.enter(Phase::WarmUp).await;
+        let mut program = start_program(context, exec).await?;
+        let exit = tokio::select! {
+            exit = program.exit() => Some(exit),
+            () = proxy.await_beginning() => None,
+            () = sleep(settings.start_timeout.0) => None,
+            () = context.stop.cancelled() => None,
+        };
+        if let Some(steady_began) = proxy.began() {
+            return Ok(Some(Self { context, running: Some((program, proxy)), exit, steady_began }));
+        }
         end(context, program, exit, ProgramStop::RunStopped).await;
         proxy.stop().await;
-        return if context.stop.is_cancelled() {
-            Ok(())
-        } else {
-            Err(InvalidReason::ProgramIdle { key: settings.begins_with_key.clone() })
+        if !context.stop.is_cancelled() {
+            return Err(InvalidReason::ProgramIdle { key: settings.begins_with_key.clone() });
+        }
+        revoke_leases(context).await;
+        Ok(None)
+    }
+}
+
+impl LoadSource for ProgramLoad<'_> {
+    const MAY_END_EARLY: bool = true;
+
+    fn steady_began(&self) -> Nanos {
+        self.steady_began
+    }
+
+    async fn generate(&mut self, over: &CancellationToken) {
+        let Some((mut program, proxy)) = self.running.take() else { return };
+        let exit = match self.exit {
+            Some(exit) => Some(exit),
+            None => over.run_until_cancelled(program.exit()).await,
         };
-    };
-    let faults_over = CancellationToken::new();
-    let load_over = CancellationToken::new();
-    let running = async {
-        let exit = if exit.is_some() { exit } else { await_end_of_load(context, &mut program, began, &faults_over).await };
-        context.enter(Phase::LoadOver).await;
-        load_over.cancel();
-        end(context, program, exit, if context.stop.is_cancelled() { ProgramStop::RunStopped } else { ProgramStop::LoadOver }).await;
+        // The load is over with the program's exit, however long the proxy takes to stop.
+        over.cancel();
+        let reason = if self.context.stop.is_cancelled() { ProgramStop::RunStopped } else { ProgramStop::LoadOver };
+        end(self.context, program, exit, reason).await;
         proxy.stop().await;
-    };
-    tokio::join!(running, break_things(context, began, &load_over, &faults_over), housekeeping.keep(&load_over));
-    Ok(())
+    }
+
+    async fn close(self) -> Result<Option<OpenShop>, InvalidReason> {
+        revoke_leases(self.context).await;
+        Ok(None)
+    }
 }
 
 /// The proxy reaches the members as any load does: faults of client links are between it and them.
@@ -166,7 +187,7 @@ async fn start_proxy(context: &RunContext<'_>, exec: &Exec) -> Result<Proxy, Inv
     Proxy::start(&exec.ports, options, context.sink.clone()).map_err(failed(RunStep::StartProgram))
 }
 
-async fn start(context: &RunContext<'_>, exec: &Exec) -> Result<Program, InvalidReason> {
+async fn start_program(context: &RunContext<'_>, exec: &Exec) -> Result<Program, InvalidReason> {
     let endpoints = exec.ports.urls().join(",");
     let command = exec.command.iter().map(|word| with_endpoints(word.as_bytes(), &endpoints)).collect_vec();
     let access = context.testbed.access(MemberIndex(0), Route::Load).map_err(failed(RunStep::Connect))?;
@@ -186,37 +207,6 @@ fn with_endpoints(mut word: &[u8], endpoints: &str) -> OsString {
     }
     replaced.extend(word);
     OsString::from_vec(replaced)
-}
-
-/// Returns how the program exited, if that is what ended the load.
-async fn await_end_of_load(
-    context: &RunContext<'_>,
-    program: &mut Program,
-    began: Nanos,
-    faults_over: &CancellationToken,
-) -> Option<ProcessExit> {
-    let load = &context.scenario.load;
-    let calm = async {
-        faults_over.cancelled().await;
-        sleep(CALM_AFTER_FAULTS).await;
-    };
-    tokio::select! {
-        exit = program.exit() => Some(exit),
-        () = sleep_until(Instant::from(context.sink.instant(began) + load.duration.0)) => None,
-        () = calm, if load.ends_with_faults => None,
-        () = context.stop.cancelled() => None,
-    }
-}
-
-async fn break_things(context: &RunContext<'_>, began: Nanos, load_over: &CancellationToken, faults_over: &CancellationToken) {
-    let setup = context.setup;
-    let ends = Ends { cancel: context.stop.clone(), load_over: load_over.clone() };
-    let injector = Injector::new(setup.options.seed, &context.testbed, context.sampler.view(), &context.sink, began, ends);
-    injector.run_until(&setup.plan, load_over).await;
-    if !setup.plan.faults.is_empty() && !load_over.is_cancelled() && !context.stop.is_cancelled() {
-        context.enter(Phase::Recovery).await;
-    }
-    faults_over.cancel();
 }
 
 /// Stops the program for this reason, unless it has an `exit`, and records its end.

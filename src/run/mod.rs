@@ -1,6 +1,6 @@
 //! A run from beginning to end: the one module that uses all others.
 //!
-//! [`run`] prepares what can fail before anything is started, `conduct` starts the testbed and goes through the phases,
+//! [`run`] prepares what can fail before anything is started, `conduct` starts the testbed, `phases` runs the load on it,
 //! and what is left in the run directory is judged by the same code that `ticketcd check` uses.
 
 mod abort;
@@ -13,12 +13,15 @@ mod exec;
 mod host;
 pub mod interrupt;
 pub mod kubernetes;
+mod load_source;
 mod open_files;
+mod phases;
 mod preflight;
 mod quota_brake;
 mod readers;
 pub mod rehearsal;
 mod setup;
+mod workload_load;
 
 use std::ffi::OsString;
 use std::path::PathBuf;

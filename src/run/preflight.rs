@@ -8,21 +8,14 @@ use ticketcd_model::Keyspace;
 
 use super::quota_brake::{NO_QUOTA, limit, quota_of, size};
 use super::setup::RunError;
-use crate::dataset::Dataset;
-use crate::load::{ApiWorkload, KvWorkload};
+use crate::load::workload::Footprint;
 use crate::printable;
 use crate::report::numbers::{count, counted, duration};
-use crate::scenario::types::{Arrivals, Load, Scenario, Workload};
+use crate::scenario::types::{Arrivals, Load, Scenario};
 use crate::scenario::units::Rate;
 use crate::terminal::{Screen, Table};
 use crate::testbed::Prepared;
 use crate::testbed::external::{FoundMember, Notice};
-
-/// Bytes that one purchase writes, about: a ticket, the event, and the purchases of its user, with what etcd stores beside a key.
-const PURCHASE_BYTES: u64 = 2_000;
-
-/// Bytes that etcd stores beside a key and its value, about.
-const OVERHEAD_BYTES: u64 = 120;
 
 /// The share of the free space that the keys before the load may fill.
 const SPACE_SHARE_MAX: f64 = 0.5;
@@ -35,52 +28,10 @@ pub struct Preflight {
     lines: Vec<(&'static str, String)>,
 }
 
-/// What a run writes.
-struct Planned {
-    /// Keys before the load.
-    keys: u64,
-    /// Bytes that they take in the database.
-    bytes: u64,
-    /// Bytes that the load adds, by its rate or by a short measurement: compaction returns them.
-    load_bytes: u64,
-}
-
-/// What the load of a scenario writes with so many operations.
-fn planned(scenario: &Scenario, seed: u64, keys: &Keyspace, operations: f64) -> Result<Planned, RunError> {
-    let written = |part: u32, all: &[u32]| operations * f64::from(part) / all.iter().copied().map(f64::from).sum::<f64>().max(1.0);
-    Ok(match &scenario.load.workload {
-        Workload::Shop => {
-            let mix = &scenario.load.mix;
-            let all = [mix.purchase, mix.search, mix.orders, mix.revenue, mix.range_guard, mix.cancel, mix.board];
-            let writes = written(mix.purchase + mix.range_guard + mix.cancel, &all) as u64;
-            let dataset = Dataset::generate(&scenario.dataset, seed, keys).map_err(|error| RunError::Refused(error.to_string()))?;
-            let bytes = dataset.entries.iter().map(|entry| (entry.key.len() + entry.value.len()) as u64 + OVERHEAD_BYTES).sum();
-            // No more is sold than is for sale.
-            let for_sale: u64 = dataset.catalogue.events.iter().flat_map(|event| &event.kinds).map(|kind| kind.total.unsigned_abs()).sum();
-            Planned { keys: dataset.entries.len() as u64, bytes, load_bytes: for_sale.min(writes) * PURCHASE_BYTES }
-        }
-        Workload::Kv(settings) => {
-            let bytes = u64::from(settings.key_size) + u64::from(settings.val_size) + OVERHEAD_BYTES;
-            let all = [settings.put, settings.range, settings.txn];
-            let puts = written(settings.put, &all) + written(settings.txn, &all) * f64::from(settings.txn_ops);
-            let keys = u64::from(KvWorkload::seeded_keys(settings));
-            Planned { keys, bytes: keys * bytes, load_bytes: puts as u64 * bytes }
-        }
-        Workload::Kubernetes(settings) => {
-            let (keys, bytes) = (u64::from(settings.objects), u64::from(settings.object_size) + OVERHEAD_BYTES);
-            let writes = settings.update + settings.create + settings.delete + settings.event;
-            let all = [writes, settings.get, settings.list, settings.watch];
-            Planned { keys, bytes: keys * bytes, load_bytes: written(writes, &all) as u64 * bytes }
-        }
-        Workload::Api(settings) => {
-            let keys = u64::from(settings.keys);
-            let all = settings.weights().map(|(_, weight)| weight);
-            // A transaction writes two keys on average.
-            let writes = written(settings.put + 2 * settings.txn + settings.delete + settings.lease, &all) as u64;
-            let large = ApiWorkload::large_bytes(settings, scenario.load.duration.0);
-            Planned { keys, bytes: keys * OVERHEAD_BYTES, load_bytes: writes * OVERHEAD_BYTES + large }
-        }
-    })
+/// What the load of a scenario writes with a number of operations.
+fn planned(scenario: &Scenario, seed: u64, keys: &Keyspace, operations: f64) -> Result<Footprint, RunError> {
+    let footprint = scenario.load.workload.footprint(&scenario.workload_plan(seed, keys), operations);
+    footprint.map_err(|error| RunError::Refused(error.to_string()))
 }
 
 /// Operations a second that a load offers at most; infinite where only the cluster limits them.
@@ -227,7 +178,7 @@ fn sentence(notice: &Notice) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::settings::workload::KvSettings;
+    use crate::scenario::types::{KvSettings, Workload};
 
     #[test]
     fn a_key_space_takes_room_before_the_load_only_if_it_is_read() {

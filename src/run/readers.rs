@@ -5,6 +5,7 @@ use std::io;
 use ticketcd_history::event::Event;
 use ticketcd_history::fault_lines::FaultLines;
 use ticketcd_history::run_dir::RunDir;
+use ticketcd_history::run_info::WorkloadKind;
 use ticketcd_history::writer::HistoryWriter;
 use ticketcd_judge::checks::online_checks;
 use ticketcd_judge::core::engine::Judge;
@@ -26,7 +27,8 @@ pub(super) fn readers(setup: &Setup, progress: Progress, stop: &CancellationToke
     let files = Files { history: HistoryWriter::create(&run.history())?, faults: FaultLines::create(&run.faults())?, run };
     let mut readers = vec![boxed(files), boxed(progress), boxed(NoSpaceStop::new(stop.clone()))];
     readers.extend(Abort::new(&setup.options.scenario.objectives, stop.clone())?.map(boxed));
-    readers.extend(setup.options.page.as_ref().map(|page| boxed(page.begin(&setup.options.scenario, &setup.plan))));
+    let is_shop = setup.info.workload == WorkloadKind::Shop;
+    readers.extend(setup.options.page.as_ref().map(|page| boxed(page.begin(&setup.options.scenario, &setup.plan, is_shop))));
     readers.extend(OnlineJudge::new(setup, stop).map(boxed));
     if setup.exec.is_some() {
         return Ok(vec![boxed(Recordable::new(readers, exec::recorded_values(&setup.options.scenario, &setup.keys)))]);

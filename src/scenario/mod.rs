@@ -6,7 +6,6 @@
 
 pub mod keys;
 pub mod library;
-mod load;
 mod program;
 pub mod types;
 

@@ -1,42 +1,22 @@
 //! What a scenario needs of etcd's API, for stores that have only a part of it.
 
 use itertools::Itertools as _;
-use ticketcd_history::run_info::{EtcdInfo, StockLayout};
-use ticketcd_history::store::Feature;
+use ticketcd_history::run_info::EtcdInfo;
 use ticketcd_judge::explain::Explain;
 
 use super::Scenario;
-use super::types::{ReadMode, Workload};
 
 impl Scenario {
     /// Names the features that its load needs and a store lacks; `None` if it can run there.
     pub fn unsupported_by(&self, store: &EtcdInfo) -> Option<String> {
-        let lacking = self.needs().into_iter().filter(|feature| !store.supports(*feature));
+        let lacking = self.load.workload.needs(&self.load).into_iter().filter(|feature| !store.supports(*feature));
         Some(lacking.map(|feature| feature.in_words()).join(", ")).filter(|words| !words.is_empty())
-    }
-
-    fn needs(&self) -> Vec<Feature> {
-        use Feature::{DeleteRange, Leases, Locks, SerializableReads, SortedReads, Transactions};
-        let load = &self.load;
-        let wanted = match &load.workload {
-            // It is what such stores are made for.
-            Workload::Kubernetes(_) => Vec::new(),
-            Workload::Api(_) => return vec![Transactions, DeleteRange, SerializableReads, SortedReads, Leases],
-            Workload::Kv(settings) => vec![(Transactions, true), (SerializableReads, settings.read == ReadMode::Serializable)],
-            Workload::Shop => vec![
-                (Transactions, true),
-                (SerializableReads, [load.strategy.read(), load.queries.read].contains(&ReadMode::Serializable)),
-                (Leases, load.strategy.relies_on_locks() || load.strategy.layout() == StockLayout::Held),
-                (Locks, load.strategy.relies_on_locks()),
-            ],
-        };
-        wanted.into_iter().filter_map(|(feature, is_needed)| is_needed.then_some(feature)).collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_history::store::CompatibleStore;
+    use ticketcd_history::store::{CompatibleStore, Feature};
 
     use super::*;
     use crate::scenario::load;

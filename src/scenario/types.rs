@@ -2,14 +2,16 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_model::Keyspace;
 
-pub use super::load::Load;
 pub use super::program::Program;
 use crate::fault::Plan;
 pub use crate::fault::settings::{RandomFaults, ScheduledFault};
 pub use crate::fault::{Direction, Inject, LinkSet};
+pub use crate::load::settings::Load;
+pub use crate::load::table::*;
+use crate::load::workload::WorkloadPlan;
 pub use crate::settings::types::*;
-pub use crate::settings::workload::{ApiSettings, KubernetesSettings, KvSettings, Workload};
 pub use crate::shop::purchase::{
     Alternatives, BatchedSettings, CommandSettings, FencedLockSettings, HoldSettings, LockSettings, NaiveSettings, OptimisticSettings,
     QuotedSettings, Retry, ShardedSettings, Stall, Strategy,
@@ -70,6 +72,11 @@ impl Scenario {
     /// Whether a program gets the shop's dataset.
     pub fn program_sells(&self) -> bool {
         self.program.sells.unwrap_or(self.dataset != Dataset::default())
+    }
+
+    /// The workload of a run with this seed, on these keys.
+    pub fn workload_plan<'a>(&'a self, seed: u64, keys: &'a Keyspace) -> WorkloadPlan<'a> {
+        WorkloadPlan { load: &self.load, dataset: &self.dataset, seed, keys }
     }
 
     /// What breaks in a run with this seed, and when.

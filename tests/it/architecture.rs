@@ -16,7 +16,7 @@ const OF_SHOP: &[&str] = &["shop", "dataset"];
 const OF_TESTBED: &[&str] = &["net", "release", "snapshot", "testbed", "fault"];
 
 /// The modules of the program, each of which uses only those before it, all of the above, and the report.
-const OF_PROGRAM: &[&str] = &["scenario", "load", "drivers", "live", "run", "hunt", "cli"];
+const OF_PROGRAM: &[&str] = &["load", "scenario", "drivers", "live", "run", "hunt", "cli"];
 
 /// The packages, each of which uses only those before it; the program comes last.
 const CRATES: [&str; 11] = ["history", "model", "base", "wire", "client", "proxy", "shop", "judge", "synth", "report", "testbed"];

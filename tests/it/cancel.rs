@@ -187,11 +187,12 @@ async fn buyers_who_meet_give_back_exactly_what_they_bought() {
     let mix = Mix { purchase: 1, cancel: 1, ..Mix::default() };
     let load = types::Load { buyers: 12, quantity_max: 2, mix, ..types::Load::default() };
     let scenario = Scenario { load, ..Scenario::new("test") };
-    let market = OrderGenerator::of(&scenario, &catalogue((0..12).map(|number| format!("user{number}"))));
+    let market =
+        OrderGenerator::new(&scenario.load, scenario.dataset.popularity, &catalogue((0..12).map(|number| format!("user{number}"))));
     let mut load = Load::new(
         &scenario.load,
         1,
-        Box::new(ShopWorkload::new(&scenario, 1, fixture.shop.clone(), market, None)),
+        Box::new(ShopWorkload::new(&scenario.load, 1, fixture.shop.clone(), market, None)),
         std::slice::from_ref(&fixture.client),
         sink,
     );

@@ -121,11 +121,11 @@ impl Fixture {
         let catalogue = catalogue((0..load.buyers).map(|number| format!("user{number}")));
         let shop = self.shop(&load);
         let scenario = scenario(load);
-        let market = OrderGenerator::of(&scenario, &catalogue);
+        let market = OrderGenerator::new(&scenario.load, scenario.dataset.popularity, &catalogue);
         Load::new(
             &scenario.load,
             1,
-            Box::new(ShopWorkload::new(&scenario, 1, shop, market, None)),
+            Box::new(ShopWorkload::new(&scenario.load, 1, shop, market, None)),
             std::slice::from_ref(&self.client),
             sink,
         )

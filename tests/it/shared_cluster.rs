@@ -109,8 +109,8 @@ impl Run {
             date: "01-05-2026 20:00".into(),
             strategy: scenario.load.strategy.start(&StrategyContext::of(scenario.load.buyers)),
         };
-        let generator = OrderGenerator::of(&scenario, &dataset.catalogue);
-        let workload = ShopWorkload::new(&scenario, 7, shop, generator, None);
+        let generator = OrderGenerator::new(&scenario.load, scenario.dataset.popularity, &dataset.catalogue);
+        let workload = ShopWorkload::new(&scenario.load, 7, shop, generator, None);
         let mut load = Load::new(&scenario.load, 7, Box::new(workload), clients, sink.clone());
         for _ in 0..ROUNDS_MAX {
             load.drive(Phase::Steady, Duration::from_millis(500), 0.0, &CancellationToken::new()).await;

@@ -8,6 +8,7 @@ mod invalid;
 mod keys;
 mod leases;
 mod requests;
+mod settings;
 mod watches;
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -24,13 +25,14 @@ use ticketcd_model::Keyspace;
 use self::keys::Keys;
 use self::leases::Leases;
 use self::requests::Requests;
+pub use self::settings::ApiSettings;
 use super::choice::Weights;
-use super::workload::{Pending, Values, Worker, Workload, close_operation};
+use super::worker::{Pending, Values, Worker, close_operation};
+use super::workload::ActiveWorkload;
 use crate::etcd::errors::Cause;
 use crate::etcd::{CallError, CollectorProgress, RecordingClient, Watches};
-use crate::scenario::streams::stream;
-use crate::scenario::types::ApiSettings;
 use crate::settings::draws::Draws;
+use crate::settings::streams::stream;
 use crate::shop::{delete, put};
 
 /// Bytes of an ordinary value.
@@ -122,7 +124,7 @@ impl ApiWorkload {
     }
 }
 
-impl Workload for ApiWorkload {
+impl ActiveWorkload for ApiWorkload {
     fn worker(self: Arc<Self>, number: u32, client: RecordingClient) -> Box<dyn Worker> {
         let random = stream(self.seed, "choices", number);
         let values = Values::of_load(number, VALUE_BYTES);

@@ -8,7 +8,7 @@ use ticketcd_judge::core::key_space::KeyRange;
 
 use super::keys::Keys;
 use super::leases::Leases;
-use crate::load::workload::Values;
+use crate::load::worker::Values;
 use crate::settings::draws::Draws;
 use crate::shop::{delete, get, put};
 

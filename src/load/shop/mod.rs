@@ -1,6 +1,7 @@
 //! The buyers of the shop: what they do, for whom, and which events they prefer.
 
 mod order_generator;
+mod settings;
 mod watch_workload;
 
 use std::collections::VecDeque;
@@ -14,13 +15,16 @@ use ticketcd_history::request::{Guard, GuardTarget, Range, Relation, Request, Tx
 use ticketcd_history::{Nanos, OrderKey};
 
 pub use order_generator::OrderGenerator;
+pub use settings::{ShopSettings, write_dataset};
 pub use watch_workload::WatchWorkload;
 
 use super::choice::{Weights, position};
-use super::workload::{Pending, Worker, Workload, close_operation};
+use super::settings::Load;
+use super::worker::{Pending, Worker, close_operation};
+use super::workload::ActiveWorkload;
 use crate::etcd::RecordingClient;
-use crate::scenario::streams::stream;
-use crate::scenario::types::{Mix, ReadMode, Scenario};
+use crate::settings::streams::stream;
+use crate::settings::types::{Mix, ReadMode};
 use crate::shop::{Cancel, Cancelling, Order, PurchaseResult, RetryPolicy, Shop, StockCache, put, queries, scan};
 
 /// Orders that a buyer can cancel, at most; the oldest is dropped first and is then never cancelled.
@@ -41,9 +45,8 @@ pub struct ShopWorkload {
 }
 
 impl ShopWorkload {
-    /// Buyers with the settings of a scenario. Without `watches`, an operation that opens one is not answered.
-    pub fn new(scenario: &Scenario, seed: u64, shop: Shop, generator: OrderGenerator, watches: Option<WatchWorkload>) -> Self {
-        let load = &scenario.load;
+    /// The buyers of a load. Without `watches`, an operation that opens one is not answered.
+    pub fn new(load: &Load, seed: u64, shop: Shop, generator: OrderGenerator, watches: Option<WatchWorkload>) -> Self {
         Self {
             seed,
             shop,
@@ -70,7 +73,7 @@ fn weights(mix: &Mix) -> Weights {
     ])
 }
 
-impl Workload for ShopWorkload {
+impl ActiveWorkload for ShopWorkload {
     fn worker(self: Arc<Self>, number: u32, client: RecordingClient) -> Box<dyn Worker> {
         Box::new(Buyer {
             number,

@@ -5,7 +5,8 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::dataset::Catalogue;
 use crate::load::choice::{Popularity, position};
-use crate::scenario::types::Scenario;
+use crate::load::settings::Load;
+use crate::settings::types::Popularity as PopularitySettings;
 use crate::shop::queries::Search;
 
 /// Draws events, users and quantities of orders, and search queries.
@@ -24,14 +25,14 @@ const WORD_BEGINNING_LETTERS: usize = 3;
 const ORDERS_IN_A_ROW: usize = 4;
 
 impl OrderGenerator {
-    /// A generator for the events and users of a dataset, with the settings of a scenario.
-    pub fn of(scenario: &Scenario, catalogue: &Catalogue) -> Self {
+    /// A generator for the events and users of a dataset.
+    pub fn new(load: &Load, popularity: PopularitySettings, catalogue: &Catalogue) -> Self {
         Self {
             catalogue: catalogue.clone(),
-            popularity: Popularity::new(scenario.dataset.popularity, catalogue.events.len()),
-            buyers: scenario.load.buyers.max(1) as usize,
-            quantity_max: scenario.load.quantity_max.max(1),
-            types_max: scenario.load.types_max.max(1),
+            popularity: Popularity::new(popularity, catalogue.events.len()),
+            buyers: load.buyers.max(1) as usize,
+            quantity_max: load.quantity_max.max(1),
+            types_max: load.types_max.max(1),
         }
     }
 
@@ -96,15 +97,19 @@ mod tests {
 
     use super::*;
     use crate::dataset::{CatalogueEvent, CatalogueTicket};
-    use crate::scenario::streams::stream;
-    use crate::scenario::types::Load;
+    use crate::settings::streams::stream;
+    use crate::settings::types::Dataset;
 
     fn generator(quantity_max: u32, types_max: u32) -> OrderGenerator {
-        let scenario = Scenario { load: Load { quantity_max, types_max, ..Load::default() }, ..Scenario::new("test") };
+        let load = Load { quantity_max, types_max, ..Load::default() };
         let ticket = |kind: &str| CatalogueTicket { kind: kind.to_owned(), total: 9, price: Cents(1) };
         let event = |number| CatalogueEvent { id: format!("e{number}"), kinds: ["pink", "yellow", "green"].map(ticket).to_vec() };
         let users = vec!["ann".to_owned(), "bob".to_owned()];
-        OrderGenerator::of(&scenario, &Catalogue { events: (0..20).map(event).collect(), users, ..Catalogue::default() })
+        OrderGenerator::new(
+            &load,
+            Dataset::default().popularity,
+            &Catalogue { events: (0..20).map(event).collect(), users, ..Catalogue::default() },
+        )
     }
 
     #[test]
@@ -140,9 +145,9 @@ mod tests {
 
     #[test]
     fn a_buyer_serves_its_users_in_turn() {
-        let scenario = Scenario { load: Load { buyers: 2, ..Load::default() }, ..Scenario::new("test") };
+        let load = Load { buyers: 2, ..Load::default() };
         let users = ["ann", "bob", "cid"].map(str::to_owned).to_vec();
-        let generator = OrderGenerator::of(&scenario, &Catalogue { users, ..Catalogue::default() });
+        let generator = OrderGenerator::new(&load, Dataset::default().popularity, &Catalogue { users, ..Catalogue::default() });
         let users = |buyer| [1, 4, 5, 8, 9].map(|order| generator.user_of_order(buyer, order));
         assert_eq!(users(0), ["ann", "ann", "cid", "cid", "ann"]);
         assert_eq!(users(1), ["bob"; 5]);

@@ -8,7 +8,7 @@ use ticketcd_model::Keyspace;
 
 use super::order_generator::OrderGenerator;
 use crate::etcd::watches::{Start, WatchRequest, Watches};
-use crate::scenario::types::Housekeeping;
+use crate::settings::types::Housekeeping;
 use crate::shop::{get, scan};
 
 /// How far back most watches start that start in the past, in revisions.

@@ -6,8 +6,8 @@ use super::super::limits;
 use super::super::types::{Arrivals, Boards, Cancellations, Dataset, Housekeeping, Load, Pinning, Queries, Scenario, Strategy, Workload};
 use super::super::units::Rate;
 use super::{Checked, Problem, between};
+use crate::load::workload::check_weights;
 use crate::settings::problem::{span, span_or_none, within_load};
-use crate::settings::workload::weights;
 use crate::shop::purchase::StrategyScope;
 use crate::testbed::Backend;
 
@@ -17,7 +17,7 @@ pub(super) fn load(Scenario { load, dataset, cluster, .. }: &Scenario) -> Checke
     span("load.duration", load.duration, limits::SPAN_MAX)?;
     span_or_none("load.warm_up", load.warm_up, limits::SPAN_MAX)?;
     arrivals(load)?;
-    weights("load.mix", load.weights())?;
+    check_weights("load.mix", load.weights())?;
     cancel(load)?;
     between("load.quantity_max", load.quantity_max, 1, limits::QUANTITY_MAX)?;
     between("load.types_max", load.types_max, 1, limits::TICKET_TYPES_MAX.into())?;
@@ -64,12 +64,10 @@ fn keep_alive(load: &Load) -> Checked {
 /// The settings of another workload than the shop, beside which nothing of the shop has an effect.
 pub(super) fn workload(scenario: &Scenario) -> Checked {
     let load = &scenario.load;
-    match &load.workload {
-        Workload::Shop => return Ok(()),
-        Workload::Kv(settings) => settings.check("load.workload.kv", scenario.cluster.txn_operations_max())?,
-        Workload::Kubernetes(settings) => settings.check("load.workload.kubernetes")?,
-        Workload::Api(settings) => settings.check("load.workload.api")?,
+    if load.workload == Workload::Shop {
+        return Ok(());
     }
+    load.workload.check(&format!("load.workload.{}", load.workload.name()), scenario.cluster.txn_operations_max())?;
     let default = Load::default();
     let of_the_shop = [
         ("dataset", scenario.dataset != Dataset::default()),

@@ -8,6 +8,5 @@ pub mod streams;
 mod suggest;
 pub mod types;
 pub mod units;
-pub mod workload;
 
 pub use suggest::{did_you_mean, nearest};

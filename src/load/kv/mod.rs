@@ -1,6 +1,8 @@
 //! Plain reads and writes of keys, as etcd's own `benchmark` makes them. Every value is unique, so that each revision can be attributed
 //! to the request that wrote it.
 
+mod settings;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -12,11 +14,13 @@ use ticketcd_history::request::{Put, Range, Request, Txn, TxnOp};
 use ticketcd_history::{Blob, Nanos};
 use ticketcd_model::Keyspace;
 
+pub use self::settings::KvSettings;
 use super::choice::{Popularity, Weights};
-use super::workload::{Pending, Values, Worker, Workload, close_operation};
+use super::worker::{Pending, Values, Worker, close_operation};
+use super::workload::ActiveWorkload;
 use crate::etcd::{CallError, RecordingClient};
-use crate::scenario::streams::stream;
-use crate::scenario::types::{KvSettings, Popularity as PopularitySettings};
+use crate::settings::streams::stream;
+use crate::settings::types::Popularity as PopularitySettings;
 use crate::shop::{get, put};
 
 /// Keys that one transaction writes before the load.
@@ -25,7 +29,7 @@ const KEYS_TOGETHER: u32 = 100;
 const BYTES_TOGETHER: u32 = 512 * 1024;
 
 /// Reads and writes of plain keys.
-pub struct KvWorkload {
+struct KvWorkload {
     settings: KvSettings,
     keys: Keyspace,
     seed: u64,
@@ -47,22 +51,17 @@ struct KvWorker {
 
 impl KvWorkload {
     /// Reads and writes below the prefix of `keys`.
-    pub fn new(settings: &KvSettings, seed: u64, keys: Keyspace) -> Self {
+    fn new(settings: &KvSettings, seed: u64, keys: Keyspace) -> Self {
         let mix = Weights(vec![(Purpose::Put, settings.put), (Purpose::Range, settings.range), (Purpose::Txn, settings.txn)]);
         let is_skewed = settings.popularity != PopularitySettings::Uniform;
         let popularity = is_skewed.then(|| Popularity::new(settings.popularity, settings.key_space_size as usize));
         Self { settings: settings.clone(), keys, seed, mix, next: AtomicU64::new(0), popularity }
     }
 
-    /// How many keys are written before the load: all of them if it reads any, else none.
-    pub fn seeded_keys(settings: &KvSettings) -> u32 {
-        if settings.range == 0 { 0 } else { settings.key_space_size }
-    }
-
     /// Writes every key, where the load will read them.
-    pub async fn prepare(&self, mut client: RecordingClient) -> Result<(), CallError> {
+    async fn prepare(&self, mut client: RecordingClient) -> Result<(), CallError> {
         let KvSettings { key_space_size, key_size, val_size, .. } = self.settings;
-        let written = Self::seeded_keys(&self.settings);
+        let written = self.settings.seeded_keys();
         let mut values = Values::new(client.worker(), val_size);
         let together = KEYS_TOGETHER.min(BYTES_TOGETHER / (key_size + val_size)).max(1);
         for first in (0..written).step_by(together as usize) {
@@ -104,7 +103,7 @@ impl KvWorkload {
     }
 }
 
-impl Workload for KvWorkload {
+impl ActiveWorkload for KvWorkload {
     fn worker(self: Arc<Self>, number: u32, client: RecordingClient) -> Box<dyn Worker> {
         let choices = stream(self.seed, "choices", number);
         let values = Values::of_load(number, self.settings.val_size);

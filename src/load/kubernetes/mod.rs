@@ -4,6 +4,8 @@
 //! Lists are read in pages at the revision of the first page, and a watch follows a list from its revision on. Event objects expire, and
 //! many share a lease. Reads that an API server answers from its watch cache do not reach etcd, and are not made here either.
 
+mod settings;
+
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -16,13 +18,14 @@ use ticketcd_history::store::Feature;
 use ticketcd_history::{Blob, Nanos, Revision};
 use ticketcd_model::Keyspace;
 
+pub use self::settings::KubernetesSettings;
 use super::choice::{Weights, position};
-use super::workload::{Pending, Values, Worker, Workload, close_operation};
+use super::worker::{Pending, Values, Worker, close_operation};
+use super::workload::ActiveWorkload;
 use crate::etcd::audit::successor;
 use crate::etcd::watches::{Start, WatchRequest, Watches};
 use crate::etcd::{CallError, RecordingClient};
-use crate::scenario::streams::stream;
-use crate::scenario::types::KubernetesSettings;
+use crate::settings::streams::stream;
 use crate::shop::{delete, get, put, scan};
 
 /// Workers that write the objects of one namespace: controllers and a scheduler meet there, and sometimes conflict.
@@ -35,7 +38,7 @@ const OBJECTS_TOGETHER: usize = 50;
 const BYTES_TOGETHER: usize = 512 * 1024;
 
 /// The storage of an API server.
-pub struct KubernetesWorkload {
+struct KubernetesWorkload {
     settings: KubernetesSettings,
     keys: Keyspace,
     seed: u64,
@@ -59,7 +62,7 @@ struct KubernetesWorker {
 
 impl KubernetesWorkload {
     /// The storage below the prefix of `keys`, for so many workers. Without `watches`, an operation that opens one is not answered.
-    pub fn new(settings: &KubernetesSettings, workers: u32, seed: u64, keys: Keyspace, watches: Option<Watches>) -> Self {
+    fn new(settings: &KubernetesSettings, workers: u32, seed: u64, keys: Keyspace, watches: Option<Watches>) -> Self {
         let mix = Weights(vec![
             (Purpose::Update, settings.update),
             (Purpose::Create, settings.create),
@@ -75,7 +78,7 @@ impl KubernetesWorkload {
     }
 
     /// Writes the objects that there are before the load: many in one transaction, where the store takes such a transaction.
-    pub async fn prepare(&self, mut client: RecordingClient, store: &EtcdInfo) -> Result<(), CallError> {
+    async fn prepare(&self, mut client: RecordingClient, store: &EtcdInfo) -> Result<(), CallError> {
         let mut values = Values::new(client.worker(), self.settings.object_size);
         let objects: Vec<(usize, Blob)> = self.seeded().collect();
         let together = OBJECTS_TOGETHER.min(BYTES_TOGETHER / self.settings.object_size as usize).max(1);
@@ -96,7 +99,7 @@ impl KubernetesWorkload {
     }
 
     /// The same storage where another process has [prepared](Self::prepare) it. The first write of each object conflicts, and reads it.
-    pub fn prepared_elsewhere(self) -> Self {
+    fn prepared_elsewhere(self) -> Self {
         self.seeded().for_each(|(namespace, key)| self.namespaces[namespace].learn(&key, 1));
         self
     }
@@ -112,7 +115,7 @@ impl KubernetesWorkload {
     }
 }
 
-impl Workload for KubernetesWorkload {
+impl ActiveWorkload for KubernetesWorkload {
     fn worker(self: Arc<Self>, number: u32, client: RecordingClient) -> Box<dyn Worker> {
         let choices = stream(self.seed, "choices", number);
         let values = Values::of_load(number, self.settings.object_size);
@@ -318,7 +321,7 @@ impl KubernetesWorkload {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scenario::streams::stream;
+    use crate::settings::streams::stream;
 
     #[test]
     fn an_object_is_drawn_with_its_last_revision_until_it_is_deleted() {

@@ -1,12 +1,12 @@
-//! The load of a scenario.
+//! The settings of a load, as a scenario has them.
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use ticketcd_history::run_info::WorkloadKind;
 
+use super::table::Workload;
 use crate::settings::types::{Arrivals, Boards, Cancellations, Closed, Housekeeping, KeepAlive, Mix, Pinning, Queries};
 use crate::settings::units::Span;
-use crate::settings::workload::Workload;
 use crate::shop::purchase::{Alternatives, OptimisticSettings, Strategy};
 
 /// The load on the shop, or on plain keys.
@@ -95,9 +95,7 @@ impl Load {
     pub fn subject(&self) -> &'static str {
         match &self.workload {
             Workload::Shop => self.strategy.name(),
-            Workload::Kv(_) => "kv",
-            Workload::Kubernetes(_) => "kubernetes",
-            Workload::Api(_) => "api",
+            other => other.name(),
         }
     }
 
@@ -132,12 +130,7 @@ impl Load {
 
     /// The settings of the watches that clients open; none if they open none.
     pub fn watches(&self) -> Option<Boards> {
-        match &self.workload {
-            Workload::Shop => (self.mix.board > 0).then(|| self.boards.clone()),
-            Workload::Kv(_) => None,
-            Workload::Kubernetes(settings) => (settings.watch > 0).then(|| settings.watches()),
-            Workload::Api(settings) => (settings.watch > 0).then(|| settings.watches()),
-        }
+        self.workload.watches(self)
     }
 }
 

@@ -1,0 +1,99 @@
+//! The phases of a run on a testbed that is up, whatever makes its load: seed, warm-up, load under faults, drain and audit.
+
+use std::time::Duration;
+
+use ticketcd_history::Nanos;
+use ticketcd_history::event::Phase;
+use ticketcd_history::invalid::{InvalidReason, RunStep};
+use ticketcd_history::snapshot::SnapshotStage;
+use tokio::time::{sleep, sleep_until};
+use tokio_util::sync::CancellationToken;
+
+use super::capacity::Outcomes;
+use super::context::{RunContext, failed};
+use super::drain_and_audit::{OpenShop, drain_and_audit};
+use super::exec::ProgramLoad;
+use super::load_source::LoadSource;
+use super::workload_load::WorkloadLoad;
+use crate::etcd::Client;
+use crate::fault::{Ends, Injector};
+use crate::load::Housekeeping;
+
+/// How long a load that ends with its faults goes on after the recovery from the last: long enough for figures of the time after it.
+const CALM_AFTER_FAULTS: Duration = Duration::from_secs(2);
+
+pub(super) async fn run_phases(context: &RunContext<'_>, outcomes: Outcomes) -> Result<(), InvalidReason> {
+    context.read_snapshot(SnapshotStage::Before).await.map_err(failed(RunStep::ReadSnapshot))?;
+    let clients = context.connect().await?;
+    let shop = match &context.setup.exec {
+        Some(exec) => run_load(context, &clients, ProgramLoad::start(context, exec).await?).await?,
+        None => run_load(context, &clients, WorkloadLoad::start(context, &clients, outcomes).await?).await?,
+    };
+    drain_and_audit(context, shop.as_ref()).await
+}
+
+/// Runs a load while faults are injected. There is no `source` if the run was stopped before its load. When this returns, every fault
+/// is healed and nothing of the source is left.
+async fn run_load<Source: LoadSource>(
+    context: &RunContext<'_>,
+    clients: &[Client],
+    source: Option<Source>,
+) -> Result<Option<OpenShop>, InvalidReason> {
+    let Some(mut source) = source else { return Ok(None) };
+    let settings = &context.scenario.load;
+    let housekeeping = Housekeeping::new(&settings.housekeeping, clients, context.collectors.collector_progress(), &context.sink);
+    let began = source.steady_began();
+    let load_over = CancellationToken::new();
+    let generating = async {
+        source.generate(&load_over).await;
+        load_over.cancel();
+    };
+    tokio::join!(
+        end_load(context, began, &load_over),
+        inject_faults(context, began, &load_over, Source::MAY_END_EARLY),
+        housekeeping.keep(&load_over),
+        generating,
+    );
+    source.close().await
+}
+
+/// Ends the load when its time is over or the run is stopped, unless it has ended before, and records that.
+async fn end_load(context: &RunContext<'_>, began: Nanos, load_over: &CancellationToken) {
+    let end = context.sink.instant(began) + context.scenario.load.duration.0;
+    tokio::select! {
+        () = sleep_until(end.into()) => {}
+        () = context.stop.cancelled() => {}
+        () = load_over.cancelled() => {}
+    }
+    context.enter(Phase::LoadOver).await;
+    load_over.cancel();
+}
+
+/// Injects the faults of the plan, and those of the live page's buttons.
+async fn inject_faults(context: &RunContext<'_>, began: Nanos, load_over: &CancellationToken, may_end_early: bool) {
+    let setup = context.setup;
+    let plan = &setup.plan;
+    let ends = Ends { cancel: context.stop.clone(), load_over: load_over.clone() };
+    let injector = Injector::new(setup.options.seed, &context.testbed, context.sampler.view(), &context.sink, began, ends);
+    let planned = async {
+        if may_end_early {
+            injector.run_until(plan, load_over).await;
+        } else {
+            injector.run(plan).await;
+        }
+        if !plan.faults.is_empty() && !load_over.is_cancelled() && !context.stop.is_cancelled() {
+            context.enter(Phase::Recovery).await;
+        }
+        if context.scenario.load.ends_with_faults {
+            load_over.run_until_cancelled(sleep(CALM_AFTER_FAULTS)).await;
+            load_over.cancel();
+        }
+    };
+    let requested = async {
+        let Some(page) = &setup.options.page else { return };
+        let members = u8::try_from(context.testbed.size()).unwrap_or(u8::MAX);
+        let interventions = page.interventions(context.testbed.capabilities(), members);
+        injector.intervene(u32::try_from(plan.faults.len()).unwrap_or(u32::MAX), interventions).await;
+    };
+    tokio::join!(planned, requested);
+}

@@ -1,0 +1,128 @@
+//! The scenario's workload as the load of a run, on workers of this process or on drivers.
+
+use std::sync::Arc;
+
+use ticketcd_history::event::Phase;
+use ticketcd_history::invalid::{InvalidReason, RunStep};
+use ticketcd_history::run_dir::RunDir;
+use ticketcd_history::{MemberIndex, Nanos};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::capacity::{self, Outcomes};
+use super::context::{RunContext, failed, unless_stopped};
+use super::drain_and_audit::OpenShop;
+use super::load_source::LoadSource;
+use super::setup::purchase_date;
+use crate::dataset::Catalogue;
+use crate::etcd::{Client, RecordingClient};
+use crate::load::workload::{ActiveWorkload, SeedError, Seeded, WorkloadContext};
+use crate::load::{Load, balancer};
+use crate::scenario::types::{Arrivals, Load as LoadSettings};
+use crate::shop::{Shop, Supervision};
+
+pub(super) struct WorkloadLoad<'run> {
+    settings: &'run LoadSettings,
+    load: Load,
+    /// The calibrated rate that shares of a rate refer to, in operations per second.
+    base_rate: f64,
+    /// How the steps of a search for the highest rate went.
+    outcomes: Outcomes,
+    steady_began: Nanos,
+    sale: Option<Sale>,
+}
+
+/// A shop under load, and the task that releases its expired reservations.
+struct Sale {
+    shop: OpenShop,
+    sweeper: AbortOnDropHandle<()>,
+    over: CancellationToken,
+}
+
+impl<'run> WorkloadLoad<'run> {
+    /// Seeds the workload, calibrates the load and warms it up. `None` if the run is stopped before the keys are written.
+    pub(super) async fn start(context: &RunContext<'run>, clients: &[Client], outcomes: Outcomes) -> Result<Option<Self>, InvalidReason> {
+        let settings = &context.scenario.load;
+        context.enter(Phase::Seed).await;
+        let Some(Seeded { workload, sale }) = unless_stopped(seed(context).await)? else { return Ok(None) };
+        let sale = sale.map(|(shop, catalogue)| Sale::open(context, clients, shop, &catalogue));
+        let mut load = place(context, workload, clients).await?;
+        let mut base_rate = 0.0;
+        if load.needs_calibration() {
+            context.enter(Phase::Calibration).await;
+            let rate = load.calibrate(&context.stop).await.ok_or("no operation succeeded while the load was calibrated");
+            base_rate = rate.map_err(failed(RunStep::Calibrate))?;
+        }
+        context.enter(Phase::WarmUp).await;
+        load.drive(Phase::WarmUp, settings.warm_up.0, base_rate, &context.stop).await;
+        context.enter(Phase::Steady).await;
+        Ok(Some(Self { settings, load, base_rate, outcomes, steady_began: context.sink.now(), sale }))
+    }
+}
+
+impl LoadSource for WorkloadLoad<'_> {
+    const MAY_END_EARLY: bool = false;
+
+    fn steady_began(&self) -> Nanos {
+        self.steady_began
+    }
+
+    async fn generate(&mut self, over: &CancellationToken) {
+        if let Arrivals::Search(search) = &self.settings.arrivals {
+            capacity::search(&mut self.load, self.base_rate, search.step.0, &mut self.outcomes, over).await;
+        } else {
+            self.load.drive(Phase::Steady, self.settings.duration.0, self.base_rate, over).await;
+        }
+    }
+
+    async fn close(self) -> Result<Option<OpenShop>, InvalidReason> {
+        self.load.close().await;
+        let Some(sale) = self.sale else { return Ok(None) };
+        sale.over.cancel();
+        sale.sweeper.await.map_err(failed(RunStep::Load))?;
+        Ok(Some(sale.shop))
+    }
+}
+
+impl Sale {
+    fn open(context: &RunContext<'_>, clients: &[Client], shop: Shop, catalogue: &Catalogue) -> Self {
+        let settings = &context.scenario.load;
+        context.show_catalogue(catalogue);
+        let client = RecordingClient::new(clients.to_vec(), MemberIndex(0), settings.timeout.0, context.sink.clone());
+        let client = client.through(balancer(settings, clients));
+        let over = context.stop.child_token();
+        let sweeper = tokio::spawn({
+            let shop = shop.clone();
+            let over = over.clone();
+            async move { shop.sweep_expired(client, over).await }
+        });
+        let events = catalogue.events.iter().map(|event| event.id.clone()).collect();
+        Self { shop: OpenShop { shop, events }, sweeper: AbortOnDropHandle::new(sweeper), over }
+    }
+}
+
+async fn seed(context: &RunContext<'_>) -> Result<Seeded, SeedError> {
+    let setup = context.setup;
+    let script_log = RunDir::new(&setup.directory).script_log();
+    let workload_context = WorkloadContext {
+        plan: context.workload_plan(),
+        run_tag: &setup.info.run_tag,
+        date: &purchase_date(),
+        store: &setup.info.etcd,
+        owns_key_space: context.testbed.capabilities().owns_key_space,
+        progress: context.collectors.collector_progress(),
+        watches: context.watches.clone(),
+        supervision: Some(Supervision { supervisor: &setup.supervisor, log: &script_log }),
+    };
+    context.scenario.load.workload.seed(&workload_context, &context.seed_target()).await
+}
+
+/// Hands the load to the drivers, each of which starts the workload for itself, or else to workers of this process.
+async fn place(context: &RunContext<'_>, workload: Box<dyn ActiveWorkload>, clients: &[Client]) -> Result<Load, InvalidReason> {
+    let settings = &context.scenario.load;
+    let Some(drivers) = &context.drivers else {
+        return Ok(Load::new(settings, context.setup.options.seed, workload, clients, context.sink.clone()));
+    };
+    drivers.assign(context.assignment()?, context.collectors.collector_progress()).await.map_err(failed(RunStep::Connect))?;
+    Ok(Load::of(settings, Arc::clone(drivers) as _, context.sink.clone()))
+}
