@@ -1,24 +1,32 @@
 //! `ticketcd canary`: which known defects a release of etcd shows.
 
-use std::time::Instant;
+use std::ops::ControlFlow;
+use std::path::PathBuf;
 
 use clap::ValueHint;
 use ticketcd_judge::known_defects::{KNOWN_DEFECTS, KnownDefect};
-use tokio_util::sync::CancellationToken;
 
 use crate::printable;
 use crate::release::EtcdBinary;
 use crate::report::canary::{CanaryResult, CanaryRun, DefectResult, Outcome, render};
+use crate::report::matrix::MatrixResult;
 use crate::report::numbers::seconds;
+use crate::run::RunOptions;
 use crate::run::directory::DEFAULT_PARENT;
-use crate::run::{self, RunOptions};
-use crate::scenario::canaries;
+use crate::run::suite::{Ended, Suite, run_suite};
+use crate::scenario::types::Canary;
+use crate::scenario::{Scenario, canaries};
 use crate::terminal::note;
 use crate::testbed::local;
 
 use super::hunt::{known_defect, resolve};
+use super::output::create_directory;
 use super::report::refresh_index;
+use super::series::save;
 use super::{Exit, Failure, interruptible, note_wrapped, offered, print_as};
+
+/// The name of the suite in `matrix.json`.
+const NAME: &str = "canary";
 
 /// How often a canary runs, each time with another seed, while it shows nothing although the release is known to have the bug.
 const TRIES: u64 = 3;
@@ -33,6 +41,9 @@ pub(super) struct Args {
     /// Look for this bug only, such as etcd#18667; repeatable
     #[arg(long, value_name = "DEFECT", value_delimiter = ',', value_parser = offered::canary(known_defect), hide_possible_values = true)]
     only: Vec<KnownDefect>,
+    /// Output directory for all runs, with one page and one JUnit file; must be new or empty [default: reports/canary-BUG-TIME for each run]
+    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
+    out: Option<PathBuf>,
     /// Print the result as JSON instead of the table
     #[arg(long)]
     json: bool,
@@ -40,46 +51,89 @@ pub(super) struct Args {
 
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let etcd = resolve(args.etcd).await?;
+    let out = args.out.map(|out| create_directory(Some(&out), NAME)).transpose()?;
     let interrupted = interruptible("healing faults, checking the current run and printing what was shown")?;
-    let mut defects = Vec::new();
-    for defect in KNOWN_DEFECTS.iter().filter(|defect| args.only.is_empty() || args.only.contains(defect)) {
-        defects.push(look_for(defect, &etcd, &interrupted).await?);
-    }
-    let has_runs = defects.iter().any(|defect| !defect.runs.is_empty());
-    let result = CanaryResult::new(etcd.version.to_string(), etcd.path.display().to_string(), interrupted.is_cancelled(), defects);
-    if has_runs {
+    let version = etcd.version.to_string();
+    let wanted = KNOWN_DEFECTS.iter().filter(|defect| args.only.is_empty() || args.only.contains(defect));
+    let trials = wanted.map(|defect| Trial { defect, canary: runnable_canary(defect), result: DefectResult::new(defect, &version) });
+    let matrix = MatrixResult::new(NAME.to_owned(), 1, 1, Vec::new());
+    let mut suite = Canaries { etcd: &etcd, trials: trials.collect(), matrix, out };
+    run_suite(&mut suite, 1, &interrupted).await?;
+    if suite.out.is_none() && suite.trials.iter().any(|trial| !trial.result.runs.is_empty()) {
         refresh_index(DEFAULT_PARENT.as_ref());
     }
+    let defects = suite.trials.into_iter().map(|trial| trial.result).collect();
+    let result = CanaryResult::new(version, etcd.path.display().to_string(), interrupted.is_cancelled(), defects);
     print_as(args.json, &result, render)?;
     Ok(Exit(result.exit_code))
 }
 
-/// Runs the canary of a bug until it shows something, or was tried often enough.
-async fn look_for(defect: &KnownDefect, etcd: &EtcdBinary, interrupted: &CancellationToken) -> Result<DefectResult, Failure> {
-    let mut result = DefectResult::new(defect, &etcd.version.to_string());
+/// The scenario that reproduces a bug and what it must show, if there is one and this machine can inject its faults.
+fn runnable_canary(defect: &KnownDefect) -> Option<(&'static Scenario, &'static Canary)> {
     let mut canaries = canaries().iter().filter_map(|scenario| Some((scenario, scenario.canary.as_ref()?)));
-    let Some((canary, expected)) = canaries.find(|(_, expected)| expected.defect == defect.name) else { return Ok(result) };
-    let testbed = local::capabilities(&canary.cluster);
-    if let Err(missing) = canary.faults.iter().try_for_each(|fault| fault.inject.available(&testbed)) {
+    let (scenario, expected) = canaries.find(|(_, expected)| expected.defect == defect.name)?;
+    let testbed = local::capabilities(&scenario.cluster);
+    if let Err(missing) = scenario.faults.iter().try_for_each(|fault| fault.inject.available(&testbed)) {
         note_wrapped(&format!("{}: not run, because {missing}", defect.name));
-        return Ok(result);
+        return None;
     }
-    for seed in 1..=TRIES {
-        let is_open = result.outcome == Outcome::NoEvidence || result.outcome == Outcome::NotShown && result.is_affected;
-        if interrupted.is_cancelled() || seed > 1 && !is_open {
-            break;
-        }
+    Some((scenario, expected))
+}
+
+/// A bug that is looked for, and what its runs have shown so far.
+struct Trial {
+    defect: &'static KnownDefect,
+    canary: Option<(&'static Scenario, &'static Canary)>,
+    result: DefectResult,
+}
+
+impl Trial {
+    /// A canary runs until it shows something, or was tried often enough.
+    fn needs_run(&self) -> bool {
+        let DefectResult { runs, outcome, is_affected, .. } = &self.result;
+        let is_open = *outcome == Outcome::NoEvidence || *outcome == Outcome::NotShown && *is_affected;
+        runs.is_empty() || is_open && (runs.len() as u64) < TRIES
+    }
+}
+
+struct Canaries<'a> {
+    etcd: &'a EtcdBinary,
+    trials: Vec<Trial>,
+    matrix: MatrixResult,
+    /// Where the runs and the matrix are written, if they have a common directory.
+    out: Option<PathBuf>,
+}
+
+impl Suite for Canaries<'_> {
+    /// The index of the trial, and what its canary must show.
+    type Key = (usize, &'static Canary);
+    type Error = Failure;
+
+    fn plan(&mut self, _: usize) -> Result<Option<(Self::Key, RunOptions)>, Failure> {
+        let mut open = self.trials.iter().enumerate().filter(|(_, trial)| trial.needs_run());
+        let Some((index, (canary, expected))) = open.find_map(|(index, trial)| Some((index, trial.canary?))) else { return Ok(None) };
+        let seed = self.trials[index].result.runs.len() as u64 + 1;
+        let directory = self.out.as_ref().map(|out| out.join(format!("{}-{seed}", canary.name)));
         let mut scenario = canary.clone();
-        scenario.cluster.etcd = Some(etcd.path.display().to_string().into());
-        let began = Instant::now();
+        scenario.cluster.etcd = Some(self.etcd.path.display().to_string().into());
         // The first violation ends the load: members that differ would keep the end of the run waiting until they agree.
-        let options = RunOptions { fail_fast: true, ..RunOptions::new(scenario, seed, None) };
-        let finished = run::run_one_of_many(options, interrupted).await?;
+        let options = RunOptions { fail_fast: true, is_quiet: true, ..RunOptions::new(scenario, seed, directory) };
+        Ok(Some(((index, expected), options)))
+    }
+
+    fn observe(&mut self, (index, expected): Self::Key, ended: Ended) -> Result<ControlFlow<()>, Failure> {
+        let finished = ended.outcome?;
+        let Trial { defect, result, .. } = &mut self.trials[index];
         let outcome = Outcome::of(&finished.result, expected, defect);
-        let took = began.elapsed().as_secs_f64();
+        let took = ended.took.as_secs_f64();
         let directory = finished.directory.display().to_string();
         note(format_args!("{}: {} · {} · {}", defect.name, outcome.in_words(), seconds(took), printable::text(&directory)));
-        result.add(CanaryRun { seed, outcome, seconds: took, directory });
+        result.add(CanaryRun { seed: finished.result.seed, outcome, seconds: took, directory });
+        if let Some(out) = &self.out {
+            let name = finished.directory.file_name().unwrap_or_default().display().to_string();
+            self.matrix.finish(defect.name, &finished.result, defect.name.to_owned(), name);
+            save(&self.matrix, out)?;
+        }
+        Ok(ControlFlow::Continue(()))
     }
-    Ok(result)
 }

@@ -1,5 +1,6 @@
 //! `ticketcd hunt`: run random scenarios, drawn from one seed.
 
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 use clap::ValueHint;
@@ -115,7 +116,7 @@ pub(super) async fn resolve(wanted: Option<String>) -> Result<EtcdBinary, Failur
 async fn hunt(options: HuntOptions, is_json: bool, shrinks: bool) -> Result<Exit, Failure> {
     let interrupted = interruptible("healing faults, checking the runs in progress and printing the summary")?;
     let jobs = options.jobs;
-    let mut hunt = Hunt::open(options, &interrupted)?;
+    let mut hunt = Hunt::open(options)?;
     let place = hunt.place();
     note(format_args!("hunt: seed {} · etcd {} · {}", place.seed, place.etcd, printable::text(&place.directory)));
     if !hunt.records().is_empty() {
@@ -133,12 +134,13 @@ async fn hunt(options: HuntOptions, is_json: bool, shrinks: bool) -> Result<Exit
     // Reasons quote what an etcd wrote, and the ledger of a hunt may be somebody else's.
     let show_run = |record: &Record| show(&render::line(&place, &shown(record)?, screen));
     hunt.records().iter().try_for_each(show_run)?;
-    let ended = loop {
-        match hunt.next().await {
-            Ok(Some(record)) => show_run(&record)?,
-            ended => break ended.map(drop),
-        }
+    let mut printed = Ok(());
+    let on_record = |record: &Record| {
+        printed = show_run(record);
+        if printed.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     };
+    let ended = hunt.run(&interrupted, on_record).await;
+    printed?;
     let summary = hunt.summary();
     if is_json {
         print_json(&summary)?;

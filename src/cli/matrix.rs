@@ -1,57 +1,24 @@
 //! Several runs of one plan: for each of several strategies or versions of etcd, and each of them several times.
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use itertools::Itertools;
 use rand::RngExt;
 use ticketcd_history::run_dir::RunDir;
 
-use crate::report::decide::unmet;
 use crate::report::index::read_matrix;
+use crate::report::is_plain_name;
 use crate::report::matrix::{MatrixResult, MatrixRow, render};
-use crate::report::verification::Verification;
-use crate::report::{PAGE, RunVerdict, for_people, is_plain_name, summary, verification_text};
-use crate::run::{self, Finished, RunOptions};
 use crate::scenario::streams::stream;
 use crate::scenario::{self, Scenario};
-use crate::terminal::{Screen, note};
-use crate::testbed::Backend;
 
-use super::output::{Judged, append_step_summary, create_directory};
-use super::report::refresh_matrix;
+use super::output::Judged;
 use super::run_flags::{RunFlags, etcd_override};
-use super::{Exit, Failure, cannot_write, interruptible, note_wrapped, print_as, shown, to_json};
+use super::series::{PlannedRun, Policy, run_series};
+use super::{Exit, Failure, note_wrapped, print_as, shown};
 
 /// The variant of a plan that only repeats: nothing varies but the seed.
 const UNVARIED: &str = "run";
-
-/// The name of a matrix that is the suite of `verify`.
-const SUITE: &str = "verify";
-
-/// A run that is to be made.
-pub(super) struct PlannedRun {
-    pub(super) variant: String,
-    /// Where it is recorded, relative to the matrix.
-    pub(super) directory: String,
-    pub(super) scenario: Scenario,
-    pub(super) seed: u64,
-}
-
-/// The runs of a matrix, in their order.
-pub(super) struct Plan {
-    pub(super) runs: Vec<PlannedRun>,
-    pub(super) repetitions: u32,
-    /// Set where they are the suite of `verify`, which ends at the first violation.
-    pub(super) verification: Option<Verification>,
-}
-
-struct Made {
-    matrix: MatrixResult,
-    directory: PathBuf,
-    /// Runs that did not end as expected, a sentence each.
-    surprises: Vec<String>,
-}
 
 /// Runs the scenario with every strategy on every version, as many times as the flags say.
 pub(super) async fn run(name: &str, flags: &RunFlags, seed: u64, judged: &Judged) -> Result<Exit, Failure> {
@@ -69,17 +36,17 @@ pub(super) async fn run(name: &str, flags: &RunFlags, seed: u64, judged: &Judged
             seed,
         })
     });
-    carry_out(Plan { runs: runs.collect(), repetitions, verification: None }, flags, judged).await
+    run_matrix(runs.collect(), repetitions, flags, judged).await
 }
 
-/// Makes the runs of a matrix again: the same scenarios with the same seeds, on the same builds of etcd.
-pub(super) async fn rerun(matrix: &Path, flags: &RunFlags, judged: &Judged) -> Result<Exit, Failure> {
+/// Reads a recorded matrix, and plans its runs again: the same scenarios with the same seeds, on the same builds of etcd.
+pub(super) fn replan(matrix: &Path) -> Result<(MatrixResult, Vec<PlannedRun>), Failure> {
     let refused = |reason: String| Failure::Usage(format!("cannot rerun {}: {reason}", matrix.display()));
     let recorded = read_matrix(matrix).ok_or_else(|| refused("its matrix.json cannot be read".to_owned()))?;
     if !recorded.not_run.is_empty() {
         note_wrapped(&format!("note: not recorded, and not run again: {}", recorded.not_run.join(", ")));
     }
-    let planned = |row: MatrixRow| {
+    let planned = |row: &MatrixRow| {
         // A matrix of someone else may name any directory.
         let plain = is_plain_name(&row.directory).then(|| RunDir::new(matrix.join(&row.directory)));
         let directory = plain.ok_or_else(|| refused(format!("{:?} is no directory of it", row.directory)))?;
@@ -87,14 +54,13 @@ pub(super) async fn rerun(matrix: &Path, flags: &RunFlags, judged: &Judged) -> R
         // A cluster that existed before has the etcd it has.
         let etcd = (!info.etcd.path.is_empty()).then(|| etcd_override(&info.etcd.path));
         let scenario = scenario::load_with(&directory.scenario().display().to_string(), etcd.as_slice())?;
-        Ok(PlannedRun { variant: row.variant, directory: row.directory, scenario, seed: info.seed })
+        Ok(PlannedRun { variant: row.variant.clone(), directory: row.directory.clone(), scenario, seed: info.seed })
     };
-    let runs: Vec<PlannedRun> = recorded.rows.into_iter().map(planned).collect::<Result<_, Failure>>()?;
+    let runs: Vec<PlannedRun> = recorded.rows.iter().map(planned).collect::<Result<_, Failure>>()?;
     if runs.is_empty() {
         return Err(refused("it has no run".to_owned()));
     }
-    let verification = recorded.verification.map(Verification::restarted);
-    carry_out(Plan { runs, repetitions: recorded.repetitions, verification }, flags, judged).await
+    Ok((recorded, runs))
 }
 
 /// The scenario with every strategy on every version, each with the name of its directory: what it varies.
@@ -145,101 +111,22 @@ pub(super) fn seeds(first: u64, count: u32) -> Vec<u64> {
 }
 
 /// Makes one run after the other, and shows them in one table.
-pub(super) async fn carry_out(plan: Plan, flags: &RunFlags, judged: &Judged) -> Result<Exit, Failure> {
-    let Made { matrix, directory, surprises } = make(plan, flags, judged).await?;
-    // Reasons quote what an etcd wrote.
-    let for_people = shown(&matrix)?;
-    print_as(judged.json, &matrix, |_, screen| match &for_people.verification {
-        Some(verification) => verification_text::render(&for_people, verification, screen),
-        None => render(&for_people, screen),
-    })?;
-    if let Some(verification) = &for_people.verification {
-        append_step_summary(&verification_text::markdown(&for_people, verification));
-    }
-    surprises.iter().for_each(note);
-    let (seed, place) = (matrix.seed, directory.display());
-    note(format_args!("seed {seed} · {place}/{PAGE} · {place}/matrix.json · rerun: ticketcd rerun {place}"));
-    Ok(match &judged.expect {
-        Some(_) if !matrix.interrupted && surprises.is_empty() => Exit::PASS,
-        Some(_) if !matrix.interrupted => Exit::UNEXPECTED,
-        _ => Exit(matrix.exit_code()),
-    })
-}
-
-/// Makes one run after the other, and writes `matrix.json` after each.
-async fn make(plan: Plan, flags: &RunFlags, judged: &Judged) -> Result<Made, Failure> {
-    let Plan { runs, repetitions, verification } = plan;
-    let is_suite = verification.is_some();
-    check_releases(&runs, flags).await?;
-    let parent = create_directory(flags.out.as_deref(), if is_suite { SUITE } else { "matrix" })?;
+pub(super) async fn run_matrix(runs: Vec<PlannedRun>, repetitions: u32, flags: &RunFlags, judged: &Judged) -> Result<Exit, Failure> {
     let (name, seed) = runs.first().map(|run| (run.scenario.name.clone(), run.seed)).unwrap_or_default();
-    let named = |run: &PlannedRun| {
-        let etcd = run.scenario.cluster.etcd.as_ref().map(|etcd| format!(" on {}", etcd.named().join(", "))).unwrap_or_default();
-        let seed = if repetitions > 1 { format!(", seed {}", run.seed) } else { String::new() };
-        format!("{}{etcd}{seed}", run.scenario.load.subject())
-    };
-    let mut matrix = if is_suite {
-        let names = runs.iter().map(|run| run.directory.clone()).collect();
-        MatrixResult { verification, ..MatrixResult::new(SUITE.to_owned(), seed, repetitions, names) }
-    } else {
-        MatrixResult::new(name, seed, repetitions, runs.iter().map(named).collect())
-    };
-    if repetitions > 1 {
-        note_wrapped(&format!("seeds: {}", runs.iter().map(|run| run.seed).dedup().join(", ")));
-    }
-    // A suite has many runs, of which only a failed one is of interest: it shows their progress on a terminal only.
-    let interrupted = is_suite.then(|| interruptible("healing faults, checking the current run and printing the table")).transpose()?;
-    let mut surprises = Vec::new();
-    for run in runs {
-        if is_suite {
-            note_wrapped(&format!("{}: {}", run.directory, run.scenario.description));
-        }
-        let options = RunOptions { directory: Some(parent.join(&run.directory)), ..flags.options(run.scenario, run.seed) };
-        let finished = match &interrupted {
-            Some(interrupted) => run::run_one_of_many(options, interrupted).await?,
-            None => run::run(options).await?,
-        };
-        note_run(&finished, !is_suite || finished.result.verdict != RunVerdict::Pass);
-        let result = finished.result;
-        let surprise = judged.expect.as_ref().and_then(|expected| unmet(expected, result.verdict, &result.checks));
-        surprises.extend(surprise.map(|surprise| format!("{}: {surprise}", run.directory)));
-        matrix.finish_next(&result, run.variant, run.directory);
-        save(&matrix, &parent)?;
-        if matrix.interrupted || is_suite && result.verdict == RunVerdict::Violation {
-            break;
-        }
-    }
-    Ok(Made { matrix, directory: parent, surprises })
+    let matrix = MatrixResult::new(name, seed, repetitions, runs.iter().map(|run| label(run, repetitions)).collect());
+    let policy = Policy { name: "matrix", jobs: 1, stops_after: |_| false, is_quiet: false };
+    let completed = run_series(runs, matrix, policy, flags, judged.expect.as_ref()).await?;
+    // Reasons quote what an etcd wrote.
+    let escaped = shown(&completed.matrix)?;
+    print_as(judged.json, &completed.matrix, |_, screen| render(&escaped, screen))?;
+    Ok(completed.conclude())
 }
 
-/// Shows how one of several runs ended.
-pub(super) fn note_run(Finished { result, directory }: &Finished, with_summary: bool) {
-    if with_summary {
-        note(summary::brief(&for_people(result), Screen::of_stderr()));
-    }
-    note(format_args!("{}\n", summary::last_line(result, directory, Screen::of_stderr())));
-}
-
-/// Writes `matrix.json` and its page. That is done after each run, so that the finished rows survive a failure of the next one.
-pub(super) fn save(matrix: &MatrixResult, directory: &Path) -> Result<(), Failure> {
-    let path = directory.join("matrix.json");
-    fs::write(&path, to_json(matrix)?).map_err(cannot_write(&path))?;
-    refresh_matrix(directory);
-    Ok(())
-}
-
-/// Finds out before the first run whether there is each etcd, and whether it accepts its flags.
-async fn check_releases(runs: &[PlannedRun], flags: &RunFlags) -> Result<(), Failure> {
-    let mut checked = Vec::new();
-    for PlannedRun { scenario, seed, .. } in
-        runs.iter().filter(|run| matches!(run.scenario.cluster.backend, Backend::Local | Backend::Docker))
-    {
-        if !checked.contains(&&scenario.cluster) {
-            run::preflight(flags.options(scenario.clone(), *seed)).await?;
-            checked.push(&scenario.cluster);
-        }
-    }
-    Ok(())
+/// `optimistic on 3.5.30, seed 7`.
+fn label(run: &PlannedRun, repetitions: u32) -> String {
+    let etcd = run.scenario.cluster.etcd.as_ref().map(|etcd| format!(" on {}", etcd.named().join(", "))).unwrap_or_default();
+    let seed = if repetitions > 1 { format!(", seed {}", run.seed) } else { String::new() };
+    format!("{}{etcd}{seed}", run.scenario.load.subject())
 }
 
 /// Each of the values, or none once.

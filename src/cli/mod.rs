@@ -32,6 +32,7 @@ mod rerun;
 mod run;
 mod run_flags;
 mod scenario;
+mod series;
 mod serve;
 mod shrink;
 mod supervisor;
@@ -196,7 +197,7 @@ impl Cli {
             // Run directories, members' data and their sockets are for their owner alone, and so is what a supervised etcd writes.
             umask(Mode::S_IRWXG | Mode::S_IRWXO);
         }
-        keep_descriptors();
+        set_cloexec();
         exit::guarded(|| self.dispatch())
     }
 
@@ -259,7 +260,7 @@ const STANDARD: RawFd = 2;
 
 /// Closes every descriptor but the standard ones when another program is started. What this program opens itself is closed anyway; this
 /// is about what a shell or a CI system left open. A system without `/dev/fd` keeps them.
-fn keep_descriptors() {
+fn set_cloexec() {
     let Ok(open) = fs::read_dir("/dev/fd") else { return };
     let numbers: Vec<RawFd> = open.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
     for number in numbers.into_iter().filter(|number| *number > STANDARD) {

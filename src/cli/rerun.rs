@@ -8,11 +8,10 @@ use ticketcd_history::run_dir::RunDir;
 use crate::report::matrix::MATRIX;
 use crate::report::synthetic;
 
-use super::matrix;
 use super::output::Judged;
 use super::run::run_and_conclude;
 use super::run_flags::{LiveFlags, RunFlags};
-use super::{Exit, Failure};
+use super::{Exit, Failure, matrix, verify};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -34,7 +33,11 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let run = RunDir::new(directory);
     let flags = RunFlags { out: args.out, fail_fast: args.fail_fast, ..RunFlags::default() };
     if !run.run_info().exists() && directory.join(MATRIX).exists() {
-        return matrix::rerun(directory, &flags, &args.judged).await;
+        let (recorded, runs) = matrix::replan(directory)?;
+        return match recorded.verification {
+            Some(verification) => verify::run_plan(runs, recorded.repetitions, verification.restarted(), 1, &flags, &args.judged).await,
+            None => matrix::run_matrix(runs, recorded.repetitions, &flags, &args.judged).await,
+        };
     }
     let info = run.read_info().map_err(|error| Failure::Usage(format!("cannot rerun {}: {error}", directory.display())))?;
     if synthetic::is_synthetic(&info.etcd) {

@@ -34,13 +34,13 @@ pub(super) struct Args {
 
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     if args.dry_run {
-        return look(&args.scenario, &args.flags).await;
+        return dry_run(&args.scenario, &args.flags).await;
     }
     run_and_conclude(&args.scenario, &args.flags, args.live, &args.judged).await
 }
 
 /// Shows what a run would find on an existing cluster and do there, or what it would create on Kubernetes.
-async fn look(name: &str, flags: &RunFlags) -> Result<Exit, Failure> {
+async fn dry_run(name: &str, flags: &RunFlags) -> Result<Exit, Failure> {
     let scenario = flags.load(name, flags.strategy.first().map(String::as_str), None)?;
     let options = flags.options(scenario, flags.seed.unwrap_or_else(new_seed));
     match options.scenario.cluster.backend {

@@ -6,7 +6,9 @@ use std::time::Duration;
 use clap::ValueHint;
 use ticketcd_judge::known_defects::{defects_of, outdated_table_remark};
 
+use crate::report::matrix::MatrixResult;
 use crate::report::verification::Verification;
+use crate::report::{RunVerdict, verification_text};
 use crate::run;
 use crate::scenario::suite::{self, Target};
 use crate::scenario::types::Scenario;
@@ -14,11 +16,14 @@ use crate::scenario::units::Span;
 use crate::scenario::{self, STORE_SUITE, SUITE};
 
 use super::kubernetes_flags::KubernetesFlags;
-use super::matrix::{self, Plan, PlannedRun};
-use super::output::Judged;
+use super::output::{Judged, append_step_summary};
 use super::run::new_seed;
 use super::run_flags::{BackendFlags, EXISTING, ExternalFlags, RunFlags, etcd_override};
-use super::{Exit, Failure};
+use super::series::{PlannedRun, Policy, run_series};
+use super::{Exit, Failure, matrix, print_as, shown};
+
+/// The name of the suite in `matrix.json`, and of its directory.
+const NAME: &str = "verify";
 
 /// What one seed of the suite takes on two cores, with time to spare.
 const ROUND: Duration = Duration::from_secs(150);
@@ -44,6 +49,9 @@ pub(super) struct Args {
     /// Time limit; the suite runs once per 150 s, each time with another seed
     #[arg(long, value_name = "TIME", default_value = "3m")]
     budget: Span,
+    /// Runs at the same time, on clusters that the suite starts; each keeps about one CPU busy
+    #[arg(long, short, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..), conflicts_with = EXISTING)]
+    jobs: u8,
     /// First seed [default: random]
     #[arg(long)]
     seed: Option<u64>,
@@ -91,10 +99,32 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
             PlannedRun { variant, directory, scenario: scenario.clone(), seed }
         })
     });
-    let plan = Plan { runs: runs.collect(), repetitions: rounds, verification: Some(Verification::new(&open_bugs, notes)) };
     // Members that differ would keep the end of a run waiting until they agree.
     let flags = RunFlags { out: args.out, fail_fast: true, ..RunFlags::default() };
-    matrix::carry_out(plan, &flags, &Judged { json: args.json, ..Judged::default() }).await
+    let judged = Judged { json: args.json, ..Judged::default() };
+    run_plan(runs.collect(), rounds, Verification::new(&open_bugs, notes), args.jobs, &flags, &judged).await
+}
+
+/// Makes the runs of the suite up to the first violation, and shows their common verdict.
+pub(super) async fn run_plan(
+    runs: Vec<PlannedRun>,
+    rounds: u32,
+    verification: Verification,
+    jobs: u8,
+    flags: &RunFlags,
+    judged: &Judged,
+) -> Result<Exit, Failure> {
+    let seed = runs.first().map_or(0, |run| run.seed);
+    let labels = runs.iter().map(|run| run.directory.clone()).collect();
+    let matrix = MatrixResult { verification: Some(verification), ..MatrixResult::new(NAME.to_owned(), seed, rounds, labels) };
+    let policy = Policy { name: NAME, jobs, stops_after: |result| result.verdict == RunVerdict::Violation, is_quiet: true };
+    let completed = run_series(runs, matrix, policy, flags, judged.expect.as_ref()).await?;
+    // Reasons quote what an etcd wrote.
+    let escaped = shown(&completed.matrix)?;
+    let verification = escaped.verification.clone().unwrap_or_default();
+    print_as(judged.json, &completed.matrix, |_, screen| verification_text::render(&escaped, &verification, screen))?;
+    append_step_summary(&verification_text::markdown(&escaped, &verification));
+    Ok(completed.conclude())
 }
 
 fn rounds(budget: Span) -> Result<u32, Failure> {

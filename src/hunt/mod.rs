@@ -16,18 +16,18 @@ pub mod summary;
 
 use std::collections::BTreeSet;
 use std::io;
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use ticketcd_history::io_reason;
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_judge::known_defects::KnownDefect;
-use tokio::task::{JoinError, JoinSet};
 use tokio_util::sync::CancellationToken;
-use tracing::Instrument;
 
 use crate::release::EtcdBinary;
-use crate::run::{self, RunError, RunOptions};
+use crate::run::suite::{Ended, Suite, run_suite};
+use crate::run::{RunError, RunOptions};
 
 use draw::Drawn;
 use ledger::{Ledger, Quarry};
@@ -82,24 +82,21 @@ pub struct Hunt {
     ledger: Ledger,
     /// In the order in which they ended.
     records: Vec<Record>,
-    running: JoinSet<Result<Record, HuntError>>,
     /// Which runs are finished or in progress.
     started: BTreeSet<u32>,
-    /// Fires when no run may go on.
-    stopped: CancellationToken,
 }
 
 impl Hunt {
-    /// Begins a hunt, or resumes the one in the directory. When `interrupted` fires, the runs in progress end early.
+    /// Begins a hunt, or resumes the one in the directory.
     ///
     /// # Errors
     /// When the directory cannot be used, or holds another hunt.
-    pub fn open(options: HuntOptions, interrupted: &CancellationToken) -> Result<Self, RunError> {
+    pub fn open(options: HuntOptions) -> Result<Self, RunError> {
         std::fs::create_dir_all(&options.directory).map_err(unwritable(&options.directory))?;
         let quarry = Quarry::new(options.seed, options.etcd.version.to_string(), options.etcd.sha256.clone());
         let (ledger, records) = Ledger::open(&options.directory, &quarry)?;
         let started = records.iter().map(|record| record.run).collect();
-        Ok(Self { options, ledger, records, running: JoinSet::new(), started, stopped: interrupted.child_token() })
+        Ok(Self { options, ledger, records, started })
     }
 
     /// The runs that are finished, those before it was resumed included.
@@ -107,48 +104,32 @@ impl Hunt {
         &self.records
     }
 
-    /// The next run that ends; none when the hunt is over. Interrupted runs are judged all the same.
+    /// Runs the hunt to its end, and passes each run to `show` when it has ended. When `interrupted` fires, the runs in progress end
+    /// early, and are judged all the same.
     ///
     /// # Errors
     /// When the hunt cannot go on. What is finished stays finished.
-    pub async fn next(&mut self) -> Result<Option<Record>, HuntError> {
-        let next = self.next_record().await;
-        if next.is_err() {
-            self.stopped.cancel();
-            while self.running.join_next().await.is_some() {}
-        }
-        next
+    pub async fn run(&mut self, interrupted: &CancellationToken, show: impl FnMut(&Record) -> ControlFlow<()>) -> Result<(), HuntError> {
+        let jobs = self.options.jobs;
+        run_suite(&mut Hunting { hunt: self, show }, jobs, interrupted).await
     }
 
-    async fn next_record(&mut self) -> Result<Option<Record>, HuntError> {
-        while self.running.len() < usize::from(self.options.jobs) && !self.stopped.is_cancelled() && !self.is_over() {
-            self.start().await?;
+    /// The record of a run that has ended. An internal error is a finding, and does not end the hunt.
+    fn record_of(&self, run: u32, drawn: &Drawn, ended: Ended) -> Result<Record, HuntError> {
+        let planned = Record::planned(run, drawn);
+        match ended.outcome {
+            Ok(finished) => Ok(planned.ended(&drawn.scenario, &finished.result, ended.took)),
+            Err(RunError::Internal(reason)) => {
+                let directory = self.directory_of(run);
+                keep_scenario(&directory, drawn).map_err(unwritable(&directory))?;
+                Ok(Record { reasons: vec![reason], seconds: ended.took.as_secs_f64(), ..planned })
+            }
+            Err(error) => Err(HuntError::Run { run, error }),
         }
-        let Some(ended) = self.running.join_next().await else { return Ok(None) };
-        let mut record = ended.map_err(panicked)??;
-        if self.is_kept(record.outcome) {
-            record.kept = Some(name_of(record.run));
-        } else {
-            remove(&self.options.directory.join(name_of(record.run))).await?;
-        }
-        // An interrupted run is run again.
-        if record.outcome != Outcome::Interrupted {
-            self.ledger.append(&record)?;
-        }
-        self.records.push(record.clone());
-        Ok(Some(record))
     }
 
-    /// Draws the first scenario that was not run yet, and starts it.
-    async fn start(&mut self) -> Result<(), RunError> {
-        let run = (1..).find(|run| !self.started.contains(run)).unwrap_or(u32::MAX);
-        let drawn = draw::draw_for(self.options.seed, run, &self.options.etcd, &self.options.waived)?;
-        let directory = self.options.directory.join(name_of(run));
-        // Left by a hunt that was killed in the middle of this run.
-        remove(&directory).await?;
-        self.started.insert(run);
-        self.running.spawn(carry_out(run, drawn, directory, self.stopped.clone()));
-        Ok(())
+    fn directory_of(&self, run: u32) -> PathBuf {
+        self.options.directory.join(name_of(run))
     }
 
     fn is_over(&self) -> bool {
@@ -188,25 +169,48 @@ impl Hunt {
     }
 }
 
-async fn carry_out(run: u32, drawn: Drawn, directory: PathBuf, stopped: CancellationToken) -> Result<Record, HuntError> {
-    let options = RunOptions::new(drawn.scenario.clone(), drawn.seed, Some(directory.clone()));
-    let (planned, began) = (Record::planned(run, &drawn), Instant::now());
-    // Warnings name their run, because several are in progress.
-    let named = tracing::warn_span!("hunt", run);
-    // A task of its own, so that a panic is a finding instead of the end of the hunt.
-    let running = tokio::spawn(async move { run::run_one_of_many(options, &stopped).instrument(named).await });
-    match running.await.map_err(panicked).flatten() {
-        Ok(finished) => Ok(planned.ended(&drawn.scenario, &finished.result, began.elapsed())),
-        Err(RunError::Internal(reason)) => {
-            keep_scenario(&directory, &drawn).await.map_err(unwritable(&directory))?;
-            Ok(Record { reasons: vec![reason], seconds: began.elapsed().as_secs_f64(), ..planned })
-        }
-        Err(error) => Err(HuntError::Run { run, error }),
-    }
+/// A hunt in progress.
+struct Hunting<'a, Show> {
+    hunt: &'a mut Hunt,
+    show: Show,
 }
 
-fn panicked(error: JoinError) -> RunError {
-    RunError::Internal(format!("the run panicked: {error}"))
+impl<Show: FnMut(&Record) -> ControlFlow<()>> Suite for Hunting<'_, Show> {
+    type Key = (u32, Drawn);
+    type Error = HuntError;
+
+    /// Draws the first scenario that was not run yet.
+    fn plan(&mut self, _: usize) -> Result<Option<(Self::Key, RunOptions)>, HuntError> {
+        let hunt = &mut *self.hunt;
+        if hunt.is_over() {
+            return Ok(None);
+        }
+        let run = (1..).find(|run| !hunt.started.contains(run)).unwrap_or(u32::MAX);
+        let drawn = draw::draw_for(hunt.options.seed, run, &hunt.options.etcd, &hunt.options.waived)?;
+        let directory = hunt.directory_of(run);
+        // Left by a hunt that was killed in the middle of this run.
+        remove(&directory)?;
+        hunt.started.insert(run);
+        let options = RunOptions { is_quiet: true, ..RunOptions::new(drawn.scenario.clone(), drawn.seed, Some(directory)) };
+        Ok(Some(((run, drawn), options)))
+    }
+
+    fn observe(&mut self, (run, drawn): Self::Key, ended: Ended) -> Result<ControlFlow<()>, HuntError> {
+        let hunt = &mut *self.hunt;
+        let mut record = hunt.record_of(run, &drawn, ended)?;
+        if hunt.is_kept(record.outcome) {
+            record.kept = Some(name_of(run));
+        } else {
+            remove(&hunt.directory_of(run))?;
+        }
+        // An interrupted run is run again.
+        if record.outcome != Outcome::Interrupted {
+            hunt.ledger.append(&record)?;
+        }
+        let flow = (self.show)(&record);
+        hunt.records.push(record);
+        Ok(flow)
+    }
 }
 
 fn unwritable(directory: &Path) -> impl Fn(io::Error) -> RunError {
@@ -219,19 +223,19 @@ fn name_of(run: u32) -> String {
 }
 
 /// Removes a run's directory, if there is one.
-async fn remove(directory: &Path) -> Result<(), RunError> {
-    match tokio::fs::remove_dir_all(directory).await {
+fn remove(directory: &Path) -> Result<(), RunError> {
+    match std::fs::remove_dir_all(directory) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(unwritable(directory)(error)),
         _ => Ok(()),
     }
 }
 
 /// Writes the scenario of a run that failed before it could do so itself.
-async fn keep_scenario(directory: &Path, drawn: &Drawn) -> io::Result<()> {
+fn keep_scenario(directory: &Path, drawn: &Drawn) -> io::Result<()> {
     let path = RunDir::new(directory).scenario();
     if path.is_file() {
         return Ok(());
     }
-    tokio::fs::create_dir_all(directory).await?;
-    tokio::fs::write(&path, drawn.scenario.to_toml()).await
+    std::fs::create_dir_all(directory)?;
+    std::fs::write(&path, drawn.scenario.to_toml())
 }

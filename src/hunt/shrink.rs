@@ -1,17 +1,18 @@
 //! Shortens a scenario that violated a promise: leaves out whatever it shows the same violation without.
 
 use std::cmp::Reverse;
+use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use ticketcd_judge::known_defects::KnownDefect;
-use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tracing::instrument::WithSubscriber;
 use tracing::subscriber::NoSubscriber;
 
 use super::record::{Found, Record, findings};
-use crate::run::{self, RunError, RunOptions};
+use crate::run::suite::{Ended, Suite, run_suite};
+use crate::run::{RunError, RunOptions};
 use crate::scenario;
 use crate::scenario::types::{Dataset, Load, Scenario, ScheduledFault};
 use crate::scenario::units::Span;
@@ -55,7 +56,6 @@ pub fn occurrences(records: &[Record]) -> Vec<Vec<(&str, &Found)>> {
 }
 
 /// Runs scenarios to see whether they show a violation.
-#[derive(Clone)]
 pub struct Shrinking {
     pub wanted: Found,
     /// The seed of every run: another one would aim the faults at other members.
@@ -145,38 +145,55 @@ impl Shrinking {
 
     /// Runs a scenario until no further runs are `wanted`.
     async fn repeat(&self, scenario: Scenario, wanted: fn(&Tried) -> usize) -> Result<Tried, RunError> {
-        let mut tried = Tried { scenario, runs: 0, shown: Vec::new() };
-        let mut running = JoinSet::new();
-        let over = self.interrupted.child_token();
-        let mut outcome = Ok(());
-        while outcome.is_ok() && wanted(&tried) > 0 && !over.is_cancelled() {
-            while running.len() < wanted(&tried).min(self.jobs.into()) {
-                running.spawn(self.clone().run(tried.scenario.clone(), tried.runs + running.len(), over.clone()));
-            }
-            let Some(ended) = running.join_next().await.filter(|_| !over.is_cancelled()) else { break };
-            outcome = ended.map_err(super::panicked).flatten().map(|shown| tried.shown.extend(shown));
-            tried.runs += 1;
-        }
-        over.cancel();
-        while running.join_next().await.is_some() {}
-        outcome.map(|()| tried)
+        let mut repetitions = Repetitions { shrinking: self, wanted, begun: 0, tried: Tried { scenario, runs: 0, shown: Vec::new() } };
+        // Members that do not come back are expected here, and worth no warning.
+        run_suite(&mut repetitions, self.jobs, &self.interrupted).with_subscriber(NoSubscriber::new()).await?;
+        Ok(repetitions.tried)
     }
+}
 
-    /// One run, and the violation if it shows it.
-    async fn run(self, scenario: Scenario, number: usize, over: CancellationToken) -> Result<Option<Found>, RunError> {
-        let (wanted, directory) = (self.wanted, self.directory.join(number.to_string()));
+/// The runs of one scenario.
+struct Repetitions<'a> {
+    shrinking: &'a Shrinking,
+    /// How many further runs are wanted.
+    wanted: fn(&Tried) -> usize,
+    begun: usize,
+    tried: Tried,
+}
+
+impl Suite for Repetitions<'_> {
+    /// Where the run is recorded.
+    type Key = PathBuf;
+    type Error = RunError;
+
+    fn plan(&mut self, running: usize) -> Result<Option<(PathBuf, RunOptions)>, RunError> {
+        if running >= (self.wanted)(&self.tried) {
+            return Ok(None);
+        }
+        let Shrinking { wanted, seed, directory, .. } = self.shrinking;
+        let directory = directory.join(self.begun.to_string());
+        self.begun += 1;
+        // Left by a run that was stopped because the ones beside it had decided.
+        let _ = std::fs::remove_dir_all(&directory);
         let checks = match wanted.defect().and_then(KnownDefect::named) {
             Some(defect) => defect.checks.iter().map(ToString::to_string).collect(),
             None => vec![wanted.check.clone()],
         };
-        let whole = RunOptions::new(scenario.clone(), self.seed, Some(directory.clone()));
+        let whole = RunOptions::new(self.tried.scenario.clone(), *seed, Some(directory.clone()));
         // Members that differ would keep the end of the run waiting until they agree.
-        let options = RunOptions { fail_fast: true, only_checks: Some(checks), ..whole };
-        // Members that do not come back are expected here, and worth no warning.
-        let finished = run::run_one_of_many(options, &over).with_subscriber(NoSubscriber::new()).await;
+        Ok(Some((directory, RunOptions { fail_fast: true, only_checks: Some(checks), is_quiet: true, ..whole })))
+    }
+
+    fn observe(&mut self, directory: PathBuf, ended: Ended) -> Result<ControlFlow<()>, RunError> {
         // What stays is removed with the directory around it.
-        let _ = tokio::fs::remove_dir_all(&directory).await;
-        Ok(findings(&finished?.result, &scenario).into_iter().find(|found| !found.is_waived && found.is_like(&wanted)))
+        let _ = std::fs::remove_dir_all(directory);
+        if self.shrinking.interrupted.is_cancelled() {
+            return Ok(ControlFlow::Break(()));
+        }
+        let found = findings(&ended.outcome?.result, &self.tried.scenario);
+        self.tried.shown.extend(found.into_iter().find(|found| !found.is_waived && found.is_like(&self.shrinking.wanted)));
+        self.tried.runs += 1;
+        Ok(if (self.wanted)(&self.tried) == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
     }
 }
 

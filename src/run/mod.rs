@@ -21,6 +21,7 @@ mod quota_brake;
 mod readers;
 pub mod rehearsal;
 mod setup;
+pub mod suite;
 mod workload_load;
 
 use std::ffi::OsString;
@@ -59,6 +60,8 @@ pub struct RunOptions {
     pub fail_fast: bool,
     /// The only checks that run meanwhile, if not all of them do.
     pub only_checks: Option<Vec<String>>,
+    /// Whether progress is shown on a terminal only, and the caller is the one to say that the etcd is known to be bad.
+    pub is_quiet: bool,
     /// Where the run is shown while it happens.
     pub page: Option<Page>,
     /// The command of a user's program, which makes the load in the place of the scenario's workload.
@@ -68,7 +71,17 @@ pub struct RunOptions {
 impl RunOptions {
     /// A run of a whole scenario to its end.
     pub fn new(scenario: Scenario, seed: u64, directory: Option<PathBuf>) -> Self {
-        Self { scenario, seed, directory, skip_unavailable_faults: false, fail_fast: false, only_checks: None, page: None, program: None }
+        Self {
+            scenario,
+            seed,
+            directory,
+            skip_unavailable_faults: false,
+            fail_fast: false,
+            only_checks: None,
+            is_quiet: false,
+            page: None,
+            program: None,
+        }
     }
 }
 
@@ -88,13 +101,9 @@ pub async fn run(options: RunOptions) -> Result<Finished, RunError> {
     run_in(options, None).await
 }
 
-/// Runs a scenario that is one of many, and judges it. `interrupted` ends it as Ctrl-C ends a single run. Its progress is shown
-/// on a terminal only, and that its etcd is known to be bad is for the caller to say, once.
-///
-/// # Errors
-/// As for [`run`].
-pub async fn run_one_of_many(options: RunOptions, interrupted: &CancellationToken) -> Result<Finished, RunError> {
-    run_in(options, Some(interrupted.clone())).await
+/// The same for a run of a suite, which watches for Ctrl-C itself: `stopped` ends the run.
+async fn run_until(options: RunOptions, stopped: CancellationToken) -> Result<Finished, RunError> {
+    run_in(options, Some(stopped)).await
 }
 
 /// Looks at the existing cluster of a scenario, as a run does before it begins; `None` for one that the run starts for itself. Nothing
@@ -201,7 +210,7 @@ async fn record(
     in_pod: Option<InPod>,
     interrupted: Option<CancellationToken>,
 ) -> Result<Recorded, RunError> {
-    let is_alone = in_pod.as_ref().map_or(interrupted.is_none(), |in_pod| in_pod.is_alone);
+    let is_alone = in_pod.as_ref().map_or(!options.is_quiet, |in_pod| in_pod.is_alone);
     if options.skip_unavailable_faults {
         note_left_out(&options.scenario.leave_out_unavailable(&prepared.capabilities()));
         note_left_out(&options.scenario.leave_out_housekeeping(&prepared.capabilities()));

@@ -8,8 +8,9 @@ mod script;
 mod unpack;
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::fs;
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 use clap::ValueHint;
@@ -21,15 +22,16 @@ use crate::report::matrix::{MatrixResult, MatrixRow};
 use crate::report::numbers::count;
 use crate::report::summary::verdict_word;
 use crate::report::{PAGE, RunVerdict};
+use crate::run::suite::{Ended, Suite, run_suite};
 use crate::run::{self, RunOptions};
 use crate::scenario::{self, Override, Scenario};
 use crate::terminal::{Screen, Table, note};
 
 use self::class::{Class, Submission};
 use self::obstacle::Obstacle;
-use super::matrix::{note_run, save};
 use super::output::create_directory;
-use super::{Exit, Failure, offered, print_as};
+use super::series::{note_run, record_interruption, save};
+use super::{Exit, Failure, interruptible, offered, print_as};
 
 /// The folder of the output directory with what was unpacked. It stays, for `rerun`.
 const SUBMISSIONS: &str = "submissions";
@@ -91,7 +93,11 @@ pub(super) async fn execute(mut args: Args) -> Result<Exit, Failure> {
 
     let repetitions = u32::try_from(args.seeds.len()).unwrap_or(u32::MAX);
     let mut matrix = MatrixResult::new(shop.name, first_seed, repetitions, Vec::new());
-    run_all(&args, &mut submissions, &mut matrix, &directory).await?;
+    let interrupted = interruptible("healing faults, checking the current run and printing the table")?;
+    let pending = (0..submissions.len()).cartesian_product(args.seeds.clone()).collect();
+    let mut grading = Grading { args: &args, pending, submissions: &mut submissions, matrix: &mut matrix, directory: &directory };
+    run_suite(&mut grading, 1, &interrupted).await?;
+    record_interruption(&mut matrix, &interrupted, &directory)?;
     print_as(args.json, &matrix, |matrix, screen| render(matrix, &submissions, screen))?;
     note(format_args!("{}/{PAGE}", directory.display()));
     if matrix.interrupted {
@@ -109,26 +115,45 @@ fn nothing_to_run(export: &Path, submissions: &[Submission]) -> Failure {
     Failure::Usage(format!("there is no script to run in {}: {hint}{reasons}", export.display()))
 }
 
-/// Runs each submission with each seed, until Ctrl-C. A run that fails becomes the obstacle of its submission, and the others go on.
-async fn run_all(args: &Args, submissions: &mut [Submission], matrix: &mut MatrixResult, parent: &Path) -> Result<(), Failure> {
-    for (index, &seed) in (0..submissions.len()).cartesian_product(&args.seeds) {
-        let submission = &mut submissions[index];
-        let Ok(command) = &submission.command else { continue };
-        let directory = format!("{}-{seed}", submission.directory);
-        match run::run(RunOptions::new(args.scenario(command)?, seed, Some(parent.join(&directory)))).await {
+/// Runs each submission with each seed. A run that fails becomes the obstacle of its submission, and the others go on.
+struct Grading<'a> {
+    args: &'a Args,
+    /// The index of the submission and the seed of each run that has not begun.
+    pending: VecDeque<(usize, u64)>,
+    submissions: &'a mut [Submission],
+    matrix: &'a mut MatrixResult,
+    directory: &'a Path,
+}
+
+impl Suite for Grading<'_> {
+    /// The index of the submission, and the name of the run's directory.
+    type Key = (usize, String);
+    type Error = Failure;
+
+    fn plan(&mut self, _: usize) -> Result<Option<(Self::Key, RunOptions)>, Failure> {
+        while let Some((index, seed)) = self.pending.pop_front() {
+            let submission = &self.submissions[index];
+            let Ok(command) = &submission.command else { continue };
+            let name = format!("{}-{seed}", submission.directory);
+            let options = RunOptions::new(self.args.scenario(command)?, seed, Some(self.directory.join(&name)));
+            return Ok(Some(((index, name), options)));
+        }
+        Ok(None)
+    }
+
+    fn observe(&mut self, (index, name): Self::Key, ended: Ended) -> Result<ControlFlow<()>, Failure> {
+        let submission = &mut self.submissions[index];
+        match ended.outcome {
             Ok(finished) => {
                 note_run(&finished, true);
-                matrix.finish_next(&finished.result, submission.name.clone(), directory);
+                self.matrix.finish(&submission.name, &finished.result, submission.name.clone(), name);
             }
             Err(error) => submission.command = Err(Obstacle::Run(error.to_string())),
         }
-        matrix.not_run = not_run(submissions, &args.seeds, &matrix.rows);
-        save(matrix, parent)?;
-        if matrix.interrupted {
-            break;
-        }
+        self.matrix.not_run = not_run(self.submissions, &self.args.seeds, &self.matrix.rows);
+        save(self.matrix, self.directory)?;
+        Ok(ControlFlow::Continue(()))
     }
-    Ok(())
 }
 
 /// The submissions that cannot be run, each with the reason, and the runs that are still to be made.

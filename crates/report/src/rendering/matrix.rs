@@ -146,21 +146,40 @@ impl MatrixResult {
         }
     }
 
-    /// Adds the first of the runs that were not made yet.
-    pub fn finish_next(&mut self, result: &RunResult, variant: String, directory: String) {
-        self.not_run.drain(..self.not_run.len().min(1));
-        self.interrupted = result.interrupted;
+    /// Adds a run, and takes its `label` off the runs that were not made.
+    pub fn finish(&mut self, label: &str, result: &RunResult, variant: String, directory: String) {
+        if let Some(position) = self.not_run.iter().position(|planned| planned == label) {
+            self.not_run.remove(position);
+        }
+        self.interrupted |= result.interrupted;
         self.add(MatrixRow { variant, ..MatrixRow::new(result, directory.clone()) });
         if let Some(verification) = &mut self.verification {
-            let exit_code = worst(&self.rows);
-            let deciding = self.rows.iter().find(|row| row.exit_code == exit_code).map(|row| row.verdict).unwrap_or_default();
             verification.add(&directory, result);
+        }
+        self.decide();
+    }
+
+    /// Records a Ctrl-C that came between two runs, and so interrupted none of them.
+    pub fn interrupt(&mut self) {
+        self.interrupted = true;
+        self.decide();
+    }
+
+    fn decide(&mut self) {
+        let exit_code = self.exit_code_of_runs();
+        if let Some(verification) = &mut self.verification {
+            let worst = worst(&self.rows);
+            let deciding = self.rows.iter().find(|row| row.exit_code == worst).map(|row| row.verdict).unwrap_or_default();
             verification.decide(deciding, exit_code, self.not_run.is_empty() && !self.interrupted);
         }
     }
 
     pub fn exit_code(&self) -> u8 {
-        self.verification.as_ref().map_or_else(|| worst(&self.rows), |verification| verification.exit_code)
+        self.verification.as_ref().map_or_else(|| self.exit_code_of_runs(), |verification| verification.exit_code)
+    }
+
+    fn exit_code_of_runs(&self) -> u8 {
+        worst_code(self.rows.iter().map(|row| row.exit_code).chain(self.interrupted.then_some(130)).collect())
     }
 
     pub fn add(&mut self, row: MatrixRow) {
@@ -324,8 +343,12 @@ pub fn matrix_schema() -> serde_json::Value {
 
 /// The exit code of the matrix: its worst run's, by the precedence of exit codes.
 pub fn worst(rows: &[MatrixRow]) -> u8 {
+    worst_code(rows.iter().map(|row| row.exit_code).collect())
+}
+
+fn worst_code(codes: BTreeSet<u8>) -> u8 {
     const PRECEDENCE: [u8; 8] = [1, 70, 130, 6, 4, 2, 3, 0];
-    PRECEDENCE.into_iter().find(|code| rows.iter().any(|row| row.exit_code == *code)).unwrap_or(2)
+    PRECEDENCE.into_iter().find(|code| codes.contains(code)).unwrap_or(2)
 }
 
 #[cfg(test)]

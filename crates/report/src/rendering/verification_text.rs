@@ -95,7 +95,8 @@ mod tests {
         for (verdict, number) in verdicts.iter().zip(1..) {
             let reasons = vec!["the reason".to_owned()];
             let result = RunResult { verdict: *verdict, exit_code: verdict.exit_code(), reasons, ..RunResult::default() };
-            matrix.finish_next(&result, String::new(), format!("run-{number}"));
+            let name = format!("run-{number}");
+            matrix.finish(&name, &result, String::new(), name.clone());
         }
         matrix
     }
@@ -108,6 +109,15 @@ mod tests {
         assert_eq!(outcome(&[Pass]), (Unknown, 2));
         assert_eq!(outcome(&[Invalid, Pass]), (Invalid, 4));
         assert_eq!(outcome(&[Unknown, Violation]), (Violation, 1));
+    }
+
+    #[test]
+    fn an_interruption_between_runs_is_the_exit_code_unless_there_was_a_violation() {
+        for (verdict, exit_code) in [(RunVerdict::Pass, 130), (RunVerdict::Violation, 1)] {
+            let mut matrix = after(&[verdict], 2);
+            matrix.interrupt();
+            assert_eq!(matrix.exit_code(), exit_code);
+        }
     }
 
     #[test]

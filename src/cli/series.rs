@@ -1,0 +1,180 @@
+//! A suite whose runs are known before it begins, and the files that every suite of this kind leaves: `matrix.json`, its page, JUnit.
+
+use std::collections::VecDeque;
+use std::fs;
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+
+use itertools::Itertools as _;
+use tokio_util::sync::CancellationToken;
+
+use crate::report::decide::unmet;
+use crate::report::matrix::{MATRIX, MatrixResult};
+use crate::report::{PAGE, RunResult, RunVerdict, for_people, summary};
+use crate::run::suite::{Ended, Suite, run_suite};
+use crate::run::{self, Finished, RunOptions};
+use crate::scenario::{Expectation, Scenario};
+use crate::terminal::{Screen, note};
+use crate::testbed::Backend;
+
+use super::output::create_directory;
+use super::report::refresh_matrix;
+use super::run_flags::RunFlags;
+use super::{Exit, Failure, cannot_write, interruptible, note_wrapped, to_json};
+
+/// A run that is to be made.
+pub(super) struct PlannedRun {
+    pub(super) variant: String,
+    /// Where it is recorded, relative to the series.
+    pub(super) directory: String,
+    pub(super) scenario: Scenario,
+    pub(super) seed: u64,
+}
+
+/// How a series is run.
+pub(super) struct Policy {
+    /// Its directory is `reports/NAME-TIME` by default.
+    pub(super) name: &'static str,
+    /// How many runs are in progress at a time. Runs that measure anything need the machine for themselves.
+    pub(super) jobs: u8,
+    /// Whether no further run begins after one with this result.
+    pub(super) stops_after: fn(&RunResult) -> bool,
+    /// Whether each run is announced with a line, and only one that does not pass gets a summary.
+    pub(super) is_quiet: bool,
+}
+
+/// A series that is over.
+pub(super) struct Completed {
+    pub(super) matrix: MatrixResult,
+    directory: PathBuf,
+    /// A sentence for each run that did not end as expected; `None` if nothing was expected.
+    surprises: Option<Vec<String>>,
+}
+
+struct Series<'a> {
+    /// The runs that have not begun, each with its label in `not_run` of the matrix.
+    pending: VecDeque<(PlannedRun, String)>,
+    /// The directories of all runs, in the order of the rows.
+    order: Vec<String>,
+    policy: Policy,
+    flags: &'a RunFlags,
+    expected: Option<&'a Expectation>,
+    completed: Completed,
+}
+
+/// Runs a series. `matrix` has no row yet, and a label for each of the `runs`.
+pub(super) async fn run_series(
+    runs: Vec<PlannedRun>,
+    matrix: MatrixResult,
+    policy: Policy,
+    flags: &RunFlags,
+    expected: Option<&Expectation>,
+) -> Result<Completed, Failure> {
+    check_releases(&runs, flags).await?;
+    let directory = create_directory(flags.out.as_deref(), policy.name)?;
+    if matrix.repetitions > 1 {
+        note_wrapped(&format!("seeds: {}", runs.iter().map(|run| run.seed).dedup().join(", ")));
+    }
+    let interrupted = interruptible("healing faults, checking the current run and printing the table")?;
+    let jobs = policy.jobs;
+    let mut series = Series {
+        order: runs.iter().map(|run| run.directory.clone()).collect(),
+        pending: runs.into_iter().zip(matrix.not_run.clone()).collect(),
+        policy,
+        flags,
+        expected,
+        completed: Completed { matrix, directory, surprises: expected.map(|_| Vec::new()) },
+    };
+    run_suite(&mut series, jobs, &interrupted).await?;
+    let mut completed = series.completed;
+    record_interruption(&mut completed.matrix, &interrupted, &completed.directory)?;
+    Ok(completed)
+}
+
+impl Suite for Series<'_> {
+    type Key = (PlannedRun, String);
+    type Error = Failure;
+
+    fn plan(&mut self, _: usize) -> Result<Option<(Self::Key, RunOptions)>, Failure> {
+        let Some((run, label)) = self.pending.pop_front() else { return Ok(None) };
+        let is_quiet = self.policy.is_quiet;
+        if is_quiet {
+            note_wrapped(&format!("{}: {}", run.directory, run.scenario.description));
+        }
+        let directory = Some(self.completed.directory.join(&run.directory));
+        let options = RunOptions { directory, is_quiet, ..self.flags.options(run.scenario.clone(), run.seed) };
+        Ok(Some(((run, label), options)))
+    }
+
+    fn observe(&mut self, (run, label): Self::Key, ended: Ended) -> Result<ControlFlow<()>, Failure> {
+        let finished = ended.outcome?;
+        let result = &finished.result;
+        note_run(&finished, !self.policy.is_quiet || result.verdict != RunVerdict::Pass);
+        let Completed { matrix, directory, surprises } = &mut self.completed;
+        if let Some(surprise) = self.expected.and_then(|expected| unmet(expected, result.verdict, &result.checks)) {
+            surprises.get_or_insert_default().push(format!("{}: {surprise}", run.directory));
+        }
+        matrix.finish(&label, result, run.variant, run.directory);
+        // Runs that are side by side end in any order.
+        matrix.rows.sort_by_cached_key(|row| self.order.iter().position(|directory| *directory == row.directory));
+        save(matrix, directory)?;
+        if (self.policy.stops_after)(result) {
+            self.pending.clear();
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+}
+
+impl Completed {
+    /// Prints the last lines, and returns the exit code.
+    pub(super) fn conclude(&self) -> Exit {
+        let Self { matrix, directory, surprises } = self;
+        surprises.iter().flatten().for_each(note);
+        let place = directory.display();
+        note(format_args!("seed {} · {place}/{PAGE} · {place}/{MATRIX} · rerun: ticketcd rerun {place}", matrix.seed));
+        match surprises {
+            Some(surprises) if !matrix.interrupted && surprises.is_empty() => Exit::PASS,
+            Some(_) if !matrix.interrupted => Exit::UNEXPECTED,
+            _ => Exit(matrix.exit_code()),
+        }
+    }
+}
+
+/// Shows how one of several runs ended.
+pub(super) fn note_run(Finished { result, directory }: &Finished, with_summary: bool) {
+    if with_summary {
+        note(summary::brief(&for_people(result), Screen::of_stderr()));
+    }
+    note(format_args!("{}\n", summary::last_line(result, directory, Screen::of_stderr())));
+}
+
+/// Writes `matrix.json` and its page. That is done after each run, so that the finished rows survive a failure of the next one.
+pub(super) fn save(matrix: &MatrixResult, directory: &Path) -> Result<(), Failure> {
+    let path = directory.join(MATRIX);
+    fs::write(&path, to_json(matrix)?).map_err(cannot_write(&path))?;
+    refresh_matrix(directory);
+    Ok(())
+}
+
+/// Records a Ctrl-C that interrupted no run, but kept others from beginning.
+pub(super) fn record_interruption(matrix: &mut MatrixResult, interrupted: &CancellationToken, directory: &Path) -> Result<(), Failure> {
+    if !interrupted.is_cancelled() || matrix.interrupted || matrix.not_run.is_empty() {
+        return Ok(());
+    }
+    matrix.interrupt();
+    save(matrix, directory)
+}
+
+/// Finds out before the first run whether there is each etcd, and whether it accepts its flags.
+async fn check_releases(runs: &[PlannedRun], flags: &RunFlags) -> Result<(), Failure> {
+    let mut checked = Vec::new();
+    for PlannedRun { scenario, seed, .. } in
+        runs.iter().filter(|run| matches!(run.scenario.cluster.backend, Backend::Local | Backend::Docker))
+    {
+        if !checked.contains(&&scenario.cluster) {
+            run::preflight(flags.options(scenario.clone(), *seed)).await?;
+            checked.push(&scenario.cluster);
+        }
+    }
+    Ok(())
+}
