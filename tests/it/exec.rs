@@ -2,8 +2,10 @@
 
 mod examples;
 mod lifetime;
+mod processes;
 mod recording;
 mod warnings;
+mod watches;
 
 use std::fs;
 use std::path::PathBuf;
@@ -51,17 +53,26 @@ struct Ended {
 
 impl Run {
     fn start(arguments: &[&str], command: &[&str]) -> Self {
+        Self::start_with(&[], arguments, command)
+    }
+
+    fn start_with(environment: &[(&str, &str)], arguments: &[&str], command: &[&str]) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let file = |name: &str| fs::File::create(directory.path().join(name)).unwrap();
         let mut exec = Command::new(ticketcd_binary());
         exec.args(["exec", "--seed", "1", "--out", "run"]).args(arguments).arg("--").args(command).current_dir(directory.path());
+        exec.envs(environment.iter().copied());
         let ticketcd = exec.env_remove("GITHUB_STEP_SUMMARY").stdin(Stdio::null()).stdout(file("stdout")).stderr(file("stderr")).spawn();
         Self { ticketcd: ticketcd.unwrap(), directory }
     }
 
     /// Runs [`WAITING`] after some more of a shell script.
     async fn waiting(arguments: &[&str], before: &str) -> (Self, Given) {
-        let run = Self::start(&[&CALM, arguments].concat(), &["sh", "-c", &format!("{before}\n{WAITING}")]);
+        Self::waiting_with(&[], arguments, before).await
+    }
+
+    async fn waiting_with(environment: &[(&str, &str)], arguments: &[&str], before: &str) -> (Self, Given) {
+        let run = Self::start_with(environment, &[&CALM, arguments].concat(), &["sh", "-c", &format!("{before}\n{WAITING}")]);
         eventually("the program has started", async || run.path("given").exists()).await;
         let given = run.read("given");
         let words: Vec<&str> = given.trim_end_matches('\n').split(' ').collect();

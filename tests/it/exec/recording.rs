@@ -12,6 +12,7 @@ use ticketcd::testbed::Route;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::call::{CallOutcome, Return};
 use ticketcd_history::event::Event;
+use ticketcd_history::request::{self, Request};
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_judge::core::verdict::Verdict;
 use tokio::time::timeout;
@@ -92,8 +93,29 @@ async fn beside_the_shop_values_are_hashed_and_a_program_that_sells_nothing_is_n
     use_values(&mut given.connect().await).await;
     let ended = run.exit(0).await;
     assert_eq!((ended.code, ended.program().etcd, ended.program().shop), (Some(2), Verdict::Pass, Some(Verdict::Unknown)));
+    assert_eq!(ended.program().warnings_unchecked, None);
     let recorded = recorded(&ended);
     assert!(recorded.contains("total_quantity") && !recorded.contains(SECRET));
+}
+
+#[tokio::test]
+async fn negative_numbers_are_recorded_as_they_were_sent() {
+    let (run, given) = Run::waiting(&[], "").await;
+    let mut etcd = given.connect().await;
+    let options = || Some(GetOptions::new().with_revision(-3).with_limit(-4).with_min_mod_revision(-5));
+    etcd.get("key", options()).await.unwrap();
+    // Whether etcd accepts it here depends on its release.
+    let _ = etcd.txn(Txn::new().and_then([TxnOp::get("key", options())])).await;
+    etcd.watch("key", Some(WatchOptions::new().with_start_revision(-6))).await.unwrap().message().await.unwrap();
+    let ended = run.exit(0).await;
+
+    let filter = Some(Box::new(request::RevisionFilter { min_mod: -5, ..Default::default() }));
+    let range = request::Range { key: "key".into(), revision: -3, limit: -4, filter, ..Default::default() };
+    let txn = request::Txn { success: vec![request::TxnOp::Range(range.clone())], ..Default::default() };
+    for sent in [Request::Range(range), Request::Txn(txn)] {
+        assert!(ended.events().any(|event| matches!(event, Event::Invoke(invoke) if invoke.request == sent)), "{sent:?}");
+    }
+    assert!(ended.events().any(|event| matches!(event, Event::WatchOpened(opened) if opened.start_revision == -6)));
 }
 
 /// Sends one message of gRPC as it is, and returns the status of a response without a message.
@@ -142,6 +164,7 @@ async fn members_are_listed_with_the_proxy_and_what_it_does_not_know_is_passed_o
         "1 future.Service/Method",
     ];
     assert_eq!(unrecorded, expected);
+    assert!(ended.summary.contains("not checked: the proxy could not record"));
 }
 
 #[tokio::test]

@@ -97,10 +97,8 @@ pub trait Platform: Sync {
         false
     }
 
-    /// The process that dialled a loopback connection.
-    fn dialing_process(&self, _dialer: SocketAddr, _own: SocketAddr) -> Option<u32> {
-        None
-    }
+    /// The process that dialled a loopback connection, if it can be found. Its children may have inherited the socket.
+    fn dialing_process(&self, dialer: SocketAddr, own: SocketAddr) -> Option<u32>;
 
     /// A short path of an open file or directory, which need not have a name any more. Child processes can open it too.
     fn path_of(&self, _file: &File) -> Option<PathBuf> {

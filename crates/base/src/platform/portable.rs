@@ -1,11 +1,14 @@
-//! Any Unix, macOS in particular: processes come from `ps`, and memory from `getrusage`.
+//! Any Unix, macOS in particular: processes come from `ps`, their sockets from `lsof`, and memory from `getrusage`.
 
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::io;
+use std::net::SocketAddr;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::PathBuf;
 use std::process::{Child, Command};
 
+use itertools::Itertools as _;
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::signal::Signal;
 
@@ -43,6 +46,28 @@ impl Platform for Portable {
     fn available_bytes(&self) -> Option<u64> {
         super::memory_bytes()
     }
+
+    fn dialing_process(&self, dialer: SocketAddr, own: SocketAddr) -> Option<u32> {
+        // Numeric addresses, no call that can block on a file system, and one field a line: process, parent, name.
+        let listing = Command::new("lsof").args(["-nPbw", "-FpRn", &format!("-iTCP:{}", dialer.port())]).output().ok()?.stdout;
+        socket_owner(&String::from_utf8_lossy(&listing), &format!("{dialer}->{own}"))
+    }
+}
+
+/// The process in a listing of `lsof` that has the socket with this name, and has not inherited it from its parent.
+fn socket_owner(listing: &str, socket: &str) -> Option<u32> {
+    let mut parents = BTreeMap::new();
+    let mut process = None;
+    let mut parent = None;
+    for line in listing.lines() {
+        match line.split_at_checked(1) {
+            Some(("p", id)) => process = id.parse::<u32>().ok(),
+            Some(("R", id)) => parent = id.parse::<u32>().ok(),
+            Some(("n", name)) if name == socket => drop(parents.insert(process?, parent?)),
+            _ => {}
+        }
+    }
+    parents.iter().filter(|(_, parent)| !parents.contains_key(parent)).map(|(process, _)| *process).exactly_one().ok()
 }
 
 fn ps(selection: &[&str]) -> Vec<Process> {
@@ -80,6 +105,17 @@ mod tests {
         assert_eq!(parse("812 1 812 T Sat Dec 5 08:20:53 2026").unwrap().started, first.started);
         assert_ne!(parse("812 1 812 S Sat Dec 5 08:20:54 2026").unwrap().started, first.started);
         assert_eq!(parse("ps: illegal option"), None);
+    }
+
+    #[test]
+    fn a_socket_belongs_to_the_process_that_did_not_inherit_it() {
+        let socket = "127.0.0.1:5000->127.0.0.1:2379";
+        let listener = "p7\nR1\nf9\nn127.0.0.1:2379->127.0.0.1:5000\n";
+        let holder = |process: u32, parent: u32| format!("p{process}\nR{parent}\nf3\nn{socket}\n");
+        assert_eq!(socket_owner(&format!("{listener}{}", holder(20, 7)), socket), Some(20));
+        assert_eq!(socket_owner(&(holder(10, 20) + &holder(20, 7)), socket), Some(20));
+        assert_eq!(socket_owner(&(holder(10, 7) + &holder(20, 7)), socket), None, "either may use it");
+        assert_eq!(socket_owner(listener, socket), None);
     }
 
     #[test]

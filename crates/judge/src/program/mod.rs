@@ -3,12 +3,16 @@
 //!
 //! Each rule relates the requests of one process to each other and to the log of revisions. A warning needs a revision that shows the
 //! harm: an unguarded write that overwrote nothing, a retry that was applied once and a gap without a change are not reported.
+//!
+//! Each rule also relies on what a process did *not* do. Where the record cannot show that, the result says so: see [`Unchecked`].
 
 mod lost_update;
 mod repeated_write;
 #[cfg(test)]
 mod tests;
 mod watch_gap;
+
+use std::fmt;
 
 use rustc_hash::FxHashMap;
 
@@ -24,11 +28,40 @@ use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
 use ticketcd_history::program::{ProgramChange, ProgramEvent};
 use ticketcd_history::request::{Answer, AnswerBody, Range, RangeAnswer, Request, TxnAnswerBody, TxnOp, carried_out};
-use ticketcd_history::watch::{WatchBatch, WatchBody, WatchEvent, WatchRole};
+use ticketcd_history::watch::{WatchBatch, WatchBody, WatchEvent, WatchOpened, WatchRole};
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 
 /// Every kind of warning.
 pub static WARNINGS: [&AnomalyKind; 3] = [&lost_update::KIND, &repeated_write::KIND, &watch_gap::KIND];
+
+/// Recorded in place of a process that was not found.
+const UNKNOWN_PROCESS: u32 = 0;
+
+/// The gRPC services whose requests the rules relate.
+const SERVICES: [&str; 2] = ["etcdserverpb.KV/", "etcdserverpb.Watch/"];
+
+/// Why a program may have done something unsafe without a warning.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unchecked {
+    /// What is missing may excuse any process, so there is no warning at all.
+    Unrecorded,
+    /// Requests of an unknown process are left out: taken as one process, several would have seen each other's writes.
+    UnknownProcess,
+    NoRequests,
+    /// The program has seen a later revision than this one, at which the log ends.
+    LogEnds(Revision),
+}
+
+impl fmt::Display for Unchecked {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unrecorded => formatter.write_str("the proxy could not record some reads, writes or watch events"),
+            Self::UnknownProcess => formatter.write_str("the process behind a connection was not found (on macOS this needs lsof)"),
+            Self::NoRequests => formatter.write_str("no request was recorded"),
+            Self::LogEnds(revision) => write!(formatter, "the log of revisions is incomplete after revision {revision}"),
+        }
+    }
+}
 
 /// Follows the requests of a program.
 #[derive(Default)]
@@ -37,7 +70,13 @@ pub struct Conduct {
     workers: FxHashMap<u32, u32>,
     streams: FxHashMap<u32, u32>,
     watches: FxHashMap<u32, u32>,
+    /// Watches that etcd has not created yet. One that it never creates cannot break.
+    unconfirmed: FxHashMap<u32, WatchOpened>,
     open: FxHashMap<CallId, Invoke>,
+    has_unrecorded: bool,
+    has_unknown_process: bool,
+    /// The highest revision in a response to the program.
+    newest_seen: Revision,
     versions: Versions,
     lost_updates: LostUpdates,
     repeated_writes: RepeatedWrites,
@@ -68,12 +107,7 @@ impl Sent {
 impl Conduct {
     pub fn observe(&mut self, event: &Event) {
         match event {
-            Event::Program(ProgramEvent { change: ProgramChange::Worker { worker, process }, .. }) => {
-                self.workers.insert(*worker, *process);
-            }
-            Event::Program(ProgramEvent { change: ProgramChange::WatchStream { stream, process }, .. }) => {
-                self.streams.insert(*stream, *process);
-            }
+            Event::Program(ProgramEvent { change, .. }) => self.note(change),
             Event::Invoke(invoke) => {
                 let Some(process) = self.workers.get(&invoke.id.worker) else { return };
                 self.lost_updates.sent(Sent::new(*process, invoke), &invoke.request);
@@ -83,11 +117,12 @@ impl Conduct {
             Event::WatchOpened(opened) if opened.role == WatchRole::Client => {
                 let Some(process) = self.streams.get(&opened.stream) else { return };
                 self.watches.insert(opened.subscription, *process);
-                self.watch_gaps.opened(*process, opened);
+                self.unconfirmed.insert(opened.subscription, opened.clone());
             }
             Event::WatchBatch(batch) => self.delivered(batch),
             Event::WatchClosed(closed) => {
                 self.watches.remove(&closed.subscription);
+                self.unconfirmed.remove(&closed.subscription);
                 self.watch_gaps.closed(closed);
             }
             _ => return,
@@ -96,11 +131,42 @@ impl Conduct {
         self.watch_gaps.judge(&self.versions);
     }
 
+    /// Why the warnings are incomplete, if they are.
+    pub fn unchecked(&self) -> Option<Unchecked> {
+        let reasons = [
+            (self.has_unrecorded, Unchecked::Unrecorded),
+            (self.has_unknown_process, Unchecked::UnknownProcess),
+            (self.workers.is_empty(), Unchecked::NoRequests),
+            (self.newest_seen > self.log_end(), Unchecked::LogEnds(self.log_end())),
+        ];
+        reasons.into_iter().find_map(|(applies, reason)| applies.then_some(reason))
+    }
+
     /// The warnings by kind, the earliest first.
     pub fn finish(mut self, faults: &[FaultWindow]) -> Vec<AnomalyGroup> {
+        if self.has_unrecorded {
+            return Vec::new();
+        }
         self.repeated_writes.finish(&mut self.warnings);
         self.watch_gaps.finish(&mut self.warnings);
         self.warnings.into_warnings(faults)
+    }
+
+    /// A new cluster is at revision 1, which has no event.
+    fn log_end(&self) -> Revision {
+        self.versions.newest().max(1)
+    }
+
+    fn note(&mut self, change: &ProgramChange) {
+        match change {
+            ProgramChange::Worker { process: UNKNOWN_PROCESS, .. } | ProgramChange::WatchStream { process: UNKNOWN_PROCESS, .. } => {
+                self.has_unknown_process = true;
+            }
+            ProgramChange::Worker { worker, process } => drop(self.workers.insert(*worker, *process)),
+            ProgramChange::WatchStream { stream, process } => drop(self.streams.insert(*stream, *process)),
+            ProgramChange::Unrecorded { method, .. } => self.has_unrecorded |= SERVICES.iter().any(|service| method.starts_with(service)),
+            ProgramChange::Started { .. } | ProgramChange::Exited { .. } => {}
+        }
     }
 
     fn returned(&mut self, returned: &Return) {
@@ -115,6 +181,7 @@ impl Conduct {
         self.lost_updates.returned(call, &invoke.request, returned);
         self.repeated_writes.returned(call, &invoke.request, returned);
         let CallOutcome::Ok(answer) = &returned.outcome else { return };
+        self.newest_seen = self.newest_seen.max(answer.revision);
         for (range, found, revision) in reads(&invoke.request, answer) {
             self.lost_updates.read(call, returned.done, range, found);
             self.watch_gaps.read(call.process, range, revision);
@@ -123,7 +190,13 @@ impl Conduct {
 
     fn delivered(&mut self, batch: &WatchBatch) {
         let process = self.watches.get(&batch.subscription).copied();
-        if process.is_some() {
+        if let Some(process) = process {
+            self.newest_seen = self.newest_seen.max(batch.revision);
+            if batch.body == WatchBody::Created
+                && let Some(opened) = self.unconfirmed.remove(&batch.subscription)
+            {
+                self.watch_gaps.opened(process, &opened);
+            }
             self.watch_gaps.received(batch);
         }
         let WatchBody::Events(events) = &batch.body else { return };
@@ -137,7 +210,7 @@ impl Conduct {
     fn collected(&mut self, events: &[WatchEvent]) {
         for events in events.chunk_by(|one, next| one.kv.mod_revision == next.kv.mod_revision) {
             let revision = events[0].kv.mod_revision;
-            if revision == self.versions.newest().max(1) + 1 {
+            if revision == self.log_end() + 1 {
                 self.versions.apply(revision, events, false);
                 self.repeated_writes.committed(revision, events);
             }

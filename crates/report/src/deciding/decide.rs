@@ -33,6 +33,7 @@ pub fn decide(result: &mut RunResult, statistics: &Statistics, is_to_sell: bool,
     // The cause before what follows from it.
     let mut open = Vec::from_iter(record_lacks.map(str::to_owned));
     open.extend(findings.iter().filter(|finding| finding.verdict == Verdict::Unknown).map(describe));
+    open.extend(result.program.as_ref().and_then(ProgramResult::missing_evidence));
     open.extend(sentences(ObjectiveOutcome::Unknown));
     open.extend(no_scenario.map(|reason| format!("objectives are not known because the scenario cannot be read: {reason}")));
     open.extend(findings.is_empty().then(|| "no check ran".to_owned()));

@@ -35,6 +35,9 @@ pub struct ProgramResult {
     pub exit: Option<ProgramExit>,
     /// What it did that is unsafe, by kind: `lost_update`, `applied_twice`, `watch_gap`.
     pub warnings: Vec<AnomalyGroup>,
+    /// Why the program was not checked for warnings, or only in part. With `fails_on_warnings` the run cannot pass then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warnings_unchecked: Option<String>,
     /// Whether a warning fails the run.
     pub fails_on_warnings: bool,
     /// How many requests the proxy passed on without recording them, by gRPC method.
@@ -88,6 +91,11 @@ impl ProgramResult {
         self.warnings.iter().map(|group| format!("{} × {}", count(group.count), group.kind.replace('_', " "))).join(", ")
     }
 
+    /// Why the run cannot pass, if it must be free of warnings and they were not checked.
+    pub(crate) fn missing_evidence(&self) -> Option<String> {
+        self.warnings_unchecked.as_ref().filter(|_| self.fails_on_warnings).map(|reason| format!("warnings were not checked: {reason}"))
+    }
+
     /// Why it fails the run, if it does.
     pub(crate) fn failures(&self) -> Vec<String> {
         let exit = self.exit.iter().filter(|exit| exit.failed).map(|_| self.exit_in_words());
@@ -136,12 +144,14 @@ impl ProgramRecord {
             verdict => verdict.max(least),
         };
         let verdict = |of_shop: bool| findings.iter().filter(|finding| is_of_shop(&finding.name) == of_shop).map(counted).max();
+        let unchecked = self.conduct.unchecked().map(|reason| reason.to_string());
         ProgramResult {
             name: self.info.name,
             etcd: verdict(false).unwrap_or(Verdict::Unknown),
             shop: verdict(true),
             exit: self.exit.map(|(exit, stopped)| ProgramExit::new(exit, stopped, terms.must_exit)),
             warnings: self.conduct.finish(faults),
+            warnings_unchecked: unchecked.or_else(|| (!is_whole).then(|| "the record is incomplete".to_owned())),
             fails_on_warnings: terms.fails_on_warnings,
             unrecorded: self.unrecorded,
             hashes_values: self.info.hashes_values,

@@ -111,20 +111,25 @@ fn check(finding: &Finding, result: &RunResult) -> Case {
     Case { class: "check", name: finding.name.clone(), problem }
 }
 
-/// A case for the exit of a user's program, and one for each kind of warning. A warning that does not fail the run is skipped.
+/// A case for the exit of a user's program, and one for each kind of warning. Unless warnings fail the run, a kind that was found or
+/// not checked is skipped.
 fn of_program(result: &ProgramResult) -> Vec<Case> {
     let problem = match &result.exit {
         Some(exit) => exit.failed.then(|| Problem::new(FAILURE, "program_failed", &result.exit_in_words())),
         None => Some(Problem::new(ERROR, "unknown", &result.exit_in_words())),
     };
     let mut cases = vec![Case { class: "program", name: "exit".to_owned(), problem }];
+    let unchecked = || {
+        let (element, kind) = if result.fails_on_warnings { (ERROR, "unknown") } else { (SKIPPED, "") };
+        result.warnings_unchecked.as_ref().map(|reason| Problem::new(element, kind, &format!("not checked: {reason}")))
+    };
     for kind in WARNINGS {
         let problem = result.warnings.iter().find(|group| group.kind == kind.name).map(|group| {
             let (element, kind) = if result.fails_on_warnings { (FAILURE, "warning") } else { (SKIPPED, "") };
             let text = program::explain(group, Screen::plain(usize::MAX));
             Problem { element, kind: kind.to_owned(), message: format!("{} × {}", group.count, group.kind), text }
         });
-        cases.push(Case { class: "warning", name: kind.name.to_owned(), problem });
+        cases.push(Case { class: "warning", name: kind.name.to_owned(), problem: problem.or_else(unchecked) });
     }
     cases
 }

@@ -5,6 +5,7 @@ use ticketcd_base::terminal::Screen;
 use ticketcd_judge::core::verdict::{AnomalyGroup, Verdict};
 use ticketcd_judge::program::WARNINGS;
 
+use crate::deciding::program::ProgramResult;
 use crate::deciding::result::RunResult;
 use crate::numbers::count;
 use crate::rendering::facts::{explanation, group_title};
@@ -22,17 +23,23 @@ pub(crate) fn lines(result: &RunResult) -> Vec<(&'static str, String)> {
         Verdict::Unknown => "no violation found, but not enough evidence",
         Verdict::Violation => "its rules were violated",
     });
-    let warnings = match (program.warnings_in_words(), program.fails_on_warnings) {
-        (none, _) if none.is_empty() => "none: no lost update, write applied twice or watch gap was found".to_owned(),
-        (warnings, true) => warnings,
-        (warnings, false) => format!("{warnings}; --fail-on-warnings fails the run for these"),
-    };
     let unrecorded = program.unrecorded.iter().map(|(method, requests)| format!("{} × {method}", count(*requests))).join(", ");
     let mut lines = vec![("etcd", etcd.to_owned())];
     lines.extend(shop.map(|shop| ("Shop", shop.to_owned())));
-    lines.extend([("Program", program.exit_in_words()), ("Warnings", warnings)]);
+    lines.extend([("Program", program.exit_in_words()), ("Warnings", warnings_line(program))]);
     lines.extend((!unrecorded.is_empty()).then(|| ("Unchecked", format!("passed on without a record: {unrecorded}"))));
     lines
+}
+
+fn warnings_line(program: &ProgramResult) -> String {
+    let found = program.warnings_in_words();
+    let hint = if program.fails_on_warnings { "" } else { "; --fail-on-warnings fails the run for these" };
+    match (&program.warnings_unchecked, program.warnings.is_empty()) {
+        (None, true) => "none: no lost update, write applied twice or watch gap was found".to_owned(),
+        (None, false) => format!("{found}{hint}"),
+        (Some(reason), true) => format!("not checked: {reason}"),
+        (Some(reason), false) => format!("{found}{hint}; not checked in full: {reason}"),
+    }
 }
 
 pub(crate) fn warnings(result: &RunResult) -> &[AnomalyGroup] {

@@ -17,7 +17,8 @@ pub use link_table::{Flow, Link, LinkState, LinkTable};
 pub use proxy::{Proxy, ProxyOptions, Side};
 pub use raft_stream::RaftMessages;
 
-/// The process at the other end of a loopback connection; 0 where it is not found, and none if it is another user's.
+/// The process at the other end of a loopback connection; none if it is another user's. If it is not found, the result is 0, which the
+/// history has for an unknown process.
 pub fn own_process(dialer: SocketAddr, own: SocketAddr) -> Option<u32> {
     let platform = crate::platform::current();
     (!platform.is_other_user(dialer, own)).then(|| platform.dialing_process(dialer, own).unwrap_or(0))

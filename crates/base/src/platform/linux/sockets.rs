@@ -8,6 +8,11 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use nix::unistd::geteuid;
 
+use crate::platform::Platform as _;
+
+/// A table of sockets is read a page at a time, and can skip a socket if others close meanwhile.
+const TABLE_READS_MAX: usize = 3;
+
 /// Whether the other end of a connection over the loopback is a socket of another user. A connection from elsewhere, one that is closed
 /// already, and one that the kernel does not show are not known to be.
 pub(super) fn is_foreign(dialer: SocketAddr, own: SocketAddr) -> bool {
@@ -23,7 +28,14 @@ pub(super) fn is_foreign(dialer: SocketAddr, own: SocketAddr) -> bool {
 
 /// The process at the other end of a connection over the loopback.
 pub(super) fn dialing_process(dialer: SocketAddr, own: SocketAddr) -> Option<u32> {
-    holder(&inode(dialer, own)?)
+    let inode = (0..TABLE_READS_MAX).find_map(|_| inode(dialer, own))?;
+    let socket = format!("socket:[{inode}]");
+    let mut processes: Vec<u32> = super::proc::pids().collect();
+    processes.sort_unstable();
+    // The newest processes are the likeliest. But a child has its parent's sockets too, at least between its fork and its exec.
+    let holder = processes.into_iter().rfind(|process| holds(*process, &socket));
+    let parent = |child: &u32| super::Linux.process(*child).map(|child| child.parent).filter(|parent| holds(*parent, &socket));
+    std::iter::successors(holder, parent).last()
 }
 
 /// The inode of the dialer's socket. One of IPv6, as Java has them, shows an address of IPv4 at the end of its own.
@@ -39,15 +51,9 @@ fn inode(dialer: SocketAddr, own: SocketAddr) -> Option<String> {
     ["/proc/net/tcp", "/proc/net/tcp6"].into_iter().find_map(|table| fs::read_to_string(table).ok()?.lines().find_map(of_line))
 }
 
-/// A process that has a socket open. The newest are looked at first.
-fn holder(inode: &str) -> Option<u32> {
-    let socket = format!("socket:[{inode}]");
-    let mut processes: Vec<u32> = super::proc::pids().collect();
-    processes.sort_unstable();
-    processes.into_iter().rfind(|process| {
-        let mut descriptors = fs::read_dir(format!("/proc/{process}/fd")).into_iter().flatten().flatten();
-        descriptors.any(|descriptor| fs::read_link(descriptor.path()).is_ok_and(|target| target.as_os_str() == socket.as_str()))
-    })
+fn holds(process: u32, socket: &str) -> bool {
+    let mut descriptors = fs::read_dir(format!("/proc/{process}/fd")).into_iter().flatten().flatten();
+    descriptors.any(|descriptor| fs::read_link(descriptor.path()).is_ok_and(|target| target.as_os_str() == socket))
 }
 
 /// The user of the socket with this local and this remote address.
@@ -97,6 +103,12 @@ mod tests {
         let table = fs::read_to_string("/proc/net/tcp").unwrap();
         let (IpAddr::V4(from), IpAddr::V4(to)) = (peer.ip(), own.ip()) else { panic!() };
         assert_eq!(owner(&table, (from, peer.port()), (to, own.port())), Some(geteuid().as_raw()));
-        drop(dialer);
+
+        let mut child =
+            std::process::Command::new("sleep").arg("60").stdin(std::os::fd::OwnedFd::from(dialer.try_clone().unwrap())).spawn().unwrap();
+        let found = dialing_process(peer, own);
+        child.kill().unwrap();
+        child.wait().unwrap();
+        assert_eq!(found, Some(std::process::id()), "a child has inherited the socket");
     }
 }
