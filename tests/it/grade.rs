@@ -163,6 +163,7 @@ fn zips_are_unpacked_within_their_folders_and_none_stops_the_class() {
         Zipped { claimed: Some(101 << 20), ..file("export/large/buy.sh", BASH) },
         file("export/sum.zip", &zip(&names[..101].iter().map(|name| file(name, &megabyte)).collect::<Vec<_>>())),
         Zipped { claimed: Some(10), ..file("export/liar/buy.sh", &megabyte) },
+        Zipped { claimed: Some(0), ..file("export/hollow/buy.sh", BASH) },
         file("export/crowd.zip", &zip(&names.iter().map(|name| file(name, "")).collect::<Vec<_>>())),
     ]);
     fs::write(directory.path().join("export.zip"), export).unwrap();
@@ -177,6 +178,7 @@ fn zips_are_unpacked_within_their_folders_and_none_stops_the_class() {
         ("large", "larger than 100 MiB"),
         ("sum", "larger than 100 MiB"),
         ("liar", "damaged or incomplete"),
+        ("hollow", "damaged or incomplete"),
         ("crowd", "more than 10,000 files"),
     ];
     assert_rows(directory.path(), &output, &["张伟_1", "王芳", "李小龙"], &not_run);

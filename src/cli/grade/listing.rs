@@ -4,26 +4,16 @@ use std::fs::{self, File};
 use std::io::{self, Read};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
-
-use flate2::read::DeflateDecoder;
-use rawzip::extra_fields::ExtraFieldId;
-use rawzip::{CompressionMethod, FileReader, RECOMMENDED_BUFFER_SIZE, ZipArchive, ZipArchiveEntryWayfinder, ZipFileHeaderRecord};
 
 use super::encoding;
 use super::obstacle::Obstacle;
+use crate::release::zip::{self, ZipEntry};
 
 /// What operating systems and Python leave in folders, besides hidden files.
 const LITTER: [&str; 4] = ["__MACOSX", "__pycache__", "Thumbs.db", "desktop.ini"];
 
 /// Folders within each other, at most.
 pub(super) const DEPTH_MAX: usize = 32;
-
-/// Entries of one zip, at most.
-const ENTRIES_MAX: usize = 1_000_000;
-
-/// Version and checksum, before the name in Info-ZIP's field for a name in UTF-8.
-const UNICODE_PATH_HEADER_BYTES: usize = 5;
 
 #[derive(Clone)]
 pub(super) struct Entry {
@@ -37,11 +27,7 @@ pub(super) enum Content {
     /// A folder, a link in a zip, or a device.
     None,
     File(PathBuf),
-    Zipped {
-        archive: Rc<ZipArchive<FileReader>>,
-        place: ZipArchiveEntryWayfinder,
-        is_deflated: bool,
-    },
+    Zipped(ZipEntry),
     Unreadable(Obstacle),
 }
 
@@ -58,12 +44,7 @@ impl Content {
         match self {
             Self::None => Ok((Box::new(io::empty()), 0)),
             Self::File(path) => Ok((Box::new(File::open(path)?), fs::metadata(path)?.len())),
-            Self::Zipped { archive, place, is_deflated } => {
-                let entry = archive.get_entry(*place)?;
-                let bytes: Box<dyn Read> =
-                    if *is_deflated { Box::new(DeflateDecoder::new(entry.reader())) } else { Box::new(entry.reader()) };
-                Ok((Box::new(entry.verifying_reader(bytes)), place.uncompressed_size_hint()))
-            }
+            Self::Zipped(entry) => Ok((Box::new(entry.open()?), entry.size())),
             Self::Unreadable(obstacle) => Err(obstacle.clone()),
         }
     }
@@ -95,34 +76,8 @@ fn walk(folder: &Path, depth: usize, found: &mut Vec<(PathBuf, Content)>) -> io:
 }
 
 pub(super) fn of_zip(file: File) -> Result<Vec<Entry>, Obstacle> {
-    let mut buffer = vec![0; RECOMMENDED_BUFFER_SIZE];
-    let archive = Rc::new(ZipArchive::from_file(file, &mut buffer)?);
-    let mut records = archive.entries(&mut buffer);
-    let mut found = Vec::new();
-    while let Some(record) = records.next_entry()? {
-        if found.len() == ENTRIES_MAX {
-            return Err(Obstacle::TooManyFiles(ENTRIES_MAX));
-        }
-        let unicode = record.extra_fields().find(|(id, _)| *id == ExtraFieldId::INFO_ZIP_UNICODE_PATH);
-        let unicode = unicode.and_then(|(_, field)| field.get(UNICODE_PATH_HEADER_BYTES..)).filter(|name| !name.is_empty());
-        found.push((unicode.unwrap_or(record.file_path().as_ref()).to_vec(), content(&archive, &record)));
-    }
-    Ok(entries(found))
-}
-
-fn content(archive: &Rc<ZipArchive<FileReader>>, record: &ZipFileHeaderRecord<'_>) -> Content {
-    let method = record.compression_method();
-    // Some tools of Windows end the name of a folder with a backslash.
-    let is_folder = record.is_dir() || (record.uncompressed_size_hint() == 0 && record.file_path().as_ref().ends_with(b"\\"));
-    if is_folder || record.mode().is_symlink() {
-        Content::None
-    } else if record.flags().is_encrypted() {
-        Content::Unreadable(Obstacle::Encrypted)
-    } else if [CompressionMethod::STORE, CompressionMethod::DEFLATE].contains(&method) {
-        Content::Zipped { archive: Rc::clone(archive), place: record.wayfinder(), is_deflated: method == CompressionMethod::DEFLATE }
-    } else {
-        Content::Unreadable(Obstacle::Compression(method.to_string()))
-    }
+    let named = |entry: ZipEntry| (entry.path.clone(), if entry.is_file { Content::Zipped(entry) } else { Content::None });
+    Ok(entries(zip::entries(file)?.into_iter().map(named).collect()))
 }
 
 /// Decodes and splits the paths, leaves out the litter, and sorts the rest.

@@ -4,6 +4,7 @@ use std::io;
 
 use ticketcd_history::io_reason;
 
+use crate::release::zip::{self, ZipError};
 use crate::report::numbers::count;
 
 #[derive(Clone, Debug, thiserror::Error)]
@@ -41,13 +42,17 @@ pub(super) enum Obstacle {
 
 impl From<io::Error> for Obstacle {
     fn from(error: io::Error) -> Self {
-        // Errors of a decompressor or a checksum do not come from the system.
-        if error.raw_os_error().is_some() { Self::Io(io_reason(&error)) } else { Self::Damaged(error.to_string()) }
+        if zip::is_damage(&error) { Self::Damaged(error.to_string()) } else { Self::Io(io_reason(&error)) }
     }
 }
 
-impl From<rawzip::Error> for Obstacle {
-    fn from(error: rawzip::Error) -> Self {
-        Self::Damaged(error.to_string())
+impl From<ZipError> for Obstacle {
+    fn from(error: ZipError) -> Self {
+        match error {
+            ZipError::Encrypted => Self::Encrypted,
+            ZipError::Method(method) => Self::Compression(method.to_string()),
+            ZipError::TooManyEntries(limit) => Self::TooManyFiles(limit),
+            ZipError::Damaged(cause) => Self::Damaged(cause.to_string()),
+        }
     }
 }

@@ -80,18 +80,22 @@ impl Unpacker {
 
     /// Refuses by the announced size, before it writes, and never writes more than that.
     fn copy(&mut self, content: &Content, destination: &mut impl Write, bytes_max: u64) -> Result<(), Obstacle> {
-        let (source, bytes) = content.open()?;
+        let (mut source, bytes) = content.open()?;
         self.bytes = self.bytes.saturating_add(bytes);
         if self.bytes > bytes_max {
             return Err(Obstacle::TooLarge(bytes_max));
         }
-        if let Content::Zipped { .. } = content {
+        if let Content::Zipped(_) = content {
             self.class_bytes += bytes;
             if self.class_bytes > CLASS_BYTES_MAX {
                 return Err(Obstacle::ClassTooLarge(CLASS_BYTES_MAX));
             }
         }
-        io::copy(&mut source.take(bytes), destination)?;
+        io::copy(&mut source.by_ref().take(bytes), destination)?;
+        if let Content::Zipped(_) = content {
+            // An entry that claims to be empty has not been read yet, and so not verified.
+            io::copy(&mut source, &mut io::sink())?;
+        }
         Ok(())
     }
 }

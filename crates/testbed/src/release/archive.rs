@@ -7,14 +7,14 @@ use std::io::Read;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
-use flate2::read::{DeflateDecoder, GzDecoder};
-use rawzip::{RECOMMENDED_BUFFER_SIZE, ZipArchive};
+use flate2::read::GzDecoder;
 
 use super::Version;
 use super::binary::sha256;
 use super::cache::TOOLS;
 use super::download::Server;
 use super::error::FetchError;
+use super::zip::{self, ZipError};
 
 /// For programs that look names up by themselves: a silent name server holds nobody up for long.
 pub(super) const RESOLVER_OPTIONS: &str = "timeout:3 attempts:1";
@@ -26,13 +26,13 @@ const KNOWN_ARCHIVES: &str = include_str!("archives.sha256");
 
 /// Downloads a version into `directory`, and returns one of its programs: `etcd`, or a tool. The others are beside it.
 pub(super) fn fetch(base_url: &str, version: &Version, program: &'static str, directory: &Path) -> Result<PathBuf, FetchError> {
-    let name = archive_name(version, OS, ARCH).ok_or_else(|| format!("it has no archive for {OS} on {ARCH}"))?;
+    let name = archive_name(version, OS, ARCH).ok_or(FetchError::NoPlatform)?;
     let server = Server::at(base_url)?;
     let folder = format!("{base_url}/v{version}");
     // The checksums are small and come first: a host without the version, or no host, is detected at once.
     let checksums = server.get(&format!("{folder}/SHA256SUMS"))?;
     let checksums = checksums.into_with_config().limit(CHECKSUMS_BYTES_MAX).read_to_string()?;
-    let expected = checksum_of(&checksums, &name).ok_or_else(|| format!("its checksums do not list {name}"))?;
+    let expected = checksum_of(&checksums, &name).ok_or_else(|| FetchError::NoChecksum(name.clone()))?;
     // The checksums are from the same server as the archive. Where the release is known, it must be that one.
     if let Some(known) = checksum_of(KNOWN_ARCHIVES, &name) {
         verify(&name, &expected, &known)?;
@@ -43,12 +43,15 @@ pub(super) fn fetch(base_url: &str, version: &Version, program: &'static str, di
     verify(&name, &sha256(&archive)?, &expected)?;
     unpack(&archive, directory)?;
     let binary = directory.join(program);
-    if binary.is_file() { Ok(binary) } else { Err(format!("the archive contains no {program} binary").into()) }
+    if binary.is_file() { Ok(binary) } else { Err(FetchError::NoBinary { container: "archive", program }) }
 }
 
 /// Compares the SHA-256 of a download with the one that it should have.
 pub(super) fn verify(name: &str, found: &str, expected: &str) -> Result<(), FetchError> {
-    if found == expected { Ok(()) } else { Err(format!("rejected {name}: its SHA-256 is {found}, expected {expected}").into()) }
+    if found == expected {
+        return Ok(());
+    }
+    Err(FetchError::WrongChecksum { name: name.to_owned(), found: found.to_owned(), expected: expected.to_owned() })
 }
 
 fn archive_name(version: &Version, system: &str, architecture: &str) -> Option<String> {
@@ -90,25 +93,24 @@ fn unpack(archive: &Path, directory: &Path) -> Result<(), FetchError> {
     Ok(())
 }
 
-/// Writes the files of a zip archive for whose path `program_at` has a name. Programs are deflated in every archive that is known.
+/// Writes the files of a zip archive for whose path `program_at` has a name.
 pub(super) fn unzip(archive: &Path, directory: &Path, program_at: impl Fn(&Path) -> Option<&'static str>) -> Result<(), FetchError> {
-    let mut buffer = vec![0; RECOMMENDED_BUFFER_SIZE];
-    let zip = ZipArchive::from_file(File::open(archive)?, &mut buffer)?;
-    let mut entries = zip.entries(&mut buffer);
-    while let Some(entry) = entries.next_entry()? {
-        if let Some(program) = program_at(Path::new(OsStr::from_bytes(entry.file_path().as_ref()))).filter(|_| !entry.is_dir()) {
-            let content = DeflateDecoder::new(zip.get_entry(entry.wayfinder())?.reader());
-            std::io::copy(&mut content.take(BYTES_MAX), &mut File::create(directory.join(program))?)?;
+    for entry in zip::entries(File::open(archive)?)?.iter().filter(|entry| entry.is_file) {
+        if let Some(program) = program_at(Path::new(OsStr::from_bytes(&entry.path))) {
+            match std::io::copy(&mut entry.open()?.take(BYTES_MAX), &mut File::create(directory.join(program))?) {
+                Err(error) if zip::is_damage(&error) => return Err(ZipError::Damaged(error.into()).into()),
+                copied => copied?,
+            };
         }
     }
     Ok(())
 }
 
 /// The file with this extension that a program has downloaded.
-pub(super) fn downloaded(directory: &Path, extension: &str, program: &str) -> Result<PathBuf, FetchError> {
+pub(super) fn downloaded(directory: &Path, extension: &str, program: &'static str) -> Result<PathBuf, FetchError> {
     let mut files = std::fs::read_dir(directory)?.flatten().map(|entry| entry.path());
     let file = files.find(|path| path.extension().is_some_and(|found| found == extension));
-    file.ok_or_else(|| format!("{program} reported success but downloaded no file").into())
+    file.ok_or(FetchError::NothingDownloaded { program })
 }
 
 #[cfg(test)]
@@ -116,8 +118,9 @@ mod tests {
     use std::io::{BufRead, BufReader, Write};
     use std::net::TcpListener;
 
-    use super::{ARCH, OS, archive_name, checksum_of, fetch, unpack};
+    use super::{ARCH, FetchError, OS, ZipError, archive_name, checksum_of, fetch, unpack};
     use crate::release::Version;
+    use crate::release::zip::tests::{CRC_AT, patched, stored};
 
     #[test]
     fn a_server_with_another_build_and_its_checksum_is_refused() {
@@ -162,6 +165,18 @@ mod tests {
         unpack(&archive, directory.path()).unwrap();
         let content = |file| std::fs::read_to_string(directory.path().join(file)).ok();
         assert_eq!(["etcd", "etcdutl", "etcdctl", "README.md"].map(content), [Some("etcd".into()), Some("etcdutl".into()), None, None]);
+    }
+
+    #[test]
+    fn a_program_in_a_zip_may_be_stored_and_must_match_its_crc() {
+        let directory = tempfile::tempdir().unwrap();
+        let archive = directory.path().join("etcd.zip");
+        let zip = stored(&[("etcd-v3.6.4/etcd", b"program")]);
+        std::fs::write(&archive, &zip).unwrap();
+        unpack(&archive, directory.path()).unwrap();
+        assert_eq!(std::fs::read(directory.path().join("etcd")).unwrap(), b"program");
+        std::fs::write(&archive, patched(zip, CRC_AT, 0)).unwrap();
+        assert!(matches!(unpack(&archive, directory.path()), Err(FetchError::Zip(ZipError::Damaged(_)))));
     }
 
     #[test]

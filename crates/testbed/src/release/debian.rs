@@ -26,8 +26,7 @@ const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(180);
 /// Its tools are beside it.
 pub(super) fn fetch(wanted: Option<&Version>, suites: &[&str], directory: &Path) -> Result<PathBuf, FetchError> {
     let mirror = mirror()?;
-    let keyring =
-        KEYRINGS.into_iter().find(|path| Path::new(path).is_file()).ok_or("the keyring of the Debian archive is not installed")?;
+    let keyring = KEYRINGS.into_iter().find(|path| Path::new(path).is_file()).ok_or(FetchError::NoKeyring)?;
     let mut missing = Vec::new();
     for suite in suites {
         let state = directory.join(suite);
@@ -44,7 +43,7 @@ pub(super) fn fetch(wanted: Option<&Version>, suites: &[&str], directory: &Path)
             None => missing.push(format!("{suite} has {}", offered.join(", "))),
         }
     }
-    Err(missing.join("; ").into())
+    Err(FetchError::NotInDebian(missing))
 }
 
 /// The mirror that this system is configured with.
@@ -54,7 +53,7 @@ fn mirror() -> Result<String, FetchError> {
     let output = run_checked(&mut command, LOCAL_TIMEOUT)?;
     let mirror =
         output.lines().map(str::trim).find(|uri| !uri.is_empty() && !uri.contains("security") && !uri.contains(char::is_whitespace));
-    mirror.map(str::to_owned).ok_or_else(|| "apt-get has no mirror configured".into())
+    mirror.map(str::to_owned).ok_or(FetchError::NoMirror)
 }
 
 /// The version of etcd in the version of a package: `1:3.5.30+dfsg-2` is 3.5.30.
@@ -99,7 +98,7 @@ fn download(package_version: &str, state: &Path) -> Result<PathBuf, FetchError> 
         tracing::warn!("etcdctl is not installed: {error}");
     }
     let binary = unpacked.join("usr/bin/etcd");
-    if binary.is_file() { Ok(binary) } else { Err("the package contains no etcd binary".into()) }
+    if binary.is_file() { Ok(binary) } else { Err(FetchError::NoBinary { container: "package", program: "etcd" }) }
 }
 
 /// Downloads a package, and adds its files to `destination`.

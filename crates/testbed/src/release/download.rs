@@ -4,7 +4,6 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use ticketcd_history::io_reason;
 use tokio_rustls::rustls::{self, CertificateError};
 use ureq::http::Uri;
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
@@ -34,10 +33,10 @@ pub(super) struct Server {
 impl Server {
     /// Nothing is sent yet.
     pub(super) fn at(base_url: &str) -> Result<Self, FetchError> {
-        let url: Uri = base_url.parse().map_err(|_| "it is not a URL: correct TICKETCD_ETCD_BASE_URL")?;
+        let url: Uri = base_url.parse().map_err(|_| FetchError::NotUrl)?;
         let is_encrypted = url.scheme_str() == Some("https");
         if !is_encrypted && !is_on_this_machine(&url) {
-            return Err("it would be asked without encryption: use https://, or a server on this machine".into());
+            return Err(FetchError::Unencrypted);
         }
         let proxy = ProxySettings::of_process().map(|settings| settings.proxy_for(&url)).transpose()?.flatten();
         let used_proxy = proxy.as_ref().filter(|proxy| !proxy.is_no_proxy(&url)).map(address_of);
@@ -56,27 +55,18 @@ impl Server {
     }
 
     pub(super) fn get(&self, url: &str) -> Result<Body, FetchError> {
-        self.agent.get(url).call().map(ureq::http::Response::into_body).map_err(|error| self.explain(&error).into())
+        self.agent.get(url).call().map(ureq::http::Response::into_body).map_err(|error| self.classify(error))
     }
 
-    fn explain(&self, error: &ureq::Error) -> String {
-        if let Some(rejected) = certificate_error(error) {
-            let unread = self.unread_roots.as_ref().map(|reason| format!(" ({reason})")).unwrap_or_default();
-            return match rejected {
-                CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-                    format!("its certificate is not signed by a CA that this machine trusts: name the CA's file in SSL_CERT_FILE{unread}")
-                }
-                other => format!("its certificate was rejected ({other}): it needs one for its name that a trusted CA has signed"),
-            };
-        }
-        let reason = match error {
-            ureq::Error::StatusCode(404) => return "it does not have this version".to_owned(),
-            ureq::Error::Io(error) => io_reason(error),
-            other => other.to_string(),
-        };
-        match &self.proxy {
-            Some(proxy) => format!("the download through the proxy {proxy} failed: {reason}; check HTTPS_PROXY and NO_PROXY"),
-            None => format!("the download failed: {reason}"),
+    fn classify(&self, error: ureq::Error) -> FetchError {
+        match (certificate_error(&error), &self.proxy) {
+            (Some(CertificateError::UnknownIssuer | CertificateError::BadSignature), _) => {
+                FetchError::UntrustedCertificate { unread_roots: self.unread_roots.clone() }
+            }
+            (Some(other), _) => FetchError::RejectedCertificate(other.clone()),
+            (None, _) if matches!(error, ureq::Error::StatusCode(404)) => FetchError::NoVersion,
+            (None, Some(proxy)) => FetchError::HttpThroughProxy { proxy: proxy.clone(), error },
+            (None, None) => FetchError::Http(error),
         }
     }
 }

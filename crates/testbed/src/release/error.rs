@@ -1,12 +1,15 @@
 //! Why there is no etcd to run.
 
+use std::env::consts::{ARCH, OS};
 use std::io;
 use std::path::PathBuf;
 
 use ticketcd_history::io_reason;
+use tokio_rustls::rustls::CertificateError;
 
 use super::Version;
 use super::process::ProcessError;
+use super::zip::ZipError;
 use crate::settings::units::ReleaseLine;
 
 /// Why there is no etcd to run.
@@ -54,14 +57,58 @@ impl ReleaseError {
 /// Why one source did not provide an etcd.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum FetchError {
+    #[error("it is not a URL: correct TICKETCD_ETCD_BASE_URL")]
+    NotUrl,
+    #[error("it would be asked without encryption: use https://, or a server on this machine")]
+    Unencrypted,
+    #[error("{variable} is not the URL of an HTTP proxy: set HTTPS_PROXY to one, such as http://proxy:3128")]
+    UnusableProxy { variable: &'static str },
+    /// `unread_roots` is why a file of CAs was not read.
+    #[error(
+        "its certificate is not signed by a CA that this machine trusts: name the CA's file in SSL_CERT_FILE{}",
+        unread_roots.as_ref().map(|reason| format!(" ({reason})")).unwrap_or_default()
+    )]
+    UntrustedCertificate { unread_roots: Option<String> },
+    #[error("its certificate was rejected ({0}): it needs one for its name that a trusted CA has signed")]
+    RejectedCertificate(CertificateError),
+    #[error("it does not have this version")]
+    NoVersion,
+    #[error("it has no archive for {OS} on {ARCH}")]
+    NoPlatform,
+    #[error("its checksums do not list {0}")]
+    NoChecksum(String),
+    #[error("rejected {name}: its SHA-256 is {found}, expected {expected}")]
+    WrongChecksum { name: String, found: String, expected: String },
+    #[error("the {container} contains no {program} binary")]
+    NoBinary { container: &'static str, program: &'static str },
+    #[error("{program} reported success but downloaded no file")]
+    NothingDownloaded { program: &'static str },
+    #[error("the keyring of the Debian archive is not installed")]
+    NoKeyring,
+    #[error("apt-get has no mirror configured")]
+    NoMirror,
+    /// With the versions that each suite has instead.
+    #[error("{}", .0.join("; "))]
+    NotInDebian(Vec<String>),
+    #[error("go is not on the PATH; with it, etcd 3.5 and later are built here")]
+    NoGo,
+    #[error("Go can build etcd 3.5.0 and later only")]
+    TooOldForGo,
+    #[error("{0:?} is no commit of etcd with a version")]
+    NoCommit(String),
+    /// With the end of Go's output.
     #[error("{0}")]
-    Refused(String),
-    #[error("the download failed: {0}")]
+    GoFailed(String),
+    #[error("go reported success but built nothing")]
+    NothingBuilt,
+    #[error("the download failed: {}", http_reason(.0))]
     Http(#[from] ureq::Error),
+    #[error("the download through the proxy {proxy} failed: {}; check HTTPS_PROXY and NO_PROXY", http_reason(error))]
+    HttpThroughProxy { proxy: String, error: ureq::Error },
     #[error("cannot write the downloaded file: {}", io_reason(.0))]
     File(#[from] io::Error),
     #[error("the zip archive cannot be unpacked: {0}")]
-    Zip(#[from] rawzip::Error),
+    Zip(#[from] ZipError),
     #[error(transparent)]
     Process(#[from] ProcessError),
     /// The file that it provided is not usable.
@@ -69,14 +116,9 @@ pub(super) enum FetchError {
     Unusable(#[from] ReleaseError),
 }
 
-impl From<&str> for FetchError {
-    fn from(reason: &str) -> Self {
-        Self::Refused(reason.to_owned())
-    }
-}
-
-impl From<String> for FetchError {
-    fn from(reason: String) -> Self {
-        Self::Refused(reason)
+fn http_reason(error: &ureq::Error) -> String {
+    match error {
+        ureq::Error::Io(error) => io_reason(error),
+        other => other.to_string(),
     }
 }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use super::error::FetchError;
 use super::go_build::Go;
 use super::process::{run, run_checked};
 use super::{Environment, EtcdBinary, ReleaseError, Version, archive, cache};
@@ -94,7 +95,7 @@ fn install(environment: &Environment, name: &'static str, version: &Version, des
     let fetched = archive::fetch(source, version, name, workshop.directory.path()).or_else(|error| {
         tried.push(format!("{source}: {error}"));
         if name != NAME {
-            return Err("it builds 3.5 and later only".into());
+            return Err(FetchError::TooOldForGo);
         }
         let go = Go::prepare(environment, workshop.directory.path())?;
         note(format_args!("building {NAME} with Go, which restores the snapshot …"));

@@ -86,7 +86,7 @@ pub(super) fn find_go(environment: &Environment) -> Option<PathBuf> {
 impl Go {
     /// Creates the module in a directory.
     pub(super) fn prepare(environment: &Environment, directory: &Path) -> Result<Self, FetchError> {
-        let program = find_go(environment).ok_or("go is not on the PATH; with it, etcd 3.5 and later are built here")?;
+        let program = find_go(environment).ok_or(FetchError::NoGo)?;
         fs::write(directory.join("go.mod"), "module ticketcd.local/etcd\n\ngo 1.21\n")?;
         fs::write(directory.join("main.go"), MAIN)?;
         Ok(Self { program, directory: directory.to_owned(), interrupted: environment.interrupted.clone() })
@@ -126,7 +126,7 @@ impl Go {
         if let Ok(version @ Version { pre_release: None, .. }) = found.parse() {
             return Ok(Commit { version, hash: None });
         }
-        let no_commit = || format!("{found:?} is no commit of etcd with a version");
+        let no_commit = || FetchError::NoCommit(found.to_owned());
         let hash = found.rsplit('-').next().filter(|hash| is_hash(hash)).ok_or_else(no_commit)?;
         let source = self.ask(&["mod", "download", "-json", &format!("{API}@{hash}")])?;
         let source: serde_json::Value = serde_json::from_str(&source).map_err(|_| no_commit())?;
@@ -168,7 +168,7 @@ impl Go {
             }
             !self.interrupted.is_cancelled()
         })?;
-        if output.status.success() { Ok(output.stdout) } else { Err(reason(&output).into()) }
+        if output.status.success() { Ok(output.stdout) } else { Err(FetchError::GoFailed(reason(&output))) }
     }
 
     fn ask(&self, arguments: &[&str]) -> Result<String, FetchError> {
@@ -185,7 +185,7 @@ impl Go {
         let arguments = ["build", "-v", "-mod=mod", "-trimpath", "-buildvcs=false", "-ldflags", &flags, "-o", "built", "."];
         self.run(&arguments, BUILD_TIMEOUT, Some(|lines| format!("compiled {lines} of at most {} packages", PACKAGES.max(lines))))?;
         let binary = self.directory.join("built");
-        if binary.is_file() { Ok(binary) } else { Err("go reported success but built nothing".into()) }
+        if binary.is_file() { Ok(binary) } else { Err(FetchError::NothingBuilt) }
     }
 }
 

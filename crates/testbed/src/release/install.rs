@@ -195,7 +195,7 @@ impl<'environment> Search<'environment> {
         if self.is_over() {
             return Ok(());
         }
-        let go = if *version < OLDEST { Err("Go can build etcd 3.5.0 and later only".into()) } else { self.go() };
+        let go = if *version < OLDEST { Err(FetchError::TooOldForGo) } else { self.go() };
         let Some(go) = self.noted("Go", go) else { return Ok(()) };
         let _turn = cache::turn(self.environment)?;
         self.found = cache::find(self.environment, version)?;

@@ -14,6 +14,7 @@ pub mod flags;
 pub mod upgrade_path;
 pub mod version;
 pub mod versions;
+pub mod zip;
 
 mod archive;
 mod cache;

@@ -44,9 +44,7 @@ impl ProxySettings {
         match named {
             Some(_) => Ok(Some(proxy)),
             None if proxy.is_no_proxy(source) => Ok(None),
-            None => {
-                Err(format!("{} is not the URL of an HTTP proxy: set HTTPS_PROXY to one, such as http://proxy:3128", self.variable).into())
-            }
+            None => Err(FetchError::UnusableProxy { variable: self.variable }),
         }
     }
 
