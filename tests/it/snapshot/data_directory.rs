@@ -3,17 +3,18 @@
 use std::fs;
 use std::io::ErrorKind;
 use std::net::TcpListener;
+use std::process::Command;
 
 use etcd_client::MemberAddOptions;
 use ticketcd::release::{self, EtcdBinary};
-use ticketcd::snapshot::{Destination, Snapshot};
+use ticketcd::snapshot::{self, Destination, Snapshot};
 use ticketcd::testbed::Route;
 use ticketcd_history::MemberIndex;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 
 use super::origin::{M1, Origin, Outcome, PATIENCE, contents, gzip, tar};
-use crate::support::{eventually, newest_of_line, restoring};
+use crate::support::{etcd, eventually, newest_of_line, restoring};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_data_directory_is_not_changed_and_its_addresses_are_never_dialled() {
@@ -42,6 +43,35 @@ async fn a_data_directory_is_not_changed_and_its_addresses_are_never_dialled() {
     let segment = before.keys().find(|path| path.extension().is_some_and(|ending| ending == "wal")).unwrap();
     fs::write(segment, &before[segment][..600]).unwrap();
     Outcome::of_rehearsal(&old, &new, &directory, 1).assert_rejected("its WAL is incomplete");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sparse_backup_of_a_crashed_member_is_read_as_etcd_would_read_it() {
+    let etcd = etcd();
+    let mut origin = Origin::start(&etcd, 1, &["--snapshot-count=10"]).await;
+    origin.put_keys(25, b"mine").await;
+    let directory = origin.stop().await;
+    let destination = Destination { etcd: &etcd, later: &[], members: 1, flags: &[] };
+    let expected = snapshot::check(&directory, destination, u64::MAX).unwrap();
+    // A crash during a snapshot leaves this.
+    fs::write(directory.join("member/snap/00000000000000ff-00000000000000ff.snap"), "").unwrap();
+    assert_eq!(snapshot::check(&directory, destination, u64::MAX).unwrap(), expected);
+
+    // Whether etcd's files have holes depends on the file system.
+    let database = fs::File::options().write(true).open(directory.join("member/snap/db")).unwrap();
+    database.set_len(database.metadata().unwrap().len() + (1 << 20)).unwrap();
+    let backup = origin.path("backup");
+    for format in [
+        &["--format=gnu"][..],
+        &["--format=posix", "--sparse-version=0.0"],
+        &["--format=posix", "--sparse-version=0.1"],
+        &["--format=posix"],
+    ] {
+        let mut tar = Command::new("tar");
+        tar.args(["--create", "--sparse", "--file"]).arg(&backup).args(format).arg("member").current_dir(&directory);
+        assert!(tar.status().unwrap().success());
+        assert_eq!(snapshot::check(&backup, destination, u64::MAX).unwrap(), expected, "{format:?}");
+    }
 }
 
 /// Writes a key with the v2 API.

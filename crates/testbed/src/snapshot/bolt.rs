@@ -125,7 +125,18 @@ impl<'file> Bolt<'file> {
                         open.push(self.page(number(&page, element + 8, 8)?)?);
                     }
                 }
-                LEAF => elements.into_iter().try_for_each(|element| visit(entry(&page, node.position, element)?))?,
+                LEAF => {
+                    let mut end = node.position;
+                    for element in elements {
+                        let entry = entry(&page, node.position, element)?;
+                        // If entries could overlap, one page could hold gigabytes of them.
+                        if entry.position - (entry.key.len() as u64) < end {
+                            return Err(MALFORMED);
+                        }
+                        end = entry.position + entry.value.len() as u64;
+                        visit(entry)?;
+                    }
+                }
                 _ => return Err(MALFORMED),
             }
         }
@@ -182,6 +193,6 @@ fn index(page: &[u8], at: usize, bytes: usize) -> Result<usize, Problem> {
     usize::try_from(number(page, at, bytes)?).map_err(|_| MALFORMED)
 }
 
-fn fnv1a(bytes: &[u8]) -> u64 {
+pub(super) fn fnv1a(bytes: &[u8]) -> u64 {
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3))
 }

@@ -8,6 +8,7 @@ use ticketcd_history::io_reason;
 use ticketcd_judge::explain::quantity::count;
 
 use super::{Blocker, size};
+use crate::release::zip::ZipError;
 use crate::release::{ReleaseError, Version};
 use crate::settings::units::ReleaseLine;
 
@@ -46,8 +47,10 @@ pub enum Problem {
     Compression(&'static str),
     #[error("it holds more than one database ({0} and {1}); unpack it and name one")]
     SeveralDatabases(String, String),
-    #[error("the archive is incomplete or damaged ({0}); copy it again")]
-    Archive(String),
+    #[error("the archive is incomplete or damaged ({}); copy it again", io_reason(.0))]
+    Archive(io::Error),
+    #[error("its zip cannot be read: {0}; unpack it first")]
+    UnsupportedZip(ZipError),
     #[error("a running etcd is using it; name a snapshot (`etcdctl snapshot save`), or a copy that was made while the member was stopped")]
     InUse,
     #[error("it is incomplete: the database has {} of {} bytes; {AGAIN}", count(*found), count(*expected))]
@@ -87,4 +90,13 @@ pub enum Problem {
     Unwritable(io::Error),
     #[error(transparent)]
     NoTool(#[from] ReleaseError),
+}
+
+impl From<ZipError> for Problem {
+    fn from(error: ZipError) -> Self {
+        match error {
+            ZipError::Damaged(cause) => Self::Archive(io::Error::other(cause)),
+            ZipError::Encrypted | ZipError::Method(_) | ZipError::TooManyEntries(_) => Self::UnsupportedZip(error),
+        }
+    }
 }

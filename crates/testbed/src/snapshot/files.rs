@@ -5,22 +5,20 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, TryLockError};
-use std::io::{self, ErrorKind, Read, Seek as _, Write as _};
+use std::io::{self, ErrorKind, Read, Seek as _};
 use std::path::Path;
 
-use flate2::read::{DeflateDecoder, MultiGzDecoder};
-use rawzip::{CompressionMethod, RECOMMENDED_BUFFER_SIZE, ZipArchive};
-use ticketcd_history::io_reason;
+use flate2::read::MultiGzDecoder;
 
-use super::progress::Progress;
-use super::{Problem, bolt};
+use super::room::Room;
+use super::{Problem, bolt, tarball};
+use crate::release::zip;
 
 /// Archives within archives, such as a compressed tar file in a zip file.
 const DEPTH_MAX: usize = 4;
 /// As much of a file tells its format.
 const BEGINNING_BYTES: u64 = 512;
-/// What is left free in the temporary directory.
-const SPARE_BYTES: u64 = 256 << 20;
+const UNPACKING: &str = "unpacking";
 
 /// The files of one member.
 pub(super) struct Files {
@@ -34,7 +32,7 @@ pub(super) struct Files {
 }
 
 impl Files {
-    pub(super) fn at(path: &Path) -> Result<Self, Problem> {
+    pub(super) fn at(path: &Path, room: &mut Room) -> Result<Self, Problem> {
         if fs::metadata(path)?.is_dir() {
             let member = [path.join("member"), path.to_owned()].into_iter().find(|member| member.join("snap/db").is_file());
             return Self::of_member(&member.ok_or(Problem::NoDatabase)?);
@@ -42,13 +40,13 @@ impl Files {
         let mut file = open_unused(path)?;
         let format = Format::of(&beginning(&mut file)?);
         file.rewind()?;
-        let mut unpacked = Unpacked::default();
+        let mut unpacked = Unpacked { room, database: None, wal: BTreeMap::new(), raft_snapshots: BTreeMap::new() };
         match format {
             Format::Database => return Ok(Self { database: file, is_copy: false, wal: Vec::new(), raft_snapshots: Vec::new() }),
             Format::Empty => return Err(Problem::Empty),
             Format::Unsupported(name) => return Err(Problem::Compression(name)),
-            Format::Zip => unpacked.take_zip(file, 0)?,
-            _ => unpacked.take("", &mut file, 0)?,
+            Format::Archive(Container::Zip) => unpacked.take_zip(file, 0)?,
+            _ => unpacked.take("", &mut file, None, 0)?,
         }
         let (_, database) = unpacked.database.ok_or(Problem::NoDatabase)?;
         let wal = unpacked.wal.into_values().collect();
@@ -105,27 +103,32 @@ fn open_unused(path: &Path) -> Result<File, Problem> {
 enum Format {
     Empty,
     Database,
+    Archive(Container),
+    Unsupported(&'static str),
+    Other,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Container {
     Gzip,
     Zstd,
     Zip,
     Tar,
-    Unsupported(&'static str),
-    Other,
 }
 
 impl Format {
     fn of(beginning: &[u8]) -> Self {
         match beginning {
             [] => Self::Empty,
-            [0x1f, 0x8b, ..] => Self::Gzip,
+            [0x1f, 0x8b, ..] => Self::Archive(Container::Gzip),
             // `pzstd` begins with a frame that is skipped.
-            [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => Self::Zstd,
-            [b'P', b'K', 3, 4, ..] => Self::Zip,
+            [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => Self::Archive(Container::Zstd),
+            [b'P', b'K', 3, 4, ..] => Self::Archive(Container::Zip),
             [0xfd, b'7', b'z', b'X', b'Z', ..] => Self::Unsupported("xz"),
             [b'B', b'Z', b'h', ..] => Self::Unsupported("bzip2"),
             [0x04, 0x22, 0x4d, 0x18, ..] => Self::Unsupported("lz4"),
             _ if bolt::is_database(beginning) => Self::Database,
-            _ if beginning.get(257..262) == Some(b"ustar") => Self::Tar,
+            _ if beginning.get(257..262) == Some(b"ustar") => Self::Archive(Container::Tar),
             _ => Self::Other,
         }
     }
@@ -138,63 +141,73 @@ fn beginning(content: &mut dyn Read) -> io::Result<Vec<u8>> {
 }
 
 /// What was found in an archive so far, by the names that it has there.
-#[derive(Default)]
-struct Unpacked {
+struct Unpacked<'room> {
+    room: &'room mut Room,
     database: Option<(String, File)>,
     wal: BTreeMap<String, File>,
     raft_snapshots: BTreeMap<String, File>,
 }
 
-impl Unpacked {
+/// What a file in an archive is to a member.
+enum Role {
+    Database,
+    WalSegment,
+    RaftSnapshot,
+    Archive(Container),
+}
+
+impl Role {
+    /// `None` for a file that is skipped.
+    fn of(name: &str, format: Format, depth: usize) -> Option<Self> {
+        match format {
+            // Beside a member's database are those that it was receiving or defragmenting.
+            Format::Database if is_numbered_database(name) || name.starts_with("db.tmp") => None,
+            Format::Database => Some(Self::Database),
+            _ if is_numbered(name, WAL) => Some(Self::WalSegment),
+            _ if is_numbered(name, RAFT_SNAPSHOT) => Some(Self::RaftSnapshot),
+            Format::Archive(container) if depth < DEPTH_MAX => Some(Self::Archive(container)),
+            _ => None,
+        }
+    }
+}
+
+impl Unpacked<'_> {
     /// Keeps a file if it is one of etcd, and looks into it if it is an archive.
-    fn take(&mut self, path: &str, content: &mut dyn Read, depth: usize) -> Result<(), Problem> {
-        let beginning = beginning(content).map_err(damaged)?;
+    fn take(&mut self, path: &str, content: &mut dyn Read, sparse_size: Option<u64>, depth: usize) -> Result<(), Problem> {
+        let beginning = beginning(content).map_err(Problem::Archive)?;
         let content = &mut beginning.as_slice().chain(content);
         let name = path.rsplit(['/', '\\']).next().unwrap_or(path);
-        match Format::of(&beginning) {
-            // Beside a member's database are those that it was receiving or defragmenting.
-            Format::Database if is_numbered_database(name) || name.starts_with("db.tmp") => {}
-            Format::Database => match &self.database {
+        let Some(role) = Role::of(name, Format::of(&beginning), depth) else { return Ok(()) };
+        // A few bytes of an archive can declare a hole that would take years to read.
+        sparse_size.map_or(Ok(()), |bytes| self.room.check(bytes))?;
+        match role {
+            Role::Database => match &self.database {
                 Some((first, _)) => return Err(Problem::SeveralDatabases(first.clone(), path.to_owned())),
-                None => self.database = Some((path.to_owned(), spool(content, "unpacking")?)),
+                None => self.database = Some((path.to_owned(), self.room.spool(content, UNPACKING)?)),
             },
-            _ if is_numbered(name, WAL) => drop(self.wal.insert(name.to_owned(), spool(content, "unpacking")?)),
-            _ if is_numbered(name, RAFT_SNAPSHOT) => drop(self.raft_snapshots.insert(name.to_owned(), spool(content, "unpacking")?)),
-            _ if depth >= DEPTH_MAX => {}
-            Format::Gzip => self.take(path, &mut MultiGzDecoder::new(content), depth + 1)?,
-            Format::Zstd => self.take(path, &mut zstd::Decoder::new(content).map_err(damaged)?, depth + 1)?,
-            Format::Zip => self.take_zip(spool(content, "unpacking")?, depth)?,
-            Format::Tar => self.take_tar(content, depth)?,
-            Format::Empty | Format::Unsupported(_) | Format::Other => {}
+            Role::WalSegment => drop(self.wal.insert(name.to_owned(), self.room.spool(content, UNPACKING)?)),
+            Role::RaftSnapshot => drop(self.raft_snapshots.insert(name.to_owned(), self.room.spool(content, UNPACKING)?)),
+            Role::Archive(container) => self.take_archive(container, path, content, depth)?,
         }
         Ok(())
     }
 
-    fn take_tar(&mut self, content: &mut dyn Read, depth: usize) -> Result<(), Problem> {
-        let mut tar = tar::Archive::new(content);
-        for entry in tar.entries().map_err(damaged)? {
-            let mut entry = entry.map_err(damaged)?;
-            let path = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
-            self.take(&path, &mut entry, depth + 1)?;
+    fn take_archive(&mut self, container: Container, path: &str, content: &mut dyn Read, depth: usize) -> Result<(), Problem> {
+        match container {
+            Container::Gzip => self.take(path, &mut MultiGzDecoder::new(content), None, depth + 1),
+            Container::Zstd => self.take(path, &mut zstd::Decoder::new(content).map_err(Problem::Archive)?, None, depth + 1),
+            Container::Tar => tarball::for_each_file(content, |file| self.take(&file.path, file.content, file.sparse_size, depth + 1)),
+            Container::Zip => {
+                // A zip is read from its end.
+                let file = self.room.spool(content, UNPACKING)?;
+                self.take_zip(file, depth)
+            }
         }
-        // The checksum of a compressed stream is at its end.
-        io::copy(tar.into_inner(), &mut io::sink()).map(drop).map_err(damaged)
     }
 
     fn take_zip(&mut self, file: File, depth: usize) -> Result<(), Problem> {
-        let damaged = |error: rawzip::Error| Problem::Archive(error.to_string());
-        let mut buffer = vec![0; RECOMMENDED_BUFFER_SIZE];
-        let zip = ZipArchive::from_file(file, &mut buffer).map_err(damaged)?;
-        let mut headers = zip.entries(&mut buffer);
-        while let Some(header) = headers.next_entry().map_err(damaged)? {
-            let path = String::from_utf8_lossy(header.file_path().as_ref()).into_owned();
-            let entry = zip.get_entry(header.wayfinder()).map_err(damaged)?;
-            let content: Box<dyn Read> = match header.compression_method() {
-                CompressionMethod::STORE => Box::new(entry.reader()),
-                CompressionMethod::DEFLATE => Box::new(DeflateDecoder::new(entry.reader())),
-                _ => return Err(Problem::Compression("a method of zip other than deflate")),
-            };
-            self.take(&path, &mut entry.verifying_reader(content), depth + 1)?;
+        for entry in zip::entries(file)?.iter().filter(|entry| entry.is_file) {
+            self.take(&String::from_utf8_lossy(&entry.path), &mut entry.open()?, None, depth + 1)?;
         }
         Ok(())
     }
@@ -203,51 +216,4 @@ impl Unpacked {
 /// Whether a database is named like one that a member has received from its leader.
 fn is_numbered_database(name: &str) -> bool {
     name.strip_suffix(".snap.db").is_some_and(|index| index.len() == 16 && index.bytes().all(|byte| byte.is_ascii_hexdigit()))
-}
-
-#[expect(clippy::needless_pass_by_value, reason = "it is passed to `map_err`")]
-fn damaged(error: io::Error) -> Problem {
-    Problem::Archive(io_reason(&error))
-}
-
-/// A copy of a file that may be changed.
-pub(super) fn copy(mut file: &File) -> Result<File, Problem> {
-    file.rewind()?;
-    spool(&mut file, "copying")
-}
-
-/// Writes all of `content` to a file without a name. It stops before the temporary directory is full.
-fn spool(content: &mut dyn Read, activity: &'static str) -> Result<File, Problem> {
-    let mut file = tempfile::tempfile().map_err(Problem::Unwritable)?;
-    let mut progress = Progress::of(activity);
-    let mut buffer = vec![0; 1 << 20];
-    let free = free_bytes()?;
-    let mut needed = SPARE_BYTES;
-    loop {
-        let read = content.read(&mut buffer).map_err(damaged)?;
-        if read == 0 {
-            file.rewind()?;
-            return Ok(file);
-        }
-        needed += read as u64;
-        if needed > free {
-            return Err(Problem::NoRoom { needed, free });
-        }
-        file.write_all(&buffer[..read]).map_err(Problem::Unwritable)?;
-        progress.add(read);
-    }
-}
-
-/// Whether the temporary directory has room for so much.
-pub(super) fn check_room(bytes: u64) -> Result<(), Problem> {
-    let needed = bytes.saturating_add(SPARE_BYTES);
-    let free = free_bytes()?;
-    if needed > free { Err(Problem::NoRoom { needed, free }) } else { Ok(()) }
-}
-
-fn free_bytes() -> Result<u64, Problem> {
-    let disk = nix::sys::statvfs::statvfs(&std::env::temp_dir()).map_err(|errno| Problem::Unwritable(errno.into()))?;
-    #[allow(clippy::useless_conversion, reason = "it has 32 bits on macOS")]
-    let blocks = u64::from(disk.blocks_available());
-    Ok(blocks.saturating_mul(disk.fragment_size()))
 }

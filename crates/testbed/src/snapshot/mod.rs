@@ -12,8 +12,13 @@ mod error;
 mod files;
 mod progress;
 mod raft;
+mod room;
+mod tarball;
+#[cfg(test)]
+mod tests;
 
 use std::fs::File;
+use std::io::Seek as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -30,6 +35,7 @@ use crate::settings::units::ReleaseLine;
 use database::Database;
 use files::Files;
 use raft::RaftState;
+use room::Room;
 
 /// The cluster that is to begin with a snapshot.
 #[derive(Clone, Copy, Debug)]
@@ -78,27 +84,13 @@ impl Snapshot {
         if !platform::current().is_linux() {
             return Err(Problem::NeedsLinux);
         }
-        let files = Files::at(path)?;
-        let database = Database::read(&files.database)?;
-        check_release(database.line, &destination.etcd.version)?;
-        check_quota(database.bytes, destination.flags)?;
-        let raft = RaftState::read(&files, database.applied_index)?;
-        let blockers = blockers::find(&database, &raft, destination);
-        if !blockers.is_empty() {
-            return Err(Problem::Blocked(blockers));
-        }
-        let copies = u64::from(destination.members) + u64::from(!files.is_copy);
-        files::check_room(database.bytes.saturating_mul(copies))?;
-        database::verify_hash(&files.database)?;
-        let boundaries = database::boundaries(&files.database)?;
+        let Checked { copy, database, raft, boundaries } = Checked::read(path, destination, Room::in_temporary_directory()?)?;
         let restored = Restored {
             has_wal: raft.has_wal,
             had_space_alarm: database.has_space_alarm,
             had_corruption_alarm: database.has_corruption_alarm,
             has_authentication: database.has_authentication(),
         };
-        let copy = if files.is_copy { files.database } else { files::copy(&files.database)? };
-        database.detach(&copy)?;
         Ok(Self {
             path: std::path::absolute(path)?,
             restored,
@@ -132,6 +124,47 @@ impl Snapshot {
     /// When `etcdutl` fails.
     pub fn restore(&self, member: &RestoredMember) -> Result<(), ReleaseError> {
         self.etcdutl.restore(&self.database_path, member)
+    }
+}
+
+/// Checks what is at a path as [`Snapshot::open`] does, and returns its [remarks](Snapshot::remarks). It runs no program and downloads
+/// nothing. `room` is the number of bytes that the copies may take in the temporary directory.
+///
+/// # Errors
+/// When members could not begin with it, or the cluster that it is from could not be upgraded.
+pub fn check(path: &Path, destination: Destination<'_>, room: u64) -> Result<Vec<String>, Problem> {
+    let Checked { database, raft, .. } = Checked::read(path, destination, Room::of(room))?;
+    Ok(remarks(&database, &raft, &destination.etcd.version))
+}
+
+/// All that is read from the user's files.
+struct Checked {
+    /// The database without the membership of the user's cluster.
+    copy: File,
+    database: Database,
+    raft: RaftState,
+    boundaries: Vec<Blob>,
+}
+
+impl Checked {
+    fn read(path: &Path, destination: Destination<'_>, mut room: Room) -> Result<Self, Problem> {
+        let mut files = Files::at(path, &mut room)?;
+        let database = Database::read(&files.database)?;
+        check_release(database.line, &destination.etcd.version)?;
+        check_quota(database.bytes, destination.flags)?;
+        let raft = RaftState::read(&files, &database)?;
+        let blockers = blockers::find(&database, &raft, destination);
+        if !blockers.is_empty() {
+            return Err(Problem::Blocked(blockers));
+        }
+        let copies = u64::from(destination.members) + u64::from(!files.is_copy);
+        room.check(database.bytes.saturating_mul(copies))?;
+        database::verify_hash(&files.database)?;
+        let boundaries = database::boundaries(&files.database)?;
+        files.database.rewind()?;
+        let copy = if files.is_copy { files.database } else { room.spool(&mut files.database, "copying")? };
+        database.detach(&copy)?;
+        Ok(Self { copy, database, raft, boundaries })
     }
 }
 

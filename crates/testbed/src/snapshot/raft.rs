@@ -1,18 +1,23 @@
-//! What a member keeps beside its database: the newest snapshot of Raft, with the v2 store in it, and the WAL since then.
+//! What a member keeps beside its database: the snapshot of Raft that it would start from, with the v2 store, and the WAL since then.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
-use std::io::{BufReader, Read};
+use std::io::{self, BufReader, Read, Seek as _};
 
 use prost::Message;
+use prost::bytes::Bytes;
 use serde::Deserialize;
 
 use super::Problem;
+use super::database::Database;
 use super::files::Files;
 use super::progress::Progress;
+use crate::settings::units::ReleaseLine;
 
-/// A record of the WAL that holds an entry of the log.
+/// The kinds of records in the WAL.
 const ENTRY_RECORD: u64 = 2;
+const STATE_RECORD: u64 = 3;
+const SNAPSHOT_RECORD: u64 = 5;
 /// The kinds of entries.
 const REQUEST: u64 = 0;
 const MEMBERSHIP_CHANGE: u64 = 1;
@@ -22,12 +27,17 @@ const REMOVE: u64 = 1;
 const ADD_LEARNER: u64 = 3;
 /// More is the length of a torn record, or a v2 store that etcd itself could not send to a member.
 const BYTES_MAX: u64 = 512 << 20;
+/// From this release line on, a member starts from the WAL's record of a snapshot and ignores the `.snap` files.
+const WITHOUT_SNAP_FILES: ReleaseLine = ReleaseLine { major: 3, minor: 7 };
 
 /// The messages of etcd, with the fields that are used here.
 #[derive(Message)]
 struct SnapshotFile {
-    #[prost(message, optional, tag = "2")]
-    snapshot: Option<RaftSnapshot>,
+    #[prost(uint32, tag = "1")]
+    crc: u32,
+    /// A [`RaftSnapshot`].
+    #[prost(bytes = "bytes", tag = "2")]
+    data: Bytes,
 }
 
 #[derive(Message)]
@@ -44,6 +54,25 @@ struct Metadata {
     membership: Membership,
     #[prost(uint64, tag = "2")]
     index: u64,
+    #[prost(uint64, tag = "3")]
+    term: u64,
+}
+
+/// The WAL's record of a snapshot, which is written after the `.snap` file.
+#[derive(Message)]
+struct SnapshotRecord {
+    #[prost(uint64, tag = "1")]
+    index: u64,
+    #[prost(uint64, tag = "2")]
+    term: u64,
+    #[prost(message, required, tag = "3")]
+    membership: Membership,
+}
+
+#[derive(Message)]
+struct HardState {
+    #[prost(uint64, tag = "3")]
+    commit: u64,
 }
 
 #[derive(Message)]
@@ -59,7 +88,7 @@ struct Record {
     #[prost(uint64, tag = "1")]
     kind: u64,
     #[prost(bytes = "bytes", tag = "3")]
-    data: prost::bytes::Bytes,
+    data: Bytes,
 }
 
 #[derive(Message)]
@@ -69,7 +98,7 @@ struct Entry {
     #[prost(uint64, tag = "3")]
     index: u64,
     #[prost(bytes = "bytes", tag = "4")]
-    data: prost::bytes::Bytes,
+    data: Bytes,
 }
 
 #[derive(Message)]
@@ -149,9 +178,10 @@ pub(super) struct RaftState {
 }
 
 impl RaftState {
-    /// Reads the files of a member whose database holds the log up to `applied_index`.
-    pub(super) fn read(files: &Files, applied_index: u64) -> Result<Self, Problem> {
-        let mut state = files.raft_snapshots.last().map_or_else(|| Ok(Self::default()), Self::of_snapshot)?;
+    /// Reads the files that a member has beside its database.
+    pub(super) fn read(files: &Files, database: &Database) -> Result<Self, Problem> {
+        let applied_index = database.applied_index;
+        let mut state = starting_snapshot(files, database.line)?.map_or_else(|| Ok(Self::default()), Self::of_snapshot)?;
         if files.wal.is_empty() {
             return Ok(state);
         }
@@ -165,12 +195,9 @@ impl RaftState {
         if state.last_index < applied_index { Err(Problem::WalIncomplete(state.last_index + 1)) } else { Ok(state) }
     }
 
-    fn of_snapshot(file: &File) -> Result<Self, Problem> {
-        const MALFORMED: Problem = Problem::Damaged("its newest .snap file is malformed");
-        let mut bytes = Vec::new();
-        file.take(BYTES_MAX).read_to_end(&mut bytes)?;
-        let snapshot = SnapshotFile::decode(bytes.as_slice()).ok().and_then(|file| file.snapshot).ok_or(MALFORMED)?;
-        let Metadata { membership: Membership { voters, learners }, index } = snapshot.metadata;
+    fn of_snapshot(snapshot: RaftSnapshot) -> Result<Self, Problem> {
+        const MALFORMED: Problem = Problem::Damaged("the v2 store in its .snap file is malformed");
+        let Metadata { membership: Membership { voters, learners }, index, .. } = snapshot.metadata;
         let v2_content = match snapshot.v2_store.as_slice() {
             [] => Vec::new(),
             json => serde_json::from_slice::<V2Store>(json).map_err(|_| MALFORMED)?.root.content(),
@@ -183,25 +210,21 @@ impl RaftState {
     fn read_wal(&mut self, segments: &[File]) -> Result<BTreeMap<u64, Notable>, Problem> {
         let snapshot_index = self.last_index;
         let mut notable = BTreeMap::new();
-        let mut progress = Progress::of("reading its WAL");
-        for segment in segments {
-            let mut segment = BufReader::new(segment);
-            while let Some(record) = next_record(&mut segment) {
-                progress.add(record.data.len());
-                let Some(entry) = (record.kind == ENTRY_RECORD).then(|| Entry::decode(record.data).ok()).flatten() else { continue };
-                if entry.index > self.last_index.saturating_add(1) {
-                    return Err(Problem::WalIncomplete(self.last_index + 1));
-                }
-                if entry.index <= self.last_index {
-                    // A new leader has replaced the log from here on.
-                    notable.split_off(&entry.index);
-                }
-                self.last_index = entry.index.max(snapshot_index);
-                if entry.index > snapshot_index {
-                    notable.extend(notable_of(&entry).map(|found| (entry.index, found)));
-                }
+        for_each_record(segments, |record| {
+            let Some(entry) = (record.kind == ENTRY_RECORD).then(|| Entry::decode(record.data).ok()).flatten() else { return Ok(()) };
+            if entry.index > self.last_index.saturating_add(1) {
+                return Err(Problem::WalIncomplete(self.last_index + 1));
             }
-        }
+            if entry.index <= self.last_index {
+                // A new leader has replaced the log from here on.
+                notable.split_off(&entry.index);
+            }
+            self.last_index = entry.index.max(snapshot_index);
+            if entry.index > snapshot_index {
+                notable.extend(notable_of(&entry).map(|found| (entry.index, found)));
+            }
+            Ok(())
+        })?;
         Ok(notable)
     }
 
@@ -219,12 +242,74 @@ impl RaftState {
     }
 }
 
+/// The snapshot that etcd would start from (`LoadNewestAvailable`): the newest `.snap` file that is intact and that the WAL records as
+/// committed. A crash can leave a newer one that is neither. Without a WAL, it is the newest intact one.
+fn starting_snapshot(files: &Files, line: Option<ReleaseLine>) -> Result<Option<RaftSnapshot>, Problem> {
+    let mut recorded = committed_snapshots(&files.wal)?;
+    if line >= Some(WITHOUT_SNAP_FILES) {
+        let metadata = recorded.pop().map(|SnapshotRecord { index, term, membership }| Metadata { membership, index, term });
+        return Ok(metadata.map(|metadata| RaftSnapshot { v2_store: Vec::new(), metadata }));
+    }
+    for file in files.raft_snapshots.iter().rev() {
+        let Some(snapshot) = read_snap_file(file)? else { continue };
+        let Metadata { index, term, .. } = snapshot.metadata;
+        if files.wal.is_empty() || recorded.iter().any(|record| record.index == index && record.term == term) {
+            return Ok(Some(snapshot));
+        }
+    }
+    Ok(None)
+}
+
+/// The WAL's records of snapshots up to its last commit index, the oldest first (`ValidSnapshotEntries`).
+fn committed_snapshots(segments: &[File]) -> Result<Vec<SnapshotRecord>, Problem> {
+    let mut snapshots = Vec::new();
+    let mut commit = 0;
+    for_each_record(segments, |record| {
+        match record.kind {
+            SNAPSHOT_RECORD => snapshots.extend(SnapshotRecord::decode(record.data).ok()),
+            STATE_RECORD => commit = HardState::decode(record.data).map_or(commit, |state| state.commit),
+            _ => {}
+        }
+        Ok(())
+    })?;
+    snapshots.retain(|snapshot| snapshot.index <= commit);
+    Ok(snapshots)
+}
+
+/// `None` for a file that etcd skips as broken.
+fn read_snap_file(file: &File) -> io::Result<Option<RaftSnapshot>> {
+    let mut bytes = Vec::new();
+    file.take(BYTES_MAX).read_to_end(&mut bytes)?;
+    let intact = SnapshotFile::decode(Bytes::from(bytes)).ok().filter(|file| file.crc != 0 && file.crc == crc32c(&file.data));
+    Ok(intact.and_then(|file| RaftSnapshot::decode(file.data).ok()))
+}
+
+/// The CRC-32 with Castagnoli's polynomial. It needs no table, because a `.snap` file rarely has more than a few kB.
+pub(super) fn crc32c(bytes: &[u8]) -> u32 {
+    const POLYNOMIAL: u32 = 0x82f6_3b78;
+    let shift = |crc: u32, _| (crc >> 1) ^ ((crc & 1) * POLYNOMIAL);
+    !bytes.iter().fold(u32::MAX, |crc, byte| (0..8).fold(crc ^ u32::from(*byte), shift))
+}
+
 fn notable_of(entry: &Entry) -> Option<Notable> {
     match entry.kind {
         REQUEST => V2Request::decode(entry.data.as_ref()).ok().filter(V2Request::is_of_client).map(Notable::V2),
         MEMBERSHIP_CHANGE => MembershipChange::decode(entry.data.as_ref()).ok().map(Notable::Change),
         _ => None,
     }
+}
+
+fn for_each_record(segments: &[File], mut visit: impl FnMut(Record) -> Result<(), Problem>) -> Result<(), Problem> {
+    let mut progress = Progress::of("reading its WAL");
+    for segment in segments {
+        let mut segment = BufReader::new(segment);
+        segment.rewind()?;
+        while let Some(record) = next_record(&mut segment) {
+            progress.add(record.data.len());
+            visit(record)?;
+        }
+    }
+    Ok(())
 }
 
 /// `None` at the end of a segment, at its unused space, and at a record that a crash has torn.
@@ -237,5 +322,5 @@ fn next_record(segment: &mut impl Read) -> Option<Record> {
     let mut bytes = vec![0; usize::try_from(length).ok()? + padding];
     segment.read_exact(&mut bytes).ok()?;
     bytes.truncate(bytes.len() - padding);
-    Record::decode(prost::bytes::Bytes::from(bytes)).ok()
+    Record::decode(Bytes::from(bytes)).ok()
 }
