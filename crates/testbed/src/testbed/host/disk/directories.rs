@@ -1,7 +1,7 @@
 //! Creations, renames and removals that are not synced yet, and what a power cut leaves of them.
 //!
 //! A file system journals these changes, so each is atomic and a cut loses the last ones. A sync of a directory commits its changes and all
-//! before them. On ext4 and XFS, so does every sync that writes metadata: that of a new file, a new length or a new block. POSIX promises
+//! before them. On ext4, so does every sync that writes metadata: that of a new file, a new length or a new block. POSIX promises
 //! none of this, and etcd relies on the part about new files for its first log and its snapshots. On ext4 an `fdatasync` of overwritten
 //! blocks commits nothing, not even the rename of its own file.
 

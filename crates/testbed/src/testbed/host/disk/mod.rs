@@ -2,6 +2,12 @@
 //!
 //! etcd sees its data through FUSE: this program answers every request from a directory of its own, unless a fault says otherwise. Members
 //! have such a disk only in runs with a fault that needs it.
+//!
+//! The model differs from Linux in two known ways:
+//!
+//! - A failing disk rejects writes at once, and a later sync saves what a failed one did not. Linux accepts buffered writes, fails the sync
+//!   and marks the pages clean: they stay readable, but never reach the disk. So no run shows data that is lost after a failed sync.
+//! - [`NameOrder::Journaled`] models ext4. XFS can keep a rename that this mode loses, so a finding in it holds for ext4 only.
 
 mod cache;
 mod contents;
@@ -66,7 +72,7 @@ pub struct DiskCounts {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum NameOrder {
-    /// As on ext4 and XFS: the sync of their directory, and any later sync that writes metadata, such as a new length or a new block.
+    /// As on ext4: the sync of their directory, and any later sync that writes metadata, such as a new length or a new block.
     #[default]
     Journaled,
     /// As POSIX promises for renames and removals: only the sync of a directory. ext4 and XFS lose less.
