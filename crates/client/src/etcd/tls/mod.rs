@@ -18,11 +18,12 @@ use ticketcd_history::io_reason;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::client::ResolvesClientCert;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio_rustls::rustls::sign::CertifiedKey;
 use tokio_rustls::rustls::{ClientConfig, SignatureScheme};
 
 use self::certificate::Certificate;
+use self::chain::Trusted;
 pub use self::fault::CertificateFault;
 use self::verifier::Verifier;
 use super::endpoint::{Endpoint, Security};
@@ -35,14 +36,45 @@ const KEPT_MAX: usize = 32;
 
 /// A certificate or key cannot be used: which file, why, and what to do.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct CredentialError(String);
+pub enum CredentialError {
+    #[error("cannot read {path}: {reason}")]
+    Unreadable { path: PathBuf, reason: String },
+    #[error("{path} contains no certificate in PEM form (-----BEGIN CERTIFICATE-----){}", der_hint(*is_binary, "x509"))]
+    NoCertificate { path: PathBuf, is_binary: bool },
+    #[error("{path} contains no private key in PEM form (-----BEGIN PRIVATE KEY-----){}", der_hint(*is_binary, "pkey"))]
+    NoKey { path: PathBuf, is_binary: bool },
+    #[error("certificate {number} in {path} {fault}; remove or reissue it")]
+    MalformedAuthority { path: PathBuf, number: usize, fault: CertificateFault },
+    #[error("a client certificate needs its key: pass --key, too")]
+    CertificateWithoutKey,
+    #[error("a key needs its client certificate: pass --cert, too")]
+    KeyWithoutCertificate,
+    #[error("the key in {0} is encrypted: decrypt it with `openssl pkey -in {0} -out KEY`")]
+    EncryptedKey(PathBuf),
+    #[error("the key in {0} is of no supported kind: use RSA from 2048 bits, ECDSA (P-256, P-384, P-521) or Ed25519")]
+    UnsupportedKey(PathBuf),
+    #[error("the key in {key} does not belong to the certificate in {certificate}")]
+    OtherKey { key: PathBuf, certificate: PathBuf },
+}
 
-/// There is nothing in PEM form in a file.
-fn not_pem(path: &Path, content: &[u8], what: &str, command: &str) -> CredentialError {
-    let is_text = std::str::from_utf8(content).is_ok();
-    let hint = if is_text { String::new() } else { format!("; if it is DER, convert it with `openssl {command} -inform der`") };
-    CredentialError(format!("{} contains no {what} in PEM form (-----BEGIN {}-----){hint}", path.display(), what.to_uppercase()))
+fn der_hint(is_binary: bool, command: &str) -> String {
+    if is_binary { format!("; if it is DER, convert it with `openssl {command} -inform der`") } else { String::new() }
+}
+
+impl CertificateFault {
+    /// Verifies a server's certificate and the others that it sent, as a handshake does. `now` is in seconds since 1970.
+    ///
+    /// # Errors
+    /// When no valid chain leads to one of the `trusted` certificates, or the certificate is not for `name`.
+    pub fn check_chain(
+        trusted: Vec<CertificateDer<'static>>,
+        server: &CertificateDer<'_>,
+        sent: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        now: u64,
+    ) -> Result<(), Self> {
+        Trusted::new(trusted).verify(server, sent, name, now)
+    }
 }
 
 impl Security {
@@ -142,23 +174,20 @@ fn identity(security: &Security) -> Result<Option<Arc<CertifiedKey>>, Credential
     let (certificate, key) = match (&security.certificate, &security.key) {
         (Some(certificate), Some(key)) => (certificate, key),
         (None, None) => return Ok(None),
-        (Some(_), None) => return Err(CredentialError("a client certificate needs its key: pass --key, too".to_owned())),
-        (None, Some(_)) => return Err(CredentialError("a key needs its client certificate: pass --cert, too".to_owned())),
+        (Some(_), None) => return Err(CredentialError::CertificateWithoutKey),
+        (None, Some(_)) => return Err(CredentialError::KeyWithoutCertificate),
     };
     let chain = certificates(certificate)?;
-    let loaded = algorithms::signing_key(&private_key(key)?);
-    let unsupported = "is of no supported kind: use RSA from 2048 bits, ECDSA (P-256, P-384, P-521) or Ed25519";
-    let loaded = loaded.ok_or_else(|| CredentialError(format!("the key in {} {unsupported}", key.display())))?;
+    let loaded = algorithms::signing_key(&private_key(key)?).ok_or_else(|| CredentialError::UnsupportedKey(key.clone()))?;
     let own = chain.first().and_then(|der| Certificate::parse(der).ok());
     if loaded.public_key().zip(own).is_some_and(|(public_key, own)| own.key() != &*public_key) {
-        let text = format!("the key in {} does not belong to the certificate in {}", key.display(), certificate.display());
-        return Err(CredentialError(text));
+        return Err(CredentialError::OtherKey { key: key.clone(), certificate: certificate.clone() });
     }
     Ok(Some(Arc::new(CertifiedKey::new(chain, loaded))))
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, CredentialError> {
-    fs::read(path).map_err(|error| CredentialError(format!("cannot read {}: {}", path.display(), io_reason(&error))))
+    fs::read(path).map_err(|error| CredentialError::Unreadable { path: path.to_owned(), reason: io_reason(&error) })
 }
 
 /// Every certificate of a file, whatever else is in it.
@@ -166,7 +195,7 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, CredentialE
     let text = read(path)?;
     let certificates: Vec<_> = CertificateDer::pem_slice_iter(&text).filter_map(Result::ok).collect();
     if certificates.is_empty() {
-        return Err(not_pem(path, &text, "certificate", "x509"));
+        return Err(CredentialError::NoCertificate { path: path.to_owned(), is_binary: str::from_utf8(&text).is_err() });
     }
     Ok(certificates)
 }
@@ -175,8 +204,7 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, CredentialE
 fn authorities(path: &Path) -> Result<Vec<CertificateDer<'static>>, CredentialError> {
     let certificates = certificates(path)?;
     for (number, der) in (1..).zip(&certificates) {
-        let unusable = |fault| CredentialError(format!("certificate {number} in {} {fault}; remove or reissue it", path.display()));
-        Certificate::parse(der).map_err(unusable)?;
+        Certificate::parse(der).map_err(|fault| CredentialError::MalformedAuthority { path: path.to_owned(), number, fault })?;
     }
     Ok(certificates)
 }
@@ -187,9 +215,8 @@ fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, CredentialError> {
     PrivateKeyDer::from_pem_slice(&text).map_err(|_| {
         if String::from_utf8_lossy(&text).contains("ENCRYPTED") {
             // etcd's own client does not ask for a password either.
-            let path = path.display();
-            return CredentialError(format!("the key in {path} is encrypted: decrypt it with `openssl pkey -in {path} -out KEY`"));
+            return CredentialError::EncryptedKey(path.to_owned());
         }
-        not_pem(path, &text, "private key", "pkey")
+        CredentialError::NoKey { path: path.to_owned(), is_binary: str::from_utf8(&text).is_err() }
     })
 }
