@@ -1,31 +1,26 @@
 #!/usr/bin/env bash
 # Builds the fuzz targets with libFuzzer and coverage counters, and runs each for FUZZ_SECONDS, one after the other. It needs a C++
-# compiler and no other toolchain than that of the program: these are the flags that `cargo fuzz` passes with `--sanitizer none`.
-# What a target finds is in fuzz/artifacts/TARGET: keep the input in fuzz/regressions/TARGET, which is run first, and mend the code.
+# compiler, and the same Rust toolchain as the program.
+# An input that fails is saved in fuzz/artifacts/TARGET. Fix the code, and keep the input in fuzz/regressions/TARGET, which is run first.
 #   fuzz/run.sh [TARGET …]
 set -euo pipefail
 cd "$(dirname "$0")"
 seconds=${FUZZ_SECONDS:-60}
-all=(scenario events history run_info member_log imported peer_header endpoint printed)
+all=(scenario events history run_info member_log imported peer_header endpoint printed snapshot certificates submission proxy)
 targets=("${@:-${all[@]}}")
-host=$(rustc -vV | sed -n 's/^host: //p')
-# The target is named so that build scripts are built without the counters.
-export RUSTFLAGS="--cfg fuzzing -Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 \
--Cllvm-args=-sanitizer-coverage-inline-8bit-counters -Cllvm-args=-sanitizer-coverage-pc-table -Cllvm-args=-sanitizer-coverage-trace-compares \
--Cdebug-assertions"
 export CARGO_TARGET_DIR=${FUZZ_TARGET_DIR:-$PWD/target}
 bins=(); for target in "${targets[@]}"; do bins+=(--bin "$target"); done
-cargo build --target "$host" "${bins[@]}"
+RUSTC_WRAPPER=$PWD/instrument cargo build --config profile.toml --features libfuzzer "${bins[@]}"
 # A directory in memory for what the targets write: they are ended, and remove nothing themselves.
-FUZZ_MEMORY=$(mktemp -d -p "$([ -d /dev/shm ] && echo /dev/shm || echo /tmp)" ticketcd-fuzz-XXXXXX)
-export FUZZ_MEMORY
-trap 'rm -rf "$FUZZ_MEMORY"' EXIT
+memory=$(mktemp -d -p "$([ -d /dev/shm ] && echo /dev/shm || echo /tmp)" ticketcd-fuzz-XXXXXX)
+export TMPDIR=$memory
+trap 'rm -rf "$memory"' EXIT
 # A connection that one side closes is an error for the other, as in the program. A process whose main function is not Rust's would end.
 trap '' PIPE
 failed=0
-if [ "${targets[*]}" = seeds ]; then "$CARGO_TARGET_DIR/$host/debug/seeds"; exit; fi
+if [ "${targets[*]}" = seeds ]; then "$CARGO_TARGET_DIR/debug/seeds"; exit; fi
 for target in "${targets[@]}"; do
-    binary=$CARGO_TARGET_DIR/$host/debug/$target
+    binary=$CARGO_TARGET_DIR/debug/$target
     mkdir -p "corpus/$target" "artifacts/$target" "regressions/$target"
     limits=(-rss_limit_mb=2048 -timeout=10 -max_len=65536 "-artifact_prefix=artifacts/$target/")
     # The scenarios of the program are its own seeds.

@@ -17,13 +17,9 @@ use ticketcd_synth::{Size, run_info, write_run};
 /// The run that targets change a part of.
 pub const SIZE: Size = Size { operations: 40, tickets: 2, buyers: 3, seed: 9 };
 
-/// A directory in memory: a target writes thousands of files a second.
+/// A temporary directory. `run.sh` puts these in memory, because a target writes thousands of files a second.
 pub fn memory_directory() -> TempDir {
-    match std::env::var_os("FUZZ_MEMORY") {
-        Some(memory) => tempfile::tempdir_in(memory),
-        None => tempfile::tempdir(),
-    }
-    .expect("a directory")
+    tempfile::tempdir().expect("a directory")
 }
 
 /// A small synthetic run. Its directory stays until the process ends.
@@ -111,6 +107,18 @@ pub fn records_of(history: &[u8]) -> (Vec<u8>, u32) {
     let mut stream = zstd::stream::read::Decoder::new(&history[60..56 + number(12) as usize]).expect("a stream");
     stream.read_exact(&mut plain).expect("a frame");
     (plain, number(8))
+}
+
+/// The parts of an input between the occurrences of `separator`. Unlike a length, a separator survives insertions and deletions.
+pub fn split<'input>(input: &'input [u8], separator: &[u8]) -> Vec<&'input [u8]> {
+    let mut parts = Vec::new();
+    let mut rest = input;
+    while let Some(position) = memchr::memmem::find(rest, separator) {
+        parts.push(&rest[..position]);
+        rest = &rest[position + separator.len()..];
+    }
+    parts.push(rest);
+    parts
 }
 
 /// Writes a file of a run.

@@ -5,6 +5,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::slice::from_ref;
 
 use ticketcd_fuzz::{Run, history_of, records_of};
 use ticketcd_history::run_dir::RunDir;
@@ -117,7 +118,7 @@ fn endpoint(put: &impl Fn(&str, &str, &[u8])) {
         input
     };
     put("endpoint", "range", &with(0, &[range(headed(), &[event.clone(), ticket.clone()])]));
-    put("endpoint", "txn", &with(1, &[txn(&[range(sub(), &[event.clone()]), none()])]));
+    put("endpoint", "txn", &with(1, &[txn(&[range(sub(), from_ref(&event)), none()])]));
     put("endpoint", "delete", &with(2, &[headed().number(2, 1).bytes(3, &event.0)]));
     put("endpoint", "lease", &with(3, &[headed().number(2, 1).number(3, 9).number(4, 9).bytes(5, b"k")]));
     put("endpoint", "status", &with(4, &[headed().bytes(2, b"3.5.30").number(3, 9).number(4, 1).number(5, 7).number(6, 2).number(7, 7)]));
@@ -128,12 +129,12 @@ fn endpoint(put: &impl Fn(&str, &str, &[u8])) {
         "watch",
         &with(5, &[headed().number(3, 1), headed().bytes(11, &put_event.0).bytes(11, &deleted.0), headed().number(4, 1).number(5, 3)]),
     );
-    put("endpoint", "account", &with(6, &[txn(&[range(sub(), &[user]), range(sub(), &[bought])]), range(headed(), &[event.clone()])]));
-    put("endpoint", "revenue", &with(7, &[txn(&[range(sub(), &[index.clone()]), none(), none()]), range(headed(), &[ticket.clone()])]));
+    put("endpoint", "account", &with(6, &[txn(&[range(sub(), &[user]), range(sub(), &[bought])]), range(headed(), from_ref(&event))]));
+    put("endpoint", "revenue", &with(7, &[txn(&[range(sub(), from_ref(&index)), none(), none()]), range(headed(), from_ref(&ticket))]));
     put(
         "endpoint",
         "search",
-        &with(8, &[txn(&[none(), none(), range(sub(), &[index])]), range(headed(), &[ticket]), range(headed(), &[event.clone()])]),
+        &with(8, &[txn(&[none(), none(), range(sub(), &[index])]), range(headed(), &[ticket]), range(headed(), from_ref(&event))]),
     );
     put("endpoint", "names", &with(9, &[range(headed(), &[event])]));
 }
