@@ -20,6 +20,9 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a pod that is running may take to listen.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(20);
 
+/// The response to the right token.
+const ADMITTED: u8 = 1;
+
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// Sends a message.
@@ -74,16 +77,24 @@ impl Token {
     /// Connects to a process that [admits](admit) this token, and may not be listening yet.
     pub fn dial(&self, address: SocketAddr) -> io::Result<TcpStream> {
         let deadline = Instant::now() + DIAL_TIMEOUT;
-        let mut stream = loop {
-            match TcpStream::connect_timeout(&address, HANDSHAKE_TIMEOUT) {
-                Ok(stream) => break stream,
-                Err(error) if Instant::now() >= deadline => return Err(error),
-                Err(_) => std::thread::sleep(RETRY_PAUSE),
+        loop {
+            match self.present(address) {
+                Err(_) if Instant::now() < deadline => std::thread::sleep(RETRY_PAUSE),
+                outcome => return outcome,
             }
-        };
+        }
+    }
+
+    /// Only the response shows that the process listens: the sidecar of a service mesh accepts connections before that.
+    fn present(&self, address: SocketAddr) -> io::Result<TcpStream> {
+        let mut stream = TcpStream::connect_timeout(&address, HANDSHAKE_TIMEOUT)?;
         stream.set_nodelay(true)?;
         stream.write_all(&self.0)?;
-        Ok(stream)
+        stream.set_read_timeout(Some(DIAL_TIMEOUT))?;
+        let mut response = [0];
+        stream.read_exact(&mut response)?;
+        stream.set_read_timeout(None)?;
+        if response == [ADMITTED] { Ok(stream) } else { Err(ErrorKind::InvalidData.into()) }
     }
 }
 
@@ -96,7 +107,7 @@ pub fn admit(listener: TcpListener, digest: &str, timeout: Duration) -> io::Resu
     listener.set_nonblocking(true)?;
     while Instant::now() < deadline {
         match listener.accept().and_then(|(stream, _)| read_token(stream)) {
-            Ok((token, stream)) if token.digest() == digest => return Ok(stream),
+            Ok((token, mut stream)) if token.digest() == digest => return stream.write_all(&[ADMITTED]).map(|()| stream),
             Ok(_) | Err(_) => std::thread::sleep(RETRY_PAUSE),
         }
     }
@@ -122,12 +133,23 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let token = Token::random();
-        let mut stranger = Token::random().dial(address).unwrap();
-        send(&mut stranger, &"stranger").unwrap();
-        let mut holder = token.dial(address).unwrap();
-        send(&mut holder, &"holder").unwrap();
-        let mut admitted = admit(listener, &token.digest(), Duration::from_secs(60)).unwrap();
-        assert_eq!(receive::<String>(&mut admitted).unwrap(), "holder");
+        let digest = token.digest();
+        let admitting = std::thread::spawn(move || admit(listener, &digest, Duration::from_secs(60)).unwrap());
+        Token::random().present(address).unwrap_err();
+        send(&mut token.dial(address).unwrap(), &"holder").unwrap();
+        assert_eq!(receive::<String>(&mut admitting.join().unwrap()).unwrap(), "holder");
+    }
+
+    #[test]
+    fn a_connection_that_a_sidecar_accepts_and_closes_is_retried() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        let token = Token::random();
+        let digest = token.digest();
+        let dialing = std::thread::spawn(move || token.dial(address).unwrap());
+        drop(listener.accept().unwrap());
+        admit(listener, &digest, DIAL_TIMEOUT).unwrap();
+        dialing.join().unwrap();
     }
 
     #[test]
