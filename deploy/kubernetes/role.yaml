@@ -13,9 +13,10 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [create, get, list]
+  # kubectl tries WebSockets first, which need `get`.
   - apiGroups: [""]
     resources: [pods/exec]
-    verbs: [create]
+    verbs: [create, get]
   # To say why a pod was not created or does not start.
   - apiGroups: [""]
     resources: [events]
@@ -30,3 +31,13 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [delete]
+  # To verify that a deleted member will come back.
+  - apiGroups: [apps]
+    resources: [statefulsets]
+    verbs: [list]
+  - apiGroups: [""]
+    resources: [persistentvolumeclaims, services]
+    verbs: [list]
+  - apiGroups: [policy]
+    resources: [poddisruptionbudgets]
+    verbs: [list]

@@ -1,15 +1,18 @@
-//! `ticketcd pod` and `ticketcd driver`: the other processes of a run, started by this program and its manifests only.
+//! `ticketcd pod` and `ticketcd driver`: the other processes of a run, started by this program and its manifests, and the cleanup
+//! after a coordinator that was lost.
 
+use std::fs;
 use std::io;
 use std::net::{IpAddr, TcpListener, TcpStream};
 use std::os::fd::AsFd as _;
 use std::os::unix::net::UnixStream;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::{Exit, Failure, block_on, cannot};
 use crate::drivers::{self, Connection};
 use crate::net::control;
 use crate::run::kubernetes;
+use crate::scenario;
 use crate::testbed::kubernetes::{CONTROL_PORT, UNUSED_TIMEOUT, supervisor};
 
 #[derive(clap::Subcommand)]
@@ -24,6 +27,14 @@ pub(super) enum Command {
     Member(Listen),
     /// Run a part of the load for the coordinator
     Driver(Listen),
+    /// Remove the keys that a run left in an existing cluster on Kubernetes, from a new pod
+    Clean {
+        /// Prefix of the keys
+        #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        prefix: String,
+        /// The run's scenario.toml, which names the cluster
+        scenario: PathBuf,
+    },
 }
 
 #[derive(clap::Args)]
@@ -54,8 +65,18 @@ pub(super) fn execute(command: Command) -> Result<Exit, Failure> {
         Command::Install { directory } => supervisor::install(&directory).map_err(failed("install the supervisor"))?,
         Command::Member(listen) => supervisor::serve(listen.await_coordinator()?).map_err(failed("supervise etcd"))?,
         Command::Driver(listen) => return drive(Connection::Pod(listen.await_coordinator()?)),
+        Command::Clean { prefix, scenario } => return clean(prefix, &scenario),
     }
     Ok(Exit::PASS)
+}
+
+fn clean(prefix: String, file: &Path) -> Result<Exit, Failure> {
+    let text = fs::read_to_string(file).map_err(cannot(Failure::Usage, format!("read {}", file.display())))?;
+    let scenario = scenario::parse(&file.to_string_lossy(), &text).map_err(Failure::usage)?;
+    block_on(async {
+        kubernetes::clean(&scenario, prefix).await?;
+        Ok(Exit::PASS)
+    })
 }
 
 /// A driver on the coordinator's machine: its standard input is a socket.

@@ -5,9 +5,8 @@ use std::hash::{BuildHasher, RandomState};
 use clap::ValueHint;
 use clap::builder::{Resettable, Str};
 
-use crate::run::{self, RunOptions};
+use crate::run::{self, DryRun, RunOptions};
 use crate::terminal::Screen;
-use crate::testbed::Backend;
 
 use super::matrix;
 use super::output::{Judged, conclude};
@@ -43,12 +42,11 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
 async fn dry_run(name: &str, flags: &RunFlags) -> Result<Exit, Failure> {
     let scenario = flags.load(name, flags.strategy.first().map(String::as_str), None)?;
     let options = flags.options(scenario, flags.seed.unwrap_or_else(new_seed));
-    match options.scenario.cluster.backend {
-        Backend::Kubernetes => return print_json(&run::kubernetes::manifests(options)?),
-        Backend::Local | Backend::Docker => return Err(Failure::usage("--dry-run needs --endpoints or --backend kubernetes")),
-        Backend::External => {}
+    match run::dry_run(options).await? {
+        Some(DryRun::Preflight(preflight)) => print(&preflight.render(Screen::of_stdout())),
+        Some(DryRun::Manifests(manifests)) => print_json(&manifests),
+        None => Err(Failure::usage("--dry-run needs --endpoints or --backend kubernetes")),
     }
-    print(&run::preflight(options).await?.map(|preflight| preflight.render(Screen::of_stdout())).unwrap_or_default())
 }
 
 /// Runs a scenario and shows how it ended.

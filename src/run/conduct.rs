@@ -3,12 +3,12 @@
 use std::io;
 
 use ticketcd_history::event::{Ended, Event, Invalid};
-use ticketcd_history::invalid::InvalidReason;
+use ticketcd_history::invalid::{InvalidReason, RunStep};
 use ticketcd_history::io_reason;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::context::{start_drivers, start_testbed, target};
+use super::context::{failed, start_drivers, start_testbed, target};
 use super::phases::run_phases;
 use super::quota_brake::{self, Stopped};
 use super::setup::{RunError, Setup, blocking};
@@ -17,6 +17,7 @@ use crate::dataset;
 use crate::etcd::Client;
 use crate::live::Progress;
 use crate::record::{Recorder, Sink};
+use crate::terminal::note;
 use crate::testbed::external::heal;
 
 /// Conducts a run, which `interrupted` ends; without that it watches for Ctrl-C by itself. What goes wrong on the way is part of the
@@ -38,11 +39,17 @@ pub(super) async fn conduct(setup: &Setup, is_alone: bool, interrupted: Option<C
     let watching = watching.map_err(|error| RunError::Internal(format!("cannot watch for Ctrl-C: {}", io_reason(&error))))?;
 
     let stopped = Stopped::default();
+    let registration = setup.prepared.register(&setup.info.run_tag, &setup.keys, &setup.directory);
+    // Set before the first write to a cluster that outlives the run, so that the keys are removed however the run ends.
+    let mut cleaners = None;
     // Everything between an empty directory and a stopped testbed.
     let running = async {
-        let registration = setup.prepared.register(&setup.info.run_tag, &setup.keys, &setup.directory);
         let drivers = start_drivers(setup, lanes, &sink).await?;
         let context = start_testbed(setup, sink.clone(), drivers, stop.clone()).await?;
+        cleaners = setup.prepared.removes_keys().then(|| context.direct.clone());
+        if let Some(in_pod) = setup.in_pod.as_ref().filter(|_| cleaners.is_some()) {
+            in_pod.register_keys(&setup.keys).await.map_err(failed(RunStep::Start))?;
+        }
         let brake = quota_brake::watch(setup.prepared.found().to_vec(), context.sampler.view(), stop, stopped.clone());
         let _brake = AbortOnDropHandle::new(tokio::spawn(brake));
         let outcome = tokio::select! {
@@ -53,12 +60,7 @@ pub(super) async fn conduct(setup: &Setup, is_alone: bool, interrupted: Option<C
                 None => InvalidReason::ContainerRemoved { member, container },
             }),
         };
-        let clients = context.direct.clone();
         context.stop().await;
-        let is_clean = !setup.prepared.removes_keys() || remove_keys(setup, clients).await;
-        if let Some(registration) = registration.filter(|_| is_clean && !setup.directory.join(heal::FILE).exists()) {
-            registration.remove();
-        }
         outcome
     };
     let record_ended = recorder.ended();
@@ -66,6 +68,13 @@ pub(super) async fn conduct(setup: &Setup, is_alone: bool, interrupted: Option<C
         outcome = running => outcome,
         () = record_ended.cancelled() => Err(InvalidReason::NotRecorded),
     };
+    let is_clean = match cleaners {
+        Some(clients) => remove_keys(setup, clients).await,
+        None => true,
+    };
+    if let Some(registration) = registration.filter(|_| is_clean && !setup.directory.join(heal::FILE).exists()) {
+        registration.remove();
+    }
     let reasons = match &setup.in_pod {
         Some(in_pod) => in_pod.with_disruptions(outcome.err()).await,
         None => Vec::from_iter(outcome.err()),
@@ -87,9 +96,16 @@ pub(super) async fn conduct(setup: &Setup, is_alone: bool, interrupted: Option<C
 async fn remove_keys(setup: &Setup, clients: Vec<Client>) -> bool {
     let keys = &setup.keys;
     let removed = dataset::clean(keys, &target(clients, Sink::discarding(), CancellationToken::new()), |_| {}).await;
-    if let Err(error) = &removed {
-        let prefix = keys.prefix();
-        tracing::warn!("the keys of the run are still there ({error}); remove them with `ticketcd dataset clean --prefix {prefix}`");
+    match (&removed, &setup.in_pod) {
+        (Ok(_), None) => {}
+        (Ok(_), Some(in_pod)) => in_pod.unregister_keys().await,
+        (Err(error), in_pod) => {
+            tracing::warn!("the keys of the run are still in the cluster: {error}");
+            // A pod's addresses and files are of no use to the user, whose own command prints what to do.
+            if let Some(command) = setup.prepared.clean_command(keys).filter(|_| in_pod.is_none()) {
+                note(format_args!("Remove them with:\n  {command}"));
+            }
+        }
     }
     removed.is_ok()
 }

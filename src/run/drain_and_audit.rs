@@ -57,6 +57,16 @@ pub(super) async fn drain_and_audit(context: &RunContext<'_>, opened: Option<&Op
     context.enter(Phase::Drain).await;
     context.testbed.links().heal_all();
     outlast_unanswered(context).await;
+    let Some(in_pod) = &context.setup.in_pod else { return settle_and_audit(context, opened).await };
+    // Nobody would receive the audit, and it would delay the removal of the run's keys.
+    if let Some(audited) = in_pod.abandoned().run_until_cancelled(settle_and_audit(context, opened)).await {
+        return audited;
+    }
+    outlast_unanswered(context).await;
+    Ok(())
+}
+
+async fn settle_and_audit(context: &RunContext<'_>, opened: Option<&OpenShop>) -> Result<(), InvalidReason> {
     if let Some(opened) = opened {
         warn("the stock was not restored to the tickets", restore_stock(context, opened).await);
         outlast_unanswered(context).await;

@@ -13,6 +13,7 @@ mod exec;
 mod host;
 pub mod interrupt;
 pub mod kubernetes;
+mod launcher;
 mod load_source;
 mod open_files;
 mod phases;
@@ -39,9 +40,12 @@ use crate::report::{self, RunResult};
 use crate::scenario::types::Scenario;
 use crate::scenario::{self, Unavailable};
 use crate::terminal::{Screen, note};
-use crate::testbed::{Backend, Prepared};
+use crate::testbed::kubernetes::RunPods;
+use crate::testbed::{Backend, Prepared, Provided};
 
 use kubernetes::InPod;
+pub use launcher::DryRun;
+use launcher::Launcher;
 pub use preflight::Preflight;
 pub use setup::RunError;
 use setup::{Setup, blocking, check_capabilities, new_run_tag};
@@ -112,7 +116,7 @@ async fn run_until(options: RunOptions, stopped: CancellationToken) -> Result<Fi
 /// # Errors
 /// What the run would be refused for.
 pub async fn preflight(mut options: RunOptions) -> Result<Option<Preflight>, RunError> {
-    let prepared = prepare(&mut options.scenario, options.seed).await?;
+    let prepared = prepare(&mut options.scenario, options.seed, None).await?;
     if options.skip_unavailable_faults {
         options.scenario.leave_out_unavailable(&prepared.capabilities());
         options.scenario.leave_out_housekeeping(&prepared.capabilities());
@@ -126,11 +130,15 @@ pub async fn preflight(mut options: RunOptions) -> Result<Option<Preflight>, Run
 /// # Errors
 /// What a run on it would be refused for.
 pub async fn describe(scenario: &Scenario) -> Result<Prepared, RunError> {
-    if scenario.cluster.backend == Backend::Kubernetes {
-        return kubernetes::describe(scenario).await;
-    }
-    let cluster = scenario.cluster.clone();
-    Ok(blocking(move || Prepared::new(&cluster)).await??)
+    Launcher::of(scenario).describe(scenario).await
+}
+
+/// What a run would do; `None` for members that it starts on this machine. Nothing is changed.
+///
+/// # Errors
+/// What the run would be refused for.
+pub async fn dry_run(options: RunOptions) -> Result<Option<DryRun>, RunError> {
+    Launcher::of(&options.scenario).dry_run(options).await
 }
 
 /// Names the faults that were left out.
@@ -142,7 +150,7 @@ pub fn note_left_out(faults: &[(&'static str, Unavailable)]) {
 
 /// Finds what the testbed of a scenario needs, and writes it into the scenario: the record names what ran, so that running it again runs
 /// the same.
-async fn prepare(scenario: &mut Scenario, seed: u64) -> Result<Prepared, RunError> {
+async fn prepare(scenario: &mut Scenario, seed: u64, pods: Option<RunPods>) -> Result<Prepared, RunError> {
     let wanted = scenario.cluster.clone();
     let mut later = Vec::new();
     // No other testbed replaces a member's etcd.
@@ -150,7 +158,7 @@ async fn prepare(scenario: &mut Scenario, seed: u64) -> Result<Prepared, RunErro
         let plan = scenario.fault_plan(seed);
         later = blocking(move || fault::replacements(&plan)).await?.map_err(RunError::Refused)?;
     }
-    let prepared = blocking(move || Prepared::for_upgrade(&wanted, &later)).await??;
+    let prepared = blocking(move || Prepared::with(&wanted, &Provided { later, pods })).await??;
     prepared.pin(&mut scenario.cluster);
     if let Some(lacking) = scenario.unsupported_by(&prepared.etcd()) {
         return Err(RunError::Refused(format!(
@@ -187,19 +195,15 @@ struct Recorded {
     conducted: Result<(), RunError>,
 }
 
-async fn run_in(mut options: RunOptions, interrupted: Option<CancellationToken>) -> Result<Finished, RunError> {
-    if options.program.is_some() && (options.scenario.cluster.backend == Backend::Kubernetes || options.scenario.load.drivers.is_some()) {
+async fn run_in(options: RunOptions, interrupted: Option<CancellationToken>) -> Result<Finished, RunError> {
+    let launcher = Launcher::of(&options.scenario);
+    if options.program.is_some() && (!launcher.is_local() || options.scenario.load.drivers.is_some()) {
         return Err(RunError::Refused(
             "exec runs one program on this machine; remove load.drivers and the backend \"kubernetes\"".to_owned(),
         ));
     }
     let page = options.page.clone();
-    let recorded = if options.scenario.cluster.backend == Backend::Kubernetes {
-        kubernetes::launch(options, interrupted).await?
-    } else {
-        let prepared = prepare(&mut options.scenario, options.seed).await?;
-        record(options, prepared, None, interrupted).await?
-    };
+    let recorded = launcher.launch(options, interrupted).await?;
     judge(recorded, page).await
 }
 

@@ -2,8 +2,9 @@
 
 use std::fs::{self, File};
 use std::io::Write as _;
-use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Output, Stdio};
+use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
@@ -32,16 +33,31 @@ pub fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     }
 }
 
+/// Kills the API server, and waits until `tools/one-node` has started another. See [`Namespace::await_other_tests`].
+pub fn restart_api_server() {
+    let file = Path::new(&std::env::var_os("ONE_NODE_STATE").unwrap()).join("apiserver.pid");
+    let pid = fs::read_to_string(&file).unwrap();
+    assert!(Command::new("kill").args(["-KILL", pid.trim()]).status().unwrap().success());
+    let is_ready = || Command::new("kubectl").args(["get", "--raw", "/readyz"]).output().unwrap().status.success();
+    eventually("the API server is back", || fs::read_to_string(&file).unwrap() != pid && is_ready());
+}
+
+/// Tests share the cluster, except one that disturbs all of it.
+static CLUSTER: RwLock<()> = RwLock::new(());
+
 pub struct Namespace {
     pub name: &'static str,
     pub directory: tempfile::TempDir,
+    shared: Option<RwLockReadGuard<'static, ()>>,
+    exclusive: Option<RwLockWriteGuard<'static, ()>>,
 }
 
 impl Namespace {
     /// One that enforces the Pod Security level `restricted`, and whose user has only the Role `ticketcd`.
     pub fn new(name: &'static str) -> Self {
+        let shared = Some(CLUSTER.read().unwrap_or_else(PoisonError::into_inner));
         kubectl(&format!("create namespace {name}"), None);
-        let namespace = Self { name, directory: tempfile::tempdir().unwrap() };
+        let namespace = Self { name, directory: tempfile::tempdir().unwrap(), shared, exclusive: None };
         kubectl(&format!("label namespace {name} pod-security.kubernetes.io/enforce=restricted"), None);
         namespace.kubectl(concat!("apply -f ", env!("CARGO_MANIFEST_DIR"), "/deploy/kubernetes/role.yaml"));
         namespace.kubectl("create serviceaccount user");
@@ -51,6 +67,20 @@ impl Namespace {
         fs::write(namespace.path("kubeconfig"), config.to_string()).unwrap();
         namespace.kubectl("wait --for=create serviceaccount/default");
         namespace
+    }
+
+    /// From then on the test has the cluster to itself.
+    pub fn await_other_tests(&mut self) {
+        drop(self.shared.take());
+        self.exclusive.get_or_insert_with(|| CLUSTER.write().unwrap_or_else(PoisonError::into_inner));
+    }
+
+    /// Runs a command line as its user, with only ticketcd and the user's kubeconfig added to the environment.
+    pub fn shell(&self, line: &str) -> Output {
+        let programs = Path::new(env!("CARGO_BIN_EXE_ticketcd")).parent().unwrap();
+        let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
+        let mut shell = Command::new("sh");
+        shell.args(["-c", line]).env("PATH", path).env("KUBECONFIG", self.path("kubeconfig")).current_dir(&self.directory).output().unwrap()
     }
 
     pub fn grant(&self, role: &str) {
@@ -100,6 +130,13 @@ impl Namespace {
         eventually("the objects of the run are gone", || {
             self.kubectl("get jobs,pods -l app.kubernetes.io/name=ticketcd -o=name").is_empty()
         });
+    }
+}
+
+impl Drop for Namespace {
+    /// Its etcd would go on taking CPU time from the other tests.
+    fn drop(&mut self) {
+        let _ = Command::new("kubectl").args(["delete", "statefulsets", "--all", "--wait=false", "--namespace", self.name]).output();
     }
 }
 

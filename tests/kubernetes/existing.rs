@@ -3,8 +3,8 @@
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use serde_json::json;
 
-use crate::cluster::{ETCD_IMAGE, Namespace};
-use crate::create_volumes;
+use crate::cluster::Namespace;
+use crate::stateful_set::{self, CONTAINER, await_ready};
 
 const RUN: &str = "run quickstart --selector app=etcd --secret etcd --server-name etcd.test";
 const SMALL: [&str; 3] = ["load.buyers=10", "dataset.users=20", "load.duration=4s"];
@@ -21,41 +21,20 @@ fn create_secret(namespace: &Namespace) {
     namespace.create(&json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "etcd" }, "stringData": files }));
 }
 
-/// One member: the node has no DNS, by which several would find each other at new addresses.
 fn create_stateful_set(namespace: &Namespace) {
-    create_volumes(namespace, "lasting", 1);
-    let command = [
-        "etcd",
-        "--data-dir=/data/etcd",
+    let flags = [
         "--listen-client-urls=https://0.0.0.0:2379",
         "--advertise-client-urls=https://$(POD_IP):2379",
         "--cert-file=/tls/tls.crt",
         "--key-file=/tls/tls.key",
         "--trusted-ca-file=/tls/ca.crt",
         "--client-cert-auth",
-        "--enable-grpc-gateway=false",
     ];
-    let pod = json!({
-        "enableServiceLinks": false,
-        "securityContext": { "runAsNonRoot": true, "runAsUser": 1000, "seccompProfile": { "type": "RuntimeDefault" } },
-        "volumes": [{ "name": "tls", "secret": { "secretName": "etcd" } }],
-        "containers": [{
-            "name": "etcd", "image": ETCD_IMAGE, "command": command,
-            "env": [{ "name": "POD_IP", "valueFrom": { "fieldRef": { "fieldPath": "status.podIP" } } }],
-            "readinessProbe": { "tcpSocket": { "port": 2379 }, "periodSeconds": 1 },
-            "volumeMounts": [{ "name": "tls", "mountPath": "/tls" }, { "name": "data", "mountPath": "/data" }],
-            "securityContext": { "allowPrivilegeEscalation": false, "capabilities": { "drop": ["ALL"] } },
-        }],
-    });
-    let claim =
-        json!({ "accessModes": ["ReadWriteOnce"], "storageClassName": "lasting", "resources": { "requests": { "storage": "1Gi" } } });
-    let spec = json!({
-        "selector": { "matchLabels": { "app": "etcd" } },
-        "template": { "metadata": { "labels": { "app": "etcd" } }, "spec": pod },
-        "volumeClaimTemplates": [{ "metadata": { "name": "data" }, "spec": claim }],
-    });
-    namespace.create(&json!({ "apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": { "name": "etcd" }, "spec": spec }));
-    namespace.kubectl("rollout status statefulset/etcd --timeout=120s");
+    let mut set = stateful_set::manifest(namespace, "etcd", 1, &flags);
+    set["spec"]["template"]["spec"]["volumes"][0] = json!({ "name": "tls", "secret": { "secretName": "etcd" } });
+    set.pointer_mut(CONTAINER).unwrap()["volumeMounts"][0] = json!({ "name": "tls", "mountPath": "/tls" });
+    namespace.create(&set);
+    await_ready(namespace, "etcd");
 }
 
 #[test]
@@ -74,7 +53,7 @@ fn it_is_found_by_its_labels_and_loses_a_pod_only_where_that_is_allowed() {
         namespace.start("killed", &format!("{RUN} --prefix shop/"), &[&calm[..], &["load.duration=30m"]].concat()).await_load();
     killed.child.kill().unwrap();
     killed.child.wait().unwrap();
-    namespace.await_nothing_left();
+    namespace.kubectl("wait jobs --all --for=condition=Complete --timeout=120s");
     namespace.start("calm", &format!("{RUN} --prefix shop/ --drivers 2"), &calm).end().assert(0, "removed at the end");
 
     let kill = [r#"fault=[{at="1s",inject.kill={target="leader"}}]"#, "load.duration=120s", "load.ends_with_faults=true"];

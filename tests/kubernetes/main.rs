@@ -1,8 +1,11 @@
 //! Runs on a real Kubernetes of one node: `make test-kubernetes`. Each has the Role of `deploy/kubernetes` and no more, in a namespace
 //! that admits only `restricted` pods.
 
+mod cleanup;
 mod cluster;
+mod deletion;
 mod existing;
+mod stateful_set;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -123,13 +126,47 @@ fn what_keeps_the_pods_from_running_is_named() {
     let run = |image: &str, settings: &[&str]| {
         namespace.start("run", &format!("run kv --backend kubernetes --image {image}"), &[&one, settings].concat()).end()
     };
-    run("localhost/absent:test", &[]).assert(6, "the image localhost/absent:test cannot be pulled");
+    run("localhost/absent:test", &["cluster.kubernetes.pull_timeout=1s"]).assert(6, "the image localhost/absent:test cannot be pulled");
     run("localhost/pause:test", &[]).assert(6, "the image localhost/pause:test has no etcd on its PATH");
     let too_much = ["cluster.kubernetes.member_cpu=\"4000\"", "cluster.kubernetes.schedule_timeout=2s"];
     run(ETCD_IMAGE, &too_much).assert(6, "Insufficient cpu");
+    run(ETCD_IMAGE, &["cluster.kubernetes.pod.security_context.runAsUsr=1"]).assert(6, "runAsUsr");
+    run(ETCD_IMAGE, &[r#"cluster.kubernetes.pod.labels={"ticketcd/run"="x"}"#]).assert(64, "by which the run finds its pods");
     namespace.await_nothing_left();
     namespace.kubectl("delete rolebinding ticketcd");
     run(ETCD_IMAGE, &[]).assert(6, "you lack permissions in the namespace obstacles: create jobs, delete jobs, create pods");
+}
+
+#[test]
+fn pods_have_the_users_settings_and_outlast_a_failed_pull() {
+    let namespace = Namespace::new("settings");
+    let pod = r#"cluster.kubernetes.pod={
+        labels = { "example.com/client" = "etcd" },
+        annotations = { "sidecar.istio.io/inject" = "false" },
+        node_selector = { "kubernetes.io/os" = "linux" },
+        tolerations = [{ key = "dedicated", operator = "Exists" }],
+        resources = { requests = { ephemeral-storage = "10Mi" } },
+        security_context = { runAsUser = 1234 },
+        default_ids = false,
+        image_pull_policy = "IfNotPresent",
+    }"#;
+    let settings = [pod, "cluster.members=1", "fault=[]", "load.buyers=2", "load.warm_up=0s", "load.duration=1s"];
+    // Without a tag Kubernetes would pull it for every pod.
+    let run = namespace.start("run", "run kv --backend kubernetes --image localhost/late", &settings);
+    let listed = || namespace.kubectl("get pods --selector=example.com/client=etcd -o=json");
+    cluster::eventually("a pull has failed", || ["ErrImagePull", "ImagePullBackOff"].iter().any(|reason| listed().contains(reason)));
+    let pods: Value = serde_json::from_str(&listed()).unwrap();
+    let pods = pods["items"].as_array().unwrap();
+    assert_eq!(pods.len(), 2);
+    for pod in pods {
+        assert_eq!(pod["metadata"]["annotations"]["sidecar.istio.io/inject"], "false");
+        let context = json!({ "runAsNonRoot": true, "runAsUser": 1234, "seccompProfile": { "type": "RuntimeDefault" } });
+        assert_eq!(pod["spec"]["securityContext"], context);
+    }
+    let tagged = Command::new("ctr").args(["--namespace=k8s.io", "images", "tag", ETCD_IMAGE, "localhost/late:latest"]).output().unwrap();
+    assert!(tagged.status.success(), "{tagged:?}");
+    run.end().assert(0, "");
+    namespace.await_nothing_left();
 }
 
 #[test]

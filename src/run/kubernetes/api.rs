@@ -1,120 +1,116 @@
 //! What the user's command does with the API server on behalf of the coordinator, which has no credentials for it.
 
 use std::collections::HashMap;
-use std::io;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
 
 use super::protocol::{FromCoordinator, Outbox, Request};
-use crate::testbed::kubernetes::{Deployment, Kubectl, Pod, PodDeleter};
+use crate::testbed::kubernetes::{DeletionGuard, Deployment, KubernetesError, Pod, PodDeleter, REPLACEMENT_TIMEOUT, RelayError};
 
-/// How long a StatefulSet may take to replace a pod.
-const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(120);
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
-
-/// The shortest grace period. None at all would let two pods use one volume at the same time.
-const ABRUPT_SECONDS: u32 = 1;
+/// A command that takes longer to respond counts as gone: a connection can break without being closed.
+const RESPONSE_TIMEOUT: Duration = REPLACEMENT_TIMEOUT.saturating_mul(2);
 
 /// The command's end.
 pub(super) struct Api {
-    pub(super) kubectl: Kubectl,
     pub(super) deployment: Deployment,
     /// The pods of the run.
     pub(super) pods: Vec<Pod>,
-    /// Selects the pods that the user allows to delete, if any.
-    pub(super) deletable: Option<String>,
-    /// The uids of those that were deleted.
-    pub(super) deleted: Mutex<Vec<String>>,
+    /// Set where the user allows the deletion of members.
+    guard: Option<DeletionGuard>,
+    unremoved_prefix: Mutex<Option<String>>,
 }
 
 impl Api {
+    pub(super) fn new(deployment: Deployment, pods: Vec<Pod>, guard: Option<DeletionGuard>) -> Self {
+        Self { deployment, pods, guard, unremoved_prefix: Mutex::default() }
+    }
+
     /// It blocks.
-    pub(super) fn respond(&self, request: Request) -> Result<Value, String> {
+    pub(super) fn respond(&self, request: Request) -> Result<Value, KubernetesError> {
+        let guard = || self.guard.as_ref().ok_or(KubernetesError::DeletionNotAllowed);
         match request {
-            Request::Disruptions => Ok(json!(self.deployment.disruptions(&self.pods).map_err(|error| error.to_string())?)),
-            Request::DeletePod { name, is_graceful } => self.delete(&name, is_graceful).map(|()| Value::Null),
-            Request::Replacement { name } => self.await_replacement(&name).map(|address| json!(address)),
+            Request::Disruptions => return Ok(json!(self.deployment.disruptions(&self.pods)?)),
+            Request::Replacement { name } => return Ok(json!(guard()?.await_replacement(&name)?)),
+            Request::DeletePod { name, is_graceful, silent } => guard()?.delete(&name, is_graceful, &silent)?,
+            Request::Readiness => guard()?.await_readiness()?,
+            Request::WritingKeys { prefix } => *lock(&self.unremoved_prefix) = Some(prefix),
+            Request::RemovedKeys => *lock(&self.unremoved_prefix) = None,
         }
+        Ok(Value::Null)
     }
 
-    /// The pod with this name, if it is one that may be deleted.
-    fn deletable(&self, name: &str) -> Result<Option<Pod>, String> {
-        let selector = self.deletable.as_deref().ok_or("that needs --allow delete-pod")?;
-        Ok(self.kubectl.pods(selector).map_err(|error| error.to_string())?.into_iter().find(|pod| pod.name() == name))
-    }
-
-    fn delete(&self, name: &str, is_graceful: bool) -> Result<(), String> {
-        let pod = self.deletable(name)?.ok_or("it does not exist any more")?;
-        self.deleted.lock().unwrap_or_else(PoisonError::into_inner).push(pod.uid().to_owned());
-        self.kubectl.delete("pod", name, (!is_graceful).then_some(ABRUPT_SECONDS)).map_err(|error| error.to_string())
-    }
-
-    fn await_replacement(&self, name: &str) -> Result<IpAddr, String> {
-        let is_new = |pod: &Pod| !self.deleted.lock().unwrap_or_else(PoisonError::into_inner).iter().any(|uid| uid == pod.uid());
-        let deadline = Instant::now() + REPLACEMENT_TIMEOUT;
-        while Instant::now() < deadline {
-            if let Some(address) = self.deletable(name)?.filter(is_new).and_then(|pod| pod.address()) {
-                return Ok(address);
-            }
-            std::thread::sleep(POLL_INTERVAL);
-        }
-        Err(format!("no new one runs after {} s", REPLACEMENT_TIMEOUT.as_secs()))
+    /// The prefix of the run's keys in an existing cluster, until the coordinator reports that it has removed them.
+    pub(super) fn unremoved_prefix(&self) -> Option<String> {
+        lock(&self.unremoved_prefix).clone()
     }
 }
 
-type Responder = oneshot::Sender<Result<Value, String>>;
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+type Responder = oneshot::Sender<Result<Value, RelayError>>;
 
 /// The coordinator's end.
 #[derive(Debug)]
 pub(super) struct ApiClient {
     launcher: Outbox,
     requests: AtomicU64,
-    /// None once the command has disconnected.
-    waiting: Mutex<Option<HashMap<u64, Responder>>>,
+    waiting: Mutex<HashMap<u64, Responder>>,
+    /// Cancelled once the command is gone.
+    pub(super) disconnected: CancellationToken,
 }
 
 impl ApiClient {
     pub(super) fn new(launcher: Outbox) -> Self {
-        Self { launcher, requests: AtomicU64::new(0), waiting: Mutex::new(Some(HashMap::new())) }
+        Self { launcher, requests: AtomicU64::new(0), waiting: Mutex::default(), disconnected: CancellationToken::new() }
     }
 
-    pub(super) async fn request<Response: DeserializeOwned>(&self, request: Request) -> Result<Response, String> {
-        const GONE: &str = "the command that started the run is gone";
+    pub(super) async fn request<Response: DeserializeOwned>(&self, request: Request) -> Result<Response, RelayError> {
+        let exchange = tokio::time::timeout(RESPONSE_TIMEOUT, self.exchange(request));
+        let Some(Ok(Some(response))) = self.disconnected.run_until_cancelled(exchange).await else {
+            self.disconnected.cancel();
+            return Err(RelayError::Disconnected);
+        };
+        serde_json::from_value(response?).map_err(|_| RelayError::Malformed)
+    }
+
+    /// `None` when the stream is broken.
+    async fn exchange(&self, request: Request) -> Option<Result<Value, RelayError>> {
         let number = self.requests.fetch_add(1, Ordering::Relaxed);
         let (responder, response) = oneshot::channel();
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner).as_mut().ok_or(GONE)?.insert(number, responder);
+        lock(&self.waiting).insert(number, responder);
         let launcher = self.launcher.clone();
         // It may have to wait for a part of the run directory.
-        let sent = tokio::task::spawn_blocking(move || launcher.send(&FromCoordinator::Request(number, request))).await;
-        sent.map_err(io::Error::from).flatten().map_err(|_| GONE)?;
-        serde_json::from_value(response.await.map_err(|_| GONE)??).map_err(|error| error.to_string())
+        tokio::task::spawn_blocking(move || launcher.send(&FromCoordinator::Request(number, request))).await.ok()?.ok()?;
+        response.await.ok()
     }
 
-    pub(super) fn receive(&self, number: u64, response: Result<Value, String>) {
-        let responder = self.waiting.lock().unwrap_or_else(PoisonError::into_inner).as_mut().and_then(|waiting| waiting.remove(&number));
+    pub(super) fn receive(&self, number: u64, response: Result<Value, RelayError>) {
         // The fault that made the request may have been given up.
-        let _ = responder.map(|responder| responder.send(response));
-    }
-
-    pub(super) fn disconnect(&self) {
-        *self.waiting.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        let _ = lock(&self.waiting).remove(&number).map(|responder| responder.send(response));
     }
 }
 
 #[async_trait]
 impl PodDeleter for ApiClient {
-    async fn delete(&self, pod: &str, is_graceful: bool) -> Result<(), String> {
-        self.request(Request::DeletePod { name: pod.to_owned(), is_graceful }).await
+    async fn delete(&self, pod: &str, is_graceful: bool, silent: Vec<String>) -> Result<(), RelayError> {
+        self.request(Request::DeletePod { name: pod.to_owned(), is_graceful, silent }).await
     }
 
-    async fn await_replacement(&self, pod: &str) -> Result<IpAddr, String> {
+    async fn await_replacement(&self, pod: &str) -> Result<IpAddr, RelayError> {
         self.request(Request::Replacement { name: pod.to_owned() }).await
+    }
+
+    async fn await_readiness(&self) -> Result<(), RelayError> {
+        self.request(Request::Readiness).await
     }
 }

@@ -1,7 +1,8 @@
 //! The coordinator: the run itself, in its pod.
 
+use std::fs;
 use std::io::{self, ErrorKind};
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, mpsc};
@@ -10,18 +11,22 @@ use std::time::{Duration, Instant};
 
 use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::run_info::PodInfo;
+use ticketcd_model::Keyspace;
 use tokio_util::sync::CancellationToken;
 
 use super::api::ApiClient;
 use super::mirror::Original;
 use super::protocol::{FromCoordinator, Job, Order, Outbox, Request, ToCoordinator, VERSION};
 use crate::net::control::{self, Token};
-use crate::run::setup::blocking;
-use crate::run::{RunError, RunOptions, record};
-use crate::scenario;
-use crate::testbed::kubernetes::manifests::{SECRET_DIRECTORY, WORK_DIRECTORY};
-use crate::testbed::kubernetes::{DeletablePods, Disruption, MemberPods, UNUSED_TIMEOUT};
-use crate::testbed::{Backend, Cluster, External, Maintenance, Prepared};
+use crate::record::Sink;
+use crate::report::numbers::counted;
+use crate::run::context::target;
+use crate::run::{RunError, RunOptions, prepare, record};
+use crate::terminal::announce;
+use crate::testbed::Prepared;
+use crate::testbed::kubernetes::manifests::WORK_DIRECTORY;
+use crate::testbed::kubernetes::{self, Disruption, Layout, RunPods, UNUSED_TIMEOUT};
+use crate::{dataset, scenario};
 
 /// How far the copy of the run directory is behind, on a fast connection.
 const MIRROR_INTERVAL: Duration = Duration::from_millis(500);
@@ -44,6 +49,23 @@ pub(in crate::run) struct InPod {
 }
 
 impl InPod {
+    /// Cancelled once the user's command is gone, so that nobody receives the record.
+    pub(in crate::run) fn abandoned(&self) -> &CancellationToken {
+        &self.api.disconnected
+    }
+
+    /// Call it before the first write of keys that must not stay. The command can then name them, whatever happens to this pod.
+    pub(in crate::run) async fn register_keys(&self, keys: &Keyspace) -> io::Result<()> {
+        fs::write(keys_marker(), keys.prefix())?;
+        self.api.request(Request::WritingKeys { prefix: keys.prefix().to_owned() }).await.map_err(io::Error::other)
+    }
+
+    /// Call it once they are removed. Either way reaches the command; if both fail, it warns needlessly.
+    pub(in crate::run) async fn unregister_keys(&self) {
+        let _ = fs::remove_file(keys_marker());
+        let _ = self.api.request::<()>(Request::RemovedKeys).await;
+    }
+
     /// Why the run is invalid: the pods that were evicted or deleted, and the run's own reason unless it is about one of them.
     pub(in crate::run) async fn with_disruptions(&self, own: Option<InvalidReason>) -> Vec<InvalidReason> {
         let disruptions: Vec<Disruption> = self.api.request(Request::Disruptions).await.unwrap_or_else(|reason| {
@@ -56,18 +78,27 @@ impl InPod {
     }
 }
 
+/// Exists while the run has keys in an existing cluster.
+fn keys_marker() -> PathBuf {
+    Path::new(WORK_DIRECTORY).join("keys")
+}
+
 fn holder_socket() -> PathBuf {
     Path::new(WORK_DIRECTORY).join("coordinator.socket")
 }
 
 /// The first process of the coordinator's pod: it ends when the coordinator has, or when none comes. That ends the Job, and with it
 /// every object of the run. The coordinator is a second process because Kubernetes would keep what the first one prints as a log.
+///
+/// # Errors
+/// When keys of the run are left. A command that lost its connection learns that from the container's exit code.
 pub fn hold() -> io::Result<()> {
     let listener = UnixListener::bind(holder_socket())?;
     let (connected, connection) = mpsc::channel();
     thread::spawn(move || connected.send(listener.accept()));
     let (mut coordinator, _) = connection.recv_timeout(UNUSED_TIMEOUT).map_err(|_| ErrorKind::TimedOut)??;
-    io::copy(&mut coordinator, &mut io::sink()).map(drop)
+    io::copy(&mut coordinator, &mut io::sink())?;
+    if keys_marker().exists() { Err(io::Error::other("it ended without removing its keys")) } else { Ok(()) }
 }
 
 fn connect_to_holder() -> io::Result<UnixStream> {
@@ -90,11 +121,11 @@ pub async fn coordinate() -> io::Result<()> {
     launcher.send(&VERSION)?;
     let ToCoordinator::Order(order) = control::receive(&mut io::stdin())? else { return Err(ErrorKind::InvalidData.into()) };
     let api = Arc::new(ApiClient::new(launcher.clone()));
-    let interrupted = CancellationToken::new();
+    let interrupted = api.disconnected.child_token();
     let listening = thread::spawn({
         let api = Arc::clone(&api);
         let interrupted = interrupted.clone();
-        let leaves_nothing = !order.members.is_empty();
+        let leaves_nothing = !order.layout.members.is_empty();
         move || listen(&api, &interrupted, leaves_nothing)
     });
     let directory = Path::new(WORK_DIRECTORY).join("run");
@@ -104,7 +135,11 @@ pub async fn coordinate() -> io::Result<()> {
         let original = Original::new(directory.clone());
         move || mirror(original, &launcher, &run_ended)
     });
-    let outcome = carry_out(*order, directory, api, &launcher, interrupted).await;
+    let outcome = carry_out(*order, directory, Arc::clone(&api), &launcher, interrupted).await;
+    if api.disconnected.is_cancelled() {
+        // Other threads may be blocked on the broken stream for ever.
+        std::process::exit(0);
+    }
     drop(running);
     mirroring.join().map_err(|_| ErrorKind::Other)??;
     launcher.send(&FromCoordinator::Done(outcome.map_err(Into::into)))?;
@@ -124,8 +159,7 @@ fn listen(api: &ApiClient, interrupted: &CancellationToken, leaves_nothing: bool
     if leaves_nothing {
         std::process::exit(0);
     }
-    api.disconnect();
-    interrupted.cancel();
+    api.disconnected.cancel();
 }
 
 fn mirror(mut original: Original, launcher: &Outbox, run_ended: &mpsc::Receiver<()>) -> io::Result<()> {
@@ -146,77 +180,29 @@ async fn carry_out(
     interrupted: CancellationToken,
 ) -> Result<(), RunError> {
     let mut scenario = scenario::parse("scenario", &order.scenario).map_err(|error| RunError::Refused(error.to_string()))?;
-    let mut password_file = None;
-    let prepared = if scenario.cluster.exists() {
-        let external = with_credentials(&scenario.cluster)?;
-        password_file.clone_from(&external.password_file);
-        prepare_existing(&mut scenario.cluster, external, &order, &api).await?
-    } else {
-        let pods = MemberPods { addresses: order.members, token: order.token.clone() };
-        let cluster = scenario.cluster.clone();
-        blocking(move || pods.prepare(&cluster)).await??
-    };
-    if order.job == Job::Describe {
-        return launcher.send(&FromCoordinator::Etcd(prepared.etcd())).map_err(|error| RunError::NotCarriedOut(error.to_string()));
+    let pods = RunPods { layout: order.layout.clone(), deleter: Arc::clone(&api) as _ };
+    let prepared = prepare(&mut scenario, order.seed, Some(pods)).await?;
+    match order.job {
+        Job::Describe => {
+            return launcher.send(&FromCoordinator::Etcd(prepared.etcd())).map_err(|error| RunError::NotCarriedOut(error.to_string()));
+        }
+        Job::Clean => return clean(&prepared, interrupted).await,
+        Job::RunAlone | Job::RunOneOfMany => {}
     }
-    let Order { seed, skip_unavailable_faults, fail_fast, only_checks, job, token, address, drivers, pods, .. } = order;
+    let Order { seed, skip_unavailable_faults, fail_fast, only_checks, job, layout, pods, .. } = order;
+    let Layout { coordinator: address, token, drivers, .. } = layout;
+    let password_file = kubernetes::password_file(&scenario.cluster);
     let options = RunOptions { skip_unavailable_faults, fail_fast, only_checks, ..RunOptions::new(scenario, seed, Some(directory)) };
     let in_pod = InPod { address, token, drivers, pods, password_file, is_alone: job == Job::RunAlone, api };
     record(options, prepared, Some(in_pod), Some(interrupted)).await?.conducted
 }
 
-/// The settings of an existing cluster, with the files of its Secret.
-fn with_credentials(cluster: &Cluster) -> Result<External, RunError> {
-    let external = cluster.external.clone().unwrap_or_default();
-    let settings = cluster.kubernetes.clone().unwrap_or_default();
-    let keys = &settings.secret_keys;
-    let file = |key: &str| Some(Path::new(SECRET_DIRECTORY).join(key)).filter(|file| file.exists());
-    let password_file = external.user.as_ref().and_then(|_| file(&keys.password));
-    let external = External { cacert: file(&keys.cacert), cert: file(&keys.cert), key: file(&keys.key), password_file, ..external };
-    if let (Some(user), None) = (&external.user, &external.password_file) {
-        return Err(RunError::Refused(format!(
-            "no password for user {user:?}: name a Secret with the key {} with --secret",
-            keys.password
-        )));
-    }
-    match settings.secret {
-        Some(secret) if external.cacert.is_none() && external.cert.is_none() && external.password_file.is_none() => {
-            Err(RunError::NotCarriedOut(format!(
-                "the Secret {secret} does not exist in the namespace, or has neither {} nor {}; cluster.kubernetes.secret_keys names other keys",
-                keys.cacert, keys.cert
-            )))
-        }
-        _ => Ok(external),
-    }
-}
-
-/// From inside Kubernetes it is a cluster at some endpoints, as any other. The scenario learns how many members it has.
-async fn prepare_existing(
-    cluster: &mut Cluster,
-    mut external: External,
-    order: &Order,
-    api: &Arc<ApiClient>,
-) -> Result<Prepared, RunError> {
-    let mut deletable = None;
-    if external.allow.contains(&Maintenance::DeletePod) {
-        deletable = Some(DeletablePods::follow(&order.existing, order.address, Arc::clone(api) as _).await?);
-    }
-    let addresses: Vec<SocketAddr> = match &deletable {
-        Some(pods) => pods.addresses(),
-        None => order.existing.iter().map(|(_, address)| *address).collect(),
-    };
-    let with_tls = external.cacert.is_some() || external.cert.is_some() || external.insecure_skip_tls_verify;
-    external.endpoints.extend(addresses.iter().map(|address| format!("{}://{address}", if with_tls { "https" } else { "http" })));
-    let mut found = Cluster { backend: Backend::External, external: Some(external), kubernetes: None, ..cluster.clone() };
-    let wanted = found.clone();
-    let prepared = blocking(move || Prepared::new(&wanted)).await??;
-    prepared.pin(&mut found);
-    cluster.members = found.members;
-    if let (true, Some(named), Some(found)) = (addresses.is_empty(), &mut cluster.external, found.external) {
-        named.endpoints = found.endpoints;
-    }
-    Ok(match deletable {
-        Some(pods) => pods.attach(prepared),
-        None => prepared,
-    })
+/// Removes the keys below the prefix that the settings name.
+async fn clean(prepared: &Prepared, interrupted: CancellationToken) -> Result<(), RunError> {
+    let keys = Keyspace::new(prepared.prefix(""));
+    let clients = prepared.existing_clients().await?;
+    let removed = dataset::clean(&keys, &target(clients, Sink::discarding(), interrupted), |_| {}).await;
+    let removed = removed.map_err(|error| RunError::NotCarriedOut(error.to_string()))?;
+    announce(&format!("Removed {} under {}.", counted(removed as u64, "key"), keys.prefix()));
+    Ok(())
 }

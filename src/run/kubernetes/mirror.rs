@@ -74,6 +74,12 @@ pub(super) fn apply(copy: &Path, name: &str, offset: u64, bytes: &[u8]) -> io::R
     file.write_all(bytes)
 }
 
+/// Whether enough has arrived to check it.
+pub(super) fn has_record(copy: &Path) -> bool {
+    let run = RunDir::new(copy);
+    run.read_info().is_ok() && run.history().exists()
+}
+
 /// Adds to a history that ends early why it does. It stays without its end.
 pub(super) fn mark_invalid(copy: &Path, reason: InvalidReason) -> io::Result<()> {
     let history = RunDir::new(copy).history();

@@ -1,14 +1,15 @@
 //! What the user's command and the coordinator send each other. The coordinator begins, with its version.
 
 use std::io::{self, Write};
-use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use serde::{Deserialize, Serialize};
 use ticketcd_history::run_info::{EtcdInfo, PodInfo};
 
-use crate::net::control::{self, Token};
+use crate::net::control;
 use crate::run::RunError;
+use crate::testbed::TestbedError;
+use crate::testbed::kubernetes::{Layout, RelayError};
 
 /// Both must be the same program: the messages are no interface.
 pub(super) const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -23,14 +24,7 @@ pub(super) struct Order {
     pub(super) fail_fast: bool,
     pub(super) only_checks: Option<Vec<String>>,
     pub(super) job: Job,
-    pub(super) token: Token,
-    /// The coordinator's own address.
-    pub(super) address: IpAddr,
-    /// The addresses of the pods of members that the run starts, and of drivers.
-    pub(super) members: Vec<IpAddr>,
-    pub(super) drivers: Vec<IpAddr>,
-    /// The name and the client address of each pod of a cluster that exists already.
-    pub(super) existing: Vec<(String, SocketAddr)>,
+    pub(super) layout: Layout,
     pub(super) pods: Vec<PodInfo>,
 }
 
@@ -38,6 +32,8 @@ pub(super) struct Order {
 pub(super) enum Job {
     /// Only report the cluster's etcd.
     Describe,
+    /// Only remove the keys below the prefix of the scenario.
+    Clean,
     /// A run that shows its progress.
     RunAlone,
     RunOneOfMany,
@@ -49,7 +45,7 @@ pub(super) enum ToCoordinator {
     /// Ctrl-C.
     Interrupt,
     /// The response to the request with this number, in JSON; or why it failed.
-    Response(u64, Result<serde_json::Value, String>),
+    Response(u64, Result<serde_json::Value, RelayError>),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -65,7 +61,7 @@ pub(super) enum FromCoordinator {
     Done(Result<(), Failed>),
 }
 
-/// What the coordinator needs the API server for.
+/// What the coordinator needs the command for.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Request {
     /// The pods of the run that were evicted or deleted.
@@ -73,11 +69,20 @@ pub(super) enum Request {
     DeletePod {
         name: String,
         is_graceful: bool,
+        /// The pods of other members that do not respond.
+        silent: Vec<String>,
     },
     /// The address of the pod that replaces a deleted one.
     Replacement {
         name: String,
     },
+    /// Waits until the replacements are ready.
+    Readiness,
+    /// The run is about to write keys below this prefix that must not stay.
+    WritingKeys {
+        prefix: String,
+    },
+    RemovedKeys,
 }
 
 /// A [`RunError`], as far as its exit code and its text go.
@@ -93,6 +98,7 @@ impl From<RunError> for Failed {
         let text = error.to_string();
         match error {
             RunError::Unavailable(_) | RunError::NotAllowed(_) | RunError::Refused(_) => Self::Refused(text),
+            RunError::Testbed(TestbedError::Kubernetes(error)) if error.is_rejection() => Self::Refused(text),
             RunError::Internal(_) => Self::Internal(text),
             _ => Self::NotCarriedOut(text),
         }

@@ -158,10 +158,13 @@ impl Summary<'_> {
         let word = format!("{:<9}", verdict_word(result.verdict).to_uppercase());
         let lead = format!("  {} ", self.screen.paint(result.verdict.tone().style, &word));
         for (index, sentence) in verdict(result).iter().enumerate() {
+            let (sentence, command) = split_command(sentence);
             match index {
                 0 => self.line(&lead, sentence),
                 _ => self.label("", sentence),
             }
+            // Wrapped, it would be pasted as several commands.
+            self.text.extend(command.map(|command| format!("{:14}{command}\n", "")));
         }
     }
 
@@ -313,6 +316,13 @@ impl Summary<'_> {
             self.line("    ", note);
         }
     }
+}
+
+/// A sentence up to its colon, and the command in backticks that it ends with, if any.
+fn split_command(sentence: &str) -> (&str, Option<&str>) {
+    let colon = sentence.find(": `");
+    let split = colon.and_then(|colon| Some((&sentence[..=colon], sentence[colon..].strip_prefix(": `")?.strip_suffix('`')?)));
+    split.map_or((sentence, None), |(sentence, command)| (sentence, Some(command)))
 }
 
 /// A fault with what was done, or why nothing was.

@@ -43,7 +43,7 @@ impl Fault for Kill {
     }
 
     fn facts(&self) -> Facts<'_> {
-        Facts { aim: Aim::Down(self.target), lasts: self.restart_after.0, needs: &[Capability::Kill, Capability::Start] }
+        Facts { aim: Aim::Down(self.target), lasts: self.restart_after.0, needs: needs_to_kill(self.target) }
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
@@ -69,7 +69,7 @@ impl Fault for Terminate {
     }
 
     fn facts(&self) -> Facts<'_> {
-        Facts { aim: Aim::Down(self.target), lasts: self.restart_after.0, needs: &[Capability::Terminate, Capability::Start] }
+        Facts { aim: Aim::Down(self.target), lasts: self.restart_after.0, needs: needs_to_terminate(self.target) }
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
@@ -91,7 +91,7 @@ impl Fault for Restart {
     }
 
     fn facts(&self) -> Facts<'_> {
-        Facts { aim: Aim::Down(self.target), lasts: Duration::ZERO, needs: &[Capability::Terminate, Capability::Start] }
+        Facts { aim: Aim::Down(self.target), lasts: Duration::ZERO, needs: needs_to_terminate(self.target) }
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
@@ -121,7 +121,7 @@ impl Fault for CrashLoop {
     }
 
     fn facts(&self) -> Facts<'_> {
-        Facts { aim: Aim::Down(self.target), lasts: self.lasts.0, needs: &[Capability::Kill, Capability::Start] }
+        Facts { aim: Aim::Down(self.target), lasts: self.lasts.0, needs: needs_to_kill(self.target) }
     }
 
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
@@ -219,6 +219,20 @@ impl Fault for Disconnect {
             let injection = sort_out(&executor, executor.each(&target.members, ProcessOperation::Disconnect).await)?;
             Ok(Injection { heal: Box::pin(undo(executor, injection.members.clone(), ProcessOperation::Reconnect)), ..injection })
         })
+    }
+}
+
+fn needs_to_kill(target: Target) -> &'static [Capability] {
+    match target {
+        Target::Majority | Target::All => &[Capability::Kill, Capability::Start, Capability::LoseQuorum],
+        _ => &[Capability::Kill, Capability::Start],
+    }
+}
+
+fn needs_to_terminate(target: Target) -> &'static [Capability] {
+    match target {
+        Target::Majority | Target::All => &[Capability::Terminate, Capability::Start, Capability::LoseQuorum],
+        _ => &[Capability::Terminate, Capability::Start],
     }
 }
 

@@ -65,6 +65,17 @@ impl Aim<'_> {
         }
     }
 
+    /// How many members it takes down in a cluster of this size, at most.
+    pub fn members_down(self, size: usize) -> usize {
+        let (Self::Down(target) | Self::Alone(target)) = self else { return 0 };
+        match target {
+            Target::Member(_) | Target::Leader | Target::Follower | Target::Any => 1,
+            Target::Minority => size.saturating_sub(1) / 2,
+            Target::Majority => size / 2 + 1,
+            Target::All => size,
+        }
+    }
+
     /// What it hits in the cluster as it is.
     pub(super) fn resolve(self, cluster: &ClusterState) -> Result<ResolvedTarget, NoTarget> {
         let (size, up) = (cluster.health.len(), cluster.up().count());

@@ -32,6 +32,8 @@ pub enum Capability {
     Terminate,
     /// Stopping a member's process without ending it.
     Pause,
+    /// Taking down a majority of the members at once.
+    LoseQuorum,
     /// Starting a member again.
     Start,
     /// Starting another etcd on a member's data.
@@ -95,6 +97,7 @@ impl fmt::Display for Capability {
             Self::Kill => "kill a member",
             Self::Terminate => "terminate a member",
             Self::Pause => "pause a member",
+            Self::LoseQuorum => "safely take down a majority of its members",
             Self::Start => "start a member again",
             Self::Replace => "replace the etcd of a member",
             Self::Rejoin => "start a member on an empty disk",

@@ -21,6 +21,7 @@ pub mod local;
 mod member;
 mod prepare;
 mod settings;
+pub mod shell;
 
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr};
@@ -32,6 +33,7 @@ use std::time::Duration;
 use ticketcd_history::MemberIndex;
 use tokio::task::JoinSet;
 
+pub use backends::{CoordinatorSite, Provided};
 pub use capabilities::{Capabilities, Capability, MissingCapability};
 pub use driver::Server;
 pub use error::{EngineError, TestbedError};

@@ -78,16 +78,27 @@ pub(super) async fn build(etcd: &EtcdBinary, run: &str) -> Result<GenericImage, 
     image.with_dockerfile_string(recipe).build_image().await.map_err(failed("build an image of etcd"))
 }
 
-/// The files of the image: where each is here, and where it goes. The error is why they cannot be copied.
-fn files(etcd: &Path) -> Result<Vec<(PathBuf, PathBuf)>, String> {
+/// Why an etcd cannot be copied into an image.
+#[derive(Debug, thiserror::Error)]
+enum NotCopyable {
+    #[error("{}", io_reason(.0))]
+    Unreadable(std::io::Error),
+    #[error("it is a script, and starts files that an image would not have")]
+    Script,
+    #[error("ldd: {}", io_reason(.0))]
+    Ldd(std::io::Error),
+}
+
+/// The files of the image: where each is here, and where it goes.
+fn files(etcd: &Path) -> Result<Vec<(PathBuf, PathBuf)>, NotCopyable> {
     let mut magic = [0; 4];
-    File::open(etcd).and_then(|mut file| file.read_exact(&mut magic)).map_err(|error| io_reason(&error))?;
+    File::open(etcd).and_then(|mut file| file.read_exact(&mut magic)).map_err(NotCopyable::Unreadable)?;
     if magic != ELF {
-        return Err("it is a script, and starts files that an image would not have".to_owned());
+        return Err(NotCopyable::Script);
     }
     let mut files = vec![(etcd.to_owned(), PathBuf::from(ETCD))];
     let loaded = Command::new("ldd").arg(etcd).env_clear().env("LC_ALL", "C").env("PATH", "/usr/bin:/bin").output();
-    let loaded = loaded.map_err(|error| format!("ldd: {}", io_reason(&error)))?;
+    let loaded = loaded.map_err(NotCopyable::Ldd)?;
     // It exits with 1 for a static program, which loads nothing.
     files.extend(libraries(&String::from_utf8_lossy(&loaded.stdout)).into_iter().map(|path| (path.clone(), path)));
     Ok(files)

@@ -18,7 +18,7 @@ use super::preflight::{self, FoundMember};
 use super::{DEFAULT_PREFIX, External, ExternalError, capabilities, store};
 use crate::etcd::{Client, ClientError, Security, variables};
 use crate::release::{self, Version};
-use crate::testbed::{Cluster, Prepared, TestbedError};
+use crate::testbed::{Cluster, Prepared, TestbedError, shell};
 
 /// An existing cluster.
 #[derive(Clone, Debug)]
@@ -95,9 +95,37 @@ impl Prepared {
         self.existing().map_or(&[], |cluster| &cluster.notices)
     }
 
+    /// Whether each endpoint that was named is one voting member, and the cluster lists no other.
+    pub(in crate::testbed) fn names_exactly_the_members(&self) -> bool {
+        self.notices().iter().all(|notice| matches!(notice, Notice::Learner { .. }))
+    }
+
     /// Whether the keys of the run are removed at its end: where the cluster outlives it.
     pub fn removes_keys(&self) -> bool {
-        self.cluster.external.as_ref().is_some_and(|external| !external.keeps_keys())
+        self.cluster.exists() && !self.cluster.external.as_ref().is_some_and(External::keeps_keys)
+    }
+
+    /// A client of each member that exists already.
+    pub async fn existing_clients(&self) -> Result<Vec<Client>, TestbedError> {
+        let Some(cluster) = self.existing() else { return Ok(Vec::new()) };
+        let mut clients = Vec::new();
+        for member in &cluster.members {
+            clients.push(Client::connect(&member.endpoint, &cluster.security, 1).await?);
+        }
+        Ok(clients)
+    }
+
+    /// The shell command that removes these keys from a cluster that exists already. A password comes from ETCDCTL_PASSWORD.
+    pub fn clean_command(&self, keys: &Keyspace) -> Option<String> {
+        let cluster = self.existing()?;
+        let security = &cluster.security;
+        let files = [("cacert", &security.ca_certificate), ("cert", &security.certificate), ("key", &security.key)];
+        let mut words = vec![leftovers::clean_command(keys.prefix(), &cluster.endpoints().join(","))];
+        words.extend(files.iter().filter_map(|(name, file)| Some(shell::option(name, &file.as_ref()?.to_string_lossy()))));
+        words.extend(security.server_name.iter().map(|name| shell::option("server-name", name)));
+        words.extend(security.skip_verification.then(|| "--insecure-skip-tls-verify".to_owned()));
+        words.extend(security.user.iter().map(|(name, _)| shell::option("user", name)));
+        Some(words.join(" "))
     }
 
     /// Whether the run may read and write its keys, and there are none yet.

@@ -16,6 +16,7 @@ use ticketcd_judge::explain::quantity::counted;
 use super::{DEFAULT_PREFIX, heal};
 use crate::etcd::{Client, Endpoint};
 use crate::release;
+use crate::testbed::shell;
 
 /// How long the cluster may take for one answer: nobody waits for this.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -93,8 +94,7 @@ pub fn broken_at(endpoints: &[Endpoint]) -> Vec<Leftover> {
 }
 
 fn broken(run: &OpenRun) -> Vec<Leftover> {
-    let directory = run.directory.display().to_string();
-    let directory = if directory.contains(char::is_whitespace) { format!("'{directory}'") } else { directory };
+    let directory = shell::word(&run.directory.to_string_lossy());
     let broken = |member| Leftover(format!("a run that was killed left {member} broken: heal it with `ticketcd heal {directory}`"));
     heal::read(&run.directory).unwrap_or_default().into_iter().map(|heal| broken(heal.member)).collect()
 }
@@ -163,7 +163,12 @@ async fn count(client: &Client, prefix: &str) -> Option<u64> {
 
 /// What to do about keys below a prefix.
 fn removal(client: &Client, prefix: &str) -> String {
-    format!("remove them with `ticketcd dataset clean --prefix {prefix} --endpoints {}`", client.endpoint())
+    format!("remove them with `{}`", clean_command(prefix, &client.endpoint().to_string()))
+}
+
+/// The command that removes the keys below a prefix, without credentials.
+pub(super) fn clean_command(prefix: &str, endpoints: &str) -> String {
+    format!("ticketcd dataset clean {} {}", shell::option("prefix", prefix), shell::option("endpoints", endpoints))
 }
 
 #[cfg(test)]

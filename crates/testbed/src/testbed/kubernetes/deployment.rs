@@ -1,5 +1,7 @@
 //! The objects of a run from their creation to their deletion, as the user's machine sees them. Everything here blocks.
 
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use itertools::Itertools as _;
@@ -7,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
 use super::kubectl::{Kubectl, Permission};
-use super::manifests::Manifests;
+use super::manifests::{COORDINATOR, Manifests};
 use super::pod::{Obstacle, Pod};
 use super::{KubernetesError, START_TIMEOUT};
 use crate::terminal::{Screen, note};
@@ -24,7 +26,14 @@ const PERMISSIONS: [Permission; 7] = [
     Permission { verb: "list", group: "", resource: "events" },
 ];
 
-const DELETE_PODS: Permission = Permission { verb: "delete", group: "", resource: "pods" };
+/// What the deletion of members needs besides: most of it to prove that they will come back.
+const DELETION_PERMISSIONS: [Permission; 5] = [
+    Permission { verb: "delete", group: "", resource: "pods" },
+    Permission { verb: "list", group: "apps", resource: "statefulsets" },
+    Permission { verb: "list", group: "", resource: "persistentvolumeclaims" },
+    Permission { verb: "list", group: "policy", resource: "poddisruptionbudgets" },
+    Permission { verb: "list", group: "", resource: "services" },
+];
 
 /// Pause between two looks at the pods.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -32,11 +41,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// After so long, what is still awaited is named.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// The objects of a run. Dropping it deletes them.
+/// The objects of a run. Dropping it deletes them, unless they were [released](Self::release).
 #[derive(Debug)]
 pub struct Deployment {
     kubectl: Kubectl,
     manifests: Manifests,
+    is_released: AtomicBool,
 }
 
 /// A pod of the run that something else has ended.
@@ -49,7 +59,7 @@ pub struct Disruption {
 impl Deployment {
     /// Whether the user may do all that a run does.
     pub fn check_permissions(kubectl: &Kubectl, deletes_pods: bool) -> Result<(), KubernetesError> {
-        let needed: Vec<Permission> = PERMISSIONS.into_iter().chain(deletes_pods.then_some(DELETE_PODS)).collect();
+        let needed: Vec<Permission> = PERMISSIONS.into_iter().chain(DELETION_PERMISSIONS.into_iter().filter(|_| deletes_pods)).collect();
         let missing = kubectl.missing(&needed)?;
         if missing.is_empty() {
             return Ok(());
@@ -61,7 +71,7 @@ impl Deployment {
     /// Creates the owner, and then what it owns.
     pub fn create(kubectl: Kubectl, manifests: Manifests) -> Result<Self, KubernetesError> {
         let owner = kubectl.create("create the coordinator's Job", &[manifests.owner()])?;
-        let deployment = Self { kubectl, manifests };
+        let deployment = Self { kubectl, manifests, is_released: AtomicBool::new(false) };
         let owned = deployment.manifests.owned(owner.first().and_then(|job| job["metadata"]["uid"].as_str()).unwrap_or_default());
         if !owned.is_empty() {
             deployment.kubectl.create("create the pods of members and drivers", &owned)?;
@@ -77,6 +87,7 @@ impl Deployment {
         let began = Instant::now();
         let roles = self.manifests.roles();
         let mut has_named_delay = false;
+        let mut failing_pulls = HashMap::new();
         while !interrupted.is_cancelled() {
             let listed = self.kubectl.pods(&self.manifests.selector())?;
             let pods: Vec<Option<&Pod>> = roles.iter().map(|role| listed.iter().find(|pod| pod.role() == *role)).collect();
@@ -84,7 +95,7 @@ impl Deployment {
             let Some((role, pod)) = awaited.clone().next() else { return Ok(pods.into_iter().flatten().cloned().collect()) };
             let waited = began.elapsed();
             for (role, pod) in awaited {
-                self.check_progress(role, *pod, waited)?;
+                self.check_progress(role, *pod, waited, &mut failing_pulls)?;
             }
             if waited > START_TIMEOUT {
                 return Err(KubernetesError::NotStarted { role: role.clone(), reason: self.delay(*pod) });
@@ -97,8 +108,14 @@ impl Deployment {
         Err(KubernetesError::Interrupted)
     }
 
-    /// Whether a pod that does not run yet may still do so.
-    fn check_progress(&self, role: &str, pod: Option<&Pod>, waited: Duration) -> Result<(), KubernetesError> {
+    /// Whether a pod that does not run yet may still do so. `failing_pulls` has the time of the first failure, by role and image.
+    fn check_progress(
+        &self,
+        role: &str,
+        pod: Option<&Pod>,
+        waited: Duration,
+        failing_pulls: &mut HashMap<(String, String), Instant>,
+    ) -> Result<(), KubernetesError> {
         let role = role.to_owned();
         let Some(pod) = pod else {
             // A quota or an admission policy rejects the pods of a Job silently.
@@ -109,7 +126,11 @@ impl Deployment {
             Some(Obstacle::Unschedulable(reason)) if waited > self.manifests.settings.schedule_timeout.0 => {
                 Err(KubernetesError::Unschedulable { role, reason })
             }
-            Some(Obstacle::NotPulled { image, reason }) => Err(KubernetesError::NotPulled { image, reason }),
+            Some(Obstacle::NotPulled { image, reason, is_retried }) => {
+                let since = failing_pulls.entry((role, image.clone())).or_insert_with(Instant::now);
+                let may_succeed = is_retried && since.elapsed() < self.manifests.settings.pull_timeout.0;
+                if may_succeed { Ok(()) } else { Err(KubernetesError::NotPulled { image, reason }) }
+            }
             Some(Obstacle::NotStarted(reason)) => Err(KubernetesError::NotStarted { role, reason }),
             Some(Obstacle::Unschedulable(_)) | None => Ok(()),
         }
@@ -130,10 +151,35 @@ impl Deployment {
         };
         Ok(ran.iter().filter_map(disruption).collect())
     }
+
+    /// Waits until the coordinator's container has ended, and returns its exit code. `None` when its pod is gone, or the wait is over
+    /// first. The API server may be unavailable meanwhile.
+    pub fn await_coordinator(&self, timeout: Duration, interrupted: &CancellationToken) -> Option<i64> {
+        let deadline = Instant::now() + timeout;
+        loop {
+            if let Ok(pods) = self.kubectl.pods(&self.manifests.selector())
+                && let Some(code) = pods.iter().find(|pod| pod.role() == COORDINATOR)?.exit_code(COORDINATOR)
+            {
+                return Some(code);
+            }
+            if interrupted.is_cancelled() || Instant::now() >= deadline {
+                return None;
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+    }
+
+    /// Leaves the objects to Kubernetes, which deletes them after the coordinator has ended.
+    pub fn release(&self) {
+        self.is_released.store(true, Ordering::Relaxed);
+    }
 }
 
 impl Drop for Deployment {
     fn drop(&mut self) {
+        if *self.is_released.get_mut() {
+            return;
+        }
         if let Err(error) = self.kubectl.delete("job", &self.manifests.name, None) {
             tracing::warn!("{error}; Kubernetes deletes it when it has ended");
         }

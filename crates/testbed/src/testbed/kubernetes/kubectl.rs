@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use ticketcd_history::io_reason;
 
 use super::KubernetesError;
+use super::manifests::ROLE_LABEL;
 use super::pod::{Pod, clause};
 use crate::testbed::settings::Kubernetes;
 
@@ -21,6 +22,8 @@ pub struct Kubectl {
     pub namespace: String,
     /// The URL of the API server.
     pub server: String,
+    /// Whether manifests have fields that the user wrote, whose misspelling the API server would ignore. Validation takes time.
+    validates: bool,
 }
 
 /// A verb on a resource.
@@ -46,6 +49,7 @@ impl Kubectl {
             context: text("/contexts/0/name").unwrap_or_default(),
             namespace: settings.namespace.clone().or_else(|| text("/contexts/0/context/namespace")).unwrap_or_else(|| "default".to_owned()),
             server: text("/clusters/0/cluster/server").unwrap_or_default(),
+            validates: !settings.pod.security_context.is_empty(),
         })
     }
 
@@ -64,7 +68,8 @@ impl Kubectl {
     /// Creates objects, and returns them as the API server has them.
     pub(super) fn create(&self, what: &str, objects: &[Value]) -> Result<Vec<Value>, KubernetesError> {
         let list = json!({ "apiVersion": "v1", "kind": "List", "items": objects });
-        let created = self.request(what, &["create", "--validate=false", "-o=json", "-f=-"], Some(&list))?;
+        let validation = if self.validates { "--validate=strict" } else { "--validate=false" };
+        let created = self.request(what, &["create", validation, "-o=json", "-f=-"], Some(&list))?;
         Ok(items(created))
     }
 
@@ -82,9 +87,20 @@ impl Kubectl {
     }
 
     /// The pods with a label selector, by name.
-    pub fn pods(&self, selector: &str) -> Result<Vec<Pod>, KubernetesError> {
+    pub(super) fn pods(&self, selector: &str) -> Result<Vec<Pod>, KubernetesError> {
         let listed = self.request("list pods", &["get", "pods", "-o=json", &format!("--selector={selector}")], None)?;
         Ok(items(listed).into_iter().map(Pod::new).collect())
+    }
+
+    /// The same without the pods of runs, whose further labels may match.
+    pub fn member_pods(&self, selector: &str) -> Result<Vec<Pod>, KubernetesError> {
+        self.pods(&format!("{selector},!{ROLE_LABEL}"))
+    }
+
+    /// The objects that `kubectl get` lists with these arguments.
+    pub(super) fn objects(&self, arguments: &[&str]) -> Result<Vec<Value>, KubernetesError> {
+        let what = format!("list {}", arguments.join(" "));
+        Ok(items(self.request(&what, &[&["get", "-o=json"], arguments].concat(), None)?))
     }
 
     /// The last warning about an object, if there is one and the user may read it.
@@ -95,7 +111,7 @@ impl Kubectl {
     }
 
     /// Requests that an object is deleted, with a grace period in seconds or its own. What it owns follows.
-    pub fn delete(&self, kind: &str, name: &str, grace_seconds: Option<u32>) -> Result<(), KubernetesError> {
+    pub(super) fn delete(&self, kind: &str, name: &str, grace_seconds: Option<u32>) -> Result<(), KubernetesError> {
         let grace = format!("--grace-period={}", grace_seconds.map_or(-1, i64::from));
         let arguments = ["delete", "--wait=false", "--ignore-not-found", "-o=name", &grace, kind, name];
         let mut command = self.command();

@@ -1,11 +1,11 @@
-//! The objects of a run. All meet the Pod Security level `restricted`.
+//! The objects of a run. Unless the settings change their security context, all meet the Pod Security level `restricted`.
 //!
 //! The coordinator's Job owns the others. It ends when the command disconnects, or at its deadline, and Kubernetes then deletes it with
 //! all that it owns.
 
 use std::time::Duration;
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::driver::DriverIndex;
 
@@ -13,6 +13,7 @@ use super::KubernetesError;
 use super::supervisor::{LOADER, PROGRAM};
 use crate::testbed::Cluster;
 use crate::testbed::settings::Kubernetes;
+use crate::testbed::settings::pod::Resources;
 
 /// Names the image of ticketcd where the settings do not.
 pub const IMAGE_VARIABLE: &str = "TICKETCD_IMAGE";
@@ -35,6 +36,9 @@ pub(super) const DATA_DIRECTORY: &str = "/var/lib/etcd/data";
 
 /// The user `nonroot` of distroless images.
 const USER: u32 = 65_532;
+
+/// How long a Job that has ended stays, with all that it owns: the command must still find out how its pod ended.
+const FINISHED_SECONDS: u32 = 20;
 
 /// What the objects of a run are made from.
 #[derive(Clone, Debug)]
@@ -91,7 +95,7 @@ impl Manifests {
     pub(super) fn owner(&self) -> Value {
         let spec = json!({
             "activeDeadlineSeconds": self.deadline.as_secs(),
-            "ttlSecondsAfterFinished": 0,
+            "ttlSecondsAfterFinished": FINISHED_SECONDS,
             "backoffLimit": 0,
             "template": self.load_pod(COORDINATOR, &["pod".to_owned(), "hold".to_owned()]),
         });
@@ -127,30 +131,31 @@ impl Manifests {
             mounts.push(json!({ "name": "secret", "mountPath": SECRET_DIRECTORY, "readOnly": true }));
         }
         let command: Vec<&str> = [PROGRAM].into_iter().chain(arguments.iter().map(String::as_str)).collect();
-        let resources = resources(&self.settings.load_cpu, &self.settings.load_memory);
-        let mut container = container(role, &self.ticketcd_image, &command, &resources, mounts);
+        let resources = self.resources(&self.settings.load_cpu, &self.settings.load_memory);
+        let mut container = self.container(role, &self.ticketcd_image, &command, &resources, mounts);
         container["env"] = json!([pod_ip(), { "name": "HOME", "value": WORK_DIRECTORY }, { "name": "TMPDIR", "value": WORK_DIRECTORY }]);
-        json!({ "metadata": { "labels": self.labels(role) }, "spec": self.pod_spec(role, &container, volumes) })
+        json!({ "metadata": self.pod_metadata(role, json!({})), "spec": self.pod_spec(role, &container, volumes) })
     }
 
     /// A bare pod: no controller may replace or restart a member behind the run's back.
     fn member(&self, member: MemberIndex, image: &str, owner_uid: &str) -> Value {
         let role = member.name();
-        let resources = resources(&self.settings.member_cpu, &self.settings.member_memory);
+        let resources = self.resources(&self.settings.member_cpu, &self.settings.member_memory);
         let supervisor = json!({ "name": "supervisor", "mountPath": SUPERVISOR_DIRECTORY });
         let install = [PROGRAM, "pod", "install", SUPERVISOR_DIRECTORY];
-        let install = container("install", &self.ticketcd_image, &install, &resources, vec![supervisor.clone()]);
+        let install = self.container("install", &self.ticketcd_image, &install, &resources, vec![supervisor.clone()]);
         let [loader, program] = [LOADER, PROGRAM].map(|file| format!("{SUPERVISOR_DIRECTORY}/{file}"));
         let arguments = self.listening("member");
         let loading = [loader.as_str(), "--library-path", SUPERVISOR_DIRECTORY, program.as_str()];
         let command: Vec<&str> = loading.into_iter().chain(arguments.iter().map(String::as_str)).collect();
         let mut etcd =
-            container("etcd", image, &command, &resources, vec![supervisor, json!({ "name": "data", "mountPath": DATA_VOLUME })]);
+            self.container("etcd", image, &command, &resources, vec![supervisor, json!({ "name": "data", "mountPath": DATA_VOLUME })]);
         etcd["env"] = json!([pod_ip()]);
         let mut spec = self.pod_spec("member", &etcd, vec![json!({ "name": "supervisor", "emptyDir": {} }), self.data_volume()]);
         spec["initContainers"] = json!([install]);
         spec["activeDeadlineSeconds"] = self.deadline.as_secs().into();
-        json!({ "apiVersion": "v1", "kind": "Pod", "metadata": self.metadata(&format!("{}-{role}", self.name), &role, Some(owner_uid)), "spec": spec })
+        let metadata = self.pod_metadata(&role, self.metadata(&format!("{}-{role}", self.name), &role, Some(owner_uid)));
+        json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec })
     }
 
     fn data_volume(&self) -> Value {
@@ -177,13 +182,67 @@ impl Manifests {
             "automountServiceAccountToken": false,
             "enableServiceLinks": false,
             "imagePullSecrets": pull_secrets,
-            "securityContext": {
-                "runAsNonRoot": true, "runAsUser": USER, "runAsGroup": USER, "fsGroup": USER, "seccompProfile": { "type": "RuntimeDefault" },
-            },
+            "securityContext": self.security_context(),
+            "nodeSelector": self.settings.pod.node_selector,
+            "tolerations": self.settings.pod.tolerations,
             "affinity": { "podAntiAffinity": { "preferredDuringSchedulingIgnoredDuringExecution": avoided } },
             "containers": [container],
             "volumes": volumes,
         })
+    }
+
+    fn security_context(&self) -> Value {
+        let mut context = json!({ "runAsNonRoot": true, "seccompProfile": { "type": "RuntimeDefault" } });
+        if self.settings.pod.default_ids {
+            for field in ["runAsUser", "runAsGroup", "fsGroup"] {
+                context[field] = USER.into();
+            }
+        }
+        for (field, value) in &self.settings.pod.security_context {
+            context[field] = value.clone();
+        }
+        context
+    }
+
+    fn container(&self, name: &str, image: &str, command: &[&str], resources: &Resources, mounts: Vec<Value>) -> Value {
+        let mut container = json!({
+            "name": name,
+            "image": image,
+            "command": command,
+            "resources": resources,
+            "volumeMounts": mounts,
+            // So that the status of a pod says why it failed.
+            "terminationMessagePolicy": "FallbackToLogsOnError",
+            "securityContext": { "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": { "drop": ["ALL"] } },
+        });
+        if let Some(policy) = self.settings.pod.image_pull_policy {
+            container["imagePullPolicy"] = json!(policy);
+        }
+        container
+    }
+
+    /// The request and the limit of `cpu` and `memory` are equal: a measurement must not depend on what a node has to spare.
+    fn resources(&self, cpu: &Option<String>, memory: &Option<String>) -> Resources {
+        let mut resources = self.settings.pod.resources.clone();
+        for (name, quantity) in [("cpu", cpu), ("memory", memory)] {
+            let entry = quantity.clone().map(|quantity| (name.to_owned(), quantity));
+            resources.requests.extend(entry.clone());
+            resources.limits.extend(entry);
+        }
+        resources
+    }
+
+    /// Adds the labels and annotations of a pod to its metadata. The run's own labels win.
+    fn pod_metadata(&self, role: &str, mut metadata: Value) -> Value {
+        let mut labels = self.labels(role);
+        for (key, value) in &self.settings.pod.labels {
+            if labels.get(key).is_none() {
+                labels[key] = json!(value);
+            }
+        }
+        metadata["labels"] = labels;
+        metadata["annotations"] = json!(self.settings.pod.annotations);
+        metadata
     }
 
     fn labels(&self, role: &str) -> Value {
@@ -200,26 +259,46 @@ impl Manifests {
     }
 }
 
-fn container(name: &str, image: &str, command: &[&str], resources: &Value, mounts: Vec<Value>) -> Value {
-    json!({
-        "name": name,
-        "image": image,
-        "command": command,
-        "resources": resources,
-        "volumeMounts": mounts,
-        // So that the status of a pod says why it failed.
-        "terminationMessagePolicy": "FallbackToLogsOnError",
-        "securityContext": { "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": { "drop": ["ALL"] } },
-    })
-}
-
-/// Requests and limits are equal: a measurement must not depend on what a node has to spare.
-fn resources(cpu: &Option<String>, memory: &Option<String>) -> Value {
-    let named = [("cpu", cpu), ("memory", memory)].into_iter();
-    let quantities: Map<String, Value> = named.filter_map(|(name, quantity)| Some((name.to_owned(), quantity.clone()?.into()))).collect();
-    json!({ "requests": quantities, "limits": quantities })
-}
-
 fn pod_ip() -> Value {
     json!({ "name": "POD_IP", "valueFrom": { "fieldRef": { "fieldPath": "status.podIP" } } })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_pod_settings_reach_every_pod_and_container() {
+        let pod = json!({
+            "labels": { "client": "etcd", RUN_LABEL: "other" },
+            "annotations": { "sidecar.istio.io/inject": "false" },
+            "node_selector": { "kubernetes.io/arch": "amd64" },
+            "tolerations": [{ "key": "etcd", "operator": "Exists" }],
+            "resources": { "requests": { "ephemeral-storage": "20Gi", "cpu": "1" } },
+            "security_context": { "supplementalGroups": [7] },
+            "default_ids": false,
+            "image_pull_policy": "Never",
+        });
+        let settings = serde_json::from_value(json!({ "ticketcd_image": "ticketcd", "member_cpu": "2", "pod": pod })).unwrap();
+        let cluster = Cluster { members: 1, image: Some("etcd".to_owned()), kubernetes: Some(settings), ..Cluster::default() };
+        let manifests = Manifests::new(&cluster, 1, Duration::from_secs(60), String::new()).unwrap();
+        let list = manifests.list();
+        let objects = list["items"].as_array().unwrap();
+        assert_eq!(objects.len(), 3);
+        for (object, cpu) in objects.iter().zip(["1", "2", "1"]) {
+            let created = object.pointer("/spec/template").unwrap_or(object);
+            assert_eq!(created["metadata"]["labels"]["client"], "etcd");
+            assert_eq!(created["metadata"]["labels"][RUN_LABEL], manifests.name);
+            assert_eq!(created["metadata"]["annotations"], pod["annotations"]);
+            let spec = &created["spec"];
+            assert_eq!(spec["nodeSelector"], pod["node_selector"]);
+            assert_eq!(spec["tolerations"], pod["tolerations"]);
+            let context = json!({ "runAsNonRoot": true, "seccompProfile": { "type": "RuntimeDefault" }, "supplementalGroups": [7] });
+            assert_eq!(spec["securityContext"], context);
+            for container in ["initContainers", "containers"].iter().filter_map(|kind| spec[kind].as_array()).flatten() {
+                assert_eq!(container["imagePullPolicy"], "Never");
+                assert_eq!(container["resources"]["requests"], json!({ "ephemeral-storage": "20Gi", "cpu": cpu }));
+            }
+        }
+    }
 }

@@ -15,7 +15,7 @@ use ticketcd_history::{MemberIndex, io_reason};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
-use super::supervisor::{Greeting, HEARTBEAT, Notice, Request};
+use super::supervisor::{Greeting, HEARTBEAT, Notice, Request, SpawnError};
 use super::{CONTROL_PORT, KubernetesError};
 use crate::net::control::{self, Token};
 use crate::release::Reported;
@@ -37,15 +37,17 @@ pub(super) fn connect(index: MemberIndex, address: IpAddr, token: &Token, image:
         Ok((stream, greeting))
     };
     let (stream, greeting) = greet().map_err(|error| KubernetesError::Unreachable { role: index.name(), reason: io_reason(&error) })?;
-    let reported = greeting.and_then(|output| Reported::parse(&output).ok_or_else(|| "its --version output is not etcd's".to_owned()));
-    Ok((stream, reported.map_err(|reason| KubernetesError::NoEtcd { image: image.to_owned(), reason })?))
+    let no_etcd = |reason: String| KubernetesError::NoEtcd { image: image.to_owned(), reason };
+    let output = greeting.map_err(|error| no_etcd(error.to_string()))?;
+    let reported = Reported::parse(&output).ok_or_else(|| no_etcd("its --version output is not etcd's".to_owned()))?;
+    Ok((stream, reported))
 }
 
 /// What the supervisor has reported.
 #[derive(Debug, Default)]
 struct State {
     /// How the start that was requested last went, once that is known.
-    start: Option<Result<(), String>>,
+    start: Option<Result<(), SpawnError>>,
     is_paused: bool,
     is_lost: bool,
 }
@@ -109,8 +111,8 @@ impl Driver for PodMember {
         self.state.send_modify(|state| state.start = None);
         self.request(&self.start)?;
         self.await_state(|state| state.start.is_some()).await;
-        let started = self.state.borrow().start.clone().unwrap_or_else(|| Err("its pod was lost".to_owned()));
-        started.map_err(|reason| TestbedError::Failed { what: format!("start {}", self.name), reason })
+        let started = self.state.borrow().start.clone().unwrap_or(Err(SpawnError::PodLost));
+        started.map_err(|error| TestbedError::Failed { what: format!("start {}", self.name), reason: error.to_string() })
     }
 
     async fn end(&self, signal: Signal, _: &Lifecycle) -> Result<(), TestbedError> {

@@ -1,7 +1,7 @@
 //! Members in pods.
 //!
 //! Only the user's machine talks to the API server, through `kubectl`: it creates the objects of a run ([`Deployment`]) and starts the
-//! run in the pod of the coordinator. That has no service account token. It reaches the other pods by their addresses ([`MemberPods`]).
+//! run in the pod of the coordinator. That has no service account token. It reaches the other pods by their addresses ([`RunPods`]).
 //!
 //! The first process of a member's pod is a [`supervisor`], which starts etcd and sends it signals: faults need no privileges, and a
 //! member that was killed starts again on its data, at its address. Link proxies are in the coordinator, and only in the way of traffic
@@ -9,9 +9,11 @@
 
 mod deletion;
 mod deployment;
+mod existing;
 mod kubectl;
 pub mod manifests;
 mod member;
+mod object;
 mod pod;
 pub mod supervisor;
 
@@ -24,9 +26,10 @@ use serde::{Deserialize, Serialize};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::run_info::EtcdInfo;
 
-pub use super::error::KubernetesError;
-pub use deletion::{DeletablePods, PodDeleter};
+pub use super::error::{KubernetesError, RelayError};
+pub use deletion::{DeletionGuard, PodDeleter, REPLACEMENT_TIMEOUT, Survey};
 pub use deployment::{Deployment, Disruption};
+pub use existing::password_file;
 pub use kubectl::Kubectl;
 pub use pod::Pod;
 
@@ -37,7 +40,7 @@ use super::host::scratch;
 use super::lifecycle::Lifecycle;
 use super::member::Member;
 use super::prepare::Source;
-use super::{Access, Capabilities, Capability, Cluster, Maintenance, Prepared, StartOptions, Testbed, TestbedError, lock, start_proxy};
+use super::{Access, Capabilities, Capability, Cluster, Prepared, StartOptions, Testbed, TestbedError, lock, start_proxy};
 use crate::etcd::{Endpoint, Security};
 use crate::net::control::Token;
 use crate::net::{LinkTable, Side};
@@ -54,11 +57,11 @@ pub const CONTROL_PORT: u16 = 7379;
 const CLIENT_PORT: u16 = 2379;
 const PEER_PORT: u16 = 2380;
 
-/// What may be done on Kubernetes with these settings.
+/// What may be done on Kubernetes with these settings. Whether an existing cluster survives the loss of its quorum is known only from a
+/// [`Survey`].
 pub fn capabilities(cluster: &Cluster) -> Capabilities {
     if cluster.exists() {
-        let settings = cluster.external.clone().unwrap_or_default();
-        return deletion::allowing(settings.capabilities(), settings.allow.contains(&Maintenance::DeletePod));
+        return deletion::allowing(cluster.external.clone().unwrap_or_default().capabilities(), cluster.deletes_pods());
     }
     // A pod keeps its image and its volume.
     let own = cluster.own_capabilities().with(Capability::Replace, false).with(Capability::Rejoin, false);
@@ -66,8 +69,8 @@ pub fn capabilities(cluster: &Cluster) -> Capabilities {
 }
 
 /// A cluster as it is known outside of Kubernetes, where it cannot be started.
-pub fn described(cluster: &Cluster, etcd: EtcdInfo) -> Prepared {
-    Prepared { cluster: cluster.clone(), capabilities: capabilities(cluster), etcd, versions: Vec::new(), source: Arc::new(Elsewhere) }
+pub fn described(cluster: &Cluster, capabilities: Capabilities, etcd: EtcdInfo) -> Prepared {
+    Prepared { cluster: cluster.clone(), capabilities, etcd, versions: Vec::new(), source: Arc::new(Elsewhere) }
 }
 
 #[derive(Debug)]
@@ -80,33 +83,49 @@ impl Source for Elsewhere {
     }
 }
 
-/// The pods of the members that a run starts, in their order. Each runs a supervisor.
+/// The pods of a run, as the user's command found them before it started the coordinator.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct MemberPods {
-    pub addresses: Vec<IpAddr>,
+pub struct Layout {
+    pub coordinator: IpAddr,
+    /// The members that the run starts, in their order. Each pod runs a supervisor.
+    pub members: Vec<IpAddr>,
+    pub drivers: Vec<IpAddr>,
+    /// Admits the coordinator to members and drivers.
     pub token: Token,
+    /// The name and the client address of each pod of an existing cluster.
+    pub existing: Vec<(String, SocketAddr)>,
+    /// Whether that cluster would recover from the deletion of a majority.
+    pub survives_quorum_loss: bool,
 }
 
-impl MemberPods {
-    /// Connects to the supervisors, from the coordinator's pod. It blocks.
-    ///
-    /// # Errors
-    /// When one cannot be reached, or its image has no etcd.
-    pub fn prepare(&self, cluster: &Cluster) -> Result<Prepared, TestbedError> {
-        let mut supervisors = Vec::new();
-        let mut reported = Vec::new();
-        for (index, address) in (0..).map(MemberIndex).zip(&self.addresses) {
-            let (stream, etcd) = member::connect(index, *address, &self.token, cluster.image.as_deref().unwrap_or_default())?;
-            supervisors.push((*address, stream));
-            reported.push(etcd);
-        }
-        let versions: Vec<Version> = reported.iter().map(|etcd| etcd.version.clone()).collect();
-        // Nodes may have pulled one tag at different times. The oldest release has the most bugs.
-        let oldest = reported.into_iter().min_by(|left, right| left.version.cmp(&right.version));
-        let Reported { version, git_sha, go_version } = oldest.ok_or(TestbedError::NoEtcd(MemberIndex(0)))?;
-        let etcd = EtcdInfo { version: version.to_string(), git_sha, go_version, known_bad: known_bad(&version), ..EtcdInfo::default() };
-        Ok(Prepared { versions, source: Arc::new(Supervisors(Mutex::new(supervisors))), ..described(cluster, etcd) })
+/// What the coordinator's pod has to work with.
+#[derive(Clone, Debug)]
+pub struct RunPods {
+    pub layout: Layout,
+    pub deleter: Arc<dyn PodDeleter>,
+}
+
+/// Connects to the members, from the coordinator's pod. It blocks.
+pub(super) fn prepare(cluster: &Cluster, pods: Option<&RunPods>) -> Result<Prepared, TestbedError> {
+    let pods = pods.ok_or(KubernetesError::OnlyInRuns)?;
+    if cluster.exists() { existing::prepare(cluster, pods) } else { connect_to_supervisors(cluster, &pods.layout) }
+}
+
+fn connect_to_supervisors(cluster: &Cluster, layout: &Layout) -> Result<Prepared, TestbedError> {
+    let mut supervisors = Vec::new();
+    let mut reported = Vec::new();
+    for (index, address) in (0..).map(MemberIndex).zip(&layout.members) {
+        let (stream, etcd) = member::connect(index, *address, &layout.token, cluster.image.as_deref().unwrap_or_default())?;
+        supervisors.push((*address, stream));
+        reported.push(etcd);
     }
+    let versions: Vec<Version> = reported.iter().map(|etcd| etcd.version.clone()).collect();
+    // Nodes may have pulled one tag at different times. The oldest release has the most bugs.
+    let oldest = reported.into_iter().min_by(|left, right| left.version.cmp(&right.version));
+    let Reported { version, git_sha, go_version } = oldest.ok_or(TestbedError::NoEtcd(MemberIndex(0)))?;
+    let etcd = EtcdInfo { version: version.to_string(), git_sha, go_version, known_bad: known_bad(&version), ..EtcdInfo::default() };
+    let source = Arc::new(Supervisors(Mutex::new(supervisors)));
+    Ok(Prepared { cluster: cluster.clone(), capabilities: capabilities(cluster), etcd, versions, source })
 }
 
 /// The address of each member's pod and the connection to its supervisor, until the members are started.

@@ -6,10 +6,14 @@ use serde_json::Value;
 use ticketcd_history::driver::DriverIndex;
 
 use super::manifests::{DRIVER, ROLE_LABEL};
+use super::object;
 use crate::printable;
 
+/// Why a container waits for its image. The kubelet tries again.
+const PULL_FAILURES: [&str; 2] = ["ErrImagePull", "ImagePullBackOff"];
+
 /// Why a container waits, where waiting longer does not help.
-const PULL_FAILURES: [&str; 4] = ["ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"];
+const IMAGE_FAILURES: [&str; 2] = ["ErrImageNeverPull", "InvalidImageName"];
 const START_FAILURES: [&str; 3] = ["CreateContainerConfigError", "CreateContainerError", "RunContainerError"];
 
 /// A pod, as it was when it was listed. Texts of it are safe to print.
@@ -24,6 +28,7 @@ pub(super) enum Obstacle {
     NotPulled {
         image: String,
         reason: String,
+        is_retried: bool,
     },
     NotStarted(String),
 }
@@ -33,12 +38,16 @@ impl Pod {
         Self(object)
     }
 
+    pub(super) fn object(&self) -> &Value {
+        &self.0
+    }
+
     fn text(&self, pointer: &str) -> &str {
-        self.0.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
+        object::text(&self.0, pointer)
     }
 
     fn list(&self, pointer: &str) -> &[Value] {
-        self.0.pointer(pointer).and_then(Value::as_array).map_or(&[], Vec::as_slice)
+        object::list(&self.0, pointer)
     }
 
     fn condition(&self, kind: &str, status: &str) -> Option<&Value> {
@@ -69,7 +78,7 @@ impl Pod {
     }
 
     fn is_deleted(&self) -> bool {
-        !self.text("/metadata/deletionTimestamp").is_empty()
+        object::is_deleted(&self.0)
     }
 
     /// `coordinator`, `m1` or `d1`, for a pod of a run.
@@ -80,11 +89,17 @@ impl Pod {
         index.filter(|_| role == DRIVER).map_or_else(|| role.to_owned(), |position| DriverIndex { position }.name())
     }
 
-    /// Whether it comes back under its name and with its data when it is deleted.
-    pub fn survives_deletion(&self) -> bool {
-        let is_of_stateful_set = self.list("/metadata/ownerReferences").iter().any(|owner| owner["kind"] == "StatefulSet");
-        let is_persistent = |volume: &Value| volume.get("persistentVolumeClaim").or(volume.get("hostPath")).is_some();
-        is_of_stateful_set && self.list("/spec/volumes").iter().any(is_persistent)
+    pub(super) fn is_ready(&self) -> bool {
+        self.address().is_some() && self.condition("Ready", "True").is_some()
+    }
+
+    pub(super) fn is_owned_by(&self, owner: &Value) -> bool {
+        self.list("/metadata/ownerReferences").iter().any(|reference| reference["uid"] == owner["metadata"]["uid"])
+    }
+
+    /// The exit code of a container that has ended. A sidecar may keep the pod running after that.
+    pub(super) fn exit_code(&self, container: &str) -> Option<i64> {
+        self.containers().find(|status| status["name"] == container)?["state"]["terminated"]["exitCode"].as_i64()
     }
 
     pub(super) fn obstacle(&self) -> Option<Obstacle> {
@@ -115,9 +130,9 @@ fn container_obstacle(container: &Value) -> Option<Obstacle> {
     let waiting = &container["state"]["waiting"];
     let terminated = &container["state"]["terminated"];
     match waiting["reason"].as_str() {
-        Some(reason) if PULL_FAILURES.contains(&reason) => {
+        Some(reason) if PULL_FAILURES.contains(&reason) || IMAGE_FAILURES.contains(&reason) => {
             let image = printable::cell(container["image"].as_str().unwrap_or_default());
-            Some(Obstacle::NotPulled { image, reason: explanation(waiting) })
+            Some(Obstacle::NotPulled { image, reason: explanation(waiting), is_retried: PULL_FAILURES.contains(&reason) })
         }
         Some(reason) if START_FAILURES.contains(&reason) => Some(Obstacle::NotStarted(explanation(waiting))),
         _ => terminated["exitCode"].as_i64().filter(|code| *code != 0).map(|_| Obstacle::NotStarted(explanation(terminated))),
@@ -150,16 +165,5 @@ mod tests {
         };
         assert!(ended("OOMKilled").disruption().unwrap().contains("memory limit"));
         assert_eq!(ended("Error").disruption(), None);
-    }
-
-    #[test]
-    fn only_a_pod_of_a_stateful_set_with_a_lasting_volume_survives_its_deletion() {
-        let survives = |owner: &str, volume: &str| {
-            Pod::new(json!({ "metadata": { "ownerReferences": [{ "kind": owner }] }, "spec": { "volumes": [{ volume: {} }] } }))
-                .survives_deletion()
-        };
-        assert!(survives("StatefulSet", "persistentVolumeClaim"));
-        assert!(!survives("StatefulSet", "emptyDir"));
-        assert!(!survives("ReplicaSet", "persistentVolumeClaim"));
     }
 }

@@ -44,8 +44,7 @@ pub(super) enum Request {
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Notice {
     Started,
-    /// Why etcd could not be started.
-    NotStarted(String),
+    NotStarted(SpawnError),
     /// The next bytes of etcd's standard error follow.
     Log,
     /// Whether the kernel shows etcd stopped.
@@ -56,7 +55,23 @@ pub(super) enum Notice {
 }
 
 /// The first message of a supervisor: what `etcd --version` printed, or why it did not run.
-pub(super) type Greeting = Result<String, String>;
+pub(super) type Greeting = Result<String, SpawnError>;
+
+/// Why etcd could not be started in its pod.
+#[derive(Clone, Debug, thiserror::Error, Serialize, Deserialize)]
+pub(super) enum SpawnError {
+    /// The reason that the pod's operating system gave.
+    #[error("{0}")]
+    System(String),
+    #[error("its pod was lost")]
+    PodLost,
+}
+
+impl From<io::Error> for SpawnError {
+    fn from(error: io::Error) -> Self {
+        Self::System(io_reason(&error))
+    }
+}
 
 /// Copies this program and its libraries into a directory.
 ///
@@ -108,7 +123,7 @@ pub fn serve(mut stream: TcpStream) -> io::Result<()> {
         match request {
             Request::Start { arguments, variables } => match etcd().args(arguments).envs(variables).stdout(Stdio::null()).spawn() {
                 Ok(child) => running = Some(follow(child, coordinator.clone())?),
-                Err(error) => coordinator.notify(&Notice::NotStarted(io_reason(&error)))?,
+                Err(error) => coordinator.notify(&Notice::NotStarted(error.into()))?,
             },
             Request::Signal(number) => {
                 if let (Some(group), Ok(signal)) = (running, Signal::try_from(number)) {
@@ -143,7 +158,7 @@ fn etcd() -> Command {
 }
 
 fn version() -> Greeting {
-    let output = etcd().arg("--version").output().map_err(|error| io_reason(&error))?;
+    let output = etcd().arg("--version").output()?;
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 

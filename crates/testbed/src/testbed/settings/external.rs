@@ -98,6 +98,7 @@ impl External {
         .with(Capability::Terminate, self.hooks.allow(HookKind::Terminate))
         .with(Capability::Pause, self.hooks.allow(HookKind::Pause))
         .with(Capability::Start, self.hooks.allow(HookKind::Start))
+        .with(Capability::LoseQuorum, true)
         .with(Capability::ShapeClientLinks, true)
         .with(Capability::Compact, self.allow.contains(&Maintenance::Compact))
         .with(Capability::Defragment, self.allow.contains(&Maintenance::Defragment))

@@ -5,11 +5,12 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::pod::PodSettings;
 use crate::settings::problem::{Checked, Problem, between, span};
 use crate::settings::units::Span;
 
-/// The longest that a pod may wait for a node: all pods must run within five minutes.
-const SCHEDULE_TIMEOUT_MAX: Duration = Duration::from_secs(300);
+/// The longest that a pod may wait for a node or an image: all pods must run within five minutes.
+const TIMEOUT_MAX: Duration = Duration::from_secs(300);
 
 /// The pods of a run, for the backend `"kubernetes"`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -46,6 +47,11 @@ pub struct Kubernetes {
     pub storage_size: String,
     /// How long a pod may be unschedulable. An autoscaler needs minutes.
     pub schedule_timeout: Span,
+    /// How long the pull of an image may keep failing. The kubelet retries after about 10 s and 30 s.
+    pub pull_timeout: Span,
+    /// Settings that are merged into every pod of the run.
+    #[serde(skip_serializing_if = "PodSettings::is_default")]
+    pub pod: PodSettings,
     /// Label selector of the pods of an existing etcd cluster, which is used instead of starting one: `"app=etcd"`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub selector: Option<String>,
@@ -92,6 +98,8 @@ impl Default for Kubernetes {
             storage_class: None,
             storage_size: "8Gi".to_owned(),
             schedule_timeout: Span::seconds(20),
+            pull_timeout: Span::seconds(60),
+            pod: PodSettings::default(),
             selector: None,
             port: 2379,
             secret: None,
@@ -117,6 +125,8 @@ impl Kubernetes {
             return Err(Problem::new(path(name), "is empty").help("give it a value, or omit it"));
         }
         between(&path("port"), self.port.into(), 1, u16::MAX.into())?;
-        span(&path("schedule_timeout"), self.schedule_timeout, SCHEDULE_TIMEOUT_MAX)
+        span(&path("schedule_timeout"), self.schedule_timeout, TIMEOUT_MAX)?;
+        span(&path("pull_timeout"), self.pull_timeout, TIMEOUT_MAX)?;
+        self.pod.check()
     }
 }

@@ -3,6 +3,7 @@
 pub(super) mod external;
 pub(super) mod hooks;
 mod kubernetes;
+pub(super) mod pod;
 
 use std::path::PathBuf;
 
@@ -196,6 +197,11 @@ impl Cluster {
         self.kubernetes.as_ref()?.selector.as_deref()
     }
 
+    /// Whether faults may delete its pods.
+    pub fn deletes_pods(&self) -> bool {
+        self.external.as_ref().is_some_and(|external| external.allow.contains(&Maintenance::DeletePod))
+    }
+
     /// What may be done to members that the run starts with these settings. The keys of a snapshot belong to somebody else.
     pub(super) fn own_capabilities(&self) -> Capabilities {
         let is_unsynced = |flag: &String| matches!(flag.as_str(), "--unsafe-no-fsync" | "--unsafe-no-fsync=true");
@@ -272,7 +278,7 @@ impl Cluster {
                 external.check_use()
             }
             (Some(external), Backend::External | Backend::Kubernetes) => {
-                let deletes = [("external.allow", external.allow.contains(&Maintenance::DeletePod))];
+                let deletes = [("external.allow", self.deletes_pods())];
                 refuse(&deletes, "has \"delete-pod\", and no pods are named", "name them with --selector instead of --endpoints")?;
                 external.check(self.members)
             }

@@ -1,5 +1,7 @@
 //! What can go wrong with a testbed.
 
+pub(super) mod hazard;
+
 use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -8,8 +10,11 @@ use ticketcd_history::member::ProcessExit;
 use ticketcd_history::{MemberIndex, io_reason};
 use ticketcd_judge::explain::Explain;
 
+use hazard::Hazard;
+
 use super::MissingCapability;
 use crate::etcd::ClientError;
+use crate::printable;
 use crate::release::ReleaseError;
 use crate::snapshot::SnapshotError;
 
@@ -109,12 +114,57 @@ pub enum KubernetesError {
     Unschedulable { role: String, reason: String },
     #[error("the pod of {role} did not start: {reason}")]
     NotStarted { role: String, reason: String },
-    #[error("the coordinator cannot reach the pod of {role}: {reason}. A NetworkPolicy must allow traffic between the pods of the run")]
+    #[error(
+        "the coordinator cannot reach the pod of {role}: {reason}. A NetworkPolicy or a service mesh must allow traffic between the pods of \
+         the run; cluster.kubernetes.pod sets their labels and annotations"
+    )]
     Unreachable { role: String, reason: String },
     #[error("the image {image} has no etcd on its PATH that runs: {reason}")]
     NoEtcd { image: String, reason: String },
     #[error("interrupted before the pods were running")]
     Interrupted,
+    #[error("no password for user {user:?}: name a Secret with the key {key} with --secret")]
+    NoPassword { user: String, key: String },
+    #[error(
+        "the Secret {secret} does not exist in the namespace, or has neither {cacert} nor {cert}; cluster.kubernetes.secret_keys names other keys"
+    )]
+    NoCredentials { secret: String, cacert: String, cert: String },
+    #[error("the pod {pod} must not be deleted: {}", printable::text(&hazard.to_string()))]
+    UnsafeDeletion { pod: String, hazard: Hazard },
+    #[error(
+        "no pod must be deleted: the selected pods are not exactly the voting members of the cluster, so it is not known how many may \
+         be down. Select all members, or omit --allow delete-pod"
+    )]
+    OtherMembers,
+    #[error("deleting a pod needs --allow delete-pod")]
+    DeletionNotAllowed,
+    #[error("the replacement of the pod {pod} is not {state} after {} s", waited.as_secs())]
+    NotReplaced { pod: String, state: &'static str, waited: Duration },
+    #[error("the member in the pod {0} still responds after its deletion")]
+    StillResponds(String),
+    #[error("the member in the new pod {0} does not respond")]
+    DoesNotRespond(String),
+    #[error(transparent)]
+    Relay(#[from] RelayError),
+}
+
+impl KubernetesError {
+    /// Whether the run was rejected for what it asks, so that trying again does not help.
+    pub fn is_rejection(&self) -> bool {
+        matches!(self, Self::NoPassword { .. } | Self::UnsafeDeletion { .. } | Self::OtherMembers)
+    }
+}
+
+/// The user's command did not carry out a request of the coordinator, which has no access to the API server.
+#[derive(Debug, thiserror::Error, serde::Serialize, serde::Deserialize)]
+pub enum RelayError {
+    #[error("the command that started the run is gone")]
+    Disconnected,
+    #[error("the command that started the run sent a response of another build")]
+    Malformed,
+    /// The text of the command's own error.
+    #[error("{0}")]
+    Failed(String),
 }
 
 fn quoted(reason: Option<&str>) -> String {

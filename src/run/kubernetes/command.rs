@@ -2,13 +2,11 @@
 
 use std::io::{self, BufReader, ErrorKind};
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Child, ChildStdout};
 use std::sync::Arc;
 use std::thread;
 
-use ticketcd_history::invalid::InvalidReason;
-use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::run_info::{EtcdInfo, PodInfo};
 use ticketcd_history::{MemberIndex, io_reason};
 use tokio::runtime::Handle;
@@ -16,21 +14,22 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::api::Api;
-use super::mirror;
+use super::existing::ExistingPods;
 use super::protocol::{FromCoordinator, Job, Order, Outbox, ToCoordinator, VERSION};
+use super::{loss, mirror};
 use crate::net::control::{self, Token};
 use crate::printable;
 use crate::run::setup::{blocking, check_capabilities};
 use crate::run::{Recorded, RunError, RunOptions, directory, interrupt, note_left_out};
-use crate::scenario::{Scenario, limits};
+use crate::scenario::Scenario;
 use crate::terminal::announce;
 use crate::testbed::kubernetes::manifests::{COORDINATOR, Manifests};
-use crate::testbed::kubernetes::{self, Deployment, Kubectl, KubernetesError, Pod, UNUSED_TIMEOUT};
-use crate::testbed::{Cluster, Maintenance, Prepared, TestbedError};
+use crate::testbed::kubernetes::{self, Deployment, Kubectl, KubernetesError, Layout, Pod, RelayError, UNUSED_TIMEOUT};
+use crate::testbed::{Capability, Cluster, CoordinatorSite, Prepared, TestbedError};
 
 impl From<KubernetesError> for RunError {
     fn from(error: KubernetesError) -> Self {
-        TestbedError::from(error).into()
+        if error.is_rejection() { Self::Refused(error.to_string()) } else { TestbedError::from(error).into() }
     }
 }
 
@@ -38,7 +37,7 @@ impl From<KubernetesError> for RunError {
 ///
 /// # Errors
 /// What the run would be refused for.
-pub fn manifests(mut options: RunOptions) -> Result<serde_json::Value, RunError> {
+pub(in crate::run) fn manifests(mut options: RunOptions) -> Result<serde_json::Value, RunError> {
     Ok(plan(&mut options, &Token::random())?.list())
 }
 
@@ -57,11 +56,11 @@ pub(in crate::run) async fn launch(mut options: RunOptions, interrupted: Option<
     let watching = (job == Job::RunAlone).then(watch).transpose();
     let watching = watching.map_err(|error| RunError::Internal(format!("cannot watch for Ctrl-C: {}", io_reason(&error))))?;
     let launch = Launch { options, manifests, token, job, directory: Some(directory.clone()), interrupted: interrupted.clone() };
-    let conducted = blocking(move || launch.carry_out()).await?.map(drop);
+    let conducted = blocking(move || launch.execute()).await?.map(drop);
     if let Some(watching) = watching {
         watching.abort();
     }
-    if has_record(&directory) {
+    if mirror::has_record(&directory) {
         return Ok(Recorded { directory, conducted });
     }
     if is_default_directory {
@@ -74,16 +73,37 @@ pub(in crate::run) async fn launch(mut options: RunOptions, interrupted: Option<
 
 /// Starts the pods of a scenario only to find out about its etcd.
 pub(in crate::run) async fn describe(scenario: &Scenario) -> Result<Prepared, RunError> {
-    let only_cluster = Scenario { cluster: scenario.cluster.clone(), ..Scenario::new(&scenario.name) };
-    let mut options = RunOptions::new(only_cluster, 0, None);
+    let Served { etcd, survives_quorum_loss } = without_run(&scenario.name, scenario.cluster.clone(), Job::Describe).await?;
+    let capabilities = kubernetes::capabilities(&scenario.cluster).with(Capability::LoseQuorum, survives_quorum_loss);
+    Ok(kubernetes::described(&scenario.cluster, capabilities, etcd.ok_or(RunError::Interrupted)?))
+}
+
+/// Removes the keys below a prefix from the existing cluster of a scenario. It takes a pod: only that reaches the members and has the Secret.
+///
+/// # Errors
+/// When the scenario names no such cluster, or the keys could not be removed.
+pub async fn clean(scenario: &Scenario, prefix: String) -> Result<(), RunError> {
+    let mut cluster = scenario.cluster.clone();
+    if !cluster.exists() || cluster.backend.coordinator_site() != CoordinatorSite::Pod {
+        return Err(RunError::Refused("the scenario names no existing cluster on Kubernetes: use `ticketcd dataset clean`".to_owned()));
+    }
+    let external = cluster.external.get_or_insert_default();
+    external.prefix = Some(prefix);
+    external.allow.clear();
+    without_run(&scenario.name, cluster, Job::Clean).await.map(drop)
+}
+
+/// Starts the pods of a cluster for a job that records nothing.
+async fn without_run(name: &str, cluster: Cluster, job: Job) -> Result<Served, RunError> {
+    let mut options = RunOptions::new(Scenario { cluster, ..Scenario::new(name) }, 0, None);
     let token = Token::random();
     let manifests = plan(&mut options, &token)?;
     let interrupted = CancellationToken::new();
     let watching = interrupt::watch(interrupted.clone(), "deleting the pods").map_err(|error| RunError::Internal(io_reason(&error)))?;
-    let launch = Launch { options, manifests, token, job: Job::Describe, directory: None, interrupted };
-    let etcd = blocking(move || launch.carry_out()).await?;
+    let launch = Launch { options, manifests, token, job, directory: None, interrupted };
+    let served = blocking(move || launch.execute()).await?;
     watching.abort();
-    Ok(kubernetes::described(&scenario.cluster, etcd?.ok_or(RunError::Interrupted)?))
+    served
 }
 
 /// Rejects what pods cannot do, before anything is created.
@@ -104,11 +124,6 @@ fn plan(options: &mut RunOptions, token: &Token) -> Result<Manifests, RunError> 
     Ok(Manifests::new(&scenario.cluster, scenario.load.drivers.unwrap_or(0), deadline, token.digest())?)
 }
 
-fn has_record(directory: &Path) -> bool {
-    let run = RunDir::new(directory);
-    run.read_info().is_ok() && run.history().exists()
-}
-
 struct Launch {
     options: RunOptions,
     manifests: Manifests,
@@ -119,11 +134,18 @@ struct Launch {
     interrupted: CancellationToken,
 }
 
+/// What was found out about the cluster.
+struct Served {
+    /// Set if that was the job.
+    etcd: Option<EtcdInfo>,
+    survives_quorum_loss: bool,
+}
+
 impl Launch {
-    /// Returns the cluster's etcd, if that was the job. It blocks.
-    fn carry_out(mut self) -> Result<Option<EtcdInfo>, RunError> {
+    /// It blocks.
+    fn execute(mut self) -> Result<Served, RunError> {
         let kubectl = Kubectl::of(&self.manifests.settings)?;
-        let Kubectl { context, server, namespace } = &kubectl;
+        let Kubectl { context, server, namespace, .. } = &kubectl;
         if self.job != Job::RunOneOfMany {
             announce(&format!("Kubernetes context {context} ({server}), namespace {namespace}"));
         }
@@ -132,10 +154,8 @@ impl Launch {
         let settings = cluster.kubernetes.insert(self.manifests.settings.clone());
         settings.context = Some(context.clone());
         settings.namespace = Some(namespace.clone());
-        let deletes_pods = cluster.external.as_ref().is_some_and(|external| external.allow.contains(&Maintenance::DeletePod));
-        Deployment::check_permissions(&kubectl, deletes_pods)?;
-        let existing = existing_pods(&kubectl, cluster, deletes_pods)?;
-        let deletable = cluster.selector().filter(|_| deletes_pods).map(str::to_owned);
+        Deployment::check_permissions(&kubectl, cluster.deletes_pods())?;
+        let existing = ExistingPods::find(&kubectl, &self.options)?;
 
         let deployment = Deployment::create(kubectl.clone(), self.manifests.clone())?;
         if self.job == Job::RunAlone {
@@ -144,24 +164,38 @@ impl Launch {
         let pods = deployment.await_pods(&self.interrupted)?;
         let order = self.order(&pods, &existing)?;
         let coordinator = kubectl.exec(pods.first().map_or("", Pod::name), COORDINATOR, &["ticketcd", "pod", "coordinate"])?;
-        let api = Arc::new(Api { kubectl, deployment, pods, deletable, deleted: Default::default() });
+        let ExistingPods { guard, survives_quorum_loss, .. } = existing;
+        let api = Arc::new(Api::new(deployment, pods, guard));
         let mut stream = Stream::of(coordinator)?;
-        match self.follow(&mut stream, order, &api) {
-            Ok(outcome) => outcome,
-            Err(error) => self.note_loss(&api, &error).map(|()| None),
-        }
+        let followed = self.follow(&mut stream, order, &api).map_err(|error| loss::cause(&api, &error));
+        drop(stream);
+        let directory = self.directory.as_deref();
+        let keys = directory.and_then(|directory| loss::settle_keys(&api, &self.options.scenario, directory, &self.interrupted));
+        let etcd = match followed {
+            Ok(outcome) => outcome?,
+            Err(cause) => loss::record(directory, &cause, keys).map(|()| None)?,
+        };
+        Ok(Served { etcd, survives_quorum_loss })
     }
 
     /// `pods` are those of the run: the coordinator, the members, the drivers.
-    fn order(&self, pods: &[Pod], existing: &[Pod]) -> Result<Order, RunError> {
+    fn order(&self, pods: &[Pod], existing: &ExistingPods) -> Result<Order, RunError> {
         let RunOptions { scenario, seed, skip_unavailable_faults, fail_fast, only_checks, .. } = self.options.clone();
         let mut addresses = pods.iter().filter_map(Pod::address);
-        let address = addresses.next().ok_or_else(|| RunError::Internal("the coordinator has no address".to_owned()))?;
+        let coordinator = addresses.next().ok_or_else(|| RunError::Internal("the coordinator has no address".to_owned()))?;
         let members = addresses.by_ref().take(if scenario.cluster.exists() { 0 } else { scenario.cluster.members.into() }).collect();
         let port = self.manifests.settings.port;
         let client_address = |pod: &Pod| Some((pod.name().to_owned(), SocketAddr::new(pod.address()?, port)));
         let info = |(role, pod): (String, &Pod)| PodInfo { role, name: pod.name().to_owned(), node: pod.node().to_owned() };
-        let of_existing = (0..).map(MemberIndex).map(MemberIndex::name).zip(existing);
+        let of_existing = (0..).map(MemberIndex).map(MemberIndex::name).zip(&existing.pods);
+        let layout = Layout {
+            coordinator,
+            members,
+            drivers: addresses.collect(),
+            token: self.token.clone(),
+            existing: existing.pods.iter().filter_map(client_address).collect(),
+            survives_quorum_loss: existing.survives_quorum_loss,
+        };
         Ok(Order {
             scenario: scenario.to_toml(),
             seed,
@@ -169,11 +203,7 @@ impl Launch {
             fail_fast,
             only_checks,
             job: self.job,
-            token: self.token.clone(),
-            address,
-            members,
-            drivers: addresses.collect(),
-            existing: existing.iter().filter_map(client_address).collect(),
+            layout,
             pods: pods.iter().map(|pod| (pod.role(), pod)).chain(of_existing).map(info).collect(),
         })
     }
@@ -207,7 +237,7 @@ impl Launch {
                     let output = stream.output.clone();
                     // Several pods may be awaited at the same time.
                     thread::spawn(move || {
-                        let response = api.respond(request);
+                        let response = api.respond(request).map_err(|error| RelayError::Failed(error.to_string()));
                         // The last holder deletes the pods, which must not be left to a thread that nobody waits for.
                         drop(api);
                         output.send(&ToCoordinator::Response(number, response))
@@ -218,46 +248,12 @@ impl Launch {
             }
         }
     }
-
-    /// The stream to the coordinator broke: what there is of the record is that of an invalid run.
-    fn note_loss(&self, api: &Api, error: &io::Error) -> Result<(), RunError> {
-        let disruptions = api.deployment.disruptions(&api.pods).unwrap_or_default();
-        let disruption = disruptions.into_iter().find(|disruption| disruption.role == COORDINATOR).map(|disruption| disruption.detail);
-        let detail = disruption.unwrap_or_else(|| match error.kind() {
-            ErrorKind::InvalidData => "its image has another build of ticketcd".to_owned(),
-            _ => "the connection to it ended".to_owned(),
-        });
-        let Some(directory) = self.directory.as_deref().filter(|directory| has_record(directory)) else {
-            return Err(KubernetesError::NotStarted { role: COORDINATOR.to_owned(), reason: detail }.into());
-        };
-        let marked = mirror::mark_invalid(directory, InvalidReason::PodLost { role: COORDINATOR.to_owned(), detail });
-        marked.map_err(|error| RunError::NotCarriedOut(format!("cannot record in {}: {}", directory.display(), io_reason(&error))))
-    }
 }
 
 async fn pass_on(interrupted: CancellationToken, coordinator: Outbox) {
     interrupted.cancelled().await;
     // A stream that broke is noticed by its reader.
     let _ = coordinator.send(&ToCoordinator::Interrupt);
-}
-
-/// The pods that the selector of a cluster matches; none without a selector.
-fn existing_pods(kubectl: &Kubectl, cluster: &Cluster, are_deleted: bool) -> Result<Vec<Pod>, RunError> {
-    let Some(selector) = cluster.selector() else { return Ok(Vec::new()) };
-    let pods = kubectl.pods(selector)?;
-    if !u8::try_from(pods.len()).is_ok_and(|count| limits::MEMBERS.contains(&count)) {
-        let (count, namespace, most) = (pods.len(), &kubectl.namespace, limits::MEMBERS.end());
-        let matched = format!("{selector} matches {count} pods in the namespace {namespace}, and an etcd cluster has 1 to {most} members");
-        return Err(RunError::Refused(format!("{matched}: check --selector and --namespace")));
-    }
-    if let Some(pod) = pods.iter().find(|pod| pod.address().is_none()) {
-        return Err(RunError::NotCarriedOut(format!("the pod {} is not running: a run needs every member that it selects", pod.name())));
-    }
-    if let Some(pod) = pods.iter().find(|pod| are_deleted && !pod.survives_deletion()) {
-        let needed = "only a pod of a StatefulSet with a persistent volume comes back with its data";
-        return Err(RunError::Refused(format!("the pod {} must not be deleted: {needed}. Leave --allow delete-pod out", pod.name())));
-    }
-    Ok(pods)
 }
 
 /// The standard input and output of the coordinator, through `kubectl exec`.
@@ -276,7 +272,7 @@ impl Stream {
 }
 
 impl Drop for Stream {
-    /// A coordinator that is not done yet removes its keys from an existing cluster before its pod is deleted.
+    /// Ends a coordinator that is not done yet, and waits for that unless the stream is broken.
     fn drop(&mut self) {
         self.output.close();
         // Neither changes how the run went.

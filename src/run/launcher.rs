@@ -1,0 +1,65 @@
+//! Where a run is conducted: in this process, or in a pod. The table of backends says which one a backend needs.
+//!
+//! Either way the coordinator [prepares](prepare) its testbed through that table and [records](record) an ordinary run.
+
+use tokio_util::sync::CancellationToken;
+
+use super::setup::blocking;
+use super::{Preflight, Recorded, RunError, RunOptions, kubernetes, preflight, prepare, record};
+use crate::scenario::Scenario;
+use crate::testbed::{CoordinatorSite, Prepared};
+
+/// What a run would do.
+#[derive(Clone, Debug)]
+pub enum DryRun {
+    /// What it finds on an existing cluster, and writes there.
+    Preflight(Preflight),
+    /// The objects that it creates on Kubernetes, as one list.
+    Manifests(serde_json::Value),
+}
+
+/// Starts the coordinator of a run, and leaves the record in a directory of this machine.
+#[derive(Clone, Copy)]
+pub(super) struct Launcher(CoordinatorSite);
+
+impl Launcher {
+    pub(super) fn of(scenario: &Scenario) -> Self {
+        Self(scenario.cluster.backend.coordinator_site())
+    }
+
+    /// Whether the load can be a program of this machine.
+    pub(super) fn is_local(self) -> bool {
+        self.0 == CoordinatorSite::ThisMachine
+    }
+
+    /// Makes a run. Without `interrupted` it watches for Ctrl-C by itself.
+    pub(super) async fn launch(self, mut options: RunOptions, interrupted: Option<CancellationToken>) -> Result<Recorded, RunError> {
+        match self.0 {
+            CoordinatorSite::ThisMachine => {
+                let prepared = prepare(&mut options.scenario, options.seed, None).await?;
+                record(options, prepared, None, interrupted).await
+            }
+            CoordinatorSite::Pod => kubernetes::launch(options, interrupted).await,
+        }
+    }
+
+    /// Finds out which etcd the cluster has, and what may be done to it.
+    pub(super) async fn describe(self, scenario: &Scenario) -> Result<Prepared, RunError> {
+        match self.0 {
+            CoordinatorSite::ThisMachine => {
+                let cluster = scenario.cluster.clone();
+                Ok(blocking(move || Prepared::new(&cluster)).await??)
+            }
+            CoordinatorSite::Pod => kubernetes::describe(scenario).await,
+        }
+    }
+
+    /// `None` for members that the run starts on this machine.
+    pub(super) async fn dry_run(self, options: RunOptions) -> Result<Option<DryRun>, RunError> {
+        match self.0 {
+            CoordinatorSite::ThisMachine if options.scenario.cluster.exists() => Ok(preflight(options).await?.map(DryRun::Preflight)),
+            CoordinatorSite::ThisMachine => Ok(None),
+            CoordinatorSite::Pod => Ok(Some(DryRun::Manifests(kubernetes::manifests(options)?))),
+        }
+    }
+}
