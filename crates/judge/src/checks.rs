@@ -16,20 +16,32 @@ type MakeCheck = fn(&RunInfo) -> Box<dyn Check>;
 const DELIVERY_CHECKS: [MakeCheck; 2] =
     [|_| Box::new(etcd::divergence::Divergence::default()), |_| Box::new(etcd::collectors::Collectors::default())];
 
-/// The checks of the shop. They are left out where the load did something else.
-const SHOP_CHECKS: [MakeCheck; 8] = [
-    |info| Box::new(shop::oversell::Oversell::new(info)),
-    |info| Box::new(shop::conservation::Conservation::new(info)),
-    |info| Box::new(shop::revenue::Revenue::new(info)),
-    |info| Box::new(shop::ledger::Ledger::new(info)),
-    |info| Box::new(shop::holds::Holds::new(info)),
-    |info| Box::new(shop::locks::Locks::new(info)),
-    |info| Box::new(shop::refusal::Refusal::new(info)),
-    |info| Box::new(shop::indexes::Indexes::new(info)),
+/// A check of the shop, and the runs that it judges.
+struct ShopCheck {
+    applies: fn(&RunInfo) -> bool,
+    make: MakeCheck,
+}
+
+const SHOP_CHECKS: [ShopCheck; 8] = [
+    ShopCheck { applies: has_shop_data, make: |info| Box::new(shop::oversell::Oversell::new(info)) },
+    ShopCheck { applies: has_shop_data, make: |info| Box::new(shop::conservation::Conservation::new(info)) },
+    ShopCheck { applies: has_shop_data, make: |info| Box::new(shop::revenue::Revenue::new(info)) },
+    ShopCheck { applies: runs_own_shop, make: |info| Box::new(shop::ledger::Ledger::new(info)) },
+    ShopCheck { applies: runs_own_shop, make: |info| Box::new(shop::holds::Holds::new(info)) },
+    ShopCheck { applies: runs_own_shop, make: |info| Box::new(shop::locks::Locks::new(info)) },
+    ShopCheck { applies: runs_own_shop, make: |info| Box::new(shop::refusal::Refusal::new(info)) },
+    ShopCheck { applies: runs_own_shop, make: |info| Box::new(shop::indexes::Indexes::new(info)) },
 ];
 
-/// So many of them, from the first on, need only the shop's data, and no orders: they judge a user's program too.
-const SHOP_CHECKS_OF_DATA: usize = 3;
+/// Whether the key space has the shop's records, whoever sells.
+fn has_shop_data(info: &RunInfo) -> bool {
+    info.workload == WorkloadKind::Shop
+}
+
+/// Whether ticketcd's own buyers sell. The orders of a user's program are not recorded.
+fn runs_own_shop(info: &RunInfo) -> bool {
+    has_shop_data(info) && info.program.is_none()
+}
 
 /// The checks of what etcd promises to any client.
 const ETCD_CHECKS: [MakeCheck; 15] = [
@@ -52,11 +64,7 @@ const ETCD_CHECKS: [MakeCheck; 15] = [
 
 /// All checks for a recorded run, root causes first.
 pub fn standard_checks(info: &RunInfo) -> Vec<Box<dyn Check>> {
-    let of_the_shop = match (info.workload, &info.program) {
-        (WorkloadKind::Shop, None) => &SHOP_CHECKS[..],
-        (WorkloadKind::Shop, Some(_)) => &SHOP_CHECKS[..SHOP_CHECKS_OF_DATA],
-        _ => &[],
-    };
+    let of_the_shop = SHOP_CHECKS.iter().filter(|check| (check.applies)(info)).map(|check| &check.make);
     DELIVERY_CHECKS.iter().chain(of_the_shop).chain(&ETCD_CHECKS).map(|make| make(info)).collect()
 }
 
@@ -72,7 +80,7 @@ pub fn check_infos() -> Vec<&'static CheckInfo> {
 
 /// Whether the check with this name verifies a rule of the shop, and not a guarantee of etcd.
 pub fn is_of_shop(name: &str) -> bool {
-    SHOP_CHECKS.iter().any(|make| make(&RunInfo::default()).info().name == name)
+    SHOP_CHECKS.iter().any(|check| (check.make)(&RunInfo::default()).info().name == name)
 }
 
 pub fn check_names() -> Vec<&'static str> {
