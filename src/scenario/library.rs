@@ -49,7 +49,8 @@ pub const CANARIES: &[Embedded] = embed!(
         "learner-promotion",
         "defrag-dir-sync",
         "22340",
-        "snapshot-install"
+        "snapshot-install",
+        "22376"
     ]
 );
 

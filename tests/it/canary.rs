@@ -7,10 +7,10 @@ use serde_json::Value;
 use crate::support::ticketcd_binary;
 
 /// The exit code, and the only defect of the result.
-fn canary(arguments: &[&str]) -> (Option<i32>, Value) {
+fn canary(defect: &str, arguments: &[&str]) -> (Option<i32>, Value) {
     let directory = tempfile::tempdir().unwrap();
     let output = Command::new(ticketcd_binary())
-        .args(["canary", "--only", "etcd#18089", "--json"])
+        .args(["canary", "--only", defect, "--json"])
         .args(arguments)
         .current_dir(directory.path())
         .output()
@@ -22,12 +22,24 @@ fn canary(arguments: &[&str]) -> (Option<i32>, Value) {
 
 #[test]
 fn a_defect_is_shown_on_a_release_that_has_it() {
-    let (code, defect) = canary(&["--etcd", "3.5.1"]);
+    let (code, defect) = canary("etcd#18089", &["--etcd", "3.5.1"]);
     assert_eq!((code, &defect["outcome"], &defect["fixed_in"]), (Some(1), &"shown".into(), &"3.5.16".into()), "{defect:#}");
 }
 
 #[test]
 fn a_defect_is_not_shown_on_the_default_release() {
-    let (code, defect) = canary(&[]);
+    let (code, defect) = canary("etcd#18089", &[]);
+    assert_eq!((code, &defect["outcome"], &defect["is_affected"]), (Some(0), &"not_shown".into(), &false.into()), "{defect:#}");
+}
+
+#[test]
+fn an_open_defect_is_shown_on_the_default_release_and_does_not_fail() {
+    let (code, defect) = canary("etcd#22376", &[]);
+    assert_eq!((code, &defect["outcome"], &defect["is_open_in_line"]), (Some(0), &"shown".into(), &true.into()), "{defect:#}");
+}
+
+#[test]
+fn a_regression_is_not_shown_on_a_release_before_it() {
+    let (code, defect) = canary("etcd#22376", &["--etcd", "3.5.1"]);
     assert_eq!((code, &defect["outcome"], &defect["is_affected"]), (Some(0), &"not_shown".into(), &false.into()), "{defect:#}");
 }

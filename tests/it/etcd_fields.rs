@@ -1,14 +1,20 @@
 //! Requests that our own load never sends, but any history may hold: a real etcd answers them, and the checks must agree.
 
-use ticketcd::etcd::{Collectors, RecordingClient};
+use std::collections::BTreeMap;
+
+use ticketcd::etcd::watches::{Delivery, Start, WatchRequest};
+use ticketcd::etcd::{Collectors, RecordingClient, Watches};
+use ticketcd::record::{Recorder, Sink};
+use ticketcd::scenario::types::Boards;
 use ticketcd_history::annotation::Purpose;
+use ticketcd_history::api_error::ApiError;
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::event::Event;
+use ticketcd_history::event::{Ended, Event};
 use ticketcd_history::request::{
-    Delete, Guard, GuardTarget, Put, Range, Relation, Request, RevisionFilter, Sort, SortOrder, SortTarget, Txn, TxnOp,
+    Answer, AnswerBody, Delete, Guard, GuardTarget, Put, Range, Relation, Request, RevisionFilter, Sort, SortOrder, SortTarget, Txn, TxnOp,
 };
 use ticketcd_history::run_info::{RunInfo, TestbedInfo};
-use ticketcd_history::{Blob, MemberIndex};
+use ticketcd_history::{Blob, MemberIndex, Revision};
 use ticketcd_judge::checks::standard_checks;
 use ticketcd_judge::core::engine::Judge;
 use ticketcd_judge::core::verdict::{Finding, Verdict};
@@ -84,44 +90,199 @@ fn requests() -> Vec<Request> {
     requests
 }
 
-fn findings(events: &[Event]) -> Vec<Finding> {
-    let info = RunInfo { testbed: TestbedInfo::OWN, ..RunInfo::default() };
-    let mut judge = Judge::new(&info, standard_checks(&info));
-    events.iter().for_each(|event| judge.observe(event));
-    judge.finish(None).findings
+/// One member, and the record of what is sent to it.
+struct Recording {
+    member: Member,
+    kept: Kept,
+    sink: Sink,
+    recorder: Recorder,
+    collectors: Collectors,
+    watches: Watches,
+    caller: RecordingClient,
+    newest: Revision,
+}
+
+impl Recording {
+    async fn start() -> Self {
+        let member = Member::start(&[]).await;
+        let clients = vec![member.client().await];
+        let (kept, sink, recorder) = Kept::start();
+        let collectors = Collectors::start(&clients, &sink, 1);
+        let watches = Watches::start(&clients, &Boards::default(), TIMEOUT, collectors.collector_progress(), &sink);
+        let caller = RecordingClient::new(clients, MemberIndex(0), TIMEOUT, sink.clone());
+        Self { member, kept, sink, recorder, collectors, watches, caller, newest: 0 }
+    }
+
+    async fn send(&mut self, request: Request) -> CallOutcome {
+        self.caller.call(Purpose::Unstated, &[], request).await
+    }
+
+    /// Sends a request that must succeed.
+    async fn call(&mut self, request: Request) -> Answer {
+        match self.send(request.clone()).await {
+            CallOutcome::Ok(answer) => {
+                self.newest = answer.revision.max(self.newest);
+                answer
+            }
+            outcome => panic!("{request:?} ended as {outcome:?}"),
+        }
+    }
+
+    /// Watches the keys from `a` to this one, with their previous values.
+    async fn watch(&self, range_end: &str, start: Revision, delivery: Delivery) {
+        let request =
+            WatchRequest { key: "a".into(), range_end: range_end.into(), start: Start::At(start), previous: true, progress: false };
+        assert!(self.watches.open_with(request, delivery, MemberIndex(0)).await);
+    }
+
+    async fn await_collector(&self) {
+        self.collectors.await_revision(self.newest, TIMEOUT).await.unwrap();
+    }
+
+    async fn judge(self) -> Findings {
+        self.await_collector().await;
+        self.watches.close(self.newest, TIMEOUT).await;
+        self.caller.close().await;
+        self.collectors.stop().await;
+        self.sink.record(Event::Ended(Ended { at: self.sink.now(), interrupted: false, stopped: None })).await;
+        drop(self.sink);
+        self.recorder.finish().unwrap();
+        drop(self.member);
+
+        let info = RunInfo { testbed: TestbedInfo { records_every_compaction: true, ..TestbedInfo::OWN }, ..RunInfo::default() };
+        let mut judge = Judge::new(&info, standard_checks(&info));
+        self.kept.events().iter().for_each(|event| judge.observe(event));
+        Findings(judge.finish(None).findings)
+    }
+}
+
+#[derive(Debug)]
+struct Findings(Vec<Finding>);
+
+impl Findings {
+    /// The evidence of a check that must have passed.
+    fn passed(&self, check: &str) -> &BTreeMap<String, u64> {
+        let finding = self.0.iter().find(|finding| finding.name == check).unwrap_or_else(|| panic!("{check} is not among {self:#?}"));
+        assert_eq!(finding.verdict, Verdict::Pass, "{finding:#?}");
+        &finding.evidence
+    }
+
+    /// Every group of anomalies, as `check: kind ×count`, with the known bug that it is recognised as.
+    fn anomalies(&self) -> Vec<String> {
+        let mut all = Vec::new();
+        for finding in &self.0 {
+            for group in &finding.anomalies {
+                let bug = group.known_defect.as_deref().unwrap_or("no known bug");
+                all.push(format!("{}: {} ×{} ({bug})", finding.name, group.kind, group.count));
+            }
+        }
+        all
+    }
+}
+
+const NONE: [&str; 0] = [];
+
+fn txn(success: Vec<TxnOp>) -> Request {
+    Request::Txn(Txn { success, ..Txn::default() })
 }
 
 #[tokio::test]
 async fn every_field_of_a_request_is_judged_as_etcd_means_it() {
-    let member = Member::start(&[]).await;
-    let client = member.client().await;
-    let (kept, sink, recorder) = Kept::start();
-    let collectors = Collectors::start(std::slice::from_ref(&client), &sink, 1);
-    let mut caller = RecordingClient::new(vec![client], MemberIndex(0), TIMEOUT, sink.clone());
-    let mut last = 0;
+    let mut recording = Recording::start().await;
     for request in requests() {
-        match caller.call(Purpose::Unstated, &[], request.clone()).await {
-            CallOutcome::Ok(answer) => last = answer.revision.max(last),
-            outcome => panic!("{request:?} ended as {outcome:?}"),
+        recording.call(request).await;
+    }
+    let findings = recording.judge().await;
+    assert_eq!(findings.anomalies(), NONE, "{findings:#?}");
+    findings.passed("authorship");
+    assert!(findings.passed("reads")["ranges"] > 240, "{findings:#?}");
+    // Three with a nested guard each, and two whose guard is two transactions deep.
+    let branch = findings.passed("branch");
+    assert_eq!((branch["compares"], branch["failed"]), (5, 2), "{branch:?}");
+}
+
+/// etcd's validation misses the overlap of a put with an open-ended deletion, and with a deletion in a later nested transaction.
+#[tokio::test]
+async fn a_revision_may_change_a_key_several_times() {
+    let write = |key| TxnOp::Put(Put { prev_kv: true, ..put(key, "again") });
+    let write_leased = |key| TxnOp::Put(Put { lease: 7, ..put(key, "leased") });
+    let delete = |range_end: &str| TxnOp::Delete(Delete { key: "b".into(), range_end: range_end.into(), prev_kv: true });
+    let within = |operation| nested(Vec::new(), vec![operation], Vec::new());
+    let transactions = [
+        vec![delete("\0"), write("b"), write_leased("c")],
+        vec![write("b"), write_leased("new"), delete("\0")],
+        vec![write("b"), write("c")],
+        vec![delete("\0"), write_leased("b"), delete("\0"), write("c")],
+        vec![within(write("c")), within(delete("z"))],
+        vec![write("a")],
+    ];
+
+    let mut recording = Recording::start().await;
+    recording.call(Request::LeaseGrant { id: 7, ttl: 600 }).await;
+    recording.watch("z", 2, Delivery::default()).await;
+    for key in ["a", "b", "b", "c"] {
+        recording.call(Request::Put(Put { lease: 7, ..put(key, "old") })).await;
+    }
+    let reads = [TxnOp::Range(all()), TxnOp::Range(Range { key: "b".into(), ..Range::default() })];
+    for writes in transactions {
+        let operations = writes.into_iter().flat_map(|write| std::iter::once(write).chain(reads.clone()));
+        let revision = recording.call(txn(operations.collect())).await.revision;
+        recording.call(Request::LeaseTimeToLive { id: 7, keys: true }).await;
+        for revision in [0, revision, revision - 1] {
+            recording.call(Request::Range(Range { revision, ..all() })).await;
         }
     }
-    caller.close().await;
-    collectors.await_revision(last, TIMEOUT).await.unwrap();
-    collectors.stop().await;
-    drop(sink);
-    recorder.finish().unwrap();
+    // The check takes the past of a range that is new to it from the key space.
+    recording.await_collector().await;
+    recording.watch("y", 2, Delivery::default()).await;
+    recording.watch("y", 2, Delivery { no_delete: true, ..Delivery::default() }).await;
+    recording.call(Request::LeaseRevoke { id: 7 }).await;
+    recording.call(Request::Put(put("a", "last"))).await;
 
-    let findings = findings(&kept.events());
-    let named = |name: &str| {
-        let finding = findings.iter().find(|finding| finding.name == name);
-        finding.unwrap_or_else(|| panic!("{name} is not among {:?}", findings.iter().map(|finding| &finding.name).collect::<Vec<_>>()))
-    };
-    for finding in &findings {
-        assert_ne!(finding.verdict, Verdict::Violation, "{finding:#?}");
+    let findings = recording.judge().await;
+    assert_eq!(findings.anomalies(), NONE, "{findings:#?}");
+    assert_eq!(findings.passed("authorship")["acknowledged"], 11);
+    assert_eq!(findings.passed("reads")["ranges"], 2 * 15 + 3 * 6);
+    // 15 puts and 9 deletions.
+    assert_eq!(findings.passed("watch")["events"], 2 * (15 + 9) + 15);
+    assert_eq!(findings.passed("leases")["keys_attached"], 7);
+}
+
+#[tokio::test]
+async fn a_negative_revision_is_the_newest_unless_a_transaction_rejects_it() {
+    let read = |revision| Range { revision, ..all() };
+    let mut recording = Recording::start().await;
+    recording.call(Request::Put(put("a", "1"))).await;
+    recording.call(txn(vec![TxnOp::Put(put("a", "2")), TxnOp::Range(read(-1)), TxnOp::Put(put("b", "1"))])).await;
+    // Before the first compaction the compacted revision is -1.
+    assert_eq!(recording.send(txn(vec![TxnOp::Range(read(-2))])).await.api_error(), Some(ApiError::Compacted));
+    recording.await_collector().await;
+    recording.call(Request::compact(2)).await;
+    assert_eq!(recording.send(txn(vec![TxnOp::Range(read(-1))])).await.api_error(), Some(ApiError::Compacted));
+    for revision in [-1, Revision::MIN] {
+        recording.call(Request::Range(read(revision))).await;
+        recording.call(Request::Range(Range { serializable: true, ..read(revision) })).await;
     }
-    assert_eq!(named("authorship").verdict, Verdict::Pass, "{:#?}", named("authorship"));
-    assert_eq!(named("reads").verdict, Verdict::Pass, "{:#?}", named("reads"));
-    assert!(named("reads").evidence["ranges"] > 240, "{:?}", named("reads").evidence);
-    // Three with a nested guard each, and two whose guard is two transactions deep.
-    assert_eq!((named("branch").evidence["compares"], named("branch").evidence["failed"]), (5, 2), "{:?}", named("branch").evidence);
+
+    let findings = recording.judge().await;
+    assert_eq!(findings.anomalies(), ["errors: negative_revision_rejected ×2 (etcd#13871)"], "{findings:#?}");
+    assert_eq!(findings.passed("reads")["ranges"], 5);
+    assert_eq!(findings.passed("compaction")["reports_judged"], 2);
+}
+
+#[tokio::test]
+async fn a_member_grants_the_lease_of_a_lock_that_has_none() {
+    let mut recording = Recording::start().await;
+    let AnswerBody::Lock { key } = recording.call(Request::Lock { name: "lock".into(), lease: 0 }).await.body else { panic!("no key") };
+    let AnswerBody::Leases(ids) = recording.call(Request::Leases).await.body else { panic!("no leases") };
+    let id = ids[0];
+    recording.call(Request::LeaseTimeToLive { id, keys: true }).await;
+    recording.call(Request::LeaseKeepAlive { id }).await;
+    recording.call(Request::Unlock { key }).await;
+    recording.call(Request::LeaseRevoke { id }).await;
+
+    let findings = recording.judge().await;
+    assert_eq!(findings.anomalies(), NONE, "{findings:#?}");
+    assert_eq!(findings.passed("authorship")["resolved_attempts"], 1);
+    assert_eq!(findings.passed("leases")["leases"], 1);
 }

@@ -29,8 +29,10 @@ pub struct KnownDefect {
     pub needs: &'static [Condition],
     /// What a member logs when this defect makes it panic.
     pub panic: Option<&'static str>,
-    /// The first release that has it: (minor, patch).
-    since: (u64, u64),
+    /// A name that it had before it had a number. Scenarios may still use it.
+    former_name: Option<&'static str>,
+    /// The first release of each line that has it: (minor, patch). Later lines have it from their start; earlier lines never had it.
+    since: &'static [(u64, u64)],
     /// The first release of each line in which it is fixed: (minor, patch). Later lines never had it; other lines have it.
     fixed_in: &'static [(u64, u64)],
 }
@@ -88,7 +90,8 @@ const fn defect(name: &'static str, title: &'static str, checks: &'static [&'sta
         no_canary: None,
         needs: &[],
         panic: None,
-        since: (0, 0),
+        former_name: None,
+        since: &[(0, 0)],
         fixed_in,
     }
 }
@@ -98,8 +101,12 @@ impl KnownDefect {
         Self { severity, ..self }
     }
 
-    const fn since(self, minor: u64, patch: u64) -> Self {
-        Self { since: (minor, patch), ..self }
+    const fn since(self, since: &'static [(u64, u64)]) -> Self {
+        Self { since, ..self }
+    }
+
+    const fn formerly(self, name: &'static str) -> Self {
+        Self { former_name: Some(name), ..self }
     }
 
     const fn without_canary(self, reason: &'static str) -> Self {
@@ -130,8 +137,10 @@ const EXITS: &[&str] = &["logs", "recovery"];
 /// A member starts with a database that is older than the last snapshot in its log.
 const DATABASE_TOO_OLD: &str = "failed to recover v3 backend from snapshot";
 
-pub const KNOWN_DEFECTS: [KnownDefect; 38] = [
-    defect("etcd#13766", "members differ after a crash under load", REAPPLIED, &[(5, 3), (6, 0)]).since(5, 0).serious(Severity::LosesData),
+pub const KNOWN_DEFECTS: [KnownDefect; 41] = [
+    defect("etcd#13766", "members differ after a crash under load", REAPPLIED, &[(5, 3), (6, 0)])
+        .since(&[(5, 0)])
+        .serious(Severity::LosesData),
     defect(
         "etcd#14370",
         "a single member loses acknowledged writes in a crash",
@@ -145,10 +154,10 @@ pub const KNOWN_DEFECTS: [KnownDefect; 38] = [
         .without_canary("no load has users with limited rights"),
     defect("etcd#14685", "a crash during a defragmentation makes members differ", REAPPLIED, &[(5, 6), (6, 0)])
         .needing(&[Defragmentation])
-        .since(5, 0)
+        .since(&[(5, 0)])
         .serious(Severity::LosesData),
     defect("etcd#18799", "part of a transaction is applied", &["authorship", "divergence", "replicas"], &[(5, 17), (6, 0)])
-        .since(5, 0)
+        .since(&[(5, 0)])
         .serious(Severity::LosesData)
         .without_canary("no load makes a transaction fail halfway"),
     defect(
@@ -162,7 +171,7 @@ pub const KNOWN_DEFECTS: [KnownDefect; 38] = [
     .serious(Severity::LosesData),
     defect("etcd#20418", "linearizable reads are stale after a member was paused", READS, &[(4, 42), (5, 28), (6, 9)])
         .needing(&[SeveralMembers])
-        .since(4, 20)
+        .since(&[(4, 20)])
         .serious(Severity::StaleReads),
     // Members differ for good, but only where a client reads an explicit revision inside a transaction. No release before 3.7 is without it.
     // A member that starts again applies what it had refused, too: then writes that it acknowledged after that may be gone.
@@ -175,7 +184,7 @@ pub const KNOWN_DEFECTS: [KnownDefect; 38] = [
     .needing(&[EarlierReads]),
     defect("etcd#14110", "a member panics when a client gives up a transaction that only reads", EXITS, &[(5, 5), (6, 0)])
         .panicking_with(r#""unexpected error during txn","error":"context "#)
-        .since(5, 0),
+        .since(&[(5, 0)]),
     defect("etcd#15220", "a watch receives a progress notification before the events", WATCH, &[(4, 25), (5, 8), (6, 0)]),
     defect(
         "etcd#15271",
@@ -206,11 +215,13 @@ pub const KNOWN_DEFECTS: [KnownDefect; 38] = [
         .without_canary("no scenario has shown it yet"),
     defect("etcd/watch-at-minus-one", "a watch from revision -1 resumes wrongly", WATCH, &[(4, 38), (5, 24), (6, 6)])
         .without_canary("no load watches from there"),
-    defect("etcd/watch-memory", "memory grows with watches", &["recovery"], &[(6, 9)]).since(6, 0).without_canary("no check judges memory"),
+    defect("etcd/watch-memory", "memory grows with watches", &["recovery"], &[(6, 9)])
+        .since(&[(6, 0)])
+        .without_canary("no check judges memory"),
     defect("etcd/learner-promotion", "a learner whose address is updated is listed with a vote", &["recovery"], &[(5, 31), (6, 12)])
         .recognised_by("vote_without_promotion"),
     defect("etcd#15069", "a member does not start when the last record of its log is torn", EXITS, &[(5, 7), (6, 0)])
-        .since(5, 5)
+        .since(&[(5, 5)])
         .needing(&[PowerCut])
         .panicking_with("max entry size limit exceeded")
         .without_canary("no scenario has shown it yet"),
@@ -234,7 +245,7 @@ pub const KNOWN_DEFECTS: [KnownDefect; 38] = [
         &["authorship", "divergence", "ledger", "logs", "reads", "real_time", "recovery", "replicas", "sessions"],
         &[],
     )
-    .since(5, 0)
+    .since(&[(5, 0)])
     .needing(&[SeveralMembers, PowerCut])
     .panicking_with(DATABASE_TOO_OLD),
     // `mkGteRange` of etcdserver/txn/delete.go.
@@ -247,15 +258,15 @@ pub const KNOWN_DEFECTS: [KnownDefect; 38] = [
     .without_canary("the client sends no empty field"),
     // `processMessages` of etcdserver/raft.go.
     defect("etcd/reversed-messages", "the Raft messages of a batch are sent in reverse order", &["recovery"], &[(7, 3)])
-        .since(7, 0)
+        .since(&[(7, 0)])
         .needing(&[SeveralMembers])
         .without_canary("Raft tolerates any order"),
     defect("etcd/range-stream-key", "RangeStream appends to a key without copying it", &["reads"], &[(7, 3)])
-        .since(7, 0)
+        .since(&[(7, 0)])
         .without_canary("no scenario has shown it yet"),
     // `Apply` of etcdserver/apply/apply.go.
     defect("etcd/entries-of-3.5", "a member panics on log entries that 3.5 wrote", EXITS, &[(7, 4)])
-        .since(7, 0)
+        .since(&[(7, 0)])
         .panicking_with("unmarshal should never fail")
         .without_canary("it needs an upgrade from 3.5"),
     // The open rest of etcd#15247: `ensureLeadership` of etcdserver/server.go asks nobody when the member has ticked just before, as it
@@ -265,11 +276,27 @@ pub const KNOWN_DEFECTS: [KnownDefect; 38] = [
         .recognised_by("revoked_after_pause")
         .without_canary("it shows in few runs"),
     // `verifySnapshotIndex` of etcdserver/server.go; see docs/findings/assertion-fails-after-restart.md.
-    defect("etcd/snapshot-assertion", "with ETCD_VERIFY, a member that sends a snapshot right after a crash panics", EXITS, &[])
-        .since(6, 0)
+    defect("etcd#20426", "with ETCD_VERIFY, a member that sends a snapshot right after a crash panics", EXITS, &[])
+        .formerly("etcd/snapshot-assertion")
+        .since(&[(6, 0)])
         .needing(&[SeveralMembers])
         .panicking_with("isn't equal to snapshot index")
         .without_canary("it shows in few runs"),
+    // `validateConsistentIndex` of verify/verify.go. As in etcd#20426, a crash has lost the last commit index.
+    defect("etcd#22028", "with ETCD_VERIFY, a member that stops soon after a crash fails the verification of its files", &["logs"], &[])
+        .since(&[(5, 0)])
+        .recognised_by("commit_index_behind")
+        .without_canary("no scenario has shown it yet"),
+    // `doCompact` of storage/mvcc/key_index.go, since the fix of etcd#18089. It loses data, but only after a transaction that etcd means to
+    // reject: one that deletes an open-ended range and puts a key in it.
+    defect("etcd#22376", "a compaction drops a key that one transaction deleted and put again, and the member exits", &["logs"], &[])
+        .since(&[(4, 34), (5, 16)])
+        .needing(&[Compaction])
+        .recognised_by("recreated_key_compacted"),
+    // `checkRange` of etcdserver/txn/range.go.
+    defect("etcd#13871", "a transaction that reads a negative revision fails as compacted", &["errors"], &[])
+        .recognised_by("negative_revision_rejected")
+        .without_canary("no load reads a negative revision"),
     defect("etcd#18055", "a member panics after two snapshots in short order", EXITS, &[]).without_canary("no scenario has shown it yet"),
     // `IsLocalMemberLearner` of etcd's membership/cluster.go, which a request for the member's status reaches while it is being removed.
     defect("etcd#21966", "a member panics when it is asked for its status while it is removed", &["logs"], &[])
@@ -277,7 +304,7 @@ pub const KNOWN_DEFECTS: [KnownDefect; 38] = [
         .without_canary("it shows in few runs"),
     // `rangeKeys` of etcd's storage/mvcc/kvstore_txn.go. The check `reads` accepts such an answer.
     defect("etcd#22209", "a read of keys only returns no leases", &["reads"], &[])
-        .since(7, 0)
+        .since(&[(7, 0)])
         .without_canary("the check of reads accepts it"),
     defect(
         "etcd#22294",
@@ -307,7 +334,7 @@ impl KnownDefect {
     }
 
     pub fn named(name: &str) -> Option<&'static Self> {
-        KNOWN_DEFECTS.iter().find(|defect| defect.name == name)
+        KNOWN_DEFECTS.iter().find(|defect| defect.name == name || defect.former_name == Some(name))
     }
 
     /// Whether a release has it. A version that cannot be read has every defect, and a pre-release those that its release fixed.
@@ -317,7 +344,8 @@ impl KnownDefect {
             Some((_, fixed)) => patch > *fixed || patch == *fixed && !is_pre_release(version),
             None => self.fixed_in.iter().map(|(line, _)| *line).max().is_some_and(|newest| minor > newest),
         };
-        (minor, patch) >= self.since && !is_fixed
+        let introduced = self.since.iter().rfind(|(line, _)| *line <= minor);
+        introduced.is_some_and(|since| (minor, patch) >= *since) && !is_fixed
     }
 
     /// Whether a release has it, and no release of the same line is without it.
@@ -380,13 +408,25 @@ mod tests {
 
     #[test]
     fn a_release_has_a_defect_until_its_line_is_fixed() {
-        let defect = KnownDefect { fixed_in: &[(5, 31), (6, 4)], ..KNOWN_DEFECTS[0] }.since(4, 20);
+        let defect = KnownDefect { fixed_in: &[(5, 31), (6, 4)], ..KNOWN_DEFECTS[0] }.since(&[(4, 20)]);
         let has = ["3.4.19", "3.5.30", "3.5.31", "3.6.3", "3.6.4-rc.1", "3.4.40", "3.7.0", "main"].map(|version| defect.is_in(version));
         assert_eq!(has, [false, true, false, true, true, true, false, true]);
         assert_eq!(
             ["3.5.1", "3.4.40", "3.6.9", "3.7.1"].map(|version| defect.fixed_by(version)),
             [Some((5, 31)), Some((5, 31)), Some((6, 4)), None]
         );
+    }
+
+    #[test]
+    fn a_backported_regression_begins_in_each_line() {
+        let defect = KnownDefect::named("etcd#22376").unwrap();
+        let has = ["3.3.27", "3.4.33", "3.4.34", "3.5.15", "3.5.16", "3.6.0", "3.7.5"].map(|version| defect.is_in(version));
+        assert_eq!(has, [false, false, true, false, true, true, true]);
+    }
+
+    #[test]
+    fn a_former_name_is_still_known() {
+        assert_eq!(KnownDefect::named("etcd/snapshot-assertion").map(|defect| defect.name), Some("etcd#20426"));
     }
 
     #[test]

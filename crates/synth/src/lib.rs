@@ -35,6 +35,6 @@ pub mod testing;
 mod tests;
 
 pub use generate::{GenerateError, generate, generate_run, write_run};
-pub use mutation::Mutation;
+pub use mutation::{Mutation, UnknownMutation};
 pub use run::{Generated, Size, run_info, run_info_of, shared};
-pub use strategy::Strategy;
+pub use strategy::{Strategy, UnknownStrategy};

@@ -50,13 +50,15 @@ impl fmt::Display for Strategy {
     }
 }
 
+/// A name that no strategy of synthetic runs has.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0:?} is not a strategy of synthetic runs")]
+pub struct UnknownStrategy(String);
+
 impl FromStr for Strategy {
-    type Err = String;
+    type Err = UnknownStrategy;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        Self::ALL
-            .into_iter()
-            .find(|strategy| strategy.name() == text)
-            .ok_or_else(|| format!("{text:?} is not a strategy of synthetic runs"))
+        Self::ALL.into_iter().find(|strategy| strategy.name() == text).ok_or_else(|| UnknownStrategy(text.to_owned()))
     }
 }

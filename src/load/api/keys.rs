@@ -68,6 +68,11 @@ impl Keys {
         self.shared[draws.number(0..self.shared.len())].clone()
     }
 
+    /// The last shared key, as a range that is open-ended where the run owns the key space.
+    pub(super) fn tail(&self) -> Range {
+        self.between(self.shared.len() - 1, 1)
+    }
+
     /// Up to five shared keys.
     pub(super) fn narrow_range(&self, draws: &mut Draws<'_>) -> Range {
         self.between(draws.number(0..self.shared.len()), draws.number(1..=5))

@@ -7,6 +7,7 @@
 mod invalid;
 mod keys;
 mod leases;
+mod recreation;
 mod requests;
 mod settings;
 mod watches;
@@ -139,6 +140,7 @@ impl ApiWorker {
         let answered = match purpose {
             Purpose::Put if self.shared.take_large_turn() => self.write_large().await,
             Purpose::Put => self.send(purpose, |requests| Request::Put(requests.put())).await,
+            Purpose::Delete if self.shared.recreates_keys() => self.recreate_and_compact().await,
             Purpose::Delete => self.send(purpose, |requests| Request::Delete(requests.delete())).await,
             Purpose::Txn => self.look(purpose).await && self.send(purpose, |requests| Request::Txn(requests.txn())).await,
             Purpose::Lease => self.use_lease().await,

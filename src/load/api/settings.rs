@@ -43,6 +43,9 @@ pub struct ApiSettings {
     pub large_value_size: u32,
     /// Whether transactions that write also read old revisions. Before 3.7 that makes members diverge (etcd#18667).
     pub old_reads_in_writes: bool,
+    /// Whether each deletion is open-ended, puts its key again in the same transaction, and is followed by a compaction at that revision.
+    /// That ends a member (etcd#22376). Ignored on an existing cluster, and without `load.housekeeping.compact_every`.
+    pub compact_recreated_keys: bool,
 }
 
 impl Default for ApiSettings {
@@ -58,6 +61,7 @@ impl Default for ApiSettings {
             invalid: 3,
             large_value_size: 64 * 1_024,
             old_reads_in_writes: false,
+            compact_recreated_keys: false,
         }
     }
 }
@@ -136,6 +140,7 @@ impl WorkloadSettings for ApiSettings {
             invalid: invalid.div_ceil(4),
             large_value_size: draws.one_of(&[8, 65_536], 8),
             old_reads_in_writes: draws.percent(50),
+            compact_recreated_keys: false,
         }
     }
 }

@@ -4,6 +4,9 @@
 //! [`WINDOW`] revisions, so that memory is bounded by the existing keys and the recent writes. Values are shared with their
 //! events, never copied.
 //!
+//! One revision may change a key several times, in the order of its events: etcd accepts a transaction that deletes an open-ended
+//! range and puts a key in it (`checkIntervals` in its `v3rpc/key.go`). The state at a revision is that after its last event.
+//!
 //! On a cluster that others use too, only the keys under the run's prefix are known, from the beginning of the run on. The
 //! revisions of others between those of the run leave these keys as they are.
 
@@ -11,7 +14,8 @@ use std::collections::{BTreeSet, VecDeque};
 use std::ops::Bound;
 use std::sync::{Mutex, PoisonError};
 
-use rustc_hash::FxHashMap;
+use itertools::Itertools;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::core::excerpt::first_difference;
 use crate::core::galloping::partition_point_from_end;
@@ -117,21 +121,17 @@ impl Versions {
 
     /// A key at a revision that is [covered](Self::covers); `None` if it did not exist.
     pub fn get(&self, key: &[u8], revision: Revision) -> Option<&KeyValue> {
-        self.chains.get(key).and_then(|chain| at(chain, revision))
+        at(self.chain(key), revision)
+    }
+
+    /// The known versions of a key, oldest first.
+    pub(crate) fn chain(&self, key: &[u8]) -> &[KeyValue] {
+        self.chains.get(key).map_or(&[], Vec::as_slice)
     }
 
     /// The keys of a range, in order, at a revision that is [covered](Self::covers).
     pub fn range<'versions>(&'versions self, range: KeyRange<'versions>, revision: Revision) -> impl Iterator<Item = &'versions KeyValue> {
-        self.range_by(range, move |_| revision)
-    }
-
-    /// The keys of a range, in order, each at its own revision.
-    pub fn range_by<'versions>(
-        &'versions self,
-        range: KeyRange<'versions>,
-        revision: impl Fn(&Blob) -> Revision,
-    ) -> impl Iterator<Item = &'versions KeyValue> {
-        self.chains(range).filter_map(move |chain| at(chain, revision(&chain.first()?.key)))
+        self.chains(range).filter_map(move |chain| at(chain, revision))
     }
 
     /// The first revision since which every change is still known.
@@ -286,8 +286,18 @@ impl KeyOrder {
     }
 }
 
+/// The positions of the events of a revision whose key a later event of it changes again.
+pub(crate) fn superseded(events: &[WatchEvent]) -> FxHashSet<usize> {
+    // etcd rejects two puts of a key, and deletes only a key that exists.
+    if events.iter().map(|event| event.deleted).all_equal() {
+        return FxHashSet::default();
+    }
+    let mut last = FxHashMap::default();
+    events.iter().enumerate().filter_map(|(position, event)| last.insert(&event.kv.key, position)).collect()
+}
+
 /// The version of a chain at a revision.
-fn at(chain: &[KeyValue], revision: Revision) -> Option<&KeyValue> {
+pub(crate) fn at(chain: &[KeyValue], revision: Revision) -> Option<&KeyValue> {
     let until = partition_point_from_end(chain, chain.len(), |version| version.mod_revision <= revision);
     chain[..until].last().filter(|version| !version.is_bare())
 }

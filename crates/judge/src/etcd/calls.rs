@@ -72,6 +72,13 @@ pub(super) fn revisions_requested(request: &Request, answer: &Answer) -> Vec<Rev
     }
 }
 
+/// The lowest revision that a transaction names in a range, if it is negative. That means the newest revision, but within a transaction
+/// etcd compares it with the compacted one (`checkRange` in its `txn/range.go`; etcd#13871).
+pub(super) fn negative_revision_in_txn(request: &Request) -> Option<Revision> {
+    let Request::Txn(_) = request else { return None };
+    ranges(request).map(|range| range.revision).min().filter(|lowest| *lowest < 0)
+}
+
 /// Whether a member has applied all that was acknowledged before it handles a request, whatever revisions that reads.
 pub(super) fn is_ordered(request: &Request) -> bool {
     match request {
@@ -91,10 +98,10 @@ pub(super) fn revision_read(request: &Request, answer: &Answer, wrote: bool) -> 
     let operations = || carried_out(txn, *succeeded, responses);
     let ranges = operations().filter_map(|(operation, response)| match (operation, &response.body) {
         // A sub-header without a revision is ignored.
-        (TxnOp::Range(range), TxnAnswerBody::Range(_)) if range.revision == 0 && response.revision > 0 => Some(response.revision),
+        (TxnOp::Range(range), TxnAnswerBody::Range(_)) if range.revision <= 0 && response.revision > 0 => Some(response.revision),
         _ => None,
     });
-    let is_explicit = |(operation, _): (&TxnOp, _)| matches!(operation, TxnOp::Range(range) if range.revision != 0);
+    let is_explicit = |(operation, _): (&TxnOp, _)| matches!(operation, TxnOp::Range(range) if range.revision > 0);
     let is_header_read = !wrote && (!operations().all(is_explicit) || operations().next().is_none());
     ranges.chain(is_header_read.then_some(answer.revision)).min()
 }

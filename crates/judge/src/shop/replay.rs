@@ -5,6 +5,7 @@ use std::sync::Arc;
 use rustc_hash::FxHashMap;
 
 use crate::core::check::{SequencedRevision, View, Viewed};
+use crate::core::key_space::superseded;
 use ticketcd_history::Blob;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::watch::WatchEvent;
@@ -30,7 +31,7 @@ pub enum ShopChange {
     Lock { name: Blob, held: bool },
     /// A key of the shop whose value cannot be read. It replaces nothing.
     Malformed { key: Blob },
-    /// A key that no check follows.
+    /// A key that no check follows, or one that a later event of the revision changes again.
     Other,
 }
 
@@ -71,9 +72,19 @@ pub(super) struct ShopReplay {
 }
 
 impl ShopReplay {
-    /// Applies the events of a revision and returns one change per event.
+    /// Applies the events of a revision and returns one change per event. A record that is deleted and put again was never missing.
     fn apply(&mut self, events: &[WatchEvent]) -> Vec<ShopChange> {
-        events.iter().map(|event| self.change(event).unwrap_or_else(|_| ShopChange::Malformed { key: event.kv.key.clone() })).collect()
+        let superseded = superseded(events);
+        let mut changes = Vec::with_capacity(events.len());
+        for (position, event) in events.iter().enumerate() {
+            // The key of a lock loses its place in the queue when it is deleted.
+            if superseded.contains(&position) && !matches!(self.keys.parse(event.kv.key.as_bytes()), Some(ShopKey::Lock(_))) {
+                changes.push(ShopChange::Other);
+            } else {
+                changes.push(self.change(event).unwrap_or_else(|_| ShopChange::Malformed { key: event.kv.key.clone() }));
+            }
+        }
+        changes
     }
 
     fn change(&mut self, change: &WatchEvent) -> Result<ShopChange, serde_json::Error> {
@@ -197,6 +208,21 @@ mod tests {
         assert_eq!(found[..4], expected[..4]);
         assert_eq!(found[5], expected[5]);
         assert!(found[4].contains("r-1-3") && found[4].contains("r-1-1"), "{}", found[4]);
+    }
+
+    #[test]
+    fn a_record_that_one_revision_deletes_and_puts_again_is_rewritten() {
+        let mut replay = ShopReplay::default();
+        let old = order("r-1-1");
+        put(&mut replay, "purchase:ann:e1", &format!("[{old}]"));
+        let bare = KeyValue { key: "purchase:ann:e1".into(), ..KeyValue::default() };
+        let longer = KeyValue { value: format!("[{old},{}]", order("r-1-2")).into(), ..bare.clone() };
+        match replay.apply(&[WatchEvent::new(true, bare), WatchEvent::new(false, longer)]).as_slice() {
+            [ShopChange::Other, ShopChange::Purchases { added, removed, .. }] => {
+                assert_eq!((ids(added), ids(removed)), (vec!["r-1-2"], vec![]))
+            }
+            other => panic!("{other:?}"),
+        }
     }
 
     #[test]

@@ -141,7 +141,7 @@ impl Cluster {
     }
 
     fn read(&self, range: &Range, revision: Revision) -> RangeAnswer {
-        let revision = if range.revision == 0 { revision } else { range.revision };
+        let revision = if range.revision <= 0 { revision } else { range.revision };
         let mut kvs: Vec<KeyValue> = self.keys.range_at(&range.key, &range.range_end, revision).into_iter().cloned().collect();
         let count = kvs.len() as i64;
         sort_and_filter(&mut kvs, range);

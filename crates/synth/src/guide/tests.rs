@@ -4,7 +4,7 @@ use super::*;
 
 /// Kinds that no synthetic run shows, because it would take a race inside a member, a new member, a cluster that stands still, or a
 /// request that no shop sends. `tests/it/seeded_bugs.rs` shows the latter on a real etcd.
-const WITHOUT_EXAMPLE: [(&str, &str); 24] = [
+const WITHOUT_EXAMPLE: [(&str, &str); 26] = [
     ("reads", "wrong_prev_kv"),
     ("watch", "unrequested_event"),
     ("watch", "cancelled_without_cause"),
@@ -15,19 +15,21 @@ const WITHOUT_EXAMPLE: [(&str, &str); 24] = [
     ("compaction", "unrequested_compaction"),
     ("compaction", "compaction_lost"),
     ("errors", "unjustified_error"),
+    ("errors", "negative_revision_rejected"),
     ("errors", "missing_error"),
     ("responses", "malformed_response"),
     ("responses", "wrong_parts"),
     ("responses", "stale_header"),
     ("responses", "wrong_member"),
     ("responses", "term_went_back"),
-    ("divergence", "revision_rewritten"),
     ("real_time", "beyond_what_exists"),
     ("watch", "previous_missing_at_creation"),
     ("watch", "starved"),
     ("leases", "revoked_after_pause"),
     ("recovery", "vote_without_promotion"),
     ("logs", "panic_while_removed"),
+    ("logs", "commit_index_behind"),
+    ("logs", "recreated_key_compacted"),
     ("recovery", "not_recovered"),
 ];
 

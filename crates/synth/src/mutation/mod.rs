@@ -50,11 +50,16 @@ impl fmt::Display for Mutation {
     }
 }
 
+/// A name that no mutation has.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0:?} is not a mutation")]
+pub struct UnknownMutation(String);
+
 impl FromStr for Mutation {
-    type Err = String;
+    type Err = UnknownMutation;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        Self::all().find(|mutation| mutation.name() == text).ok_or_else(|| format!("{text:?} is not a mutation"))
+        Self::all().find(|mutation| mutation.name() == text).ok_or_else(|| UnknownMutation(text.to_owned()))
     }
 }
 

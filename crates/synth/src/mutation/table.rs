@@ -275,6 +275,9 @@ mutations! {
     /// A member delivers content for a revision that differs from the other members'.
     Divergence: Optimistic, "divergence", "divergence", "members_disagree",
         "The members are no longer copies of each other. Every other finding may be a consequence. Stop the sale.";
+    /// A member delivers a revision, and after a reconnection delivers it again with different content.
+    RewrittenRevision: Optimistic, "rewritten-revision", "divergence", "revision_rewritten",
+        "The member has changed its own history: a sale that a client has already seen is now another one. Stop the sale.";
     /// A member's collector does not deliver a revision.
     MissedRevision: Optimistic, "missed-revision", "collectors", "gap",
         "The evidence has a gap at one member, which the others fill. But a watch that skips a revision is broken, and shops rely on \

@@ -194,6 +194,9 @@ impl<'sink> Sale<'sink> {
     fn mutate_delivery(&mut self) {
         let subscription = self.shop.etcd.member(BROKEN).subscription;
         let Some(mutation) = self.writer.plan.due() else { return };
+        if mutation == Mutation::RewrittenRevision {
+            return self.rewrite_revision();
+        }
         let Some(Event::WatchBatch(batch)) = self.shop.etcd.events.last_mut() else { return };
         let (true, WatchBody::Events(events)) = (batch.subscription == subscription, &mut batch.body) else { return };
         let Some(second) = mutate_events(mutation, events) else { return };
@@ -202,6 +205,25 @@ impl<'sink> Sale<'sink> {
             self.shop.etcd.events.push(Event::WatchBatch(batch));
         }
         self.writer.plan.done();
+    }
+
+    /// The collector of the broken member reconnects and receives its last revision again, with other content. Waits for a revision
+    /// that no other collector has delivered.
+    fn rewrite_revision(&mut self) {
+        let etcd = &mut self.shop.etcd;
+        let revision = etcd.revision();
+        let subscription = etcd.member(BROKEN).subscription;
+        if etcd.indices().any(|member| member != BROKEN && etcd.member(member).delivered == revision) {
+            return;
+        }
+        let Some(Event::WatchBatch(batch)) = etcd.events.last() else { return };
+        let (true, WatchBody::Events(events)) = (batch.subscription == subscription, &batch.body) else { return };
+        let mut again: Vec<WatchEvent> = events.iter().filter(|event| event.kv.mod_revision == revision).cloned().collect();
+        if mutate_events(Mutation::Divergence, &mut again).is_some() {
+            etcd.reconnect_collector(BROKEN, revision);
+            etcd.notify_collector(BROKEN, WatchBody::Events(again));
+            self.writer.plan.done();
+        }
     }
 
     /// Samples the members, and the load since the last time.

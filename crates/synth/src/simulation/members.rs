@@ -107,6 +107,16 @@ impl Etcd {
         self.events.push(Event::WatchOpened(opened));
     }
 
+    /// A member's collector replaces its watch by one that starts at a revision which it has already delivered.
+    pub(crate) fn reconnect_collector(&mut self, member: MemberIndex, start: Revision) {
+        let Member { subscription, delivered, .. } = *self.member(member);
+        self.record(|at| Event::WatchClosed(WatchClosed { subscription, at, read_until: at, end: WatchEnd::EndedByMember }));
+        self.member(member).delivered = start - 1;
+        self.subscribe(member);
+        self.member(member).delivered = delivered;
+        self.notify_collector(member, WatchBody::Created);
+    }
+
     /// A member's collector delivers what it has not delivered yet.
     pub(crate) fn deliver(&mut self, member: MemberIndex) {
         let state = &mut self.members[member.index()];

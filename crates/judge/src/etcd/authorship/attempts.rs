@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, VecDeque};
 use itertools::Itertools;
 use rustc_hash::FxHashMap;
 
-use super::content::{Way, difference, event_anchors, sent_anchor, ways};
+use super::content::{Way, difference, event_anchors, lock_name, sent_anchor, ways};
 use super::{ALTERED, REFUSED_BUT_WRITTEN, TWICE_APPLIED, UNAUTHORED};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::compare::{failed, is_decidable, some_described};
@@ -32,7 +32,7 @@ struct Attempt {
     /// Whether it is matched, and no exchange can free it.
     exhausted: bool,
     guards: Vec<Guard>,
-    /// None if there are too many to enumerate: it may then have written anything.
+    /// None if they cannot be enumerated: it then fits every revision that it is a candidate for.
     ways: Option<Vec<Way>>,
 }
 
@@ -43,6 +43,8 @@ pub(super) struct Attempts {
     /// Those that only delete are at `None`.
     by_first_put: FxHashMap<Option<u64>, Vec<usize>>,
     of_any_content: Vec<usize>,
+    /// Lock calls without a lease, by the name of the lock: their key depends on a lease that the member grants.
+    by_lock_name: FxHashMap<Blob, Vec<usize>>,
     /// The attempt that wrote a revision.
     authors: FxHashMap<Revision, usize>,
 }
@@ -68,7 +70,9 @@ impl Attempts {
             return;
         }
         let index = self.all.len();
-        if ways.is_none() {
+        if let Request::Lock { name, lease: 0 } = &invoke.request {
+            self.by_lock_name.entry(name.clone()).or_default().push(index);
+        } else if ways.is_none() {
             self.of_any_content.push(index);
         }
         for way in ways.iter().flatten() {
@@ -167,7 +171,8 @@ impl Attempts {
     /// The attempts that may have written a revision, by what it put first.
     fn candidates(&self, events: &[WatchEvent]) -> impl Iterator<Item = usize> {
         let anchors = event_anchors(events).map_or(vec![None], |anchors| anchors.map(Some).to_vec());
-        anchors.into_iter().filter_map(|anchor| self.by_first_put.get(&anchor)).flatten().chain(&self.of_any_content).copied()
+        let locks = lock_name(events).and_then(|name| self.by_lock_name.get(name));
+        anchors.into_iter().filter_map(|anchor| self.by_first_put.get(&anchor)).chain(locks).flatten().chain(&self.of_any_content).copied()
     }
 }
 

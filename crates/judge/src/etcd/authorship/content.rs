@@ -35,13 +35,15 @@ pub(super) struct Way {
 /// Ways of one branch that are enumerated, at most: each nested transaction can double them.
 const WAYS_MAX: usize = 64;
 
-/// The ways to execute a request that write; `None` if there are too many.
+/// The ways to execute a request that write; `None` if they cannot be enumerated.
 pub(super) fn ways(request: &Request) -> Option<Vec<Way>> {
     let single = |operation| (vec![vec![operation]], Vec::new());
     let (if_held, otherwise) = match request {
         Request::Put(put) => single(TxnOp::Put(put.clone())),
         Request::Delete(delete) => single(TxnOp::Delete(delete.clone())),
         Request::Txn(txn) => (branches(&txn.success)?, branches(&txn.failure)?),
+        // The member grants a lease itself, and names the key after it.
+        Request::Lock { lease: 0, .. } => return None,
         Request::Lock { name, lease } => single(TxnOp::Put(Put { key: lock_key(name, *lease), lease: *lease, ..Put::default() })),
         Request::Unlock { key } => single(TxnOp::Delete(Delete { key: key.clone(), ..Delete::default() })),
         _ => return Some(Vec::new()),
@@ -76,36 +78,47 @@ pub(super) fn difference<'sent>(
     events: &[WatchEvent],
     before: Option<(&Versions, Revision)>,
 ) -> Option<String> {
-    let mut events = events.iter().peekable();
-    // Deletions may overlap: a key is deleted by the first of them.
-    let mut deleted: Vec<&Blob> = Vec::new();
+    // The events that the operations so far account for.
+    let mut applied = 0;
     for operation in sent {
         match operation {
             TxnOp::Range(_) | TxnOp::Txn(_) => {}
             TxnOp::Put(put) => {
-                let Some(event) = events.next() else { return Some(format!("the put of {} is missing", put.key.to_text())) };
-                if let Some(difference) = put_difference(put, event, before) {
+                let Some(event) = events.get(applied) else { return Some(format!("the put of {} is missing", put.key.to_text())) };
+                if let Some(difference) = put_difference(put, event, &events[..applied], before) {
                     return Some(difference);
                 }
+                applied += 1;
             }
             TxnOp::Delete(delete) => {
                 let range = KeyRange::new(&delete.key, &delete.range_end);
-                let deletions = events.peeking_take_while(|event| event.deleted && range.contains(event.kv.key.as_bytes()));
-                deleted.extend(deletions.map(|event| &event.kv.key));
-                let Some((versions, revision)) = before else { continue };
-                let mut existing = versions.range(range, revision).map(|kv| &kv.key);
-                if let Some(kept) = existing.find(|key| !deleted.contains(key)) {
+                applied += events[applied..].iter().take_while(|event| event.deleted && range.contains(event.kv.key.as_bytes())).count();
+                if let Some(kept) = first_kept(range, &events[..applied], before) {
                     return Some(format!("the deletion of {} is missing", kept.to_text()));
                 }
             }
         }
     }
-    let further = events.next()?;
+    let further = events.get(applied)?;
     let what = if further.deleted { "the deletion" } else { "a put" };
     Some(format!("it contains {what} of {}, which was not sent", further.kv.key.to_text()))
 }
 
-fn put_difference(put: &Put, event: &WatchEvent, before: Option<(&Versions, Revision)>) -> Option<String> {
+/// The last of these events that changes a key.
+fn last_change<'log>(events: &'log [WatchEvent], key: &Blob) -> Option<&'log WatchEvent> {
+    events.iter().rfind(|event| event.kv.key == *key)
+}
+
+/// A key of a range that exists after the first events of a revision. `None` also if the key space before the revision is unknown.
+fn first_kept<'log>(range: KeyRange<'log>, applied: &'log [WatchEvent], before: Option<(&'log Versions, Revision)>) -> Option<&'log Blob> {
+    let (versions, revision) = before?;
+    let put = applied.iter().filter(|event| !event.deleted && range.contains(event.kv.key.as_bytes())).map(|event| &event.kv);
+    let mut keys = versions.range(range, revision).chain(put).map(|kv| &kv.key);
+    keys.find(|key| last_change(applied, key).is_none_or(|event| !event.deleted))
+}
+
+/// `applied` are the events of the revision before this one.
+fn put_difference(put: &Put, event: &WatchEvent, applied: &[WatchEvent], before: Option<(&Versions, Revision)>) -> Option<String> {
     let name = || put.key.to_text();
     if event.kv.key != put.key {
         return Some(format!("it changes {} where {} was put", event.kv.key.to_text(), name()));
@@ -122,7 +135,10 @@ fn put_difference(put: &Put, event: &WatchEvent, before: Option<(&Versions, Revi
         return Some(format!("{} was put with lease {:x} and stored with lease {:x}", name(), put.lease, event.kv.lease));
     }
     let (versions, revision) = before?;
-    let previous = versions.get(put.key.as_bytes(), revision);
+    let previous = match last_change(applied, &put.key) {
+        Some(earlier) => (!earlier.deleted).then_some(&earlier.kv),
+        None => versions.get(put.key.as_bytes(), revision),
+    };
     if put.ignore_value && previous.is_none_or(|kv| kv.value != event.kv.value) {
         return Some(format!("{} was to keep its value, which changed", name()));
     }
@@ -168,6 +184,15 @@ pub(super) fn sent_anchor(sent: &[TxnOp]) -> Option<u64> {
 pub(super) fn event_anchors(events: &[WatchEvent]) -> Option<[u64; 2]> {
     let first = events.iter().find(|event| !event.deleted)?;
     Some([Some(&first.kv.value), None].map(|value| anchor(&first.kv.key, value)))
+}
+
+/// The name of the lock, if a revision is what a lock call writes.
+pub(super) fn lock_name(events: &[WatchEvent]) -> Option<&[u8]> {
+    let [WatchEvent { deleted: false, kv, .. }] = events else { return None };
+    if kv.lease == 0 || !kv.value.is_empty() {
+        return None;
+    }
+    kv.key.as_bytes().strip_suffix(lock_key(&Blob::default(), kv.lease).as_bytes())
 }
 
 fn anchor(key: &Blob, value: Option<&Blob>) -> u64 {

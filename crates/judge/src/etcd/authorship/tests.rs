@@ -45,6 +45,39 @@ fn delete(key: &str, end: &str) -> Request {
     Request::Delete(Delete { key: key.into(), range_end: end.into(), ..Delete::default() })
 }
 
+#[test]
+fn a_deletion_also_deletes_what_its_transaction_has_put() {
+    let judged = |is_deletion_lost: bool| {
+        let mut etcd = Etcd::default();
+        let delete = Delete { key: "a".into(), range_end: [0].into(), prev_kv: false };
+        etcd.call(1, Request::Txn(Txn { success: vec![TxnOp::Put(put("a", "1")), TxnOp::Delete(delete)], ..Txn::default() }));
+        for event in &mut etcd.events {
+            if let Event::WatchBatch(WatchBatch { body: WatchBody::Events(events), .. }) = event {
+                events.retain(|event| !(event.deleted && is_deletion_lost));
+            }
+        }
+        judge(&etcd.finish())
+    };
+    assert_eq!(kinds(&judged(false)), (Verdict::Pass, vec![]));
+    assert_eq!(kinds(&judged(true)), (Verdict::Violation, vec![("altered", 1)]));
+}
+
+#[test]
+fn a_lock_call_without_a_lease_writes_one_key_of_its_lock() {
+    let judged = |keys: &[&str]| {
+        let mut etcd = Etcd::default();
+        etcd.unanswered(1, Request::Lock { name: "lock".into(), lease: 0 }, false);
+        for key in keys {
+            etcd.write(vec![((*key).into(), Some(Put { lease: 0x2a, ..put(key, "") }))]);
+        }
+        judge(&etcd.finish()).verdict
+    };
+    assert_eq!(judged(&["lock/2a"]), Verdict::Pass);
+    for keys in [&["other/2a"][..], &["lock/2b"], &["lock/2a", "lock/2a"]] {
+        assert_eq!(judged(keys), Verdict::Violation, "{keys:?}");
+    }
+}
+
 /// Every kind of author there is.
 fn everybody() -> Etcd {
     let mut etcd = Etcd::default();

@@ -13,7 +13,7 @@ mod tests;
 use rustc_hash::FxHashMap;
 
 use self::requested::Requested;
-use super::calls::{Call, is_ordered, ranges, revisions_requested};
+use super::calls::{Call, is_ordered, negative_revision_in_txn, ranges, revisions_requested};
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
@@ -149,7 +149,11 @@ impl Compaction {
             Request::Compact(compact) => compact.revision <= highest,
             // A lock reads and watches at revisions of its own choice, and so does a stream after its first chunk.
             Request::Lock { .. } => highest > 0,
-            Request::Range(range) if range.stream && range.revision == 0 => highest > 0,
+            Request::Range(range) if range.stream && range.revision <= 0 => highest > 0,
+            // The check `errors` reports this one. Before the first compaction, the compacted revision is -1.
+            request if negative_revision_in_txn(request).is_some_and(|lowest| lowest < -1 || highest > 0 || self.requested.contains(0)) => {
+                true
+            }
             request => ranges(request).any(|range| (1..highest).contains(&range.revision)),
         };
         if !has_cause {

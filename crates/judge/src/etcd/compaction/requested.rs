@@ -29,7 +29,7 @@ impl Requested {
 
     /// 0 if there is none.
     pub(in crate::etcd) fn highest(&self) -> Revision {
-        self.0.last_key_value().map_or(0, |(revision, _)| *revision)
+        self.0.last_key_value().map_or(0, |(revision, _)| *revision).max(0)
     }
 
     pub(super) fn contains(&self, revision: Revision) -> bool {

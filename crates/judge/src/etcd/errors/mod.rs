@@ -13,7 +13,7 @@ mod validation;
 use std::ops::RangeInclusive;
 
 use self::validation::{may_reject, must_reject};
-use super::calls::{Call, is_ordered, puts, ranges, revisions_requested};
+use super::calls::{Call, is_ordered, negative_revision_in_txn, puts, ranges, revisions_requested};
 use super::revision_bounds::RevisionBounds;
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
@@ -32,7 +32,7 @@ pub static CHECK: CheckInfo = CheckInfo {
     name: "errors",
     promise: "An error such as \"key not found\" has its cause, and a request that cannot be carried out fails.",
     source: "etcd's API (`rpctypes`)",
-    kinds: &[&UNJUSTIFIED_ERROR, &MISSING_ERROR],
+    kinds: &[&UNJUSTIFIED_ERROR, &NEGATIVE_REVISION_REJECTED, &MISSING_ERROR],
     basis: Basis::Log,
     view: None,
     online: false,
@@ -40,6 +40,10 @@ pub static CHECK: CheckInfo = CheckInfo {
 };
 
 static UNJUSTIFIED_ERROR: AnomalyKind = AnomalyKind::new("unjustified_error", "A request failed with an error whose cause did not exist.");
+static NEGATIVE_REVISION_REJECTED: AnomalyKind = AnomalyKind::new(
+    "negative_revision_rejected",
+    "A transaction that reads a negative revision failed with \"compacted\", although that means the newest revision. This is etcd#13871, which affects every release. A scenario can waive it by that name.",
+);
 static MISSING_ERROR: AnomalyKind =
     AnomalyKind::new("missing_error", "A request succeeded although it is invalid, or names a revision that did not exist yet.");
 
@@ -118,7 +122,11 @@ impl Errors {
         let call = Call::new(invoke);
         if !may_reject(request, error) {
             self.judged += 1;
-            return self.add_unjustified(call, done, error, "Nothing in the request can cause that error.".to_owned());
+            let (kind, however) = match negative_revision_in_txn(request).filter(|_| error == ApiError::Compacted) {
+                Some(revision) => (&NEGATIVE_REVISION_REJECTED, format!("It requested revision {revision}, which means the newest one.")),
+                None => (&UNJUSTIFIED_ERROR, "Nothing in the request can cause that error.".to_owned()),
+            };
+            return self.add(kind, call, done, error, however);
         }
         match error {
             ApiError::KeyNotFound => {
@@ -135,7 +143,7 @@ impl Errors {
                 let known = self.bounds.lowest(invoke);
                 if requested <= known {
                     let however = format!("It requested revision {requested}, and revision {known} existed before it was sent.");
-                    self.add_unjustified(call, done, error, however);
+                    self.add(&UNJUSTIFIED_ERROR, call, done, error, however);
                 }
             }
             ApiError::DuplicateKey | ApiError::EmptyKey | ApiError::ValueProvided | ApiError::LeaseProvided => self.judged += 1,
@@ -155,12 +163,12 @@ impl Errors {
         if error.keys.iter().all(existed_throughout) {
             let keys = first_few(&error.keys.iter().map(Blob::to_text).collect::<Vec<_>>(), 3);
             let however = format!("The call took effect between revisions {first} and {last}, and {keys} existed at all of them.");
-            self.add_unjustified(error.call, error.done, ApiError::KeyNotFound, however);
+            self.add(&UNJUSTIFIED_ERROR, error.call, error.done, ApiError::KeyNotFound, however);
         }
     }
 
-    fn add_unjustified(&mut self, call: Call, done: Nanos, error: ApiError, however: String) {
+    fn add(&mut self, kind: &'static AnomalyKind, call: Call, done: Nanos, error: ApiError, however: String) {
         let response = format!("failed with \"{}\"", error.text());
-        self.anomalies.add(&UNJUSTIFIED_ERROR, done, call.contradicted(&self.run_tag, done, &response, however));
+        self.anomalies.add(kind, done, call.contradicted(&self.run_tag, done, &response, however));
     }
 }

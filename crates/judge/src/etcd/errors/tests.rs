@@ -46,6 +46,19 @@ fn a_revision_is_in_the_future_only_until_it_was_acknowledged() {
 }
 
 #[test]
+fn a_negative_revision_is_a_known_bug_only_within_a_transaction() {
+    let read = |revision| Range { key: "a".into(), revision, ..Range::default() };
+    let txn = |revisions: &[i64]| {
+        Request::Txn(Txn { success: revisions.iter().copied().map(read).map(TxnOp::Range).collect(), ..Txn::default() })
+    };
+    let compacted = |request| found(|etcd| etcd.rejected(2, request, ApiError::Compacted));
+    assert_eq!(compacted(txn(&[-1])), ["negative_revision_rejected"]);
+    assert_eq!(compacted(txn(&[-1, 1])), [""; 0], "revision 1 may be compacted");
+    assert_eq!(compacted(Request::Range(read(-1))), ["unjustified_error"]);
+    assert_eq!(found(|etcd| etcd.rejected(2, txn(&[-1]), ApiError::FutureRevision)), ["unjustified_error"]);
+}
+
+#[test]
 fn a_transaction_is_rejected_exactly_if_it_changes_a_key_twice() {
     assert_eq!(found(|etcd| etcd.rejected(2, both("b", "b"), ApiError::DuplicateKey)), [""; 0]);
     assert_eq!(found(|etcd| etcd.rejected(2, both("b", "c"), ApiError::DuplicateKey)), ["unjustified_error"]);

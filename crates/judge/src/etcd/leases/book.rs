@@ -17,6 +17,9 @@ use ticketcd_history::{Blob, Nanos, Revision};
 
 pub(super) const SECOND: Nanos = 1_000_000_000;
 
+/// The TTL in seconds of the lease that a member grants for a lock call without one (`defaultSessionTTL` in etcd's `concurrency/session.go`).
+const LOCK_TTL: i64 = 60;
+
 #[derive(Default)]
 pub(super) struct Book {
     pub(super) leases: FxHashMap<i64, Lease>,
@@ -158,12 +161,27 @@ impl Lease {
 impl Book {
     pub(super) fn call(&mut self, invoke: &Invoke, returned: Option<&Return>) {
         let done = returned.map_or(Nanos::MAX, |returned| returned.done);
-        match returned.map(|returned| &returned.outcome) {
+        let outcome = returned.map(|returned| &returned.outcome);
+        if let Request::Lock { name, lease: 0 } = &invoke.request {
+            self.locked_without_lease(name, invoke, done, outcome);
+        }
+        match outcome {
             Some(CallOutcome::Ok(answer)) => self.answered(invoke, done, answer),
             Some(outcome @ CallOutcome::Refused { .. }) if outcome.api_error().is_some() => {
                 self.rejected(invoke, done, outcome.api_error())
             }
             outcome => self.unanswered(invoke, done, !matches!(outcome, Some(CallOutcome::Refused { .. }))),
+        }
+    }
+
+    /// The member grants a lease itself before it waits for the lock. Only the key in a response names that lease.
+    fn locked_without_lease(&mut self, name: &Blob, invoke: &Invoke, done: Nanos, outcome: Option<&CallOutcome>) {
+        if let Some(CallOutcome::Ok(Answer { revision, body: AnswerBody::Lock { key }, .. })) = outcome
+            && let Some(id) = lease_in_lock_key(name, key)
+        {
+            self.add(id, invoke, done, *revision, UseResult::Granted { requested: LOCK_TTL, ttl: LOCK_TTL });
+        } else {
+            self.has_unknown_grants = true;
         }
     }
 
@@ -331,6 +349,12 @@ impl Book {
         self.uncertain_keys.get(key).is_some_and(|sent| *sent <= by)
             || self.uncertain_ranges.iter().any(|(delete, sent)| *sent <= by && in_range(delete))
     }
+}
+
+/// The inverse of [`lock_key`].
+fn lease_in_lock_key(name: &Blob, key: &Blob) -> Option<i64> {
+    let digits = key.as_bytes().strip_prefix(name.as_bytes())?.strip_prefix(b"/")?;
+    i64::from_str_radix(str::from_utf8(digits).ok()?, 16).ok()
 }
 
 /// Notes a time, unless an earlier one is noted.

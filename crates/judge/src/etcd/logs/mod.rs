@@ -10,6 +10,7 @@
 //!
 //! A power cut may tear the snapshot file that a member is writing. etcd warns of its checksum and sets it aside; that is no corruption.
 
+mod precursors;
 #[cfg(test)]
 mod tests;
 
@@ -19,22 +20,24 @@ use std::io::{self, BufRead, BufReader, Read as _};
 use chrono::{DateTime, Utc};
 use serde::Deserialize;
 
+use self::precursors::Precursors;
 use crate::core::anomalies::{Anomalies, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, FaultWindow, Observation, ObservationKind};
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
+use ticketcd_history::call::{CallOutcome, Return};
 use ticketcd_history::event::{Event, FaultEvent, FaultStage};
 use ticketcd_history::fault::FaultEffect;
 use ticketcd_history::member::LOG_CUT;
 use ticketcd_history::run_file::{self, MEMBER_LOG_BYTES_MAX};
-use ticketcd_history::{MemberIndex, Nanos};
+use ticketcd_history::{MemberIndex, Nanos, Revision};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "logs",
     promise: "No member logs a panic, a fatal error or corruption.",
     source: "etcd's own log messages",
-    kinds: &[&PANIC, &PANIC_WHILE_REMOVED, &FATAL, &CORRUPTION],
+    kinds: &[&PANIC, &PANIC_WHILE_REMOVED, &FATAL, &COMMIT_INDEX_BEHIND, &CORRUPTION, &RECREATED_KEY_COMPACTED],
     basis: Basis::MemberLogs,
     view: None,
     online: false,
@@ -50,6 +53,16 @@ static PANIC_WHILE_REMOVED: AnomalyKind = AnomalyKind::new(
 )
 .undetectable_if_shared(NO_LOGS);
 static FATAL: AnomalyKind = AnomalyKind::new("fatal", "A member's log contains a fatal error.").undetectable_if_shared(NO_LOGS);
+static COMMIT_INDEX_BEHIND: AnomalyKind = AnomalyKind::new(
+    "commit_index_behind",
+    "A member that had been killed failed the verification of its files (`ETCD_VERIFY`), because its database is ahead of the commit index in its WAL. This is etcd#22028. A scenario can waive it by that name.",
+)
+.undetectable_if_shared(NO_LOGS);
+static RECREATED_KEY_COMPACTED: AnomalyKind = AnomalyKind::new(
+    "recreated_key_compacted",
+    "A member exited because it had lost the value of a key that one transaction deleted and put again. A compaction at that revision drops the value: this is etcd#22376.",
+)
+.undetectable_if_shared(NO_LOGS);
 static CORRUPTION: AnomalyKind =
     AnomalyKind::new("corruption", "A member reports corrupt data, in its log or by an alarm.").undetectable_if_shared(NO_LOGS);
 
@@ -105,6 +118,7 @@ pub struct Logs {
     alarms: Vec<(MemberIndex, Nanos, String)>,
     /// When members first lost unsynced writes.
     torn: BTreeMap<MemberIndex, Nanos>,
+    precursors: Precursors,
 }
 
 impl Check for Logs {
@@ -113,11 +127,15 @@ impl Check for Logs {
     }
 
     fn observes(&self, kind: ObservationKind) -> bool {
-        kind == ObservationKind::Event
+        matches!(kind, ObservationKind::Event | ObservationKind::Call)
     }
 
     fn observe(&mut self, observation: &Observation<'_>) {
         match observation {
+            Observation::Call(invoke, Some(Return { outcome: CallOutcome::Ok(answer), .. })) => {
+                self.precursors.answered(&invoke.request, answer)
+            }
+            Observation::Event(Event::Member(event)) => self.precursors.member(event),
             Observation::Event(Event::Phase(began)) => self.up = self.up.or(Some(began.at)),
             Observation::Event(Event::Fault(FaultEvent {
                 at,
@@ -140,7 +158,7 @@ impl Check for Logs {
     }
 
     fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
-        let mut scan = Scan::all(end, self.up, self.torn);
+        let mut scan = Scan::all(end, self.up, self.torn, self.precursors);
         for (member, at, alarm) in &self.alarms {
             let explanation = vec![format!("The status of {} shows an alarm of corrupt data: {}", member.name(), shown(alarm))];
             scan.anomalies.add(&CORRUPTION, *at, Anomaly::of_member(*member, explanation));
@@ -153,7 +171,7 @@ impl Check for Logs {
 /// The members that failed because of their machine (a full disk, no memory), a sentence each, without those whose disk a fault of the run
 /// had filled or broken.
 pub(super) fn machine_trouble(end: &End<'_>) -> BTreeMap<MemberIndex, String> {
-    Scan::all(end, None, BTreeMap::new()).machine_trouble
+    Scan::all(end, None, BTreeMap::new(), Precursors::default()).machine_trouble
 }
 
 #[derive(Default)]
@@ -164,6 +182,7 @@ struct Scan<'run> {
     up: Option<Nanos>,
     /// When members first lost unsynced writes.
     torn: BTreeMap<MemberIndex, Nanos>,
+    precursors: Precursors,
     anomalies: Anomalies,
     /// Members that failed because of their machine, a sentence each.
     machine_trouble: BTreeMap<MemberIndex, String>,
@@ -182,19 +201,21 @@ struct Scan<'run> {
 struct Line<'line> {
     level: &'line str,
     ts: &'line str,
+    /// The revision of a key that a read did not find in the database.
+    #[serde(rename = "revision-main")]
+    revision: Revision,
 }
 
 impl<'run> Scan<'run> {
     /// Scans the logs of all members.
-    fn all(end: &End<'run>, up: Option<Nanos>, torn: BTreeMap<MemberIndex, Nanos>) -> Self {
-        let mut scan = Self { faults: end.faults, began: end.info.started.parse().ok(), up, torn, ..Self::default() };
+    fn all(end: &End<'run>, up: Option<Nanos>, torn: BTreeMap<MemberIndex, Nanos>, precursors: Precursors) -> Self {
+        let mut scan = Self { faults: end.faults, began: end.info.started.parse().ok(), up, torn, precursors, ..Self::default() };
         for (member, info) in (0..=u8::MAX).map(MemberIndex).zip(&end.info.members) {
             let scanned = match end.directory.zip(info.log.as_deref()) {
-                None => Err("the file does not exist".to_owned()),
+                None => Err(io::Error::new(io::ErrorKind::NotFound, "the file does not exist")),
                 Some((directory, log)) => run_file::open(directory, log, MEMBER_LOG_BYTES_MAX)
                     .map_err(io::Error::from)
-                    .and_then(|(file, _)| scan.file(member, BufReader::new(file.take(MEMBER_LOG_BYTES_MAX))))
-                    .map_err(|error| error.to_string()),
+                    .and_then(|(file, _)| scan.file(member, BufReader::new(file.take(MEMBER_LOG_BYTES_MAX)))),
             };
             match scanned {
                 Err(error) => scan.unread.push(format!("The log of {} could not be read: {error}.", info.name)),
@@ -237,6 +258,7 @@ impl<'run> Scan<'run> {
             let reported_already = trace && parsed.level.is_empty() || is_again;
             (trace, last_panic) = (true, at);
             if !reported_already {
+                let kind = self.precursors.recognise(member, at, &parsed, &text).unwrap_or(kind);
                 self.add(kind, member, at, lines, &text);
             }
         }
@@ -264,7 +286,7 @@ impl<'run> Scan<'run> {
         } else {
             let what = match kind {
                 kind if *kind == PANIC || *kind == PANIC_WHILE_REMOVED => "panicked",
-                kind if *kind == FATAL => "exited with a fatal error",
+                kind if *kind == FATAL || *kind == COMMIT_INDEX_BEHIND => "exited with a fatal error",
                 _ => "reported corrupt data",
             };
             let explanation = vec![format!("{name} {what} (line {line} of its log): {shown}")];

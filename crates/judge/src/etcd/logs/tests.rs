@@ -7,11 +7,12 @@ use crate::core::engine::Judge;
 use crate::core::key_space::Versions;
 use crate::core::revision_log::LogSummary;
 use crate::core::verdict::{Finding, Verdict};
-use crate::testing::{Shape, run_info};
+use crate::testing::{Etcd, Shape, run_info};
 use ticketcd_history::MemberIndex;
-use ticketcd_history::event::{Event, FaultEvent, FaultStage, MemberSample, MemberStatus, Phase, PhaseBegan};
+use ticketcd_history::event::{Event, FaultEvent, FaultStage, MemberChange, MemberEvent, MemberSample, MemberStatus, Phase, PhaseBegan};
 use ticketcd_history::fault::{DiskChange, FaultAction, FaultEffect};
-use ticketcd_history::member::LOG_CUT;
+use ticketcd_history::member::{LOG_CUT, ProcessExit};
+use ticketcd_history::request::{Delete, Put, Request, Txn, TxnOp};
 
 /// The log of a healthy member from its start to SIGTERM.
 const HEALTHY: &str = r#"{"level":"info","ts":"2026-05-01T20:00:01.000000Z","caller":"etcdmain/etcd.go:73","msg":"Running: "}
@@ -95,6 +96,48 @@ fn each_kind_of_trouble_is_distinguished() {
         let log = format!("{HEALTHY}{line}\n{HEALTHY}");
         assert_eq!(verdict(&judge(&[log.as_bytes()])), (Verdict::Violation, vec![(kind, 1)]), "{line}");
     }
+}
+
+/// The anomalies of a member that logs this line at 5 s, after these steps of the run.
+fn kinds_after(line: &str, steps: impl FnOnce(&mut Etcd)) -> Vec<String> {
+    let mut etcd = Etcd::default();
+    etcd.record(|at| Event::Phase(PhaseBegan { at, phase: Phase::Steady }));
+    steps(&mut etcd);
+    let mut record = etcd.finish();
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("m1.log"), format!("{HEALTHY}{line}\n")).unwrap();
+    record.info.members[0].log = Some("m1.log".to_owned());
+    let mut judge = Judge::new(&record.info, vec![Box::new(Logs::default())]);
+    record.events.iter().for_each(|event| judge.observe(event));
+    judge.finish(Some(directory.path())).findings.remove(0).anomalies.into_iter().map(|group| group.kind).collect()
+}
+
+#[test]
+fn a_missing_value_is_a_known_bug_only_at_the_revision_that_recreated_its_key() {
+    let line = |revision| {
+        format!(r#"{{"level":"fatal","ts":"2026-05-01T20:00:05Z","msg":"range failed to find revision pair","revision-main":{revision}}}"#)
+    };
+    let recreate = |etcd: &mut Etcd| {
+        let put = Put { key: "k".into(), ..Put::default() };
+        let delete = Delete { key: "k".into(), range_end: [0].into(), prev_kv: false };
+        etcd.call(1, Request::Put(put.clone()));
+        etcd.call(1, Request::Txn(Txn { success: vec![TxnOp::Delete(delete), TxnOp::Put(put)], ..Txn::default() }));
+    };
+    assert_eq!(kinds_after(&line(3), recreate), ["recreated_key_compacted"]);
+    assert_eq!(kinds_after(&line(2), recreate), ["corruption"]);
+}
+
+#[test]
+fn a_commit_index_that_lags_is_a_known_bug_only_after_a_kill_of_that_member() {
+    let line = r#"{"level":"fatal","ts":"2026-05-01T20:00:05Z","msg":"Verification failed","error":"backend.ConsistentIndex (9) must be <= WAL.HardState.commit (8)"}"#;
+    let after_signal = |line, member, signal| {
+        let change = MemberChange::Exited { exit: ProcessExit::Signal(signal), expected: true };
+        kinds_after(line, |etcd| etcd.record(|at| Event::Member(MemberEvent { member: MemberIndex(member), at, change })))
+    };
+    assert_eq!(after_signal(line, 0, 9), ["commit_index_behind"]);
+    assert_eq!(after_signal(line, 0, 15), ["fatal"]);
+    assert_eq!(after_signal(line, 1, 9), ["fatal"]);
+    assert_eq!(after_signal(&line.replace("<= WAL.HardState.commit", ">= last snapshot index"), 0, 9), ["fatal"]);
 }
 
 /// 3.6 and 3.7 log nothing when an alarm is raised; every member shows it.

@@ -8,7 +8,8 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{MISSING_KEY, PHANTOM_KEY, TORN_READ, WRONG_COUNT, WRONG_ORDER, WRONG_PREV_KV, WRONG_VALUE};
 use crate::core::anomaly_kind::AnomalyKind;
-use crate::core::key_space::{KeyRange, Versions};
+use crate::core::galloping::partition_point_from_end;
+use crate::core::key_space::{KeyRange, Versions, at};
 use ticketcd_history::program::is_hashed;
 use ticketcd_history::request::{KeyValue, Range, RangeAnswer, RevisionFilter, Sort, SortOrder, SortTarget, TxnAnswer, TxnOp};
 use ticketcd_history::{Blob, Revision};
@@ -33,18 +34,39 @@ impl View<'_> {
 
     /// The keys of a range as it sees them, in order.
     pub(super) fn range<'view>(&'view self, range: KeyRange<'view>, versions: &'view Versions) -> impl Iterator<Item = &'view KeyValue> {
-        versions.range_by(range, |key| self.revision_of(key))
+        versions.chains(range).filter_map(|chain| self.version(chain))
     }
 
-    /// The revision at which it sees a key.
-    fn revision_of(&self, key: &Blob) -> Revision {
-        let writes = |(operation, _): &(&TxnOp, &TxnAnswer)| match operation {
-            TxnOp::Put(put) => put.key == *key,
-            TxnOp::Delete(delete) => KeyRange::new(&delete.key, &delete.range_end).contains(key.as_bytes()),
-            TxnOp::Range(_) | TxnOp::Txn(_) => false,
-        };
-        if self.own_writes.is_some_and(|own| !own.iter().any(writes)) { self.revision - 1 } else { self.revision }
+    /// A key as it sees it.
+    fn get<'view>(&self, key: &Blob, versions: &'view Versions) -> Option<&'view KeyValue> {
+        self.version(versions.chain(key.as_bytes()))
     }
+
+    /// The version that it sees among those of one key.
+    fn version<'chain>(&self, chain: &'chain [KeyValue]) -> Option<&'chain KeyValue> {
+        let Some(own_writes) = self.own_writes else { return at(chain, self.revision) };
+        let before = at(chain, self.revision - 1);
+        let changes = count_changes(own_writes, &chain.first()?.key, before.is_some());
+        if changes == 0 {
+            return before;
+        }
+        let earlier = partition_point_from_end(chain, chain.len(), |version| version.mod_revision < self.revision);
+        at(&chain[..chain.len().min(earlier + changes)], self.revision)
+    }
+}
+
+/// How often these operations of a transaction change a key, given whether it existed before them.
+fn count_changes(operations: &[(&TxnOp, &TxnAnswer)], key: &Blob, mut exists: bool) -> usize {
+    let mut changes = 0;
+    for (operation, _) in operations {
+        exists = match operation {
+            TxnOp::Put(put) if put.key == *key => true,
+            TxnOp::Delete(delete) if exists && KeyRange::new(&delete.key, &delete.range_end).contains(key.as_bytes()) => false,
+            _ => continue,
+        };
+        changes += 1;
+    }
+    changes
 }
 
 /// A difference between a response and the key space.
@@ -72,7 +94,7 @@ impl Mismatch {
 pub(super) fn mismatch(range: &Range, found: &RangeAnswer, view: View<'_>, versions: &Versions) -> Option<Mismatch> {
     if range.range_end.is_empty() {
         // Most reads are of one key, and its look-up costs less than the iterators of a range do.
-        let expected = versions.get(range.key.as_bytes(), view.revision_of(&range.key));
+        let expected = view.get(&range.key, versions);
         mismatch_with(expected.into_iter(), range, found, view, versions)
     } else {
         mismatch_with(view.range(KeyRange::new(&range.key, &range.range_end), versions).fuse(), range, found, view, versions)
@@ -98,7 +120,7 @@ fn mismatch_with<'key>(
             return Some(if kv.key < right.key { differing(kv, None, versions) } else { missing(right) });
         }
         if !same(kv, right, range.keys_only) {
-            let stored = |kv: &KeyValue| versions.get(kv.key.as_bytes(), view.revision_of(&kv.key));
+            let stored = |kv: &KeyValue| view.get(&kv.key, versions);
             let others_agree = agreeing > 0 || answered.any(|kv| stored(kv).is_some_and(|right| same(kv, right, range.keys_only)));
             return Some(differing(kv, Some(right), versions).beside(others_agree));
         }

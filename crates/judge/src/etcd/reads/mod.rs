@@ -123,7 +123,7 @@ impl Check for Reads {
     }
 }
 
-/// The revision that a range reads, given the newest one.
+/// The revision that a range reads, given the newest one. A negative revision means the newest, as 0 does.
 fn asked(range: &Range, newest: Revision) -> Revision {
     if range.revision > 0 { range.revision } else { newest }
 }
@@ -164,9 +164,9 @@ impl Reads {
                 _ => continue,
             };
             let view = match (range.revision, response.revision) {
-                (0, revision) if own == Some(revision) => before,
+                (..=0, revision) if own == Some(revision) => before,
                 // A sub-header without a revision is ignored.
-                (0, 0) => continue,
+                (..=0, 0) => continue,
                 (_, revision) => View::at(asked(range, revision)),
             };
             match self.range(call, range, found, view) {

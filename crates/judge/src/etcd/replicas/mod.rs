@@ -29,6 +29,7 @@ use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::audits::{Audits, MemberSet, set_of, stage_name};
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::excerpt::{excerpt, first_difference};
+use crate::core::key_space::superseded;
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
 use ticketcd_history::audit::{AuditFacts, AuditPage, AuditStage};
@@ -106,8 +107,10 @@ impl Check for Replicas {
             Observation::Revision(revision) => {
                 self.now = self.now.max(revision.at);
                 if self.auditing {
-                    let deletions = revision.events.iter().filter(|event| event.deleted);
-                    self.deleted.extend(deletions.map(|event| (event.kv.key.clone(), revision.revision)));
+                    let superseded = superseded(revision.events);
+                    let deletions =
+                        revision.events.iter().enumerate().filter(|(position, event)| event.deleted && !superseded.contains(position));
+                    self.deleted.extend(deletions.map(|(_, event)| (event.kv.key.clone(), revision.revision)));
                 }
             }
             _ => {}

@@ -152,7 +152,7 @@ impl Serializable {
 /// The revision of a response that may be stale: to a serializable range, or to a transaction that contains nothing else.
 fn serializable_read(request: &Request, answer: &Answer) -> Option<Revision> {
     let is_serializable = match request {
-        Request::Range(range) => range.serializable && range.revision == 0,
+        Request::Range(range) => range.serializable && range.revision <= 0,
         Request::Txn(txn) => (!txn.success.is_empty() || !txn.failure.is_empty()) && !request.is_linearizable(),
         _ => false,
     };

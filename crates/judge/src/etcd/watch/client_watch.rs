@@ -154,11 +154,11 @@ impl ClientWatch {
             created: None,
             overtaken,
             waiting: VecDeque::new(),
-            received: (start - 1).max(0),
+            received: start.max(1) - 1,
             range: None,
             last_received: 0,
             has_previous: false,
-            is_start_unknown: start == 0,
+            is_start_unknown: start <= 0,
             lowest: if start > 0 { start } else { had + 1 },
             first: (start > 0).then_some(start),
             next: None,
@@ -195,7 +195,8 @@ impl ClientWatch {
         let needed = self.opened.start_revision.max(self.last_received + 1);
         match compact_revision {
             0 => self.created.map(|_| "its member cancelled it, without a request and without a compaction.".to_owned()),
-            _ if compact_revision > needed => None,
+            // Releases that accept a negative start take it for a revision below every compaction.
+            _ if compact_revision > needed || (self.opened.start_revision < 0 && self.last_received == 0) => None,
             _ => Some(format!(
                 "it was cancelled for a compaction at revision {compact_revision}, but needed nothing below revision {needed}."
             )),
@@ -236,7 +237,6 @@ impl ClientWatch {
     fn revision(&mut self, at: Nanos, events: &[WatchEvent], compacted: Revision, range: &WatchedRange, report: &mut Report) {
         let revision = events[0].kv.mod_revision;
         report.events += events.len() as u64;
-        let is_missing = |change: &Change| events.iter().all(|event| event.kv.key != change.key);
         let mut violation = |kind, what| report.violations.push(Violation::new(kind, at, revision, what).about(&events[0].kv.key));
         if self.first.is_none() {
             return violation(&BELOW_START, format!("it received revision {revision} before the member had confirmed the watch."));
@@ -253,8 +253,11 @@ impl ClientWatch {
             self.last_event = self.last_event.max(revision);
             return;
         }
-        if let Some(partial) = self.partial.as_mut().filter(|part| part.revision == revision && !part.missing.iter().all(is_missing)) {
-            partial.missing.retain(is_missing);
+        if let Some(partial) = self.partial.as_mut().filter(|partial| partial.revision == revision)
+            && let missing = undelivered(&partial.missing, events)
+            && missing.len() < partial.missing.len()
+        {
+            partial.missing = missing;
             return violation(&SPLIT_REVISION, format!("it received the events of revision {revision} in more than one message."));
         }
         if revision <= self.last_event.max(self.bookmark) {
@@ -280,7 +283,7 @@ impl ClientWatch {
         }
         let expected = range.between(revision, revision);
         self.compare(at, events, range, compacted, report);
-        self.partial = Some(Partial { revision, at, missing: expected.iter().filter(|change| is_missing(change)).cloned().collect() });
+        self.partial = Some(Partial { revision, at, missing: undelivered(expected, events) });
         self.next = Some(revision + 1);
         self.last_event = revision;
     }
@@ -292,7 +295,7 @@ impl ClientWatch {
         for event in events {
             let wrong = match (logged(event, expected, self.dialect), range.excludes(event)) {
                 (_, Some(reason)) => Some((&UNREQUESTED_EVENT, format!("it received the change of {}, although {reason}.", name(event)))),
-                (Err(received), _) => Some((&ALTERED_EVENT, format!("it received {received}."))),
+                (Err(alteration), _) => Some((&ALTERED_EVENT, format!("it received {}.", alteration.describe(event)))),
                 (Ok(change), _) if self.opened.options.previous || (self.dialect.volunteers_previous && event.previous.is_some()) => {
                     report.previous += u64::from(event.previous.is_some());
                     self.wrong_previous(at, event, change, compacted)
@@ -304,11 +307,9 @@ impl ClientWatch {
             };
             report.violations.extend(wrong.map(|(kind, what)| Violation::new(kind, at, revision, what).about(&event.kv.key)));
         }
-        if events.len() > expected.len()
-            && let Some(twice) = events.iter().map(|event| &event.kv.key).duplicates().next()
-        {
-            let what = format!("it received the change of {} in revision {revision} twice, in one message.", twice.to_text());
-            report.violations.push(Violation::new(&DUPLICATED_EVENT, at, revision, what).about(twice));
+        if !is_same_sequence(expected, events) {
+            let repeated = events.iter().map(|event| &event.kv.key).duplicates();
+            report.violations.extend(repeated.filter_map(|key| wrong_repetition(at, key, events, expected)).next());
         }
     }
 
@@ -372,6 +373,10 @@ impl ClientWatch {
 }
 
 impl Change {
+    fn is_like(&self, event: &WatchEvent) -> bool {
+        self.deleted == event.deleted && self.key == event.kv.key
+    }
+
     /// That it was not received, or not in time.
     fn violation(&self, kind: &'static AnomalyKind, at: Nanos, what: String) -> Violation {
         Violation::new(kind, at, self.revision, what).about(&self.key)
@@ -382,25 +387,84 @@ impl Change {
     }
 }
 
-/// The change that an event is, among those of its revision; or what was received instead.
-fn logged<'log>(event: &WatchEvent, changes: &'log [Change], dialect: Dialect) -> Result<&'log Change, String> {
+/// Whether the events are puts and deletions of the same keys as the changes, in the same order.
+fn is_same_sequence(changes: &[Change], events: &[WatchEvent]) -> bool {
+    changes.len() == events.len() && changes.iter().zip(events).all(|(change, event)| change.is_like(event))
+}
+
+/// The changes of a revision that its events lack. An event delivers one change of its key, even if it is altered.
+fn undelivered(changes: &[Change], events: &[WatchEvent]) -> Vec<Change> {
+    if is_same_sequence(changes, events) {
+        return Vec::new();
+    }
+    let mut left = changes.to_vec();
+    for event in events {
+        let of_key = || left.iter().position(|change| change.key == event.kv.key);
+        if let Some(position) = left.iter().position(|change| change.is_like(event)).or_else(of_key) {
+            left.remove(position);
+        }
+    }
+    left
+}
+
+/// What is wrong with several events of one key in a revision: there are more than it has changes, or they are in another order.
+fn wrong_repetition(at: Nanos, key: &Blob, events: &[WatchEvent], changes: &[Change]) -> Option<Violation> {
+    let revision = events.first()?.kv.mod_revision;
+    let received = events.iter().filter(|event| event.kv.key == *key).map(|event| event.deleted).collect_vec();
+    let logged = changes.iter().filter(|change| change.key == *key).map(|change| change.deleted).collect_vec();
+    let (kind, what) = if received.len() > logged.len() {
+        (&DUPLICATED_EVENT, format!("it received the change of {} in revision {revision} twice, in one message.", key.to_text()))
+    } else if received.len() == logged.len() && received != logged {
+        (&UNORDERED, format!("it received the changes of {} in revision {revision} in the wrong order.", key.to_text()))
+    } else {
+        return None;
+    };
+    Some(Violation::new(kind, at, revision, what).about(key))
+}
+
+/// Why an event is none of the changes of its revision.
+enum Alteration {
+    ImpossibleVersion,
+    FilledDeletion,
+    OtherContent,
+    NotInLog,
+}
+
+impl Alteration {
+    /// What was received instead.
+    fn describe(&self, event: &WatchEvent) -> String {
+        let WatchEvent { deleted, kv, .. } = event;
+        let name = name(event);
+        let differs = "which differs from what the collectors delivered";
+        match self {
+            Self::ImpossibleVersion => {
+                format!("version {} of {name}, created at revision {}: that is impossible", kv.version, kv.create_revision)
+            }
+            Self::FilledDeletion => {
+                format!("a deletion of {name} with a value, a version, a create revision or a lease, which a deleted key has not")
+            }
+            Self::OtherContent if *deleted => format!("a deletion of {name}, {differs}"),
+            Self::OtherContent => format!("version {} `{}` of {name}, {differs}", kv.version, excerpt(kv.value.as_bytes(), 0)),
+            Self::NotInLog => format!("a {} of {name}, which the log does not contain", if *deleted { "deletion" } else { "put" }),
+        }
+    }
+}
+
+/// The change that an event is, among those of its revision.
+fn logged<'log>(event: &WatchEvent, changes: &'log [Change], dialect: Dialect) -> Result<&'log Change, Alteration> {
     let WatchEvent { deleted, kv, .. } = event;
     if !deleted && !dialect.lacks_versions && (kv.version == 1) != (kv.create_revision == kv.mod_revision) {
-        return Err(format!("version {} of {}, created at revision {}: that is impossible", kv.version, name(event), kv.create_revision));
+        return Err(Alteration::ImpossibleVersion);
     }
     if *deleted && !dialect.fills_deletions && !kv.is_bare() {
-        return Err(format!(
-            "a deletion of {} with a value, a version, a create revision or a lease, which a deleted key has not",
-            name(event)
-        ));
+        return Err(Alteration::FilledDeletion);
     }
-    let differs = |what: &str| format!("{what} of {}, which differs from what the collectors delivered", name(event));
-    match changes.iter().find(|change| change.key == kv.key) {
-        Some(change) if event_hash(*deleted, kv) == change.content => Ok(change),
-        Some(_) if *deleted => Err(differs("a deletion")),
-        Some(_) => Err(differs(&format!("version {} `{}`", kv.version, excerpt(kv.value.as_bytes(), 0)))),
-        None => Err(format!("a {} of {}, which the log does not contain", if *deleted { "deletion" } else { "put" }, name(event))),
+    let mut of_key = changes.iter().filter(|change| change.key == kv.key).peekable();
+    if of_key.peek().is_none() {
+        return Err(Alteration::NotInLog);
     }
+    let content = event_hash(*deleted, kv);
+    of_key.find(|change| change.content == content).ok_or(Alteration::OtherContent)
 }
 
 fn name(event: &WatchEvent) -> String {

@@ -181,7 +181,7 @@ impl Check for Watch {
             Observation::Revision(sequenced) => {
                 if sequenced.versions.covers(sequenced.revision) {
                     self.newest = sequenced.revision;
-                    self.ranges.apply(sequenced.revision, sequenced.events, sequenced.versions);
+                    self.ranges.apply(sequenced.events, sequenced.versions);
                     // The watches whose next message the log has reached.
                     while let Some(first) = self.held.first_entry().filter(|first| *first.key() <= self.newest) {
                         self.listed.extend(first.remove());

@@ -230,6 +230,32 @@ fn events_come_in_order_once_and_whole() {
 }
 
 #[test]
+fn the_changes_of_one_key_in_one_revision_come_in_order_once_and_whole() {
+    let anomalies = |edit: fn(&mut Vec<WatchEvent>)| {
+        let mut shop = Shop::default();
+        shop.put(&["a"]);
+        let delete = TxnOp::Delete(Delete { key: "a".into(), range_end: [0].into(), prev_kv: false });
+        let put = TxnOp::Put(Put { key: "a".into(), ..Put::default() });
+        shop.etcd.call(3, Request::Txn(Txn { success: vec![delete, put], ..Txn::default() }));
+        shop.put(&["b"]);
+        let watch = shop.open(3);
+        shop.deliver_edited(watch, 3, |events| {
+            // A creation has no previous value.
+            events[1].previous = None;
+            edit(events);
+        });
+        shop.deliver(watch, [4]);
+        shop.judge().anomalies.into_iter().map(|group| group.kind).collect::<Vec<_>>()
+    };
+    assert_eq!(anomalies(|_| {}), [""; 0]);
+    assert_eq!(anomalies(|events| drop(events.remove(0))), ["missed_event"]);
+    assert_eq!(anomalies(|events| drop(events.remove(1))), ["missed_event"]);
+    assert_eq!(anomalies(|events| events.reverse()), ["unordered"]);
+    assert_eq!(anomalies(|events| events.push(events[0].clone())), ["duplicated_event"]);
+    assert_eq!(anomalies(|events| events[1].previous = events[0].previous.clone()), ["wrong_previous"]);
+}
+
+#[test]
 fn nothing_is_left_out() {
     let mut gap = Shop::new();
     let watch = gap.open(2);

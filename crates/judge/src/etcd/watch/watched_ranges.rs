@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use rustc_hash::FxHashMap;
 
 use crate::core::galloping::partition_point_from_end;
-use crate::core::key_space::{KeyRange, Versions};
+use crate::core::key_space::{KeyRange, Versions, at};
 use crate::core::revision_log::event_hash;
 use ticketcd_history::request::{KeyValue, prefix_end};
 use ticketcd_history::watch::{WatchEvent, WatchOpened};
@@ -19,6 +19,7 @@ const CHANGES_MAX: usize = 1 << 17;
 pub(super) struct Change {
     pub(super) revision: Revision,
     pub(super) key: Blob,
+    pub(super) deleted: bool,
     /// A hash of the event.
     pub(super) content: u64,
     /// The key as it was before.
@@ -27,11 +28,12 @@ pub(super) struct Change {
 
 impl Change {
     fn new(deleted: bool, kv: &KeyValue, previous: Previous) -> Self {
-        Self { revision: kv.mod_revision, key: kv.key.clone(), content: event_hash(deleted, kv), previous }
+        Self { revision: kv.mod_revision, key: kv.key.clone(), deleted, content: event_hash(deleted, kv), previous }
     }
 }
 
-/// A key as it was before a change.
+/// The previous value of a change. etcd reads it at the revision before, even if the change is the second of its key in one revision,
+/// and sends none for a creation (`sendLoop` in its `v3rpc/watch.go`).
 #[derive(Clone, Copy)]
 pub(super) enum Previous {
     None,
@@ -39,6 +41,21 @@ pub(super) enum Previous {
     Some(u64),
     /// It is no longer known.
     Forgotten,
+}
+
+impl Previous {
+    /// Of a change, given the known versions of its key.
+    fn of(deleted: bool, kv: &KeyValue, chain: &[KeyValue]) -> Self {
+        let is_creation = |kv: &KeyValue| kv.version == 1 || kv.create_revision == kv.mod_revision;
+        if !deleted && is_creation(kv) {
+            return Self::None;
+        }
+        match chain.first() {
+            // The first version that is kept: the one before it is known only if there was none.
+            Some(first) if first.mod_revision == kv.mod_revision && !is_creation(first) => Self::Forgotten,
+            _ => at(chain, kv.mod_revision - 1).map_or(Self::None, |kv| Self::Some(event_hash(false, kv))),
+        }
+    }
 }
 
 /// The events that a watch asks for.
@@ -98,7 +115,7 @@ impl WatchedRanges {
     }
 
     /// Adds a revision, which the key space already includes.
-    pub(super) fn apply(&mut self, revision: Revision, events: &[WatchEvent], versions: &Versions) {
+    pub(super) fn apply(&mut self, events: &[WatchEvent], versions: &Versions) {
         for event in events {
             let key = event.kv.key.as_bytes();
             let starts = self.lengths.iter().filter_map(|length| key.get(..*length)).filter_map(|start| self.by_start.get(start));
@@ -106,8 +123,7 @@ impl WatchedRanges {
             for &index in starts.flatten() {
                 let range = &mut self.ranges[index];
                 if range.selection.range().contains(key) && !range.selection.is_filtered_out(event.deleted) {
-                    let previous = || versions.get(key, revision - 1).map_or(Previous::None, |kv| Previous::Some(event_hash(false, kv)));
-                    let new = || Change::new(event.deleted, &event.kv, previous());
+                    let new = || Change::new(event.deleted, &event.kv, Previous::of(event.deleted, &event.kv, versions.chain(key)));
                     range.changes.push(change.get_or_insert_with(new).clone());
                 }
             }
@@ -145,16 +161,10 @@ impl WatchedRange {
 fn past(selection: &Selection, versions: &Versions) -> Vec<Change> {
     let mut changes = Vec::new();
     for chain in versions.chains(selection.range()) {
-        for (index, version) in chain.iter().enumerate().filter(|(_, version)| version.mod_revision >= versions.known_from()) {
-            let previous = match chain[..index].last() {
-                // The first version that is kept: the one before it is known only if there was none.
-                None if version.version != 1 && version.create_revision != version.mod_revision => Previous::Forgotten,
-                Some(previous) if !previous.is_bare() => Previous::Some(event_hash(false, previous)),
-                _ => Previous::None,
-            };
+        for version in chain.iter().filter(|version| version.mod_revision >= versions.known_from()) {
             let deleted = version.is_bare();
             if !selection.is_filtered_out(deleted) {
-                changes.push(Change::new(deleted, version, previous));
+                changes.push(Change::new(deleted, version, Previous::of(deleted, version, chain)));
             }
         }
     }

@@ -1,0 +1,63 @@
+//! Events of the run that make a message in a member's log the sign of a known bug. Without them the same message is a new bug.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{COMMIT_INDEX_BEHIND, Line, RECREATED_KEY_COMPACTED};
+use crate::core::anomaly_kind::AnomalyKind;
+use crate::core::key_space::KeyRange;
+use ticketcd_history::event::{MemberChange, MemberEvent};
+use ticketcd_history::member::ProcessExit;
+use ticketcd_history::request::{Answer, AnswerBody, Request, TxnOp, carried_out};
+use ticketcd_history::{MemberIndex, Nanos, Revision};
+
+/// The message of a read that finds a key in the index and not in the database (`rangeKeys` in etcd's `mvcc/kvstore_txn.go`).
+const VALUE_MISSING: &str = "range failed to find revision pair";
+
+/// The error of `validateConsistentIndex` in etcd's `verify/verify.go`, which a member with `ETCD_VERIFY` runs when it shuts down.
+const AHEAD_OF_COMMIT: &str = "must be <= WAL.HardState.commit";
+
+const SIGKILL: i32 = 9;
+/// A container reports 128 and the signal.
+const KILLED_CONTAINER: i32 = 128 + SIGKILL;
+
+#[derive(Default)]
+pub(super) struct Precursors {
+    /// The revisions of transactions that deleted a range and then put a key in it.
+    recreations: BTreeSet<Revision>,
+    /// When each member was first killed.
+    kills: BTreeMap<MemberIndex, Nanos>,
+}
+
+impl Precursors {
+    pub(super) fn answered(&mut self, request: &Request, answer: &Answer) {
+        let (Request::Txn(txn), AnswerBody::Txn { succeeded, responses }) = (request, &answer.body) else { return };
+        let mut deleted = Vec::new();
+        for (operation, response) in carried_out(txn, *succeeded, responses) {
+            match operation {
+                TxnOp::Delete(delete) if response.wrote() => deleted.push(KeyRange::new(&delete.key, &delete.range_end)),
+                TxnOp::Put(put) if deleted.iter().any(|range| range.contains(put.key.as_bytes())) => {
+                    self.recreations.insert(answer.revision);
+                }
+                _ => {}
+            }
+        }
+    }
+
+    pub(super) fn member(&mut self, event: &MemberEvent) {
+        if let MemberChange::Exited { exit: ProcessExit::Signal(SIGKILL) | ProcessExit::Code(KILLED_CONTAINER), .. } = event.change {
+            self.kills.entry(event.member).or_insert(event.at);
+        }
+    }
+
+    /// The kind of anomaly of a line that shows a known bug.
+    pub(super) fn recognise(&self, member: MemberIndex, at: Option<Nanos>, line: &Line<'_>, text: &str) -> Option<&'static AnomalyKind> {
+        if line.level != "fatal" {
+            return None;
+        }
+        if text.contains(VALUE_MISSING) && self.recreations.contains(&line.revision) {
+            return Some(&RECREATED_KEY_COMPACTED);
+        }
+        let was_killed = self.kills.get(&member).zip(at).is_some_and(|(killed, at)| *killed < at);
+        (was_killed && text.contains(AHEAD_OF_COMMIT)).then_some(&COMMIT_INDEX_BEHIND)
+    }
+}
