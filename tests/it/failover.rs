@@ -163,6 +163,19 @@ fn a_paused_member_stays_in_use_until_the_keep_alive_fails_and_only_reads_are_se
     }
 }
 
+/// The remaining member has no quorum, so it responds to nothing but pings. etcd tolerates two that come too early.
+#[test]
+fn a_short_keep_alive_interval_does_not_make_etcd_close_the_connection() {
+    let pause = r#"fault=[{at="1s",inject.pause={target="majority",for="3s"}}]"#;
+    let run = Run::of(&[pause, "load.timeout=30s", r#"load.keep_alive={interval="100ms",timeout="60s"}"#], 0);
+    for (_, returned) in &run.calls {
+        if let CallOutcome::Refused { message, .. } | CallOutcome::Unknown { message, .. } = &returned.outcome {
+            assert!(message.starts_with("etcdserver: ") || message.starts_with("raft "), "the connection broke: {returned:?}");
+        }
+    }
+    assert!(run.calls.iter().any(|(invoke, returned)| returned.done - invoke.sent > 2_000_000_000), "no call waited: {}", run.summary);
+}
+
 #[test]
 fn without_any_member_requests_wait_for_their_timeout_and_the_outage_misses_its_objective() {
     let objectives = r#"objective=[{metric="outage.write.max",phase="during fault 1",below="2s"},{metric="outage.read.max",below="100s"}]"#;

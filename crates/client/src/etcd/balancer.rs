@@ -1,7 +1,9 @@
 //! Client failover as in etcd's Go client: round robin over the connections that are ready, and its rules for sending a request again.
 //!
-//! Sources: `retry.go`, `retry_interceptor.go` and `options.go` of `client/v3`, and gRPC's connection backoff protocol. One rule is stricter
-//! here: Go also repeats a lease's grant and revocation that may have been applied.
+//! Sources: `retry.go`, `retry_interceptor.go` and `options.go` of `client/v3`, and gRPC's connection backoff protocol.
+//!
+//! A write that may have been applied is never sent again here. Go does that in two cases: for a lease's grant and revocation, and for
+//! any request that the server ends with `Canceled` or `DeadlineExceeded` while the caller's context is still live.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};

@@ -36,8 +36,10 @@ const AUTHENTICATE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Longest time to find out what else answers at an endpoint. A wrong scheme is refused at once, unless both sides are busy.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A member closes connections that ping more often than every 5 s with calls in flight, or without any (etcd's
-/// `--grpc-keepalive-min-time`). Calls have timeouts of their own; this is for streams, and for calls that wait longer.
+/// etcd closes a connection that pings more often (`--grpc-keepalive-min-time`), whatever interval a scenario sets.
+const PING_SPACING: Duration = Duration::from_secs(5);
+
+/// The keep-alive of clients without failover. Calls have timeouts of their own; this is for streams, and for calls that wait longer.
 const KEEP_ALIVE: KeepAlive = KeepAlive { interval: Span::milliseconds(5_500), timeout: Span::seconds(2) };
 
 /// How a client of HTTP/2 begins: the preface, and settings without any.
@@ -137,7 +139,7 @@ fn channel(remote: &Arc<Remote>) -> Result<Channel, ClientError> {
         Tls::of(security, endpoint)?;
     }
     let KeepAlive { interval: Span(interval), timeout: Span(timeout) } = remote.keep_alive;
-    let keep_alive = (!interval.is_zero()).then_some(transport::KeepAlive { interval, timeout });
+    let keep_alive = (!interval.is_zero()).then_some(transport::KeepAlive { interval, timeout, spacing: PING_SPACING });
     Ok(transport::channel(origin(endpoint, with_tls), keep_alive, connector(Arc::clone(remote))))
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use h2::{Ping, PingPong};
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::TransportError;
 
@@ -16,6 +16,8 @@ pub struct KeepAlive {
     pub interval: Duration,
     /// How long its response may take.
     pub timeout: Duration,
+    /// The least time from a response to the next ping. A gRPC server closes a connection that pings more often than it allows.
+    pub spacing: Duration,
 }
 
 impl KeepAlive {
@@ -30,7 +32,7 @@ impl KeepAlive {
                 activity.first_call.notified().await;
             } else {
                 match timeout(self.timeout, pings.ping(Ping::opaque())).await {
-                    Ok(Ok(_)) => {}
+                    Ok(Ok(_)) => sleep(self.spacing).await,
                     Ok(Err(_)) => return,
                     Err(_) => {
                         activity.ping_timeout.get_or_init(|| self.timeout);

@@ -298,7 +298,7 @@ const INTERVAL: Duration = Duration::from_millis(10);
 
 #[tokio::test]
 async fn a_connection_that_does_not_respond_to_a_ping_is_closed() {
-    let (client, mut endpoint) = client(Some(KeepAlive { interval: INTERVAL, timeout: 2 * INTERVAL })).await;
+    let (client, mut endpoint) = client(Some(KeepAlive { interval: INTERVAL, timeout: 2 * INTERVAL, spacing: Duration::ZERO })).await;
     let unanswered = put(&client);
     let mut socket = endpoint.accept().await;
     let error = unanswered.await.unwrap().unwrap_err();
@@ -309,7 +309,8 @@ async fn a_connection_that_does_not_respond_to_a_ping_is_closed() {
 
 #[tokio::test]
 async fn pings_are_sent_only_while_a_call_is_in_flight() {
-    let (client, mut endpoint) = client(Some(KeepAlive { interval: INTERVAL, timeout: Duration::from_secs(60) })).await;
+    let (client, mut endpoint) =
+        client(Some(KeepAlive { interval: INTERVAL, timeout: Duration::from_secs(60), spacing: Duration::ZERO })).await;
     let slow = put(&client);
     let mut server = endpoint.serve().await;
     let (_request, call) = next_call(&mut server).await;
