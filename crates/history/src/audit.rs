@@ -71,21 +71,16 @@ impl Recorded for Result<AuditFacts, AuditFailure> {
         }
     }
 
-    fn blank() -> Self {
-        Ok(AuditFacts::blank())
-    }
-
-    fn fill(&mut self, input: &mut Input<'_>) -> Option<()> {
-        *self = match (input.head(ARRAY)?, input.head(UNSIGNED)?) {
-            (2, 0) => Ok(AuditFacts::decode(input)?),
+    fn decode(input: &mut Input<'_>) -> Option<Self> {
+        match (input.head(ARRAY)?, input.head(UNSIGNED)?) {
+            (2, 0) => AuditFacts::decode(input).map(Ok),
             // Early runs of format 3 contain a failure as text.
             (2, 1) => match String::decode(input) {
-                Some(detail) => Err(AuditFailure::NotAnswered { detail }),
-                None => Err(AuditFailure::decode(input)?),
+                Some(detail) => Some(Err(AuditFailure::NotAnswered { detail })),
+                None => AuditFailure::decode(input).map(Err),
             },
-            _ => return None,
-        };
-        Some(())
+            _ => None,
+        }
     }
 }
 

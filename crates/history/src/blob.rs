@@ -39,33 +39,14 @@ const _: () = assert!(size_of::<Blob>() == 24);
 impl Blob {
     /// The part of a buffer that lies in a range; none when the buffer has no such part, or one of 4 GiB or more.
     #[inline]
-    fn part(buffer: &Arc<Vec<u8>>, range: Range<usize>) -> Option<Self> {
-        let mut part = Self::default();
-        part.set_to_part(buffer, range)?;
-        Some(part)
-    }
-
-    /// The same in place.
-    #[inline(always)]
-    pub(crate) fn set_to_part(&mut self, buffer: &Arc<Vec<u8>>, range: Range<usize>) -> Option<()> {
-        let length = buffer.get(range.clone())?.len();
-        if length > SHORT_MAX {
-            let start = u32::try_from(range.start).ok()?;
-            let length = u32::try_from(length).ok()?;
-            self.0 = Bytes::Part { buffer: Arc::clone(buffer), start, length };
-        } else if let (Bytes::Short { length: own, bytes }, Some(source)) = (&mut self.0, buffer.get(range.start..)?.first_chunk()) {
-            // Copying a fixed number takes no call. What comes behind the length has no meaning.
-            *bytes = *source;
-            *own = length as u8;
-        } else {
-            self.set_to_copy(buffer.get(range)?);
+    pub(crate) fn part(buffer: &Arc<Vec<u8>>, range: Range<usize>) -> Option<Self> {
+        let bytes = buffer.get(range.clone())?;
+        if let Some(short) = Self::short(bytes) {
+            return Some(short);
         }
-        Some(())
-    }
-
-    #[cold]
-    fn set_to_copy(&mut self, bytes: &[u8]) {
-        *self = bytes.into();
+        let start = u32::try_from(range.start).ok()?;
+        let length = u32::try_from(bytes.len()).ok()?;
+        Some(Self(Bytes::Part { buffer: Arc::clone(buffer), start, length }))
     }
 
     /// None when there are too many bytes.

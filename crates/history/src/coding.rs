@@ -2,10 +2,6 @@
 //!
 //! A struct is the array of its fields. A variant of an enum is an array of its number and the array of its fields; in an enum without
 //! any fields it is its number alone. [`recorded`] implements that for a type, in both directions, from one list.
-//!
-//! Reading is what limits a check of many operations. Nearly every number, length and variant is a head of one or a few bytes, which is
-//! read without a call. A value is decoded in place, field by field: one that is returned is copied at each level, and a copy of what
-//! was just written stalls the CPU, because store forwarding fails.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -37,19 +33,8 @@ const NULL: u8 = 0xf6;
 pub(crate) trait Recorded: Sized {
     fn encode(&self, output: &mut Output);
 
-    /// A value to decode into: numbers are 0, lists are empty, and an enum has its first variant, which must not hold a `Box`.
-    fn blank() -> Self;
-
-    /// Decodes into a [blank](Self::blank) value. `None` when something else comes next: the value then has no meaning.
-    fn fill(&mut self, input: &mut Input<'_>) -> Option<()>;
-
     /// `None` when something else comes next.
-    #[inline(always)]
-    fn decode(input: &mut Input<'_>) -> Option<Self> {
-        let mut value = Self::blank();
-        value.fill(input)?;
-        Some(value)
-    }
+    fn decode(input: &mut Input<'_>) -> Option<Self>;
 }
 
 /// What a frame has so far.
@@ -110,7 +95,7 @@ impl<'frame> Input<'frame> {
     }
 
     /// Reads a head of this major type with its argument. `None`, and nothing is read, when something else comes next.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn head(&mut self, major: u8) -> Option<u64> {
         // With another major type, the difference is none of these.
         let bytes = match self.content.get(self.position)?.wrapping_sub(major << 5) {
@@ -132,7 +117,7 @@ impl<'frame> Input<'frame> {
     }
 
     /// Reads this byte, if it comes next.
-    #[inline(always)]
+    #[inline]
     fn take(&mut self, byte: u8) -> bool {
         let is_next = self.content.get(self.position) == Some(&byte);
         self.position += usize::from(is_next);
@@ -140,7 +125,7 @@ impl<'frame> Input<'frame> {
     }
 
     /// Passes over the next bytes, so many. Returns their positions.
-    #[inline(always)]
+    #[inline]
     fn pass(&mut self, bytes: u64) -> Option<Range<usize>> {
         let start = self.position;
         let end = start.checked_add(usize::try_from(bytes).ok()?).filter(|end| *end <= self.content.len())?;
@@ -155,16 +140,11 @@ impl<'frame> Input<'frame> {
     }
 
     /// Reads a field that is left out where it, and all behind it, have their default.
-    #[inline(always)]
-    pub(crate) fn optional<Field: Recorded + Default>(&mut self, field: &mut Field, left: &mut u64) -> Option<()> {
-        if let Some(rest) = left.checked_sub(1) {
-            *left = rest;
-            if !self.take(NULL) {
-                return field.fill(self);
-            }
-        }
-        *field = Field::default();
-        Some(())
+    #[inline]
+    pub(crate) fn optional<Field: Recorded + Default>(&mut self, left: &mut u64) -> Option<Field> {
+        let Some(rest) = left.checked_sub(1) else { return Some(Field::default()) };
+        *left = rest;
+        if self.take(NULL) { Some(Field::default()) } else { Field::decode(self) }
     }
 
     /// Passes over fields that a later version added.
@@ -186,7 +166,7 @@ impl<'frame> Input<'frame> {
         Some(())
     }
 
-    #[inline(always)]
+    #[inline]
     fn span(&mut self) -> Option<Span> {
         let Some(length) = self.head(BYTES) else {
             let back = self.head(NEGATIVE)?;
@@ -199,14 +179,14 @@ impl<'frame> Input<'frame> {
         Some(span)
     }
 
-    #[inline(always)]
-    fn fill_blob(&self, blob: &mut Blob, span: Span) -> Option<()> {
+    #[inline]
+    fn blob(&self, span: Span) -> Option<Blob> {
         // Half of all range ends are empty.
-        if span.start == span.end { Some(()) } else { blob.set_to_part(self.buffer, span.start as usize..span.end as usize) }
+        if span.start == span.end { Some(Blob::default()) } else { Blob::part(self.buffer, span.start as usize..span.end as usize) }
     }
 
     /// A key-value in full, or one that was mentioned before.
-    #[inline(always)]
+    #[inline]
     fn key_value(&mut self) -> Option<KeyValueSpans> {
         if let Some(back) = self.head(NEGATIVE) {
             return self.read.key_value(back);
@@ -215,10 +195,12 @@ impl<'frame> Input<'frame> {
             return self.read.key_value_at(place);
         }
         let mut left = self.head(ARRAY)?.checked_sub(5)?;
-        let (key, value) = (self.span()?, self.span()?);
-        let (create_revision, mod_revision, version) = (i64::decode(self)?, i64::decode(self)?, i64::decode(self)?);
-        let mut lease = 0;
-        self.optional(&mut lease, &mut left)?;
+        let key = self.span()?;
+        let value = self.span()?;
+        let create_revision = i64::decode(self)?;
+        let mod_revision = i64::decode(self)?;
+        let version = i64::decode(self)?;
+        let lease = self.optional(&mut left)?;
         if left > 0 {
             self.skip(left)?;
         }
@@ -232,12 +214,6 @@ impl<'frame> Input<'frame> {
 #[cold]
 fn argument_at_end(rest: &[u8], bytes: usize) -> Option<u64> {
     Some(rest.get(..bytes)?.iter().fold(0, |argument, byte| argument << 8 | u64::from(*byte)))
-}
-
-/// Replaces the blank of an enum. That owns no memory, so the call that would drop it is saved, and the value is built in its place.
-#[inline(always)]
-pub(crate) fn replace_blank<Value>(blank: &mut Value, value: Value) {
-    std::mem::forget(std::mem::replace(blank, value));
 }
 
 /// Whether a field need not be written.
@@ -257,18 +233,12 @@ macro_rules! recorded {
                 output.head($crate::coding::UNSIGNED, match self { $(Self::$variant => $number),+ });
             }
 
-            #[inline(always)]
-            fn blank() -> Self {
-                $crate::coding::first!($(Self::$variant),+)
-            }
-
-            #[inline(always)]
-            fn fill(&mut self, input: &mut $crate::coding::Input<'_>) -> Option<()> {
-                *self = match input.head($crate::coding::UNSIGNED)? {
-                    $($number => Self::$variant,)+
-                    _ => return None,
-                };
-                Some(())
+            #[inline]
+            fn decode(input: &mut $crate::coding::Input<'_>) -> Option<Self> {
+                match input.head($crate::coding::UNSIGNED)? {
+                    $($number => Some(Self::$variant),)+
+                    _ => None,
+                }
             }
         }
     };
@@ -286,27 +256,15 @@ macro_rules! recorded {
                 }
             }
 
-            #[inline(always)]
-            fn blank() -> Self {
-                $crate::coding::first!($({
-                    $crate::coding::blank_fields!($($value)? $($($field)* $($optional)? $($added)?)?);
-                    Self::$variant $(($value))? $({ $($field,)* $($optional,)? $($added,)? })?
-                }),+)
-            }
-
-            #[inline(always)]
-            fn fill(&mut self, input: &mut $crate::coding::Input<'_>) -> Option<()> {
+            #[inline]
+            fn decode(input: &mut $crate::coding::Input<'_>) -> Option<Self> {
                 if input.head($crate::coding::ARRAY)? != 2 {
                     return None;
                 }
                 match input.head($crate::coding::UNSIGNED)? {
                     $($number => {
-                        $crate::coding::blank_fields!($($value)? $($($field)* $($optional)? $($added)?)?);
-                        $crate::coding::replace_blank(self, Self::$variant $(($value))? $({ $($field,)* $($optional,)? $($added,)? })?);
-                        #[allow(irrefutable_let_patterns, reason = "an enum may have one variant")]
-                        let Self::$variant $(($value))? $({ $($field,)* $($optional,)? $($added,)? })? = self else { return None };
-                        $crate::coding::fill_fields!(input: $($value)? $($($field),* $(; $optional)? $(+ $added)?)?);
-                        Some(())
+                        $crate::coding::decode_fields!(input: $($value)? $($($field),* $(; $optional)? $(+ $added)?)?);
+                        Some(Self::$variant $(($value))? $({ $($field,)* $($optional,)? $($added,)? })?)
                     })+
                     _ => None,
                 }
@@ -320,33 +278,12 @@ macro_rules! recorded {
                 $crate::coding::encode_fields!(output: $($field),* $(; $($optional),+)? $(+ $added)?);
             }
 
-            #[inline(always)]
-            fn blank() -> Self {
-                $crate::coding::blank_fields!($($field)* $($($optional)+)? $($added)?);
-                Self { $($field,)* $($($optional,)+)? $($added,)? }
-            }
-
-            #[inline(always)]
-            fn fill(&mut self, input: &mut $crate::coding::Input<'_>) -> Option<()> {
-                let Self { $($field,)* $($($optional,)+)? $($added,)? } = self;
-                $crate::coding::fill_fields!(input: $($field),* $(; $($optional),+)? $(+ $added)?);
-                Some(())
+            #[inline]
+            fn decode(input: &mut $crate::coding::Input<'_>) -> Option<Self> {
+                $crate::coding::decode_fields!(input: $($field),* $(; $($optional),+)? $(+ $added)?);
+                Some(Self { $($field,)* $($($optional,)+)? $($added,)? })
             }
         }
-    };
-}
-
-/// The first of some expressions.
-macro_rules! first {
-    ($first:expr $(, $others:expr)*) => {
-        $first
-    };
-}
-
-/// Declares variables of these names with blank values.
-macro_rules! blank_fields {
-    ($($field:ident)*) => {
-        $(let $field = $crate::coding::Recorded::blank();)*
     };
 }
 
@@ -368,21 +305,21 @@ macro_rules! encode_fields {
     };
 }
 
-/// Reads the array of the fields that these variables refer to.
-macro_rules! fill_fields {
+/// Reads the array of these fields into variables of their names.
+macro_rules! decode_fields {
     ($input:ident: $($field:ident),* $(; $($optional:ident),+)? $(+ $added:ident)?) => {
         #[allow(unused_mut, reason = "most types have no optional fields")]
         let mut left = $input.head($crate::coding::ARRAY)?.checked_sub(<[&str]>::len(&[$(stringify!($field)),*]) as u64)?;
-        $($crate::coding::Recorded::fill($field, $input)?;)*
-        $($($input.optional($optional, &mut left)?;)+)?
-        $($input.optional($added, &mut left)?;)?
+        $(let $field = $crate::coding::Recorded::decode($input)?;)*
+        $($(let $optional = $input.optional(&mut left)?;)+)?
+        $(let $added = $input.optional(&mut left)?;)?
         if left > 0 {
             $input.skip(left)?;
         }
     };
 }
 
-pub(crate) use {blank_fields, encode_fields, fill_fields, first, recorded};
+pub(crate) use {decode_fields, encode_fields, recorded};
 
 recorded!(OrderKey { buyer, sequence });
 
@@ -391,15 +328,9 @@ impl Recorded for u64 {
         output.head(UNSIGNED, *self);
     }
 
-    #[inline(always)]
-    fn blank() -> Self {
-        0
-    }
-
-    #[inline(always)]
-    fn fill(&mut self, input: &mut Input<'_>) -> Option<()> {
-        *self = input.head(UNSIGNED)?;
-        Some(())
+    #[inline]
+    fn decode(input: &mut Input<'_>) -> Option<Self> {
+        input.head(UNSIGNED)
     }
 }
 
@@ -412,18 +343,12 @@ impl Recorded for i64 {
         }
     }
 
-    #[inline(always)]
-    fn blank() -> Self {
-        0
-    }
-
-    #[inline(always)]
-    fn fill(&mut self, input: &mut Input<'_>) -> Option<()> {
-        *self = match input.head(UNSIGNED) {
-            Some(number) => number.try_into().ok()?,
-            None => !Self::try_from(input.head(NEGATIVE)?).ok()?,
-        };
-        Some(())
+    #[inline]
+    fn decode(input: &mut Input<'_>) -> Option<Self> {
+        match input.head(UNSIGNED) {
+            Some(number) => number.try_into().ok(),
+            None => Self::try_from(input.head(NEGATIVE)?).ok().map(|number| !number),
+        }
     }
 }
 
@@ -435,15 +360,9 @@ macro_rules! recorded_as {
                 <$wide>::from(*self).encode(output);
             }
 
-            #[inline(always)]
-            fn blank() -> Self {
-                0
-            }
-
-            #[inline(always)]
-            fn fill(&mut self, input: &mut Input<'_>) -> Option<()> {
-                *self = <$wide>::decode(input)?.try_into().ok()?;
-                Some(())
+            #[inline]
+            fn decode(input: &mut Input<'_>) -> Option<Self> {
+                <$wide>::decode(input)?.try_into().ok()
             }
         }
     )+};
@@ -456,15 +375,9 @@ impl Recorded for bool {
         output.bytes.push(if *self { TRUE } else { FALSE });
     }
 
-    #[inline(always)]
-    fn blank() -> Self {
-        false
-    }
-
-    #[inline(always)]
-    fn fill(&mut self, input: &mut Input<'_>) -> Option<()> {
-        *self = input.take(TRUE);
-        (*self || input.take(FALSE)).then_some(())
+    #[inline]
+    fn decode(input: &mut Input<'_>) -> Option<Self> {
+        if input.take(FALSE) { Some(false) } else { input.take(TRUE).then_some(true) }
     }
 }
 
@@ -473,14 +386,8 @@ impl Recorded for MemberIndex {
         self.0.encode(output);
     }
 
-    #[inline(always)]
-    fn blank() -> Self {
-        Self(0)
-    }
-
-    #[inline(always)]
-    fn fill(&mut self, input: &mut Input<'_>) -> Option<()> {
-        self.0.fill(input)
+    fn decode(input: &mut Input<'_>) -> Option<Self> {
+        u8::decode(input).map(Self)
     }
 }
 
@@ -489,14 +396,8 @@ impl Recorded for String {
         output.string(TEXT, self.as_bytes());
     }
 
-    #[inline(always)]
-    fn blank() -> Self {
-        Self::new()
-    }
-
-    fn fill(&mut self, input: &mut Input<'_>) -> Option<()> {
-        std::str::from_utf8(input.string(TEXT)?).ok()?.clone_into(self);
-        Some(())
+    fn decode(input: &mut Input<'_>) -> Option<Self> {
+        std::str::from_utf8(input.string(TEXT)?).ok().map(str::to_owned)
     }
 }
 
@@ -505,14 +406,8 @@ impl Recorded for [u8; 32] {
         output.string(BYTES, self);
     }
 
-    #[inline(always)]
-    fn blank() -> Self {
-        [0; 32]
-    }
-
-    fn fill(&mut self, input: &mut Input<'_>) -> Option<()> {
-        *self = input.string(BYTES)?.try_into().ok()?;
-        Some(())
+    fn decode(input: &mut Input<'_>) -> Option<Self> {
+        input.string(BYTES)?.try_into().ok()
     }
 }
 
@@ -524,14 +419,8 @@ impl<Value: Recorded> Recorded for Option<Value> {
         }
     }
 
-    #[inline(always)]
-    fn blank() -> Self {
-        None
-    }
-
-    #[inline(always)]
-    fn fill(&mut self, input: &mut Input<'_>) -> Option<()> {
-        if input.take(NULL) { Some(()) } else { self.insert(Value::blank()).fill(input) }
+    fn decode(input: &mut Input<'_>) -> Option<Self> {
+        if input.take(NULL) { Some(None) } else { Value::decode(input).map(Some) }
     }
 }
 
@@ -540,13 +429,8 @@ impl<Value: Recorded> Recorded for Box<Value> {
         Value::encode(self, output);
     }
 
-    #[inline(always)]
-    fn blank() -> Self {
-        Self::new(Value::blank())
-    }
-
-    fn fill(&mut self, input: &mut Input<'_>) -> Option<()> {
-        Value::fill(self, input)
+    fn decode(input: &mut Input<'_>) -> Option<Self> {
+        Value::decode(input).map(Self::new)
     }
 }
 
@@ -556,16 +440,9 @@ impl<First: Recorded, Second: Recorded> Recorded for (First, Second) {
         encode_fields!(output: first, second);
     }
 
-    #[inline(always)]
-    fn blank() -> Self {
-        (First::blank(), Second::blank())
-    }
-
-    #[inline(always)]
-    fn fill(&mut self, input: &mut Input<'_>) -> Option<()> {
-        let (first, second) = self;
-        fill_fields!(input: first, second);
-        Some(())
+    fn decode(input: &mut Input<'_>) -> Option<Self> {
+        decode_fields!(input: first, second);
+        Some((first, second))
     }
 }
 
@@ -575,35 +452,20 @@ impl<Element: Recorded> Recorded for Vec<Element> {
         self.iter().for_each(|element| element.encode(output));
     }
 
-    #[inline(always)]
-    fn blank() -> Self {
-        Self::new()
-    }
-
-    #[inline(always)]
-    fn fill(&mut self, input: &mut Input<'_>) -> Option<()> {
+    fn decode(input: &mut Input<'_>) -> Option<Self> {
         let count = input.head(ARRAY)?;
         if input.lists == LISTS_MAX {
             return None;
         }
-        if count == 0 { Some(()) } else { fill_list(self, count, input) }
-    }
-}
-
-/// Decodes the elements of a list into memory of its size: nearly all lists have one to three elements, and a list that grows element by
-/// element begins with room for four.
-fn fill_list<Element: Recorded>(list: &mut Vec<Element>, count: u64, input: &mut Input<'_>) -> Option<()> {
-    input.lists += 1;
-    *list = Vec::with_capacity(count.min(RESERVED_MAX) as usize);
-    while let left @ 1.. = count - list.len() as u64 {
-        let filled = list.len();
-        list.resize_with(filled + left.min(RESERVED_MAX) as usize, Element::blank);
-        for element in &mut list[filled..] {
-            element.fill(input)?;
+        input.lists += 1;
+        // Most lists have one to three elements, and a growing `Vec` would allocate four.
+        let mut list = Self::with_capacity(count.min(RESERVED_MAX) as usize);
+        for _ in 0..count {
+            list.push(Element::decode(input)?);
         }
+        input.lists -= 1;
+        Some(list)
     }
-    input.lists -= 1;
-    Some(())
 }
 
 impl Recorded for Blob {
@@ -614,15 +476,10 @@ impl Recorded for Blob {
         }
     }
 
-    #[inline(always)]
-    fn blank() -> Self {
-        Self::default()
-    }
-
-    #[inline(always)]
-    fn fill(&mut self, input: &mut Input<'_>) -> Option<()> {
+    #[inline]
+    fn decode(input: &mut Input<'_>) -> Option<Self> {
         let span = input.span()?;
-        input.fill_blob(self, span)
+        input.blob(span)
     }
 }
 
@@ -635,20 +492,10 @@ impl Recorded for KeyValue {
         encode_fields!(output: key, value, create_revision, mod_revision, version; lease);
     }
 
-    #[inline(always)]
-    fn blank() -> Self {
-        Self::default()
-    }
-
-    #[inline(always)]
-    fn fill(&mut self, input: &mut Input<'_>) -> Option<()> {
+    #[inline]
+    fn decode(input: &mut Input<'_>) -> Option<Self> {
         let KeyValueSpans { key, value, create_revision, mod_revision, version, lease } = input.key_value()?;
-        self.create_revision = create_revision;
-        self.mod_revision = mod_revision;
-        self.version = version;
-        self.lease = lease;
-        input.fill_blob(&mut self.key, key)?;
-        input.fill_blob(&mut self.value, value)
+        Some(Self { key: input.blob(key)?, value: input.blob(value)?, create_revision, mod_revision, version, lease })
     }
 }
 

@@ -167,11 +167,9 @@ impl HistoryReader {
 
     /// Adds the events of a frame. One that is malformed ends the history.
     fn decode(&mut self, frame: &Frame, events: &mut Vec<Event>) {
-        events.resize_with(frame.records as usize, Event::blank);
+        events.reserve(frame.records as usize);
         let mut input = Input::new(&frame.buffer, frame.bytes, &mut self.known);
-        if let Some(malformed) = events.iter_mut().position(|event| frame.fill(event, &mut input).is_none()) {
-            events.truncate(malformed);
-        }
+        events.extend((0..frame.records).map_while(|_| frame.next_event(&mut input)));
         self.events += events.len() as u64;
         self.frame_bytes = frame.bytes;
         self.ended = events.len() < frame.records as usize;
@@ -246,13 +244,13 @@ impl Iterator for HistoryReader {
 }
 
 impl Frame {
-    /// Decodes the next record into a blank event.
-    fn fill(&self, event: &mut Event, input: &mut Input<'_>) -> Option<()> {
+    /// Decodes the next record. `None` if it is malformed.
+    fn next_event(&self, input: &mut Input<'_>) -> Option<Event> {
         let end = self.record_end(input.position)?;
         input.position += RECORD_HEADER_BYTES;
-        event.fill(input)?;
+        let event = Event::decode(input)?;
         // A record that says it is longer than it is ends elsewhere than at its end.
-        (input.position == end).then_some(())
+        (input.position == end).then_some(event)
     }
 
     /// Where the record ends that begins at a position, by its header.
