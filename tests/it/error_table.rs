@@ -425,7 +425,7 @@ fn errors_of_auth_and_quota_invalidate_a_run_and_those_of_a_request_do_not() {
     for text in etcd_texts() {
         let Some(cause) = cause("Unknown", text) else { continue };
         let expected = match cause {
-            Cause::TokenNotAccepted | Cause::NotPermitted => Some(Obstacle::Auth),
+            Cause::TokenNotAccepted | Cause::WrongPassword | Cause::NotPermitted => Some(Obstacle::Auth),
             Cause::NoSpace => Some(Obstacle::Quota),
             _ => None,
         };

@@ -21,18 +21,6 @@ pub enum ApiError {
 }
 
 impl ApiError {
-    const ALL: [Self; 9] = [
-        Self::Compacted,
-        Self::FutureRevision,
-        Self::KeyNotFound,
-        Self::LeaseNotFound,
-        Self::LeaseExists,
-        Self::DuplicateKey,
-        Self::EmptyKey,
-        Self::ValueProvided,
-        Self::LeaseProvided,
-    ];
-
     /// Its text in `api/v3rpc/rpctypes/error.go`. etcd's own client recognises errors by it: several share one gRPC code.
     pub const fn text(self) -> &'static str {
         match self {
@@ -50,11 +38,4 @@ impl ApiError {
 
     /// The message of `etcd-client` for a keep-alive of a lease that does not exist, to which etcd itself responds with a TTL of 0.
     pub const LEASE_GONE: &str = "lease not found";
-
-    pub(crate) fn of(message: &str) -> Option<Self> {
-        if message == Self::LEASE_GONE {
-            return Some(Self::LeaseNotFound);
-        }
-        Self::ALL.into_iter().find(|error| error.text() == message)
-    }
 }

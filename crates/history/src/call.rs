@@ -4,9 +4,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::annotation::Purpose;
 use crate::api_error::ApiError;
+use crate::code::Code;
 use crate::coding::recorded;
 use crate::request::{Answer, Request};
-use crate::{MemberIndex, Nanos, OrderKey};
+use crate::{MemberIndex, Nanos, OrderKey, error_table};
 
 /// A call within a run: the worker that made it, and its sequence number there, from 1. A worker is one task:
 /// its calls follow each other.
@@ -49,7 +50,7 @@ pub struct Return {
 
 recorded!(Return { id, done, outcome; retried });
 
-/// How a call ended. A `code` is the name of a gRPC code.
+/// How a call ended. A `code` is the name of a [`Code`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CallOutcome {
     /// etcd carried the request out.
@@ -64,24 +65,24 @@ recorded!(enum CallOutcome { 0 => Ok(value), 1 => Refused { code, message }, 2 =
 
 impl CallOutcome {
     /// The code of a call that its client gave up: it is no gRPC code.
-    pub const TIMEOUT: &str = "Timeout";
+    pub const TIMEOUT: &str = Code::Timeout.name();
 
     /// The code of a call whose response the protocol does not allow: it is no gRPC code either.
-    pub const MALFORMED: &str = "Malformed";
+    pub const MALFORMED: &str = Code::Malformed.name();
 
     /// The code of a call that a client with failover gave up because no member was ready. It was not sent to the member that it names.
-    pub const NO_MEMBER: &str = "NoMember";
+    pub const NO_MEMBER: &str = Code::NoMember.name();
 
     /// The error, if it is one with which a working etcd responds to the request itself.
     pub fn api_error(&self) -> Option<ApiError> {
         match self {
             Self::Ok(_) => None,
-            Self::Refused { message, .. } | Self::Unknown { message, .. } => ApiError::of(message),
+            Self::Refused { message, .. } | Self::Unknown { message, .. } => error_table::api_error(message),
         }
     }
 
     /// Whether there was no response in time.
     pub fn is_timeout(&self) -> bool {
-        matches!(self, Self::Unknown { code, .. } if code == Self::TIMEOUT || code == "DeadlineExceeded")
+        matches!(self, Self::Unknown { code, .. } if Code::from_name(code).is_some_and(Code::is_timeout))
     }
 }

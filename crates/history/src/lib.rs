@@ -3,7 +3,8 @@
 //! One stream of typed events ([`event`]), written by every producer of a run and read by everything else. The etcd level is
 //! complete by itself: calls with their requests and responses ([`call`], [`request`]), watches ([`watch`]), member
 //! processes ([`member`]), faults ([`fault`]), audits ([`audit`]), metrics ([`metrics`]). What a client meant by its calls is an annotation
-//! ([`annotation`]): a history without any is judged by the same etcd checks.
+//! ([`annotation`]): a history without any is judged by the same etcd checks. A failed call has a [`code`] and a message, which
+//! the [`error_table`] classifies.
 //!
 //! The load may come from several processes ([`driver`]), whose events are merged ([`merging`]).
 //!
@@ -17,8 +18,10 @@ pub mod auth;
 pub mod blob;
 pub mod byte_budget;
 pub mod call;
+pub mod code;
 mod coding;
 pub mod driver;
+pub mod error_table;
 pub mod event;
 pub mod fault;
 pub mod fault_lines;

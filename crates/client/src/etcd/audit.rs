@@ -10,7 +10,8 @@ use ticketcd_history::snapshot::{KeyState, SnapshotPage, SnapshotStage};
 use ticketcd_history::{Blob, MemberIndex, Nanos, Revision};
 use tokio::time::Instant;
 
-use super::client::{Client, ClientError};
+use super::client::Client;
+use super::client_error::ClientError;
 use super::collector::range_of;
 use super::errors::Cause;
 use super::{ask_all, fit};

@@ -11,14 +11,16 @@ use std::time::Duration;
 
 use ticketcd_history::MemberIndex;
 use ticketcd_history::call::CallOutcome;
+use ticketcd_history::code::Code;
+use ticketcd_history::error_table::{self, Cause};
 use ticketcd_history::request::Request;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::client::{Client, ClientError};
+use super::client::Client;
+use super::client_error::ClientError;
 use super::connection::Remote;
-use super::errors::{self, Cause};
 use super::readiness::Readiness;
 use crate::settings::types::KeepAlive;
 
@@ -122,12 +124,12 @@ impl Balancer {
 }
 
 fn is_retried(request: &Request, outcome: &CallOutcome) -> bool {
-    match outcome {
-        CallOutcome::Ok(_) => false,
-        CallOutcome::Refused { code, message } if errors::was_not_sent(code, message) => true,
-        CallOutcome::Refused { code, message } if errors::cause(code, message) == Some(Cause::Learner) => true,
-        CallOutcome::Refused { code, .. } | CallOutcome::Unknown { code, .. } => is_repeatable(request) && errors::is_transient(code),
-    }
+    let (CallOutcome::Refused { code, message } | CallOutcome::Unknown { code, message }) = outcome else { return false };
+    let Some(code) = Code::from_name(code) else { return false };
+    let is_definite = matches!(outcome, CallOutcome::Refused { .. });
+    let needs_another_member =
+        error_table::is_connection_failure(code, message) || error_table::cause(code, message) == Some(Cause::Learner);
+    (is_definite && needs_another_member) || (is_repeatable(request) && code.is_transient())
 }
 
 /// Go does not look into a transaction: one that only reads is not repeated either.

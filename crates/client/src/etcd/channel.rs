@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use etcd_client::Error;
 use tokio::sync::Mutex;
 
-use super::client::ClientError;
+use super::client_error::ClientError;
 use super::connection::{self, Remote, Renewal};
 use super::errors;
 

@@ -10,6 +10,7 @@ use etcd_client::{
 use itertools::Itertools as _;
 use ticketcd_history::Revision;
 use ticketcd_history::call::CallOutcome;
+use ticketcd_history::code::Code;
 use ticketcd_history::event::{MemberStatus, MemberVersions};
 use ticketcd_history::maintenance::{MaintenanceAnswer, MaintenanceRequest};
 use ticketcd_history::request::{Answer, AnswerBody, Range, RangeAnswer, Request};
@@ -18,15 +19,13 @@ use ticketcd_wire::{self as wire, Reply};
 use tokio::time::{Instant, timeout_at};
 
 use super::channel::{Channel, Sent};
+use super::client_error::ClientError;
 use super::cluster_version;
-use super::connect_failure::ConnectFailure;
 use super::connection::{self, Remote, Renewal};
 use super::endpoint::{Endpoint, Security};
 use super::errors::{self, Cause};
 use super::fit::{self, Misfit};
 use super::lock_queue;
-use super::tls::CredentialError;
-use crate::printable;
 use crate::settings::units::ReleaseLine;
 
 /// A client of one member. Cloning shares its connections. Connecting is lazy: the first call fails when the member is down.
@@ -73,45 +72,6 @@ pub struct ListedMember {
     pub client_urls: Vec<String>,
     /// Whether it has no vote.
     pub is_learner: bool,
-}
-
-/// A client could not be made, or a call that is not part of the record failed.
-#[derive(Debug, thiserror::Error)]
-pub enum ClientError {
-    #[error("the cluster has no endpoint")]
-    NoEndpoint,
-    /// A certificate or key cannot be used.
-    #[error(transparent)]
-    Credentials(#[from] CredentialError),
-    #[error("cannot connect to {endpoint}: {failure}. {}", failure.next_step())]
-    NotConnected { endpoint: Endpoint, failure: ConnectFailure },
-    /// The member answered with an error, or the connection broke. `code` is the name of the gRPC code.
-    #[error("{endpoint} returned {}: {}", printable::cell(code), printable::cell(message))]
-    Call { endpoint: Endpoint, code: String, message: String },
-    #[error("the response of {endpoint} does not fit the request: {misfit}")]
-    Misfit { endpoint: Endpoint, misfit: Misfit },
-    #[error("{endpoint} did not respond within {} ms", after.as_millis())]
-    Timeout { endpoint: Endpoint, after: Duration },
-}
-
-impl ClientError {
-    /// Its cause, for the errors that the program tells apart.
-    pub fn cause(&self) -> Option<Cause> {
-        match self {
-            Self::Call { code, message, .. } => errors::cause(code, message),
-            _ => None,
-        }
-    }
-
-    /// Whether a member answered, and refused the request itself: it concerns the user or the request, not the member.
-    pub fn is_refusal(&self) -> bool {
-        matches!(self, Self::Call { code, .. } if errors::is_refusal(code))
-    }
-
-    pub(super) fn from_etcd(endpoint: &Endpoint, error: &etcd_client::Error) -> Self {
-        let (code, message) = errors::describe(error);
-        Self::Call { endpoint: endpoint.clone(), code, message }
-    }
 }
 
 /// A connection as `etcd-client` has it, for requests that [`Client`] does not send.
@@ -270,7 +230,7 @@ impl Client {
             _ => {
                 // Only other clients send the rest; a history may hold them.
                 let message = "this client sends no such request".to_owned();
-                return Ok(CallOutcome::Refused { code: "Unimplemented".to_owned(), message });
+                return Ok(CallOutcome::Refused { code: Code::Unimplemented.name().to_owned(), message });
             }
         };
         Ok(outcome_of(answer))

@@ -19,7 +19,7 @@ use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_util::io::InspectReader;
 use tonic::codegen::http::Uri;
 
-use super::client::ClientError;
+use super::client_error::ClientError;
 use super::connect_failure::{self, ConnectFailure};
 use super::endpoint::{Endpoint, Security};
 use super::errors::{self, Cause};

@@ -5,6 +5,7 @@ mod balancer;
 pub mod barrier;
 mod channel;
 pub mod client;
+mod client_error;
 pub mod cluster_version;
 pub mod collector;
 mod connect_failure;
@@ -27,7 +28,8 @@ pub mod watch;
 pub mod watches;
 
 pub use balancer::Balancer;
-pub use client::{Client, ClientError, ListedMember};
+pub use client::{Client, ListedMember};
+pub use client_error::ClientError;
 pub use collector::{CollectedRange, CollectorProgress, Collectors};
 pub use connect_failure::ConnectFailure;
 pub use endpoint::{Endpoint, EndpointError, Security};

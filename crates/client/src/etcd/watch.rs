@@ -7,7 +7,8 @@ use ticketcd_history::watch::{WatchBody, WatchEnd};
 use ticketcd_history::{Blob, Revision};
 use ticketcd_wire::messages::{Malformed, WithIf as _, watch_body};
 
-use super::client::{Client, ClientError, open};
+use super::client::{Client, open};
+use super::client_error::ClientError;
 use super::errors::states_unsupported;
 
 /// The id that a watch is requested with, to see what becomes of it.

@@ -5,7 +5,8 @@ use std::cmp::Reverse;
 use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_history::call::CallOutcome;
+use ticketcd_history::code::Code;
+use ticketcd_history::error_table::{self, Cause};
 use ticketcd_history::fault::{FaultAction, ProcessAction, ProcessOperation};
 use ticketcd_history::{MemberIndex, Nanos};
 
@@ -50,31 +51,25 @@ pub enum FailureCause {
     Other,
 }
 
-/// Parts of the texts of errors. Histories of earlier versions have no common code for a broken connection.
-const CAUSES: [(&str, FailureCause); 12] = [
-    ("etcdserver: no leader", FailureCause::Election),
-    ("etcdserver: leader changed", FailureCause::Election),
-    ("due to previous leader failure", FailureCause::Election),
-    ("raft proposal dropped", FailureCause::Election),
-    ("etcdserver: request timed out", FailureCause::Timeout),
-    ("etcdserver: server stopped", FailureCause::Connection),
-    ("context canceled", FailureCause::Connection),
-    ("connect error", FailureCause::Connection),
-    ("transport error", FailureCause::Connection),
-    ("h2 protocol error", FailureCause::Connection),
-    ("http2 error", FailureCause::Connection),
-    ("operation was canceled", FailureCause::Connection),
-];
-
 impl FailureCause {
     pub(crate) fn of(code: &str, message: &str) -> Self {
-        let by_text = CAUSES.iter().find(|(part, _)| message.contains(part)).map(|(_, cause)| *cause);
-        match code {
-            CallOutcome::NO_MEMBER => Self::NoMember,
-            CallOutcome::TIMEOUT | "DeadlineExceeded" => Self::Timeout,
-            "Unavailable" if !message.starts_with("etcdserver:") => Self::Connection,
-            _ => by_text.unwrap_or(Self::Other),
+        match Code::from_name(code) {
+            Some(Code::NoMember) => Self::NoMember,
+            Some(code) if code.is_timeout() => Self::Timeout,
+            Some(code) if error_table::is_connection_failure(code, message) => Self::Connection,
+            _ => Self::of_text(message),
         }
+    }
+
+    /// The cause of an error that is quoted without its code.
+    pub(crate) fn of_text(text: &str) -> Self {
+        let known = error_table::causes_in(text).find_map(|cause| match cause {
+            Cause::Election => Some(Self::Election),
+            Cause::Timeout => Some(Self::Timeout),
+            Cause::Connection => Some(Self::Connection),
+            _ => None,
+        });
+        known.unwrap_or(Self::Other)
     }
 }
 
@@ -198,7 +193,7 @@ mod tests {
             (1, 2, "Unknown", "transport error"),
             (1, 3, "Unavailable", "unix connect error: /tmp/m2/client:1: Connection refused"),
             (1, 3, "Unavailable", "http2 error"),
-            (0, 3, CallOutcome::TIMEOUT, "no response within 2000 ms"),
+            (0, 3, "Timeout", "no response within 2000 ms"),
             (0, 5, "Unavailable", "etcdserver: request timed out"),
             (2, 20, "Unavailable", "tcp connect error: Too many open files"),
             (2, 21, "ResourceExhausted", "etcdserver: too many requests"),

@@ -11,6 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_history::annotation::{OrderOutcome, Purpose, QueryClosed, RejectionCause};
 use ticketcd_history::call::CallOutcome;
+use ticketcd_history::code::Code;
 use ticketcd_history::event::Event;
 use ticketcd_history::watch::{WatchBatch, WatchClosed, WatchEnd};
 use ticketcd_history::{MemberIndex, Nanos, OrderKey};
@@ -68,7 +69,7 @@ impl<'event> FailedRequest<'event> {
             }
             // The watch is requested again elsewhere: if its operation fails, it has waited for that in vain.
             Event::WatchClosed(WatchClosed { at, end: WatchEnd::Failed { error }, .. }) => {
-                Some(Self { at: *at, failure: Failure::NoResponse, code: "Unavailable", message: error })
+                Some(Self { at: *at, failure: Failure::NoResponse, code: Code::Unavailable.name(), message: error })
             }
             _ => None,
         }

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use ticketcd_base::settings::metric::Timed;
 use ticketcd_history::Nanos;
 use ticketcd_history::annotation::Purpose;
+use ticketcd_history::error_table::{self, Cause};
 use ticketcd_history::event::{Event, Phase};
 use ticketcd_history::fault::{DiskChange, FaultAction};
 
@@ -30,25 +31,16 @@ pub enum Obstacle {
     Auth,
 }
 
-/// Parts of error messages. Those of the operating system are capitalised as this program records them; etcd's own are not.
-const MESSAGES: [(&str, Obstacle); 11] = [
-    ("etcdserver: mvcc: database space exceeded", Obstacle::Quota),
-    ("Too many open files", Obstacle::OpenFiles),
-    ("File table overflow", Obstacle::OpenFiles),
-    ("Cannot assign requested address", Obstacle::Sockets),
-    ("No buffer space available", Obstacle::Sockets),
-    ("invalid auth token", Obstacle::Auth),
-    ("etcdserver: revision of auth store is old", Obstacle::Auth),
-    ("auth: revision in header is old", Obstacle::Auth),
-    ("etcdserver: user name is empty", Obstacle::Auth),
-    ("etcdserver: authentication failed", Obstacle::Auth),
-    ("etcdserver: permission denied", Obstacle::Auth),
-];
-
 impl Obstacle {
     /// The obstacle that an error message names, if any.
     pub fn of(message: &str) -> Option<Self> {
-        MESSAGES.iter().find(|(part, _)| message.contains(part)).map(|(_, obstacle)| *obstacle)
+        error_table::causes_in(message).find_map(|cause| match cause {
+            Cause::NoSpace => Some(Self::Quota),
+            Cause::OpenFiles => Some(Self::OpenFiles),
+            Cause::Sockets => Some(Self::Sockets),
+            Cause::TokenNotAccepted | Cause::WrongPassword | Cause::NotPermitted => Some(Self::Auth),
+            _ => None,
+        })
     }
 
     /// Whether one error is enough to invalidate a run. The alarm stays until someone disarms it. Without descriptors the link proxies

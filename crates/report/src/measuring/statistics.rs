@@ -389,7 +389,7 @@ impl Statistics {
     fn note_cause(&mut self, purpose: Purpose, due: Nanos, done: Nanos, failed: Option<FailedOperation>) {
         if let Some(failed) = &failed {
             let error = failed.error.as_deref();
-            let cause = error.map_or(FailureCause::Timeout, |error| FailureCause::of("", error));
+            let cause = error.map_or(FailureCause::Timeout, FailureCause::of_text);
             let attempt = failed.attempt.unwrap_or(FailedAttempt { member: None, cause, sent: due, done });
             self.failed_operations.add(attempt, error.unwrap_or_default());
         }

@@ -1,10 +1,10 @@
 //! Why an order is rejected: a cause that can be counted, and the details in words. Nothing was written.
 
 use ticketcd_history::annotation::{OrderOutcome, RejectionCause};
-use ticketcd_history::call::CallOutcome;
+use ticketcd_history::code::Code;
 
 use super::stock::ReadError;
-use crate::etcd::{CallError, errors};
+use crate::etcd::CallError;
 
 /// The outcome of an order that is rejected for something other than too few tickets.
 pub fn rejected(cause: RejectionCause, reason: impl Into<String>) -> OrderOutcome {
@@ -17,9 +17,9 @@ pub fn refused(error: &CallError) -> OrderOutcome {
 }
 
 fn cause_of(error: &CallError) -> RejectionCause {
-    match error.code.as_str() {
-        "Unavailable" | CallOutcome::NO_MEMBER => RejectionCause::Unavailable,
-        errors::TIMEOUT | "DeadlineExceeded" => RejectionCause::TimedOut,
+    match Code::from_name(&error.code) {
+        Some(Code::Unavailable | Code::NoMember) => RejectionCause::Unavailable,
+        Some(code) if code.is_timeout() => RejectionCause::TimedOut,
         _ => RejectionCause::RefusedByEtcd,
     }
 }
@@ -44,7 +44,7 @@ mod tests {
             cause
         };
         assert_eq!(cause("Unavailable"), RejectionCause::Unavailable);
-        assert_eq!(cause(errors::TIMEOUT), RejectionCause::TimedOut);
+        assert_eq!(cause("Timeout"), RejectionCause::TimedOut);
         assert_eq!(cause("ResourceExhausted"), RejectionCause::RefusedByEtcd);
         assert_eq!(cause("PermissionDenied"), RejectionCause::RefusedByEtcd);
     }

@@ -106,7 +106,7 @@ impl Session {
         let outcome = match outcome {
             CallOutcome::Ok(Answer { revision, body: AnswerBody::Lock { key }, .. }) => return Ok(Held { key, since: revision }),
             CallOutcome::Ok(_) => rejected(RejectionCause::NoLock, "the response to a lock request has no key"),
-            CallOutcome::Unknown { code, .. } if code == errors::TIMEOUT => OrderOutcome::Conflict,
+            CallOutcome::Unknown { code, .. } if code == CallOutcome::TIMEOUT => OrderOutcome::Conflict,
             CallOutcome::Refused { code, message } | CallOutcome::Unknown { code, message } => {
                 rejected(RejectionCause::NoLock, format!("the lock could not be acquired: {}", CallError { code, message }))
             }
