@@ -156,7 +156,7 @@ async fn prepare(scenario: &mut Scenario, seed: u64, pods: Option<RunPods>) -> R
     // No other testbed replaces a member's etcd.
     if wanted.backend == Backend::Local {
         let plan = scenario.fault_plan(seed);
-        later = blocking(move || fault::replacements(&plan)).await?.map_err(RunError::Refused)?;
+        later = blocking(move || fault::replacements(&plan)).await?.map_err(|error| RunError::Refused(error.to_string()))?;
     }
     let prepared = blocking(move || Prepared::with(&wanted, &Provided { later, pods })).await??;
     prepared.pin(&mut scenario.cluster);

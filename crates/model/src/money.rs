@@ -42,11 +42,16 @@ impl Serialize for Total {
     }
 }
 
-impl FromStr for Cents {
-    type Err = String;
+/// A text that is not an amount of money.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0:?} is not an amount with at most two decimals")]
+pub struct InvalidAmount(String);
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        parse_amount(text).ok_or_else(|| format!("{text:?} is not an amount with at most two decimals"))
+impl FromStr for Cents {
+    type Err = InvalidAmount;
+
+    fn from_str(text: &str) -> Result<Self, InvalidAmount> {
+        parse_amount(text).ok_or_else(|| InvalidAmount(text.to_owned()))
     }
 }
 

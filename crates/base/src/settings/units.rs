@@ -14,13 +14,29 @@ use ticketcd_history::fault::TargetRole;
 use super::suggest::did_you_mean;
 
 /// Why a text is not the quantity that it should be.
-fn refusal(text: &str, expected: &str) -> String {
-    let is_digit = |letter: char| letter.is_ascii_digit();
-    // For some a comma ends the whole part, for others it groups digits.
-    if text.split_once(',').is_some_and(|(before, after)| before.ends_with(is_digit) && after.starts_with(is_digit)) {
-        return format!("{text:?} has a comma in its number: write 1.5 for one and a half, and 1000 for a thousand");
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum UnitError {
+    #[error("{text:?} is not {expected}")]
+    Malformed { text: String, expected: &'static str },
+    /// In some countries a comma is the decimal separator, in others it groups digits.
+    #[error("{text:?} has a comma in its number: write 1.5 for one and a half, and 1000 for a thousand")]
+    Comma { text: String },
+    #[error("{text:?} is negative, which {quantity} cannot be")]
+    Negative { text: String, quantity: &'static str },
+    #[error("{text:?} is longer than a day")]
+    TooLong { text: String },
+    #[error("{text:?} is no target: {}, or a member such as m1{}", Target::role_names().join(", "), did_you_mean(*nearest))]
+    UnknownTarget { text: String, nearest: Option<&'static str> },
+}
+
+impl UnitError {
+    fn malformed(text: &str, expected: &'static str) -> Self {
+        let is_digit = |letter: char| letter.is_ascii_digit();
+        if text.split_once(',').is_some_and(|(before, after)| before.ends_with(is_digit) && after.starts_with(is_digit)) {
+            return Self::Comma { text: text.to_owned() };
+        }
+        Self::Malformed { text: text.to_owned(), expected }
     }
-    format!("{text:?} is not {expected}")
 }
 
 const SPAN: &str = "a span of time such as \"250ms\", \"8s\" or \"1m30s\"";
@@ -80,13 +96,13 @@ impl Span {
 }
 
 impl FromStr for Span {
-    type Err = String;
+    type Err = UnitError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || refusal(text, SPAN);
+    fn from_str(text: &str) -> Result<Self, UnitError> {
+        let wrong = || UnitError::malformed(text, SPAN);
         let mut rest = text.trim();
         if rest.starts_with('-') {
-            return Err(format!("{text:?} is negative, which a span of time cannot be"));
+            return Err(UnitError::Negative { text: text.to_owned(), quantity: "a span of time" });
         }
         let mut seconds = 0.0;
         // One part after the other: `1m30s`.
@@ -104,7 +120,7 @@ impl FromStr for Span {
         }
         // A day is longer than any run; the bound keeps sums of spans from overflowing.
         if !(0.0..=86_400.0).contains(&seconds) {
-            return Err(format!("{text:?} is longer than a day"));
+            return Err(UnitError::TooLong { text: text.to_owned() });
         }
         Ok(Self(Duration::from_secs_f64(seconds)))
     }
@@ -132,16 +148,16 @@ pub enum Rate {
 }
 
 impl FromStr for Rate {
-    type Err = String;
+    type Err = UnitError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, UnitError> {
         match text.parse() {
             Ok(Bound::Number(number) | Bound::Share(number)) if number < 0.0 => {
-                Err(format!("{text:?} is negative, which a rate cannot be"))
+                Err(UnitError::Negative { text: text.to_owned(), quantity: "a rate" })
             }
             Ok(Bound::Number(number)) => Ok(Self::PerSecond(number)),
             Ok(Bound::Share(share)) => Ok(Self::Share(share)),
-            _ => Err(refusal(text, RATE)),
+            _ => Err(UnitError::malformed(text, RATE)),
         }
     }
 }
@@ -168,10 +184,10 @@ pub enum Bound {
 }
 
 impl FromStr for Bound {
-    type Err = String;
+    type Err = UnitError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || refusal(text, BOUND);
+    fn from_str(text: &str) -> Result<Self, UnitError> {
+        let wrong = || UnitError::malformed(text, BOUND);
         let number = |text: &str| text.trim().parse::<f64>().ok().filter(|number| number.is_finite());
         let size = |text: &str| {
             let (number, unit) = leading_number(text)?;
@@ -232,6 +248,10 @@ impl Target {
         ("majority", Self::Majority),
         ("all", Self::All),
     ];
+
+    fn role_names() -> [&'static str; 6] {
+        Self::ROLES.map(|(name, _)| name)
+    }
 }
 
 impl From<Target> for TargetRole {
@@ -249,17 +269,15 @@ impl From<Target> for TargetRole {
 }
 
 impl FromStr for Target {
-    type Err = String;
+    type Err = UnitError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, UnitError> {
         if let Some((_, role)) = Self::ROLES.into_iter().find(|(word, _)| *word == text) {
             return Ok(role);
         }
+        let unknown = || UnitError::UnknownTarget { text: text.to_owned(), nearest: super::nearest(text, Self::role_names()) };
         let number = text.strip_prefix('m').and_then(|number| number.parse::<u8>().ok());
-        number.and_then(|number| number.checked_sub(1)).map(Self::Member).ok_or_else(|| {
-            let roles = Self::ROLES.map(|(word, _)| word);
-            format!("{text:?} is no target: {}, or a member such as m1{}", roles.join(", "), did_you_mean(super::nearest(text, roles)))
-        })
+        number.and_then(|number| number.checked_sub(1)).map(Self::Member).ok_or_else(unknown)
     }
 }
 
@@ -290,11 +308,11 @@ impl ReleaseLine {
 }
 
 impl FromStr for ReleaseLine {
-    type Err = String;
+    type Err = UnitError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, UnitError> {
         let is_plain = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') && text.matches('.').count() == 1;
-        Self::of_version(text).filter(|_| is_plain).ok_or_else(|| refusal(text, LINE))
+        Self::of_version(text).filter(|_| is_plain).ok_or_else(|| UnitError::malformed(text, LINE))
     }
 }
 
@@ -310,7 +328,7 @@ struct TextVisitor<T> {
     marker: std::marker::PhantomData<T>,
 }
 
-impl<T: FromStr<Err = String>> Visitor<'_> for TextVisitor<T> {
+impl<T: FromStr<Err = UnitError>> Visitor<'_> for TextVisitor<T> {
     type Value = T;
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(self.expected)
@@ -394,16 +412,16 @@ mod tests {
             }
         }
         for wrong in ["", "5", "s", "1m30", "5M", "5 parsecs", "1..5s", "1d"] {
-            assert_eq!(wrong.parse::<Span>(), Err(format!("{wrong:?} is not {SPAN}")));
+            assert_eq!(wrong.parse::<Span>().unwrap_err().to_string(), format!("{wrong:?} is not {SPAN}"));
         }
-        assert_eq!("25h".parse::<Span>().unwrap_err(), "\"25h\" is longer than a day");
+        assert_eq!("25h".parse::<Span>().unwrap_err().to_string(), "\"25h\" is longer than a day");
     }
 
     #[test]
     fn a_comma_in_a_number_is_refused_because_it_means_two_things() {
         let errors = ["1,5s".parse::<Span>().unwrap_err(), "1,000".parse::<Rate>().unwrap_err(), "0,5%".parse::<Bound>().unwrap_err()];
-        assert!(errors.iter().all(|error| error.contains("has a comma in its number")), "{errors:?}");
-        let message = "1,5s".parse::<Span>().unwrap_err();
+        assert!(errors.iter().all(|error| matches!(error, UnitError::Comma { .. })), "{errors:?}");
+        let message = errors[0].to_string();
         assert_eq!(message, "\"1,5s\" has a comma in its number: write 1.5 for one and a half, and 1000 for a thousand");
     }
 

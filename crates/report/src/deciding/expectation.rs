@@ -35,10 +35,21 @@ impl Expectation {
         "pass, violation, violation:CHECK (such as violation:oversell), unknown, objective_missed, invalid or program_failed";
 }
 
-impl FromStr for Expectation {
-    type Err = String;
+/// Why a text is not an [`Expectation`].
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ExpectationError {
+    #[error("{text:?} is no verdict: one of {}{}", Expectation::FORMS, did_you_mean(*nearest))]
+    UnknownVerdict { text: String, nearest: Option<&'static str> },
+    #[error("there is no check {text:?}; did you mean `violation:{nearest}`?")]
+    MisspeltCheck { text: String, nearest: &'static str },
+    #[error("there is no check {text:?}; the checks are {}", check_names().join(", "))]
+    UnknownCheck { text: String },
+}
 
-    fn from_str(text: &str) -> Result<Self, String> {
+impl FromStr for Expectation {
+    type Err = ExpectationError;
+
+    fn from_str(text: &str) -> Result<Self, ExpectationError> {
         if let Some((_, verdict)) = Self::WORDS.into_iter().find(|(word, _)| *word == text) {
             return Ok(verdict);
         }
@@ -47,12 +58,12 @@ impl FromStr for Expectation {
         }
         let word = text.split(':').next().unwrap_or(text);
         let nearest = nearest(word, Self::WORDS.map(|(word, _)| word)).filter(|near| *near != word);
-        Err(format!("{text:?} is no verdict: one of {}{}", Self::FORMS, did_you_mean(nearest)))
+        Err(ExpectationError::UnknownVerdict { text: text.to_owned(), nearest })
     }
 }
 
 /// The name of a check. A misspelt one would never be met, which only the end of a run would show.
-fn named_check(text: &str) -> Result<String, String> {
+fn named_check(text: &str) -> Result<String, ExpectationError> {
     let names = check_names();
     // As they are written in tables and on command lines.
     let name = text.replace([' ', '-'], "_");
@@ -60,8 +71,8 @@ fn named_check(text: &str) -> Result<String, String> {
         return Ok(name);
     }
     match nearest(&name, names.iter().copied()) {
-        Some(near) => Err(format!("there is no check {text:?}; did you mean `violation:{near}`?")),
-        None => Err(format!("there is no check {text:?}; the checks are {}", names.join(", "))),
+        Some(nearest) => Err(ExpectationError::MisspeltCheck { text: text.to_owned(), nearest }),
+        None => Err(ExpectationError::UnknownCheck { text: text.to_owned() }),
     }
 }
 
@@ -93,11 +104,11 @@ mod tests {
         for text in ["violation:real time", "violation:real-time"] {
             assert_eq!(text.parse::<Expectation>().unwrap().to_string(), "violation:real_time");
         }
-        let error = "violation:reel-time".parse::<Expectation>().unwrap_err();
+        let error = "violation:reel-time".parse::<Expectation>().unwrap_err().to_string();
         assert!(error.contains("did you mean `violation:real_time`?"), "{error}");
-        let error = "violation:nonsense".parse::<Expectation>().unwrap_err();
+        let error = "violation:nonsense".parse::<Expectation>().unwrap_err().to_string();
         assert!(error.contains("the checks are divergence, "), "{error}");
-        let error = "violations:oversell".parse::<Expectation>().unwrap_err();
+        let error = "violations:oversell".parse::<Expectation>().unwrap_err().to_string();
         assert!(error.contains("did you mean `violation`?"), "{error}");
     }
 }

@@ -2,7 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_base::settings::metric::{Metric, Timed, Unit};
+use ticketcd_base::settings::metric::{Access, Metric, Timed, Unit, UnknownMetric};
 use ticketcd_base::settings::types::Objective;
 
 use crate::measuring::latency::{LatencyLine, line_of};
@@ -62,14 +62,14 @@ impl ObjectiveOutcome {
 /// Compares every objective to what was measured.
 pub fn judge(objectives: &[Objective], statistics: &Statistics, latency: &[LatencyLine]) -> Vec<ObjectiveResult> {
     let judge = |objective: &Objective| {
-        let metric = objective.metric.parse::<Metric>().map_err(|error| error.to_string());
+        let metric = objective.metric.parse::<Metric>().map_err(NotMeasured::from);
         judge_one(objective, metric.and_then(|metric| measure(metric, &objective.phase, statistics, latency)))
     };
     objectives.iter().map(judge).collect()
 }
 
 /// Compares an objective to what was measured, or says why nothing was.
-pub(crate) fn judge_one(objective: &Objective, measured: Result<Measured, String>) -> ObjectiveResult {
+pub(crate) fn judge_one(objective: &Objective, measured: Result<Measured, NotMeasured>) -> ObjectiveResult {
     let unit = objective.metric.parse().map_or(Unit::Share, |metric: Metric| metric.unit());
     let bound = objective.below.or(objective.above);
     let side = if objective.below.is_some() { "below" } else { "above" };
@@ -122,53 +122,80 @@ impl Measured {
     }
 }
 
+/// Why a metric has no value.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum NotMeasured {
+    #[error(transparent)]
+    UnknownMetric(#[from] UnknownMetric),
+    #[error("the load did not begin")]
+    NoLoad,
+    #[error("the run has no phase `{0}`")]
+    NoPhase(String),
+    #[error("no such operation completed in that phase")]
+    NoLatency,
+    #[error("the load has no duration")]
+    NoDuration,
+    #[error("the load has not searched for it (load.arrivals.search)")]
+    NoSearch,
+    #[error("the load sent no {} in that phase", .0.request())]
+    NoRequestOf(Access),
+    #[error("the load sent no write and no linearizable read in that phase")]
+    NoRequest,
+    #[error("the metrics of no member could be read twice in that phase")]
+    NoMemberMetrics,
+    #[error("no operation was due")]
+    NothingDue,
+    #[error("no order was placed")]
+    NoOrder,
+    #[error("no operation ended")]
+    NothingEnded,
+}
+
 /// The value of a metric, or why it has none. Without operations there is none, rather than a good one.
-pub(crate) fn measure(metric: Metric, phase: &str, statistics: &Statistics, latency: &[LatencyLine]) -> Result<Measured, String> {
+pub(crate) fn measure(metric: Metric, phase: &str, statistics: &Statistics, latency: &[LatencyLine]) -> Result<Measured, NotMeasured> {
     let windows = statistics.timeline.windows();
     let window = windows.iter().find(|window| window.name == phase).ok_or_else(|| match phase {
-        "steady" => "the load did not begin".to_owned(),
-        _ => format!("the run has no phase `{phase}`"),
+        "steady" => NotMeasured::NoLoad,
+        _ => NotMeasured::NoPhase(phase.to_owned()),
     })?;
     let load = statistics.load();
     match metric {
         Metric::Latency { operation, clock, statistic } => {
-            let line = line_of(latency, operation, phase, clock).ok_or("no such operation completed in that phase")?;
+            let line = line_of(latency, operation, phase, clock).ok_or(NotMeasured::NoLatency)?;
             let figure = line.figure(statistic);
             Ok(Measured { value: figure.ms, operations: line.count, is_uncertain: figure.is_uncertain })
         }
-        Metric::PurchasesPerSecond | Metric::OperationsPerSecond if window.until <= window.from => {
-            Err("the load has no duration".to_owned())
-        }
+        Metric::PurchasesPerSecond | Metric::OperationsPerSecond if window.until <= window.from => Err(NotMeasured::NoDuration),
         Metric::PurchasesPerSecond => {
             let sold = statistics.samples.iter().filter(|sample| sample.is_of(Timed::SoldPurchase) && window.contains(sample.due)).count();
             Ok(Measured::of(sold as f64 / window.seconds(), sold as u64))
         }
         Metric::OperationsPerSecond => Ok(Measured::of(load.operations_per_second, load.succeeded())),
         Metric::Capacity => {
-            let capacity = statistics.capacity.as_ref().ok_or("the load has not searched for it (load.arrivals.search)")?;
+            let capacity = statistics.capacity.as_ref().ok_or(NotMeasured::NoSearch)?;
             Ok(Measured::of(capacity.per_second.unwrap_or(0.0), load.achieved))
         }
         Metric::Outage(access) => {
             let outage = statistics.outages.of(window, &statistics.timeline).outage(access);
-            let outage = outage.ok_or_else(|| format!("the load sent no {} in that phase", access.request()))?;
+            let outage = outage.ok_or(NotMeasured::NoRequestOf(access))?;
             Ok(Measured::of(outage.seconds * 1e3, statistics.outages.requests(Some(access), window)))
         }
         Metric::FailedRequests => {
             let failed = statistics.outages.of(window, &statistics.timeline).failed_requests;
             match statistics.outages.requests(None, window).max(failed) {
-                0 => Err("the load sent no write and no linearizable read in that phase".to_owned()),
+                0 => Err(NotMeasured::NoRequest),
                 requests => Ok(Measured::of(failed as f64, requests)),
             }
         }
         Metric::Members(resource) => {
             let most = statistics.resources.during(window).most(resource);
-            Ok(Measured::of(most.ok_or("the metrics of no member could be read twice in that phase")?, load.achieved))
+            Ok(Measured::of(most.ok_or(NotMeasured::NoMemberMetrics)?, load.achieved))
         }
         Metric::ShedShare | Metric::FailedShare | Metric::UnknownShare | Metric::ConflictShare => match load.share(metric) {
             Some((part, all)) if all > 0 => Ok(Measured::of(part as f64 / all as f64, all)),
-            _ if metric == Metric::ShedShare => Err("no operation was due".to_owned()),
-            _ if metric == Metric::ConflictShare => Err("no order was placed".to_owned()),
-            _ => Err("no operation ended".to_owned()),
+            _ if metric == Metric::ShedShare => Err(NotMeasured::NothingDue),
+            _ if metric == Metric::ConflictShare => Err(NotMeasured::NoOrder),
+            _ => Err(NotMeasured::NothingEnded),
         },
     }
 }

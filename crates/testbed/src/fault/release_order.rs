@@ -10,12 +10,35 @@ use super::{ClusterVersion, Inject, Replace};
 use crate::release::{self, EtcdBinary, ReleaseError, Version};
 use crate::settings::units::Target;
 
+/// Why members cannot run the releases of a scenario. `fault` is a position in the plan, from 1; `cluster` is a minor version.
+#[derive(Debug, thiserror::Error)]
+pub enum ReleaseOrderError {
+    #[error("fault {fault}, `replace`, cannot be injected: {error}")]
+    Unavailable { fault: usize, error: Box<ReleaseError> },
+    #[error(
+        "etcd {oldest} and {newest} cannot form a cluster: etcd supports members of two release lines that follow one another, such as \
+         3.5 and 3.6"
+    )]
+    TooFarApart { oldest: Version, newest: Version },
+    #[error(
+        "fault {fault}, `replace`, cannot start etcd {to}: the cluster has version 3.{cluster} by then, and etcd supports an upgrade \
+         of one minor version at a time. Replace all members by a release of 3.{} first",
+        cluster + 1
+    )]
+    SkipsMinorVersion { fault: usize, to: Version, cluster: u16 },
+    #[error(
+        "fault {fault}, `replace`, cannot start etcd {to}: the cluster has version 3.{cluster} by then, and an older etcd panics on its \
+         data (\"invalid downgrade\") unless the cluster was downgraded before"
+    )]
+    OlderThanCluster { fault: usize, to: Version, cluster: u16 },
+}
+
 /// Whether etcd supports the releases that members begin with, and those that the faults of a plan replace them by. It blocks: a release that
 /// is missing is installed.
 ///
 /// # Errors
-/// Why not, as a sentence about the first that it does not support.
-pub fn check_releases(plan: &Plan, members: &[Version]) -> Result<(), String> {
+/// For the first release that is unavailable or unsupported.
+pub fn check_releases(plan: &Plan, members: &[Version]) -> Result<(), ReleaseOrderError> {
     check(plan, members, |etcd| release::resolve(Some(etcd)).map(|EtcdBinary { version, .. }| version))
 }
 
@@ -23,26 +46,26 @@ pub fn check_releases(plan: &Plan, members: &[Version]) -> Result<(), String> {
 ///
 /// # Errors
 /// As for [`check_releases`], when one is not available.
-pub fn replacements(plan: &Plan) -> Result<Vec<EtcdBinary>, String> {
+pub fn replacements(plan: &Plan) -> Result<Vec<EtcdBinary>, ReleaseOrderError> {
     let named = (1..).zip(&plan.faults).filter_map(|(fault, planned)| match &planned.inject {
         Inject::Replace(Replace { etcd, .. }) => Some((fault, etcd)),
         _ => None,
     });
-    named.unique_by(|(_, etcd)| *etcd).map(|(fault, etcd)| release::resolve(Some(etcd)).map_err(|error| missing(fault, &error))).collect()
+    named
+        .unique_by(|(_, etcd)| *etcd)
+        .map(|(fault, etcd)| release::resolve(Some(etcd)).map_err(|error| unavailable(fault, error)))
+        .collect()
 }
 
-fn missing(fault: usize, error: &ReleaseError) -> String {
-    format!("fault {fault}, `replace`, cannot be injected: {error}")
+fn unavailable(fault: usize, error: ReleaseError) -> ReleaseOrderError {
+    ReleaseOrderError::Unavailable { fault, error: Box::new(error) }
 }
 
-fn check(plan: &Plan, members: &[Version], version_of: impl Fn(&str) -> Result<Version, ReleaseError>) -> Result<(), String> {
+fn check(plan: &Plan, members: &[Version], version_of: impl Fn(&str) -> Result<Version, ReleaseError>) -> Result<(), ReleaseOrderError> {
     if let (Some(oldest), Some(newest)) = (members.iter().min(), members.iter().max())
         && newest.minor > oldest.minor + 1
     {
-        return Err(format!(
-            "etcd {oldest} and {newest} cannot form a cluster: etcd supports members of two release lines that follow one another, such as \
-             3.5 and 3.6"
-        ));
+        return Err(ReleaseOrderError::TooFarApart { oldest: oldest.clone(), newest: newest.clone() });
     }
     // The minor versions that each member may have, the lowest and the highest: which one a fault hits may be known only when it is due.
     let mut lines: Vec<_> = members.iter().map(|version| (version.minor, version.minor)).collect();
@@ -52,22 +75,15 @@ fn check(plan: &Plan, members: &[Version], version_of: impl Fn(&str) -> Result<V
             downgraded_to = Some(to.minor);
         }
         let Inject::Replace(Replace { target, etcd }) = &planned.inject else { continue };
-        let to = version_of(etcd).map_err(|error| missing(fault, &error))?;
+        let to = version_of(etcd).map_err(|error| unavailable(fault, error))?;
         // The cluster has the version of its oldest member.
         let Some(lowest) = lines.iter().map(|(lowest, _)| *lowest).chain(downgraded_to).min() else { continue };
         let Some(highest) = lines.iter().map(|(_, highest)| *highest).min() else { continue };
         if to.minor > highest + 1 {
-            return Err(format!(
-                "fault {fault}, `replace`, cannot start etcd {to}: the cluster has version 3.{highest} by then, and etcd supports an upgrade \
-                 of one minor version at a time. Replace all members by a release of 3.{} first",
-                highest + 1
-            ));
+            return Err(ReleaseOrderError::SkipsMinorVersion { fault, to, cluster: highest });
         }
         if to.minor < lowest {
-            return Err(format!(
-                "fault {fault}, `replace`, cannot start etcd {to}: the cluster has version 3.{lowest} by then, and an older etcd panics on its \
-                 data (\"invalid downgrade\") unless the cluster was downgraded before"
-            ));
+            return Err(ReleaseOrderError::OlderThanCluster { fault, to, cluster: lowest });
         }
         for (position, (lowest, highest)) in (0..).zip(&mut lines) {
             (*lowest, *highest) = match *target {
@@ -97,7 +113,7 @@ mod tests {
         let timetable: Vec<_> = (1..).zip(faults).map(|(at, fault)| ScheduledFault::at(Span::seconds(at), fault)).collect();
         let plan = Plan::draw(&timetable, None, Span::seconds(60), 1);
         let members = members.map(|version| version.parse().unwrap());
-        check(&plan, &members, |etcd| Ok(etcd.parse().unwrap())).err()
+        check(&plan, &members, |etcd| Ok(etcd.parse().unwrap())).err().map(|error| error.to_string())
     }
 
     const OLD: [&str; 3] = ["3.5.30"; 3];

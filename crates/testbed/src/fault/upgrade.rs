@@ -9,17 +9,18 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_history::fault::{ActionFailure, FaultAction, FaultEffect, NotRecovered, ProcessAction, ProcessOperation};
-use ticketcd_history::nanos;
+use ticketcd_history::{MemberIndex, nanos};
 use tokio::time::Instant;
 
 use super::process_faults::sort_out;
 use super::{Aim, Facts, Fault, FaultExecutor, Injected, Injection, Pending, ResolvedTarget, Scope};
+use crate::etcd::ClientError;
 use crate::etcd::cluster_version::{Versions, read};
 use crate::release;
 use crate::release::versions::DOWNGRADES_FROM;
 use crate::settings::problem::{Checked, Problem};
 use crate::settings::units::{ReleaseLine, Target};
-use crate::testbed::{Capability, Route, Testbed};
+use crate::testbed::{Capability, Route, Testbed, TestbedError};
 
 /// How long the version may take to be the wanted one. etcd looks every few seconds what there is to do.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(60);
@@ -58,19 +59,19 @@ impl Fault for Replace {
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
         Box::pin(async move {
             let wanted = self.etcd.clone();
-            let resolved = tokio::task::spawn_blocking(move || release::resolve(Some(&wanted)).map_err(|error| error.to_string())).await;
-            let mut possible = resolved.unwrap_or_else(|error| Err(error.to_string()));
+            let resolved = tokio::task::spawn_blocking(move || release::resolve(Some(&wanted))).await;
+            let mut possible = resolved.map_err(refused).and_then(|resolved| resolved.map_err(refused));
             let mut actions: Vec<ProcessAction> = Vec::new();
             for member in target.members {
                 if let Some(before) = actions.last().filter(|_| possible.is_ok())
                     && let Err(error) = executor.testbed.await_member_healthy(before.member, HEALTHY_WITHIN).await
                 {
-                    possible = Err(error.to_string());
+                    possible = Err(refused(error));
                 }
                 let action = match &possible {
                     Ok(etcd) => executor.replace(member, etcd).await,
-                    Err(detail) => {
-                        let result = Err(ActionFailure::Refused { detail: detail.clone() }).into();
+                    Err(failure) => {
+                        let result = Err(failure.clone()).into();
                         ProcessAction { member, pid: None, operation: ProcessOperation::Replace, result, etcd: None }
                     }
                 };
@@ -82,6 +83,10 @@ impl Fault for Replace {
             Ok(Injection::over(members, actions, effects))
         })
     }
+}
+
+fn refused(error: impl std::error::Error) -> ActionFailure {
+    ActionFailure::Refused { detail: error.to_string() }
 }
 
 /// The cluster version of a release line, requested where etcd does not choose it by itself.
@@ -114,7 +119,7 @@ impl Fault for ClusterVersion {
             let began = Instant::now();
             while let Err(missing) = self.advance(&executor.testbed).await {
                 if began.elapsed() > VERSION_TIMEOUT {
-                    return Err(NotRecovered::ClusterVersion { missing, waited: nanos(VERSION_TIMEOUT) });
+                    return Err(NotRecovered::ClusterVersion { missing: missing.to_string(), waited: nanos(VERSION_TIMEOUT) });
                 }
                 tokio::time::sleep(INTERVAL).await;
             }
@@ -123,27 +128,43 @@ impl Fault for ClusterVersion {
     }
 }
 
+/// Why the cluster is not yet known to have the wanted version.
+#[derive(Debug, thiserror::Error)]
+enum VersionNotReached {
+    #[error(transparent)]
+    Testbed(#[from] TestbedError),
+    #[error(transparent)]
+    Client(#[from] ClientError),
+    #[error("{} does not report its version", .0.name())]
+    NotReported(MemberIndex),
+    #[error("{} reports cluster version {cluster}{}", member.name(), with_files(storage.as_deref()))]
+    Other { member: MemberIndex, cluster: String, storage: Option<String> },
+}
+
+fn with_files(storage: Option<&str>) -> String {
+    storage.map(|version| format!(", with files of version {version}")).unwrap_or_default()
+}
+
 impl ClusterVersion {
     /// Requests the downgrade where a member needs it and has not begun.
     ///
     /// # Errors
     /// What is missing, while every member has not reported the line.
-    async fn advance(&self, testbed: &Testbed) -> Result<(), String> {
+    async fn advance(&self, testbed: &Testbed) -> Result<(), VersionNotReached> {
         for member in testbed.members() {
-            let access = testbed.access(member, Route::Harness).map_err(|error| error.to_string())?;
+            let access = testbed.access(member, Route::Harness)?;
             let versions = read(&access.endpoint, &access.security, REQUEST_TIMEOUT).await;
-            let versions = versions.ok_or_else(|| format!("{} does not report its version", member.name()))?;
+            let versions = versions.ok_or(VersionNotReached::NotReported(member))?;
             if versions.are(self.to) {
                 continue;
             }
             // etcd does not lower the version by itself.
             if ReleaseLine::of_version(&versions.cluster).is_some_and(|cluster| cluster > self.to && cluster >= DOWNGRADES_FROM) {
-                let client = access.connect(1).await.map_err(|error| error.to_string())?;
-                client.downgrade(self.to, REQUEST_TIMEOUT).await.map_err(|error| error.to_string())?;
+                let client = access.connect(1).await?;
+                client.downgrade(self.to, REQUEST_TIMEOUT).await?;
             }
             let Versions { cluster, storage, .. } = versions;
-            let files = storage.map(|storage| format!(", with files of version {storage}")).unwrap_or_default();
-            return Err(format!("{} reports cluster version {cluster}{files}", member.name()));
+            return Err(VersionNotReached::Other { member, cluster, storage });
         }
         Ok(())
     }

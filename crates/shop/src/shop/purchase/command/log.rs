@@ -9,8 +9,9 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-use ticketcd_history::io_reason;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
+
+use super::error::ScriptError;
 
 /// Bytes that are kept, of all processes together.
 const BYTES_MAX: usize = 1 << 20;
@@ -37,8 +38,8 @@ impl ScriptLog {
     }
 
     /// Creates the file.
-    pub fn open(&self) -> Result<(), String> {
-        let file = File::create(&self.path).map_err(|error| format!("cannot create {}: {}", self.path.display(), io_reason(&error)))?;
+    pub fn open(&self) -> Result<(), ScriptError> {
+        let file = File::create(&self.path).map_err(|error| ScriptError::Log { path: self.path.clone(), error })?;
         *self.kept.lock().unwrap_or_else(PoisonError::into_inner) = Some((file, 0));
         Ok(())
     }

@@ -13,6 +13,7 @@
 //! **Cost.** As many round trips as the script requests, and two lines for each. A few processes of the script serve all buyers,
 //! each one order at a time.
 
+mod error;
 mod log;
 mod protocol;
 mod script;
@@ -32,6 +33,7 @@ use ticketcd_model::records::parse_purchases;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
+use self::error::ScriptError;
 use self::log::ScriptLog;
 use self::protocol::{ScriptMessage, order_line, reply};
 use self::script::{Program, Script};
@@ -130,7 +132,7 @@ impl ActiveStrategy for Command {
             // The semaphore is never closed.
             let _permit = self.permits.acquire().await;
             let mut sent = Sent::default();
-            let reported = self.serve(checkout, &mut sent).await.map_err(|reason| self.failed(checkout, reason));
+            let reported = self.serve(checkout, &mut sent).await.map_err(|error| self.failed(checkout, &error));
             // What was written decides, and then what the script reports.
             match (reported, sent.written) {
                 (Ok(Reported::Sold) | Err(_), Some(sale)) => Ok(sale),
@@ -162,7 +164,8 @@ impl ActiveStrategy for Command {
 
 impl Command {
     /// Warns of a script that failed before it reported anything, and rejects its order.
-    fn failed(&self, checkout: &Checkout<'_>, mut reason: String) -> OrderOutcome {
+    fn failed(&self, checkout: &Checkout<'_>, error: &ScriptError) -> OrderOutcome {
+        let mut reason = error.to_string();
         if let Some((_, log)) = &self.program.run {
             reason.push_str(&format!("; the standard error of the script is in {} of the run directory", log.name()));
         }
@@ -174,7 +177,7 @@ impl Command {
 
     /// Runs the requests of a script until it reports the outcome of the order. A script that fails is stopped, and
     /// another process serves the next order.
-    async fn serve(&self, checkout: &mut Checkout<'_>, sent: &mut Sent) -> Result<Reported, String> {
+    async fn serve(&self, checkout: &mut Checkout<'_>, sent: &mut Sent) -> Result<Reported, ScriptError> {
         let deadline = Instant::now() + self.settings.timeout.0;
         let idle = self.idle().pop();
         let mut script = idle.map_or_else(|| self.program.start(), Ok)?;
@@ -195,7 +198,7 @@ impl Command {
     }
 
     /// Sends a transaction of a script, unless it writes what is not the script's own.
-    async fn transact(&self, checkout: &mut Checkout<'_>, txn: Txn, sent: &mut Sent) -> Result<CallOutcome, String> {
+    async fn transact(&self, checkout: &mut Checkout<'_>, txn: Txn, sent: &mut Sent) -> Result<CallOutcome, ScriptError> {
         let (shop, order) = (checkout.shop, checkout.order);
         let request = Request::Txn(txn.clone());
         if !request.may_write() {
@@ -203,7 +206,7 @@ impl Command {
         }
         let is_foreign = |key: ShopKey<'_>| self.settings.only_shop_keys && matches!(key, ShopKey::Other(_));
         if let Some(key) = written(&txn).find(|key| shop.keys.parse(key.as_bytes()).is_none_or(is_foreign)) {
-            return Err(format!("the script wanted to write {:?}, which is no key of the shop", key.to_text()));
+            return Err(ScriptError::ForeignKey { key: key.to_text() });
         }
         checkout.attempts += 1;
         let outcome = checkout.caller.call(Purpose::Purchase, &[order.key], request).await;

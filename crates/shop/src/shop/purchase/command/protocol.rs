@@ -28,11 +28,15 @@ pub enum ScriptMessage {
 #[serde(try_from = "bool")]
 pub struct True;
 
+#[derive(Debug, thiserror::Error)]
+#[error("the value must be true")]
+pub struct NotTrue;
+
 impl TryFrom<bool> for True {
-    type Error = &'static str;
+    type Error = NotTrue;
 
     fn try_from(value: bool) -> Result<Self, Self::Error> {
-        if value { Ok(Self) } else { Err("the value must be true") }
+        if value { Ok(Self) } else { Err(NotTrue) }
     }
 }
 
@@ -137,14 +141,20 @@ impl TxnMessage {
     }
 }
 
-impl TryFrom<GuardFields> for GuardMessage {
-    type Error = String;
+#[derive(Debug, thiserror::Error)]
+#[error("the guard of {key} needs either mod_revision or value")]
+pub struct InvalidGuard {
+    key: String,
+}
 
-    fn try_from(GuardFields { key, mod_revision, value }: GuardFields) -> Result<Self, String> {
+impl TryFrom<GuardFields> for GuardMessage {
+    type Error = InvalidGuard;
+
+    fn try_from(GuardFields { key, mod_revision, value }: GuardFields) -> Result<Self, InvalidGuard> {
         match (mod_revision, value) {
             (Some(revision), None) => Ok(Self(unchanged(key.into(), revision))),
             (None, Some(value)) => Ok(Self(Guard { target: GuardTarget::Value(value.into()), ..unchanged(key.into(), 0) })),
-            _ => Err(format!("the guard of {key} needs either mod_revision or value")),
+            _ => Err(InvalidGuard { key }),
         }
     }
 }

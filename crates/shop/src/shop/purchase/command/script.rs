@@ -11,14 +11,14 @@ use nix::errno::Errno;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use serde_json::Value;
-use ticketcd_history::io_reason;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::time::error::Elapsed;
 use tokio::time::{Instant, timeout, timeout_at};
 
+use super::error::ScriptError;
 use super::log::ScriptLog;
-use super::protocol::{EXPECTED, ScriptMessage};
+use super::protocol::ScriptMessage;
 
 /// The longest line that a script may write, bytes: etcd itself accepts no larger request.
 const LINE_BYTES_MAX: u64 = 4 << 20;
@@ -49,9 +49,9 @@ pub struct Script {
 
 impl Program {
     /// Starts a process of the script, in a process group of its own.
-    pub fn start(&self) -> Result<Script, String> {
+    pub fn start(&self) -> Result<Script, ScriptError> {
         let name = self.command.join(" ");
-        let not_started = |error: io::Error| format!("the script `{name}` cannot be started: {}", io_reason(&error));
+        let not_started = |error: io::Error| ScriptError::NotStarted { script: name.clone(), error };
         let program = self.command.first().map_or("", String::as_str);
         let mut command = Command::new(program);
         if let Some((supervisor, _)) = &self.run {
@@ -79,7 +79,7 @@ impl Script {
     ///
     /// # Errors
     /// When the script has ended, or does not read the line before the deadline.
-    pub async fn send(&mut self, message: &Value, deadline: Instant) -> Result<(), String> {
+    pub async fn send(&mut self, message: &Value, deadline: Instant) -> Result<(), ScriptError> {
         let written = timeout_at(deadline, self.input.write_all(format!("{message}\n").as_bytes())).await;
         self.explain(written).await
     }
@@ -88,7 +88,7 @@ impl Script {
     ///
     /// # Errors
     /// When the script has ended, does not write a line before the deadline, or writes one that is not part of the protocol.
-    pub async fn receive(&mut self, deadline: Instant) -> Result<ScriptMessage, String> {
+    pub async fn receive(&mut self, deadline: Instant) -> Result<ScriptMessage, ScriptError> {
         let mut line = Vec::new();
         let read = async {
             match (&mut self.output).take(LINE_BYTES_MAX).read_until(b'\n', &mut line).await? {
@@ -101,21 +101,20 @@ impl Script {
         self.explain(read).await?;
         serde_json::from_slice(&line).map_err(|error| {
             let line: String = String::from_utf8_lossy(&line).trim_end().chars().take(SHOWN_LETTERS).collect();
-            format!("the script `{}` wrote {line:?} ({error}); expected {EXPECTED}", self.name)
+            ScriptError::MalformedLine { script: self.name.clone(), line, error }
         })
     }
 
     /// Why a line was not sent or received, if it was not.
-    async fn explain(&mut self, exchanged: Result<io::Result<()>, Elapsed>) -> Result<(), String> {
-        let failure = match exchanged {
-            Ok(Ok(())) => return Ok(()),
+    async fn explain(&mut self, exchanged: Result<io::Result<()>, Elapsed>) -> Result<(), ScriptError> {
+        match exchanged {
+            Ok(Ok(())) => Ok(()),
             Ok(Err(error)) => match timeout(EXIT_WAIT, self.child.wait()).await {
-                Ok(Ok(status)) => format!("ended ({status}) in the middle of an order"),
-                _ => format!("stopped communicating: {}", io_reason(&error)),
+                Ok(Ok(status)) => Err(ScriptError::Exited { script: self.name.clone(), status }),
+                _ => Err(ScriptError::Disconnected { script: self.name.clone(), error }),
             },
-            Err(_) => format!("did not finish the order within load.strategy.command.timeout; expected {EXPECTED}"),
-        };
-        Err(format!("the script `{}` {failure}", self.name))
+            Err(_) => Err(ScriptError::TimedOut { script: self.name.clone() }),
+        }
     }
 }
 
