@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use super::Failure;
 use crate::platform;
+use crate::settings::units::Size;
 
 /// How often the memory is looked at.
 const INTERVAL: Duration = Duration::from_millis(5);
@@ -18,24 +19,24 @@ const INTERVAL: Duration = Duration::from_millis(5);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Memory(u64);
 
-/// Units and their bytes, the larger first.
-const UNITS: [(&str, u64); 3] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
+#[derive(Debug, thiserror::Error)]
+#[error("{0:?} is not an amount of memory, such as 512MiB or 4GiB")]
+pub(super) struct InvalidMemory(String);
 
 impl FromStr for Memory {
-    type Err = String;
+    type Err = InvalidMemory;
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        let invalid = || format!("{text:?} is not an amount of memory, such as 512MiB or 4GiB");
-        let (digits, bytes) = UNITS.iter().find_map(|(unit, bytes)| Some((text.strip_suffix(unit)?, *bytes))).ok_or_else(invalid)?;
-        let number: u64 = digits.trim().parse().map_err(|_| invalid())?;
-        number.checked_mul(bytes).filter(|bytes| *bytes > 0).map(Self).ok_or_else(invalid)
+    fn from_str(text: &str) -> Result<Self, InvalidMemory> {
+        match text.parse() {
+            Ok(Size(bytes)) if (1.0..u64::MAX as f64).contains(&bytes) => Ok(Self(bytes as u64)),
+            _ => Err(InvalidMemory(text.to_owned())),
+        }
     }
 }
 
 impl std::fmt::Display for Memory {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (unit, bytes) = UNITS.iter().find(|(_, bytes)| self.0.is_multiple_of(*bytes)).unwrap_or(&("B", 1));
-        write!(formatter, "{}{unit}", self.0 / bytes)
+        Size(self.0 as f64).fmt(formatter)
     }
 }
 
@@ -76,12 +77,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn memory_is_a_number_with_a_binary_unit() {
+    fn memory_is_a_positive_size() {
         let read = |text: &str| text.parse::<Memory>().map(|memory| (memory.0, memory.to_string())).ok();
         assert_eq!(read("512MiB"), Some((512 << 20, "512MiB".to_owned())));
         assert_eq!(read("2048 KiB"), Some((2 << 20, "2MiB".to_owned())));
         assert_eq!(read("4GiB"), Some((4 << 30, "4GiB".to_owned())));
-        for wrong in ["", "5", "5MB", "-1GiB", "0GiB", "GiB", "99999999999999999999GiB", "18446744073709551615GiB"] {
+        assert_eq!(read(" +1024 GiB"), Some((1 << 40, "1TiB".to_owned())));
+        assert_eq!(read("500MB"), Some((500_000_000, "500MB".to_owned())));
+        assert_eq!(read("2GB"), Some((2_000_000_000, "2GB".to_owned())));
+        for wrong in ["", "5", "5m", "-1GiB", "0GiB", "GiB", "99999999999999999999GiB", "18446744073709551615GiB"] {
             assert_eq!(read(wrong), None, "{wrong}");
         }
     }

@@ -41,6 +41,7 @@ impl UnitError {
 
 const SPAN: &str = "a span of time such as \"250ms\", \"8s\" or \"1m30s\"";
 const RATE: &str = "a rate such as 500 (per second) or \"60%\" (of the calibrated rate)";
+const SIZE: &str = "a size such as \"500MB\" or \"4GiB\"";
 const LINE: &str = "a release line of etcd such as \"3.6\"";
 const BOUND: &str = "a time such as \"250ms\", a share such as \"5%\", a size such as \"500MB\", or a number such as 1000";
 
@@ -57,12 +58,12 @@ const TIME_UNITS: [(&[&str], f64); 6] = [
 /// The units of a size with their bytes, the larger first.
 const SIZE_UNITS: [(&str, f64); 9] = [
     ("TiB", (1_u64 << 40) as f64),
-    ("GiB", (1_u64 << 30) as f64),
-    ("MiB", (1_u64 << 20) as f64),
-    ("KiB", (1_u64 << 10) as f64),
     ("TB", 1e12),
+    ("GiB", (1_u64 << 30) as f64),
     ("GB", 1e9),
+    ("MiB", (1_u64 << 20) as f64),
     ("MB", 1e6),
+    ("KiB", (1_u64 << 10) as f64),
     ("kB", 1e3),
     ("B", 1.0),
 ];
@@ -172,6 +173,32 @@ impl fmt::Display for Rate {
     }
 }
 
+/// A size in bytes, written `500MB`, `1.5GiB` or, as in Kubernetes, `512Mi`.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Size(pub f64);
+
+impl FromStr for Size {
+    type Err = UnitError;
+
+    fn from_str(text: &str) -> Result<Self, UnitError> {
+        let wrong = || UnitError::malformed(text, SIZE);
+        let trimmed = text.trim();
+        let (number, unit) = leading_number(trimmed.strip_prefix('+').unwrap_or(trimmed)).ok_or_else(wrong)?;
+        let is_unit = |name: &str| name.eq_ignore_ascii_case(unit) || (unit.ends_with('i') && name.strip_suffix('B') == Some(unit));
+        let (_, bytes) = SIZE_UNITS.iter().find(|(name, _)| is_unit(name)).ok_or_else(wrong)?;
+        Ok(Self(number * bytes))
+    }
+}
+
+/// In the largest unit that divides it.
+impl fmt::Display for Size {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let divides = |bytes: f64| self.0 >= bytes && (self.0 / bytes).fract() == 0.0;
+        let (unit, bytes) = SIZE_UNITS.into_iter().find(|(_, bytes)| divides(*bytes)).unwrap_or(("B", 1.0));
+        write!(formatter, "{}{unit}", self.0 / bytes)
+    }
+}
+
 /// The bound of an objective: a time, a share, a size, or a number. Written `"250ms"`, `"5%"`, `"500MB"` or `1000`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Bound {
@@ -189,19 +216,13 @@ impl FromStr for Bound {
     fn from_str(text: &str) -> Result<Self, UnitError> {
         let wrong = || UnitError::malformed(text, BOUND);
         let number = |text: &str| text.trim().parse::<f64>().ok().filter(|number| number.is_finite());
-        let size = |text: &str| {
-            let (number, unit) = leading_number(text)?;
-            // What Kubernetes writes has no B: `512Mi`. A letter of another case means the same.
-            let is_unit =
-                |name: &&str| name.eq_ignore_ascii_case(unit) || name.strip_suffix("iB").is_some_and(|stem| unit == format!("{stem}i"));
-            SIZE_UNITS.iter().find(|(name, _)| is_unit(name)).map(|(_, bytes)| Self::Size(number * bytes))
-        };
         let text = text.trim();
         if let Some(share) = text.strip_suffix('%') {
             return number(share).map(|number| Self::Share(number / 100.0)).ok_or_else(wrong);
         }
         let number = || number(text.trim_end_matches("/s")).map(Self::Number);
-        number().or_else(|| size(text)).or_else(|| text.parse().ok().map(Self::Time)).ok_or_else(wrong)
+        let size = || text.parse().ok().map(|Size(bytes)| Self::Size(bytes));
+        number().or_else(size).or_else(|| text.parse().ok().map(Self::Time)).ok_or_else(wrong)
     }
 }
 
@@ -211,11 +232,7 @@ impl fmt::Display for Bound {
             Self::Time(span) => write!(formatter, "{span}"),
             // Rounded, for 0.07 × 100 is not 7 in binary fractions.
             Self::Share(share) => write!(formatter, "{}%", (share * 1e9).round() / 1e7),
-            Self::Size(bytes) => {
-                let is_whole = |unit: &&(&str, f64)| *bytes >= unit.1 && (bytes / unit.1).fract() == 0.0;
-                let (unit, size) = SIZE_UNITS.iter().find(is_whole).unwrap_or(&("B", 1.0));
-                write!(formatter, "{}{unit}", bytes / size)
-            }
+            Self::Size(bytes) => write!(formatter, "{}", Size(*bytes)),
             Self::Number(number) => write!(formatter, "{number}"),
         }
     }
