@@ -6,11 +6,13 @@ use std::process::Command;
 use std::time::Duration;
 
 use ticketcd::etcd::{Balancer, Client, Endpoint, RecordingClient, Security};
+use ticketcd::platform;
 use ticketcd::record::Sink;
 use ticketcd::report::RunResult;
 use ticketcd::report::failure_causes::FailureCause;
 use ticketcd::report::objectives::ObjectiveOutcome;
 use ticketcd::scenario::types::KeepAlive;
+use ticketcd::settings::units::Span;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
@@ -18,6 +20,7 @@ use ticketcd_history::reader::HistoryReader;
 use ticketcd_history::request::{Put, Request};
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::{MemberIndex, Nanos};
+use tokio::io::AsyncWriteExt as _;
 
 use crate::support::{eventually, ticketcd_binary};
 
@@ -137,6 +140,29 @@ async fn a_server_that_drains_gets_no_new_requests_and_keeps_those_in_flight() {
     assert!(!in_flight.is_finished());
     server.abort();
     assert!(matches!(in_flight.await.unwrap(), CallOutcome::Unknown { code, .. } if code == "Unavailable"), "it may have been applied");
+}
+
+/// Dropping packets takes privileges. The kernel applies the same timeout to data that a full receive buffer holds back.
+#[tokio::test]
+async fn a_host_that_acknowledges_nothing_is_left_after_the_keep_alive_timeout() {
+    if !platform::current().is_linux() {
+        return;
+    }
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.set_recv_buffer_size(1).unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let listener = socket.listen(1).unwrap();
+    let endpoint = Endpoint::Url(format!("http://{}", listener.local_addr().unwrap()));
+    let clients = vec![Client::connect(&endpoint, &Security::default(), 1).await.unwrap()];
+    let balancer = Balancer::start(&clients, KeepAlive { interval: Span::seconds(600), timeout: Span::milliseconds(500) });
+    // An empty SETTINGS frame makes the connection ready. The server never reads.
+    let (mut server, _) = listener.accept().await.unwrap();
+    server.write_all(&[0, 0, 0, 4, 0, 0, 0, 0, 0]).await.unwrap();
+
+    let mut caller = RecordingClient::new(clients, MemberIndex(0), Duration::from_secs(30), Sink::discarding()).through(Some(balancer));
+    let put = Put { key: "key".into(), value: vec![0; 60_000].into(), ..Put::default() };
+    let outcome = caller.call(Purpose::Put, &[], Request::Put(put)).await;
+    assert!(matches!(&outcome, CallOutcome::Unknown { code, .. } if code == "Unavailable"), "{outcome:?}");
 }
 
 #[test]

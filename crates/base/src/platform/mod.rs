@@ -7,8 +7,10 @@ mod portable;
 use std::fs::File;
 use std::io;
 use std::net::SocketAddr;
+use std::os::fd::BorrowedFd;
 use std::path::{Path, PathBuf};
 use std::process::Child;
+use std::time::Duration;
 
 use nix::libc;
 use nix::sys::resource::{UsageWho, getrusage};
@@ -103,6 +105,11 @@ pub trait Platform: Sync {
     /// A short path of an open file or directory, which need not have a name any more. Child processes can open it too.
     fn path_of(&self, _file: &File) -> Option<PathBuf> {
         None
+    }
+
+    /// Has the kernel close a TCP connection whose sent data stays unacknowledged for this long (`TCP_USER_TIMEOUT`).
+    fn set_tcp_user_timeout(&self, _socket: BorrowedFd<'_>, _timeout: Duration) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
     }
 
     /// `fallocate`

@@ -3,6 +3,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::os::fd::AsFd as _;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,6 +11,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use etcd_client::{Channel, ConnectOptions, Error};
+use ticketcd_base::platform;
 use ticketcd_history::io_reason;
 use ticketcd_wire::transport::{self, Connector, Stream};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
@@ -60,6 +62,8 @@ pub(super) struct Remote {
     pub(super) cluster: AtomicU64,
     pub(super) public_status: PublicStatus,
     keep_alive: KeepAlive,
+    /// How long sent data may stay unacknowledged before the kernel closes a TCP connection.
+    tcp_user_timeout: Option<Duration>,
     /// Whether its connection takes requests, if a balancer needs to know.
     readiness: Option<Arc<Readiness>>,
     has_answered: AtomicBool,
@@ -74,7 +78,9 @@ impl Remote {
 
     /// The same for one connection of a balancer.
     pub(super) fn observed(endpoint: &Endpoint, security: &Security, keep_alive: KeepAlive, readiness: Arc<Readiness>) -> Arc<Self> {
-        Arc::new(Self { keep_alive, readiness: Some(readiness), ..Self::unshared(endpoint, security) })
+        // As in grpc-go: a host that is down is then left after the timeout alone, without waiting for a ping.
+        let tcp_user_timeout = (!keep_alive.interval.0.is_zero()).then_some(keep_alive.timeout.0);
+        Arc::new(Self { keep_alive, tcp_user_timeout, readiness: Some(readiness), ..Self::unshared(endpoint, security) })
     }
 
     fn unshared(endpoint: &Endpoint, security: &Security) -> Self {
@@ -86,6 +92,7 @@ impl Remote {
             cluster: AtomicU64::new(0),
             public_status: PublicStatus::default(),
             keep_alive: KEEP_ALIVE,
+            tcp_user_timeout: None,
             readiness: None,
             has_answered: AtomicBool::new(false),
             failure: Mutex::new(None),
@@ -171,7 +178,7 @@ fn origin(endpoint: &Endpoint, with_tls: bool) -> Uri {
 /// Connects once.
 async fn connect(remote: Arc<Remote>) -> Result<FirstAnswer, ConnectFailure> {
     let Remote { endpoint, security, .. } = &*remote;
-    let stream = reach(endpoint).await?;
+    let stream = reach(endpoint, remote.tcp_user_timeout).await?;
     if !uses_tls(endpoint, security) {
         return Ok(FirstAnswer::new(stream, remote, None));
     }
@@ -196,19 +203,19 @@ pub(super) fn server_name(endpoint: &Endpoint, security: &Security) -> Result<Se
 }
 
 /// A connection without TLS.
-pub(super) async fn reach(endpoint: &Endpoint) -> Result<Box<dyn Stream>, ConnectFailure> {
+pub(super) async fn reach(endpoint: &Endpoint, tcp_user_timeout: Option<Duration>) -> Result<Box<dyn Stream>, ConnectFailure> {
     match (endpoint, endpoint.parts()) {
         (Endpoint::Unix(path), _) => match super::unix_socket::connect(path).await {
             Ok(stream) => Ok(Box::new(stream)),
             Err(error) => Err(ConnectFailure::Unix { path: path.clone(), reason: io_reason(&error) }),
         },
-        (_, Some(parts)) => tcp(parts.host, parts.port).await,
+        (_, Some(parts)) => tcp(parts.host, parts.port, tcp_user_timeout).await,
         (Endpoint::Url(url), None) => Err(ConnectFailure::Host(format!("{url:?} is no URL"))),
     }
 }
 
 /// Tries every address of the host, one after the other, within the time.
-async fn tcp(host: &str, port: u16) -> Result<Box<dyn Stream>, ConnectFailure> {
+async fn tcp(host: &str, port: u16, user_timeout: Option<Duration>) -> Result<Box<dyn Stream>, ConnectFailure> {
     let resolved = timeout(CONNECT_TIMEOUT, lookup_host((host, port))).await.map_err(|_| ConnectFailure::Silent(CONNECT_TIMEOUT))?;
     let addresses: Vec<SocketAddr> = resolved.map_err(|error| ConnectFailure::Host(io_reason(&error)))?.collect();
     let mut failure = ConnectFailure::Host("it has no address".to_owned());
@@ -218,6 +225,10 @@ async fn tcp(host: &str, port: u16) -> Result<Box<dyn Stream>, ConnectFailure> {
             Ok(Ok(stream)) => {
                 // Without it small requests wait for the answer to the one before; a connection that has just ended reports itself.
                 let _ = stream.set_nodelay(true);
+                if let Some(limit) = user_timeout {
+                    // Where the system lacks the option, pings still find a dead peer.
+                    let _ = platform::current().set_tcp_user_timeout(stream.as_fd(), limit);
+                }
                 return Ok(Box::new(stream));
             }
             Ok(Err(error)) => failure = ConnectFailure::Tcp(io_reason(&error)),
@@ -241,7 +252,7 @@ async fn explain(remote: &Remote, error: &Error) -> ClientError {
 
 /// Tries the endpoint without TLS if it is reached with TLS, and the other way round. Returns the failure to report if that is answered.
 async fn other_scheme(endpoint: &Endpoint, security: &Security) -> Option<ConnectFailure> {
-    let mut stream = reach(endpoint).await.ok()?;
+    let mut stream = reach(endpoint, None).await.ok()?;
     if uses_tls(endpoint, security) {
         stream.write_all(HTTP_2_PREFACE).await.ok()?;
         // The kind of a frame follows its length; a server begins with its settings.

@@ -13,7 +13,7 @@ use super::tls::Tls;
 /// # Errors
 /// When the member cannot be reached or trusted, answers with a status other than 200, or with more bytes than that.
 pub async fn get(endpoint: &Endpoint, security: &Security, path: &str, bytes_max: u64) -> io::Result<String> {
-    let stream = connection::reach(endpoint).await.map_err(io::Error::other)?;
+    let stream = connection::reach(endpoint, None).await.map_err(io::Error::other)?;
     let host = connection::host(endpoint);
     if !connection::uses_tls(endpoint, security) {
         return ask(stream, host, path, bytes_max).await;

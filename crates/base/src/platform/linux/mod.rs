@@ -6,9 +6,10 @@ mod sockets;
 use std::fs::{self, File};
 use std::io;
 use std::net::SocketAddr;
-use std::os::fd::AsRawFd as _;
+use std::os::fd::{AsRawFd as _, BorrowedFd};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
+use std::time::Duration;
 
 use itertools::Itertools as _;
 use nix::errno::Errno;
@@ -17,6 +18,7 @@ use nix::mount::{MntFlags, umount2};
 use nix::sys::prctl;
 use nix::sys::signal::Signal;
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid, waitpid};
+use socket2::SockRef;
 
 use super::{CpuTimes, Platform, Process, THIS_PROGRAM};
 
@@ -113,6 +115,10 @@ impl Platform for Linux {
         // Our own id is of no use where /proc is that of another namespace.
         let this_process = fs::read_link("/proc/self").ok()?;
         Some(Path::new("/proc").join(this_process).join("fd").join(file.as_raw_fd().to_string()))
+    }
+
+    fn set_tcp_user_timeout(&self, socket: BorrowedFd<'_>, timeout: Duration) -> io::Result<()> {
+        SockRef::from(&socket).set_tcp_user_timeout(Some(timeout))
     }
 
     fn allocate(&self, file: &File, mode: i32, offset: u64, length: u64) -> io::Result<()> {
