@@ -10,10 +10,10 @@ TICKETCD = target/debug/ticketcd
 DIST_BINARY ?= target/dist/ticketcd
 EXAMPLES = reports/example
 
-.PHONY: seeded-bugs bench-compare demo install test test-quick test-kubernetes install-releases releases fuzz hunt build etcd check check-macos format schemas anomalies snapshots figures example dist target/dist/ticketcd clean
+.PHONY: seeded-bugs bench-compare demo install test test-quick test-cluster test-docker test-seeded test-docs test-kubernetes test-all build-tests install-releases releases fuzz hunt build etcd check check-macos format schemas anomalies snapshots figures example dist target/dist/ticketcd clean
 
 # Who runs these for the first time waits for the compiler: what only a second build would use is not written. `cargo build` writes it.
-demo test: export CARGO_INCREMENTAL ?= 0
+demo test test-all: export CARGO_INCREMENTAL ?= 0
 
 demo: build
 	$(TICKETCD) etcd install $(ETCD_GOOD)
@@ -23,18 +23,37 @@ demo: build
 install:
 	$(CARGO) install --locked --profile dist --path . --force $(if $(PREFIX),--root $(PREFIX))
 
-test: build etcd
-	tools/count-tests $(CARGO) test --locked --workspace
+# What to run on every change: all tests that need no cluster, and the main ones on real clusters. tests/stages has the stages.
+test: etcd
+	tools/run-tests quick,core
 
-# The unit tests, and those of the others that need no cluster.
-test-quick: build
-	$(CARGO) test --locked --workspace --lib --quiet
-	$(CARGO) test --locked --workspace --test it --quiet -- architecture:: documented_commands:: examples:: golden:: screens::
+test-quick: build-tests
+	tools/run-tests quick
+
+test-cluster test-docker test-seeded: etcd
+	tools/run-tests $(@:test-%=%)
+
+test-docs: etcd
+	$(CARGO) test --locked --workspace --doc --quiet
+	tools/run-tests docs
 
 # Runs on a real Kubernetes of one node, which lives in namespaces of its own: it needs root, and the programs that tools/one-node names.
-test-kubernetes: build
+test-kubernetes: build-tests
 	$(CARGO) test --locked --workspace --test kubernetes --no-run
-	tools/one-node $(TICKETCD) "$$($(TICKETCD) etcd install $(ETCD_GOOD))" tools/count-tests $(CARGO) test --locked --workspace --test kubernetes
+	tools/one-node $(TICKETCD) "$$($(TICKETCD) etcd install $(ETCD_GOOD))" tools/run-tests kubernetes --test kubernetes
+
+# Every stage, one after the other. The tests that mix releases find them through TICKETCD_TEST_RELEASES.
+test-all:
+	$(MAKE) test
+	$(MAKE) --old-file=build releases
+	$(MAKE) test-cluster test-docker test-seeded test-docs
+	$(MAKE) test-kubernetes
+
+test-cluster: export TICKETCD_TEST_RELEASES ?= $(shell find $(CURDIR)/$(RELEASES)/etcd -name etcd -type f 2>/dev/null | paste -sd, -)
+
+# This builds the program too. `cargo build` would compile it a second time, because the tests switch on features of its dependencies.
+build-tests:
+	$(CARGO) test --locked --workspace --tests --no-run
 
 build:
 	$(CARGO) build --locked
@@ -53,7 +72,7 @@ seeded-bugs: build
 	tools/seeded-bugs $(TICKETCD) target/seeded-bugs $(BUGS)
 
 # The newest known-good release for the tests, and a known-bad one whose bug the tests must detect.
-etcd: build
+etcd: build-tests
 	$(TICKETCD) etcd install $(ETCD_GOOD)
 	$(TICKETCD) etcd install $(ETCD_BAD)
 
@@ -75,7 +94,7 @@ install-releases: build
 
 releases: install-releases
 	rm -rf $(RELEASES)/runs
-	for line in $(RELEASE_LINES); do tools/must-pass $(RELEASES)/runs/verify-$$line $(TICKETCD) verify --etcd $$line --seed 1 || exit; done
+	for line in $(RELEASE_LINES); do tools/must-pass $(RELEASES)/runs/verify-$$line $(TICKETCD) verify --etcd $$line --seed 1 --jobs 2 || exit; done
 	for line in $(RELEASE_LINES); do for scenario in holds kubernetes; do \
 		tools/must-pass $(RELEASES)/runs/$$scenario-$$line $(TICKETCD) run $$scenario --etcd $$line --seed 1 --set '$(WAIVED)' || exit; done; done
 	tools/must-pass $(RELEASES)/runs/rehearsal $(TICKETCD) rehearse --from 3.5 --to 3.7 --seed 1

@@ -21,19 +21,10 @@ fn a_search_ends_with_a_rate_that_was_held_and_one_that_was_not() {
     let missed_at = capacity["missed_at_per_second"].as_f64().unwrap_or_else(|| panic!("{capacity}"));
     let steps = capacity["steps"].as_array().unwrap();
     assert!(missed_at > 0.0 && !capacity["missed"].as_array().unwrap().is_empty(), "{capacity}");
-    // On a machine that has no processor time left, no rate may be held: then there is none in the answer.
-    let verdict = match capacity["per_second"].as_f64() {
-        Some(held) => {
-            let is_held = |step: &Value| step["missed"].as_array().unwrap().is_empty();
-            assert!(0.0 < held && held < missed_at && steps.iter().any(is_held), "{capacity}");
-            "pass"
-        }
-        None => {
-            assert_eq!(capacity["limited_by"]["by"], "other_programs", "{capacity}");
-            "objective_missed"
-        }
-    };
-    assert_eq!(result["verdict"], verdict, "{}", result["reasons"]);
+    let held = capacity["per_second"].as_f64().unwrap_or_else(|| panic!("{capacity}"));
+    let is_held = |step: &Value| step["missed"].as_array().unwrap().is_empty();
+    assert!(0.0 < held && held < missed_at && steps.iter().any(is_held), "{capacity}");
+    assert_eq!(result["verdict"], "pass", "{}", result["reasons"]);
 
     let is_development = cfg!(debug_assertions);
     assert_eq!(result["tool_profile"], if is_development { "dev" } else { "release" });
@@ -52,7 +43,7 @@ fn a_search_ends_with_a_rate_that_was_held_and_one_that_was_not() {
 }
 
 #[test]
-fn a_member_without_processor_time_tells_its_status_later_than_the_others() {
+fn a_member_with_a_slow_cpu_has_the_highest_status_latency() {
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().join("run");
     let slow = r#"fault=[{at="0s",inject.slow_cpu={target="m2",share_percent=10,for="4s"}}]"#;

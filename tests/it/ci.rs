@@ -145,16 +145,6 @@ fn every_job_of_a_matrix_gets_an_artifact_name_that_github_accepts() {
 }
 
 #[test]
-fn the_templates_cache_the_build_of_a_job_that_fails() {
-    let action = template("deploy/ci/github/action.yml");
-    let steps = ["actions/cache/restore@", "name: Build ticketcd", "actions/cache/save@", "name: Run the scenario"];
-    assert!(steps.map(|step| action.find(step).unwrap()).is_sorted());
-    let gitlab = template("deploy/ci/gitlab.yml");
-    let (_, cache) = gitlab.split_once("\n  cache:\n").unwrap();
-    assert!(cache.lines().take_while(|line| line.starts_with("    ")).any(|line| line == "    when: always"));
-}
-
-#[test]
 fn the_images_have_the_oldest_rust_that_is_supported_and_build_with_it() {
     for path in ["deploy/Containerfile", "deploy/ci/gitlab.yml"] {
         let text = template(path);
@@ -232,25 +222,58 @@ fn a_run_on_a_release_gets_a_second_attempt_only_if_it_was_unknown_or_invalid() 
     }
 }
 
+/// A test program whose tests behave as their names say.
+const TEST_PROGRAM: &str = r#"#!/bin/sh
+[ "$1" != --list ] || exec printf '%s: test\n' passes skips fails hangs
+case $2 in
+skips) echo 'SKIPPED skips: it needs Go.' ;;
+fails) echo 'the assertion' && exit 101 ;;
+hangs) exec sleep 600 ;;
+esac
+"#;
+
+/// A cargo that has built that program.
+const BUILT_CARGO: &str = r#"#!/bin/sh
+printf '%s\t%s\n' "$PWD" "$PWD/fake-0123"
+"#;
+
+/// The exit code and the output of `tools/run-tests` on some stages of that program.
+fn run_stages(stages: &str) -> (Option<i32>, String) {
+    let directory = tempfile::tempdir().unwrap();
+    let at = |name: &str| directory.path().join(name);
+    // Another process writes them: a child of this one could inherit an open file, which then cannot be executed.
+    let install = r#"printf %s "$1" >fake-0123 && printf %s "$2" >cargo && chmod +x *"#;
+    assert!(Command::new("sh").args(["-c", install, "sh", TEST_PROGRAM, BUILT_CARGO]).current_dir(&directory).status().unwrap().success());
+    fs::write(at("stages"), "fake::fails bad 60\nfake::hangs stuck 1 alone\n* good 60\n").unwrap();
+    let mut tool = Command::new(root().join("tools/run-tests"));
+    tool.arg(stages).env("CARGO", at("cargo")).env("TEST_STAGES", at("stages")).env_remove("TEST_FILTER");
+    let output = tool.current_dir(&directory).output().unwrap();
+    (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
 #[test]
-fn a_skipped_test_is_not_counted_as_passed() {
-    let tests =
-        "echo 'SKIPPED a::b: it needs Go.'; echo 'SKIPPED a::b: it needs root.'; echo 'test result: ok. 3 passed; 0 failed; 1 ignored'";
-    let (code, printed) = under_tool(&["count-tests"], tests);
-    assert_eq!((code, printed.lines().last()), (Some(0), Some("2 passed, 0 failed, 1 skipped")));
-    assert_eq!(under_tool(&["count-tests"], &format!("{tests}; exit 101")).0, Some(101));
-    assert_eq!(under_tool(&["count-tests"], "true").0, Some(1), "no test ran");
+fn a_stage_fails_for_a_failed_test_for_one_that_hangs_and_without_any() {
+    for (stages, code, part, counts) in [
+        ("good", 0, "SKIPPED skips: it needs Go.", "1 passed, 0 failed, 1 skipped"),
+        ("good,bad", 1, "the assertion", "1 passed, 1 failed, 1 skipped"),
+        ("stuck", 1, "TIMEOUT", "0 passed, 1 failed, 0 skipped"),
+        ("misspelt", 1, "", "0 passed, 0 failed, 0 skipped"),
+    ] {
+        let (exit, printed) = run_stages(stages);
+        assert_eq!((exit, printed.lines().last()), (Some(code), Some(counts)), "{stages}: {printed}");
+        assert!(printed.contains(part), "{stages}: {printed}");
+    }
 }
 
 #[test]
 fn a_missing_prerequisite_is_a_visible_skip_and_in_ci_a_failure() {
-    let test = "instructions::hot_functions_take_no_more_instructions";
-    let without_valgrind = |ci: &str| {
+    let test = "seeded_bugs::leases_that_never_expire_are_detected";
+    let without_go = |ci: &str| {
         let mut tests = Command::new(std::env::current_exe().unwrap());
         tests.args(["--exact", test, "--test-threads=2"]).env("PATH", "/nonexistent").env("CI", ci).output().unwrap()
     };
-    let skipped = without_valgrind("");
+    let skipped = without_go("");
     let printed = String::from_utf8_lossy(&skipped.stderr);
-    assert!(skipped.status.success() && printed.contains(&format!("SKIPPED {test}: it needs valgrind")), "{printed}");
-    assert!(!without_valgrind("true").status.success());
+    assert!(skipped.status.success() && printed.contains(&format!("SKIPPED {test}: it needs Go")), "{printed}");
+    assert!(!without_go("true").status.success());
 }

@@ -83,8 +83,8 @@ const SHORTER: &str = "--set load.duration=2s --set load.warm_up=0s --set fault=
 /// What a scenario needs besides, because it names times after the shorter load.
 const SHORTER_STILL: [(&str, &str); 1] = [("flash-sale", "--set load.arrivals.spike.at=1s --set load.arrivals.spike.for=500ms")];
 
-/// Runs at the same time.
-const AT_ONCE: usize = 3;
+/// Runs at the same time: one for each CPU of the smallest machine.
+const AT_ONCE: usize = 2;
 
 /// One command, at most: a machine that is busy with other things takes its time.
 const TIMEOUT: Duration = Duration::from_secs(480);
@@ -182,17 +182,12 @@ fn start(directory: &Path, command: &str, beginning: &str) -> (Running, String) 
 /// The exit codes with which a command works as documented.
 fn allowed(command: &str) -> &'static [i32] {
     let is = |beginning: &str| command.starts_with(beginning);
-    if is("ticketcd check mutated")
-        || (is("ticketcd run naive-oversell") && !command.contains("strategy") && !command.contains("load.buyers"))
-    {
+    if is("ticketcd check mutated") || is("ticketcd run naive-oversell") && !command.contains("strategy") {
         // The documentation says so.
         &[1]
     } else if is("ticketcd etcd verify") {
         // Nothing is known of a binary that was built here.
         &[0, 2]
-    } else if is("ticketcd run") || is("ticketcd hunt") || is("ticketcd check") {
-        // Any verdict: a load of two seconds on a busy machine is often not enough evidence.
-        &[0, 1, 2, 3, 4]
     } else {
         &[0]
     }

@@ -27,6 +27,7 @@ const AFTER_CANCELLATION: &str = "watch unrequested_event";
 fn kine_binary() -> &'static Path {
     static BUILT: OnceLock<PathBuf> = OnceLock::new();
     BUILT.get_or_init(|| {
+        let _building = crate::support::lock("kine");
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tools/kine");
         let output = std::process::Command::new(script).arg(env!("CARGO_TARGET_TMPDIR")).output().unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));

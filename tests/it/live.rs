@@ -29,7 +29,8 @@ struct Run {
 impl Run {
     fn start(arguments: &[&str], out: &Path, token: Option<&str>) -> Self {
         let mut command = Command::new(ticketcd_binary());
-        command.args(arguments).arg("--live=0").arg("--out").arg(out);
+        // Flags come before the `--` of `exec`.
+        command.arg(arguments[0]).arg("--live=0").arg("--out").arg(out).args(&arguments[1..]);
         command.envs(token.map(|token| ("TICKETCD_LIVE_TOKEN", token)));
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
         let mut process = command.spawn().unwrap();
@@ -64,11 +65,11 @@ impl Run {
         assert!(Command::new("kill").args(["-INT", &self.process.id().to_string()]).status().unwrap().success());
     }
 
-    /// Waits for its end, and returns what it said. On a busy machine it may lack evidence, or miss an objective.
-    fn end(mut self) -> String {
+    /// Waits until it exits with this code, and returns its standard error.
+    fn end(mut self, expected: i32) -> String {
         let code = self.process.wait().unwrap().code();
         let log = self.log.take().unwrap().join().unwrap();
-        assert!(matches!(code, Some(0 | 2..=4 | 130)), "{code:?}: {log}");
+        assert_eq!(code, Some(expected), "{log}");
         log
     }
 }
@@ -115,7 +116,7 @@ fn a_viewer_sees_sales_rise_kills_the_leader_and_sees_the_next_one_and_the_verdi
     run.interrupt();
     // The report takes the place of the page, and stays when the program has ended.
     page.wait_for("document.querySelector('.verdict strong') !== null && document.getElementById('throughput') !== null");
-    let log = run.end();
+    let log = run.end(130);
     assert!(page.evaluate("document.body.innerText").as_str().unwrap().contains("kill"), "the fault is part of the report");
     let result: Value = serde_json::from_slice(&std::fs::read(out.join("result.json")).unwrap()).unwrap();
     assert_eq!(result["faults"].as_array().unwrap().len(), 1, "{:#}", result["faults"]);
@@ -124,9 +125,36 @@ fn a_viewer_sees_sales_rise_kills_the_leader_and_sees_the_next_one_and_the_verdi
 }
 
 #[test]
+fn the_buttons_inject_faults_into_the_load_of_a_program_and_of_drivers() {
+    let Some(chromium) = chromium() else { return };
+    let calm = ["--set", "fault=[]", "--set", "load.duration=5m"];
+    let program = ticketcd_binary();
+    // It reads until it is stopped.
+    let reading = [program.to_str().unwrap(), "query", "search", "--type", "concert", "--endpoints", "{endpoints}"];
+    let exec =
+        [&["exec", "exec-shop"], &calm[..], &["--", "sh", "-c", "while sleep 0.1; do \"$@\" >/dev/null; done", "sh"], &reading].concat();
+    let drivers = [&["run", "kv", "--drivers", "2", "--set", "load.buyers=4"], &calm[..]].concat();
+    for (name, arguments) in [("exec", exec), ("drivers", drivers)] {
+        let directory = tempfile::tempdir().unwrap();
+        let out = directory.path().join("run");
+        let run = Run::start(&arguments, &out, None);
+        let mut page = OpenPage::open(&chromium, &run.url, SIZE, false);
+        page.wait_for("document.getElementById('kill-m2')?.disabled === false");
+        page.evaluate("document.getElementById('kill-m2').click()");
+        page.wait_for("document.querySelector('#cluster .down') !== null");
+        keep(&mut page, &format!("{name}.png"));
+        run.interrupt();
+        page.wait_for("document.querySelector('.verdict strong') !== null");
+        let log = run.end(130);
+        let result: Value = serde_json::from_slice(&std::fs::read(out.join("result.json")).unwrap()).unwrap();
+        assert_eq!(result["faults"][0]["kind"], "kill", "{name}: {log}");
+    }
+}
+
+#[test]
 fn a_page_is_for_this_machine_or_for_who_knows_the_token() {
     let directory = tempfile::tempdir().unwrap();
-    let short = ["run", "quickstart", "--seed", "1", "--set", "fault=[]", "--set", "load.duration=3s"];
+    let short = ["run", "quickstart", "--seed", "1", "--set", "fault=[]", "--set", "objective=[]", "--set", "load.duration=3s"];
     let run = Run::start(&short, &directory.path().join("open"), None);
     assert_eq!(run.request("GET /picture", None).0, 200);
     let (status, figures) = run.request("GET /metrics", None);
@@ -137,14 +165,14 @@ fn a_page_is_for_this_machine_or_for_who_knows_the_token() {
     assert_eq!(run.request("POST /heal", None).0, 403, "a foreign page cannot break anything");
     assert_eq!(run.request("GET /report.html", None).0, 404, "there is none yet");
     // Nobody looks at the page any more: it is not waited for.
-    run.end();
+    run.end(0);
 
     let run = Run::start(&short, &directory.path().join("guarded"), Some("correct-horse"));
     assert!(run.url.ends_with("/?token=correct-horse"), "{}", run.url);
     assert_eq!(run.request("GET /picture", None).0, 403);
     assert_eq!(run.request("GET /picture?token=wrong", None).0, 403);
     assert_eq!(run.request("GET /picture?token=correct-horse", Some("teacher.example:80")).0, 200);
-    run.end();
+    run.end(0);
 }
 
 #[test]

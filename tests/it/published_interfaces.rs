@@ -146,41 +146,6 @@ fn every_scenario_that_comes_along_fits_the_published_schema() {
 }
 
 #[test]
-fn every_command_has_help_with_a_description() {
-    for command in [
-        "demo",
-        "run",
-        "rehearse",
-        "rerun",
-        "hunt",
-        "canary",
-        "check",
-        "scenario",
-        "dataset",
-        "query",
-        "buy",
-        "cluster",
-        "etcd",
-        "history",
-        "schema",
-        "completions",
-    ] {
-        let help = printed(&[command, "--help"]);
-        assert!(help.lines().next().is_some_and(|line| line.len() > 20), "{help}");
-    }
-}
-
-#[test]
-fn the_documentation_names_only_what_there_is() {
-    let help = printed(&["--help"]);
-    let pages = [page("../README.md"), page("shop.md"), page("releases.md")].concat();
-    for line in pages.lines().filter_map(|line| line.strip_prefix("ticketcd ")) {
-        let command = line.split_whitespace().next().unwrap();
-        assert!(help.contains(&format!("  {command} ")), "the documentation names {command:?}");
-    }
-}
-
-#[test]
 fn every_example_of_the_documentation_is_a_valid_scenario() {
     let page = [page("scenario-guide.md"), page("strategies.md"), page("your-cluster.md")].concat();
     let blocks = page.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next());

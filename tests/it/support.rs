@@ -1,5 +1,6 @@
 //! What the tests of several modules need.
 
+use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -32,7 +33,6 @@ pub enum Prerequisite {
     Browser,
     Docker,
     Fuse,
-    Valgrind,
     Go,
     Node,
     ApiServer,
@@ -54,7 +54,6 @@ impl Prerequisite {
             Self::Browser => find_chromium().is_some(),
             Self::Docker => docker_responds(),
             Self::Fuse => local::disk::is_possible(),
-            Self::Valgrind => succeeds("valgrind", &["--version"]),
             Self::Go => succeeds("go", &["version"]),
             Self::Node => succeeds("node", &["--version"]) && succeeds("npm", &["--version"]),
             Self::ApiServer => succeeds("kube-apiserver", &["--version"]) && succeeds("curl", &["--version"]),
@@ -80,7 +79,6 @@ impl Prerequisite {
             Self::Browser => "Chromium on the PATH (`apt-get install chromium`)".to_owned(),
             Self::Docker => "a running Docker engine".to_owned(),
             Self::Fuse => "/dev/fuse, and root or fusermount3 (`apt-get install fuse3`)".to_owned(),
-            Self::Valgrind => "valgrind on the PATH (`apt-get install valgrind`)".to_owned(),
             Self::Go => "Go on the PATH".to_owned(),
             Self::Node => "Node.js and npm on the PATH (`apt-get install npm`)".to_owned(),
             Self::ApiServer => "kube-apiserver (conda-forge: kubernetes-server) and curl on the PATH".to_owned(),
@@ -106,7 +104,7 @@ pub fn require(prerequisite: Prerequisite) -> bool {
     }
     let needed = prerequisite.description();
     assert!(!std::env::var("CI").is_ok_and(|value| value == "true"), "this test needs {needed}, and with CI=true no test is skipped");
-    // The test harness names each thread after its test. It captures `eprintln!`, but not this; `tools/count-tests` counts these lines.
+    // The test harness names each thread after its test. It captures `eprintln!`, but not this; `tools/run-tests` counts these lines.
     let thread = std::thread::current();
     let line = format!("\nSKIPPED {}: it needs {needed}.\n", thread.name().unwrap_or("unnamed"));
     std::io::stderr().write_all(line.as_bytes()).unwrap();
@@ -161,6 +159,7 @@ pub fn go_build(package: &str, name: &str) -> PathBuf {
 /// The same for any module.
 pub fn go_build_in(module: &Path, package: &str, name: &str) -> PathBuf {
     let binary = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
+    let _building = lock(name);
     // As `etcd install` builds etcd, so that Go compiles what they share once.
     let mut go = Command::new("go");
     go.args(["build", "-trimpath", "-ldflags", "-s -w", "-o"]).arg(&binary).arg(package).current_dir(module).env("CGO_ENABLED", "0");
@@ -169,7 +168,14 @@ pub fn go_build_in(module: &Path, package: &str, name: &str) -> PathBuf {
     binary
 }
 
-/// The same, if there is the tool that restores its snapshots.
+/// Waits until no other test holds the lock with this name. Each test is a process of its own.
+pub fn lock(name: &str) -> File {
+    let file = File::create(Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}.lock"))).unwrap();
+    file.lock().unwrap();
+    file
+}
+
+/// The newest installed etcd 3.`minor`, if there is the tool that restores its snapshots.
 pub fn restoring(minor: u16) -> Option<EtcdBinary> {
     require(Prerequisite::Etcdutl(minor)).then(|| find_newest_of_line(minor))?
 }

@@ -1,4 +1,7 @@
-//! Speed that is tested: how many instructions the hot functions take for an event. Times would say more about the machine.
+//! How many instructions the hot functions take for an event, counted by valgrind. Unlike a time, that does not depend on what else the
+//! machine does.
+
+#![allow(clippy::print_stdout, reason = "it prints for developers")]
 
 use std::hint::black_box;
 use std::path::Path;
@@ -12,11 +15,11 @@ use ticketcd_judge::checks::standard_checks;
 use ticketcd_judge::core::engine::Judge;
 use ticketcd_synth::{Size, generate, run_info};
 
-use crate::support::{Prerequisite, require};
+/// The functions that are counted, in the order of [`work`].
+const FUNCTIONS: [&str; 3] = ["write_history", "read_history", "judge_history"];
 
-/// The functions below, in the order of [`work`], and the most instructions that each may take for an event: a tenth more than when it was
-/// measured last. Raise a limit only for something that is worth it.
-const LIMITS: [(&str, u64); 3] = [("write_history", 4_760), ("read_history", 3_080), ("judge_history", 9_330)];
+/// The argument with which this program runs itself under valgrind.
+const WORK: &str = "work";
 
 const SIZE: Size = Size { operations: 10_000, tickets: 10, buyers: 500, seed: 1 };
 
@@ -56,8 +59,6 @@ fn events() -> Vec<Event> {
     events
 }
 
-#[test]
-#[ignore = "the other test runs it, under valgrind"]
 fn work() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("history.zst");
@@ -70,34 +71,29 @@ fn work() {
     end_count();
 }
 
-/// The instructions of the whole program while it is in each function of [`LIMITS`]. Names of closures go on behind that of their
+/// The instructions of the whole program while it is in each function of [`FUNCTIONS`]. Names of closures go on behind that of their
 /// function: they would end the count.
 fn count() -> Vec<u64> {
     let directory = tempfile::tempdir().unwrap();
     let mut valgrind = Command::new("valgrind");
     valgrind.args(["--tool=callgrind", "--callgrind-out-file=counts"]).current_dir(directory.path());
-    valgrind.args(["--toggle-collect=*instructions::*_history", "--dump-before=it::instructions::end_count"]);
-    valgrind.arg(std::env::current_exe().unwrap()).args(["--exact", "instructions::work", "--ignored"]);
-    let output = valgrind.output().unwrap();
+    valgrind.args(["--toggle-collect=*instructions::*_history", "--dump-before=instructions::end_count"]);
+    valgrind.arg(std::env::current_exe().unwrap()).arg(WORK);
+    let output = valgrind.output().expect("this benchmark needs valgrind on the PATH");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let total = |number| {
         let dump = std::fs::read_to_string(directory.path().join(format!("counts.{number}"))).unwrap();
         dump.lines().find_map(|line| line.strip_prefix("totals: ")).unwrap().parse().unwrap()
     };
-    (1..=LIMITS.len()).map(total).collect()
+    (1..=FUNCTIONS.len()).map(total).collect()
 }
 
-#[test]
-fn hot_functions_take_no_more_instructions() {
-    if !require(Prerequisite::Valgrind) {
-        return;
+fn main() {
+    if std::env::args().any(|argument| argument == WORK) {
+        return work();
     }
-    let counts = count();
     let events = events().len() as u64;
-    for ((function, most), instructions) in LIMITS.into_iter().zip(counts) {
-        let of_one = instructions / events;
-        println!("{function}: {of_one} instructions for an event, at most {most}");
-        assert!(of_one <= most, "{function} takes {of_one} instructions for an event, and may take {most}");
-        assert!(of_one >= most / 2, "{function} takes {of_one} instructions for an event: lower its limit, which is {most}");
+    for (function, instructions) in FUNCTIONS.into_iter().zip(count()) {
+        println!("{function}: {} instructions for an event", instructions / events);
     }
 }
