@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 use ticketcd_history::event::Event;
+use ticketcd_history::fault::NoTarget;
 use ticketcd_judge::explain::Explain;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
@@ -24,7 +25,8 @@ use crate::report::summary::verdict_word;
 use crate::report::{RunResult, headline};
 use crate::scenario::Scenario;
 use crate::scenario::types::Workload;
-use crate::testbed::Capabilities;
+use crate::settings::problem::Problem;
+use crate::testbed::{Capabilities, MissingCapability};
 
 /// How often the picture is drawn anew.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -57,7 +59,7 @@ struct Board {
     violation: Option<String>,
     /// How the run ended: a word, and a sentence.
     verdict: Option<[String; 2]>,
-    hand: Option<Hand>,
+    controls: Option<Controls>,
     report: Option<PathBuf>,
     /// When each browser last asked.
     viewers: BTreeMap<String, Instant>,
@@ -65,10 +67,38 @@ struct Board {
 
 /// What the page may do to the cluster.
 #[derive(Clone, Debug)]
-struct Hand {
+struct Controls {
     asked: mpsc::Sender<Intervention>,
     capabilities: Capabilities,
     members: u8,
+}
+
+impl Controls {
+    fn send(&self, intervention: Intervention) -> Result<(), InterventionError> {
+        self.asked.try_send(intervention).map_err(|error| match error {
+            mpsc::error::TrySendError::Full(_) => InterventionError::TooMany,
+            mpsc::error::TrySendError::Closed(_) => InterventionError::LoadOver,
+        })
+    }
+}
+
+/// Why a button of the page had no effect.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum InterventionError {
+    #[error("this is no fault of a scenario: {0}")]
+    Malformed(#[from] serde_json::Error),
+    #[error("{}", .0.sentence())]
+    Invalid(Problem),
+    #[error(transparent)]
+    Unavailable(#[from] MissingCapability),
+    #[error("{}", .0.in_words())]
+    NoTarget(NoTarget),
+    #[error("the load has not begun")]
+    NotBegun,
+    #[error("the load is over")]
+    LoadOver,
+    #[error("too many faults at once")]
+    TooMany,
 }
 
 impl Page {
@@ -119,10 +149,10 @@ impl Page {
         self.board().violation = Some(printable::text(violation).into_owned());
     }
 
-    /// Lets people break members of a cluster, until the load ends. What they ask for is received here.
+    /// Enables the buttons until the load ends, and returns the receiver of their requests.
     pub fn interventions(&self, capabilities: Capabilities, members: u8) -> mpsc::Receiver<Intervention> {
         let (asked, interventions) = mpsc::channel(ASKED_MAX);
-        self.board().hand = Some(Hand { asked, capabilities, members });
+        self.board().controls = Some(Controls { asked, capabilities, members });
         interventions
     }
 
@@ -165,7 +195,7 @@ impl Page {
             "violation": board.violation,
             "verdict": board.verdict,
             // Whether faults can be injected now.
-            "is_open": board.hand.as_ref().is_some_and(|hand| !hand.asked.is_closed()),
+            "is_open": board.controls.as_ref().is_some_and(|controls| !controls.asked.is_closed()),
             // Whether the report of the last run can be fetched.
             "is_over": board.report.is_some(),
             "is_lesson": board.is_lesson,
@@ -189,40 +219,27 @@ impl Page {
         board.report.clone()
     }
 
-    /// Breaks something now, written like `inject` in a scenario.
-    ///
-    /// # Errors
-    /// Why it cannot be done, in a sentence.
-    pub(super) async fn inject(&self, wish: &[u8]) -> Result<(), String> {
-        let inject: Inject = serde_json::from_slice(wish).map_err(|error| format!("this is no fault of a scenario: {error}"))?;
-        let hand = self.hand()?;
-        check_fault("inject", &inject, hand.members).map_err(|problem| problem.sentence())?;
-        inject.available(&hand.capabilities).map_err(|missing| missing.to_string())?;
+    /// Injects a fault now. It is JSON, in the form of `inject` in a scenario.
+    pub(super) async fn inject(&self, fault: &[u8]) -> Result<(), InterventionError> {
+        let inject: Inject = serde_json::from_slice(fault)?;
+        let controls = self.controls()?;
+        check_fault("inject", &inject, controls.members).map_err(InterventionError::Invalid)?;
+        inject.available(&controls.capabilities)?;
         let lasts = inject.lasts();
         let (answer, answered) = oneshot::channel();
-        self.ask(&hand, Intervention::Inject { inject, answer })?;
-        let number = answered.await.map_err(|_| OVER.to_owned())?.map_err(|reason| reason.in_words().to_string())?;
+        controls.send(Intervention::Inject { inject, answer })?;
+        let number = answered.await.map_err(|_| InterventionError::LoadOver)?.map_err(InterventionError::NoTarget)?;
         self.board().lasts.insert(number, lasts);
         Ok(())
     }
 
-    /// Heals whatever is broken.
-    ///
-    /// # Errors
-    /// Why it cannot be done, in a sentence.
-    pub(super) fn heal(&self) -> Result<(), String> {
-        self.ask(&self.hand()?, Intervention::Heal)
+    /// Heals every fault.
+    pub(super) fn heal(&self) -> Result<(), InterventionError> {
+        self.controls()?.send(Intervention::Heal)
     }
 
-    fn hand(&self) -> Result<Hand, String> {
-        self.board().hand.clone().ok_or_else(|| "the load has not begun".to_owned())
-    }
-
-    fn ask(&self, hand: &Hand, intervention: Intervention) -> Result<(), String> {
-        hand.asked.try_send(intervention).map_err(|error| match error {
-            mpsc::error::TrySendError::Full(_) => "too many faults at once".to_owned(),
-            mpsc::error::TrySendError::Closed(_) => OVER.to_owned(),
-        })
+    fn controls(&self) -> Result<Controls, InterventionError> {
+        self.board().controls.clone().ok_or(InterventionError::NotBegun)
     }
 
     fn board(&self) -> MutexGuard<'_, Board> {
@@ -230,8 +247,6 @@ impl Page {
         self.board.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
-
-const OVER: &str = "the load is over";
 
 /// Keeps the picture of a run up to date.
 pub struct Viewer {

@@ -14,7 +14,7 @@ use ticketcd_history::run_file;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
-use super::page::Page;
+use super::page::{InterventionError, Page};
 use crate::report::STYLE;
 
 /// Largest report that is handed over, bytes.
@@ -121,18 +121,18 @@ async fn report(State(page): State<Page>, uri: Uri) -> Response {
     }
 }
 
-async fn inject(State(page): State<Page>, wish: Bytes) -> Response {
-    answer(page.inject(&wish).await)
+async fn inject(State(page): State<Page>, fault: Bytes) -> Response {
+    answer(page.inject(&fault).await)
 }
 
 async fn heal(State(page): State<Page>) -> Response {
     answer(page.heal())
 }
 
-fn answer(done: Result<(), String>) -> Response {
+fn answer(done: Result<(), InterventionError>) -> Response {
     match done {
         Ok(()) => StatusCode::NO_CONTENT.into_response(),
-        Err(reason) => (StatusCode::CONFLICT, reason).into_response(),
+        Err(reason) => (StatusCode::CONFLICT, reason.to_string()).into_response(),
     }
 }
 

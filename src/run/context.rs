@@ -22,7 +22,7 @@ use crate::etcd::audit::read_snapshot;
 use crate::etcd::collector::Collectors;
 use crate::etcd::metrics::{MetricsReader, Source};
 use crate::etcd::sampler::{NotInTime, Sampler};
-use crate::etcd::{Client, CollectedRange, RecordingClient, Watches};
+use crate::etcd::{Client, ClientError, CollectedRange, RecordingClient, Watches};
 use crate::load::workload::{SeedError, WorkloadPlan};
 use crate::record::{Lane, Sink};
 use crate::scenario::Scenario;
@@ -59,6 +59,15 @@ pub(super) struct RunContext<'run> {
     pub(super) watches: Option<Watches>,
     /// What runs the load otherwise.
     pub(super) drivers: Option<Arc<Drivers>>,
+}
+
+/// Why the keys of a snapshot were not read.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum SnapshotNotRead {
+    #[error(transparent)]
+    Request(#[from] ClientError),
+    #[error("the run was stopped")]
+    Stopped,
 }
 
 /// A step failed, for a reason that another part of the program or the operating system gives.
@@ -187,17 +196,15 @@ impl RunContext<'_> {
     }
 
     /// Records the keys of the snapshot that the members began with, if there is one. Ctrl-C ends a long reading.
-    pub(super) async fn read_snapshot(&self, stage: SnapshotStage) -> Result<(), String> {
+    pub(super) async fn read_snapshot(&self, stage: SnapshotStage) -> Result<(), SnapshotNotRead> {
         let Some(snapshot) = self.setup.prepared.snapshot() else { return Ok(()) };
         let given_up = async {
             self.stop.cancelled().await;
             tokio::time::sleep(STOPPED_READING_TIMEOUT).await;
         };
         tokio::select! {
-            read = read_snapshot(stage, self.setup.keys.prefix(), &snapshot.boundaries, &self.direct, &self.sink) => {
-                read.map_err(|error| error.to_string())
-            }
-            () = given_up => Err("the run was stopped".to_owned()),
+            read = read_snapshot(stage, self.setup.keys.prefix(), &snapshot.boundaries, &self.direct, &self.sink) => Ok(read?),
+            () = given_up => Err(SnapshotNotRead::Stopped),
         }
     }
 

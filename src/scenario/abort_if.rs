@@ -1,26 +1,34 @@
 //! `--abort-if METRIC>BOUND`: an objective that ends the load, in short.
 
+use itertools::Itertools as _;
+
 use super::types::{Objective, Scenario};
 use super::units::Bound;
 use super::validate::validate;
 use crate::settings::problem::Problem;
 
+/// A condition of `--abort-if` that cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum ConditionError {
+    #[error("{0:?} is no condition: write METRIC>BOUND, such as \"purchase.response.p99>2s\" or \"unknown_share>5%\"")]
+    Malformed(String),
+    #[error("--abort-if {condition:?}: {}", [&problem.message].into_iter().chain(&problem.help).join("; "))]
+    Invalid { condition: String, problem: Problem },
+}
+
 impl Scenario {
     /// Adds the objective that a metric stays below a bound, and ends the load as soon as it does not.
     ///
     /// # Errors
-    /// When the condition is malformed, or its metric is not known during the load. The text names the next step.
-    pub fn abort_if(&mut self, condition: &str) -> Result<(), String> {
-        let malformed =
-            || format!("{condition:?} is no condition: write METRIC>BOUND, such as \"purchase.response.p99>2s\" or \"unknown_share>5%\"");
+    /// When the condition is malformed, or its metric is not known during the load.
+    pub fn abort_if(&mut self, condition: &str) -> Result<(), ConditionError> {
+        let malformed = || ConditionError::Malformed(condition.to_owned());
         let (metric, bound) = condition.split_once('>').ok_or_else(malformed)?;
         let below: Bound = bound.trim().parse().map_err(|_| malformed())?;
-        let (metric, phase) = (metric.trim().to_owned(), "steady".to_owned());
+        let metric = metric.trim().to_owned();
+        let phase = "steady".to_owned();
         self.objectives.push(Objective { metric, phase, below: Some(below), above: None, operations_min: None, abort: true });
-        validate(self).map_err(|Problem { message, help, .. }| {
-            let help = help.map(|help| format!("; {help}")).unwrap_or_default();
-            format!("--abort-if {condition:?}: {message}{help}")
-        })
+        validate(self).map_err(|problem| ConditionError::Invalid { condition: condition.to_owned(), problem })
     }
 }
 
@@ -36,10 +44,10 @@ mod tests {
         let texts: Vec<_> = scenario.objectives.iter().map(|objective| objective.below.unwrap().to_string()).collect();
         assert!(scenario.objectives.iter().all(|objective| objective.abort) && texts == ["2s", "5%"], "{texts:?}");
         for condition in ["p99", "purchase.response.p99>soon"] {
-            assert!(scenario.clone().abort_if(condition).unwrap_err().contains("is no condition"), "{condition}");
+            assert!(scenario.clone().abort_if(condition).unwrap_err().to_string().contains("is no condition"), "{condition}");
         }
         for condition in ["purchases_per_second>5", "purchase.response.p99>5%", "nothing>1s"] {
-            assert!(scenario.clone().abort_if(condition).unwrap_err().starts_with("--abort-if"), "{condition}");
+            assert!(scenario.clone().abort_if(condition).unwrap_err().to_string().starts_with("--abort-if"), "{condition}");
         }
     }
 }

@@ -9,6 +9,7 @@ use super::types::{Scenario, ScheduledFault};
 use super::units::Span;
 use super::validate::validate;
 use crate::report::numbers::{counted, duration};
+use crate::settings::problem::Problem;
 
 /// What a cluster takes until it is healthy, on a slow machine.
 const START: Duration = Duration::from_secs(6);
@@ -29,6 +30,15 @@ const LOAD_MIN: Duration = Duration::from_secs(5);
 /// What a fault needs after it is healed for its recovery to show.
 const RECOVERY: Duration = Duration::from_secs(2);
 
+/// Why a scenario does not fit a budget.
+#[derive(Debug, thiserror::Error)]
+pub enum BudgetError {
+    #[error("a budget of {budget} is too short: the run takes at least {needed}")]
+    TooShort { budget: Span, needed: Span },
+    #[error("the load would have to be shortened to {load} to fit a budget of {budget}, and then {}", problem.sentence())]
+    Invalid { budget: Span, load: Span, problem: Problem },
+}
+
 impl Scenario {
     /// How long a run is expected to take, everything included.
     pub fn predicted(&self) -> Duration {
@@ -39,10 +49,10 @@ impl Scenario {
     ///
     /// # Errors
     /// When not even a short load fits, or when the scenario is not valid with one.
-    pub fn fit(&mut self, budget: Span) -> Result<Option<String>, String> {
+    pub fn fit(&mut self, budget: Span) -> Result<Option<String>, BudgetError> {
         let available = budget.0.saturating_sub(self.around_load());
         if available < LOAD_MIN {
-            return Err(format!("a budget of {budget} is too short: the run takes at least {}", Span(self.around_load() + LOAD_MIN)));
+            return Err(BudgetError::TooShort { budget, needed: Span(self.around_load() + LOAD_MIN) });
         }
         if self.load.duration.0 <= available {
             return Ok(None);
@@ -66,8 +76,8 @@ impl Scenario {
         if objectives > 0 {
             lost.push_str(&format!("; {} about them", counted(objectives as u64, "objective")));
         }
-        let Err(problem) = validate(self) else { return Ok(Some(lost)) };
-        Err(format!("the load would have to be shortened to {to} to fit a budget of {budget}, and then {}", problem.sentence()))
+        validate(self).map_err(|problem| BudgetError::Invalid { budget, load: to, problem })?;
+        Ok(Some(lost))
     }
 
     /// What a run takes in addition to its load.
@@ -126,11 +136,11 @@ mod tests {
 
     #[test]
     fn a_budget_without_time_for_a_load_is_refused_with_what_is_needed() {
-        let error = flash_sale().fit(Span::seconds(20)).unwrap_err();
+        let error = flash_sale().fit(Span::seconds(20)).unwrap_err().to_string();
         let needed: Span = error.split_once("is too short: the run takes at least ").unwrap().1.parse().unwrap();
         let mut scenario = flash_sale();
         // The spike of its arrivals comes later than such a load ends.
-        assert!(scenario.fit(needed).unwrap_err().starts_with("the load would have to be shortened"));
+        assert!(scenario.fit(needed).unwrap_err().to_string().starts_with("the load would have to be shortened"));
         assert!(Scenario::new("plain").fit(needed).is_ok());
     }
 }

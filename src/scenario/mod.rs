@@ -32,7 +32,9 @@ use ticketcd_history::blob::to_hex;
 
 use crate::report::terms::{ProgramTerms, Terms};
 
+pub use abort_if::ConditionError;
 pub use available::Unavailable;
+pub use budget::BudgetError;
 pub use error::ScenarioError;
 pub use library::{CANARIES, Embedded, LESSON_PREFIX, LESSONS, STORE_SUITE, SUITE, library};
 pub use overrides::Override;
