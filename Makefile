@@ -76,7 +76,7 @@ etcd: build-tests
 	$(TICKETCD) etcd install $(ETCD_GOOD)
 	$(TICKETCD) etcd install $(ETCD_BAD)
 
-# Coverage-guided tests of every reader of outside bytes, one after the other; FUZZ_TARGETS="events endpoint" for some of them. They are
+# Coverage-guided tests of the parsers that docs/security.md lists, one after the other; FUZZ_TARGETS="events endpoint" for some of them. They are
 # built apart, with a C++ compiler and the same Rust, into fuzz/target.
 FUZZ_SECONDS ?= 60
 fuzz:
@@ -101,7 +101,7 @@ releases: install-releases
 
 check:
 	$(CARGO) fmt --all --check
-	$(CARGO) clippy --locked --workspace --all-targets --test kubernetes --features parquet -- -D warnings
+	$(CARGO) clippy --locked --workspace --all-targets --test kubernetes --features parquet,ticketcd-fuzz/targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps
 
 # Whether the Rust code compiles for macOS, on any system. Nothing is linked or run, so `true` stands in for the C compiler.

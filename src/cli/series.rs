@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use itertools::Itertools as _;
 use tokio_util::sync::CancellationToken;
 
+use crate::printable::shell;
 use crate::report::decide::unmet;
 use crate::report::matrix::{MATRIX, MatrixResult};
 use crate::report::{PAGE, RunResult, RunVerdict, for_people, summary};
@@ -130,8 +131,9 @@ impl Completed {
     pub(super) fn conclude(&self) -> Exit {
         let Self { matrix, directory, surprises } = self;
         surprises.iter().flatten().for_each(note);
-        let place = directory.display();
-        note(format_args!("seed {} · {place}/{PAGE} · {place}/{MATRIX} · rerun: ticketcd rerun {place}", matrix.seed));
+        let place = directory.display().to_string();
+        let quoted = shell::word(&place);
+        note(format_args!("seed {} · {place}/{PAGE} · {place}/{MATRIX} · rerun: ticketcd rerun {quoted}", matrix.seed));
         match surprises {
             Some(surprises) if !matrix.interrupted && surprises.is_empty() => Exit::PASS,
             Some(_) if !matrix.interrupted => Exit::UNEXPECTED,

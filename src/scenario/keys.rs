@@ -184,6 +184,7 @@ fn words_of_type(node: &Value) -> &'static str {
     match kind.as_str() {
         Some("integer") => "integer",
         Some("number") => "number",
+        Some("object") => "table",
         Some("boolean") => "`true` or `false`",
         _ => "text",
     }

@@ -40,10 +40,11 @@ fn pruned(mut table: Table, is_same: &dyn Fn(&Table) -> bool) -> Table {
 /// The content of a table. `header` is how TOML names it, `path` how the sections do.
 fn content(table: &Table, header: &str, path: &str, sections: &[Section]) -> String {
     let (below, plain): (Vec<_>, Vec<_>) = table.iter().partition(|(_, value)| is_section(value));
-    let mut text: String = plain.iter().map(|(name, value)| format!("{name} = {value}\n")).collect();
+    let mut text: String = plain.iter().map(|(name, value)| format!("{} = {value}\n", key(name))).collect();
     text.push_str(&unset(table, path, sections));
     for (name, value) in below {
-        let (header, path) = (join(header, name), join(path, name));
+        let header = join(header, &key(name));
+        let path = join(path, name);
         if let Value::Table(table) = value {
             // A table that only holds one other table, such as a chosen strategy, needs no header of its own.
             if !is_choice(table) {
@@ -56,6 +57,12 @@ fn content(table: &Table, header: &str, path: &str, sections: &[Section]) -> Str
         }
     }
     text
+}
+
+/// A key as TOML writes it. The labels of a pod may have dots and slashes.
+fn key(name: &str) -> String {
+    let is_bare = !name.is_empty() && name.chars().all(|letter| letter.is_ascii_alphanumeric() || "_-".contains(letter));
+    if is_bare { name.to_owned() } else { Value::from(name).to_string() }
 }
 
 /// Comments that name the keys of a table that have no value.

@@ -402,7 +402,7 @@ impl Request {
     /// ranges only is one too. So is one without any operation: etcd decides by each operation whether consensus is needed.
     pub fn is_linearizable(&self) -> bool {
         match self {
-            Self::Range(range) => !range.serializable && range.revision == 0,
+            Self::Range(range) => !range.serializable && range.revision <= 0,
             Self::Put(_) | Self::Delete(_) => true,
             Self::Txn(txn) => !txn.is_serializable(),
             _ => false,

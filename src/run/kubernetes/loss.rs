@@ -12,12 +12,12 @@ use tokio_util::sync::CancellationToken;
 
 use super::api::Api;
 use super::mirror;
+use crate::printable::shell;
 use crate::run::RunError;
 use crate::scenario::Scenario;
 use crate::terminal::{announce, note};
 use crate::testbed::kubernetes::KubernetesError;
 use crate::testbed::kubernetes::manifests::COORDINATOR;
-use crate::testbed::shell;
 
 /// How long the command waits for a coordinator that it cannot reach. That goes on afterwards.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(120);

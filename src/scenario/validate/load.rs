@@ -9,7 +9,7 @@ use super::{Checked, Problem, between};
 use crate::load::workload::check_weights;
 use crate::settings::problem::{span, span_or_none, within_load};
 use crate::shop::purchase::StrategyScope;
-use crate::testbed::Backend;
+use crate::testbed::{Backend, CoordinatorSite};
 
 pub(super) fn load(Scenario { load, dataset, cluster, .. }: &Scenario) -> Checked {
     between("load.buyers", load.buyers, 1, limits::BUYERS_MAX)?;
@@ -44,7 +44,9 @@ fn placement(load: &Load, backend: Backend) -> Checked {
             return Err(problem.help("use fewer drivers, or raise load.buyers"));
         }
     }
-    if matches!(load.strategy, Strategy::Command(_)) && (load.drivers.is_some() || backend == Backend::Kubernetes) {
+    if matches!(load.strategy, Strategy::Command(_))
+        && (load.drivers.is_some() || backend.coordinator_site() != CoordinatorSite::ThisMachine)
+    {
         return Err(Problem::new("load.strategy", "runs a script of this machine, which drivers and pods do not have")
             .help("use another strategy, or neither drivers nor Kubernetes"));
     }

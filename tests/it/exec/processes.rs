@@ -59,7 +59,7 @@ async fn the_portable_path_finds_it_with_lsof() {
         return;
     }
     if Command::new("lsof").arg("-v").output().await.is_err() && env::var_os("CI").is_none() {
-        // Past the capture of the test harness: `tools/count-tests` counts these lines.
+        // Past the capture of the test harness: `tools/run-tests` counts these lines.
         return io::stderr().write_all(b"\nSKIPPED the_portable_path_finds_it_with_lsof: it needs lsof.\n").unwrap();
     }
     let Some(ended) = lose_an_update(&[PORTABLE], &["--fail-on-warnings"]).await else { return };

@@ -6,6 +6,8 @@
 //! around. Whatever is printed for people shows them as escapes, such as `\u{1b}`. What is printed for programs is JSON, which
 //! stays exact: there they are escaped as JSON escapes them.
 
+pub mod shell;
+
 use std::borrow::Cow;
 use std::fmt::Write;
 

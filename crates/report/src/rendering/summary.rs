@@ -71,6 +71,7 @@ pub fn story(result: &RunResult, check: Option<&str>, screen: Screen) -> String 
 /// programs, and on a terminal wrapped between its parts.
 pub fn last_line(result: &RunResult, directory: &Path, screen: Screen) -> String {
     let directory = directory.display().to_string();
+    let quoted = printable::shell::word(&directory);
     let directory = printable::text(&directory);
     let interrupted = if result.interrupted { ", interrupted" } else { "" };
     let verdict = screen.paint(result.verdict.tone().style, verdict_word(result.verdict));
@@ -80,9 +81,9 @@ pub fn last_line(result: &RunResult, directory: &Path, screen: Screen) -> String
         None if synthetic::is_synthetic(&result.etcd) => {}
         // The command of a program is not recorded.
         None if result.program.is_some() => {
-            parts.push(format!("rerun: ticketcd exec {directory}/scenario.toml --seed {} -- COMMAND", result.seed));
+            parts.push(format!("rerun: ticketcd exec {quoted}/scenario.toml --seed {} -- COMMAND", result.seed));
         }
-        None => parts.push(format!("rerun: ticketcd rerun {directory}")),
+        None => parts.push(format!("rerun: ticketcd rerun {quoted}")),
     }
     if screen.is_terminal() { screen.wrapped_parts("", &parts, " · ").trim_end().to_owned() } else { parts.join(" · ") }
 }

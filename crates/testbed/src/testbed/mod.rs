@@ -21,7 +21,6 @@ pub mod local;
 mod member;
 mod prepare;
 mod settings;
-pub mod shell;
 
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr};

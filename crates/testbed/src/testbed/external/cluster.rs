@@ -17,8 +17,9 @@ use super::leftovers::{self, Leftover, OpenRun, Registration};
 use super::preflight::{self, FoundMember};
 use super::{DEFAULT_PREFIX, External, ExternalError, capabilities, store};
 use crate::etcd::{Client, ClientError, Security, variables};
+use crate::printable::shell;
 use crate::release::{self, Version};
-use crate::testbed::{Cluster, Prepared, TestbedError, shell};
+use crate::testbed::{Cluster, Prepared, TestbedError};
 
 /// An existing cluster.
 #[derive(Clone, Debug)]

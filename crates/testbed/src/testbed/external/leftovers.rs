@@ -15,8 +15,8 @@ use ticketcd_judge::explain::quantity::counted;
 
 use super::{DEFAULT_PREFIX, heal};
 use crate::etcd::{Client, Endpoint};
+use crate::printable::shell;
 use crate::release;
-use crate::testbed::shell;
 
 /// How long the cluster may take for one answer: nobody waits for this.
 const TIMEOUT: Duration = Duration::from_secs(2);
