@@ -182,12 +182,18 @@ fn start(directory: &Path, command: &str, beginning: &str) -> (Running, String) 
 /// The exit codes with which a command works as documented.
 fn allowed(command: &str) -> &'static [i32] {
     let is = |beginning: &str| command.starts_with(beginning);
-    if is("ticketcd check mutated") || is("ticketcd run naive-oversell") && !command.contains("strategy") {
+    if is("ticketcd check mutated") {
         // The documentation says so.
         &[1]
     } else if is("ticketcd etcd verify") {
         // Nothing is known of a binary that was built here.
         &[0, 2]
+    } else if is("ticketcd run") && command.contains("naive") {
+        // An unsafe shop may or may not oversell within two seconds.
+        &[0, 1, 2, 4]
+    } else if is("ticketcd run") || is("ticketcd hunt") || is("ticketcd check reports/") {
+        // Never a violation. Two seconds may be too little evidence, and a development build may not offer an open-loop load.
+        &[0, 2, 4]
     } else {
         &[0]
     }

@@ -69,7 +69,10 @@ fn every_kind_of_request_and_compactions_from_several_drivers_pass() {
         ["load.duration=8s", "load.housekeeping.compact_every=500ms", "load.housekeeping.keep_revisions=200", "cluster.members=1", WAIVER];
     let result = result(&mut command(directory.path(), "api", &settings));
     assert_eq!(result["verdict"], "pass", "{}", result["reasons"]);
-    assert_eq!(result["coverage"]["not_exercised"], serde_json::json!(["ticket_sale", "locks"]));
+    // `RangeStream` came with etcd 3.7.
+    let has_range_stream = crate::support::etcd().version.minor >= 7;
+    let not_exercised: &[&str] = if has_range_stream { &["ticket_sale", "locks"] } else { &["ticket_sale", "range_stream", "locks"] };
+    assert_eq!(result["coverage"]["not_exercised"], serde_json::json!(not_exercised));
 }
 
 #[test]
