@@ -107,7 +107,7 @@ check:
 # Whether the Rust code compiles for macOS, on any system. Nothing is linked or run, so `true` stands in for the C compiler.
 check-macos:
 	rustup target add aarch64-apple-darwin
-	CC_aarch64_apple_darwin=true AR_aarch64_apple_darwin=true SDKROOT=/ $(CARGO) clippy --locked --workspace --target aarch64-apple-darwin -- -D warnings
+	CC_aarch64_apple_darwin=true AR_aarch64_apple_darwin=true SDKROOT=/ $(CARGO) clippy --locked --workspace --exclude ticketcd-fuzz --target aarch64-apple-darwin -- -D warnings
 
 format:
 	$(CARGO) fmt --all

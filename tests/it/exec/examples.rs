@@ -27,7 +27,9 @@ fn go_shop() -> Option<[&'static str; 1]> {
 fn javascript_shop() -> Option<[&'static str; 2]> {
     static INSTALLED: OnceLock<PathBuf> = OnceLock::new();
     let install = || {
-        let copy = Path::new(env!("CARGO_TARGET_TMPDIR")).join("shop-js");
+        // Tests may be processes of their own, and `npm ci` removes what another one is using.
+        let test = std::thread::current().name().unwrap_or_default().replace(':', "-");
+        let copy = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("shop-js-{test}"));
         fs::create_dir_all(&copy).unwrap();
         for file in ["package.json", "package-lock.json", "shop.js"] {
             fs::copy(example("shop-js").join(file), copy.join(file)).unwrap();
