@@ -20,6 +20,9 @@ fn cached_binaries_are_verified_and_none_is_started() {
     let directory = cache.join("etcd/3.5.30");
     fs::create_dir_all(&directory).unwrap();
     fs::write(directory.join("etcd"), "abc").unwrap();
+    // What the restore of a snapshot leaves for an etcd that is not in the cache.
+    fs::create_dir(cache.join("etcd/3.6.18")).unwrap();
+    fs::write(cache.join("etcd/3.6.18/etcdutl"), "").unwrap();
     let unknown = verify(cache, &[]);
     assert_eq!(unknown.status.code(), Some(2));
     assert!(String::from_utf8(unknown.stdout).unwrap().contains("unknown: not installed by ticketcd"));

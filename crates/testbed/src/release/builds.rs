@@ -109,9 +109,15 @@ pub fn verify(version: Option<&str>) -> Result<Vec<VerifiedBuild>, ReleaseError>
 pub(super) fn verify_in(environment: &Environment, version: Option<&str>) -> Result<Vec<VerifiedBuild>, ReleaseError> {
     let versions = match version {
         Some(text) => vec![text.parse()?],
-        None => cache::versions(environment),
+        None => cache::versions(environment).into_iter().filter(|version| was_installed(environment, version)).collect(),
     };
     versions.into_iter().map(|version| verify_one(environment, version)).collect()
+}
+
+/// The directory of a version may have only the tools for an etcd that is elsewhere.
+fn was_installed(environment: &Environment, version: &Version) -> bool {
+    let path = cache::path_of(environment, version);
+    path.exists() || path.with_file_name(NOTE).exists()
 }
 
 fn verify_one(environment: &Environment, version: Version) -> Result<VerifiedBuild, ReleaseError> {
