@@ -9,6 +9,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::context::{failed, start_drivers, start_testbed, target};
+use super::control_plane::ControlPlane;
 use super::phases::run_phases;
 use super::quota_brake::{self, Stopped};
 use super::setup::{RunError, Setup, blocking};
@@ -38,6 +39,8 @@ pub(super) async fn conduct(setup: &Setup, is_alone: bool, interrupted: Option<C
     let watching = watches_ctrl_c.then(watch).transpose();
     let watching = watching.map_err(|error| RunError::Internal(format!("cannot watch for Ctrl-C: {}", io_reason(&error))))?;
 
+    let control =
+        ControlPlane::start().map_err(|error| RunError::NotCarriedOut(format!("cannot start a thread: {}", io_reason(&error))))?;
     let stopped = Stopped::default();
     let registration = setup.prepared.register(&setup.info.run_tag, &setup.keys, &setup.directory);
     // Set before the first write to a cluster that outlives the run, so that the keys are removed however the run ends.
@@ -45,7 +48,7 @@ pub(super) async fn conduct(setup: &Setup, is_alone: bool, interrupted: Option<C
     // Everything between an empty directory and a stopped testbed.
     let running = async {
         let drivers = start_drivers(setup, lanes, &sink).await?;
-        let context = start_testbed(setup, sink.clone(), drivers, stop.clone()).await?;
+        let context = start_testbed(setup, &control, sink.clone(), drivers, stop.clone()).await?;
         cleaners = setup.prepared.removes_keys().then(|| context.direct.clone());
         if let Some(in_pod) = setup.in_pod.as_ref().filter(|_| cleaners.is_some()) {
             in_pod.register_keys(&setup.keys).await.map_err(failed(RunStep::Start))?;
@@ -85,6 +88,7 @@ pub(super) async fn conduct(setup: &Setup, is_alone: bool, interrupted: Option<C
     let stopped = stopped.get().cloned();
     sink.record(Event::Ended(Ended { at: sink.now(), interrupted: interrupted.is_cancelled(), stopped })).await;
     drop(sink);
+    control.stop().await;
     let recorded = blocking(|| recorder.finish()).await;
     if let Some(watching) = watching {
         watching.abort();

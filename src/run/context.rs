@@ -14,6 +14,7 @@ use ticketcd_history::{MemberIndex, Revision, nanos};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::control_plane::ControlPlane;
 use super::host;
 use super::setup::{Setup, purchase_date};
 use crate::dataset::{Catalogue, RETRY_TIMEOUT, Target};
@@ -44,6 +45,7 @@ const FIRST_REVISION: Revision = 1;
 pub(super) struct RunContext<'run> {
     pub(super) scenario: &'run Scenario,
     pub(super) setup: &'run Setup,
+    pub(super) control: &'run ControlPlane,
     pub(super) sink: Sink,
     /// Ends the load early: on Ctrl-C, when a check reports a violation, or when the record cannot be kept.
     pub(super) stop: CancellationToken,
@@ -104,12 +106,13 @@ pub(super) async fn start_drivers(setup: &Setup, lanes: Vec<Lane>, sink: &Sink) 
 }
 
 /// Starts the testbed, waits until it is healthy, begins to observe it, and writes `run.json`.
-pub(super) async fn start_testbed(
-    setup: &Setup,
+pub(super) async fn start_testbed<'run>(
+    setup: &'run Setup,
+    control: &'run ControlPlane,
     sink: Sink,
     drivers: Option<Arc<Drivers>>,
     stop: CancellationToken,
-) -> Result<RunContext<'_>, InvalidReason> {
+) -> Result<RunContext<'run>, InvalidReason> {
     let scenario = &setup.options.scenario;
     let mut options = StartOptions {
         log_directory: Some(RunDir::new(&setup.directory).members()),
@@ -123,12 +126,14 @@ pub(super) async fn start_testbed(
     if let Some(in_pod) = &setup.in_pod {
         options.listen = in_pod.address;
     }
-    let testbed = Arc::new(setup.prepared.start(options, sink.clone()).await.map_err(failed(RunStep::Start))?);
+    let testbed = Arc::new(control.host(setup.prepared.start(options, sink.clone())).await.map_err(failed(RunStep::Start))?);
     let healthy = async {
         // A member that ends at once, over a flag it does not know perhaps, is not worth a minute of waiting.
         testbed.await_healthy(HEALTH_TIMEOUT).await.map_err(|error| not_usable(&error))?;
         let direct = testbed.clients(Route::Harness, 1).await.map_err(failed(RunStep::Connect))?;
-        let sampler = Sampler::start(direct.clone(), sink.clone());
+        // Over connections of its own, so that no poll waits behind the collectors.
+        let sampling = async { testbed.clients(Route::Harness, 1).await.map(|clients| Sampler::start(clients, sink.clone())) };
+        let sampler = control.host(sampling).await.map_err(failed(RunStep::Connect))?;
         let gaps = |late: NotInTime| InvalidReason::NeverHealthy(NeverHealthy::Gaps { waited: nanos(late.after), missing: late.missing });
         sampler.await_all_healthy(HEALTH_TIMEOUT).await.map_err(gaps)?;
         Ok((direct, sampler))
@@ -166,7 +171,7 @@ pub(super) async fn start_testbed(
         watches =
             Some(Watches::start_on(&setup.info.etcd, &clients, &settings, scenario.load.timeout.0, collectors.collector_progress(), &sink));
     }
-    Ok(RunContext { scenario, setup, sink, stop, testbed, direct, sampler, collectors, metrics, host, watches, drivers })
+    Ok(RunContext { scenario, setup, control, sink, stop, testbed, direct, sampler, collectors, metrics, host, watches, drivers })
 }
 
 /// Why a run on this testbed would show nothing.

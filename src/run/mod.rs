@@ -7,6 +7,7 @@ mod abort;
 mod capacity;
 mod conduct;
 mod context;
+mod control_plane;
 pub mod directory;
 mod drain_and_audit;
 mod exec;

@@ -50,7 +50,7 @@ async fn run_load<Source: LoadSource>(
     };
     tokio::join!(
         end_load(context, began, &load_over),
-        inject_faults(context, began, &load_over, Source::MAY_END_EARLY),
+        context.control.host(inject_faults(context, began, &load_over, Source::MAY_END_EARLY)),
         housekeeping.keep(&load_over),
         generating,
     );

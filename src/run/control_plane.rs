@@ -1,0 +1,74 @@
+//! A thread for the work of a run that must not wait for its load: the members' supervisors, the link proxies, status polls and faults.
+//!
+//! With thousands of buyers, one turn of the load's runtime takes up to seconds. Raft messages would be delayed as long there, a restarted
+//! member could not catch up, faults would outlast their schedule, and healthy members would seem not to respond.
+
+use std::future::poll_fn;
+use std::io;
+use std::pin::pin;
+use std::time::Duration;
+
+use tokio::runtime::{Builder, Handle, Runtime};
+
+/// How long the end of a run waits for blocking work that nothing needs any more.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(super) struct ControlPlane {
+    handle: Handle,
+    /// Until it is shut down.
+    runtime: Option<Runtime>,
+}
+
+impl ControlPlane {
+    pub(super) fn start() -> io::Result<Self> {
+        let runtime = Builder::new_multi_thread().worker_threads(1).thread_name("control-plane").enable_all().build()?;
+        Ok(Self { handle: runtime.handle().clone(), runtime: Some(runtime) })
+    }
+
+    /// Awaits `work` in place, so that it can borrow. The tasks, timers and sockets that it creates belong to this thread.
+    pub(super) async fn host<T>(&self, work: impl Future<Output = T>) -> T {
+        let mut work = pin!(work);
+        poll_fn(|context| {
+            let _entered = self.handle.enter();
+            work.as_mut().poll(context)
+        })
+        .await
+    }
+
+    /// Ends the thread, and returns when its tasks have been dropped.
+    pub(super) async fn stop(mut self) {
+        let Some(runtime) = self.runtime.take() else { return };
+        // Nothing of the run depends on it any more, whether it succeeds or not.
+        let _ = tokio::task::spawn_blocking(move || runtime.shutdown_timeout(SHUTDOWN_TIMEOUT)).await;
+    }
+}
+
+impl Drop for ControlPlane {
+    /// Dropping a runtime blocks, which asynchronous code must not.
+    fn drop(&mut self) {
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn its_tasks_and_timers_run_while_the_runtime_of_the_load_is_blocked() {
+        let control = ControlPlane::start().unwrap();
+        let (sender, received) = mpsc::channel();
+        let tick = async move {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+            sender.send(()).unwrap();
+        };
+        control.host(async { drop(tokio::spawn(tick)) }).await;
+        // This blocks the only thread of the test's runtime.
+        received.recv_timeout(Duration::from_secs(30)).unwrap();
+        control.stop().await;
+    }
+}
