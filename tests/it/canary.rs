@@ -27,9 +27,13 @@ fn a_defect_is_shown_on_a_release_that_has_it() {
 }
 
 #[test]
-fn a_defect_is_not_shown_on_the_default_release() {
-    let (code, defect) = canary("etcd#18089", &[]);
+fn a_defect_is_not_shown_on_the_default_release_and_the_run_leaves_the_files_of_a_suite() {
+    let out = tempfile::tempdir().unwrap();
+    let (code, defect) = canary("etcd#18089", &["--out", out.path().to_str().unwrap()]);
     assert_eq!((code, &defect["outcome"], &defect["is_affected"]), (Some(0), &"not_shown".into(), &false.into()), "{defect:#}");
+    for file in ["matrix.json", "report.html", "junit.xml"] {
+        assert!(out.path().join(file).is_file(), "{file}");
+    }
 }
 
 #[test]

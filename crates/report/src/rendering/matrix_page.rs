@@ -1,5 +1,5 @@
-//! The page of a matrix: its table, and the curves of its runs over each other. That of a verification has its verdict and coverage
-//! instead of curves, and `junit.xml` and `summary.md` beside it.
+//! The page of a matrix: its table, and the curves of its runs over each other; and `junit.xml` beside it. That of a verification
+//! has its verdict and coverage instead of curves, and also `summary.md`.
 
 use std::path::{Path, PathBuf};
 
@@ -38,6 +38,7 @@ struct VerificationPage<'matrix> {
 pub fn write_page(directory: &Path) -> Result<PathBuf, ReportError> {
     let missing = || ReportError::File { path: directory.join(MATRIX), error: std::io::ErrorKind::InvalidData.into() };
     let matrix = read_matrix(directory).ok_or_else(missing)?;
+    write_junit(directory, &matrix)?;
     if let Some(verification) = &matrix.verification {
         return write_verification(directory, &matrix, verification);
     }
@@ -50,12 +51,16 @@ pub fn write_page(directory: &Path) -> Result<PathBuf, ReportError> {
     write_html(directory.join(PAGE), &Page { charts: charts(&lines), matrix: &matrix })
 }
 
-fn write_verification(directory: &Path, matrix: &MatrixResult, verification: &Verification) -> Result<PathBuf, ReportError> {
+fn write_junit(directory: &Path, matrix: &MatrixResult) -> Result<(), ReportError> {
     let read = |row: &MatrixRow| read_result(&directory.join(&row.directory)).filter(|_| is_plain_name(&row.directory));
     let results: Vec<Option<RunResult>> = matrix.rows.iter().map(|row| read(row).map(|result| for_people(&result))).collect();
     let made = matrix.rows.iter().zip(&results).map(|(row, result)| (row.directory.as_str(), result.as_ref()));
     let junit = JUnit::of_several(made.chain(matrix.not_run.iter().map(|name| (name.as_str(), None))));
     write_file(&directory.join("junit.xml"), &|output| write!(output, "{junit}"))?;
+    Ok(())
+}
+
+fn write_verification(directory: &Path, matrix: &MatrixResult, verification: &Verification) -> Result<PathBuf, ReportError> {
     write_file(&directory.join("summary.md"), &|output| output.write_all(markdown(matrix, verification).as_bytes()))?;
     write_html(directory.join(PAGE), &VerificationPage { matrix, verification })
 }
