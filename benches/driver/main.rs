@@ -44,6 +44,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const EVENTS: u32 = 1_000;
 const WARM_UP: Duration = Duration::from_millis(500);
+/// As long as a buyer of ticketcd pauses.
+const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(50);
 const TIMEOUT: Duration = Duration::from_secs(30);
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -244,8 +246,10 @@ async fn call_in_a_loop(testbed: &Testbed, events: Vec<(String, String)>, buyers
             let mut random = ChaCha8Rng::seed_from_u64(buyer.into());
             loop {
                 let (event, kind) = &events[random.random_range(0..events.len())];
-                if buy(&client, event, kind, buyer).await {
-                    bought.fetch_add(1, Ordering::Relaxed);
+                match buy(&client, event, kind, buyer).await {
+                    Ok(is_written) => _ = bought.fetch_add(is_written.into(), Ordering::Relaxed),
+                    // An overloaded etcd rejects requests. A buyer that stopped over that would relieve it.
+                    Err(_) => tokio::time::sleep(PAUSE_AFTER_ERROR).await,
                 }
             }
         });
@@ -259,14 +263,14 @@ async fn call_in_a_loop(testbed: &Testbed, events: Vec<(String, String)>, buyers
 }
 
 /// One purchase: whether it was written.
-async fn buy(client: &etcd_client::Client, event: &str, kind: &str, buyer: u32) -> bool {
+async fn buy(client: &etcd_client::Client, event: &str, kind: &str, buyer: u32) -> Result<bool, etcd_client::Error> {
     let (event_key, tickets) = (format!("event:{event}"), format!("ticket:{event}:"));
     let (ticket, purchases) = (format!("{tickets}{kind}"), format!("purchase:user{buyer}:{event}"));
     let reads = || {
         let all = GetOptions::new().with_prefix();
         [TxnOp::get(event_key.as_str(), None), TxnOp::get(tickets.as_str(), Some(all)), TxnOp::get(purchases.as_str(), None)]
     };
-    let read = client.kv_client().txn(Txn::new().and_then(reads())).await.expect("an answer");
+    let read = client.kv_client().txn(Txn::new().and_then(reads())).await?;
     let found: Vec<KeyValue> = read.op_responses().into_iter().flat_map(found).collect();
     let of = |key: &str| found.iter().find(|kv| kv.key() == key.as_bytes());
     let keys = [ticket.as_str(), &event_key, &purchases];
@@ -278,7 +282,7 @@ async fn buy(client: &etcd_client::Client, event: &str, kind: &str, buyer: u32) 
         TxnOp::put(key, value, None)
     });
     let txn = Txn::new().when(compares).and_then(writes).or_else(reads());
-    client.kv_client().txn(txn).await.expect("an answer").succeeded()
+    Ok(client.kv_client().txn(txn).await?.succeeded())
 }
 
 fn found(response: TxnOpResponse) -> Vec<KeyValue> {
