@@ -16,19 +16,20 @@ const BUYERS_MIN: u32 = 512;
 /// What is demanded when nothing is named.
 const BOUND: &str = "below 50ms";
 
+const OBJECTIVE_HELP: &str =
+    "An SLO to meet, such as 'purchase.response.p99 below 50ms'; repeatable [default: the p99 of the main operation below 50ms]";
+
 /// The load of a search that may take two minutes with everything around it.
 const DURATION: &str = "80s";
 
 /// Searches for the highest rate at which every SLO is met, in steps of some seconds, and confirms it with a longer one. All requests
 /// are recorded and checked, as in any other run. The result comes with what was missed just above it, and what limited the cluster there.
 #[derive(clap::Args)]
+#[command(mut_arg("objective", |objective| objective.help(OBJECTIVE_HELP)))]
 pub(super) struct Args {
     /// Scenario whose cluster and load to use: a name or a file; its arrivals and faults are ignored [default: the shop of quickstart]
     #[arg(value_parser = offered::scenario(), hide_possible_values = true, value_hint = ValueHint::FilePath)]
     scenario: Option<String>,
-    /// An SLO to meet, such as 'purchase.response.p99 below 50ms'; repeatable [default: the p99 of the main operation below 50ms]
-    #[arg(long, value_name = "METRIC below BOUND")]
-    objective: Vec<String>,
     #[command(flatten)]
     flags: RunFlags,
     #[command(flatten, next_help_heading = clap::builder::Resettable::<clap::builder::Str>::Reset)]
@@ -36,11 +37,13 @@ pub(super) struct Args {
 }
 
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
-    let Args { scenario, objective, mut flags, judged } = args;
+    let Args { scenario, mut flags, judged } = args;
     let name = scenario.as_deref().unwrap_or(SHOP);
     let load = scenario::load(name, &[])?.load;
-    let mut objectives =
-        if objective.is_empty() { vec![format!("{}.response.p99 {BOUND}", load.workload.main_operation())] } else { objective };
+    let objectives = &mut flags.changes.objective;
+    if objectives.is_empty() {
+        objectives.push(format!("{}.response.p99 {BOUND}", load.workload.main_operation()));
+    }
     // Without any such rate, the run has missed its objective.
     objectives.push("capacity_per_second above 0".to_owned());
     let duration = flags.budget.map_or_else(|| DURATION.to_owned(), |budget| budget.to_string());
@@ -50,7 +53,6 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
         Override::new("load.arrivals.search", toml::Table::new()),
         Override::new("load.buyers", load.buyers.max(BUYERS_MIN)),
         Override::new("load.duration", duration),
-        super::objective::setting(&objectives)?,
     ];
     flags.presets = shop.chain(search).collect();
     // There are no faults; this leaves out the maintenance that an existing cluster does not allow.

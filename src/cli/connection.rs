@@ -21,7 +21,7 @@ use crate::record::Sink;
 use crate::scenario::units::Span;
 use crate::shop::queries::names::{is_empty, names_of, nearest_name};
 use crate::shop::queries::{Named, QueryError};
-use crate::testbed::external::leftovers;
+use crate::testbed::external::{leftovers, password};
 
 /// Longest time for a member's first response.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -77,9 +77,13 @@ pub(super) struct Connection {
     #[command(flatten)]
     tls: TlsFlags,
 
-    /// etcd user, as `name` or `name:password`; the password is otherwise read from ETCDCTL_PASSWORD
+    /// etcd user, as `name` or `name:password`; the password is otherwise read from ETCDCTL_PASSWORD or `--password-file`
     #[arg(long, id = "etcd_user", env = "ETCDCTL_USER", hide_env_values = true, value_name = "USER")]
     user: Option<String>,
+
+    /// File whose first line is the password of the user
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    password_file: Option<PathBuf>,
 
     /// Longest time for the whole command [default: 2m, and 1h for `dataset`]
     #[arg(long, value_name = "TIME")]
@@ -132,6 +136,19 @@ impl Connection {
         Ok(clients)
     }
 
+    /// The user's name and password.
+    fn credentials(&self) -> Result<Option<(String, String)>, Failure> {
+        match (self.user.as_deref(), self.password_file.as_deref()) {
+            (None, None) => Ok(None),
+            (None, Some(_)) => Err(Failure::usage("--password-file needs --user")),
+            (Some(text), None) => user(text, variables::read(variables::PASSWORD)).map(Some),
+            (Some(text), file) => {
+                let name = text.split_once(':').map_or(text, |(name, _)| name);
+                Ok(Some((name.to_owned(), password(name, file).map_err(Failure::usage)?)))
+            }
+        }
+    }
+
     fn security(&self) -> Result<Security, Failure> {
         let security = Security {
             ca_certificate: self.tls.cacert.clone(),
@@ -139,7 +156,7 @@ impl Connection {
             key: self.tls.key.clone(),
             skip_verification: self.tls.skip_tls_verify == Some(true),
             server_name: self.tls.server_name.clone(),
-            user: self.user.as_ref().map(|text| user(text, variables::read(variables::PASSWORD))).transpose()?,
+            user: self.credentials()?,
             readable: self.prefix.clone(),
         };
         security.check().map_err(Failure::usage)?;
@@ -208,7 +225,7 @@ fn user(text: &str, password: Option<String>) -> Result<(String, String), Failur
     match (text.split_once(':'), password) {
         (Some((name, password)), _) => Ok((name.to_owned(), password.to_owned())),
         (None, Some(password)) => Ok((text.to_owned(), password)),
-        (None, None) => Err(Failure::Usage(format!("no password for user {text}: set ETCDCTL_PASSWORD, or pass name:password"))),
+        (None, None) => Err(Failure::Usage(format!("no password for user {text}: set ETCDCTL_PASSWORD, or pass --password-file"))),
     }
 }
 

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::ValueHint;
 
 use crate::live::Page;
+use crate::printable::shell;
 use crate::report::numbers::count;
 use crate::report::{RunVerdict, summary};
 use crate::run::{self, RunOptions};
@@ -58,9 +59,9 @@ const STEPS: [Step; 3] = [
     Step {
         directory: "3-faults",
         scenario: "demo-faults",
-        title: "3. Faults: the leader is killed and a member is partitioned while {buyers} buyers buy.",
+        title: "3. The rush: {buyers} buyers at once, while the leader is killed and the next one is partitioned.",
         check: None,
-        explanation: "Sales stall briefly and continue. Orders without a response are resolved by their ids; nothing is lost.",
+        explanation: "Sales stall and continue. Orders without a response are resolved by their ids; nothing is lost or oversold.",
     },
 ];
 
@@ -80,7 +81,8 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     };
     let Some(ended_as_expected) = args.live.show(steps).await? else { return Ok(Exit::INTERRUPTED) };
     let end = if ended_as_expected { "All three runs ended as expected." } else { "A run did not end as expected: see above." };
-    print(&format!("{end} Details: ticketcd check {}/1-naive\n", parent.display()))?;
+    let last = parent.join(STEPS[STEPS.len() - 1].directory).display().to_string();
+    print(&format!("{end} Details: ticketcd check --verbose {}\n", shell::word(&last)))?;
     Ok(if ended_as_expected { Exit::PASS } else { Exit::UNEXPECTED })
 }
 

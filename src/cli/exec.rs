@@ -11,6 +11,7 @@ use crate::scenario::{self, Override};
 use super::output::Judged;
 use super::run::{new_seed, run_once};
 use super::run_flags::{ClusterFlags, LiveFlags};
+use super::scenario_flags::ScenarioFlags;
 use super::{Exit, Failure, offered};
 
 #[derive(clap::Args)]
@@ -29,9 +30,8 @@ pub(super) struct Args {
     out: Option<PathBuf>,
     #[command(flatten)]
     cluster: ClusterFlags,
-    /// Override a key of the scenario, such as load.duration=5m
-    #[arg(long, value_name = "KEY.PATH=VALUE")]
-    set: Vec<String>,
+    #[command(flatten)]
+    changes: ScenarioFlags,
     /// Fail the run for a lost update, a write applied twice, or a watch resumed with a gap
     #[arg(long)]
     fail_on_warnings: bool,
@@ -49,10 +49,11 @@ pub(super) struct Args {
 
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     // Flags are shorthands for keys, so that they end up in the resolved scenario.
-    let mut overrides = [Override::parse_all(&args.set)?, args.cluster.overrides()].concat();
+    let mut overrides = [args.changes.overrides()?, args.cluster.overrides()].concat();
     overrides.extend(args.fail_on_warnings.then(|| Override::new("program.fail_on_warnings", true)));
     overrides.extend(args.record_values.then(|| Override::new("program.record_values", true)));
-    let options = RunOptions::new(scenario::load_with(&args.scenario, &overrides)?, args.seed.unwrap_or_else(new_seed), args.out);
+    let scenario = scenario::load_adjusted(&args.scenario, &overrides, |scenario| args.changes.extend(scenario))?;
+    let options = RunOptions::new(scenario, args.seed.unwrap_or_else(new_seed), args.out);
     let options = RunOptions { program: Some(args.command), fail_fast: args.fail_fast, ..options };
     run_once(options, args.live, &args.judged).await
 }

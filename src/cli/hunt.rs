@@ -38,7 +38,7 @@ pub(super) struct Args {
     #[arg(long)]
     seed: Option<u64>,
     /// Start no further run after this total time [default: 20m]
-    #[arg(long = "for", value_name = "TIME", conflicts_with_all = ["runs", "only"])]
+    #[arg(long = "budget", visible_alias = "for", value_name = "TIME", conflicts_with_all = ["runs", "only"])]
     time: Option<Span>,
     /// Number of scenarios to run
     #[arg(long, value_name = "COUNT", conflicts_with = "only", value_parser = clap::value_parser!(u32).range(1..))]
@@ -84,7 +84,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     if let Some(only) = args.only {
         let drawn = draw_for(seed, only, &etcd, &args.waive)?;
         let finished = run::run(RunOptions::new(drawn.scenario, drawn.seed, args.out)).await?;
-        return conclude(&finished.result, &finished.directory, &Judged { expect: None, json: args.json });
+        return conclude(&finished.result, &finished.directory, &Judged { json: args.json, ..Judged::default() });
     }
     if let Some(defect) = &etcd.known_bad {
         tracing::warn!("etcd {} has a known bug: it {defect}", etcd.version);

@@ -21,7 +21,6 @@ mod lesson;
 mod manuals;
 mod matrix;
 mod memory;
-mod objective;
 mod offered;
 mod output;
 mod pod;
@@ -32,6 +31,7 @@ mod rerun;
 mod run;
 mod run_flags;
 mod scenario;
+mod scenario_flags;
 mod series;
 mod serve;
 mod shrink;
@@ -58,8 +58,8 @@ use crate::terminal::Screen;
 
 /// Load testing and consistency verification for etcd
 ///
-/// Runs a load on a real etcd cluster, injects faults into members and links, records every request, and verifies the history: no
-/// write lost, reads linearizable, all members identical, no ticket sold twice.
+/// Sells tickets to thousands of concurrent buyers on a real etcd cluster, injects faults into members and links, records every
+/// request, and verifies the history: no ticket oversold, no write lost, reads linearizable, all members identical.
 ///
 /// Start with `ticketcd demo`. `ticketcd COMMAND --help` describes a command.
 #[derive(Parser)]
@@ -76,15 +76,15 @@ fn version() -> String {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Show why read-then-write oversells, and that a guarded transaction does not, in three short runs
+    /// Sell tickets in three short runs: unsafely, safely, and to thousands of buyers while members fail
     Demo(demo::Args),
     /// Teach with a cluster: a question, a run that answers it, and an explanation
     Lesson(lesson::Args),
     /// Rank the purchase scripts of a class
     Grade(grade::Args),
-    /// Verify that a build of etcd, or an existing cluster, is correct: a fixed suite of loads and faults
+    /// Verify a build of etcd or an existing cluster: a ticket sale and every kind of request, under faults
     Verify(Box<verify::Args>),
-    /// Run a scenario: load and faults, then a check of everything that was recorded
+    /// Sell tickets, or run another workload, under faults, and check the recorded history
     Run(Box<run::Args>),
     /// Run your own program on a cluster under faults, record its requests, and check both
     ///
@@ -271,12 +271,13 @@ fn set_cloexec() {
 }
 
 /// Headings and the commands below them, in order.
-const GROUPS: [(&str, &[&str]); 5] = [
-    ("Run", &["demo", "verify", "run", "exec", "capacity", "rehearse", "rerun", "hunt", "canary", "scenario"]),
-    ("Teach", &["lesson", "grade"]),
+const GROUPS: [(&str, &[&str]); 6] = [
+    ("Run", &["demo", "run", "verify", "capacity", "exec", "rehearse", "rerun", "scenario"]),
     ("Results", &["check", "report", "serve", "compare", "history"]),
-    ("Your cluster", &["dataset", "query", "buy", "heal"]),
-    ("Tools", &["etcd", "cluster", "schema", "completions", "man", "shrink"]),
+    ("Shop", &["dataset", "query", "buy"]),
+    ("Find etcd bugs", &["hunt", "canary", "shrink"]),
+    ("Teach", &["lesson", "grade"]),
+    ("Tools", &["etcd", "cluster", "heal", "schema", "completions", "man"]),
 ];
 
 /// The template of the program's own help: its commands in groups, because a list of all of them has no beginning.

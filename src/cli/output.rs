@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use super::{Exit, Failure, cannot, offered};
 use crate::printable;
 use crate::report::decide::unmet;
+use crate::report::summary::Verbosity;
 use crate::report::{RunResult, for_people, markdown, summary};
 use crate::run::directory;
 use crate::scenario::Expectation;
@@ -71,6 +72,9 @@ pub(super) struct Judged {
     /// Print the result as JSON instead of the summary
     #[arg(long)]
     pub json: bool,
+    /// Print the whole summary: every check, all latencies, and the effects of each fault
+    #[arg(long, short)]
+    pub verbose: bool,
 }
 
 /// Shows a result and turns it into an exit code.
@@ -84,7 +88,8 @@ pub(super) fn conclude(result: &RunResult, directory: &Path, judged: &Judged) ->
         print_json(result)?;
         note(last_lines);
     } else {
-        print(&format!("{}\n{last_lines}\n", summary::render(&shown, screen)))?;
+        let verbosity = if judged.verbose { Verbosity::Verbose } else { Verbosity::Normal };
+        print(&format!("{}\n{last_lines}\n", summary::render_with(&shown, verbosity, screen)))?;
     }
     append_step_summary(&markdown(&shown));
     Ok(match (Exit(result.exit_code), &judged.expect) {

@@ -14,7 +14,8 @@ use super::capacity::{SHOP, lasting_shop};
 use super::output::Judged;
 use super::run::{new_seed, run_once};
 use super::run_flags::{LiveFlags, RunFlags};
-use super::{Exit, Failure, note_wrapped, objective, offered};
+use super::scenario_flags::ScenarioFlags;
+use super::{Exit, Failure, note_wrapped, offered};
 
 const NO_FAILOVER: &str = "warning: the clients of this scenario keep sending to a member that is down; to see what an application would, \
                            add --set load.members=failover";
@@ -44,18 +45,14 @@ pub(super) struct Args {
     /// Kill and partition members during the rehearsal
     #[arg(long)]
     faults: bool,
-    /// An SLO, such as 'outage.write.max below 3s', or for one step 'failed_requests during fault 2 below 10'; repeatable
-    #[arg(long, value_name = "METRIC below BOUND")]
-    objective: Vec<String>,
     /// Seed of the plan [default: random]
     #[arg(long)]
     seed: Option<u64>,
     /// Output directory, must be new or empty [default: reports/NAME-TIME]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     out: Option<PathBuf>,
-    /// Override a key of the scenario, such as load.buyers=500
-    #[arg(long, value_name = "KEY.PATH=VALUE")]
-    set: Vec<String>,
+    #[command(flatten)]
+    changes: ScenarioFlags,
     /// Stop the load as soon as an online check reports a violation
     #[arg(long)]
     fail_fast: bool,
@@ -91,9 +88,9 @@ fn default_load(with_faults: bool) -> Vec<Override> {
 fn scenario_of(args: &Args, path: &UpgradePath) -> Result<Scenario, Failure> {
     let shop =
         lasting_shop("rehearsal", "An etcd upgrade under load.").chain(default_load(args.faults)).filter(|_| args.scenario.is_none());
-    let objectives = (!args.objective.is_empty()).then(|| objective::setting(&args.objective)).transpose()?;
-    let overrides: Vec<Override> = shop.chain(objectives).chain(Override::parse_all(&args.set)?).collect();
+    let overrides: Vec<Override> = shop.chain(args.changes.overrides()?).collect();
     let rehearse = |scenario: &mut Scenario| {
+        args.changes.extend(scenario);
         if let Some(snapshot) = &args.snapshot {
             scenario.cluster.snapshot = Some(snapshot.clone());
         }

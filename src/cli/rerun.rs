@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::ValueHint;
 use ticketcd_history::run_dir::RunDir;
 
+use crate::printable::shell;
 use crate::report::matrix::MATRIX;
 use crate::report::synthetic;
 
@@ -46,7 +47,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     }
     if info.program.is_some() {
         let directory = directory.display();
-        let again = format!("ticketcd exec {directory}/scenario.toml --seed {} -- COMMAND", info.seed);
+        let again = format!("ticketcd exec {} --seed {} -- COMMAND", shell::word(&run.scenario().to_string_lossy()), info.seed);
         return Err(Failure::Usage(format!(
             "cannot rerun {directory}: the command of its program is not recorded; repeat it with: {again}"
         )));

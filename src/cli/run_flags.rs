@@ -10,6 +10,7 @@ use toml::Value;
 
 use super::connection::TlsFlags;
 use super::kubernetes_flags::KubernetesFlags;
+use super::scenario_flags::ScenarioFlags;
 use super::{Failure, offered};
 use crate::etcd::{Endpoint, variables};
 use crate::live::{Address, Page, open};
@@ -200,9 +201,8 @@ pub(super) struct RunFlags {
     /// Purchase strategy; several values run a matrix
     #[arg(long, value_delimiter = ',', value_parser = offered::strategy())]
     pub strategy: Vec<String>,
-    /// Override a key of the scenario, such as load.buyers=500
-    #[arg(long, value_name = "KEY.PATH=VALUE")]
-    pub set: Vec<String>,
+    #[command(flatten)]
+    pub changes: ScenarioFlags,
     // What the command itself changes in the scenario. `--set` comes after it.
     #[arg(skip)]
     pub presets: Vec<Override>,
@@ -231,13 +231,14 @@ impl RunFlags {
     /// When the scenario cannot be used with them.
     pub(super) fn load(&self, name: &str, strategy: Option<&str>, etcd: Option<&str>) -> Result<Scenario, Failure> {
         // Flags are shorthands for keys, so that they are checked like keys and end up in the resolved scenario.
-        let set = Override::parse_all(&self.set)?;
+        let set = self.changes.overrides()?;
         let mut overrides =
             [self.external.overrides()?, self.presets.clone(), set, self.backend.overrides(), self.kubernetes.overrides()].concat();
         overrides.extend(strategy.map(|strategy| Override::new("load.strategy", strategy)));
         overrides.extend(etcd.map(etcd_override));
         let mut left_out = Vec::new();
         let mut scenario = scenario::load_adjusted(name, &overrides, |scenario| {
+            self.changes.extend(scenario);
             if self.skip_unavailable_faults {
                 left_out = scenario.leave_out_without_target();
             }

@@ -35,7 +35,7 @@ pub(super) struct Args {
     #[arg(long, value_name = "KIND")]
     anomaly: Option<String>,
     /// Try nothing further after this total time
-    #[arg(long = "for", value_name = "TIME", default_value_t = FOR_DEFAULT)]
+    #[arg(long = "budget", visible_alias = "for", value_name = "TIME", default_value_t = FOR_DEFAULT)]
     time: Span,
     /// Number of runs at the same time; as many as in the hunt work best [default: one per CPU core, at most 4]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=JOBS_MAX))]
@@ -92,7 +92,7 @@ pub(super) async fn shorten(
         None => format!("It resembles no bug that etcd {} is known to have.", printable::text(&result.etcd.version)),
     };
     let path = path.display().to_string();
-    print(&format!("{}.\n{known}\nrun it: ticketcd run {} --seed {seed}\n", how_often(&shortest), printable::text(&path)))?;
+    print(&format!("{}.\n{known}\nrun it: ticketcd run {} --seed {seed}\n", how_often(&shortest), printable::shell::word(&path)))?;
     Ok(Some(shortest))
 }
 

@@ -222,6 +222,7 @@ mod tests {
             anomalies: groups.iter().map(group).collect(),
             revenue: Vec::new(),
             stock: Vec::new(),
+            sales: None,
         }
     }
 

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::draw::{MEMBERS, faults, subjects};
 use super::features;
 use super::record::{Found, Outcome, Record};
+use crate::printable::shell;
 
 /// Version of the shape of the summary. It grows when a field changes its meaning or goes; new fields may come any time.
 pub const SCHEMA_VERSION: u32 = 1;
@@ -154,7 +155,7 @@ impl Place {
     /// The command that reruns a run: from its directory if that was kept, or else drawn again.
     pub fn again(&self, record: &Record) -> String {
         match &record.kept {
-            Some(kept) => format!("ticketcd rerun {}/{kept}", self.directory),
+            Some(kept) => format!("ticketcd rerun {}", shell::word(&format!("{}/{kept}", self.directory))),
             None => draw_again(self.seed, &self.etcd, &record.run.to_string()),
         }
     }
@@ -162,7 +163,7 @@ impl Place {
 
 /// The command that draws a run again and runs it.
 pub fn draw_again(seed: u64, etcd: &str, run: &str) -> String {
-    format!("ticketcd hunt --seed {seed} --etcd {etcd} --only {run}")
+    format!("ticketcd hunt --seed {seed} {} --only {run}", shell::option("etcd", etcd))
 }
 
 /// By the precedence of exit codes. Runs without a verdict do not fail a hunt in which others passed.

@@ -2,7 +2,6 @@
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
-use ticketcd_history::run_info::WorkloadKind;
 
 use super::table::Workload;
 use crate::settings::types::{Arrivals, Boards, Cancellations, Closed, Housekeeping, KeepAlive, Mix, Pinning, Queries};
@@ -15,6 +14,10 @@ use crate::shop::purchase::{Alternatives, OptimisticSettings, Strategy};
 pub struct Load {
     /// Number of buyers, or of clients of another workload. Each runs one operation at a time.
     pub buyers: u32,
+    /// Purchase transactions, or requests of another workload, that must be in flight when each fault begins; without faults, at the peak.
+    /// With fewer the run is invalid.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub in_flight_min: Option<u32>,
     /// Number of processes that share the buyers: pods on Kubernetes, else processes on this machine. By default the run's own process
     /// runs all of them.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -67,6 +70,7 @@ impl Default for Load {
     fn default() -> Self {
         Self {
             buyers: 100,
+            in_flight_min: None,
             drivers: None,
             workload: Workload::Shop,
             strategy: Strategy::Optimistic(OptimisticSettings::default()),
@@ -96,16 +100,6 @@ impl Load {
         match &self.workload {
             Workload::Shop => self.strategy.name(),
             other => other.name(),
-        }
-    }
-
-    /// What the load does, for the record.
-    pub fn workload_kind(&self) -> WorkloadKind {
-        match &self.workload {
-            Workload::Shop => WorkloadKind::Shop,
-            Workload::Kv(_) => WorkloadKind::Kv,
-            Workload::Kubernetes(_) => WorkloadKind::Kubernetes,
-            Workload::Api(_) => WorkloadKind::Api,
         }
     }
 

@@ -42,7 +42,7 @@ use crate::scenario::types::Scenario;
 use crate::scenario::{self, Unavailable};
 use crate::terminal::{Screen, note};
 use crate::testbed::kubernetes::RunPods;
-use crate::testbed::{Backend, Prepared, Provided};
+use crate::testbed::{Backend, Capabilities, Prepared, Provided};
 
 use kubernetes::InPod;
 pub use launcher::DryRun;
@@ -88,6 +88,14 @@ impl RunOptions {
             program: None,
         }
     }
+
+    /// Leaves out what the testbed cannot do and the run may skip. Returns the names, each with the reason.
+    fn leave_out(&mut self, testbed: &Capabilities) -> Vec<(&'static str, Unavailable)> {
+        if !self.skip_unavailable_faults {
+            return self.scenario.leave_out_optional(testbed);
+        }
+        [self.scenario.leave_out_unavailable(testbed), self.scenario.leave_out_housekeeping(testbed)].concat()
+    }
 }
 
 /// A run that is over and judged.
@@ -118,10 +126,7 @@ async fn run_until(options: RunOptions, stopped: CancellationToken) -> Result<Fi
 /// What the run would be refused for.
 pub async fn preflight(mut options: RunOptions) -> Result<Option<Preflight>, RunError> {
     let prepared = prepare(&mut options.scenario, options.seed, None).await?;
-    if options.skip_unavailable_faults {
-        options.scenario.leave_out_unavailable(&prepared.capabilities());
-        options.scenario.leave_out_housekeeping(&prepared.capabilities());
-    }
+    options.leave_out(&prepared.capabilities());
     check_capabilities(&options.scenario, options.seed, &prepared.capabilities())?;
     Preflight::of(&options.scenario, options.seed, &prepared, &Keyspace::new(prepared.prefix(&new_run_tag()))).await
 }
@@ -216,10 +221,7 @@ async fn record(
     interrupted: Option<CancellationToken>,
 ) -> Result<Recorded, RunError> {
     let is_alone = in_pod.as_ref().map_or(!options.is_quiet, |in_pod| in_pod.is_alone);
-    if options.skip_unavailable_faults {
-        note_left_out(&options.scenario.leave_out_unavailable(&prepared.capabilities()));
-        note_left_out(&options.scenario.leave_out_housekeeping(&prepared.capabilities()));
-    }
+    note_left_out(&options.leave_out(&prepared.capabilities()));
     let etcd = prepared.etcd();
     if let Some(defect) = etcd.known_bad.as_ref().filter(|_| is_alone) {
         tracing::warn!("etcd {} {defect}. Choose another release with --etcd, unless you want to reproduce it", etcd.version);

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use ticketcd_history::driver::DriverInfo;
 use ticketcd_history::run_dir::RunDir;
-use ticketcd_history::run_info::{FORMAT_VERSION, Profile, RunInfo, TestbedInfo};
+use ticketcd_history::run_info::{FORMAT_VERSION, Profile, RunInfo, TestbedInfo, WorkloadKind};
 use ticketcd_model::Keyspace;
 
 use super::directory::{self, DirectoryError};
@@ -101,7 +101,7 @@ impl Setup {
             run_tag,
             prefix: keys.prefix().to_owned(),
             strategy: scenario.load.subject().to_owned(),
-            workload: scenario.load.workload_kind(),
+            workload: WorkloadKind::named(scenario.load.workload.name()),
             layout: scenario.load.strategy.layout(),
             started: wall_time().to_rfc3339_opts(chrono::SecondsFormat::AutoSi, true),
             tool_version: env!("CARGO_PKG_VERSION").to_owned(),

@@ -23,7 +23,7 @@ impl Scenario {
     /// When the condition is malformed, or its metric is not known during the load.
     pub fn abort_if(&mut self, condition: &str) -> Result<(), ConditionError> {
         let malformed = || ConditionError::Malformed(condition.to_owned());
-        let (metric, bound) = condition.split_once('>').ok_or_else(malformed)?;
+        let (metric, bound) = condition.split_once('>').or_else(|| condition.split_once(" above ")).ok_or_else(malformed)?;
         let below: Bound = bound.trim().parse().map_err(|_| malformed())?;
         let metric = metric.trim().to_owned();
         let phase = "steady".to_owned();
@@ -40,7 +40,7 @@ mod tests {
     fn a_condition_is_an_objective_that_ends_the_load() {
         let mut scenario = Scenario::new("mine");
         scenario.abort_if("purchase.response.p99 > 2s").unwrap();
-        scenario.abort_if("unknown_share>5%").unwrap();
+        scenario.abort_if("unknown_share above 5%").unwrap();
         let texts: Vec<_> = scenario.objectives.iter().map(|objective| objective.below.unwrap().to_string()).collect();
         assert!(scenario.objectives.iter().all(|objective| objective.abort) && texts == ["2s", "5%"], "{texts:?}");
         for condition in ["p99", "purchase.response.p99>soon"] {

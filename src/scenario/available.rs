@@ -9,19 +9,31 @@ use crate::testbed::{Capabilities, Capability};
 /// Why a fault cannot be injected: the testbed lacks something, or the cluster has no such members.
 pub type Unavailable = String;
 
+/// Which faults may be left out.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scope {
+    All,
+    Optional,
+}
+
 impl Scenario {
     /// Leaves out every fault that a testbed with these capabilities and so many members cannot inject, and every objective about faults
     /// when their numbers change by that. Returns the names of the faults, each with the reason.
     pub fn leave_out_unavailable(&mut self, testbed: &Capabilities) -> Vec<(&'static str, Unavailable)> {
         let members = self.cluster.members;
-        self.leave_out(|inject| inject.available(testbed).map_err(|missing| missing.to_string()).and_then(|()| fits(inject, members)))
+        self.leave_out(Scope::All, |inject| available(inject, testbed).and_then(|()| fits(inject, members)))
+    }
+
+    /// The same for the faults that the scenario marks as optional.
+    pub fn leave_out_optional(&mut self, testbed: &Capabilities) -> Vec<(&'static str, Unavailable)> {
+        self.leave_out(Scope::Optional, |inject| available(inject, testbed))
     }
 
     /// The same for faults that have no target in a cluster of this size, before anything is known but the scenario.
     pub fn leave_out_without_target(&mut self) -> Vec<(&'static str, Unavailable)> {
         let (members, is_external) = (self.cluster.members, self.cluster.exists());
         // How many members an existing cluster has is known later.
-        self.leave_out(|inject| if is_external { Ok(()) } else { fits(inject, members) })
+        self.leave_out(Scope::All, |inject| if is_external { Ok(()) } else { fits(inject, members) })
     }
 
     /// Leaves out the maintenance during the load that a testbed does not allow. Returns the names of what it left out, each with the reason.
@@ -41,15 +53,15 @@ impl Scenario {
         left_out
     }
 
-    fn leave_out(&mut self, check: impl Fn(&Inject) -> Result<(), Unavailable>) -> Vec<(&'static str, Unavailable)> {
+    fn leave_out(&mut self, scope: Scope, check: impl Fn(&Inject) -> Result<(), Unavailable>) -> Vec<(&'static str, Unavailable)> {
         let mut left_out = Vec::new();
         let mut is_available = |inject: &Inject| {
             let Err(why) = check(inject) else { return true };
             left_out.push((inject.name(), why));
             false
         };
-        self.faults.retain(|fault| is_available(&fault.inject));
-        if let Some(random) = &mut self.random_faults {
+        self.faults.retain(|fault| (scope == Scope::Optional && !fault.optional) || is_available(&fault.inject));
+        if let (Scope::All, Some(random)) = (scope, &mut self.random_faults) {
             random.pool.retain(&mut is_available);
         }
         self.random_faults = self.random_faults.take().filter(|random| !random.pool.is_empty());
@@ -59,6 +71,10 @@ impl Scenario {
         }
         left_out
     }
+}
+
+fn available(inject: &Inject, testbed: &Capabilities) -> Result<(), Unavailable> {
+    inject.available(testbed).map_err(|missing| missing.to_string())
 }
 
 /// Whether a fault has a target in a cluster of this size. A mistake in its settings is none here: it is reported with its place.
@@ -83,6 +99,14 @@ mod tests {
         let testbed = testbed.with(Capability::ShapePeerLinks, false);
         let names: Vec<_> = scenario.leave_out_unavailable(&testbed).into_iter().map(|(name, _)| name).collect();
         assert_eq!((names, scenario.faults.len()), (vec!["partition"], 1));
+    }
+
+    #[test]
+    fn only_an_optional_fault_is_left_out_unasked() {
+        let mut scenario = scenario::load("rush", &[]).unwrap();
+        let testbed = local::CAPABILITIES.with(Capability::StorageFaults, false).with(Capability::ShapePeerLinks, false);
+        let names: Vec<_> = scenario.leave_out_optional(&testbed).into_iter().map(|(name, _)| name).collect();
+        assert_eq!((names, scenario.faults.len()), (vec!["power_loss"], 3));
     }
 
     #[test]

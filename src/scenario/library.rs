@@ -71,6 +71,7 @@ const LIBRARY: &[Embedded] = embed!(
     "",
     [
         "quickstart",
+        "rush",
         "flash-sale",
         "box-office",
         "hot-ticket",

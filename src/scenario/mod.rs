@@ -111,6 +111,7 @@ pub fn terms(origin: &str, text: &str) -> Result<Terms, ScenarioError> {
         known: scenario.known,
         arrivals: scenario.load.arrivals,
         buyers: scenario.load.buyers,
+        in_flight_min: scenario.load.in_flight_min,
         members: scenario.load.members,
     })
 }

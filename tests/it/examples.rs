@@ -62,6 +62,15 @@ fn the_examples_show_a_pass_despite_a_fault_and_a_violation() {
 }
 
 #[test]
+fn the_summary_in_the_manual_is_that_of_the_example() {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_ticketcd"));
+    command.args(["check", "reports/example/pass"]).current_dir(env!("CARGO_MANIFEST_DIR"));
+    let output = command.env_remove("GITHUB_STEP_SUMMARY").env_remove("COLUMNS").output().unwrap();
+    let block = format!("```text\n{}```", String::from_utf8(output.stdout).unwrap());
+    assert!(include_str!("../../docs/results.md").contains(&block), "docs/results.md is out of date; its summary is now:\n{block}");
+}
+
+#[test]
 fn a_check_of_the_examples_says_what_their_result_says() {
     for name in ["pass", "violation"] {
         let mut command = Command::new(env!("CARGO_BIN_EXE_ticketcd"));

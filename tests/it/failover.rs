@@ -39,7 +39,7 @@ impl Run {
         let directory = tempfile::tempdir().unwrap();
         let out = directory.path().join("run");
         let mut command = Command::new(ticketcd_binary());
-        command.args(["run", "kv", "--seed", "1", "--out"]).arg(&out);
+        command.args(["run", "kv", "--verbose", "--seed", "1", "--out"]).arg(&out);
         let buyers = format!("load.buyers={CLIENTS}");
         let common =
             ["load.members=failover", "load.workload.kv={put=50,range=50,txn=0,key_space_size=100}", "load.arrivals.closed.think=10ms"];

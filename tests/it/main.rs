@@ -63,6 +63,7 @@ mod queries;
 mod rehearse;
 mod report_page;
 mod reset_connections;
+mod rush;
 mod screens;
 mod seeded_bugs;
 mod shared_cluster;

@@ -59,6 +59,15 @@ async fn rights_on_the_shop_are_enough_for_the_shop() {
     let (code, text) = run(&member, "shop", &[&["dataset", "verify"], &dataset[..]].concat()).await;
     assert!(code == 1 && text.contains("was modified"), "{text}");
 
+    // As Windows saves it. The variables name no user and no password.
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, format!("{PASSWORD}\r\n")).unwrap();
+    let from_file = ["query", "search", "--password-file", file.path().to_str().unwrap()];
+    let (code, text) = run(&member, "", &[&from_file[..], &["--user", "shop"]].concat()).await;
+    assert_eq!(code, 0, "{text}");
+    let (code, text) = run(&member, "", &from_file).await;
+    assert!(code == 64 && text.contains("needs --user"), "{text}");
+
     for (user, words) in [("stranger", "permission denied"), ("", "user name is empty")] {
         let (code, text) = run(&member, user, &["query", "search"]).await;
         assert!(code == 6 && text.contains(words) && text.contains("--user") && !text.contains("Is etcd running"), "{user:?}: {text}");

@@ -11,9 +11,11 @@ use ticketcd::cli::Cli;
 use ticketcd::report::availability::{AvailabilityResult, LoadAvailability, Outage};
 use ticketcd::report::bottleneck::{LimitKind, LimitResult};
 use ticketcd::report::build::describe;
+use ticketcd::report::in_flight::InFlight;
 use ticketcd::report::latency::{Clock, LatencyLine, Statistic, Timed};
 use ticketcd::report::matrix::{MatrixResult, MatrixRow};
 use ticketcd::report::objectives::{ObjectiveOutcome, ObjectiveResult};
+use ticketcd::report::result::TicketsResult;
 use ticketcd::report::statistics::{FairnessResult, LoadResult, RejectedOrders, WarmUpResult};
 use ticketcd::report::windows::FaultResult;
 use ticketcd::report::{RunResult, RunVerdict, matrix, summary};
@@ -88,6 +90,7 @@ fn finding(name: &str, evidence: &[(&str, u64)]) -> Finding {
         anomalies: Vec::new(),
         revenue: Vec::new(),
         stock: Vec::new(),
+        sales: None,
     }
 }
 
@@ -134,6 +137,7 @@ fn whole_run() -> RunResult {
         operations_per_second: 600.0,
         calibrated_per_second: Some(1_234.5),
         seconds: 10.0,
+        in_flight_peak: Some(InFlight { orders: 2_000, transactions: 1_650, requests: 2_000 }),
         fairness: FairnessResult { buyers_tried: 2_000, buyers_served: 1_912, largest_share: Some(0.02) },
         ..LoadResult::default()
     };
@@ -141,6 +145,9 @@ fn whole_run() -> RunResult {
     let cost = AvailabilityResult { write_outage: outage(1.16), read_outage: outage(1.14), failed_requests: 63 };
     let fault = FaultResult {
         availability: Some(cost.clone()),
+        in_flight: Some(InFlight { orders: 1_890, transactions: 1_204, requests: 1_777 }),
+        requests_met: Some(3_410),
+        types_sold_out: 2,
         recovered_after_seconds: None,
         without_sales_seconds: None,
         kind: "kill".to_owned(),
@@ -167,6 +174,7 @@ fn whole_run() -> RunResult {
     RunResult {
         verdict: RunVerdict::Pass,
         exit_code: 0,
+        tickets: Some(TicketsResult { stock: 90_000, sold: 7_713, types: 150, types_sold_out: 9, types_sold_out_in_faults: 2 }),
         load,
         availability: Some(LoadAvailability { whole: cost, retried_requests: 4, ..LoadAvailability::default() }),
         limited_by: LimitResult { by: LimitKind::Disk, sentence: "the disk: WAL fsync takes 2.1 ms".to_owned(), also: Vec::new() },
@@ -193,18 +201,23 @@ fn summary_of_a_pass() {
 }
 
 #[test]
+fn verbose_summary_of_a_pass() {
+    for columns in WIDTHS {
+        let text = summary::render_with(&whole_run(), summary::Verbosity::Verbose, Screen::plain(columns));
+        assert_fits(&text, columns);
+        assert_snapshot!(format!("verbose_summary_of_a_pass_at_{columns}"), text);
+    }
+}
+
+#[test]
 fn summary_of_an_interrupted_run() {
     let run = whole_run();
     let load = LoadResult { seconds: 4.2, ..run.load };
     let fault = FaultResult {
-        recovered_after_seconds: None,
-        without_sales_seconds: None,
-        start_seconds: None,
-        end_seconds: None,
-        what_happened: String::new(),
-        effects: Vec::new(),
+        kind: "kill".to_owned(),
+        target: "leader".to_owned(),
         trouble: Some("the run was interrupted before the fault was due".to_owned()),
-        ..run.faults[0].clone()
+        ..FaultResult::default()
     };
     let faults = vec![run.faults[0].clone(), fault];
     assert_summaries("summary_of_an_interrupted_run", &RunResult { interrupted: true, exit_code: 130, load, faults, ..run });

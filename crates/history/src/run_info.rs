@@ -123,6 +123,22 @@ pub enum WorkloadKind {
     Api,
     /// It is a user's program, without the shop's dataset.
     Program,
+    /// It is a later workload. [`RunInfo::strategy`] has its name.
+    #[serde(other)]
+    Other,
+}
+
+impl WorkloadKind {
+    /// The kind of the workload with this name in a scenario.
+    pub fn named(name: &str) -> Self {
+        match name {
+            "shop" => Self::Shop,
+            "kv" => Self::Kv,
+            "kubernetes" => Self::Kubernetes,
+            "api" => Self::Api,
+            _ => Self::Other,
+        }
+    }
 }
 
 /// Where the stock of a ticket is kept; it defines what "available" means.

@@ -60,6 +60,13 @@ pub fn precise_percent(share: f64) -> String {
     format!("{}%", text.trim_end_matches('0').trim_end_matches('.'))
 }
 
+/// An amount of money, from cents: `1,204.50`.
+pub(super) fn money(cents: i128) -> String {
+    let sign = if cents < 0 { "-" } else { "" };
+    let units = u64::try_from(cents.unsigned_abs() / 100).unwrap_or(u64::MAX);
+    format!("{sign}{}.{:02}", count(units), cents.unsigned_abs() % 100)
+}
+
 /// A size in MiB: `2,048 MiB`.
 pub fn mebibytes(value: f64) -> String {
     format!("{} MiB", rounded(value))
@@ -79,11 +86,14 @@ fn rounded(value: f64) -> String {
 /// A count and what is counted, given in the plural, as evidence is named: `1 delivery compared`, `2 deliveries compared`.
 pub(super) fn counted_of(number: u64, many: &str) -> String {
     let plural = many.split(' ').find(|word| number == 1 && word.ends_with('s') && !word.ends_with("ss"));
-    let one = plural.map(|word| match word.strip_suffix("ies") {
-        Some(stem) => many.replacen(word, &format!("{stem}y"), 1),
-        None => many.replacen(word, word.trim_end_matches('s'), 1),
-    });
+    let one = plural.map(|word| many.replacen(word, &singular(word), 1));
     format!("{} {}", count(number), one.as_deref().unwrap_or(many))
+}
+
+fn singular(plural: &str) -> String {
+    let endings = [("ies", "y"), ("ches", "ch"), ("s", "")];
+    let replaced = endings.iter().find_map(|(many, one)| Some(format!("{}{one}", plural.strip_suffix(many)?)));
+    replaced.unwrap_or_else(|| plural.to_owned())
 }
 
 #[cfg(test)]
@@ -94,6 +104,7 @@ mod tests {
     fn the_singular_of_evidence_is_used_for_one() {
         for (many, one) in [
             ("deliveries compared", "1 delivery compared"),
+            ("watches resumed", "1 watch resumed"),
             ("log revisions", "1 log revision"),
             ("faults followed by progress", "1 fault followed by progress"),
             ("guards held", "1 guard held"),

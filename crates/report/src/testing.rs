@@ -24,5 +24,6 @@ pub(super) fn found_by_ledger(kind: &str, sentence: &str) -> Finding {
         anomalies: vec![group],
         revenue: Vec::new(),
         stock: Vec::new(),
+        sales: None,
     }
 }

@@ -11,6 +11,7 @@ use itertools::Itertools;
 use ticketcd_history::reader::HistoryError;
 use ticketcd_history::run_dir::{RunDir, RunDirError};
 
+use crate::printable::shell;
 use crate::report::{self, Report, ReportError, RunResult};
 use crate::scenario::{self, units::Span};
 
@@ -127,7 +128,7 @@ fn of_other_than_directory(path: &Path) -> String {
         Some(parent) => {
             // A bare file name has the empty path as its parent.
             let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
-            format!("It is a file of a run directory; pass the directory: ticketcd check {}", parent.display())
+            format!("It is a file of a run directory; pass the directory: ticketcd check {}", shell::word(&parent.to_string_lossy()))
         }
         None => "It is a file, not a run directory. For a history of another tool add --format jepsen-etcd or --format jsonl.".to_owned(),
     }

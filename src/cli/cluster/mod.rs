@@ -51,8 +51,8 @@ pub struct Up {
     /// Address of this machine at which others on the network reach the members [default: 127.0.0.1, for this machine alone]
     #[arg(long, value_name = "ADDRESS", value_parser = address)]
     listen: Option<IpAddr>,
-    /// Additional etcd flag for every member, such as --flag=--snapshot-count=1000; repeatable
-    #[arg(long = "flag", value_name = "FLAG", allow_hyphen_values = true)]
+    /// Further flag for every member, such as --etcd-flag=--snapshot-count=1000; repeatable
+    #[arg(long = "etcd-flag", visible_alias = "flag", value_name = "FLAG", allow_hyphen_values = true)]
     flags: Vec<String>,
 }
 

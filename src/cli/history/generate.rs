@@ -10,6 +10,7 @@ use ticketcd_history::run_info::RunInfo;
 use ticketcd_synth::{Mutation, Size, Strategy, run_info, run_info_of, write_run};
 
 use crate::cli::{Exit, Failure, cannot, offered, print};
+use crate::printable::shell;
 use crate::report::numbers::{counted, seconds};
 use crate::report::synthetic;
 use crate::run::directory;
@@ -67,7 +68,8 @@ pub(super) fn execute(args: Args) -> Result<Exit, Failure> {
     let size = format!("{} in {}", counted(made.operations, "operation"), counted(made.events, "event"));
     let (revisions, orders) = (counted(made.revision.unsigned_abs(), "revision"), counted(made.sold, "order"));
     let (out, seed, took) = (out.display(), args.seed, seconds(began.elapsed().as_secs_f64()));
-    print(&format!("{size} and {revisions}, {orders} sold{mutated}: {out} (seed {seed}, {took})\nCheck it with: ticketcd check {out}\n"))
+    let quoted = shell::word(&out.to_string());
+    print(&format!("{size} and {revisions}, {orders} sold{mutated}: {out} (seed {seed}, {took})\nCheck it with: ticketcd check {quoted}\n"))
 }
 
 /// The command that generates the same run again, without --out.

@@ -13,6 +13,7 @@ use ticketcd_history::text::{self, TextReader};
 use ticketcd_history::writer::HistoryWriter;
 
 use crate::cli::{Exit, Failure, cannot, cannot_write, print};
+use crate::printable::shell;
 use crate::report::numbers::counted;
 use crate::run::directory;
 
@@ -40,8 +41,8 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
     let run = RunDir::new(directory::create(&args.out).map_err(Failure::usage)?);
     run.write_info(&info).map_err(Failure::not_carried_out)?;
     let events = pack(lines, &args.lines, &run)?;
-    let out = args.out.display();
-    print(&format!("{} packed into {out}\nCheck it with: ticketcd check {out}\n", counted(events, "event")))
+    let out = args.out.display().to_string();
+    print(&format!("{} packed into {out}\nCheck it with: ticketcd check {}\n", counted(events, "event"), shell::word(&out)))
 }
 
 fn read_info(path: &Path) -> Result<RunInfo, Failure> {

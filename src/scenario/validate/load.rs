@@ -13,6 +13,7 @@ use crate::testbed::{Backend, CoordinatorSite};
 
 pub(super) fn load(Scenario { load, dataset, cluster, .. }: &Scenario) -> Checked {
     between("load.buyers", load.buyers, 1, limits::BUYERS_MAX)?;
+    in_flight_min(load)?;
     placement(load, cluster.backend)?;
     span("load.duration", load.duration, limits::SPAN_MAX)?;
     span_or_none("load.warm_up", load.warm_up, limits::SPAN_MAX)?;
@@ -33,6 +34,12 @@ pub(super) fn load(Scenario { load, dataset, cluster, .. }: &Scenario) -> Checke
     operations(load)?;
     housekeeping(&load.housekeeping)?;
     between("load.channels", load.channels.into(), 1, limits::CHANNELS_MAX.into())
+}
+
+fn in_flight_min(load: &Load) -> Checked {
+    let Some(minimum) = load.in_flight_min.filter(|minimum| *minimum > load.buyers) else { return Ok(()) };
+    let message = format!("{minimum} is more than load.buyers, which is {}: a buyer has one request in flight at a time", load.buyers);
+    Err(Problem::new("load.in_flight_min", message).help("lower it, such as with --set load.in_flight_min=0, or add buyers"))
 }
 
 /// Whether the load can run in other processes than this one, if it is to.

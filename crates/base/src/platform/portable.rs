@@ -121,7 +121,7 @@ mod tests {
     #[test]
     fn a_child_is_listed_until_it_is_reaped() {
         if Command::new("/bin/ps").output().is_err() && std::env::var_os("CI").is_none() {
-            // Past the capture of the test harness: `tools/count-tests` counts these lines.
+            // Past the capture of the test harness: `tools/run-tests` counts these lines.
             return io::stderr().write_all(b"\nSKIPPED a_child_is_listed_until_it_is_reaped: it needs /bin/ps.\n").unwrap();
         }
         let mut child = Command::new("sleep").arg("60").spawn().unwrap();

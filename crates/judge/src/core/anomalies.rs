@@ -93,7 +93,16 @@ impl Anomalies {
             (true, None) => Verdict::Pass,
         };
         let anomalies = self.into_groups(check);
-        Finding { name: check.name.to_owned(), verdict, reason: lacking, evidence, anomalies, revenue: Vec::new(), stock: Vec::new() }
+        Finding {
+            name: check.name.to_owned(),
+            verdict,
+            reason: lacking,
+            evidence,
+            anomalies,
+            revenue: Vec::new(),
+            stock: Vec::new(),
+            sales: None,
+        }
     }
 }
 

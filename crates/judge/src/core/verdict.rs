@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use ticketcd_history::MemberIndex;
+use ticketcd_history::{MemberIndex, Nanos};
 
 /// A verdict. A check that crashes or lacks evidence is unknown; a violation dominates everything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
@@ -38,6 +38,22 @@ pub struct Finding {
     /// The stock of the events that sold most, over time: only from the check of the revenue.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stock: Vec<EventStock>,
+    /// How much of the stock was sold: only from the check `oversell`.
+    #[serde(skip)]
+    pub sales: Option<TicketSales>,
+}
+
+/// How much of the stock was sold, by the log of revisions.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TicketSales {
+    /// Tickets that exist, of all events.
+    pub stock: u64,
+    /// Tickets sold by the purchase records, less cancelled ones.
+    pub sold: u64,
+    /// Ticket types, of all events.
+    pub types: u64,
+    /// When the last ticket of a type was sold, for each type that sold out. Ascending.
+    pub sold_out_at: Vec<Nanos>,
 }
 
 impl Finding {

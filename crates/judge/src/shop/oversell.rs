@@ -9,7 +9,7 @@ use itertools::Itertools;
 use super::stock::{Case, Conflict, StockBook, StockCheck, StockRule, TicketStock};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::CheckInfo;
-use crate::core::verdict::Anomaly;
+use crate::core::verdict::{Anomaly, TicketSales};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "oversell",
@@ -40,10 +40,25 @@ impl StockRule for NotOversold {
     }
 
     fn counts(book: &StockBook) -> [(&'static str, u64); 2] {
-        let tickets = || book.events.iter().flat_map(|event| &event.tickets);
-        let sold = tickets().map(|ticket| ticket.sold_on_record).fold(0, i64::saturating_add);
-        let known = tickets().filter(|ticket| ticket.total.is_some()).count();
-        [("tickets", known as u64), ("tickets_sold", u64::try_from(sold).unwrap_or(0))]
+        let sales = count_sales(book);
+        [("tickets", sales.types), ("tickets_sold", sales.sold)]
+    }
+
+    fn sales(book: &StockBook) -> Option<TicketSales> {
+        Some(count_sales(book))
+    }
+}
+
+fn count_sales(book: &StockBook) -> TicketSales {
+    let tickets = || book.events.iter().flat_map(|event| &event.tickets);
+    let totals = || tickets().filter_map(|ticket| ticket.total);
+    let stock = totals().fold(0, i64::saturating_add);
+    let sold = tickets().map(|ticket| ticket.sold_on_record).fold(0, i64::saturating_add);
+    TicketSales {
+        stock: u64::try_from(stock).unwrap_or(0),
+        sold: u64::try_from(sold).unwrap_or(0),
+        types: totals().count() as u64,
+        sold_out_at: tickets().filter_map(|ticket| ticket.sold_out_at).sorted_unstable().collect(),
     }
 }
 

@@ -12,16 +12,17 @@ use ticketcd_history::releases::ReleasePeriod;
 use ticketcd_history::run_dir::{RunDir, RunDirError};
 use ticketcd_history::run_file::{self, RunFileError, SCENARIO_BYTES_MAX};
 use ticketcd_history::run_info::{Gateway, Profile, RunInfo};
-use ticketcd_history::{MemberIndex, io_reason};
+use ticketcd_history::{MemberIndex, Nanos, io_reason};
 use ticketcd_judge::checks::standard_checks;
 use ticketcd_judge::core::check::CheckInfo;
 use ticketcd_judge::core::engine::Judge;
+use ticketcd_judge::core::verdict::TicketSales;
 use ticketcd_judge::explain;
 
-use crate::deciding::decide::decide;
+use crate::deciding::decide::{decide, too_few_in_flight};
 use crate::deciding::program::ProgramRecord;
 use crate::deciding::restored;
-use crate::deciding::result::{DEVELOPMENT_BUILD, MemberResult, ReleaseResult, RunResult, RunVerdict, SCHEMA_VERSION};
+use crate::deciding::result::{DEVELOPMENT_BUILD, MemberResult, ReleaseResult, RunResult, RunVerdict, SCHEMA_VERSION, TicketsResult};
 use crate::deciding::terms::Terms;
 use crate::deciding::waivers::{WaiverResult, WaiverState};
 use crate::deciding::{capacity, flaws, objectives};
@@ -29,7 +30,7 @@ use crate::measuring::bottleneck::{self, Pressure};
 use crate::measuring::coverage::Reliance;
 use crate::measuring::latency::{self, Clock};
 use crate::measuring::statistics::Statistics;
-use crate::measuring::windows::{FaultHistory, FaultResult};
+use crate::measuring::windows::{FaultHistory, FaultResult, Timeline};
 use crate::measuring::{series, upgrade};
 use crate::numbers::{MIB, counted, mebibytes};
 use crate::table::capitalized;
@@ -88,7 +89,9 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
         judge.take(&events);
     }
     // Judged by another run's description, all orders would be lost. Members may be replaced in a run, but not all of them at once.
-    if has_foreign_answers && !has_own_answers && !members.is_empty() && !members.contains(&0) {
+    // Behind a gateway, `run.json` has the id of whichever member happened to respond first.
+    let knows_members = !members.is_empty() && !members.contains(&0) && info.testbed.gateway.is_none();
+    if knows_members && has_foreign_answers && !has_own_answers {
         return Err(ReportError::TwoRuns);
     }
     let mut judgement = judge.finish_flawed(Some(directory), reader.tail().flaws(directory));
@@ -108,9 +111,14 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
     let mut result = RunResult { drivers, ..describe(info) };
     result.revenue = judgement.findings.iter_mut().flat_map(|finding| std::mem::take(&mut finding.revenue)).collect();
     result.stock = judgement.findings.iter_mut().flat_map(|finding| std::mem::take(&mut finding.stock)).collect();
+    let sales = judgement.findings.iter_mut().find_map(|finding| finding.sales.take());
+    result.tickets = sales.as_ref().map(|sales| tickets(sales, &statistics.timeline));
+    statistics.finish(sales.map(|sales| sales.sold_out_at).unwrap_or_default());
     result.checks = judgement.findings;
     result.coverage = reliance.coverage(&result.checks, &statistics.timeline.faults);
     result.load = statistics.load();
+    result.load.in_flight_peak = statistics.timeline.load().map(|load| statistics.in_flight.peak(&load));
+    result.faults = faults(&statistics);
     result.availability = statistics.outages.of_load(&statistics.timeline);
     let measure = if program.is_some() { latency::measure_by_frequency } else { latency::measure };
     (result.latency, result.spectra) = measure(&statistics.samples, &statistics.timeline.windows());
@@ -142,6 +150,10 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
     let owed = terms.map(|terms| terms.program).unwrap_or_default();
     result.program = program.map(|program| program.finish(&result.checks, &result.known, &judgement.faults, owed, record_lacks.is_none()));
     let is_to_sell = terms.is_some_and(|terms| terms.is_to_sell) && result.program.is_none();
+    let is_whole = statistics.ended && !statistics.interrupted;
+    if let Some(minimum) = terms.and_then(|terms| terms.in_flight_min).filter(|_| is_whole) {
+        statistics.invalid.extend(too_few_in_flight(&result, minimum, is_to_sell));
+    }
     decide(&mut result, &statistics, is_to_sell, record_lacks.as_deref(), scenario.as_ref().err().map(String::as_str));
     // Reported once: as a note where it is not already a reason.
     notes.splice(0..0, record_lacks.filter(|lack| result.reasons.first() != Some(lack)));
@@ -154,7 +166,6 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
     result.upgrade = upgrade::steps(&statistics, &result.latency, &result.etcd.version);
     let name = |id: u64| result.members.iter().find(|member| member.id == format!("{id:x}")).map(|member| member.name.clone());
     result.series = series::seconds(&statistics, name);
-    result.faults = faults(&statistics);
     result.capacity.clone_from(&statistics.capacity);
     if result.capacity.is_some() && result.tool_profile == Some(Profile::Dev) {
         notes.push(format!("{}.", capitalized(DEVELOPMENT_BUILD)));
@@ -263,13 +274,28 @@ fn pressure(result: &RunResult, statistics: &Statistics, terms: Option<&Terms>, 
     }
 }
 
+fn tickets(sales: &TicketSales, timeline: &Timeline) -> TicketsResult {
+    let in_faults = sales.sold_out_at.iter().filter(|at| timeline.disturbed(**at, at.saturating_add(1), 0));
+    TicketsResult {
+        stock: sales.stock,
+        sold: sales.sold,
+        types: sales.types,
+        types_sold_out: sales.sold_out_at.len() as u64,
+        types_sold_out_in_faults: in_faults.count() as u64,
+    }
+}
+
 fn faults(statistics: &Statistics) -> Vec<FaultResult> {
     let since = |at| statistics.timeline.seconds(at);
     // They are sorted, which takes a while for millions of them.
     let sales = if statistics.timeline.faults.is_empty() { Vec::new() } else { series::sales(statistics) };
     // Why a fault was not injected, where the record has no reason.
     let never_due = format!("the run {} before the fault was due", if statistics.interrupted { "was interrupted" } else { "ended" });
+    let end = |history: &FaultHistory| history.until.unwrap_or(Nanos::MAX);
     let describe = |(index, history): (usize, &FaultHistory)| FaultResult {
+        in_flight: history.from.map(|from| statistics.in_flight.at(from)),
+        requests_met: history.from.map(|from| statistics.in_flight.requests_between(from, end(history))),
+        types_sold_out: history.from.map_or(0, |from| statistics.types_sold_out(from, end(history))),
         availability: statistics.outages.of_fault(index, &statistics.timeline),
         start_seconds: history.from.map(since),
         end_seconds: history.until.map(since),

@@ -8,9 +8,10 @@ use crate::deciding::objectives::ObjectiveOutcome;
 use crate::deciding::program::ProgramResult;
 use crate::deciding::result::{RunResult, RunVerdict, causes};
 use crate::deciding::waivers::{WaiverResult, WaiverState, is_waived};
+use crate::measuring::in_flight::InFlight;
 use crate::measuring::statistics::{self, LoadResult, Statistics};
 use crate::measuring::windows::FaultResult;
-use crate::numbers::count;
+use crate::numbers::{count, counted};
 
 /// A run that sheds more than this share of its undisturbed load did not test its scenario.
 const SHED_SHARE_MAX: f64 = 0.5;
@@ -83,6 +84,24 @@ fn reasons_invalid(statistics: &Statistics) -> Vec<String> {
         ));
     }
     reasons
+}
+
+/// Why a run that lacks the concurrency that its scenario demands is invalid. A sale counts purchase transactions, any other load requests.
+pub(crate) fn too_few_in_flight(result: &RunResult, minimum: u32, is_sale: bool) -> Option<String> {
+    let what = if is_sale { "purchase transaction" } else { "request" };
+    let number = |in_flight: InFlight| if is_sale { in_flight.transactions } else { in_flight.requests };
+    let at_faults = (1..).zip(&result.faults).filter_map(|(position, fault)| Some((position, number(fault.in_flight?))));
+    let (when, lowest) = match at_faults.min_by_key(|(_, in_flight)| *in_flight) {
+        Some((position, lowest)) => (format!("when fault {position} began"), lowest),
+        None => ("at the peak".to_owned(), number(result.load.in_flight_peak?)),
+    };
+    (lowest < minimum.into()).then(|| {
+        format!(
+            "{when}, the load had {} in flight, but load.in_flight_min demands {}; add buyers (load.buyers), or lower the minimum",
+            counted(lowest, what),
+            count(minimum.into())
+        )
+    })
 }
 
 /// The first fault whose turn did not come: what it was to show is open.
@@ -169,6 +188,7 @@ mod tests {
             anomalies: Vec::new(),
             revenue: Vec::new(),
             stock: Vec::new(),
+            sales: None,
         }
     }
 
@@ -200,6 +220,18 @@ mod tests {
 
     fn decided(findings: &[Finding], statistics: &Statistics) -> RunResult {
         decide(&result(findings, &[], &[]), statistics, false, None, None)
+    }
+
+    #[test]
+    fn the_fault_with_the_least_in_flight_decides_and_without_faults_the_peak() {
+        let in_flight = |transactions| Some(InFlight { orders: 900, transactions, requests: 800 });
+        let mut result = RunResult::default();
+        result.load.in_flight_peak = in_flight(700);
+        assert_eq!(too_few_in_flight(&result, 700, true), None);
+        assert!(too_few_in_flight(&result, 701, true).unwrap().starts_with("at the peak, the load had 700 purchase transactions"));
+        result.faults = [None, in_flight(600), in_flight(1)].map(|in_flight| FaultResult { in_flight, ..FaultResult::default() }).into();
+        assert!(too_few_in_flight(&result, 700, true).unwrap().starts_with("when fault 3 began, the load had 1 purchase transaction in"));
+        assert_eq!(too_few_in_flight(&result, 800, false), None);
     }
 
     #[test]

@@ -80,6 +80,9 @@ pub struct RunResult {
     /// Where the parts of the run ran, on Kubernetes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pods: Vec<PodInfo>,
+    /// How much of the stock was sold in the whole run; none without a sale.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tickets: Option<TicketsResult>,
     /// How much load there was.
     pub load: LoadResult,
     /// What its clients could get done: outages and failed requests. None when the counted load sent no request.
@@ -200,6 +203,21 @@ impl RunVerdict {
             Self::ProgramFailed => ("program failed", 7, BAD),
         }
     }
+}
+
+/// How much of the stock was sold, by the purchase records.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct TicketsResult {
+    /// Tickets that exist, of all events.
+    pub stock: u64,
+    /// Tickets sold, less cancelled ones.
+    pub sold: u64,
+    /// Ticket types, of all events.
+    pub types: u64,
+    /// Ticket types whose last ticket was sold.
+    pub types_sold_out: u64,
+    /// Of these, the ones that sold out while a fault was active.
+    pub types_sold_out_in_faults: u64,
 }
 
 /// A member.

@@ -11,6 +11,8 @@ pub struct Terms {
     pub known: Vec<Known>,
     pub arrivals: Arrivals,
     pub buyers: u32,
+    /// The concurrency below which the run is invalid.
+    pub in_flight_min: Option<u32>,
     pub members: Pinning,
     /// Whether tickets are to be sold: then a run without sales has shown nothing.
     pub is_to_sell: bool,

@@ -130,13 +130,22 @@ mod tests {
 
     fn finding(name: &str, anomalies: Vec<AnomalyGroup>) -> Finding {
         let (name, verdict) = (name.to_owned(), Verdict::Violation);
-        Finding { name, verdict, reason: None, evidence: BTreeMap::new(), anomalies, revenue: Vec::new(), stock: Vec::new() }
+        Finding { name, verdict, reason: None, evidence: BTreeMap::new(), anomalies, revenue: Vec::new(), stock: Vec::new(), sales: None }
     }
 
     fn states(until: &str, verdict: Verdict) -> WaiverState {
         let name = "ledger".to_owned();
         let anomalies = if verdict == Verdict::Violation { vec![group(None)] } else { Vec::new() };
-        let finding = Finding { name, verdict, reason: None, evidence: BTreeMap::new(), anomalies, revenue: Vec::new(), stock: Vec::new() };
+        let finding = Finding {
+            name,
+            verdict,
+            reason: None,
+            evidence: BTreeMap::new(),
+            anomalies,
+            revenue: Vec::new(),
+            stock: Vec::new(),
+            sales: None,
+        };
         let known = Known { issue: "etcd#18667".to_owned(), check: "ledger".to_owned(), until: until.to_owned() };
         WaiverResult::all(&[known], &[finding], "2026-11-22T23:30:00Z").remove(0).state
     }

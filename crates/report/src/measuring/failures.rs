@@ -356,7 +356,7 @@ mod tests {
         statistics.observe(&Event::Return(Return { id: CallId { worker: 9, sequence: 1 }, done, outcome: unreachable(), retried: false }));
         let closed = QueryClosed { worker: 3, purpose: Purpose::Board, due: done, sent: done, done, answered: false };
         statistics.observe(&Event::QueryClosed(closed));
-        let line = crate::rendering::facts::failed(&statistics.load(), &[]);
+        let line = crate::rendering::load_lines::failed(&statistics.load(), &[]);
         assert_eq!(line[1..], [&format!("2 × m1: {FULL}"), "1 × a member did not respond in time", "1 × m1 did not respond in time"]);
         assert!(line[0].starts_with("4 of 5 operations"), "{line:?}");
     }
@@ -376,7 +376,7 @@ mod tests {
             done: at,
             answered: false,
         }));
-        assert_eq!(crate::rendering::facts::failed(&statistics.load(), &[])[1], "1 × the connection to m2 failed: h2 protocol error");
+        assert_eq!(crate::rendering::load_lines::failed(&statistics.load(), &[])[1], "1 × the connection to m2 failed: h2 protocol error");
     }
 
     #[test]

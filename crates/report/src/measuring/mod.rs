@@ -2,12 +2,14 @@
 
 pub mod availability;
 pub mod bottleneck;
+pub(crate) mod concurrency;
 pub mod coverage;
 pub(crate) mod delivery;
 pub(crate) mod downtime;
 pub mod drivers;
 pub mod failure_causes;
 pub mod failures;
+pub mod in_flight;
 pub mod latency;
 pub mod obstacles;
 pub(crate) mod outages;

@@ -28,6 +28,15 @@ pub struct SecondResult {
     pub shed: u64,
     /// Operations in flight at the end of the second.
     pub in_flight: u32,
+    /// Orders in flight at the end of the second.
+    #[serde(default)]
+    pub orders_in_flight: u64,
+    /// Purchase transactions in flight at the end of the second.
+    #[serde(default)]
+    pub transactions_in_flight: u64,
+    /// Ticket types that had sold out by the end of the second.
+    #[serde(default)]
+    pub types_sold_out: u64,
     /// Median response time of the operations that were due in this second, milliseconds; none when there were none.
     pub response_p50_ms: Option<f64>,
     /// 99th percentile of the same.
@@ -77,6 +86,10 @@ pub fn seconds(statistics: &Statistics, name: impl Fn(u64) -> Option<String>) ->
         (second.response_p50_ms, second.response_p99_ms) = (percentile(&response, 0.5), percentile(&response, 0.99));
         (second.service_p50_ms, second.service_p99_ms) = (percentile(&service, 0.5), percentile(&service, 0.99));
         let end = load.from + (second.second + 1) * SECOND;
+        let in_flight = statistics.in_flight.at(end.min(load.until));
+        second.orders_in_flight = in_flight.orders;
+        second.transactions_in_flight = in_flight.transactions;
+        second.types_sold_out = statistics.types_sold_out(0, end);
         let leader = statistics.leaders.iter().take_while(|leader| leader.at < end).last();
         second.leader = leader.and_then(|leader| name(leader.member_id));
     }

@@ -15,10 +15,12 @@ use ticketcd_history::releases::MemberReleases;
 use ticketcd_history::{Nanos, OrderKey};
 use ticketcd_judge::explain::Explain;
 
+use crate::measuring::concurrency::{Concurrency, ConcurrencyCurve};
 use crate::measuring::delivery::Deliveries;
 use crate::measuring::downtime::Downtime;
 use crate::measuring::failure_causes::{FailedAttempt, FailedOperations, FailureCause, FailureGroup};
 use crate::measuring::failures::{FailedOperation, FailedRequest, Failure, Failures, RequestError, RequestErrors};
+use crate::measuring::in_flight::InFlight;
 use crate::measuring::latency::Sample;
 use crate::measuring::obstacles::Obstacles;
 use crate::measuring::outages::Outages;
@@ -80,6 +82,9 @@ pub struct LoadResult {
     /// How late operations began, when the scenario sets their moments.
     #[serde(default)]
     pub start_lateness: Option<StartLateness>,
+    /// The most that was in flight at a time.
+    #[serde(default)]
+    pub in_flight_peak: Option<InFlight>,
     /// Orders sold per second, while the load lasted.
     pub purchases_per_second: f64,
     /// Operations per second that succeeded, of all kinds, while the load lasted.
@@ -249,6 +254,11 @@ pub struct Statistics {
     errors: RequestErrors,
     failed_operations: FailedOperations,
     pub(crate) outages: Outages,
+    concurrency: Concurrency,
+    /// What was in flight over time, once all events are observed.
+    pub(crate) in_flight: ConcurrencyCurve,
+    /// When ticket types sold out, once all events are observed. Ascending.
+    sold_out_at: Vec<Nanos>,
     /// What kept the load from happening.
     pub(crate) obstacles: Obstacles,
     /// Operations by the seconds in which they were due and ended: a fault may hit one that was due long before it.
@@ -291,6 +301,7 @@ impl Statistics {
         self.resources.observe(event);
         self.downtime.observe(event);
         self.outages.observe(event, &self.timeline);
+        self.concurrency.observe(event);
         self.deliveries.observe(event);
         self.failures.observe(event);
         self.obstacles.observe(event, &self.timeline);
@@ -338,6 +349,18 @@ impl Statistics {
             }
             _ => {}
         }
+    }
+
+    /// After the last event. When ticket types sold out is known from the checks.
+    pub(crate) fn finish(&mut self, sold_out_at: Vec<Nanos>) {
+        self.in_flight = std::mem::take(&mut self.concurrency).curve();
+        self.sold_out_at = sold_out_at;
+    }
+
+    /// How many ticket types sold out between two moments.
+    pub(crate) fn types_sold_out(&self, from: Nanos, until: Nanos) -> u64 {
+        let before = |moment: Nanos| self.sold_out_at.partition_point(|at| *at < moment);
+        before(until).saturating_sub(before(from)) as u64
     }
 
     /// The end of an order or a cancellation.

@@ -8,6 +8,7 @@ use ticketcd_history::fault::{FaultAction, NotInjected};
 use ticketcd_judge::explain::{self, Explain};
 
 use crate::measuring::availability::AvailabilityResult;
+use crate::measuring::in_flight::InFlight;
 
 pub(crate) const SECOND: Nanos = 1_000_000_000;
 
@@ -33,6 +34,15 @@ pub struct FaultResult {
     /// The longest time without a sale that began while it was in force, seconds: none when nothing was sold before or after.
     #[serde(default)]
     pub without_sales_seconds: Option<f64>,
+    /// What was in flight when it began; none if it was not injected.
+    #[serde(default)]
+    pub in_flight: Option<InFlight>,
+    /// Requests of the load that were in flight at any time while it was active. With none, the fault tested only the recovery.
+    #[serde(default)]
+    pub requests_met: Option<u64>,
+    /// Ticket types whose last ticket was sold while it was active.
+    #[serde(default)]
+    pub types_sold_out: u64,
     /// What it cost the clients; none if it was not injected.
     #[serde(default)]
     pub availability: Option<AvailabilityResult>,

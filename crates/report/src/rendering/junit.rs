@@ -16,7 +16,7 @@ use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
 use crate::deciding::program::ProgramResult;
 use crate::deciding::result::{RunResult, RunVerdict};
 use crate::deciding::waivers::is_waived;
-use crate::rendering::facts::explanations;
+use crate::rendering::facts::{Verbosity, explanations};
 use crate::rendering::program;
 use crate::rendering::summary::verdict_word;
 
@@ -104,7 +104,7 @@ fn check(finding: &Finding, result: &RunResult) -> Case {
         Verdict::Violation => {
             let kinds: Vec<String> = finding.anomalies.iter().map(|group| format!("{} × {}", group.count, group.kind)).collect();
             // Each sentence on a line of its own, however long.
-            let text = explanations(std::slice::from_ref(finding), Screen::plain(usize::MAX));
+            let text = explanations(std::slice::from_ref(finding), Verbosity::Verbose, Screen::plain(usize::MAX));
             Some(Problem { element: FAILURE, kind: "violation".to_owned(), message: kinds.join(", "), text })
         }
     };
@@ -200,6 +200,7 @@ mod tests {
             anomalies: Vec::new(),
             revenue: Vec::new(),
             stock: Vec::new(),
+            sales: None,
         }
     }
 

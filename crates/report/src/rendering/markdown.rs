@@ -4,9 +4,9 @@ use crate::deciding::result::{RunResult, groups};
 use crate::measuring::latency::{Clock, Statistic, Timed};
 use crate::measuring::upgrade;
 use crate::numbers::count;
-use crate::rendering::facts::{checks, group_title, load_table, verdict};
-use crate::rendering::program;
+use crate::rendering::facts::{checks, group_title, verdict};
 use crate::rendering::summary::verdict_word;
+use crate::rendering::{load_lines, program};
 use crate::table::{Outcome, Table, plain};
 
 /// Sentences of an explanation, at most: a step summary is read at a glance.
@@ -20,7 +20,7 @@ pub fn markdown(result: &RunResult) -> String {
     text.extend(program::lines(result).iter().map(|(label, line)| format!("**{label}:** {}\n\n", plain(line))));
     text += &result.coverage.markdown();
     text.extend(ticketcd_judge::explain::store(&result.etcd).iter().map(|sentence| format!("{}\n\n", plain(sentence))));
-    text += &load_table(result).markdown();
+    text += &load_lines::table(result).markdown();
     let is_main = |clock, operation| clock == Clock::Response || matches!(operation, Timed::Delivery(_));
     let steady = result.latency.iter().filter(|line| line.phase == "steady" && is_main(line.clock, line.operation));
     let latency = Table::new(&["response time", "#count", "#p50", "#p95", "#p99", "#max"]).with(steady.map(|line| {

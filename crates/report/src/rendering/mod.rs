@@ -3,12 +3,14 @@
 pub mod canary;
 pub mod comparison;
 pub mod drawing;
+pub(crate) mod evidence_phrases;
 pub mod export;
 pub(crate) mod facts;
 pub(crate) mod files;
 pub(crate) mod html;
 pub mod index;
 pub(crate) mod junit;
+pub(crate) mod load_lines;
 pub(crate) mod markdown;
 pub mod matrix;
 pub mod matrix_page;

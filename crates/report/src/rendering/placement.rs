@@ -11,8 +11,8 @@ use crate::numbers::{counted, milliseconds, percent};
 const LISTED_MAX: usize = 8;
 
 /// Labels, and the parts of what stands behind each.
-pub(crate) fn lines(result: &RunResult) -> [(&'static str, Vec<String>); 3] {
-    [("Drivers", drivers(&result.drivers)), ("Clocks", clocks(&result.drivers).into_iter().collect()), ("Nodes", nodes(&result.pods))]
+pub(crate) fn lines(result: &RunResult) -> [(&'static str, Vec<String>); 2] {
+    [("Drivers", drivers(&result.drivers)), ("Nodes", nodes(&result.pods))]
 }
 
 fn drivers(drivers: &[DriverResult]) -> Vec<String> {
@@ -30,7 +30,8 @@ fn driver(driver: &DriverResult) -> String {
     format!("{}: {}{cpu}{lost}", driver.name, counted(driver.buyers.into(), "buyer"))
 }
 
-fn clocks(drivers: &[DriverResult]) -> Option<String> {
+/// How far the drivers' clocks limit what the checks can detect.
+pub(crate) fn clocks(drivers: &[DriverResult]) -> Option<String> {
     let offset = drivers.iter().filter_map(|driver| driver.clock_offset_ms).map(f64::abs).reduce(f64::max)?;
     let error = drivers.iter().filter_map(|driver| driver.clock_error_ms).reduce(f64::max)?;
     // Each of two calls is widened by up to the whole interval.

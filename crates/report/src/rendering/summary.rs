@@ -1,57 +1,65 @@
-//! The summary on the terminal.
+//! The summary on the terminal. All times count from the start of the run, as in the progress display and in the explanations.
 
 use std::path::Path;
 
 use itertools::Itertools as _;
 use ticketcd_base::printable;
 use ticketcd_base::terminal::{Screen, TITLE};
-use ticketcd_model::Cents;
 
 use crate::deciding::result::{RunResult, RunVerdict};
 use crate::deciding::waivers;
-use crate::measuring::availability::AvailabilityResult;
+use crate::measuring::availability::{AvailabilityResult, Outage};
 use crate::measuring::bottleneck::LimitKind;
 use crate::measuring::latency::{Clock, LatencyFigure, LatencyLine, Statistic, Timed};
+use crate::measuring::statistics::LoadResult;
 use crate::measuring::upgrade;
 use crate::measuring::windows::FaultResult;
-use crate::numbers::{count, counted, whole};
-use crate::rendering::facts::{evidence, explanation, explanations, group_title, load, stale_reads, verdict, whole_run};
-use crate::rendering::{program, synthetic};
+use crate::numbers::{count, counted, money, seconds, whole};
+use crate::rendering::evidence_phrases::evidence;
+use crate::rendering::facts::{explanation, explanations, fault_remarks, group_title, in_flight_cell, stale_reads, verdict};
+use crate::rendering::{load_lines, program, synthetic};
 use crate::table::Table;
 
-/// Faults listed one by one; a crash loop has many more.
+pub use crate::rendering::facts::Verbosity;
+
+/// Faults listed one by one in a verbose summary; a crash loop has many more.
 const FAULTS_MAX: usize = 12;
 
-/// Renders the summary, without its last line.
+/// The same in a normal summary, which is to fit on one screen.
+const FAULT_ROWS_MAX: usize = 6;
+
+/// Renders the summary, without its last line. A run that is unknown or invalid gets the verbose one: the cause is in the details.
 pub fn render(result: &RunResult, screen: Screen) -> String {
+    render_with(result, Verbosity::Normal, screen)
+}
+
+/// The same with a choice of how much it shows.
+pub fn render_with(result: &RunResult, verbosity: Verbosity, screen: Screen) -> String {
+    let is_inconclusive = matches!(result.verdict, RunVerdict::Unknown | RunVerdict::Invalid);
+    let verbosity = if is_inconclusive { Verbosity::Verbose } else { verbosity };
     let mut summary = Summary { result, screen, text: String::new() };
     summary.run();
     summary.program();
-    let shows_nothing = matches!(result.verdict, RunVerdict::Invalid | RunVerdict::ProgramFailed);
-    if result.load.achieved > 0 || !shows_nothing {
-        summary.coverage();
-        summary.load();
-        summary.text.push_str(&explanations(&result.checks, screen));
-        summary.text.extend(program::warnings(result).iter().map(|group| program::explain(group, screen)));
-        summary.capacity();
-        summary.upgrade();
-        summary.faults();
-        summary.latency();
-        summary.objectives();
-        summary.checks();
-        summary.revenue();
-        summary.notes();
+    if result.load.achieved == 0 && matches!(result.verdict, RunVerdict::Invalid | RunVerdict::ProgramFailed) {
+        return summary.text;
+    }
+    summary.text.push_str(&explanations(&result.checks, verbosity, screen));
+    summary.text.extend(program::warnings(result).iter().map(|group| program::explain(group, screen)));
+    summary.overview();
+    match verbosity {
+        Verbosity::Normal => summary.essentials(),
+        Verbosity::Verbose => summary.everything(),
     }
     summary.text
 }
 
-/// The few lines that matter: verdict, load, the first violation, faults.
+/// The few lines for one of several runs: verdict, the first violation, overview, faults.
 pub fn brief(result: &RunResult, screen: Screen) -> String {
     let mut summary = Summary { result, screen, text: String::new() };
     summary.verdict();
-    summary.load();
     summary.violation(None);
-    summary.faults();
+    summary.overview();
+    summary.fault_table();
     summary.text
 }
 
@@ -111,15 +119,53 @@ impl Summary<'_> {
         }
     }
 
+    /// What follows the overview in a normal summary.
+    fn essentials(&mut self) {
+        self.capacity();
+        self.upgrade();
+        self.fault_table();
+        self.objectives();
+        self.text.push('\n');
+        // What was not tested is the last line of the coverage.
+        if let Some((label, line)) = self.result.coverage.lines().pop() {
+            self.label(label, &line);
+        }
+        for (index, note) in self.result.notes.iter().enumerate() {
+            self.label(if index == 0 { "Notes" } else { "" }, note);
+        }
+        self.label("Details", "--verbose, or report.html in the run directory");
+    }
+
+    /// What follows the overview in a verbose summary.
+    fn everything(&mut self) {
+        self.labelled(load_lines::details(self.result));
+        self.capacity();
+        self.upgrade();
+        self.faults();
+        self.latency();
+        self.objectives();
+        self.checks();
+        self.revenue();
+        self.coverage();
+        self.notes();
+    }
+
     fn coverage(&mut self) {
-        for (label, line) in self.result.coverage.lines() {
+        let lines = self.result.coverage.lines();
+        self.text.extend((!lines.is_empty()).then_some('\n'));
+        for (label, line) in lines {
             self.label(label, &line);
         }
     }
 
-    fn load(&mut self) {
-        self.text.push('\n');
-        for (label, parts) in load(self.result) {
+    fn overview(&mut self) {
+        let lines = load_lines::overview(self.result);
+        self.text.extend((!lines.is_empty()).then_some('\n'));
+        self.labelled(lines);
+    }
+
+    fn labelled(&mut self, lines: Vec<load_lines::Line>) {
+        for (label, parts) in lines {
             match parts.as_slice() {
                 [sentence] => self.label(label, sentence),
                 parts => self.text.push_str(&self.screen.wrapped_parts(&format!("  {label:<10}"), parts, " · ")),
@@ -201,10 +247,33 @@ impl Summary<'_> {
         }
     }
 
-    /// The faults. All times count from the start of the run, as in the progress display and in the explanations.
+    /// A row for each fault, and below them what went wrong with any.
+    fn fault_table(&mut self) {
+        let faults = numbered_faults(self.result);
+        if faults.is_empty() {
+            return;
+        }
+        let is_sale = self.result.load.orders() > 0;
+        let in_flight = if is_sale { "orders / purchase transactions" } else { "requests" };
+        self.title("Faults", &format!("with the {in_flight} in flight when each began"));
+        let listed = &faults[..faults.len().min(FAULT_ROWS_MAX)];
+        let rows = listed.iter().map(|(number, fault)| fault_row(*number, fault, &self.result.load));
+        self.table(&Table::new(&["#", "", "#at", "#in flight", "#no write", "#failed"]).with(rows));
+        for (number, fault) in listed {
+            for remark in fault_remarks(fault) {
+                self.line(&format!("    fault {number}: "), remark);
+            }
+        }
+        self.more_faults(faults.len() - listed.len());
+    }
+
+    fn more_faults(&mut self, more: usize) {
+        self.text.extend((more > 0).then(|| format!("    … and {more} more: faults.jsonl\n")));
+    }
+
+    /// The faults with their actions and effects.
     fn faults(&mut self) {
-        let is_step = |number: usize| self.result.upgrade.iter().any(|step| step.fault == number);
-        let faults: Vec<_> = (1..).zip(&self.result.faults).filter(|(number, _)| !is_step(*number)).collect();
+        let faults = numbered_faults(self.result);
         if faults.is_empty() {
             return;
         }
@@ -218,15 +287,17 @@ impl Summary<'_> {
             };
             self.line(&format!("    {number:>2}  {span:<15} "), &what_happened(fault));
             // What was not injected has its reason in the line above.
-            let trouble = fault.trouble.iter().filter(|_| fault.start_seconds.is_some());
+            if fault.start_seconds.is_none() {
+                continue;
+            }
+            let in_flight = fault.in_flight.map(|in_flight| format!("in flight when it began: {}", in_flight.in_words()));
             let cost = fault.availability.as_ref().map(AvailabilityResult::sentence);
-            for effect in fault.effects.iter().chain(trouble).chain(&cost) {
+            let effects = in_flight.iter().chain(&fault.effects).chain(&cost).map(String::as_str);
+            for effect in effects.chain(fault_remarks(fault)) {
                 self.line("                        → ", effect);
             }
         }
-        if faults.len() > FAULTS_MAX {
-            self.text.push_str(&format!("    … and {} more: faults.jsonl\n", faults.len() - FAULTS_MAX));
-        }
+        self.more_faults(faults.len().saturating_sub(FAULTS_MAX));
     }
 
     fn latency(&mut self) {
@@ -281,7 +352,7 @@ impl Summary<'_> {
     }
 
     fn checks(&mut self) {
-        self.title("Checks", &whole_run(self.result));
+        self.title("Checks", &load_lines::whole_run(self.result));
         for finding in &self.result.checks {
             let outcome = waivers::outcome(finding, &self.result.known).on(self.screen);
             let lead = format!("    {outcome} {:<13} ", finding.name.replace('_', " "));
@@ -304,7 +375,7 @@ impl Summary<'_> {
         self.title("Revenue", &format!("by event type, from {sources}"));
         let rows = self.result.revenue.iter().map(|row| {
             let cents = [row.counters_cents, row.records_cents, row.receipts_cents, row.unknown_cents];
-            [row.event_type.clone()].into_iter().chain(cents.map(|cents| Cents(cents).to_string())).take(1 + columns)
+            [row.event_type.clone()].into_iter().chain(cents.map(|cents| money(cents.into()))).take(1 + columns)
         });
         self.table(&Table::new(&["", "#counters", "#records", "#receipts", "#unknown"][..=columns]).with(rows));
     }
@@ -324,6 +395,25 @@ fn split_command(sentence: &str) -> (&str, Option<&str>) {
     let colon = sentence.find(": `");
     let split = colon.and_then(|colon| Some((&sentence[..=colon], sentence[colon..].strip_prefix(": `")?.strip_suffix('`')?)));
     split.map_or((sentence, None), |(sentence, command)| (sentence, Some(command)))
+}
+
+/// The faults with their numbers, without the steps of an upgrade, which have a table of their own.
+fn numbered_faults(result: &RunResult) -> Vec<(usize, &FaultResult)> {
+    let is_step = |number: usize| result.upgrade.iter().any(|step| step.fault == number);
+    (1..).zip(&result.faults).filter(|(number, _)| !is_step(*number)).collect()
+}
+
+fn fault_row(number: usize, fault: &FaultResult, load: &LoadResult) -> [String; 6] {
+    let shown = |cell: Option<String>| cell.unwrap_or_else(|| "–".to_owned());
+    let availability = fault.availability.as_ref();
+    [
+        number.to_string(),
+        format!("{} ({})", fault.kind.replace('_', " "), fault.target),
+        shown(fault.start_seconds.map(|start| seconds(load.began_seconds + start))),
+        shown(fault.in_flight.map(|in_flight| in_flight_cell(in_flight, load))),
+        shown(availability.and_then(|cost| cost.write_outage).map(Outage::length)),
+        shown(availability.map(|cost| count(cost.failed_requests))),
+    ]
 }
 
 /// A fault with what was done, or why nothing was.
@@ -363,12 +453,25 @@ mod tests {
     use crate::deciding::build::describe;
     use crate::deciding::waivers::{WaiverResult, WaiverState};
     use crate::measuring::bottleneck::LimitResult;
-    use crate::measuring::statistics::{LoadResult, RejectedOrders, WarmUpResult};
+    use crate::measuring::statistics::{RejectedOrders, WarmUpResult};
+
+    fn verbose(result: &RunResult, screen: Screen) -> String {
+        render_with(result, Verbosity::Verbose, screen)
+    }
 
     fn finding(name: &str, verdict: Verdict) -> Finding {
         let evidence: BTreeMap<String, u64> = (1..9).map(|number| (format!("things_of_kind_{number}"), 1_000 * number)).collect();
         let reason = Some("a reason that is long enough to need a second line ".repeat(3).trim_end().to_owned());
-        Finding { name: name.to_owned(), verdict, reason, evidence, anomalies: Vec::new(), revenue: Vec::new(), stock: Vec::new() }
+        Finding {
+            name: name.to_owned(),
+            verdict,
+            reason,
+            evidence,
+            anomalies: Vec::new(),
+            revenue: Vec::new(),
+            stock: Vec::new(),
+            sales: None,
+        }
     }
 
     #[test]
@@ -420,7 +523,7 @@ mod tests {
         let shown = |state| {
             let checks = vec![finding("oversell", Verdict::Violation)];
             let result = RunResult { verdict: RunVerdict::Pass, checks, known: vec![waiver(state)], ..describe(RunInfo::default()) };
-            render(&result, Screen::none())
+            verbose(&result, Screen::none())
         };
         let waived = shown(WaiverState::Waived);
         assert!(!waived.contains("No ticket oversold"), "{waived}");
@@ -461,17 +564,13 @@ mod tests {
     #[test]
     fn every_time_counts_from_the_start_of_the_run_and_what_was_not_injected_has_a_reason() {
         let injected = FaultResult {
-            recovered_after_seconds: None,
-            without_sales_seconds: None,
-            availability: None,
             kind: "kill".to_owned(),
             target: "leader".to_owned(),
             members: Vec::new(),
             start_seconds: Some(3.0),
             end_seconds: Some(5.4),
             what_happened: "killed m2".to_owned(),
-            effects: Vec::new(),
-            trouble: None,
+            ..FaultResult::default()
         };
         let reason = Some("the run was interrupted before the fault was due".to_owned());
         let not_injected =
@@ -480,6 +579,16 @@ mod tests {
         let text = render(&RunResult { load, faults: vec![injected, not_injected], ..describe(RunInfo::default()) }, Screen::plain(120));
         assert!(text.contains("1     5.0 – 7.4    kill (leader): killed m2\n"), "{text}");
         assert!(text.contains("2     not injected kill (leader): the run was interrupted before the fault was due\n"), "{text}");
+    }
+
+    #[test]
+    fn a_fault_that_met_no_request_says_so_in_every_summary() {
+        let fault = |requests| FaultResult { start_seconds: Some(1.0), requests_met: Some(requests), ..FaultResult::default() };
+        let result = RunResult { verdict: RunVerdict::Pass, faults: vec![fault(1), fault(0)], ..describe(RunInfo::default()) };
+        assert!(render(&result, Screen::none()).contains("fault 2: it met no request"));
+        for text in [render(&result, Screen::none()), verbose(&result, Screen::none()), brief(&result, Screen::none())] {
+            assert_eq!(text.matches("met no request").count(), 1, "{text}");
+        }
     }
 
     #[test]

@@ -18,6 +18,9 @@ pub struct ScheduledFault {
     /// when that did not come about before the end of the load.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub after_previous: bool,
+    /// Whether it is skipped where the testbed cannot inject it, such as a power loss without FUSE. Otherwise the run is rejected there.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub optional: bool,
     /// The fault to inject.
     pub inject: Inject,
 }
@@ -25,12 +28,12 @@ pub struct ScheduledFault {
 impl ScheduledFault {
     /// A fault at a moment of the steady phase.
     pub fn at(at: Span, inject: Inject) -> Self {
-        Self { at, after_previous: false, inject }
+        Self { at, after_previous: false, optional: false, inject }
     }
 
     /// A fault that comes so long after the recovery from the one before it.
     pub fn after_previous(at: Span, inject: Inject) -> Self {
-        Self { at, after_previous: true, inject }
+        Self { after_previous: true, ..Self::at(at, inject) }
     }
 }
 

@@ -21,10 +21,10 @@ use super::{Demand, NO_SINGLE_LOG, anomaly, find_or_add};
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
-use crate::core::verdict::{Anomaly, Finding};
+use crate::core::verdict::{Anomaly, Finding, TicketSales};
 use crate::shop::replay::{self, ShopChange};
 use ticketcd_history::run_info::{RunInfo, StockLayout};
-use ticketcd_history::{Blob, Revision, seconds};
+use ticketcd_history::{Blob, Nanos, Revision, seconds};
 use ticketcd_model::Keyspace;
 use ticketcd_model::records::{HoldRecord, Purchase};
 
@@ -41,6 +41,11 @@ pub trait StockRule: Send {
 
     /// Why the evidence is not enough, apart from what all checks of the stock need.
     fn lacking(_book: &StockBook) -> Option<String> {
+        None
+    }
+
+    /// How much was sold, if this check reports it.
+    fn sales(_book: &StockBook) -> Option<TicketSales> {
         None
     }
 }
@@ -138,7 +143,7 @@ impl<Rule: StockRule> Check for StockCheck<Rule> {
         ]);
         counts.extend(evidence(Rule::counts(book)));
         let lacking = lacking(book, end).or_else(|| Rule::lacking(book));
-        self.anomalies.into_finding(Rule::CHECK, counts, lacking)
+        Finding { sales: Rule::sales(book), ..self.anomalies.into_finding(Rule::CHECK, counts, lacking) }
     }
 }
 
@@ -184,7 +189,7 @@ impl StockBook {
         }
         for touched in &self.touched {
             let event = &mut self.events[*touched];
-            event.close(revision.revision);
+            event.close(revision.revision, revision.at);
             self.weighed += u64::from(event.settled);
         }
     }
@@ -264,11 +269,11 @@ impl StockBook {
 
 impl EventStock {
     /// After all changes of a revision: checks each sale against the stock it was computed from, and updates the balances.
-    fn close(&mut self, revision: Revision) {
+    fn close(&mut self, revision: Revision, at: Nanos) {
         let owed = self.owed();
         self.settled |= !self.tickets.is_empty() && self.current.is_some() && owed == self.current;
         for ticket in self.tickets.iter_mut().filter(|ticket| ticket.revision == revision) {
-            ticket.close();
+            ticket.close(at);
             if let (true, Some(total), Some(accounted)) = (self.settled, ticket.total, ticket.accounted()) {
                 ticket.balance.weigh(accounted.saturating_sub(total));
             }

@@ -6,7 +6,7 @@ use itertools::Itertools;
 
 use super::conflict::{Conflict, Sale};
 use crate::shop::find_or_add;
-use ticketcd_history::{Blob, Revision};
+use ticketcd_history::{Blob, Nanos, Revision};
 use ticketcd_model::records::Ticket;
 
 /// Sales that are kept per ticket, to find the two that conflict.
@@ -36,6 +36,8 @@ pub(in crate::shop) struct TicketStock {
     pub(in crate::shop) held_in_revision: i64,
     /// Sales in the last revision that are not of this run.
     others_in_revision: i64,
+    /// When its last ticket was sold for the first time.
+    pub(in crate::shop) sold_out_at: Option<Nanos>,
     /// The last sales.
     sales: VecDeque<Sale>,
     pub(super) conflicts: u64,
@@ -133,9 +135,12 @@ impl TicketStock {
         self.sales.push_back(Sale { revision: self.revision, order, user: user.clone(), bought, held, shard: None, before: None, left: 0 });
     }
 
-    /// After all changes of a revision.
-    pub(super) fn close(&mut self) {
+    /// After all changes of a revision, which was delivered `at`.
+    pub(super) fn close(&mut self, at: Nanos) {
         self.account_for_what_was_before();
+        if self.sold_in_revision > 0 && self.total.is_some_and(|total| self.sold() >= total) {
+            self.sold_out_at.get_or_insert(at);
+        }
         self.find_conflict();
         self.sales.drain(..self.sales.len().saturating_sub(RECENT_SALES));
     }

@@ -204,7 +204,7 @@ impl Outages {
 }
 
 /// Whether an application would send the request: the harness sends others for itself.
-fn is_of_load(purpose: Purpose) -> bool {
+pub(super) fn is_of_load(purpose: Purpose) -> bool {
     use Purpose::{Barrier, Defragment, Housekeeping, Invalid, Seed, Settle};
     !matches!(purpose, Seed | Barrier | Housekeeping | Defragment | Settle | Invalid)
 }

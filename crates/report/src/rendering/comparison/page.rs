@@ -9,7 +9,7 @@ use super::side::{SecondLatencies, Side, quantile};
 use crate::deciding::result::RunResult;
 use crate::measuring::latency::tag;
 use crate::measuring::series::SecondResult;
-use crate::rendering::html::{CLASSES, Chart, Line, mean};
+use crate::rendering::html::{CLASSES, Chart, Intervals, Line, mean};
 use crate::rendering::summary::verdict_word;
 use crate::table::{BAD, DOUBTFUL, GOOD, Table};
 
@@ -70,7 +70,7 @@ pub(crate) fn charts(lines: &[Mean<'_>]) -> Vec<Chart> {
         };
         let lines: Vec<Line> = lines.iter().zip(CLASSES).map(line).collect();
         let has_values = lines.iter().flat_map(|line| &line.values).any(Option::is_some);
-        has_values.then(|| Chart::over_time(id, title, unit, lines, Vec::new()))
+        has_values.then(|| Chart::over_time(id, title, unit, Intervals::seconds_from(0.0), lines, Vec::new()))
     };
     OF_PURCHASES.iter().chain(of_others).filter_map(chart).collect()
 }

@@ -9,6 +9,9 @@ use crate::numbers::count;
 /// Places with a text of their own, at most: a long run has several seconds in each.
 const PLACES_MAX: usize = 600;
 
+/// Labels of the horizontal axis, at most.
+const TICKS_MAX: u32 = 20;
+
 /// Intervals of the vertical axis, about.
 const STEPS: f64 = 4.0;
 
@@ -31,7 +34,24 @@ impl Line {
 pub(crate) struct Band {
     pub(crate) from: f64,
     pub(crate) to: f64,
+    /// A word or two above the band.
+    pub(crate) label: String,
+    /// What appears on hover.
     pub(crate) text: String,
+}
+
+/// The time that the values of a chart cover, in seconds since the run began.
+#[derive(Clone, Copy)]
+pub(crate) struct Intervals {
+    pub(crate) start: f64,
+    /// The length of the interval of each value.
+    pub(crate) each: f64,
+}
+
+impl Intervals {
+    pub(crate) fn seconds_from(start: f64) -> Self {
+        Self { start, each: 1.0 }
+    }
 }
 
 /// The classes of lines that cannot be named in advance, such as the rows of a matrix.
@@ -54,16 +74,20 @@ const WIDTH: f64 = 880.0;
 const HEIGHT: f64 = 220.0;
 const LEFT: f64 = 64.0;
 const RIGHT: f64 = 864.0;
-const TOP: f64 = 12.0;
+const TOP: f64 = 24.0;
 const BOTTOM: f64 = 192.0;
+
+/// The width of a letter of a label, about.
+const LETTER: f64 = 7.0;
 
 /// Where a label is, and what it says.
 type Tick = (f64, String);
 
-/// The horizontal axis, from 0.
+/// The horizontal axis.
 struct Axis {
     /// What the values are listed by.
     heading: &'static str,
+    start: f64,
     end: f64,
     places: Vec<Place>,
     ticks: Vec<Tick>,
@@ -78,27 +102,23 @@ struct Place {
 }
 
 impl Chart {
-    /// Draws lines over time. All of them have as many values as there are seconds.
-    pub(crate) fn over_time(id: &str, title: &str, unit: &'static str, lines: Vec<Line>, bands: Vec<Band>) -> Self {
-        Self::over_intervals(id, title, unit, 1.0, lines, bands)
-    }
-
-    /// The same with a value for each interval of so many seconds.
-    pub(crate) fn over_intervals(id: &str, title: &str, unit: &'static str, seconds: f64, mut lines: Vec<Line>, bands: Vec<Band>) -> Self {
+    /// Draws lines over time. All of them have a value for each interval.
+    pub(crate) fn over_time(id: &str, title: &str, unit: &'static str, time: Intervals, mut lines: Vec<Line>, bands: Vec<Band>) -> Self {
         let intervals = lines.iter().map(|line| line.values.len()).max().unwrap_or(0);
         let bucket = intervals.div_ceil(PLACES_MAX).max(1);
         lines.iter_mut().for_each(|line| line.values = line.values.chunks(bucket).map(mean).collect());
-        let moment = |interval: usize| (interval as f64 * seconds * 10.0).round() / 10.0;
+        let moment = |interval: usize| time.start + interval as f64 * time.each;
+        let shown = |at: f64| (at * 10.0).round() / 10.0;
         let place = |first: usize| {
             let from = moment(first);
             let to = moment((first + bucket).min(intervals));
-            let label = if bucket == 1 { format!("{from} s") } else { format!("{from} to {} s", moment(first + bucket)) };
+            let label = if bucket == 1 { format!("{} s", shown(from)) } else { format!("{} to {} s", shown(from), shown(to)) };
             Place { label, at: f64::midpoint(from, to), from, to }
         };
-        let end = moment(intervals).max(1.0);
+        let end = moment(intervals).max(time.start + 1.0);
         let places = (0..intervals).step_by(bucket).map(place).collect();
-        let axis = Axis { heading: "Second", end, places, ticks: ticks(nice_step(end / 10.0).max(1.0), end, " s") };
-        Self::new(id, title, unit, axis, lines, bands)
+        let ticks = ticks(nice_step((end - time.start) / 10.0).max(1.0), time.start, end, " s");
+        Self::new(id, title, unit, Axis { heading: "Second", start: time.start, end, places, ticks }, lines, bands)
     }
 
     /// Draws latencies over rates, operations a second, in ascending order.
@@ -108,7 +128,7 @@ impl Chart {
         let borders = [0.0].into_iter().chain(rates.windows(2).map(|pair| f64::midpoint(pair[0], pair[1]))).chain([end]);
         let place = |(rate, (from, to)): (&f64, _)| Place { label: format!("{}/s", number(*rate)), at: *rate, from, to };
         let places = rates.iter().zip(borders.tuple_windows()).map(place).collect();
-        let axis = Axis { heading: "Offered", end, places, ticks: ticks(nice_step(end / 8.0), end, "/s") };
+        let axis = Axis { heading: "Offered", start: 0.0, end, places, ticks: ticks(nice_step(end / 8.0), 0.0, end, "/s") };
         Self::new(id, title, " ms", axis, lines, bands)
     }
 
@@ -126,7 +146,7 @@ impl Chart {
         });
         let ticks = (0..12).map(|power| (f64::from(power), 100.0 - 10_f64.powi(2 - power))).chain([(rarity(50.0), 50.0)]);
         let ticks = ticks.filter(|(at, _)| *at <= end).map(|(at, percentile)| (at, percent(percentile))).collect();
-        let axis = Axis { heading: "Percentile", end, places: places.collect(), ticks };
+        let axis = Axis { heading: "Percentile", start: 0.0, end, places: places.collect(), ticks };
         let lines = lines.iter().map(|(name, class, spectrum)| {
             let value = |wanted: &f64| spectrum.points.iter().find(|point| point.percentile == *wanted).map(|point| point.ms);
             Line::new(name, class, percentiles.iter().map(value))
@@ -141,7 +161,22 @@ impl Chart {
 
     /// Where a point of the horizontal axis is in the picture.
     fn x(&self, at: &f64) -> f64 {
-        LEFT + (RIGHT - LEFT) * (at / self.axis.end).clamp(0.0, 1.0)
+        LEFT + (RIGHT - LEFT) * ((at - self.axis.start) / (self.axis.end - self.axis.start)).clamp(0.0, 1.0)
+    }
+
+    /// Where the label of each band begins. One that would run into the label before it is left out.
+    fn band_labels(&self) -> Vec<(f64, &str)> {
+        let mut labels = Vec::new();
+        let mut free_from = 0.0;
+        for band in self.bands.iter().sorted_by(|one, other| one.from.total_cmp(&other.from)) {
+            let width = LETTER * band.label.chars().count() as f64;
+            let x = self.x(&band.from).min(WIDTH - width);
+            if x >= free_from {
+                labels.push((x, band.label.as_str()));
+                free_from = x + width + LETTER;
+            }
+        }
+        labels
     }
 
     fn width(&self, from: &f64, to: &f64, least: f64) -> f64 {
@@ -163,9 +198,11 @@ impl Chart {
     }
 }
 
-/// Labels of an axis from 0 to its end.
-fn ticks(step: f64, end: f64, unit: &str) -> Vec<Tick> {
-    (0..).map(|index| f64::from(index) * step).take_while(|at| *at <= end).map(|at| (at, format!("{}{unit}", number(at)))).collect()
+/// Labels of an axis at the multiples of a step.
+fn ticks(step: f64, start: f64, end: f64, unit: &str) -> Vec<Tick> {
+    let first = (start / step).ceil();
+    let multiples = (0..TICKS_MAX).map(|index| (first + f64::from(index)) * step).take_while(|at| *at <= end);
+    multiples.map(|at| (at, format!("{}{unit}", number(at)))).collect()
 }
 
 /// The vertical axis: round steps, with 0 on it.
@@ -268,7 +305,14 @@ mod tests {
     fn a_long_run_is_drawn_in_at_most_so_many_columns() {
         let values = (0..10_000).map(|second| Some(f64::from(second % 7))).collect();
         let lines = vec![Line { name: "sold".into(), class: "a", values }];
-        let chart = Chart::over_time("c", "Sales", "/s", lines, vec![Band { from: 5.0, to: 9.0, text: "kill".to_owned() }]);
+        let chart = Chart::over_time(
+            "c",
+            "Sales",
+            "/s",
+            Intervals::seconds_from(0.0),
+            lines,
+            vec![Band { from: 5.0, to: 9.0, label: "kill".to_owned(), text: "kill".to_owned() }],
+        );
         let (columns, rows) = columns_and_rows(&chart);
         assert!((1..=PLACES_MAX).contains(&columns) && rows == columns);
         let svg = chart.render().unwrap();
@@ -277,9 +321,21 @@ mod tests {
     }
 
     #[test]
+    fn time_counts_from_the_start_of_the_run_and_labels_do_not_overlap() {
+        let band = |from: f64, label: &str| Band { from, to: from + 1.0, label: label.to_owned(), text: String::new() };
+        let lines = vec![Line::new("sold", "one", (0..10).map(|_| Some(1.0)))];
+        let bands = vec![band(16.0, "1 kill"), band(16.1, "2 pause"), band(20.0, "3 partition")];
+        let chart = Chart::over_time("c", "Sales", "", Intervals::seconds_from(14.6), lines, bands);
+        assert_eq!(chart.axis.ticks.first().map(|(_, label)| label.as_str()), Some("15 s"));
+        assert_eq!((chart.x(&14.6), chart.x(&24.6).round()), (LEFT, RIGHT));
+        assert_eq!(chart.band_labels().iter().map(|(_, label)| *label).collect::<Vec<_>>(), ["1 kill", "3 partition"]);
+        assert!(chart.render().unwrap().contains("15.6 s: sold 1"));
+    }
+
+    #[test]
     fn what_is_below_zero_is_drawn_below_zero() {
         let lines = vec![Line { name: "residual".into(), class: "one", values: vec![Some(0.0), Some(-49.9), Some(10.0)] }];
-        let chart = Chart::over_time("c", "Residual", "", lines, Vec::new());
+        let chart = Chart::over_time("c", "Residual", "", Intervals::seconds_from(0.0), lines, Vec::new());
         let labels: Vec<String> = chart.scale.ticks().into_iter().map(|(_, label)| label).collect();
         assert_eq!(labels, ["-60", "-40", "-20", "0", "20"]);
         assert!(chart.render().unwrap().contains("1 s: residual -50"));
@@ -303,7 +359,14 @@ mod tests {
 
     #[test]
     fn no_second_makes_an_empty_chart() {
-        let chart = Chart::over_time("c", "Sales", "/s", vec![Line { name: "sold".into(), class: "a", values: Vec::new() }], Vec::new());
+        let chart = Chart::over_time(
+            "c",
+            "Sales",
+            "/s",
+            Intervals::seconds_from(0.0),
+            vec![Line { name: "sold".into(), class: "a", values: Vec::new() }],
+            Vec::new(),
+        );
         assert!(!chart.render().unwrap().contains("NaN"));
     }
 }

@@ -4,7 +4,7 @@ mod chart;
 mod evidence;
 mod run;
 
-pub(crate) use chart::{Band, CLASSES, Chart, Line, mean, nice_step};
+pub(crate) use chart::{Band, CLASSES, Chart, Intervals, Line, mean, nice_step};
 pub(crate) use run::Page;
 
 /// The version that wrote a page.

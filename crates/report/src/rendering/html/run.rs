@@ -6,17 +6,18 @@ use itertools::Itertools as _;
 use ticketcd_judge::checks::check_infos;
 use ticketcd_judge::core::verdict::{AnomalyGroup, EventStock, Finding, StockSecond};
 use ticketcd_judge::known_defects::KnownDefect;
-use ticketcd_model::Cents;
 
 use super::evidence::{self, Lanes};
-use super::{Band, CLASSES, Chart, Line};
+use super::{Band, CLASSES, Chart, Intervals, Line};
 use crate::deciding::result::RunResult;
 use crate::measuring::availability::{AvailabilityResult, RequestCounts};
 use crate::measuring::latency::{Clock, LatencyFigure, LatencyLine, Spectrum, Statistic, Timed, clock_name};
 use crate::measuring::rate_search::CapacityStep;
 use crate::measuring::series::SecondResult;
 use crate::measuring::windows::FaultResult;
-use crate::numbers::{count, counted, milliseconds, rate, seconds};
+use crate::numbers::{count, counted, milliseconds, money, rate, seconds, whole};
+use crate::rendering::facts::{fault_remarks, in_flight_cell};
+use crate::rendering::load_lines::{receipts_cents, revenue_by_source, sold_out};
 use crate::rendering::surroundings::Surroundings;
 use crate::table::Table;
 
@@ -49,16 +50,71 @@ const LATENCY: [Curve; 3] = [
 ];
 const WAITING: [Curve; 2] =
     [("in flight", "one", |second| Some(f64::from(second.in_flight))), ("shed", "two", |second| Some(second.shed as f64))];
+const BUYING: [Curve; 2] = [
+    ("orders", "one", |second| Some(second.orders_in_flight as f64)),
+    ("purchase transactions", "two", |second| Some(second.transactions_in_flight as f64)),
+];
+const SOLD_OUT: [Curve; 1] = [("sold out", "one", |second| Some(second.types_sold_out as f64))];
+
+/// A figure at the top of the page: its name, its value, and a remark.
+type Figure = (&'static str, String, String);
 
 impl Page<'_> {
+    /// A time of the result, which counts from the start of the measurement window, on the clock of the page: since the run began.
+    fn since_start(&self, seconds: f64) -> f64 {
+        self.result.load.began_seconds + seconds
+    }
+
     /// The faults, as they are marked in charts over time.
     fn bands(&self) -> Vec<Band> {
-        let band = |fault: &FaultResult| {
+        let band = |(number, fault): (usize, &FaultResult)| {
             let cost = fault.availability.as_ref().map(|availability| format!("; {}", availability.sentence())).unwrap_or_default();
-            let text = format!("{}. {}{cost}", fault_name(fault), fault.what_happened);
-            Some(Band { from: fault.start_seconds?, to: fault.end_seconds.unwrap_or(f64::MAX), text })
+            Some(Band {
+                from: self.since_start(fault.start_seconds?),
+                to: fault.end_seconds.map_or(f64::MAX, |end| self.since_start(end)),
+                label: format!("{number} {}", fault.kind.replace('_', " ")),
+                text: format!("{}. {}{cost}", fault_name(fault), fault.what_happened),
+            })
         };
-        self.result.faults.iter().filter_map(band).collect()
+        (1..).zip(&self.result.faults).filter_map(band).collect()
+    }
+
+    fn by_second(&self, id: &str, title: &str, unit: &'static str, lines: Vec<Line>) -> Chart {
+        Chart::over_time(id, title, unit, Intervals::seconds_from(self.since_start(0.0)), lines, self.bands())
+    }
+
+    fn of_series(&self, id: &str, title: &str, unit: &'static str, curves: &[Curve]) -> Chart {
+        let lines = curves.iter().map(|(name, class, value)| Line::new(name, class, self.result.series.iter().map(value)));
+        self.by_second(id, title, unit, lines.collect())
+    }
+
+    fn of_stock(&self, id: &str, title: &str, value: fn(&StockSecond) -> f64) -> Option<Chart> {
+        let lines = self.result.stock.iter().zip(CLASSES).map(|(stock, class)| self.stock_line(stock, class, value));
+        (!self.result.stock.is_empty()).then(|| self.by_second(id, title, "", lines.collect()))
+    }
+
+    /// The charts that show the run at a glance: what was in flight, what got done, and how the stock ran out.
+    fn timeline(&self) -> Vec<Chart> {
+        let in_flight = if self.has_no_shop() { self.waiting() } else { self.of_series("in-flight", "In flight", "", &BUYING) };
+        let throughput = self.of_series("throughput", "Operations per second", "", &THROUGHPUT[usize::from(self.has_no_shop())..]);
+        let is_any_sold_out = self.result.tickets.as_ref().is_some_and(|tickets| tickets.types_sold_out > 0);
+        let sold_out = is_any_sold_out.then(|| self.of_series("sold-out", "Ticket types", "", &SOLD_OUT));
+        let left = self.of_stock("stock-left", "Tickets left of the events that sold most", |second| second.left as f64);
+        [in_flight, throughput].into_iter().chain(sold_out).chain(left).collect()
+    }
+
+    /// The other charts over time.
+    fn details_over_time(&self) -> Vec<Chart> {
+        let latency = self.of_series("latency", "Latency of the operations that were due in each second", " ms", &LATENCY);
+        let waiting = (!self.has_no_shop()).then(|| self.waiting());
+        let sold = self.of_stock("stock-sold", "Tickets sold of the events that sold most", |second| second.sold as f64);
+        let title = "Revenue by the stock counters less revenue by the purchase records";
+        let residual = self.of_stock("residual", title, |second| second.residual_cents as f64 / 100.0).filter(|_| self.has_residual());
+        [self.availability(), Some(latency), waiting, sold, residual].into_iter().flatten().collect()
+    }
+
+    fn waiting(&self) -> Chart {
+        self.of_series("waiting", "Operations in flight, and shed because every buyer was busy", "", &WAITING)
     }
 
     /// Successful and failed requests in intervals that are short enough for an election to show.
@@ -73,44 +129,8 @@ impl Page<'_> {
         let reads = line("linearizable reads", "three", |counts| counts.reads);
         let failed = line("failed", "two", |counts| counts.failed);
         let title = format!("Requests per second, in intervals of {}", milliseconds(length * 1e3));
-        Some(Chart::over_intervals(
-            "availability",
-            &title,
-            "",
-            length,
-            [writes, reads, failed].into_iter().flatten().collect(),
-            self.bands(),
-        ))
-    }
-
-    fn over_time(&self) -> [Chart; 3] {
-        let chart = |id, title, unit, curves: &[Curve]| {
-            let lines = curves.iter().map(|(name, class, value)| Line::new(name, class, self.result.series.iter().map(value)));
-            Chart::over_time(id, title, unit, lines.collect(), self.bands())
-        };
-        [
-            chart("throughput", "Operations per second", "", &THROUGHPUT[usize::from(self.has_no_shop())..]),
-            chart("latency", "Latency of the operations that were due in each second", " ms", &LATENCY),
-            chart("waiting", "Operations in flight, and shed because every buyer was busy", "", &WAITING),
-        ]
-    }
-
-    /// What was left and sold of the events that sold most, and the revenue that is unaccounted for, if any is.
-    fn stock(&self) -> Vec<Chart> {
-        let chart = |id, title, value: fn(&StockSecond) -> f64| {
-            let lines = self.result.stock.iter().zip(CLASSES).map(|(stock, class)| self.stock_line(stock, class, value));
-            Chart::over_time(id, title, "", lines.collect(), self.bands())
-        };
-        let mut charts = Vec::new();
-        if !self.result.stock.is_empty() {
-            charts.push(chart("stock-left", "Tickets left", |second| second.left as f64));
-            charts.push(chart("stock-sold", "Tickets sold", |second| second.sold as f64));
-        }
-        if self.has_residual() {
-            let title = "Revenue by the stock counters less revenue by the purchase records";
-            charts.push(chart("residual", title, |second| second.residual_cents as f64 / 100.0));
-        }
-        charts
+        let intervals = Intervals { start: self.since_start(0.0), each: length };
+        Some(Chart::over_time("availability", &title, "", intervals, [writes, reads, failed].into_iter().flatten().collect(), self.bands()))
     }
 
     fn has_residual(&self) -> bool {
@@ -121,8 +141,7 @@ impl Page<'_> {
         // The buyers of a user's program are not recorded.
         let columns = if self.result.program.is_some() { 3 } else { 4 };
         let rows = self.result.revenue.iter().map(|row| {
-            let receipts = row.receipts_cents + row.unknown_cents + row.other_cents;
-            let [counters, records, receipts] = [row.counters_cents, row.records_cents, receipts].map(|cents| Cents(cents).to_string());
+            let [counters, records, receipts] = [row.counters_cents.into(), row.records_cents.into(), receipts_cents(row)].map(money);
             [row.event_type.clone(), counters, records, receipts].into_iter().take(columns)
         });
         Table::new(&["event type", "#by counters", "#by records", "#by receipts"][..columns]).with(rows)
@@ -138,7 +157,12 @@ impl Page<'_> {
         let p50 = Line::new("response p50", "one", steps.iter().map(|step| step.p50_ms));
         let p99 = Line::new("response p99", "two", steps.iter().map(|step| step.p99_ms));
         let rates: Vec<f64> = steps.iter().map(|step| step.offered_per_second).collect();
-        let bands = capacity.missed_at_per_second.map(|from| Band { from, to: f64::MAX, text: "missed".to_owned() });
+        let bands = capacity.missed_at_per_second.map(|from| Band {
+            from,
+            to: f64::MAX,
+            label: "missed".to_owned(),
+            text: "an SLO was missed".to_owned(),
+        });
         Some(Chart::over_rates("capacity", "Latency by the offered rate", &rates, vec![p50, p99], Vec::from_iter(bands)))
     }
 
@@ -147,8 +171,33 @@ impl Page<'_> {
         self.result.load.orders() == 0 && self.result.load.achieved > 0
     }
 
-    /// What a manager asks first: how fast, how slow for the unlucky, and for how long not at all.
-    fn figures(&self) -> Vec<(&'static str, String, String)> {
+    fn tickets(&self) -> Option<Figure> {
+        let tickets = self.result.tickets.as_ref()?;
+        let remark = [format!("of {}", count(tickets.stock))].into_iter().chain(sold_out(tickets)).join("; ");
+        Some(("Tickets sold", count(tickets.sold), remark))
+    }
+
+    fn total_revenue(&self) -> Option<Figure> {
+        let sources = revenue_by_source(self.result);
+        let ((first, cents), others) = sources.split_first()?;
+        let remark = if others.iter().all(|(_, other)| other == cents) {
+            format!("the same by {}", sources.iter().map(|(source, _)| source).join(", by "))
+        } else {
+            format!("by {first}, but {}", others.iter().map(|(source, cents)| format!("{} by {source}", money(*cents))).join(" and "))
+        };
+        Some(("Revenue", money(*cents), remark))
+    }
+
+    fn concurrency(&self) -> Option<Figure> {
+        let peak = self.result.load.in_flight_peak?;
+        Some(match peak.orders {
+            0 => ("Requests in flight", count(peak.requests), "at the peak".to_owned()),
+            orders => ("Transactions in flight", count(peak.transactions), format!("at the peak; up to {}", counted(orders, "order"))),
+        })
+    }
+
+    /// The first questions about a run, in the order of the summary: how much was sold, how fast, and under how much concurrency.
+    fn figures(&self) -> Vec<Figure> {
         let RunResult { load, latency, capacity, .. } = self.result;
         let dash = || "–".to_owned();
         let p99 = |line: Option<&LatencyLine>| line.map_or_else(dash, |line| line.figure(Statistic::P99).with_unit());
@@ -159,17 +208,16 @@ impl Page<'_> {
             None => ("Orders sold", rate(load.purchases_per_second), in_load(load.sold)),
         };
         let slowest = self.result.steady_main(Clock::Response);
-        let of_slowest = slowest
-            .map(|line| format!("{}: median {}, longest {}", line.operation.name(), milliseconds(line.p50_ms), milliseconds(line.max_ms)));
+        let of_slowest =
+            slowest.map(|line| format!("{}: p50 {}, max {}", line.operation.name(), milliseconds(line.p50_ms), milliseconds(line.max_ms)));
         let (outage, when) = match self.result.availability.as_ref().and_then(|availability| availability.whole.write_outage) {
-            Some(outage) => (outage.length(), format!("from {} on", seconds(outage.start_seconds))),
+            Some(outage) => (outage.length(), format!("from {} on", seconds(self.since_start(outage.start_seconds)))),
             None => (dash(), "the load sent no write".to_owned()),
         };
-        let mut figures = vec![
-            throughput,
-            ("Response time, p99", p99(slowest), of_slowest.unwrap_or_default()),
-            ("Longest time without a write", outage, when),
-        ];
+        let mut figures: Vec<Figure> = self.tickets().into_iter().chain(self.total_revenue()).collect();
+        figures.extend([throughput, ("Response time, p99", p99(slowest), of_slowest.unwrap_or_default())]);
+        figures.extend(self.concurrency());
+        figures.push(("Longest time without a write", outage, when));
         if self.has_no_shop() {
             let delivery = latency.iter().find(|line| line.operation == Timed::Delivery(None));
             let remark = delivery.map(|line| format!("median {}, on all members", milliseconds(line.p50_ms)));
@@ -190,18 +238,27 @@ impl Page<'_> {
 
     fn faults(&self) -> Table {
         let shown = |value: Option<String>| value.unwrap_or_else(|| "–".to_owned());
-        let at = |moment: Option<f64>| shown(moment.map(|at| format!("{at:.1} s")));
+        let at = |moment: Option<f64>| shown(moment.map(|at| seconds(self.since_start(at))));
         let took = |length: Option<f64>| shown(length.map(|length| milliseconds(length * 1e3)));
-        let rows = self.result.faults.iter().map(|fault| {
-            let happened = Some(&fault.what_happened).filter(|happened| !happened.is_empty());
-            let sentences = happened.into_iter().chain(&fault.effects).chain(&fault.trouble).join("\n");
+        let rows = (1..).zip(&self.result.faults).map(|(number, fault): (usize, _)| {
             let [from, until] = [fault.start_seconds, fault.end_seconds].map(at);
             let [writes, reads] = fault.availability.as_ref().unwrap_or(&AvailabilityResult::default()).outage_cells();
             let failed = shown(fault.availability.as_ref().map(|availability| count(availability.failed_requests)));
-            [fault_name(fault), from, until, took(fault.recovered_after_seconds), writes, reads, failed, sentences]
+            let in_flight = shown(fault.in_flight.map(|in_flight| in_flight_cell(in_flight, &self.result.load)));
+            let name = format!("{number} {}", fault_name(fault));
+            [name, from, until, in_flight, took(fault.recovered_after_seconds), writes, reads, failed]
         });
-        let headings = ["fault", "#from", "#until", "#recovery", "#no write", "#no read", "#failed", "what happened"];
-        Table::new(&headings).named("faults").with(rows)
+        let headings = ["fault", "#from", "#until", "#in flight", "#recovery", "#no write", "#no read", "#failed"];
+        Table::new(&headings).with(rows)
+    }
+
+    /// What was done in each fault and what followed, with its number.
+    fn fault_accounts(&self) -> Vec<(usize, String)> {
+        let account = |fault: &FaultResult| {
+            let done = Some(&fault.what_happened).filter(|done| !done.is_empty());
+            done.into_iter().chain(&fault.effects).map(String::as_str).chain(fault_remarks(fault)).join(" · ")
+        };
+        (1..).zip(self.result.faults.iter().map(account)).collect()
     }
 
     /// What was left or sold of an event at the end of each second of the load.
@@ -251,7 +308,8 @@ impl Page<'_> {
     /// The leaders, each with the second from which on it was known.
     fn leaders(&self) -> String {
         let known = self.result.series.iter().filter_map(|second| Some((second.second, second.leader.as_deref()?)));
-        known.dedup_by(|(_, one), (_, next)| one == next).map(|(from, leader)| format!("{leader} from {} s", count(from))).join(", ")
+        let changes = known.dedup_by(|(_, one), (_, next)| one == next);
+        changes.map(|(from, leader)| format!("{leader} from {} s", whole(self.since_start(from as f64)))).join(", ")
     }
 
     fn environment(&self) -> Table {
@@ -314,7 +372,7 @@ mod tests {
             without_sales_seconds: Some(1.3),
             availability: Some(cost.clone()),
             effects: vec!["m2 became the leader".to_owned()],
-            trouble: None,
+            ..FaultResult::default()
         };
         let scenario = "flash-sale".to_owned();
         let at = |second, left, residual_cents| StockSecond { second, left, sold: 100 - left, residual_cents };
@@ -369,6 +427,16 @@ mod tests {
         ] {
             assert!(page.contains(part), "{part} is not in the page");
         }
+    }
+
+    #[test]
+    fn the_timeline_comes_before_the_checks_and_has_the_clock_of_the_summary() {
+        let mut result = result();
+        result.load.began_seconds = 20.0;
+        let page = Page { result: &result, surroundings: &[] }.to_string();
+        let parts = ["What was found", "id=\"in-flight\"", ">1 kill</text>", "id=\"stock-left\"", ">24.6 s</td>", "<h2>Checks</h2>"];
+        assert!(parts.map(|part| page.find(part).unwrap_or_else(|| panic!("{part} is not in the page"))).is_sorted());
+        assert!(page.contains("from 24.6 s on") && page.contains("25 s: sold 0") && page.contains("m2 from 25 s"));
     }
 
     /// What etcd, a scenario or a script wrote is text on the page and never markup, and nothing is loaded from anywhere.

@@ -200,7 +200,10 @@ fn security(settings: &External) -> Result<Security, ExternalError> {
 }
 
 /// The password: from the first line of a file, or from the environment. It is never an argument and never in a record.
-fn password(user: &str, file: Option<&Path>) -> Result<String, ExternalError> {
+///
+/// # Errors
+/// When the file cannot be read, or without a file when no variable has it.
+pub fn password(user: &str, file: Option<&Path>) -> Result<String, ExternalError> {
     let Some(path) = file else {
         // As for `etcdctl`: alone, or behind the user's name and a colon.
         let behind_name = |variable: String| variable.split_once(':').filter(|(name, _)| *name == user).map(|(_, text)| text.to_owned());

@@ -19,6 +19,7 @@ use ticketcd_history::run_info::Gateway;
 
 pub use super::error::ExternalError;
 pub use super::settings::external::{External, Maintenance};
+pub use cluster::password;
 pub(super) use cluster::prepare;
 pub use discovery::Notice;
 pub use preflight::FoundMember;

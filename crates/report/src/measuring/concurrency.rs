@@ -1,0 +1,208 @@
+//! How many orders, purchase transactions and requests were in flight, counted from the timestamps in the history.
+//!
+//! Something is in flight from when its client began it until the client had the outcome or gave up. The counts are exact at every full
+//! millisecond, whatever the order of the events.
+
+use itertools::Itertools as _;
+use rustc_hash::FxHashMap;
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::call::Invoke;
+use ticketcd_history::event::Event;
+use ticketcd_history::{Nanos, OrderKey};
+
+use crate::measuring::in_flight::InFlight;
+use crate::measuring::outages::is_of_load;
+use crate::measuring::windows::{SECOND, Window};
+
+const RESOLUTION: Nanos = SECOND / 1_000;
+
+/// How the counts changed within a millisecond.
+#[derive(Clone, Copy, Debug, Default)]
+struct Change {
+    orders: i32,
+    transactions: i32,
+    requests: i32,
+    requests_sent: u32,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct OpenRequest {
+    sent: Nanos,
+    is_purchase_transaction: bool,
+}
+
+/// Gathers the beginnings and ends of orders and requests from the event stream.
+#[derive(Debug, Default)]
+pub(crate) struct Concurrency {
+    /// When each open order began.
+    orders: FxHashMap<OrderKey, Nanos>,
+    /// By worker: its calls follow each other.
+    requests: FxHashMap<u32, OpenRequest>,
+    /// By the full millisecond at which they first count.
+    changes: FxHashMap<u64, Change>,
+}
+
+impl Concurrency {
+    pub(crate) fn observe(&mut self, event: &Event) {
+        match event {
+            Event::OrderPlaced(placed) if !self.orders.contains_key(&placed.order) => {
+                self.orders.insert(placed.order, placed.sent);
+                self.change(placed.sent).orders += 1;
+            }
+            Event::OrderClosed(closed) => {
+                if let Some(sent) = self.orders.remove(&closed.order) {
+                    self.change(closed.done.max(sent)).orders -= 1;
+                }
+            }
+            Event::Invoke(invoke) => {
+                // A call that was dropped has no return.
+                self.end_request(invoke.id.worker, invoke.sent);
+                if is_of_load(invoke.purpose) {
+                    self.begin_request(invoke);
+                }
+            }
+            Event::Return(returned) => self.end_request(returned.id.worker, returned.done),
+            _ => {}
+        }
+    }
+
+    fn begin_request(&mut self, invoke: &Invoke) {
+        let is_purchase_transaction = invoke.purpose == Purpose::Purchase && !invoke.orders.is_empty() && invoke.request.may_write();
+        self.requests.insert(invoke.id.worker, OpenRequest { sent: invoke.sent, is_purchase_transaction });
+        let change = self.change(invoke.sent);
+        change.requests += 1;
+        change.requests_sent += 1;
+        change.transactions += i32::from(is_purchase_transaction);
+    }
+
+    fn end_request(&mut self, worker: u32, done: Nanos) {
+        let Some(request) = self.requests.remove(&worker) else { return };
+        let change = self.change(done.max(request.sent));
+        change.requests -= 1;
+        change.transactions -= i32::from(request.is_purchase_transaction);
+    }
+
+    fn change(&mut self, at: Nanos) -> &mut Change {
+        self.changes.entry(at.div_ceil(RESOLUTION)).or_default()
+    }
+
+    pub(crate) fn curve(&self) -> ConcurrencyCurve {
+        let mut last = Point::default();
+        let advance = |(millisecond, change): (&u64, &Change)| {
+            let InFlight { orders, transactions, requests } = last.in_flight;
+            let in_flight = InFlight {
+                orders: orders.saturating_add_signed(change.orders.into()),
+                transactions: transactions.saturating_add_signed(change.transactions.into()),
+                requests: requests.saturating_add_signed(change.requests.into()),
+            };
+            let requests_sent = last.requests_sent + u64::from(change.requests_sent);
+            last = Point { at: millisecond.saturating_mul(RESOLUTION), in_flight, requests_sent };
+            last
+        };
+        ConcurrencyCurve(self.changes.iter().sorted_unstable_by_key(|(millisecond, _)| **millisecond).map(advance).collect())
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Point {
+    at: Nanos,
+    in_flight: InFlight,
+    /// Since the run began.
+    requests_sent: u64,
+}
+
+/// What was in flight over time. A point holds until the next one.
+#[derive(Debug, Default)]
+pub(crate) struct ConcurrencyCurve(Vec<Point>);
+
+impl ConcurrencyCurve {
+    fn point(&self, at: Nanos) -> Point {
+        self.0[..self.0.partition_point(|point| point.at <= at)].last().copied().unwrap_or_default()
+    }
+
+    pub(crate) fn at(&self, at: Nanos) -> InFlight {
+        self.point(at).in_flight
+    }
+
+    /// The highest of each count. They may be of different moments.
+    pub(crate) fn peak(&self, window: &Window) -> InFlight {
+        let within = self.0.iter().filter(|point| window.contains(point.at));
+        within.map(|point| point.in_flight).fold(self.at(window.from), InFlight::max)
+    }
+
+    /// How many requests were in flight at any time between two moments.
+    pub(crate) fn requests_between(&self, from: Nanos, until: Nanos) -> u64 {
+        let first = self.point(from);
+        first.in_flight.requests + self.point(until).requests_sent.saturating_sub(first.requests_sent)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ticketcd_history::annotation::{OrderClosed, OrderOutcome, OrderPlaced};
+    use ticketcd_history::call::{CallId, CallOutcome, Return};
+    use ticketcd_history::request::{Put, Range, Request};
+    use ticketcd_history::{Blob, MemberIndex};
+
+    use super::*;
+
+    fn key(buyer: u32) -> OrderKey {
+        OrderKey { buyer, sequence: 1 }
+    }
+
+    /// A call of a worker, between two milliseconds. Without an end it has no return.
+    fn call(worker: u32, purpose: Purpose, request: Request, sent: Nanos, done: Option<Nanos>) -> Vec<Event> {
+        let id = CallId { worker, sequence: 1 };
+        let orders = Vec::from_iter(request.may_write().then(|| key(worker)));
+        let invoke = Event::Invoke(Invoke { id, member: MemberIndex(0), sent: sent * RESOLUTION, purpose, orders, request });
+        let outcome = CallOutcome::Unknown { code: String::new(), message: String::new() };
+        let returned = done.map(|done| Event::Return(Return { id, done: done * RESOLUTION, outcome, retried: false }));
+        [invoke].into_iter().chain(returned).collect()
+    }
+
+    /// An order that reads for 10 ms and then writes.
+    fn order(buyer: u32, sent: Nanos, done: Nanos) -> Vec<Event> {
+        let order = key(buyer);
+        let placed =
+            OrderPlaced { order, user: Blob::default(), event: Blob::default(), items: Vec::new(), due: 0, sent: sent * RESOLUTION };
+        let closed = OrderClosed { order, done: done * RESOLUTION, outcome: OrderOutcome::Unknown, paid_cents: 0, attempts: 1 };
+        let read = call(buyer, Purpose::Purchase, Request::Range(Range::default()), sent, Some(sent + 10));
+        let write = call(buyer, Purpose::Purchase, Request::Put(Put::default()), sent + 10, Some(done));
+        [vec![Event::OrderPlaced(placed)], read, write, vec![Event::OrderClosed(closed)]].concat()
+    }
+
+    fn curve(events: &[Vec<Event>]) -> ConcurrencyCurve {
+        let mut concurrency = Concurrency::default();
+        events.iter().flatten().for_each(|event| concurrency.observe(event));
+        concurrency.curve()
+    }
+
+    fn counts(in_flight: InFlight) -> [u64; 3] {
+        [in_flight.orders, in_flight.transactions, in_flight.requests]
+    }
+
+    #[test]
+    fn timestamps_count_and_not_the_order_of_events() {
+        let curve = curve(&[order(1, 115, 200), order(2, 100, 130)]);
+        let at = |millisecond: Nanos| counts(curve.at(millisecond * RESOLUTION));
+        assert_eq!([99, 100, 112, 120, 127, 130, 200].map(at), [[0; 3], [1, 0, 1], [1; 3], [2, 1, 2], [2; 3], [1; 3], [0; 3]]);
+        let window =
+            |from: Nanos, until: Nanos| Window { name: String::new(), from: from * RESOLUTION, until: until * RESOLUTION, fault: None };
+        assert_eq!(counts(curve.peak(&window(0, 120))), [2, 1, 2]);
+        assert_eq!(counts(curve.peak(&window(150, 160))), [1; 3]);
+    }
+
+    #[test]
+    fn a_fault_meets_the_requests_that_overlap_it() {
+        let curve = curve(&[order(1, 100, 200)]);
+        let between = |from: Nanos, until: Nanos| curve.requests_between(from * RESOLUTION, until * RESOLUTION);
+        assert_eq!([between(0, 99), between(0, 105), between(105, 300), between(150, 160), between(200, 300)], [0, 1, 2, 1, 0]);
+    }
+
+    #[test]
+    fn requests_of_the_harness_do_not_count_and_a_dropped_call_ends_with_the_next() {
+        let put = |purpose, sent| call(1, purpose, Request::Put(Put::default()), sent, None);
+        let curve = curve(&[put(Purpose::Seed, 10), put(Purpose::Put, 20), put(Purpose::Put, 30), put(Purpose::Barrier, 40)]);
+        assert_eq!([15, 25, 35, 45].map(|millisecond| counts(curve.at(millisecond * RESOLUTION))), [[0; 3], [0, 0, 1], [0, 0, 1], [0; 3]]);
+    }
+}

@@ -1,0 +1,288 @@
+//! The sale and the load of a run, line by line, in the words of every output: an overview, and the details.
+
+use ticketcd_base::settings::types::Pinning;
+use ticketcd_judge::core::verdict::{Finding, RevenueRow};
+use ticketcd_judge::explain::Explain;
+
+use crate::deciding::result::{RunResult, TicketsResult};
+use crate::measuring::bottleneck::LimitKind;
+use crate::measuring::latency::{Clock, Statistic};
+use crate::measuring::statistics::{LoadResult, WarmUpResult};
+use crate::measuring::windows::FaultResult;
+use crate::numbers::{count, counted, mebibytes, money, percent, precise_percent, rate, seconds};
+use crate::rendering::placement;
+use crate::table::Table;
+
+/// Causes of failures that are named; `result.json` has more.
+const CAUSES_MAX: usize = 6;
+
+/// A label, and the parts of what stands behind it. Without a label it continues the line before.
+pub(crate) type Line = (&'static str, Vec<String>);
+
+/// What was sold, how fast, and under how much concurrency.
+pub(crate) fn overview(result: &RunResult) -> Vec<Line> {
+    let mut lines = vec![("Tickets", result.tickets.iter().flat_map(tickets).collect()), ("Revenue", revenue(result))];
+    let load = &result.load;
+    if has_load(load) {
+        lines.extend(throughput(load));
+        lines.push(("Latency", latency(result)));
+        lines.push(("In flight", load.in_flight_peak.iter().map(|peak| format!("up to {}", peak.in_words())).collect()));
+        lines.push(("Failed", failed(load, &result.faults).into_iter().take(1).collect()));
+        lines.push(("Clocks", Vec::from_iter(placement::clocks(&result.drivers))));
+        let limit = (result.limited_by.by != LimitKind::NotKnown).then(|| result.limited_by.sentence.clone());
+        lines.push(("Limit", Vec::from_iter(limit)));
+    } else if result.program.is_none() {
+        lines.push(("Load", vec![stopped_before_load(&result.checks)]));
+    }
+    lines.retain(|(_, parts)| !parts.is_empty());
+    lines
+}
+
+/// What follows the overview in a verbose output.
+pub(crate) fn details(result: &RunResult) -> Vec<Line> {
+    let RunResult { load, checks, limited_by, resources, .. } = result;
+    if !has_load(load) {
+        return Vec::new();
+    }
+    let mut lines: Vec<Line> = limited_by.also.iter().map(|sentence| ("", vec![format!("also near its limit: {sentence}")])).collect();
+    if load.recorder_wait_seconds > 0.01 * load.seconds {
+        lines.push(("", vec![format!("all buyers together waited {} for the recorder", seconds(load.recorder_wait_seconds))]));
+    }
+    lines.push(("Load", vec![offered(load)]));
+    lines.push(("Failures", failed(load, &result.faults).into_iter().skip(1).collect()));
+    let rejections = load.rejected_by.iter().map(|rejected| format!("{} {}", count(rejected.orders), rejected.cause.in_words()));
+    lines.push(("Rejected", rejections.collect()));
+    lines.extend((load.unknown > 0).then(|| ("Unknown", vec![unanswered(load.unknown, checks)])));
+    lines.extend(load.members.map(|mode| ("Clients", vec![clients(mode).to_owned()])));
+    lines.extend(result.availability.as_ref().map(|availability| ("Outage", vec![availability.sentence()])));
+    lines.extend(load.start_lateness.as_ref().map(|lateness| ("Starts", vec![lateness.sentence()])));
+    lines.push(("Warm-up", Vec::from_iter(warm_up(&load.warm_up))));
+    lines.push(("Buyers", Vec::from_iter(fairness(load))));
+    let members = resources.members.iter().map(|member| {
+        let [memory, database] = [member.resident_mib, member.database_mib].map(mebibytes);
+        format!("{}: {memory} memory, {database} database, {} CPU", member.name, percent(member.cpu_percent / 100.0))
+    });
+    lines.push(("Members", members.collect()));
+    lines.extend(placement::lines(result));
+    lines.retain(|(_, parts)| !parts.is_empty());
+    lines
+}
+
+/// The overview and the details.
+pub(crate) fn table(result: &RunResult) -> Table {
+    let lines = overview(result).into_iter().chain(details(result));
+    Table::new(&["", "result"]).with(lines.map(|(label, parts)| [label.to_owned(), parts.join(" · ")]))
+}
+
+fn has_load(load: &LoadResult) -> bool {
+    load.offered > 0 || load.achieved > 0
+}
+
+/// By `--fail-fast`, by Ctrl-C or because the run failed. Without the evidence of a ledger, nothing is claimed about earlier sales.
+fn stopped_before_load(checks: &[Finding]) -> String {
+    let sold = of_ledger(checks, "acknowledged").filter(|sold| *sold > 0);
+    let before = sold.map(|sold| format!("; {} acknowledged before that", counted(sold, "order"))).unwrap_or_default();
+    format!("the run was stopped before the measurement window began, during or before the warm-up{before}")
+}
+
+fn tickets(tickets: &TicketsResult) -> Vec<String> {
+    let mut parts = vec![format!("{} of {} sold", count(tickets.sold), count(tickets.stock))];
+    parts.extend(sold_out(tickets));
+    parts
+}
+
+/// `412 of 9,000 ticket types sold out, 131 during faults`; none if no type sold out.
+pub(crate) fn sold_out(tickets: &TicketsResult) -> Option<String> {
+    let in_faults = match tickets.types_sold_out_in_faults {
+        0 => String::new(),
+        types => format!(", {} during faults", count(types)),
+    };
+    (tickets.types_sold_out > 0)
+        .then(|| format!("{} of {} sold out{in_faults}", count(tickets.types_sold_out), counted(tickets.types, "ticket type")))
+}
+
+/// The revenue of all events in cents, by each of its sources. The buyers of a user's program are not recorded, so it has no receipts.
+pub(crate) fn revenue_by_source(result: &RunResult) -> Vec<(&'static str, i128)> {
+    if result.revenue.is_empty() {
+        return Vec::new();
+    }
+    let sum = |cents: fn(&RevenueRow) -> i128| result.revenue.iter().map(cents).sum::<i128>();
+    let mut sources =
+        vec![("stock counters", sum(|row| row.counters_cents.into())), ("purchase records", sum(|row| row.records_cents.into()))];
+    sources.extend(result.program.is_none().then(|| ("receipts", sum(receipts_cents))));
+    sources
+}
+
+/// The receipts, with the purchases that no buyer of the run has a receipt for.
+pub(crate) fn receipts_cents(row: &RevenueRow) -> i128 {
+    [row.receipts_cents, row.unknown_cents, row.other_cents].map(i128::from).iter().sum()
+}
+
+fn revenue(result: &RunResult) -> Vec<String> {
+    revenue_by_source(result).into_iter().map(|(source, cents)| format!("{} by {source}", money(cents))).collect()
+}
+
+/// How fast orders were sold and what became of them, or how fast another load was.
+fn throughput(load: &LoadResult) -> Vec<Line> {
+    let window = seconds(load.seconds);
+    let shed = (load.shed > 0).then(|| format!("{} shed because every buyer was busy", count(load.shed)));
+    if load.orders() == 0 {
+        let done = format!("{} in {window}: {}", counted(load.succeeded(), "operation"), rate(load.operations_per_second));
+        return vec![("Completed", [done].into_iter().chain(shed).collect())];
+    }
+    let sold = format!("{} in {window}: {}", counted(load.sold, "order"), rate(load.purchases_per_second));
+    let mut orders = present(&[
+        (load.sold, "sold"),
+        (load.sold_out, "sold out"),
+        (load.conflict, "abandoned after conflicts"),
+        (load.rejected, "rejected"),
+        (load.unknown, "without response"),
+    ]);
+    if load.sold == load.orders() {
+        orders.clear();
+    } else {
+        orders[0] = format!("{} placed: {}", count(load.orders()), orders[0]);
+    }
+    vec![("Sold", [sold].into_iter().chain(shed).collect()), ("Orders", orders)]
+}
+
+/// The response time of the most important operation.
+fn latency(result: &RunResult) -> Vec<String> {
+    let Some(line) = result.steady_main(Clock::Response) else { return Vec::new() };
+    let [p50, p95, p99, max] = [Statistic::P50, Statistic::P95, Statistic::P99, Statistic::Max].map(|of| line.figure(of).with_unit());
+    let operation = line.operation.name().replace('_', " ");
+    vec![format!("{operation}: p50 {p50}"), format!("p95 {p95}"), format!("p99 {p99}"), format!("max {max}")]
+}
+
+fn warm_up(&WarmUpResult { sold, cancelled }: &WarmUpResult) -> Option<String> {
+    let cancelled = if cancelled > 0 { format!(" and {} cancelled", count(cancelled)) } else { String::new() };
+    (sold > 0).then(|| format!("{} sold{cancelled} before that, in addition; the checks cover them too", counted(sold, "order")))
+}
+
+fn fairness(load: &LoadResult) -> Option<String> {
+    let fairness = &load.fairness;
+    let most = fairness.largest_share.map(|share| format!("; busiest buyer: {:.1}% of orders", share * 100.0)).unwrap_or_default();
+    let [served, tried] = [fairness.buyers_served, fairness.buyers_tried].map(count);
+    (fairness.buyers_tried > 0).then(|| format!("{served} of {tried} got at least one order{most}"))
+}
+
+/// Which member each request went to: the cost of a fault depends on it.
+fn clients(mode: Pinning) -> &'static str {
+    match mode {
+        Pinning::Pinned => "pinned: each stays with one member, also while it is down",
+        Pinning::Balanced => "balanced: each operation goes to the next member, also if it is down",
+        Pinning::Failover => "failover: requests go to the members that are connected, as with etcd's Go client",
+    }
+}
+
+/// The operations that failed, and their causes, which add up to them.
+pub(crate) fn failed(load: &LoadResult, faults: &[FaultResult]) -> Vec<String> {
+    let failed = load.failed_operations.unwrap_or(load.failed);
+    if failed == 0 {
+        return Vec::new();
+    }
+    let share = load.failed_share.map(|share| format!(" ({})", precise_percent(share))).unwrap_or_default();
+    let mut parts = vec![format!("{} of {}{share}", count(failed), counted(load.achieved, "operation"))];
+    let mut left = failed;
+    for group in load.failures.iter().take(CAUSES_MAX) {
+        left = left.saturating_sub(group.operations);
+        parts.push(group.phrase(faults));
+    }
+    parts.extend((left > 0 && left < failed).then(|| format!("{} × another cause", count(left))));
+    parts
+}
+
+/// The numbers of which there are any, each with its name.
+fn present(numbers: &[(u64, &str)]) -> Vec<String> {
+    numbers.iter().filter(|(number, _)| *number > 0).map(|(number, name)| format!("{} {name}", count(*number))).collect()
+}
+
+/// Evidence of the ledger, which knows every order of the run.
+fn of_ledger(checks: &[Finding], name: &str) -> Option<u64> {
+    checks.iter().find(|finding| finding.name == "ledger")?.evidence.get(name).copied()
+}
+
+/// The counted load: when it was, and what was offered and done.
+fn offered(load: &LoadResult) -> String {
+    let [began, ended] = [load.began_seconds, load.began_seconds + load.seconds].map(seconds);
+    let others = load.achieved.saturating_sub(load.orders());
+    let (offered, completed) = (counted(load.offered, "operation"), count(load.achieved));
+    let mut text = format!("counted from {began} to {ended}: {offered} offered, {completed} completed");
+    if others > 0 && load.orders() > 0 {
+        text.push_str(&format!(": {} and {} queries and cancellations", counted(load.orders(), "order"), count(others)));
+    }
+    // The rate is that of the operations that succeeded.
+    let succeeded = if load.succeeded() < load.achieved { format!(", {} succeeded", count(load.succeeded())) } else { String::new() };
+    text.push_str(&format!("{succeeded} ({})", rate(load.operations_per_second)));
+    if load.shed > 0 {
+        text.push_str(&format!(", {} shed because every buyer was busy", count(load.shed)));
+    }
+    text.extend(load.calibrated_per_second.map(|calibrated| format!("; 100% = {}", rate(calibrated))));
+    text
+}
+
+/// The outcome of unanswered orders. The ledger resolves all orders of the run, those of the warm-up and cancellations included.
+fn unanswered(counted_unknown: u64, checks: &[Finding]) -> String {
+    let evidence = |name: &str| of_ledger(checks, name);
+    let sentence = format!("{} got no response", counted(counted_unknown, "order"));
+    let (Some(all), Some(applied), Some(absent)) = (evidence("unknown"), evidence("unknown_applied"), evidence("unknown_absent")) else {
+        return sentence;
+    };
+    let unresolved = all.saturating_sub(applied + absent);
+    let outcomes = present(&[(applied, "applied"), (absent, "not applied"), (unresolved, "cannot be resolved")]).join(", ");
+    if all == counted_unknown {
+        format!("{sentence}; found by order id: {outcomes}")
+    } else {
+        format!("{sentence} ({} in the whole run, with warm-up and cancellations); found by order id: {outcomes}", count(all))
+    }
+}
+
+/// What the numbers of the checks count: more than the counted load. The sum is shown where it is one.
+pub(crate) fn whole_run(result: &RunResult) -> String {
+    let load = &result.load;
+    let parts = [
+        (load.sold, "sold"),
+        (load.cancelled, "cancelled"),
+        (load.warm_up.sold, "sold in the warm-up"),
+        (load.warm_up.cancelled, "cancelled in the warm-up"),
+    ];
+    let sum: u64 = parts.iter().map(|(number, _)| number).sum();
+    if of_ledger(&result.checks, "acknowledged") != Some(sum) || sum == load.sold {
+        return "(of the whole run)".to_owned();
+    }
+    format!("(of the whole run: {} acknowledged = {})", counted(sum, "order"), present(&parts).join(" + "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::found_by_ledger;
+
+    fn ledger(evidence: &[(&str, u64)]) -> Finding {
+        let evidence = evidence.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect();
+        Finding { evidence, ..found_by_ledger("lost_order", "") }
+    }
+
+    #[test]
+    fn the_revenue_is_summed_by_source_and_resolved_orders_count_as_receipts() {
+        let row =
+            RevenueRow { counters_cents: 60_025, records_cents: 70_005, receipts_cents: 70_000, unknown_cents: 5, ..RevenueRow::default() };
+        let result = RunResult { revenue: vec![row.clone(), row], ..RunResult::default() };
+        assert_eq!(revenue(&result), ["1,200.50 by stock counters", "1,400.10 by purchase records", "1,400.10 by receipts"]);
+    }
+
+    #[test]
+    fn unanswered_orders_are_resolved_for_the_counted_load_or_the_whole_run() {
+        let shown = |counted, all, applied, absent| {
+            unanswered(counted, &[ledger(&[("unknown", all), ("unknown_applied", applied), ("unknown_absent", absent)])])
+        };
+        assert_eq!(shown(1, 1, 0, 1), "1 order got no response; found by order id: 1 not applied");
+        assert_eq!(shown(3, 3, 1, 1), "3 orders got no response; found by order id: 1 applied, 1 not applied, 1 cannot be resolved");
+        let whole = shown(2, 1_004, 1_000, 4);
+        assert!(
+            whole.ends_with("(1,004 in the whole run, with warm-up and cancellations); found by order id: 1,000 applied, 4 not applied"),
+            "{whole}"
+        );
+        assert_eq!(unanswered(2, &[]), "2 orders got no response");
+    }
+}
