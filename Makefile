@@ -4,13 +4,13 @@ CARGO ?= cargo
 ETCD_GOOD ?= latest
 ETCD_BAD ?= 3.5.1
 # Bugs that no release of etcd has fixed.
-HUNT_FLAGS ?= --for 20m --waive etcd\#22294,etcd/prev-kv-at-creation,etcd/resumed-leader
+HUNT_FLAGS ?= --budget 20m --waive etcd\#22294,etcd/prev-kv-at-creation,etcd/resumed-leader
 TICKETCD = target/debug/ticketcd
 # What `make dist` packs; another binary that exists is packed as it is: DIST_BINARY=target/debug/ticketcd.
 DIST_BINARY ?= target/dist/ticketcd
 EXAMPLES = reports/example
 
-.PHONY: seeded-bugs bench-compare demo install test test-quick test-cluster test-docker test-seeded test-docs test-kubernetes test-all build-tests install-releases releases fuzz hunt build etcd check check-macos format schemas anomalies snapshots figures example dist target/dist/ticketcd clean
+.PHONY: seeded-bugs bench-compare demo install test test-quick test-cluster test-load test-docker test-seeded test-docs test-kubernetes test-all build-tests install-releases releases fuzz hunt build etcd check check-macos format schemas anomalies snapshots figures example dist target/dist/ticketcd clean
 
 # Who runs these for the first time waits for the compiler: what only a second build would use is not written. `cargo build` writes it.
 demo test test-all: export CARGO_INCREMENTAL ?= 0
@@ -30,7 +30,7 @@ test: etcd
 test-quick: build-tests
 	tools/run-tests quick
 
-test-cluster test-docker test-seeded: etcd
+test-cluster test-load test-docker test-seeded: etcd
 	tools/run-tests $(@:test-%=%)
 
 test-docs: etcd
@@ -46,7 +46,7 @@ test-kubernetes: build-tests
 test-all:
 	$(MAKE) test
 	$(MAKE) --old-file=build releases
-	$(MAKE) test-cluster test-docker test-seeded test-docs
+	$(MAKE) test-cluster test-load test-docker test-seeded test-docs
 	$(MAKE) test-kubernetes
 
 test-cluster: export TICKETCD_TEST_RELEASES ?= $(shell find $(CURDIR)/$(RELEASES)/etcd -name etcd -type f 2>/dev/null | paste -sd, -)

@@ -22,7 +22,9 @@ const ON_KUBERNETES: &str = "it needs Kubernetes; tests/kubernetes makes runs th
 const ON_KINE: &str = "tests/it/kine.rs runs it on kine";
 
 /// Commands that are not run here. Each must be in the documentation.
-const NOT_RUN: [(&str, &str); 36] = [
+const NOT_RUN: [(&str, &str); 38] = [
+    ("ticketcd run rush", RUSH),
+    ("ticketcd run rush --strategy naive", RUSH),
     ("ticketcd run quickstart --backend kubernetes --image $ETCD_IMAGE --ticketcd-image $TICKETCD_IMAGE", ON_KUBERNETES),
     ("ticketcd capacity --backend kubernetes --image $ETCD_IMAGE --drivers 4 --namespace load-test", ON_KUBERNETES),
     ("ticketcd run kv --selector app=etcd --secret etcd-client --server-name etcd.example --namespace storage", ON_KUBERNETES),
@@ -67,8 +69,10 @@ const NOT_RUN: [(&str, &str); 36] = [
     ("ticketcd hunt --seed 7 --shrink", "20 minutes and more; tests/it/shrink.rs shortens a run"),
     ("ticketcd hunt --seed 7", "20 minutes; `--only 12` is run"),
     ("ticketcd hunt --seed 7 --runs 50", "50 runs; `--only 12` is run"),
-    ("ticketcd hunt --seed 7 --for 2h --etcd latest", "two hours; `--only 12` is run"),
+    ("ticketcd hunt --seed 7 --budget 2h --etcd latest", "two hours; `--only 12` is run"),
 ];
+
+const RUSH: &str = "it needs the machine for itself; tests/it/rush.rs runs it";
 
 const VERIFIED: &str = "it takes minutes; tests/it/verify.rs and `make releases` run the suite";
 
@@ -80,8 +84,12 @@ const REPEATED: &str = "it takes several runs; tests/it/workloads.rs makes, comp
 /// other tests.
 const SHORTER: &str = "--set load.duration=2s --set load.warm_up=0s --set fault=[] --set objective=[]";
 
-/// What a scenario needs besides, because it names times after the shorter load.
-const SHORTER_STILL: [(&str, &str); 1] = [("flash-sale", "--set load.arrivals.spike.at=1s --set load.arrivals.spike.for=500ms")];
+/// What a scenario needs besides. One names times after the shorter load; the other has more buyers for its one ticket than that serves.
+const SHORTER_STILL: [(&str, &str); 2] =
+    [("flash-sale", "--set load.arrivals.spike.at=1s --set load.arrivals.spike.for=500ms"), ("contention", "--set load.buyers=16")];
+
+/// So few tickets that an unsafe shop oversells within the shorter load.
+const SCARCE: &str = "--set dataset.stock.min=5 --set dataset.stock.max=10";
 
 /// Runs at the same time: one for each CPU of the smallest machine.
 const AT_ONCE: usize = 2;
@@ -179,6 +187,11 @@ fn start(directory: &Path, command: &str, beginning: &str) -> (Running, String) 
     }
 }
 
+/// Whether a run sells with the strategy `naive`, and not with a script in its place.
+fn is_unsafe(command: &str) -> bool {
+    command.contains("naive") && !command.contains("strategy.command")
+}
+
 /// The exit codes with which a command works as documented.
 fn allowed(command: &str) -> &'static [i32] {
     let is = |beginning: &str| command.starts_with(beginning);
@@ -188,12 +201,8 @@ fn allowed(command: &str) -> &'static [i32] {
     } else if is("ticketcd etcd verify") {
         // Nothing is known of a binary that was built here.
         &[0, 2]
-    } else if is("ticketcd run") && command.contains("naive") {
-        // An unsafe shop may or may not oversell within two seconds.
-        &[0, 1, 2, 4]
-    } else if is("ticketcd run") || is("ticketcd hunt") || is("ticketcd check reports/") {
-        // Never a violation. Two seconds may be too little evidence, and a development build may not offer an open-loop load.
-        &[0, 2, 4]
+    } else if is("ticketcd run") && is_unsafe(command) {
+        &[1]
     } else {
         &[0]
     }
@@ -224,7 +233,8 @@ fn shortened(command: &str) -> String {
         return command.to_owned();
     }
     let more = SHORTER_STILL.iter().find(|(of, _)| Some(*of) == scenario).map_or("", |(_, more)| more);
-    format!("{command} {SHORTER} {more}")
+    let scarce = if is_unsafe(command) { SCARCE } else { "" };
+    format!("{command} {SHORTER} {more} {scarce}")
 }
 
 /// Six run directories with the names of `docs/ci.md`: what a pipeline has kept. They are copies of one run that began at different

@@ -122,6 +122,8 @@ async fn a_run_through_a_proxy_that_resets_every_tenth_connection_passes() {
     let mut command = Command::new(ticketcd_binary());
     // Enough connections that some of the load's are reset.
     command.args(["run", "demo-safe", "--seed", "1", "--out", "run", "--set", "load.channels=8", "--endpoints", &endpoints]);
+    // Long enough that they carry that much on a slow machine, too.
+    command.args(["--set", "load.duration=6s"]);
     let Output { status, stdout, stderr } = command.current_dir(directory.path()).output().await.unwrap();
     let text = format!("{}{}", String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr));
     assert_eq!(status.code(), Some(0), "{text}");

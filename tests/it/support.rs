@@ -40,6 +40,7 @@ pub enum Prerequisite {
     Pip,
     Openssl,
     Ps,
+    Lsof,
     /// An installed etcd 3.MINOR.
     Release(u16),
     /// The `etcdutl` of the newest installed etcd 3.MINOR, or its `etcdctl` for 3.4. The first test that needs it may build it.
@@ -61,6 +62,7 @@ impl Prerequisite {
             Self::Pip => succeeds("python3", &["-m", "pip", "--version"]),
             Self::Openssl => succeeds("openssl", &["version"]),
             Self::Ps => succeeds("/bin/ps", &["-A"]),
+            Self::Lsof => succeeds("lsof", &["-v"]),
             Self::Release(minor) => find_newest_of_line(minor).is_some(),
             Self::Etcdutl(minor) => match find_newest_of_line(minor).map(|etcd| Etcdutl::of(&etcd)) {
                 Some(Ok(_)) => true,
@@ -86,6 +88,7 @@ impl Prerequisite {
             Self::Pip => "pip (`apt-get install python3-pip`)".to_owned(),
             Self::Openssl => "openssl on the PATH (`apt-get install openssl`)".to_owned(),
             Self::Ps => "/bin/ps (`apt-get install procps`)".to_owned(),
+            Self::Lsof => "lsof (`apt-get install lsof`)".to_owned(),
             Self::Release(minor) => format!("etcd 3.{minor} (`ticketcd etcd install 3.{minor}`)"),
             Self::Etcdutl(4) => "etcd 3.4 with its etcdctl (`ticketcd etcd install 3.4.23`)".to_owned(),
             Self::Etcdutl(minor) => format!("etcd 3.{minor} (`ticketcd etcd install 3.{minor}`), and its etcdutl or Go to build it"),

@@ -1,8 +1,7 @@
 //! A lost update between two processes shows only if the proxy can tell their connections apart.
 
-use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
-use std::{env, fs, io, thread};
+use std::{env, fs, thread};
 
 use etcd_client::Client;
 use ticketcd::platform;
@@ -55,12 +54,8 @@ async fn a_lost_update_between_two_processes_is_found() {
 
 #[tokio::test]
 async fn the_portable_path_finds_it_with_lsof() {
-    if !require(Prerequisite::Ps) {
+    if !require(Prerequisite::Ps) || !require(Prerequisite::Lsof) {
         return;
-    }
-    if Command::new("lsof").arg("-v").output().await.is_err() && env::var_os("CI").is_none() {
-        // Past the capture of the test harness: `tools/run-tests` counts these lines.
-        return io::stderr().write_all(b"\nSKIPPED the_portable_path_finds_it_with_lsof: it needs lsof.\n").unwrap();
     }
     let Some(ended) = lose_an_update(&[PORTABLE], &["--fail-on-warnings"]).await else { return };
     assert_found(&ended);
