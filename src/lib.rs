@@ -7,7 +7,7 @@ pub use ticketcd_client::{etcd, record};
 pub use ticketcd_proxy as proxy;
 pub use ticketcd_report as report;
 pub use ticketcd_shop::{dataset, shop};
-pub use ticketcd_testbed::{fault, net, release, snapshot, testbed};
+pub use ticketcd_testbed::{fault, net, protocol, release, snapshot, testbed};
 
 pub mod load;
 

@@ -25,17 +25,20 @@ use super::{Exit, Failure, matrix, print_as, shown};
 /// The name of the suite in `matrix.json`, and of its directory.
 const NAME: &str = "verify";
 
-/// What one seed of the suite takes on two cores, with time to spare.
-const ROUND: Duration = Duration::from_secs(150);
+/// What one seed of the suite takes on two cores.
+const ROUND: Duration = Duration::from_secs(180);
+
+/// The shortest budget that is accepted. It buys one seed.
+const BUDGET_MIN: Duration = Duration::from_secs(150);
 
 /// Seeds, at most: a day.
-const ROUNDS_MAX: u32 = 576;
+const ROUNDS_MAX: u32 = 480;
 
 const BEYOND_THE_SUITE: &str = "The suite has no membership change and no upgrade: `hunt` and `rehearse` test those.";
 
-/// Runs a fixed suite of scenarios, with etcd's own assertions on: a ticket sale under faults, every kind of request, locks, crashes and
-/// power loss. It stops at the first violation, and states what it tested and what it did not. Known bugs that are open in the release
-/// line are listed and do not fail it.
+/// Runs a fixed suite of scenarios, with etcd's own assertions on and with Raft and the WAL checked: a ticket sale under faults, every
+/// kind of request, locks, crashes and power loss. It stops at the first violation, and states what it tested and what it did not. Known
+/// bugs that are open in the release line are listed and do not fail it.
 ///
 /// With `--endpoints` it runs what is safe on an existing cluster: no faults, and only keys under a prefix. On an etcd-compatible
 /// store, such as kine, it runs the requests of a Kubernetes API server and whatever else the store supports.
@@ -46,7 +49,7 @@ pub(super) struct Args {
     etcd: Option<String>,
     #[command(flatten)]
     backend: BackendFlags,
-    /// Time limit; the suite runs once per 150 s, each time with another seed
+    /// Time limit; the suite runs once per 3 minutes, each time with another seed
     #[arg(long, value_name = "TIME", default_value = "3m")]
     budget: Span,
     /// Runs at the same time, on clusters that the suite starts; each keeps about one CPU busy
@@ -129,6 +132,7 @@ pub(super) async fn run_plan(
 
 fn rounds(budget: Span) -> Result<u32, Failure> {
     match u32::try_from(budget.0.as_secs() / ROUND.as_secs()).unwrap_or(u32::MAX) {
+        0 if budget.0 >= BUDGET_MIN => Ok(1),
         0 => Err(Failure::Usage(format!(
             "a budget of {budget} is too short: the suite takes up to {}. For less, run one of its scenarios: ticketcd run api",
             Span(ROUND)
@@ -143,7 +147,7 @@ mod tests {
 
     #[test]
     fn a_longer_budget_buys_more_seeds() {
-        assert_eq!([150, 180, 300, 3_600].map(|seconds| rounds(Span::seconds(seconds)).unwrap()), [1, 1, 2, 24]);
+        assert_eq!([150, 180, 360, 3_600].map(|seconds| rounds(Span::seconds(seconds)).unwrap()), [1, 1, 2, 20]);
         assert!(rounds(Span::seconds(149)).unwrap_err().to_string().contains("too short"));
     }
 }

@@ -28,7 +28,7 @@ use crate::testbed::local;
 
 /// Changes whenever the same seed and index draw another scenario than before, so that a hunt is not resumed with other draws.
 /// A further fault or strategy is drawn too, and changes it.
-pub const DRAW_VERSION: u32 = 2_900 + Inject::NAMES.len() as u32 + 100 * Strategy::NAMES.len() as u32;
+pub const DRAW_VERSION: u32 = 3_000 + Inject::NAMES.len() as u32 + 100 * Strategy::NAMES.len() as u32;
 
 /// Every fault that is drawn.
 pub fn faults() -> Vec<&'static str> {
@@ -155,6 +155,7 @@ fn cluster(draws: &mut Draws<'_>) -> Cluster {
         election_timeout: Span::milliseconds(election),
         heartbeat_interval: Span::milliseconds(election / heartbeats),
         assertions: true,
+        record_protocol: true,
         flags,
         ..Cluster::default()
     }

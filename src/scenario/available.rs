@@ -2,8 +2,9 @@
 
 use super::units::Span;
 use super::{Scenario, limits};
-use crate::fault::Inject;
 use crate::fault::settings::check_fault;
+use crate::fault::{Inject, trigger_available};
+use crate::protocol::trigger::Trigger;
 use crate::testbed::{Capabilities, Capability};
 
 /// Why a fault cannot be injected: the testbed lacks something, or the cluster has no such members.
@@ -21,19 +22,19 @@ impl Scenario {
     /// when their numbers change by that. Returns the names of the faults, each with the reason.
     pub fn leave_out_unavailable(&mut self, testbed: &Capabilities) -> Vec<(&'static str, Unavailable)> {
         let members = self.cluster.members;
-        self.leave_out(Scope::All, |inject| available(inject, testbed).and_then(|()| fits(inject, members)))
+        self.leave_out(Scope::All, |inject, when| available(inject, when, testbed).and_then(|()| fits(inject, members)))
     }
 
     /// The same for the faults that the scenario marks as optional.
     pub fn leave_out_optional(&mut self, testbed: &Capabilities) -> Vec<(&'static str, Unavailable)> {
-        self.leave_out(Scope::Optional, |inject| available(inject, testbed))
+        self.leave_out(Scope::Optional, |inject, when| available(inject, when, testbed))
     }
 
     /// The same for faults that have no target in a cluster of this size, before anything is known but the scenario.
     pub fn leave_out_without_target(&mut self) -> Vec<(&'static str, Unavailable)> {
         let (members, is_external) = (self.cluster.members, self.cluster.exists());
         // How many members an existing cluster has is known later.
-        self.leave_out(Scope::All, |inject| if is_external { Ok(()) } else { fits(inject, members) })
+        self.leave_out(Scope::All, |inject, _| if is_external { Ok(()) } else { fits(inject, members) })
     }
 
     /// Leaves out the maintenance during the load that a testbed does not allow. Returns the names of what it left out, each with the reason.
@@ -53,16 +54,20 @@ impl Scenario {
         left_out
     }
 
-    fn leave_out(&mut self, scope: Scope, check: impl Fn(&Inject) -> Result<(), Unavailable>) -> Vec<(&'static str, Unavailable)> {
+    fn leave_out(
+        &mut self,
+        scope: Scope,
+        check: impl Fn(&Inject, Option<Trigger>) -> Result<(), Unavailable>,
+    ) -> Vec<(&'static str, Unavailable)> {
         let mut left_out = Vec::new();
-        let mut is_available = |inject: &Inject| {
-            let Err(why) = check(inject) else { return true };
+        let mut is_available = |inject: &Inject, when| {
+            let Err(why) = check(inject, when) else { return true };
             left_out.push((inject.name(), why));
             false
         };
-        self.faults.retain(|fault| (scope == Scope::Optional && !fault.optional) || is_available(&fault.inject));
+        self.faults.retain(|fault| (scope == Scope::Optional && !fault.optional) || is_available(&fault.inject, fault.when));
         if let (Scope::All, Some(random)) = (scope, &mut self.random_faults) {
-            random.pool.retain(&mut is_available);
+            random.pool.retain(|inject| is_available(inject, None));
         }
         self.random_faults = self.random_faults.take().filter(|random| !random.pool.is_empty());
         self.load.ends_with_faults &= !self.faults.is_empty();
@@ -73,8 +78,8 @@ impl Scenario {
     }
 }
 
-fn available(inject: &Inject, testbed: &Capabilities) -> Result<(), Unavailable> {
-    inject.available(testbed).map_err(|missing| missing.to_string())
+fn available(inject: &Inject, when: Option<Trigger>, testbed: &Capabilities) -> Result<(), Unavailable> {
+    inject.available(testbed).and(trigger_available(when, testbed)).map_err(|missing| missing.to_string())
 }
 
 /// Whether a fault has a target in a cluster of this size. A mistake in its settings is none here: it is reported with its place.

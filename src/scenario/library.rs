@@ -57,11 +57,13 @@ pub const CANARIES: &[Embedded] = embed!(
 /// What the names of the scenarios begin with that exist only for `ticketcd verify`.
 pub(super) const SUITE_PREFIX: &str = "verify-";
 
-const VERIFYING: &[Embedded] = embed!("scenarios/verify/", "verify-", ["sale", "api-faults", "power-loss", "restart", "locks", "crashes"]);
+const VERIFYING: &[Embedded] =
+    embed!("scenarios/verify/", "verify-", ["sale", "api-faults", "power-loss", "restart", "locks", "crashes", "votes", "wal-cut"]);
 const API: &[Embedded] = embed!("scenarios/", "", ["api"]);
 
 /// The suite of `ticketcd verify`, in its order: the sale first, and then what finds most.
-pub const SUITE: &[Embedded] = &[VERIFYING[0], API[0], VERIFYING[1], VERIFYING[2], VERIFYING[3], VERIFYING[4], VERIFYING[5]];
+pub const SUITE: &[Embedded] =
+    &[VERIFYING[0], API[0], VERIFYING[1], VERIFYING[2], VERIFYING[3], VERIFYING[4], VERIFYING[5], VERIFYING[6], VERIFYING[7]];
 
 /// What `ticketcd verify` runs before that on a store that is not etcd.
 pub const STORE_SUITE: &[Embedded] = embed!("scenarios/verify/", "verify-", ["kubernetes"]);

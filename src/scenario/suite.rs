@@ -7,7 +7,7 @@ use ticketcd_judge::known_defects::KnownDefect;
 use super::library::SUITE_PREFIX;
 use super::types::{Known, Scenario, Workload};
 use crate::release::Version;
-use crate::testbed::Capabilities;
+use crate::testbed::{Backend, Capabilities, Capability};
 
 /// The bug that makes members diverge when a transaction that writes also reads an old revision.
 const DIVERGES_ON_OLD_READS: &str = "etcd#18667";
@@ -28,7 +28,8 @@ pub fn short_name(scenario: &Scenario) -> &str {
     scenario.name.strip_prefix(SUITE_PREFIX).unwrap_or(&scenario.name)
 }
 
-/// Gives the members etcd's assertions and the user's flags. An existing cluster has its own flags, and gets no faults.
+/// Gives the members etcd's assertions and the user's flags, and records the protocol where that is possible. An existing cluster has its own
+/// flags, and gets no faults.
 pub fn adapt_cluster(scenario: &mut Scenario, flags: &[String]) {
     if scenario.cluster.exists() {
         scenario.cluster.flags.clear();
@@ -37,6 +38,12 @@ pub fn adapt_cluster(scenario: &mut Scenario, flags: &[String]) {
     } else {
         scenario.cluster.assertions = true;
     }
+    scenario.cluster.record_protocol = scenario.cluster.backend == Backend::Local;
+    // These runs are about their triggers, which need that record.
+    if !scenario.cluster.record_protocol && scenario.faults.iter().any(|fault| fault.when.is_some()) {
+        scenario.faults.clear();
+    }
+    scenario.load.ends_with_faults &= !scenario.faults.is_empty();
     scenario.cluster.flags.extend_from_slice(flags);
 }
 
@@ -53,6 +60,11 @@ pub fn adapt(scenarios: &mut Vec<Scenario>, target: &Target<'_>) -> Vec<String> 
         // A waiver of a bug that no kind of anomaly identifies would cover every new bug of its checks too.
         let recognised = target.open_bugs.iter().filter(|bug| bug.kind.is_some());
         scenario.known.extend(recognised.flat_map(|bug| bug.checks.iter().map(|check| Known::forever(bug.name, check))));
+    }
+    if !scenarios.iter().any(|scenario| scenario.cluster.record_protocol) {
+        notes.push("Raft and the WAL were not checked, because only the backend local records them.".to_owned());
+    } else if !target.capabilities.has(Capability::StorageFaults) {
+        notes.push("The WAL was not checked, because that needs FUSE.".to_owned());
     }
     // Without their faults these repeat what the others do.
     let has_faults = |scenario: &Scenario| !scenario.faults.is_empty() || scenario.random_faults.is_some();
@@ -115,6 +127,20 @@ mod tests {
             scenarios.iter().flat_map(|scenario| &scenario.cluster.flags).any(|flag| flag.starts_with(CATCH_UP))
         };
         assert_eq!(["3.5.1", "3.5.13", "3.5.14", "3.7.5"].map(has_flag), [false, false, true, true]);
+    }
+
+    #[test]
+    fn what_is_not_recorded_of_the_protocol_is_named() {
+        let (_, notes) = adapted("3.7.5", local::CAPABILITIES);
+        assert!(notes.iter().any(|note| note.starts_with("The WAL was not checked")), "{notes:?}");
+
+        let mut in_containers = load("verify-votes", &[]).unwrap();
+        in_containers.cluster.backend = Backend::Docker;
+        adapt_cluster(&mut in_containers, &[]);
+        let mut scenarios = vec![in_containers];
+        let notes = adapt(&mut scenarios, &Target { capabilities: local::CAPABILITIES, etcd: &EtcdInfo::default(), open_bugs: &[] });
+        assert_eq!(scenarios.len(), 0);
+        assert!(notes.iter().any(|note| note.starts_with("Raft and the WAL were not checked")), "{notes:?}");
     }
 
     #[test]

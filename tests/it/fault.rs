@@ -117,7 +117,10 @@ impl Bench {
     /// Carries out a plan of faults that are due at once.
     pub async fn inject(&self, faults: Vec<Inject>, cancel: &CancellationToken) {
         let (due, count) = (Duration::ZERO, u32::try_from(faults.len()).unwrap());
-        let plan = Plan { faults: faults.into_iter().map(|inject| PlannedFault { due, follows: None, inject }).collect(), accompanying: 0 };
+        let plan = Plan {
+            faults: faults.into_iter().map(|inject| PlannedFault { due, follows: None, when: None, inject }).collect(),
+            accompanying: 0,
+        };
         assert_eq!(plan.check(&self.testbed.capabilities()), Ok(()));
         let ends = Ends { cancel: cancel.clone(), ..Ends::default() };
         Injector::new(1, &self.testbed, self.sampler.view(), &self.sink, self.sink.now(), ends).run(&plan).await;

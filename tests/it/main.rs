@@ -58,6 +58,7 @@ mod objectives;
 mod ordinary_user;
 mod pages;
 mod portable;
+mod protocol;
 mod published_interfaces;
 mod queries;
 mod rehearse;

@@ -26,7 +26,7 @@ fn matrix(directory: &Path) -> Value {
 }
 
 #[test]
-fn an_etcd_that_never_syncs_fails_at_the_power_loss_and_every_file_says_so() {
+fn an_etcd_that_never_syncs_fails_in_the_first_run_and_every_file_says_so() {
     if !require(Prerequisite::Fuse) {
         return;
     }
@@ -36,19 +36,20 @@ fn an_etcd_that_never_syncs_fails_at_the_power_loss_and_every_file_says_so() {
     let output = ticketcd(at, &["verify", "--etcd", etcd.to_str().unwrap(), "--etcd-flag=--unsafe-no-fsync", "--out", "out"]);
     let table = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(1), "{table}{}", String::from_utf8_lossy(&output.stderr));
-    for part in ["VIOLATION", "power-loss: ", "Not run: restart, locks, crashes.", "Tested", "Untested", "etcd#22294"] {
+    for part in ["VIOLATION", "sale: ", "Not run: api, api-faults,", "Tested", "Untested", "etcd#22294"] {
         assert!(table.contains(part), "{part} is not in {table}");
     }
     let matrix = matrix(at);
     assert_eq!((&matrix["rows"][0]["variant"], &matrix["verification"]["exit_code"]), (&"sale".into(), &1.into()));
     for (file, part) in [
-        ("out/junit.xml", "<testsuite name=\"power-loss\""),
+        ("out/junit.xml", "<testsuite name=\"sale\""),
         ("out/junit.xml", "<failure type=\"violation\""),
         ("out/junit.xml", "<error type=\"not_run\""),
-        ("out/report.html", "power-loss/report.html"),
+        ("out/report.html", "sale/report.html"),
         ("out/summary.md", ": violation"),
         ("step.md", ": violation"),
         ("out/sale/scenario.toml", "assertions = true"),
+        ("out/sale/result.json", "ack_before_sync"),
     ] {
         assert!(fs::read_to_string(at.join(file)).unwrap().contains(part), "{part} is not in {file}");
     }

@@ -16,6 +16,7 @@ pub use crate::invalid::Invalid;
 pub use crate::member::{MemberChange, MemberEvent};
 use crate::metrics::{HostSample, MetricsSample};
 use crate::program::ProgramEvent;
+use crate::protocol::ProtocolEvent;
 use crate::snapshot::SnapshotPage;
 use crate::watch::{ProgressRequested, StreamProgress, WatchBatch, WatchClosed, WatchOpened};
 use crate::{MemberIndex, Nanos, Revision};
@@ -77,6 +78,8 @@ pub enum Event {
     DriverLost(DriverLost),
     /// Something is known of the user's program that makes the load.
     Program(ProgramEvent),
+    /// A member sent a Raft message or synced its WAL.
+    Protocol(ProtocolEvent),
 }
 
 recorded!(enum Event {
@@ -86,7 +89,7 @@ recorded!(enum Event {
     17 => AuditClosed(value), 18 => WorkerClosed(value), 19 => Invalid(value), 20 => Ended(value), 21 => CancelPlaced(value),
     22 => Metrics(value), 23 => Host(value), 24 => TokensRenewed(value), 25 => SnapshotPage(value), 26 => RateStep(value),
     27 => DriverSample(value), 28 => DriverLost(value),
-    30 => Program(value),
+    30 => Program(value), 31 => Protocol(value),
 });
 
 impl Event {
@@ -108,6 +111,7 @@ impl Event {
             | Self::Phase(PhaseBegan { at, .. })
             | Self::Fault(FaultEvent { at, .. })
             | Self::Member(MemberEvent { at, .. })
+            | Self::Protocol(ProtocolEvent { at, .. })
             | Self::Sample(MemberSample { at, .. })
             | Self::Load(LoadSample { at, .. })
             | Self::Calibrated(Calibrated { at, .. })

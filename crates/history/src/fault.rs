@@ -402,10 +402,13 @@ pub enum NotInjected {
     PreviousFailed,
     /// The load ended before.
     LoadOver,
+    /// The load ended when the event that it waited for had occurred only so often.
+    NotTriggered { occurred: u32, needed: u32 },
 }
 
 recorded!(enum NotInjected {
     0 => Interrupted, 1 => NoTarget { reason, waited }, 2 => Failed { actions }, 3 => PreviousFailed, 4 => LoadOver,
+    5 => NotTriggered { occurred, needed },
 });
 
 /// Why a target names no members, or no links.

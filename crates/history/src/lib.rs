@@ -2,9 +2,9 @@
 //!
 //! One stream of typed events ([`event`]), written by every producer of a run and read by everything else. The etcd level is
 //! complete by itself: calls with their requests and responses ([`call`], [`request`]), watches ([`watch`]), member
-//! processes ([`member`]), faults ([`fault`]), audits ([`audit`]), metrics ([`metrics`]). What a client meant by its calls is an annotation
-//! ([`annotation`]): a history without any is judged by the same etcd checks. A failed call has a [`code`] and a message, which
-//! the [`error_table`] classifies.
+//! processes ([`member`]), faults ([`fault`]), audits ([`audit`]), metrics ([`metrics`]), Raft and the WAL ([`protocol`]). What a client
+//! meant by its calls is an annotation ([`annotation`]): a history without any is judged by the same etcd checks. A failed call has a
+//! [`code`] and a message, which the [`error_table`] classifies.
 //!
 //! The load may come from several processes ([`driver`]), whose events are merged ([`merging`]).
 //!
@@ -36,6 +36,7 @@ pub mod membership;
 pub mod merging;
 pub mod metrics;
 pub mod program;
+pub mod protocol;
 pub mod read_ahead;
 pub mod reader;
 pub mod releases;

@@ -44,7 +44,9 @@ fn runs_own_shop(info: &RunInfo) -> bool {
 }
 
 /// The checks of what etcd promises to any client.
-const ETCD_CHECKS: [MakeCheck; 15] = [
+const ETCD_CHECKS: [MakeCheck; 17] = [
+    |info| Box::new(etcd::protocol::raft::Raft::new(info)),
+    |info| Box::new(etcd::protocol::durability::Durability::new(info)),
     |info| Box::new(etcd::real_time::RealTime::new(info)),
     |info| Box::new(etcd::authorship::Authorship::new(info)),
     |info| Box::new(etcd::branch::Branch::new(info)),

@@ -42,7 +42,7 @@ pub struct Cat {
 }
 
 /// The kinds of events: the first word of a printed line.
-const KINDS: [&str; 30] = [
+const KINDS: [&str; 31] = [
     "phase",
     "order_placed",
     "order_closed",
@@ -73,6 +73,7 @@ const KINDS: [&str; 30] = [
     "program",
     "driver_sample",
     "driver_lost",
+    "protocol",
 ];
 
 pub(super) fn execute(command: Command) -> Result<Exit, Failure> {

@@ -33,6 +33,10 @@ pub(super) fn validate(scenario: &Scenario) -> Checked {
 fn faults(scenario: &Scenario, members: u8) -> Checked {
     let load = scenario.load.duration;
     check_timetable(&scenario.faults, load, members)?;
+    if let Some(index) = scenario.faults.iter().position(|fault| fault.when.is_some()).filter(|_| !scenario.cluster.record_protocol) {
+        let problem = Problem::new(format!("fault.{index}.when"), "waits for an event, and the protocol is not recorded");
+        return Err(problem.help("set cluster.record_protocol = true"));
+    }
     if scenario.load.ends_with_faults && scenario.faults.is_empty() {
         let problem = Problem::new("load.ends_with_faults", "is set, and the scenario has no fault with a time");
         return Err(problem.help("add a `[[fault]]`, or omit it"));

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use ticketcd_history::driver::DriverIndex;
 use ticketcd_history::event::Event;
@@ -22,6 +22,9 @@ pub use unanswered::Unanswered;
 
 /// Events that may wait for the recorder before producers have to.
 const QUEUE_LENGTH: usize = 65_536;
+
+/// Pause between two attempts of a producer that cannot await room in the queue.
+const RETRY_PAUSE: Duration = Duration::from_millis(1);
 
 /// What every producer of a run needs: the clock, ids and the queue of events. Cloning shares all of it.
 #[derive(Clone, Debug)]
@@ -84,6 +87,16 @@ impl Sink {
         // A closed queue means that the recorder failed, which `Recorder::finish` reports.
         let _ = queue.send(event).await;
         self.shared.waited.fetch_add(nanos(since.elapsed()), Ordering::Relaxed);
+    }
+
+    /// Records an event from code that cannot await. While the queue is full it blocks the thread; the recorder has another one.
+    pub fn record_blocking(&self, mut event: Event) {
+        let Some(queue) = &self.queue else { return };
+        while let Err(mpsc::error::TrySendError::Full(rejected)) = queue.try_send(event) {
+            event = rejected;
+            std::thread::sleep(RETRY_PAUSE);
+            self.shared.waited.fetch_add(nanos(RETRY_PAUSE), Ordering::Relaxed);
+        }
     }
 
     /// How many events wait for the recorder.

@@ -54,6 +54,8 @@ pub enum Basis {
     EarlierResponses,
     /// The members' log files.
     MemberLogs,
+    /// The members' Raft messages and WALs.
+    Protocol,
 }
 
 /// A promise that is verified against the recorded history.

@@ -155,6 +155,22 @@ pub struct Anomaly {
     pub watch: Option<u32>,
     /// The faults in force then, in words.
     pub faults: Vec<String>,
+    /// The messages and syncs that lead to it, in order: only from the checks `raft` and `durability`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sequence: Vec<SequenceStep>,
+}
+
+/// A line of a sequence diagram.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct SequenceStep {
+    /// Seconds since the run began.
+    pub at_seconds: f64,
+    /// Who acts: a member, or `client`.
+    pub from: String,
+    /// The receiver of a message; `from` again for a step on its own disk.
+    pub to: String,
+    /// What happens, in the names of etcd's Raft library: `MsgAppResp term 2, index 7`.
+    pub label: String,
 }
 
 impl Anomaly {

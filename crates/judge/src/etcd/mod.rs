@@ -9,6 +9,7 @@ pub mod divergence;
 pub mod errors;
 pub mod leases;
 pub mod logs;
+pub mod protocol;
 pub mod reads;
 pub mod real_time;
 pub mod recovery;

@@ -229,6 +229,10 @@ impl Explain for NotInjected {
     fn in_words(&self) -> String {
         match self {
             Self::Interrupted => "the run was interrupted before the fault was due".to_owned(),
+            Self::NotTriggered { occurred: 0, .. } => "the event that it waited for did not occur before the load ended".to_owned(),
+            Self::NotTriggered { occurred, needed } => {
+                format!("it waited for {needed} events, and {occurred} occurred before the load ended")
+            }
             Self::NoTarget { reason, waited } => format!("{} (waited {})", reason.in_words(), duration(*waited)),
             Self::Failed { actions } => list(actions, "; "),
             Self::PreviousFailed => "the cluster did not recover from the fault before it".to_owned(),

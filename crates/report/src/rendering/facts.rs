@@ -162,7 +162,9 @@ pub(crate) fn group_title(group: &AnomalyGroup) -> String {
 }
 
 pub(crate) fn explanation(anomaly: &Anomaly, screen: Screen) -> String {
-    sentences(anomaly, EXPLANATION_LINES_MAX).iter().map(|sentence| screen.wrapped("    ", sentence)).collect()
+    let mut text: String = sentences(anomaly, EXPLANATION_LINES_MAX).iter().map(|sentence| screen.wrapped("    ", sentence)).collect();
+    text.extend(super::sequence::diagram(&anomaly.sequence).iter().map(|line| format!("    {line}\n")));
+    text
 }
 
 /// The explanation of an anomaly, at most so many sentences of it, and the faults that were active.

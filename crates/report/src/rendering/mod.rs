@@ -16,6 +16,7 @@ pub mod matrix;
 pub mod matrix_page;
 mod placement;
 pub(crate) mod program;
+pub(crate) mod sequence;
 pub mod summary;
 pub(crate) mod surroundings;
 pub mod synthetic;

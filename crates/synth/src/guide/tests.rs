@@ -3,8 +3,20 @@ use std::collections::BTreeSet;
 use super::*;
 
 /// Kinds that no synthetic run shows, because it would take a race inside a member, a new member, a cluster that stands still, or a
-/// request that no shop sends. `tests/it/seeded_bugs.rs` shows the latter on a real etcd.
-const WITHOUT_EXAMPLE: [(&str, &str); 26] = [
+/// request that no shop sends. `tests/it/seeded_bugs.rs` shows the latter on a real etcd. The simulated cluster has neither Raft
+/// nor a WAL: those kinds have their mutations in the judge's `etcd/protocol/tests.rs`.
+const WITHOUT_EXAMPLE: [(&str, &str); 37] = [
+    ("raft", "two_leaders"),
+    ("raft", "unelected_leader"),
+    ("raft", "double_vote"),
+    ("raft", "vote_for_stale_log"),
+    ("raft", "entry_mismatch"),
+    ("raft", "commit_without_quorum"),
+    ("raft", "committed_entry_replaced"),
+    ("raft", "unconfirmed_read"),
+    ("durability", "vote_before_sync"),
+    ("durability", "ack_before_sync"),
+    ("durability", "response_before_sync"),
     ("reads", "wrong_prev_kv"),
     ("watch", "unrequested_event"),
     ("watch", "cancelled_without_cause"),

@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 
 use super::links::Links;
 use super::ownership::FaultOwnership;
-use super::target::{Aim, Claim, ClusterState, MemberHealth, ResolvedTarget};
+use super::target::{self, Aim, Claim, ClusterState, MemberHealth, ResolvedTarget};
 use crate::etcd::sampler::View;
 use crate::release::EtcdBinary;
 use crate::testbed::{Termination, Testbed, TestbedError, lock};
@@ -51,13 +51,15 @@ impl FaultExecutor {
         Self { fault, ..self.clone() }
     }
 
-    /// Chooses what the fault hits, and claims it.
-    pub(super) fn resolve(&self, aim: Aim<'_>, view: &View, order: Vec<MemberIndex>) -> Result<ResolvedTarget, NoTarget> {
+    /// Chooses what the fault hits, and claims it. `cause` is the member that triggered it: that one is preferred, and counts as responding.
+    pub(super) fn resolve(&self, aim: Aim<'_>, view: &View, cause: Option<MemberIndex>) -> Result<ResolvedTarget, NoTarget> {
+        let mut order = target::order(self.testbed.size(), self.seed, self.fault);
+        order.sort_by_key(|member| Some(*member) != cause);
         // Locked until the target is claimed, so that two faults do not choose the same member.
         let mut ownership = lock(&self.ownership);
         let health = |member: MemberIndex| {
             let is_running = self.testbed.member(member).is_ok_and(|control| control.is_running());
-            let is_responding = view.member(member).is_some_and(|entry| entry.answering);
+            let is_responding = Some(member) == cause || view.member(member).is_some_and(|entry| entry.answering);
             ownership.health(member, is_running, is_responding)
         };
         let health: Vec<_> = self.testbed.members().map(health).collect();

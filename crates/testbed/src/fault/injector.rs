@@ -17,8 +17,9 @@ use super::Inject;
 use super::effects::Effects;
 use super::executor::FaultExecutor;
 use super::plan::{Plan, PlannedFault};
-use super::target::{self, ResolvedTarget};
+use super::target::ResolvedTarget;
 use crate::etcd::sampler::{NotInTime, View, await_view};
+use crate::protocol::trigger::{Fired, Trigger};
 use crate::record::Sink;
 use crate::testbed::Testbed;
 
@@ -153,21 +154,27 @@ impl Injector {
             };
             let due = Duration::from_nanos(self.sink.now().saturating_sub(self.steady_began));
             // What has no target is answered, and is no fault of the run.
-            let target = self.resolve(next, &inject, &self.view.borrow());
+            let target = self.executor.of_fault(next).resolve(inject.aim(), &self.view.borrow(), None);
             // Who asked may have gone.
             let _ = answer.send(target.as_ref().map(|_| next).map_err(|reason| *reason));
             let Ok(target) = target else { continue };
             self.record_planned(next, &inject, due).await;
             let injector = Arc::clone(self);
-            faults.spawn(async move { injector.inject(next, &inject, target, &injector.ends.load_over).await });
+            faults.spawn(async move { injector.inject(next, &inject, target, None, &injector.ends.load_over).await });
             next += 1;
         }
         await_all(&mut faults, &self.sink).await;
     }
 
-    /// Chooses what a fault hits, and claims it.
-    fn resolve(&self, fault: u32, inject: &Inject, view: &View) -> Result<ResolvedTarget, NoTarget> {
-        self.executor.of_fault(fault).resolve(inject.aim(), view, target::order(self.executor.testbed.size(), self.executor.seed, fault))
+    /// Waits for the event of a trigger.
+    ///
+    /// # Errors
+    /// When the load ends before.
+    async fn triggered(&self, trigger: Trigger) -> Result<Fired, NotInjected> {
+        let missed = |occurred| NotInjected::NotTriggered { occurred, needed: trigger.nth };
+        let mut armed = self.executor.testbed.links().observer().ok_or(missed(0))?.triggers.arm(trigger);
+        let fired = self.ends.load_over.run_until_cancelled(&mut armed.fired).await;
+        fired.and_then(Result::ok).ok_or_else(|| missed(armed.occurred()))
     }
 
     /// When a fault that follows no other is due.
@@ -228,9 +235,14 @@ impl Injector {
                 Some((outcome, after)) => self.recovered_from(outcome).await? + after,
             };
             tokio::time::sleep_until(due).await;
-            let resolve = |view: &View| self.resolve(fault, &planned.inject, view);
+            let fired = match planned.when {
+                Some(trigger) => Some(self.triggered(trigger).await?),
+                None => None,
+            };
+            let cause = fired.as_ref().map(|fired| fired.member);
+            let resolve = |view: &View| self.executor.of_fault(fault).resolve(planned.inject.aim(), view, cause);
             let late = |late: NotInTime<_>| NotInjected::NoTarget { reason: late.missing, waited: nanos(late.after) };
-            await_view(&mut self.view.clone(), TARGET_WAIT, resolve).await.map_err(late)
+            await_view(&mut self.view.clone(), TARGET_WAIT, resolve).await.map(|target| (target, fired)).map_err(late)
         };
         let resolved = tokio::select! {
             // In this order nothing is injected after an interruption, and no claim is forgotten.
@@ -240,7 +252,7 @@ impl Injector {
             resolved = resolved => resolved,
         };
         match resolved {
-            Ok(target) => self.inject(fault, &planned.inject, target, &CancellationToken::new()).await,
+            Ok((target, fired)) => self.inject(fault, &planned.inject, target, fired, &CancellationToken::new()).await,
             Err(reason) => {
                 self.record(fault, self.sink.now(), FaultStage::NotInjected(reason)).await;
                 false
@@ -249,7 +261,7 @@ impl Injector {
     }
 
     /// The same from its injection on. `over` heals it before its time, like an interruption and somebody who heals everything.
-    async fn inject(&self, fault: u32, inject: &Inject, target: ResolvedTarget, over: &CancellationToken) -> bool {
+    async fn inject(&self, fault: u32, inject: &Inject, target: ResolvedTarget, fired: Option<Fired>, over: &CancellationToken) -> bool {
         let executor = self.executor.of_fault(fault);
         let mut heal = self.heal.subscribe();
         let before = self.view.borrow().clone();
@@ -263,6 +275,8 @@ impl Injector {
                 return false;
             }
         };
+        // The event that triggered it goes on.
+        drop(fired);
         let members = injection.members;
         let injected = FaultStage::Injected { members: members.clone(), actions: injection.actions, leader: before.leadership() };
         self.record(fault, at, injected).await;

@@ -1,7 +1,7 @@
 //! Faults: what breaks, when, and the record of what really happened.
 //!
 //! A run draws a [`Plan`] from the scenario and the seed, and an [`Injector`] carries it out beside the load: each fault waits
-//! until it is due and until its target is there, is injected, watched, healed, and counts as healed when the members it
+//! until it is due, triggered and its target is there, is injected, watched, healed, and counts as healed when the members it
 //! hit follow the cluster's leader again. Every step is an event; only what really happened is recorded.
 //!
 //! The seed fixes the plan: when each fault is due, and the order in which members are tried when a target leaves a
@@ -41,7 +41,7 @@ pub use executor::FaultExecutor;
 pub use injector::{Ends, Injector, Intervention};
 pub use link_set::{Direction, LinkSet};
 pub use links::isolating;
-pub use plan::{Follows, Plan, PlannedFault, UnavailableFault};
+pub use plan::{Follows, Plan, PlannedFault, UnavailableFault, trigger_available};
 pub use release_order::{check_releases, replacements};
 pub use settings::Scope;
 pub use table::*;

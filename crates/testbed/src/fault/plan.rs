@@ -7,6 +7,7 @@ use rand::seq::IndexedRandom;
 
 use super::Inject;
 use super::settings::{RandomFaults, ScheduledFault};
+use crate::protocol::trigger::Trigger;
 use crate::settings::streams::stream;
 use crate::settings::units::Span;
 use crate::testbed::{Capabilities, Capability, MissingCapability};
@@ -33,6 +34,8 @@ pub struct PlannedFault {
     pub due: Duration,
     /// The fault whose recovery it waits for, if any.
     pub follows: Option<Follows>,
+    /// The event that it waits for once it is due, if any.
+    pub when: Option<Trigger>,
     pub inject: Inject,
 }
 
@@ -76,7 +79,11 @@ impl Plan {
     pub fn check(&self, testbed: &Capabilities) -> Result<(), UnavailableFault> {
         for (fault, planned) in (1..).zip(&self.faults) {
             let inject = &planned.inject;
-            inject.available(testbed).map_err(|missing| UnavailableFault { fault, name: inject.name(), missing })?;
+            inject.available(testbed).and(trigger_available(planned.when, testbed)).map_err(|missing| UnavailableFault {
+                fault,
+                name: inject.name(),
+                missing,
+            })?;
         }
         Ok(())
     }
@@ -106,6 +113,11 @@ impl Plan {
     }
 }
 
+/// Whether a testbed can observe the event of a trigger, if there is one.
+pub fn trigger_available(trigger: Option<Trigger>, testbed: &Capabilities) -> Result<(), MissingCapability> {
+    testbed.require(if trigger.is_some_and(|trigger| trigger.needs_disk()) { &[Capability::StorageFaults] } else { &[] })
+}
+
 /// The faults of a timetable, in its order.
 fn in_sequence(timetable: &[ScheduledFault]) -> Vec<PlannedFault> {
     let mut faults: Vec<PlannedFault> = Vec::with_capacity(timetable.len());
@@ -113,7 +125,7 @@ fn in_sequence(timetable: &[ScheduledFault]) -> Vec<PlannedFault> {
         let previous = faults.last().filter(|_| fault.after_previous);
         let due = previous.map(PlannedFault::heal_due).unwrap_or_default().saturating_add(fault.at.0);
         let follows = previous.map(|_| Follows { fault: faults.len() - 1, after: fault.at.0 });
-        faults.push(PlannedFault { due, follows, inject: fault.inject.clone() });
+        faults.push(PlannedFault { due, follows, when: fault.when, inject: fault.inject.clone() });
     }
     faults
 }
@@ -160,7 +172,7 @@ fn draw_random(random: &RandomFaults, load: Span, seed: u64) -> Vec<PlannedFault
         if due > last_heal {
             break;
         }
-        let fault = PlannedFault { due, follows: None, inject: inject.clone() };
+        let fault = PlannedFault { due, follows: None, when: None, inject: inject.clone() };
         previous = Some(due);
         if fault.heal_due() > last_heal {
             continue;

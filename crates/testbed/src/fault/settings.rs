@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Inject;
+use crate::protocol::trigger::{Moment, Trigger};
 use crate::settings::limits;
 use crate::settings::problem::{Checked, Problem, span, span_or_none, within_load};
 use crate::settings::units::{Span, Target};
@@ -21,6 +22,10 @@ pub struct ScheduledFault {
     /// Whether it is skipped where the testbed cannot inject it, such as a power loss without FUSE. Otherwise the run is rejected there.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub optional: bool,
+    /// An event that it waits for from `at` on; this needs `cluster.record_protocol`. A target that leaves a choice, such as `"any"`, takes the
+    /// member of the event first. The run is invalid if the event does not occur.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub when: Option<Trigger>,
     /// The fault to inject.
     pub inject: Inject,
 }
@@ -28,7 +33,7 @@ pub struct ScheduledFault {
 impl ScheduledFault {
     /// A fault at a moment of the steady phase.
     pub fn at(at: Span, inject: Inject) -> Self {
-        Self { at, after_previous: false, optional: false, inject }
+        Self { at, after_previous: false, optional: false, when: None, inject }
     }
 
     /// A fault that comes so long after the recovery from the one before it.
@@ -76,8 +81,29 @@ pub fn check_timetable(timetable: &[ScheduledFault], load: Span, members: u8) ->
         // Its heal may come later: healing is part of the recovery phase. Its beginning must meet load.
         within_load(format!("fault.{index}.at"), fault.at, load)?;
         check_fault(&format!("fault.{index}.inject"), &fault.inject, members)?;
+        if let Some(trigger) = &fault.when {
+            check_trigger(trigger, &Scope { path: &format!("fault.{index}.when"), members })?;
+        }
     }
     Ok(())
+}
+
+fn check_trigger(trigger: &Trigger, scope: &Scope<'_>) -> Checked {
+    if !matches!(trigger.member, Target::Any | Target::Member(_)) {
+        let problem = Problem::new(scope.at("member"), format!("is the role {}, which can change while the fault waits", trigger.member));
+        return Err(problem.help("name a member such as \"m2\", or omit it"));
+    }
+    scope.target("member", trigger.member)?;
+    if trigger.nth == 0 {
+        return Err(Problem::new(scope.at("nth"), "is 0, and events are counted from 1"));
+    }
+    if trigger.needs_disk() {
+        return Ok(());
+    }
+    if trigger.hold == Moment::After {
+        return Err(Problem::new(scope.at("hold"), "is \"after\", and a message can be held only before it is delivered").help("omit it"));
+    }
+    scope.has_peers(&scope.at("event"))
 }
 
 /// Whether random faults make sense for a load that lasts so long, on a cluster of so many members.

@@ -11,8 +11,10 @@ pub use ticketcd_history::fault::Link;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::peer_header::PeerHeader;
+use super::peer_header::{self, PeerHeader};
 use super::raft_stream::RaftMessages;
+use crate::protocol::trigger::Hold;
+use crate::protocol::{Observer, PeerTap};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Flow {
@@ -92,12 +94,14 @@ pub(super) struct Connection {
     lost: [AtomicBool; 2],
     /// Cancelled when it is cut.
     cut: CancellationToken,
+    /// Decodes its Raft messages, where the protocol is recorded.
+    tap: Mutex<Option<PeerTap>>,
 }
 
 impl Connection {
     /// A connection to a member; it ends when `cut` is cancelled.
     pub(super) fn new(listener: MemberIndex, dialer: Dialer, cut: CancellationToken) -> Self {
-        Self { listener, dialer, lost: [AtomicBool::new(false), AtomicBool::new(false)], cut }
+        Self { listener, dialer, lost: [AtomicBool::new(false), AtomicBool::new(false)], cut, tap: Mutex::default() }
     }
 
     /// Bytes were lost: the connection is of no use once the link is open again.
@@ -126,6 +130,8 @@ pub struct LinkTable {
     table: Arc<Mutex<Table>>,
     /// Announces changes of the table, so that every waiter looks again.
     changes: watch::Sender<()>,
+    /// Set where the protocol is recorded.
+    observer: Option<Observer>,
 }
 
 #[derive(Debug, Default)]
@@ -206,6 +212,30 @@ impl LinkTable {
     /// All links open.
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// All links open. The Raft messages on them go to the observer, if there is one.
+    pub(crate) fn observed_by(observer: Option<Observer>) -> Self {
+        Self { observer, ..Self::default() }
+    }
+
+    pub(crate) fn observer(&self) -> Option<&Observer> {
+        self.observer.as_ref()
+    }
+
+    /// Reports the Raft messages that these bytes complete. They must not be forwarded before the hold is released.
+    pub(super) fn observe(&self, connection: &Connection, direction: Direction, bytes: &[u8], dropped: bool) -> Hold {
+        let Some(observer) = self.observer().filter(|_| connection.dialer != Dialer::Client) else { return Hold::default() };
+        let identify = |head: &[u8]| match self.dialer(&peer_header::parse(head)) {
+            Dialer::Member(member) => Some(member),
+            Dialer::Client | Dialer::Id(_) | Dialer::Unidentified => None,
+        };
+        let mut tap = connection.tap.lock().unwrap_or_else(PoisonError::into_inner);
+        let tap = tap.get_or_insert_with(|| PeerTap::new(connection.listener));
+        observer.read(match direction {
+            Direction::Forward => tap.requested(bytes, dropped, identify),
+            Direction::Backward => tap.responded(bytes, dropped),
+        })
     }
 
     /// Sets the state of a link; open connections obey it at once.

@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use super::link_table::{Connection, Direction, Flow, LinkTable, Port};
 use super::queue::Queue;
 use super::raft_stream::{Parcel, RaftStream, asks_for_appends};
+use crate::protocol::trigger::Hold;
 
 /// One read takes at most this much.
 const READ_BYTES_MAX: usize = 64 * 1024;
@@ -103,6 +104,8 @@ pub(super) struct Pump<'a, R, W> {
     /// Whether it has nothing but new entries of the log, which are held back together.
     has_appends: bool,
     held: Vec<HeldMessage>,
+    /// Bytes with a message that has triggered a fault. They go on when the fault is in place.
+    triggering: Option<(Vec<u8>, Hold)>,
     /// When all bytes before are sent, on a link of limited bandwidth.
     free_at: Instant,
     /// Nothing more can be read: the end is in the queue, or was lost.
@@ -143,6 +146,7 @@ impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
             messages: None,
             has_appends: false,
             held: Vec::new(),
+            triggering: None,
             free_at: Instant::now(),
             drained: false,
         }
@@ -171,6 +175,11 @@ impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
         self.look_up();
         self.arrive(first)?;
         loop {
+            if let Some((bytes, hold)) = self.triggering.take() {
+                hold.released().await;
+                self.follow();
+                self.forward(&bytes)?;
+            }
             let is_blocked = self.obey()?;
             let due = if self.port.state.flow == Flow::Open && !is_blocked { self.next_due() } else { None };
             tokio::select! {
@@ -248,6 +257,18 @@ impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
         if bytes.is_empty() {
             return Ok(());
         }
+        let is_dropped = self.port.state.flow == Flow::Lost;
+        let hold = self.links.observe(self.connection, self.direction, bytes, is_dropped);
+        // What is recorded as dropped must not outlast the fault that drops it.
+        if is_dropped || hold.is_released() {
+            return self.forward(bytes);
+        }
+        self.triggering = Some((bytes.to_vec(), hold));
+        Ok(())
+    }
+
+    /// Does with bytes what the link's state asks for.
+    fn forward(&mut self, bytes: &[u8]) -> Result<(), End> {
         let state = self.port.state;
         match state.flow {
             Flow::Lost => {

@@ -6,17 +6,14 @@
 
 use ticketcd_history::fault::RaftMessage;
 
+use crate::protocol::http::{self, HEAD_BYTES_MAX};
+use crate::protocol::raftpb::MESSAGE_BYTES_MAX;
+
 /// The beginning of a request for such a stream.
 const REQUEST: &[u8] = b"GET /raft/stream/message/";
 
 /// The same for the stream of new entries.
 const REQUEST_APPENDS: &[u8] = b"GET /raft/stream/msgapp/";
-
-/// A longer head is none of etcd's.
-const HEAD_BYTES_MAX: usize = 16 * 1024;
-
-/// etcd refuses a longer message.
-const MESSAGE_BYTES_MAX: u64 = 512 * 1024 * 1024;
 
 /// The bytes before each message that give its length.
 const LENGTH_BYTES: usize = 8;
@@ -54,12 +51,9 @@ pub(super) enum RaftStream {
 }
 
 /// The chunks of a response.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Body {
-    /// Bytes of the chunks' framing that are not complete yet.
-    framing: Vec<u8>,
-    /// How much of the current chunk is still to come.
-    chunk_left: usize,
+    chunks: http::Body,
     /// The beginning of a message.
     message: Vec<u8>,
 }
@@ -96,8 +90,9 @@ impl RaftStream {
                 }
                 let rest = head.split_off(end.unwrap_or(head.len()));
                 let head = std::mem::take(head);
-                let is_stream = end.is_some() && head.starts_with(b"HTTP/1.1 200") && is_chunked(&head);
-                *self = if is_stream { Self::Body(Body::default()) } else { Self::Opaque };
+                let chunks = http::Body::after(&head);
+                let is_stream = end.is_some() && head.starts_with(b"HTTP/1.1 200") && matches!(chunks, http::Body::Chunked { .. });
+                *self = if is_stream { Self::Body(Body { chunks, message: Vec::new() }) } else { Self::Opaque };
                 let mut parcels = vec![Parcel { bytes: head, message: None }];
                 if !rest.is_empty() {
                     parcels.extend(self.take_apart(&rest));
@@ -108,35 +103,14 @@ impl RaftStream {
     }
 }
 
-fn is_chunked(head: &[u8]) -> bool {
-    String::from_utf8_lossy(head).to_ascii_lowercase().contains("transfer-encoding: chunked")
-}
-
 impl Body {
     fn take_apart(&mut self, mut bytes: &[u8]) -> Vec<Parcel> {
         let mut parcels = Vec::new();
-        while let Some(first) = bytes.first() {
-            if self.chunk_left > 0 {
-                let (content, rest) = bytes.split_at(self.chunk_left.min(bytes.len()));
-                self.message.extend(content);
-                self.chunk_left -= content.len();
-                bytes = rest;
-                parcels.extend(std::iter::from_fn(|| self.next_message()));
-                continue;
-            }
-            // The end of a chunk, or a line with the length of the next one.
-            self.framing.push(*first);
-            bytes = bytes.split_at(1).1;
-            if *first != b'\n' {
-                continue;
-            }
-            let line = std::mem::take(&mut self.framing);
-            let line = String::from_utf8_lossy(line.trim_ascii_end());
-            match usize::from_str_radix(line.split(';').next().unwrap_or_default(), 16) {
-                _ if line.is_empty() => {}
-                Ok(length) if length > 0 => self.chunk_left = length,
-                // The last chunk, which says that the response is over.
-                _ => parcels.push(Parcel { bytes: b"0\r\n\r\n".to_vec(), message: None }),
+        while !bytes.is_empty() {
+            let has_ended = self.chunks.read(&mut bytes, &mut self.message);
+            parcels.extend(std::iter::from_fn(|| self.next_message()));
+            if has_ended {
+                parcels.push(Parcel { bytes: b"0\r\n\r\n".to_vec(), message: None });
             }
         }
         parcels

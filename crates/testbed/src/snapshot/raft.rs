@@ -12,14 +12,12 @@ use super::Problem;
 use super::database::Database;
 use super::files::Files;
 use super::progress::Progress;
+use crate::protocol::raftpb::{
+    ENTRY_RECORD, Entry, HardState, Membership, Metadata, REQUEST, RaftSnapshot, Record, SNAPSHOT_RECORD, STATE_RECORD, SnapshotRecord,
+};
 use crate::settings::units::ReleaseLine;
 
-/// The kinds of records in the WAL.
-const ENTRY_RECORD: u64 = 2;
-const STATE_RECORD: u64 = 3;
-const SNAPSHOT_RECORD: u64 = 5;
-/// The kinds of entries.
-const REQUEST: u64 = 0;
+/// The kind of entry that changes the membership.
 const MEMBERSHIP_CHANGE: u64 = 1;
 /// The kinds of changes of the membership. A promotion adds a voter.
 const ADD_VOTER: u64 = 0;
@@ -37,67 +35,6 @@ struct SnapshotFile {
     crc: u32,
     /// A [`RaftSnapshot`].
     #[prost(bytes = "bytes", tag = "2")]
-    data: Bytes,
-}
-
-#[derive(Message)]
-struct RaftSnapshot {
-    #[prost(bytes = "vec", tag = "1")]
-    v2_store: Vec<u8>,
-    #[prost(message, required, tag = "2")]
-    metadata: Metadata,
-}
-
-#[derive(Message)]
-struct Metadata {
-    #[prost(message, required, tag = "1")]
-    membership: Membership,
-    #[prost(uint64, tag = "2")]
-    index: u64,
-    #[prost(uint64, tag = "3")]
-    term: u64,
-}
-
-/// The WAL's record of a snapshot, which is written after the `.snap` file.
-#[derive(Message)]
-struct SnapshotRecord {
-    #[prost(uint64, tag = "1")]
-    index: u64,
-    #[prost(uint64, tag = "2")]
-    term: u64,
-    #[prost(message, required, tag = "3")]
-    membership: Membership,
-}
-
-#[derive(Message)]
-struct HardState {
-    #[prost(uint64, tag = "3")]
-    commit: u64,
-}
-
-#[derive(Message)]
-struct Membership {
-    #[prost(uint64, repeated, tag = "1")]
-    voters: Vec<u64>,
-    #[prost(uint64, repeated, tag = "2")]
-    learners: Vec<u64>,
-}
-
-#[derive(Message)]
-struct Record {
-    #[prost(uint64, tag = "1")]
-    kind: u64,
-    #[prost(bytes = "bytes", tag = "3")]
-    data: Bytes,
-}
-
-#[derive(Message)]
-struct Entry {
-    #[prost(uint64, tag = "1")]
-    kind: u64,
-    #[prost(uint64, tag = "3")]
-    index: u64,
-    #[prost(bytes = "bytes", tag = "4")]
     data: Bytes,
 }
 

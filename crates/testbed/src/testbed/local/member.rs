@@ -101,11 +101,7 @@ impl Driver for LocalMember {
     }
 
     async fn end(&self, signal: Signal, lifecycle: &Lifecycle) -> Result<(), TestbedError> {
-        self.signal(signal, lifecycle)?;
-        if let (Signal::SIGKILL, Some(disk)) = (signal, &self.disk) {
-            disk.user_killed();
-        }
-        Ok(())
+        self.signal(signal, lifecycle)
     }
 
     /// SIGSTOP; returns when etcd is shown stopped.
@@ -182,7 +178,15 @@ impl LocalMember {
     /// Sends a signal to all its processes.
     fn signal(&self, signal: Signal, lifecycle: &Lifecycle) -> Result<(), TestbedError> {
         let is_sent = lifecycle.is_running() && self.tree().is_some_and(|tree| tree.signal(signal));
-        if is_sent { Ok(()) } else { Err(lifecycle.not_running()) }
+        if !is_sent {
+            return Err(lifecycle.not_running());
+        }
+        match &self.disk {
+            Some(disk) if signal == Signal::SIGKILL => disk.user_killed(),
+            Some(disk) => disk.user_signalled(),
+            None => {}
+        }
+        Ok(())
     }
 
     fn tree(&self) -> Option<ProcessTree> {

@@ -28,6 +28,7 @@ use super::prepare::Source;
 use super::{Access, Capabilities, Capability, Cluster, LOOPBACK, PerMember, Prepared, StartOptions, Testbed, TestbedError, start_proxy};
 use crate::etcd::Endpoint;
 use crate::net::{LinkTable, Side};
+use crate::protocol::Observer;
 use crate::record::Sink;
 use crate::release::{self, EtcdBinary, RestoredMember};
 use crate::snapshot::{Destination, Snapshot};
@@ -145,7 +146,9 @@ fn describe(builds: &[EtcdBinary]) -> EtcdInfo {
 /// # Errors
 /// When a process cannot be started or a port cannot be bound.
 pub async fn start(options: LocalOptions, sink: Sink) -> Result<Testbed, TestbedError> {
-    let LocalOptions { etcd, snapshot, cluster, start, data_directory } = options;
+    let LocalOptions { etcd, snapshot, cluster, mut start, data_directory } = options;
+    start.shape_peers |= cluster.record_protocol;
+    start.shape_disks |= cluster.record_protocol && disk::is_possible();
     let mut cleaners = Vec::new();
     let data_directory = scratch::directory(data_directory, &start.supervisor, &mut cleaners)?;
     let log_directory = start.log_directory.unwrap_or_else(|| data_directory.clone());
@@ -153,7 +156,7 @@ pub async fn start(options: LocalOptions, sink: Sink) -> Result<Testbed, Testbed
     let certificates = cluster.tls.then(|| certificates::create(&data_directory.join("certificates"), start.listen)).transpose();
     let (tls, mut security) = certificates.map_err(TestbedError::io("create certificates"))?.unwrap_or_default();
     security.user = cluster.auth.then(|| new_user(snapshot.as_deref()));
-    let links = LinkTable::new();
+    let links = LinkTable::observed_by(cluster.record_protocol.then(|| Observer::new(sink.clone())));
     let indices: Vec<_> = (0..cluster.members).map(MemberIndex).collect();
     let directory = |index: &MemberIndex| data_directory.join(index.name());
     let (mut peer_proxies, mut client_proxies) = (Vec::new(), Vec::new());
@@ -191,6 +194,9 @@ pub async fn start(options: LocalOptions, sink: Sink) -> Result<Testbed, Testbed
         }
         let disk = start.shape_disks.then(|| Disk::mount(&directory.join(DATA), &directory.join(STORAGE))).transpose();
         let disk = disk.map_err(TestbedError::io(format!("mount a disk for {}", index.name())))?;
+        if let (Some(disk), Some(observer)) = (&disk, links.observer()) {
+            disk.report_to(observer, *index);
+        }
         if !start.shape_peers {
             link_peers(&directory, &indices)?;
         }

@@ -150,6 +150,10 @@ pub struct Cluster {
     /// measurements.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub assertions: bool,
+    /// Whether Raft messages and WAL syncs are recorded, for the checks `raft` and `durability`. For the backend `"local"`; the WAL needs
+    /// FUSE. It costs time: leave it off in measurements.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub record_protocol: bool,
     /// etcd's election timeout.
     pub election_timeout: Span,
     /// etcd's heartbeat interval.
@@ -173,6 +177,7 @@ impl Default for Cluster {
             tls: false,
             auth: false,
             assertions: false,
+            record_protocol: false,
             election_timeout: Span::milliseconds(1000),
             heartbeat_interval: Span::milliseconds(100),
             flags: Vec::new(),
@@ -344,7 +349,8 @@ impl Cluster {
         }
         self.check_external()?;
         if self.backend != Backend::Local {
-            let of_processes = [("tls", self.tls), ("auth", self.auth), ("snapshot", self.snapshot.is_some())];
+            let of_processes =
+                [("tls", self.tls), ("auth", self.auth), ("snapshot", self.snapshot.is_some()), ("record_protocol", self.record_protocol)];
             refuse(&of_processes, "is for the backend \"local\" only", "omit it")?;
         }
         span("cluster.election_timeout", self.election_timeout, limits::ELECTION_TIMEOUT_MAX)?;

@@ -16,6 +16,8 @@ use fuser::{
 };
 
 use super::{Refusal, Shared, SyncScope};
+use crate::protocol::WalTap;
+use crate::protocol::trigger::{FileKind, TriggerEvent};
 use crate::testbed::lock;
 
 /// How long the kernel may cache names and attributes: not at all, because a power loss changes files without its knowledge.
@@ -116,6 +118,18 @@ impl Files {
         Ok(Open { number: file.0, file: Arc::new(OpenOptions::new().read(true).write(true).open(path)?) })
     }
 
+    /// The kind of an open file, where the protocol is recorded.
+    fn kind(&self, handle: FileHandle) -> Option<FileKind> {
+        self.disk.observed.get()?;
+        FileKind::of(&self.path(INodeNo(self.opened(handle).ok()?.number)).ok()?)
+    }
+
+    /// The tap, if this file is a segment of a WAL that is recorded.
+    fn wal_tap(&self, number: u64) -> Option<&WalTap> {
+        let observed = self.disk.observed.get()?;
+        WalTap::is_segment(&self.path(INodeNo(number)).ok()?).then_some(&observed.wal)
+    }
+
     /// Names need hardly any room.
     fn check_change(&self) -> io::Result<()> {
         if self.disk.state().refusal == Refusal::Failing { Err(nix::errno::Errno::EIO.into()) } else { Ok(()) }
@@ -140,6 +154,9 @@ impl Files {
         let length = bytes.len() as u64;
         self.disk.check_write(&file, offset + length)?;
         lock(&self.disk.cache).contents.before_write(number, &file, offset..offset + length)?;
+        if let Some(tap) = self.wal_tap(number) {
+            tap.written(number, offset..offset + length);
+        }
         file.write_all_at(bytes, offset)
     }
 
@@ -162,6 +179,7 @@ impl Files {
         let Open { number, file } = self.opened(handle)?;
         let content_changes = lock(&self.disk.cache).contents.count();
         let name_changes = lock(&self.disk.cache).directories.count();
+        let wal = self.wal_tap(number).map(|tap| (tap, tap.unsynced(number, &file)));
         file.sync_data()?;
         let mut cache = self.disk.complete_sync()?;
         if cache.contents.needs_journal(number, content_changes, scope) {
@@ -169,6 +187,10 @@ impl Files {
         }
         cache.contents.synced(number, content_changes);
         cache.directories.file_synced(number, scope, name_changes);
+        drop(cache);
+        if let Some((tap, records)) = wal {
+            tap.synced(records);
+        }
         Ok(())
     }
 
@@ -323,13 +345,20 @@ impl Filesystem for Files {
         if !flags.is_empty() {
             return reply.error(Errno::EINVAL);
         }
-        let rename = || self.move_to(&self.child(parent, name)?, &self.child(new_parent, new_name)?);
+        let rename = || {
+            let from = self.child(parent, name)?;
+            let to = self.child(new_parent, new_name)?;
+            self.disk.triggering(FileKind::of(&to).map(TriggerEvent::Rename), || self.move_to(&from, &to))
+        };
         answer(reply, rename());
     }
 
     fn open(&self, _: &Request, file: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
         match self.open_file(file) {
             Ok(open) => {
+                if let Some(tap) = self.wal_tap(open.number) {
+                    tap.opened(open.number, &open.file);
+                }
                 let handle = u64::from(open.file.as_raw_fd().cast_unsigned());
                 lock(&self.open).insert(handle, open);
                 // Without a flag that keeps it, the kernel drops what it remembers of the file.
@@ -368,7 +397,7 @@ impl Filesystem for Files {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        match self.write_at(handle, offset, data) {
+        match self.disk.triggering(self.kind(handle).map(TriggerEvent::Write), || self.write_at(handle, offset, data)) {
             // The kernel sends less than 4 GiB at a time.
             Ok(()) => reply.written(u32::try_from(data.len()).unwrap_or(u32::MAX)),
             Err(error) => reply.error(errno_of(error)),
@@ -381,7 +410,8 @@ impl Filesystem for Files {
     }
 
     fn fsync(&self, _: &Request, _: INodeNo, handle: FileHandle, is_data_only: bool, reply: ReplyEmpty) {
-        answer(reply, self.sync(handle, if is_data_only { SyncScope::Data } else { SyncScope::All }));
+        let scope = if is_data_only { SyncScope::Data } else { SyncScope::All };
+        answer(reply, self.disk.triggering(self.kind(handle).map(TriggerEvent::Sync), || self.sync(handle, scope)));
     }
 
     fn fsyncdir(&self, _: &Request, directory: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {

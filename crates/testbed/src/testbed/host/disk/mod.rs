@@ -1,7 +1,7 @@
 //! A member's disk that a fault can make slow, full or broken, or switch off so that it loses what was not synced.
 //!
 //! etcd sees its data through FUSE: this program answers every request from a directory of its own, unless a fault says otherwise. Members
-//! have such a disk only in runs with a fault that needs it.
+//! have such a disk only in runs with a fault that needs it, and in runs that record the protocol.
 //!
 //! The model differs from Linux in two known ways:
 //!
@@ -19,7 +19,8 @@ use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::Path;
-use std::sync::{Arc, Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Condvar, LazyLock, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use fuser::{BackgroundSession, Config, MountOption};
@@ -27,8 +28,11 @@ use nix::errno::Errno;
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_history::MemberIndex;
 
 use crate::platform;
+use crate::protocol::trigger::{Moment, TriggerEvent, Triggers};
+use crate::protocol::{Observer, WalTap};
 use crate::testbed::lock;
 use cache::{Cache, Power};
 use files::{Files, Names};
@@ -113,6 +117,18 @@ struct Shared {
     power_changed: Condvar,
     names: Mutex<Names>,
     counts: Mutex<DiskCounts>,
+    /// Set where the protocol is recorded.
+    observed: OnceLock<Observed>,
+    /// How often its user was killed, and how often it was sent any signal.
+    kills: AtomicU32,
+    signals: AtomicU32,
+}
+
+#[derive(Debug)]
+struct Observed {
+    member: MemberIndex,
+    wal: WalTap,
+    triggers: Triggers,
 }
 
 /// Whether members can have such disks on this machine. Only a mount shows it: a security profile may forbid what permissions allow.
@@ -150,12 +166,24 @@ impl Disk {
             power_changed: Condvar::new(),
             names: Mutex::default(),
             counts: Mutex::default(),
+            observed: OnceLock::new(),
+            kills: AtomicU32::new(0),
+            signals: AtomicU32::new(0),
         });
         let mut config = Config::default();
         config.mount_options = vec![MountOption::FSName("ticketcd".to_owned()), MountOption::NoAtime];
         config.n_threads = Some(THREADS);
         let session = fuser::spawn_mount(Files::new(storage, &shared), path, &config)?;
         Ok(Self { shared, session: Mutex::new(Some(session)) })
+    }
+
+    /// Reports this member's WAL and file operations to an observer from now on. A second one is ignored.
+    pub(crate) fn report_to(&self, observer: &Observer, member: MemberIndex) {
+        self.shared.observed.get_or_init(|| Observed {
+            member,
+            wal: WalTap::new(member, observer.clone()),
+            triggers: observer.triggers.clone(),
+        });
     }
 
     /// Demands a state for a fault. The disk has the worst that any fault demands.
@@ -183,7 +211,14 @@ impl Disk {
 
     /// Its user was sent SIGKILL. If it is off, the syncs that hang fail now, so that the process can end.
     pub fn user_killed(&self) {
+        self.shared.kills.fetch_add(1, Ordering::SeqCst);
+        self.user_signalled();
         self.shared.switch(Power::Off, Power::OffAndKilled);
+    }
+
+    /// Its user was sent a signal. That ends the holds of triggers, because a process that waits for its disk can neither stop nor end.
+    pub(crate) fn user_signalled(&self) {
+        self.shared.signals.fetch_add(1, Ordering::SeqCst);
     }
 
     pub fn switch_on(&self) {
@@ -219,6 +254,24 @@ impl Shared {
             sync_delay: one.sync_delay.max(other.sync_delay),
             refusal: one.refusal.max(other.refusal),
         })
+    }
+
+    /// Carries out an operation, and holds it before or after that for the faults that it triggers.
+    ///
+    /// # Errors
+    /// Those of the operation. It is not carried out if the member was killed while it was held.
+    fn triggering(&self, event: Option<TriggerEvent>, operation: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+        let Some((event, Observed { member, triggers, .. })) = event.zip(self.observed.get()) else { return operation() };
+        let kills = self.kills.load(Ordering::SeqCst);
+        let signals = self.signals.load(Ordering::SeqCst);
+        let hold = |moment| triggers.pass(*member, event, moment).block(|| self.signals.load(Ordering::SeqCst) != signals);
+        hold(Moment::Before);
+        if self.kills.load(Ordering::SeqCst) != kills {
+            return Err(Errno::EIO.into());
+        }
+        operation()?;
+        hold(Moment::After);
+        Ok(())
     }
 
     /// Whether so much of a file may be written.

@@ -1,0 +1,18 @@
+//! The checks of the Raft protocol and of the WAL. They detect a broken rule when it is broken, before a fault turns it into harm.
+//!
+//! Most rules say that an effect has its cause earlier in the history. A link proxy may read a message long after it was sent, so the rules
+//! ask whether the cause has *ever* occurred: a delay can hide a violation, and cannot create one.
+
+pub mod durability;
+mod election;
+mod quorum;
+pub mod raft;
+mod read_index;
+mod replication;
+#[cfg(test)]
+mod tests;
+mod trace;
+
+use crate::core::shared_cluster::SharedScope;
+
+const IF_SHARED: SharedScope = SharedScope::NotPossible("the members' traffic and disks are not recorded");

@@ -1,0 +1,131 @@
+//! Raft: the messages between members follow the rules on which its safety rests.
+
+use super::IF_SHARED;
+use super::election::{DOUBLE_VOTE, Elections, TWO_LEADERS, UNELECTED_LEADER, VOTE_FOR_STALE_LOG};
+use super::quorum::Quorum;
+use super::read_index::{ReadIndex, UNCONFIRMED_READ};
+use super::replication::{COMMIT_WITHOUT_QUORUM, COMMITTED_ENTRY_REPLACED, ENTRY_MISMATCH, Replication};
+use super::trace::Trace;
+use crate::core::anomalies::evidence;
+use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
+use crate::core::verdict::Finding;
+use ticketcd_history::call::{CallOutcome, Invoke, Return};
+use ticketcd_history::event::Event;
+use ticketcd_history::protocol::{ProtocolEvent, Step, WalRecord};
+use ticketcd_history::request::Request;
+use ticketcd_history::run_info::RunInfo;
+use ticketcd_history::seconds;
+
+pub static CHECK: CheckInfo = CheckInfo {
+    name: "raft",
+    promise: "Elections, log replication, commits and linearizable reads follow the rules of Raft.",
+    source: "Ongaro and Ousterhout, “In Search of an Understandable Consensus Algorithm” (2014), sections 5 and 8",
+    kinds: &[
+        &TWO_LEADERS,
+        &UNELECTED_LEADER,
+        &DOUBLE_VOTE,
+        &VOTE_FOR_STALE_LOG,
+        &ENTRY_MISMATCH,
+        &COMMIT_WITHOUT_QUORUM,
+        &COMMITTED_ENTRY_REPLACED,
+        &UNCONFIRMED_READ,
+    ],
+    basis: Basis::Protocol,
+    view: None,
+    online: false,
+    if_shared: IF_SHARED,
+};
+
+pub struct Raft {
+    run_tag: String,
+    quorum: Quorum,
+    elections: Elections,
+    replication: Replication,
+    read_index: ReadIndex,
+    messages: u64,
+    /// Why nothing is checked any more, in a sentence.
+    hole: Option<String>,
+    trace: Trace,
+}
+
+impl Check for Raft {
+    fn info(&self) -> &'static CheckInfo {
+        &CHECK
+    }
+
+    fn observes(&self, kind: ObservationKind) -> bool {
+        matches!(kind, ObservationKind::Event | ObservationKind::Read)
+    }
+
+    fn observe(&mut self, observation: &Observation<'_>) {
+        match observation {
+            _ if self.hole.is_some() => {}
+            Observation::Event(Event::Protocol(event)) => self.step(event),
+            Observation::Call(
+                invoke @ Invoke { request: Request::Range(range), .. },
+                Some(Return { done, outcome: CallOutcome::Ok(_), .. }),
+            ) if self.messages > 0 && !range.serializable && self.quorum.followers().is_some() => {
+                self.read_index.check(invoke, *done, &self.run_tag, &mut self.trace);
+            }
+            _ => {}
+        }
+    }
+
+    fn applies(&self) -> bool {
+        self.messages > 0 || self.hole.is_some()
+    }
+
+    fn finish(self: Box<Self>, _end: &End<'_>) -> Finding {
+        let counts = evidence([
+            ("messages", self.messages),
+            ("elections", self.elections.won()),
+            ("committed_entries", self.replication.committed),
+            ("copies_compared", self.replication.copies_compared),
+            ("linearizable_reads", self.read_index.reads),
+        ]);
+        let lacking = self.hole.or_else(|| (self.elections.won() == 0).then(|| "No member became the leader.".to_owned()));
+        let finding = self.trace.anomalies.into_finding(&CHECK, counts, lacking);
+        Finding { reason: finding.reason.or(self.quorum.remark()), ..finding }
+    }
+}
+
+impl Raft {
+    pub fn new(info: &RunInfo) -> Self {
+        Self {
+            run_tag: info.run_tag.clone(),
+            quorum: Quorum::new(info),
+            elections: Elections::default(),
+            replication: Replication::default(),
+            read_index: ReadIndex::default(),
+            messages: 0,
+            hole: None,
+            trace: Trace::default(),
+        }
+    }
+
+    fn step(&mut self, event: &ProtocolEvent) {
+        self.trace.remember(event);
+        self.quorum.observe(event);
+        match &event.step {
+            Step::Sent(message) => {
+                self.messages += 1;
+                self.elections.observe(event, message, &self.quorum, &self.replication, &mut self.trace);
+                self.replication.observe(event, message, &self.quorum, &mut self.trace);
+                self.read_index.observe(event, message, &self.quorum);
+            }
+            Step::Synced(records) => {
+                for record in records {
+                    if let WalRecord::Entry(entry) = record {
+                        self.replication.compare(event, entry, &mut self.trace);
+                    }
+                }
+            }
+            Step::UndecodedTraffic => {
+                let member = event.member.name();
+                self.hole = Some(format!("Peer traffic of {member} could not be decoded at {:.1} s.", seconds(event.at)));
+            }
+            // A recovered entry may be torn, and its hash then differs.
+            Step::Recovered(_) | Step::WalObserved | Step::UndecodedWal => {}
+        }
+    }
+}

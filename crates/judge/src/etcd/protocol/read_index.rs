@@ -1,0 +1,74 @@
+//! `ReadIndex`: before a linearizable read returns, a quorum has answered a heartbeat that the leader sent after the read began.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use super::quorum::{Quorum, reached_by};
+use super::trace::{Trace, body};
+use crate::core::anomaly_kind::AnomalyKind;
+use crate::etcd::calls::Call;
+use ticketcd_history::call::Invoke;
+use ticketcd_history::protocol::{Message, MessageBody, ProtocolEvent};
+use ticketcd_history::{MemberIndex, Nanos, seconds};
+
+pub(super) static UNCONFIRMED_READ: AnomalyKind =
+    AnomalyKind::new("unconfirmed_read", "A linearizable read returned although no quorum had confirmed the leader since it began.");
+
+/// How many rounds of heartbeats are remembered. A response to an older one counts as a response to a new one.
+const ROUNDS_MAX: usize = 256;
+
+#[derive(Default)]
+pub(super) struct ReadIndex {
+    /// The term, the context and the first heartbeat of the latest rounds.
+    rounds: VecDeque<(u64, u64, Nanos)>,
+    /// For each term and follower, when the latest round began that it answered.
+    answered: BTreeMap<u64, BTreeMap<MemberIndex, Nanos>>,
+    /// When the latest round began that a quorum answered.
+    confirmed: Option<Nanos>,
+    pub(super) reads: u64,
+}
+
+impl ReadIndex {
+    pub(super) fn observe(&mut self, event: &ProtocolEvent, message: &Message, quorum: &Quorum) {
+        match message.body {
+            MessageBody::Heartbeat { context: Some(context), .. } if self.began(message.term, context).is_none() => {
+                self.rounds.truncate(ROUNDS_MAX - 1);
+                self.rounds.push_front((message.term, context, event.at));
+            }
+            MessageBody::HeartbeatResponse { context: Some(context) } if !message.dropped => {
+                let began = self.began(message.term, context).unwrap_or(event.at);
+                let followers = self.answered.entry(message.term).or_default();
+                let latest = followers.entry(event.member).or_default();
+                *latest = began.max(*latest);
+                let confirmed = quorum.followers().and_then(|needed| reached_by(needed, followers.values().copied()));
+                self.confirmed = self.confirmed.max(confirmed);
+            }
+            _ => {}
+        }
+    }
+
+    fn began(&self, term: u64, context: u64) -> Option<Nanos> {
+        self.rounds.iter().find(|(of_term, of_context, _)| (*of_term, *of_context) == (term, context)).map(|(.., began)| *began)
+    }
+
+    /// Checks a linearizable read that succeeded.
+    pub(super) fn check(&mut self, invoke: &Invoke, done: Nanos, run_tag: &str, trace: &mut Trace) {
+        self.reads += 1;
+        if self.confirmed.is_some_and(|began| began >= invoke.sent) {
+            return;
+        }
+        let response = format!("returned a linearizable read that began at {:.3} s", seconds(invoke.sent));
+        let however = match self.confirmed {
+            Some(began) => {
+                format!("The last round of ReadIndex heartbeats that a quorum answered began before it, at {:.3} s.", seconds(began))
+            }
+            None => "No quorum had answered any round of ReadIndex heartbeats.".to_owned(),
+        };
+        let mut anomaly = Call::new(invoke).contradicted(run_tag, done, &response, however);
+        anomaly.explanation.push("Without that round, a leader that was deposed unnoticed serves stale data.".to_owned());
+        trace.report_call(&UNCONFIRMED_READ, anomaly, (invoke, done), is_of_a_round);
+    }
+}
+
+fn is_of_a_round(step: &ProtocolEvent) -> bool {
+    matches!(body(step), Some(MessageBody::Heartbeat { context: Some(_), .. } | MessageBody::HeartbeatResponse { context: Some(_) }))
+}

@@ -1,0 +1,154 @@
+//! Log replication: an index and a term identify an entry, a commit needs a quorum, and a committed entry is never replaced.
+
+use std::collections::BTreeMap;
+
+use super::quorum::{BOOTSTRAP_TERM, Quorum, reached_by};
+use super::trace::{Trace, body, has_entry, is_vote};
+use crate::core::anomaly_kind::AnomalyKind;
+use crate::core::verdict::Anomaly;
+use ticketcd_history::protocol::{Entry, LogPosition, Message, MessageBody, ProtocolEvent};
+use ticketcd_history::{MemberIndex, seconds};
+
+pub(super) static ENTRY_MISMATCH: AnomalyKind =
+    AnomalyKind::new("entry_mismatch", "Two entries with the same index and term have different content.");
+pub(super) static COMMIT_WITHOUT_QUORUM: AnomalyKind =
+    AnomalyKind::new("commit_without_quorum", "A leader committed an index before a quorum had acknowledged an entry of its term there.");
+pub(super) static COMMITTED_ENTRY_REPLACED: AnomalyKind =
+    AnomalyKind::new("committed_entry_replaced", "A leader put an entry of its own at an index that an earlier leader had committed.");
+
+/// How many of the newest entries are compared with their copies.
+const HASHES_MAX: usize = 100_000;
+
+#[derive(Default)]
+pub(super) struct Replication {
+    /// The terms that had a leader.
+    terms: BTreeMap<u64, Term>,
+    /// The hash of each entry, and the member at which it was first seen.
+    hashes: BTreeMap<LogPosition, (u64, MemberIndex)>,
+    /// The highest index that any leader was entitled to commit. It may announce that in a later term.
+    committable: u64,
+    /// The highest commit index that was announced.
+    pub(super) committed: u64,
+    pub(super) copies_compared: u64,
+}
+
+#[derive(Default)]
+struct Term {
+    /// The lowest known index of an entry of this term.
+    first_index: Option<u64>,
+    /// The highest commit index that its leader announced.
+    commit: u64,
+    /// The highest index that each follower acknowledged.
+    acknowledged: BTreeMap<MemberIndex, u64>,
+    /// The same, without the acknowledgements that were dropped.
+    matched: BTreeMap<MemberIndex, u64>,
+}
+
+impl Replication {
+    pub(super) fn observe(&mut self, event: &ProtocolEvent, message: &Message, quorum: &Quorum, trace: &mut Trace) {
+        match &message.body {
+            MessageBody::Append { after, entries, commit } => {
+                self.locate(event, *after, trace);
+                for entry in entries {
+                    self.locate(event, entry.position, trace);
+                    self.compare(event, entry, trace);
+                }
+                self.announce(event, message.term, *commit, quorum, trace);
+            }
+            MessageBody::Heartbeat { commit, .. } => self.announce(event, message.term, *commit, quorum, trace),
+            MessageBody::Snapshot { last } => {
+                self.locate(event, *last, trace);
+                self.announce(event, message.term, last.index, quorum, trace);
+            }
+            MessageBody::AppendAccepted { index } => self.acknowledge(event.member, message, *index, quorum),
+            MessageBody::VoteRequest { .. } | MessageBody::VoteGranted | MessageBody::HeartbeatResponse { .. } => {}
+        }
+    }
+
+    /// Compares an entry that a member sent or synced with its earlier copies.
+    pub(super) fn compare(&mut self, event: &ProtocolEvent, entry: &Entry, trace: &mut Trace) {
+        let Some(&(hash, first)) = self.hashes.get(&entry.position) else {
+            self.hashes.insert(entry.position, (entry.hash, event.member));
+            if self.hashes.len() > HASHES_MAX {
+                self.hashes.pop_first();
+            }
+            return;
+        };
+        self.copies_compared += 1;
+        if hash != entry.hash {
+            let LogPosition { term, index } = entry.position;
+            let explanation = vec![
+                format!("Entry {index} of term {term} had the hash {hash:016x} at {}.", first.name()),
+                format!("At {:.3} s it had the hash {:016x} at {}.", seconds(event.at), entry.hash, event.member.name()),
+                "Raft compares logs by index and term alone, so it never repairs this difference.".to_owned(),
+            ];
+            trace.report(&ENTRY_MISMATCH, Anomaly::of_member(event.member, explanation), |step| has_entry(step, index..=index));
+        }
+    }
+
+    /// An entry that a member must still have when it votes in this term: one that the last leader created and the member acknowledged.
+    /// Entries of earlier leaders may have been overwritten since.
+    pub(super) fn kept_by(&self, member: MemberIndex, voting_in: u64) -> Option<LogPosition> {
+        let (&term, last) = self.terms.range(..voting_in).next_back()?;
+        let index = *last.acknowledged.get(&member)?;
+        (index >= last.first_index?).then_some(LogPosition { term, index })
+    }
+
+    /// Takes note that a leader's log has an entry at this position.
+    fn locate(&mut self, event: &ProtocolEvent, LogPosition { term, index }: LogPosition, trace: &mut Trace) {
+        if term <= BOOTSTRAP_TERM {
+            self.committable = self.committable.max(index);
+            return;
+        }
+        let first_index = &mut self.terms.entry(term).or_default().first_index;
+        if first_index.is_some_and(|first| first <= index) {
+            return;
+        }
+        *first_index = Some(index);
+        let Some((earlier, Term { commit, .. })) = self.terms.range(..term).rfind(|(_, earlier)| earlier.commit >= index) else { return };
+        let explanation = vec![
+            format!("The leader of term {earlier} had committed the log up to entry {commit}."),
+            format!("At {:.3} s {} had an entry of term {term} at index {index}.", seconds(event.at), event.member.name()),
+            "Every leader must have all committed entries. Writes that clients saw succeed are lost.".to_owned(),
+        ];
+        let anomaly = Anomaly { severity: commit - index + 1, ..Anomaly::of_member(event.member, explanation) };
+        trace.report(&COMMITTED_ENTRY_REPLACED, anomaly, |step| is_vote(step, term) || has_entry(step, index..=index));
+    }
+
+    fn acknowledge(&mut self, follower: MemberIndex, message: &Message, index: u64, quorum: &Quorum) {
+        let Some(term) = self.terms.get_mut(&message.term) else { return };
+        raise(&mut term.acknowledged, follower, index);
+        if !message.dropped {
+            raise(&mut term.matched, follower, index);
+        }
+        let replicated = quorum.followers().and_then(|followers| reached_by(followers, term.matched.values().copied()));
+        // A quorum commits only entries of the leader's own term, and with them all before (section 5.4.2 of the paper).
+        if let Some(index) = replicated.filter(|index| term.first_index.is_some_and(|first| first <= *index)) {
+            self.committable = self.committable.max(index);
+        }
+    }
+
+    fn announce(&mut self, event: &ProtocolEvent, term: u64, commit: u64, quorum: &Quorum, trace: &mut Trace) {
+        let announced = &mut self.terms.entry(term).or_default().commit;
+        *announced = commit.max(*announced);
+        if commit <= self.committed {
+            return;
+        }
+        self.committed = commit;
+        if quorum.followers().is_some() && commit > self.committable {
+            let explanation = vec![
+                format!("At {:.3} s {}, the leader of term {term}, committed entry {commit}.", seconds(event.at), event.member.name()),
+                format!("The acknowledgements until then allowed a commit up to entry {}.", self.committable),
+                "A leader may commit only when a quorum has an entry of its own term. Otherwise its successor can overwrite it.".to_owned(),
+            ];
+            let anomaly = Anomaly { severity: commit - self.committable, ..Anomaly::of_member(event.member, explanation) };
+            let is_ack = |step: &ProtocolEvent| matches!(body(step), Some(MessageBody::AppendAccepted { .. }));
+            trace.report(&COMMIT_WITHOUT_QUORUM, anomaly, |step| is_ack(step) || has_entry(step, commit..=commit));
+        }
+    }
+}
+
+fn raise(indexes: &mut BTreeMap<MemberIndex, u64>, member: MemberIndex, index: u64) {
+    let highest = indexes.entry(member).or_default();
+    *highest = index.max(*highest);
+}

@@ -1,0 +1,283 @@
+use super::durability::Durability;
+use super::raft::Raft;
+use crate::core::check::Check;
+use crate::core::engine::Judge;
+use crate::core::verdict::{Finding, Verdict};
+use crate::testing::{Etcd, Record};
+use ticketcd_history::MemberIndex;
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::call::{CallId, Invoke, Return};
+use ticketcd_history::event::Event;
+use ticketcd_history::protocol::{Entry, LogPosition, Message, MessageBody, ProtocolEvent, Step, WalRecord};
+use ticketcd_history::request::{Put, Range, Request};
+
+const M1: MemberIndex = MemberIndex(0);
+const M2: MemberIndex = MemberIndex(1);
+const M3: MemberIndex = MemberIndex(2);
+
+/// The end of the log of a new cluster.
+const BOOTSTRAP: LogPosition = LogPosition { term: 1, index: 1 };
+
+/// A history of three members, one step after the other.
+struct Script {
+    record: Record,
+    calls: u32,
+}
+
+fn at(term: u64, index: u64) -> LogPosition {
+    LogPosition { term, index }
+}
+
+fn entry(term: u64, index: u64) -> Entry {
+    Entry { position: at(term, index), hash: term * 1_000 + index, is_conf_change: false }
+}
+
+fn vote(term: u64) -> WalRecord {
+    WalRecord::HardState { term, vote: 7, commit: 0 }
+}
+
+fn put() -> Request {
+    Request::Put(Put { key: "a".into(), value: "1".into(), ..Put::default() })
+}
+
+fn read() -> Request {
+    Request::Range(Range { key: "a".into(), ..Range::default() })
+}
+
+impl Script {
+    /// m1 leads term 2, and has committed entry 2 with m2.
+    fn new() -> Self {
+        let mut script = Self { record: Etcd::default().finish(), calls: 0 };
+        script.record.events.clear();
+        for member in [M1, M2, M3] {
+            script.step(member, Step::WalObserved).sync(member, WalRecord::Entry(Entry { is_conf_change: true, ..entry(1, 1) }));
+        }
+        script.elect(M1, M2, 2, BOOTSTRAP).replicate(M1, M2, BOOTSTRAP, entry(2, 2));
+        script.send(M1, M2, 2, MessageBody::Heartbeat { commit: 2, context: None });
+        script
+    }
+
+    fn now(&self) -> u64 {
+        (self.record.events.len() as u64 + 1) * 1_000_000
+    }
+
+    fn step(&mut self, member: MemberIndex, step: Step) -> &mut Self {
+        self.record.events.push(Event::Protocol(ProtocolEvent { member, at: self.now(), step }));
+        self
+    }
+
+    fn send(&mut self, from: MemberIndex, to: MemberIndex, term: u64, body: MessageBody) -> &mut Self {
+        self.step(from, Step::Sent(Message { to, term, body, dropped: false }))
+    }
+
+    fn sync(&mut self, member: MemberIndex, record: WalRecord) -> &mut Self {
+        self.step(member, Step::Synced(vec![record]))
+    }
+
+    fn elect(&mut self, candidate: MemberIndex, voter: MemberIndex, term: u64, last: LogPosition) -> &mut Self {
+        self.sync(candidate, vote(term)).send(candidate, voter, term, MessageBody::VoteRequest { last });
+        self.sync(voter, vote(term)).send(voter, candidate, term, MessageBody::VoteGranted)
+    }
+
+    fn append(&mut self, leader: MemberIndex, follower: MemberIndex, after: LogPosition, entry: Entry) -> &mut Self {
+        self.send(leader, follower, entry.position.term, MessageBody::Append { after, entries: vec![entry], commit: 1 })
+    }
+
+    fn accept(&mut self, follower: MemberIndex, leader: MemberIndex, term: u64, index: u64) -> &mut Self {
+        self.send(follower, leader, term, MessageBody::AppendAccepted { index })
+    }
+
+    /// The leader sends the entry before it syncs it, as it may.
+    fn replicate(&mut self, leader: MemberIndex, follower: MemberIndex, after: LogPosition, entry: Entry) -> &mut Self {
+        self.append(leader, follower, after, entry).sync(follower, WalRecord::Entry(entry));
+        self.accept(follower, leader, entry.position.term, entry.position.index).sync(leader, WalRecord::Entry(entry))
+    }
+
+    fn heartbeat(&mut self, context: u64) -> &mut Self {
+        self.send(M1, M2, 2, MessageBody::Heartbeat { commit: 2, context: Some(context) })
+    }
+
+    fn echo(&mut self, context: u64) -> &mut Self {
+        self.send(M2, M1, 2, MessageBody::HeartbeatResponse { context: Some(context) })
+    }
+
+    /// The last message was dropped.
+    fn dropped(&mut self) -> &mut Self {
+        let Some(Event::Protocol(ProtocolEvent { step: Step::Sent(message), .. })) = self.record.events.last_mut() else { unreachable!() };
+        message.dropped = true;
+        self
+    }
+
+    /// A call that succeeds, with what happens while it is in flight.
+    fn call(&mut self, request: Request, meanwhile: impl FnOnce(&mut Self) -> &mut Self) -> &mut Self {
+        let mut etcd = Etcd::default();
+        etcd.call(1, request.clone());
+        let outcome =
+            etcd.finish().events.into_iter().find_map(|event| if let Event::Return(it) = event { Some(it.outcome) } else { None });
+        self.calls += 1;
+        let id = CallId { worker: 1, sequence: self.calls };
+        self.record.events.push(Event::Invoke(Invoke {
+            id,
+            member: M1,
+            sent: self.now(),
+            purpose: Purpose::Seed,
+            orders: Vec::new(),
+            request,
+        }));
+        meanwhile(self);
+        self.record.events.push(Event::Return(Return { id, done: self.now(), outcome: outcome.unwrap(), retried: false }));
+        self
+    }
+
+    fn findings(&self) -> Vec<Finding> {
+        let info = &self.record.info;
+        let checks: Vec<Box<dyn Check>> = vec![Box::new(Raft::new(info)), Box::new(Durability::new(info))];
+        let mut judge = Judge::new(info, checks);
+        self.record.events.iter().for_each(|event| judge.observe(event));
+        judge.finish(None).findings
+    }
+
+    fn kinds(&self) -> Vec<String> {
+        self.findings().into_iter().flat_map(|finding| finding.anomalies).map(|group| group.kind).collect()
+    }
+
+    fn verdicts(&self) -> Vec<Verdict> {
+        self.findings().iter().map(|finding| finding.verdict).collect()
+    }
+}
+
+#[test]
+fn a_write_a_read_and_a_change_of_leader_pass() {
+    let mut script = Script::new();
+    script.call(put(), |script| script.replicate(M1, M2, at(2, 2), entry(2, 3)));
+    script.call(read(), |script| script.heartbeat(1).echo(1));
+    script.elect(M2, M1, 3, at(2, 3)).replicate(M2, M1, at(2, 3), entry(3, 4));
+    script.send(M2, M1, 3, MessageBody::Heartbeat { commit: 4, context: None });
+    assert_eq!(script.verdicts(), [Verdict::Pass; 2]);
+    let findings = script.findings();
+    assert_eq!((findings[0].evidence["elections"], findings[0].evidence["linearizable_reads"], findings[1].evidence["writes"]), (2, 1, 1));
+}
+
+#[test]
+fn a_run_without_the_protocol_has_neither_check() {
+    let mut script = Script::new();
+    script.record.events.clear();
+    assert_eq!(script.call(put(), |script| script).call(read(), |script| script).verdicts(), []);
+}
+
+#[test]
+fn a_second_vote_in_a_term_elects_a_second_leader() {
+    let mut script = Script::new();
+    assert_eq!(script.elect(M3, M2, 2, BOOTSTRAP).kinds(), ["double_vote"]);
+    assert_eq!(script.send(M3, M2, 2, MessageBody::Heartbeat { commit: 0, context: None }).kinds(), ["double_vote", "two_leaders"]);
+}
+
+#[test]
+fn a_dropped_vote_elects_nobody() {
+    let mut script = Script::new();
+    script.elect(M2, M3, 3, at(2, 2)).dropped().append(M2, M3, at(2, 2), entry(3, 3));
+    assert_eq!(script.kinds(), ["unelected_leader"]);
+}
+
+#[test]
+fn a_vote_for_a_stale_log_lets_a_committed_entry_be_replaced() {
+    let mut script = Script::new();
+    assert_eq!(script.elect(M3, M2, 3, BOOTSTRAP).kinds(), ["vote_for_stale_log"]);
+    assert_eq!(script.append(M3, M2, BOOTSTRAP, entry(3, 2)).kinds(), ["vote_for_stale_log", "committed_entry_replaced"]);
+}
+
+#[test]
+fn an_entry_that_was_acknowledged_and_not_committed_may_be_replaced() {
+    let mut script = Script::new();
+    // m1 crashes before its own sync, and then votes for m3.
+    script.replicate(M1, M3, BOOTSTRAP, entry(2, 2));
+    script.append(M1, M2, at(2, 2), entry(2, 3)).sync(M2, WalRecord::Entry(entry(2, 3))).accept(M2, M1, 2, 3);
+    script.elect(M3, M1, 3, at(2, 2)).replicate(M3, M2, at(2, 2), entry(3, 3));
+    assert_eq!(script.verdicts(), [Verdict::Pass; 2]);
+}
+
+#[test]
+fn a_synced_entry_must_be_the_one_that_was_sent_and_a_recovered_one_may_be_torn() {
+    let torn = WalRecord::Entry(Entry { hash: 0, ..entry(2, 2) });
+    assert_eq!(Script::new().sync(M3, torn).kinds(), ["entry_mismatch"]);
+    assert_eq!(Script::new().step(M3, Step::Recovered(vec![torn])).verdicts(), [Verdict::Pass; 2]);
+}
+
+#[test]
+fn a_commit_needs_an_acknowledgement_that_was_not_dropped() {
+    let mut script = Script::new();
+    script.append(M1, M2, at(2, 2), entry(2, 3)).sync(M2, WalRecord::Entry(entry(2, 3))).accept(M2, M1, 2, 3).dropped();
+    assert_eq!(script.send(M1, M3, 2, MessageBody::Heartbeat { commit: 3, context: None }).kinds(), ["commit_without_quorum"]);
+}
+
+#[test]
+fn a_quorum_does_not_commit_an_entry_of_an_earlier_term() {
+    let mut script = Script::new();
+    script.sync(M1, WalRecord::Entry(entry(2, 3))).elect(M1, M2, 3, at(2, 3));
+    script.send(M1, M2, 3, MessageBody::Append { after: at(2, 2), entries: vec![entry(2, 3), entry(3, 4)], commit: 2 });
+    script.sync(M2, WalRecord::Entry(entry(2, 3))).accept(M2, M1, 3, 3);
+    assert_eq!(script.send(M1, M2, 3, MessageBody::Heartbeat { commit: 3, context: None }).kinds(), ["commit_without_quorum"]);
+}
+
+#[test]
+fn a_read_needs_an_answered_round_that_began_after_it() {
+    assert_eq!(Script::new().call(read(), |script| script).kinds(), ["unconfirmed_read"]);
+    assert_eq!(Script::new().call(read(), |script| script.heartbeat(1).echo(1).dropped()).kinds(), ["unconfirmed_read"]);
+    assert_eq!(Script::new().heartbeat(1).call(read(), |script| script.heartbeat(1).echo(1)).kinds(), ["unconfirmed_read"]);
+    let serializable = Request::Range(Range { key: "a".into(), serializable: true, ..Range::default() });
+    assert_eq!(Script::new().call(serializable, |script| script).verdicts(), [Verdict::Pass; 2]);
+}
+
+#[test]
+fn a_vote_needs_its_own_sync_or_that_of_a_later_term() {
+    let granted_after = |record| Script::new().sync(M3, record).send(M3, M2, 3, MessageBody::VoteGranted).kinds();
+    assert_eq!(granted_after(WalRecord::HardState { term: 3, vote: 0, commit: 0 }), ["vote_before_sync"]);
+    assert!(granted_after(WalRecord::HardState { term: 4, vote: 0, commit: 0 }).is_empty());
+}
+
+#[test]
+fn an_acknowledgement_needs_every_entry_or_a_snapshot() {
+    let accepted_after = |step| Script::new().step(M3, step).accept(M3, M1, 2, 3).kinds();
+    let entries = [2, 3].map(|index| WalRecord::Entry(entry(2, index)));
+    assert_eq!(accepted_after(Step::Synced(vec![entries[0]])), ["ack_before_sync"]);
+    assert_eq!(accepted_after(Step::Synced(vec![entries[1]])), ["ack_before_sync"]);
+    assert!(accepted_after(Step::Recovered(entries.to_vec())).is_empty());
+    assert!(accepted_after(Step::Synced(vec![WalRecord::Snapshot(at(2, 3))])).is_empty());
+}
+
+#[test]
+fn an_early_acknowledgement_is_shown_after_the_steps_of_its_entries() {
+    let mut script = Script::new();
+    script.append(M1, M3, at(2, 2), entry(2, 3)).append(M1, M2, at(2, 2), entry(2, 3)).accept(M2, M1, 2, 3);
+    let findings = script.findings();
+    let steps: Vec<_> =
+        findings[1].anomalies[0].first.sequence.iter().map(|step| format!("{} {} {}", step.from, step.to, step.label)).collect();
+    let expected = [
+        "m1 m2 MsgApp term 2, entry 2, commit 1",
+        "m2 m2 fsync of entry 2",
+        "m1 m2 MsgApp term 2, entry 3, commit 1",
+        "m2 m1 MsgAppResp term 2, index 3",
+    ];
+    assert_eq!(steps, expected);
+}
+
+#[test]
+fn a_write_needs_the_syncs_of_a_quorum() {
+    assert_eq!(Script::new().call(put(), |script| script.sync(M1, WalRecord::Entry(entry(2, 3)))).kinds(), ["response_before_sync"]);
+}
+
+#[test]
+fn what_was_not_decoded_is_no_violation() {
+    let mut script = Script::new();
+    script.step(M2, Step::UndecodedTraffic).step(M3, Step::UndecodedWal).accept(M3, M1, 2, 9).call(read(), |script| script);
+    assert_eq!(script.verdicts(), [Verdict::Unknown; 2]);
+}
+
+#[test]
+fn quorums_are_not_counted_after_a_change_of_membership() {
+    let mut script = Script::new();
+    script.append(M1, M2, at(2, 2), Entry { is_conf_change: true, ..entry(2, 3) });
+    script.send(M1, M2, 2, MessageBody::Heartbeat { commit: 3, context: None }).call(read(), |script| script);
+    assert_eq!(script.verdicts(), [Verdict::Pass; 2]);
+    assert!(script.findings()[0].reason.as_ref().unwrap().contains("change of membership"));
+}

@@ -1,0 +1,149 @@
+//! The protobuf messages of etcd's Raft library and of its WAL, with the fields that are used here.
+
+use prost::Message;
+use prost::bytes::Bytes;
+use sha2::{Digest as _, Sha256};
+use ticketcd_history::protocol::{self, LogPosition, MessageBody};
+
+/// etcd rejects a longer message.
+pub(crate) const MESSAGE_BYTES_MAX: u64 = 512 << 20;
+
+/// The kinds of records in the WAL.
+pub(crate) const ENTRY_RECORD: u64 = 2;
+pub(crate) const STATE_RECORD: u64 = 3;
+pub(crate) const SNAPSHOT_RECORD: u64 = 5;
+
+/// The kind of entry that has a request. The others change the membership.
+pub(crate) const REQUEST: u64 = 0;
+
+/// The types of messages.
+pub(super) const APPEND: u64 = 3;
+const APPEND_RESPONSE: u64 = 4;
+const VOTE: u64 = 5;
+const VOTE_RESPONSE: u64 = 6;
+const SNAPSHOT: u64 = 7;
+const HEARTBEAT: u64 = 8;
+const HEARTBEAT_RESPONSE: u64 = 9;
+
+#[derive(Message)]
+pub(super) struct RaftMessage {
+    #[prost(uint64, tag = "1")]
+    pub(super) kind: u64,
+    #[prost(uint64, tag = "4")]
+    pub(super) term: u64,
+    #[prost(uint64, tag = "5")]
+    pub(super) log_term: u64,
+    #[prost(uint64, tag = "6")]
+    pub(super) index: u64,
+    #[prost(message, repeated, tag = "7")]
+    pub(super) entries: Vec<Entry>,
+    #[prost(uint64, tag = "8")]
+    pub(super) commit: u64,
+    #[prost(message, required, tag = "9")]
+    pub(super) snapshot: RaftSnapshot,
+    #[prost(bool, tag = "10")]
+    pub(super) reject: bool,
+    #[prost(bytes = "bytes", tag = "12")]
+    pub(super) context: Bytes,
+}
+
+#[derive(Message)]
+pub(crate) struct Entry {
+    #[prost(uint64, tag = "1")]
+    pub(crate) kind: u64,
+    #[prost(uint64, tag = "2")]
+    pub(crate) term: u64,
+    #[prost(uint64, tag = "3")]
+    pub(crate) index: u64,
+    #[prost(bytes = "bytes", tag = "4")]
+    pub(crate) data: Bytes,
+}
+
+#[derive(Message)]
+pub(crate) struct RaftSnapshot {
+    #[prost(bytes = "vec", tag = "1")]
+    pub(crate) v2_store: Vec<u8>,
+    #[prost(message, required, tag = "2")]
+    pub(crate) metadata: Metadata,
+}
+
+#[derive(Message)]
+pub(crate) struct Metadata {
+    #[prost(message, required, tag = "1")]
+    pub(crate) membership: Membership,
+    #[prost(uint64, tag = "2")]
+    pub(crate) index: u64,
+    #[prost(uint64, tag = "3")]
+    pub(crate) term: u64,
+}
+
+#[derive(Message)]
+pub(crate) struct Membership {
+    #[prost(uint64, repeated, tag = "1")]
+    pub(crate) voters: Vec<u64>,
+    #[prost(uint64, repeated, tag = "2")]
+    pub(crate) learners: Vec<u64>,
+}
+
+/// A record of the WAL.
+#[derive(Message)]
+pub(crate) struct Record {
+    #[prost(uint64, tag = "1")]
+    pub(crate) kind: u64,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub(crate) data: Bytes,
+}
+
+#[derive(Message)]
+pub(crate) struct HardState {
+    #[prost(uint64, tag = "1")]
+    pub(crate) term: u64,
+    #[prost(uint64, tag = "2")]
+    pub(crate) vote: u64,
+    #[prost(uint64, tag = "3")]
+    pub(crate) commit: u64,
+}
+
+/// The WAL's record of a snapshot, which is written after the `.snap` file.
+#[derive(Message)]
+pub(crate) struct SnapshotRecord {
+    #[prost(uint64, tag = "1")]
+    pub(crate) index: u64,
+    #[prost(uint64, tag = "2")]
+    pub(crate) term: u64,
+    #[prost(message, required, tag = "3")]
+    pub(crate) membership: Membership,
+}
+
+impl RaftMessage {
+    /// What the history keeps of it, if anything. The heartbeats that only keep a stream alive have no term.
+    pub(super) fn recorded(&self) -> Option<MessageBody> {
+        let position = LogPosition { term: self.log_term, index: self.index };
+        let context = || (!self.context.is_empty()).then(|| hash(&self.context));
+        let Metadata { term, index, .. } = self.snapshot.metadata;
+        Some(match self.kind {
+            _ if self.reject || self.term == 0 => return None,
+            APPEND => {
+                MessageBody::Append { after: position, entries: self.entries.iter().map(Entry::recorded).collect(), commit: self.commit }
+            }
+            APPEND_RESPONSE => MessageBody::AppendAccepted { index: self.index },
+            VOTE => MessageBody::VoteRequest { last: position },
+            VOTE_RESPONSE => MessageBody::VoteGranted,
+            SNAPSHOT => MessageBody::Snapshot { last: LogPosition { term, index } },
+            HEARTBEAT => MessageBody::Heartbeat { commit: self.commit, context: context() },
+            HEARTBEAT_RESPONSE => MessageBody::HeartbeatResponse { context: context() },
+            _ => return None,
+        })
+    }
+}
+
+impl Entry {
+    pub(super) fn recorded(&self) -> protocol::Entry {
+        let position = LogPosition { term: self.term, index: self.index };
+        protocol::Entry { position, hash: hash(&self.data), is_conf_change: self.kind != REQUEST }
+    }
+}
+
+fn hash(bytes: &[u8]) -> u64 {
+    Sha256::digest(bytes).first_chunk().copied().map_or(0, u64::from_be_bytes)
+}

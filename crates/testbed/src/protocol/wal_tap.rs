@@ -1,0 +1,146 @@
+//! The records that each sync of a member's WAL makes durable.
+//!
+//! A segment is read when it is synced, from where the last sync ended. etcd flushes whole records before it syncs, so no write needs decoding.
+
+use std::collections::HashMap;
+use std::fs::File;
+use std::io::{self, ErrorKind};
+use std::ops::Range;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use prost::Message as _;
+use prost::bytes::Bytes;
+use ticketcd_history::MemberIndex;
+use ticketcd_history::protocol::{LogPosition, Step, WalRecord};
+
+use super::Observer;
+use super::raftpb::{ENTRY_RECORD, Entry, HardState, MESSAGE_BYTES_MAX, Record, SNAPSHOT_RECORD, STATE_RECORD, SnapshotRecord};
+
+/// A record follows its length. The highest byte of the length says how much padding follows the record.
+const LENGTH_BYTES: usize = 8;
+const PADDING_SHIFT: u32 = 56;
+const PADDING_MASK: u64 = 0b111;
+
+/// Records the WAL of one member. Its disk knows each file by a number.
+#[derive(Debug)]
+pub(crate) struct WalTap {
+    member: MemberIndex,
+    observer: Observer,
+    segments: Mutex<HashMap<u64, Offsets>>,
+}
+
+#[derive(Debug, Default)]
+struct Offsets {
+    /// Up to here it is synced and recorded.
+    recorded: u64,
+    /// The end of the last write since it was opened. etcd only appends, so what follows is left over from before, and may be torn:
+    /// etcd syncs a torn segment when it closes it for the repair.
+    written: u64,
+}
+
+/// The records of a segment that no recorded sync covers.
+pub(crate) struct Unsynced {
+    number: u64,
+    pub(super) records: Vec<WalRecord>,
+    /// The offset behind the last of them.
+    end: u64,
+    /// Whether nothing but free space follows them.
+    pub(super) is_whole: bool,
+}
+
+impl WalTap {
+    pub(crate) fn new(member: MemberIndex, observer: Observer) -> Self {
+        observer.record(member, Step::WalObserved);
+        Self { member, observer, segments: Mutex::default() }
+    }
+
+    /// Whether a file of a data directory is a segment. The first one is prepared in `wal.tmp`, each later one as `N.tmp`.
+    pub(crate) fn is_segment(path: &Path) -> bool {
+        let is_in_wal = path.parent().and_then(Path::file_stem).is_some_and(|directory| directory == "wal");
+        is_in_wal && path.extension().is_some_and(|extension| extension == "wal" || extension == "tmp")
+    }
+
+    /// A segment was opened, as each is after a restart.
+    pub(crate) fn opened(&self, number: u64, segment: &File) {
+        self.segments().entry(number).or_default().written = 0;
+        let Unsynced { records, .. } = self.read(number, segment, u64::MAX);
+        if !records.is_empty() {
+            self.observer.record(self.member, Step::Recovered(records));
+        }
+    }
+
+    /// A part of a segment is written. After a crash during a cut, etcd overwrites the segment that it had prepared.
+    pub(crate) fn written(&self, number: u64, part: Range<u64>) {
+        let mut segments = self.segments();
+        let offsets = segments.entry(number).or_default();
+        offsets.written = part.end;
+        if part.start < offsets.recorded {
+            offsets.recorded = 0;
+        }
+    }
+
+    /// What a sync that begins now will cover.
+    pub(crate) fn unsynced(&self, number: u64, segment: &File) -> Unsynced {
+        let written = self.segments().entry(number).or_default().written;
+        self.read(number, segment, written)
+    }
+
+    fn read(&self, number: u64, segment: &File, until: u64) -> Unsynced {
+        let end = self.segments().entry(number).or_default().recorded;
+        let mut unsynced = Unsynced { number, records: Vec::new(), end, is_whole: false };
+        unsynced.is_whole = unsynced.read(segment, until).is_ok();
+        unsynced
+    }
+
+    /// That sync has completed.
+    pub(crate) fn synced(&self, Unsynced { number, records, end, is_whole }: Unsynced) {
+        self.segments().entry(number).or_default().recorded = end;
+        self.observer.record(self.member, if is_whole { Step::Synced(records) } else { Step::UndecodedWal });
+    }
+
+    fn segments(&self) -> MutexGuard<'_, HashMap<u64, Offsets>> {
+        self.segments.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Unsynced {
+    /// Reads up to an offset, the end of the file, or the zeros that etcd has preallocated.
+    fn read(&mut self, segment: &File, until: u64) -> io::Result<()> {
+        let size = segment.metadata()?.len().min(until);
+        while self.end < size {
+            let mut header = [0; LENGTH_BYTES];
+            segment.read_exact_at(&mut header, self.end)?;
+            let header = u64::from_le_bytes(header);
+            let length = header & ((1 << PADDING_SHIFT) - 1);
+            if length == 0 {
+                break;
+            }
+            let length_in_memory = usize::try_from(length).ok().filter(|_| length <= MESSAGE_BYTES_MAX.min(size));
+            let mut bytes = vec![0; length_in_memory.ok_or(ErrorKind::InvalidData)?];
+            let start = self.end + LENGTH_BYTES as u64;
+            segment.read_exact_at(&mut bytes, start)?;
+            self.records.extend(decode(bytes.into())?);
+            self.end = start + length + (header >> PADDING_SHIFT & PADDING_MASK);
+        }
+        Ok(())
+    }
+}
+
+/// `None` for checksums and metadata.
+fn decode(bytes: Bytes) -> Result<Option<WalRecord>, prost::DecodeError> {
+    let Record { kind, data } = Record::decode(bytes)?;
+    Ok(Some(match kind {
+        ENTRY_RECORD => WalRecord::Entry(Entry::decode(data)?.recorded()),
+        STATE_RECORD => {
+            let HardState { term, vote, commit } = HardState::decode(data)?;
+            WalRecord::HardState { term, vote, commit }
+        }
+        SNAPSHOT_RECORD => {
+            let SnapshotRecord { term, index, .. } = SnapshotRecord::decode(data)?;
+            WalRecord::Snapshot(LogPosition { term, index })
+        }
+        _ => return Ok(None),
+    }))
+}

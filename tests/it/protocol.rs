@@ -1,0 +1,142 @@
+//! Raft and the WAL of a real etcd are recorded and checked, and faults wait for their events.
+
+use std::fs;
+use std::process::Command;
+
+use serde_json::Value;
+use tempfile::TempDir;
+use ticketcd_history::event::Event;
+use ticketcd_history::fault::FaultStage;
+use ticketcd_history::protocol::{MessageBody, Step};
+use ticketcd_history::reader::HistoryReader;
+use ticketcd_history::run_dir::RunDir;
+
+use crate::support::{Prerequisite, require, ticketcd_binary, unwrapped};
+
+/// A run of puts and reads that has ended.
+struct Run {
+    directory: TempDir,
+    code: Option<i32>,
+    text: String,
+}
+
+impl Run {
+    fn of(cluster: &str, duration: &str, faults: &str) -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        let load =
+            "buyers = 6\nwarm_up = \"0s\"\ntimeout = \"1s\"\narrivals.closed = { think = \"5ms\" }\nworkload.kv = { put = 1, range = 1 }";
+        let scenario = format!("name = \"mine\"\n[cluster]\n{cluster}\n[load]\nduration = \"{duration}\"\n{load}\n{faults}");
+        fs::write(directory.path().join("mine.toml"), scenario).unwrap();
+        let output = Command::new(ticketcd_binary()).args(["run", "mine.toml", "--out", "run"]).current_dir(&directory).output().unwrap();
+        Self { directory, code: output.status.code(), text: unwrapped(&[output.stdout, output.stderr].concat()) }
+    }
+
+    fn file(&self, name: &str) -> String {
+        fs::read_to_string(self.directory.path().join("run").join(name)).unwrap()
+    }
+
+    fn check(&self, name: &str) -> Value {
+        let result: Value = serde_json::from_str(&self.file("result.json")).unwrap();
+        result["checks"].as_array().unwrap().iter().find(|check| check["name"] == name).cloned().unwrap_or_default()
+    }
+
+    fn events(&self) -> Vec<Event> {
+        HistoryReader::open(&RunDir::new(self.directory.path().join("run")).history()).unwrap().map(Result::unwrap).collect()
+    }
+}
+
+const RECORDED: &str = "record_protocol = true";
+
+#[test]
+fn members_that_never_sync_are_a_violation_without_any_fault() {
+    if !require(Prerequisite::Fuse) {
+        return;
+    }
+    for (members, kind, drawn) in [(3, "ack_before_sync", "MsgAppResp term"), (1, "response_before_sync", "response: OK")] {
+        let run = Run::of(&format!("{RECORDED}\nmembers = {members}\nflags = [\"--unsafe-no-fsync\"]"), "1s", "");
+        assert_eq!(run.code, Some(1), "{}", run.text);
+        assert!(run.check("durability")["anomalies"].as_array().unwrap().iter().any(|group| group["kind"] == kind), "{}", run.text);
+        assert!(run.text.contains(drawn) && run.file("report.html").contains(drawn), "{}", run.text);
+    }
+}
+
+#[test]
+fn a_voter_is_killed_when_it_grants_its_vote_and_etcd_follows_every_rule() {
+    if !require(Prerequisite::Fuse) {
+        return;
+    }
+    let faults = r#"
+        [[fault]]
+        at = "0s"
+        when = { event.send = "vote_granted" }
+        inject.kill = { target = "any", restart_after = "100ms" }
+        [[fault]]
+        at = "1s"
+        inject.kill = { target = "leader", restart_after = "100ms" }"#;
+    let run = Run::of(&format!("{RECORDED}\nelection_timeout = \"500ms\"\nheartbeat_interval = \"50ms\""), "6s", faults);
+    assert_eq!(run.code, Some(0), "{}", run.text);
+    for (check, counted) in [("raft", "linearizable_reads"), ("raft", "copies_compared"), ("durability", "votes"), ("durability", "writes")]
+    {
+        let check = run.check(check);
+        assert!(check["verdict"] == "pass" && check["evidence"][counted].as_u64() > Some(0), "{check}");
+    }
+
+    let events = run.events();
+    let injected = |number| {
+        let is_it = |event: &Event| match event {
+            Event::Fault(fault) if fault.fault == number => {
+                if let FaultStage::Injected { members, .. } = &fault.stage {
+                    Some((fault.at, members.clone()))
+                } else {
+                    None
+                }
+            }
+            _ => None,
+        };
+        events.iter().find_map(is_it).unwrap()
+    };
+    let (killed_at, killed) = injected(0);
+    let has_voted = |event: &Event| {
+        let Event::Protocol(event) = event else { return false };
+        let is_vote = matches!(&event.step, Step::Sent(message) if message.body == MessageBody::VoteGranted);
+        is_vote && killed == [event.member] && event.at.abs_diff(killed_at) < 2_000_000_000
+    };
+    assert!(events.iter().any(has_voted), "{}", run.text);
+}
+
+#[test]
+fn a_member_that_waits_for_its_sync_can_lose_power() {
+    if !require(Prerequisite::Fuse) {
+        return;
+    }
+    let faults = r#"
+        [[fault]]
+        at = "200ms"
+        when = { event.sync = "wal", nth = 3 }
+        inject.power_loss = { target = "any", restart_after = "100ms" }"#;
+    let run = Run::of(&format!("{RECORDED}\nmembers = 1"), "4s", faults);
+    assert_eq!(run.code, Some(0), "{}", run.text);
+    assert_eq!(run.check("durability")["verdict"], "pass");
+    assert!(run.file("faults.jsonl").contains("powered_off"), "{}", run.file("faults.jsonl"));
+}
+
+#[test]
+fn a_trigger_that_never_fires_makes_the_run_invalid() {
+    let run = Run::of(RECORDED, "1s", "[[fault]]\nat = \"0s\"\nwhen.event.send = \"snapshot\"\ninject.kill = { target = \"any\" }");
+    assert_eq!(run.code, Some(4), "{}", run.text);
+    assert!(run.text.contains("the event that it waited for did not occur"), "{}", run.text);
+}
+
+#[test]
+fn a_trigger_that_cannot_work_is_rejected_with_the_reason() {
+    for (cluster, when, reason) in [
+        ("", "event.send = \"append\"", "set cluster.record_protocol = true"),
+        (RECORDED, "event.send = \"append\", hold = \"after\"", "held only before it is delivered"),
+        (RECORDED, "event.sync = \"wal\", member = \"leader\"", "can change while the fault waits"),
+        (RECORDED, "event.sync = \"wal\", member = \"m4\"", "there is no member m4"),
+        (RECORDED, "event.sync = \"wal\", nth = 0", "counted from 1"),
+    ] {
+        let run = Run::of(cluster, "1s", &format!("[[fault]]\nat = \"0s\"\nwhen = {{ {when} }}\ninject.kill = {{ target = \"any\" }}"));
+        assert!(run.code == Some(64) && run.text.contains(reason), "{}", run.text);
+    }
+}
