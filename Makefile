@@ -86,6 +86,8 @@ fuzz:
 # what other runs take by default stays as it is.
 RELEASES = target/releases
 RELEASE_LINES = 3.5 3.6 3.7
+# The first half of the suite; VERIFY_FLAGS= for all of it.
+VERIFY_FLAGS = --budget 150s
 # No release of etcd has fixed this one, and the scenario kubernetes meets it now and then. When the waiver expires, look whether one has.
 WAIVED = known=[{issue="etcd/prev-kv-at-creation",check="watch",until="2027-06-30"}]
 releases install-releases: export TICKETCD_CACHE = $(CURDIR)/$(RELEASES)
@@ -94,7 +96,7 @@ install-releases: build
 
 releases: install-releases
 	rm -rf $(RELEASES)/runs
-	for line in $(RELEASE_LINES); do tools/must-pass $(RELEASES)/runs/verify-$$line $(TICKETCD) verify --etcd $$line --seed 1 --jobs 2 || exit; done
+	for line in $(RELEASE_LINES); do tools/must-pass $(RELEASES)/runs/verify-$$line $(TICKETCD) verify --etcd $$line --seed 1 $(VERIFY_FLAGS) || exit; done
 	for line in $(RELEASE_LINES); do for scenario in holds kubernetes; do \
 		tools/must-pass $(RELEASES)/runs/$$scenario-$$line $(TICKETCD) run $$scenario --etcd $$line --seed 1 --set '$(WAIVED)' || exit; done; done
 	tools/must-pass $(RELEASES)/runs/rehearsal $(TICKETCD) rehearse --from 3.5 --to 3.7 --seed 1

@@ -114,7 +114,7 @@ pub(super) fn seeds(first: u64, count: u32) -> Vec<u64> {
 pub(super) async fn run_matrix(runs: Vec<PlannedRun>, repetitions: u32, flags: &RunFlags, judged: &Judged) -> Result<Exit, Failure> {
     let (name, seed) = runs.first().map(|run| (run.scenario.name.clone(), run.seed)).unwrap_or_default();
     let matrix = MatrixResult::new(name, seed, repetitions, runs.iter().map(|run| label(run, repetitions)).collect());
-    let policy = Policy { name: "matrix", jobs: 1, stops_after: |_| false, is_quiet: false };
+    let policy = Policy { name: "matrix", jobs: 1, stops_after: |_| false, is_quiet: false, repeats: false, budget: None };
     let completed = run_series(runs, matrix, policy, flags, judged.expect.as_ref()).await?;
     // Reasons quote what an etcd wrote.
     let escaped = shown(&completed.matrix)?;

@@ -36,7 +36,10 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     if !run.run_info().exists() && directory.join(MATRIX).exists() {
         let (recorded, runs) = matrix::replan(directory)?;
         return match recorded.verification {
-            Some(verification) => verify::run_plan(runs, recorded.repetitions, verification.restarted(), 1, &flags, &args.judged).await,
+            Some(verification) => {
+                verify::run_plan(runs, recorded.repetitions, verification.restarted(), verify::policy(None, None), &flags, &args.judged)
+                    .await
+            }
             None => matrix::run_matrix(runs, recorded.repetitions, &flags, &args.judged).await,
         };
     }

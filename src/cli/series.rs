@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::fs;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use itertools::Itertools as _;
 use tokio_util::sync::CancellationToken;
@@ -22,6 +23,9 @@ use super::output::create_directory;
 use super::report::refresh_matrix;
 use super::run_flags::RunFlags;
 use super::{Exit, Failure, cannot_write, interruptible, note_wrapped, to_json};
+
+/// What a run takes beside its load: the start, the drain, the audits and the checks.
+const AROUND_LOAD: Duration = Duration::from_secs(25);
 
 /// A run that is to be made.
 pub(super) struct PlannedRun {
@@ -42,6 +46,10 @@ pub(super) struct Policy {
     pub(super) stops_after: fn(&RunResult) -> bool,
     /// Whether each run is announced with a line, and only one that does not pass gets a summary.
     pub(super) is_quiet: bool,
+    /// Whether a run without a verdict is repeated once, alone and after the others: they may have starved it.
+    pub(super) repeats: bool,
+    /// No run begins that would end later than this after the first began.
+    pub(super) budget: Option<Duration>,
 }
 
 /// A series that is over.
@@ -55,6 +63,10 @@ pub(super) struct Completed {
 struct Series<'a> {
     /// The runs that have not begun, each with its label in `not_run` of the matrix.
     pending: VecDeque<(PlannedRun, String)>,
+    /// Those that are to be repeated, and the directories of all that ever were.
+    to_repeat: VecDeque<(PlannedRun, String)>,
+    repeated: Vec<String>,
+    began: Instant,
     /// The directories of all runs, in the order of the rows.
     order: Vec<String>,
     policy: Policy,
@@ -81,6 +93,9 @@ pub(super) async fn run_series(
     let mut series = Series {
         order: runs.iter().map(|run| run.directory.clone()).collect(),
         pending: runs.into_iter().zip(matrix.not_run.clone()).collect(),
+        to_repeat: VecDeque::new(),
+        repeated: Vec::new(),
+        began: Instant::now(),
         policy,
         flags,
         expected,
@@ -96,8 +111,14 @@ impl Suite for Series<'_> {
     type Key = (PlannedRun, String);
     type Error = Failure;
 
-    fn plan(&mut self, _: usize) -> Result<Option<(Self::Key, RunOptions)>, Failure> {
-        let Some((run, label)) = self.pending.pop_front() else { return Ok(None) };
+    fn plan(&mut self, running: usize) -> Result<Option<(Self::Key, RunOptions)>, Failure> {
+        let is_first = running == 0 && self.completed.matrix.rows.is_empty();
+        if !is_first && self.pending.front().is_some_and(|(run, _)| !self.has_time_for(run)) {
+            self.leave_out_pending()?;
+        }
+        let Some((run, label)) = self.pending.pop_front().or_else(|| self.to_repeat.pop_front_if(|_| running == 0)) else {
+            return Ok(None);
+        };
         let is_quiet = self.policy.is_quiet;
         if is_quiet {
             note_wrapped(&format!("{}: {}", run.directory, run.scenario.description));
@@ -111,6 +132,10 @@ impl Suite for Series<'_> {
         let finished = ended.outcome?;
         let result = &finished.result;
         note_run(&finished, !self.policy.is_quiet || result.verdict != RunVerdict::Pass);
+        let lacks_verdict = matches!(result.verdict, RunVerdict::Invalid | RunVerdict::Unknown) && !result.interrupted;
+        if self.policy.repeats && lacks_verdict && !self.repeated.contains(&run.directory) && self.has_time_for(&run) {
+            return self.repeat(run, label, &finished).map(ControlFlow::Continue);
+        }
         let Completed { matrix, directory, surprises } = &mut self.completed;
         if let Some(surprise) = self.expected.and_then(|expected| unmet(expected, result.verdict, &result.checks)) {
             surprises.get_or_insert_default().push(format!("{}: {surprise}", run.directory));
@@ -121,8 +146,46 @@ impl Suite for Series<'_> {
         save(matrix, directory)?;
         if (self.policy.stops_after)(result) {
             self.pending.clear();
+            self.to_repeat.clear();
         }
         Ok(ControlFlow::Continue(()))
+    }
+}
+
+impl Series<'_> {
+    /// Whether a run that begins now ends within the budget, and leaves time for those that are to be repeated.
+    fn has_time_for(&self, run: &PlannedRun) -> bool {
+        let needed: Duration = self.to_repeat.iter().map(|(run, _)| run).chain([run]).map(PlannedRun::estimate).sum();
+        self.policy.budget.is_none_or(|budget| self.began.elapsed() + needed <= budget)
+    }
+
+    /// Takes the runs that have not begun out of the plan.
+    fn leave_out_pending(&mut self) -> Result<(), Failure> {
+        let left_out: Vec<String> = self.pending.drain(..).map(|(_, label)| label).collect();
+        let Completed { matrix, directory, .. } = &mut self.completed;
+        matrix.leave_out(&left_out);
+        save(matrix, directory)
+    }
+
+    /// Keeps the directory of a run under another name, and plans the run again.
+    fn repeat(&mut self, run: PlannedRun, label: String, Finished { result, directory }: &Finished) -> Result<(), Failure> {
+        let name = format!("{}-first-try", run.directory);
+        let kept = self.completed.directory.join(&name);
+        fs::rename(directory, &kept).map_err(cannot_write(&kept))?;
+        if let Some(verification) = &mut self.completed.matrix.verification {
+            verification.notes.push(format!("{} had no verdict at first ({name}): {}", run.directory, result.reasons.join("; ")));
+        }
+        self.repeated.push(run.directory.clone());
+        self.to_repeat.push_back((run, label));
+        Ok(())
+    }
+}
+
+impl PlannedRun {
+    /// How long it takes at most, as a rule.
+    fn estimate(&self) -> Duration {
+        let load = &self.scenario.load;
+        AROUND_LOAD + if load.ends_with_faults { load.duration.0 / 2 } else { load.duration.0 }
     }
 }
 

@@ -8,12 +8,13 @@ use ticketcd_judge::known_defects::{defects_of, outdated_table_remark};
 
 use crate::report::matrix::MatrixResult;
 use crate::report::verification::Verification;
-use crate::report::{RunVerdict, verification_text};
+use crate::report::{RunResult, RunVerdict, verification_text};
 use crate::run;
 use crate::scenario::suite::{self, Target};
 use crate::scenario::types::Scenario;
 use crate::scenario::units::Span;
-use crate::scenario::{self, STORE_SUITE, SUITE};
+use crate::scenario::{self, CANARIES, LOCAL_SUITE, STORE_SUITE, SUITE};
+use crate::testbed::Backend;
 
 use super::kubernetes_flags::KubernetesFlags;
 use super::output::{Judged, append_step_summary};
@@ -26,18 +27,24 @@ use super::{Exit, Failure, matrix, print_as, shown};
 const NAME: &str = "verify";
 
 /// What one seed of the suite takes on two cores.
-const ROUND: Duration = Duration::from_secs(180);
+const ROUND: Duration = Duration::from_secs(300);
 
-/// The shortest budget that is accepted. It buys one seed.
+/// The shortest budget that is accepted. It buys the first half of the suite.
 const BUDGET_MIN: Duration = Duration::from_secs(150);
 
 /// Seeds, at most: a day.
-const ROUNDS_MAX: u32 = 480;
+const ROUNDS_MAX: u32 = 288;
 
-const BEYOND_THE_SUITE: &str = "The suite has no membership change and no upgrade: `hunt` and `rehearse` test those.";
+/// Runs at a time by default, at most: more would compete for the disk.
+const JOBS_MAX: u8 = 8;
+
+const BEYOND_THE_SUITE: &str = "The suite has no upgrade: `rehearse` tests that.";
+
+const ONLY_LOCAL: &str = "Permissions, elections, membership changes and the canaries were not run, because they need the backend local.";
 
 /// Runs a fixed suite of scenarios, with etcd's own assertions on and with Raft and the WAL checked: a ticket sale under faults, every
-/// kind of request, locks, crashes and power loss. It stops at the first violation, and states what it tested and what it did not. Known
+/// kind of request, permissions, locks and elections, snapshots, crashes, power loss, and a reproducer of each bug that the release line has
+/// fixed. It stops at the first violation, and states what it tested and what it did not. Known
 /// bugs that are open in the release line are listed and do not fail it.
 ///
 /// With `--endpoints` it runs what is safe on an existing cluster: no faults, and only keys under a prefix. On an etcd-compatible
@@ -49,12 +56,12 @@ pub(super) struct Args {
     etcd: Option<String>,
     #[command(flatten)]
     backend: BackendFlags,
-    /// Time limit; the suite runs once per 3 minutes, each time with another seed
-    #[arg(long, value_name = "TIME", default_value = "3m")]
-    budget: Span,
-    /// Runs at the same time, on clusters that the suite starts; each keeps about one CPU busy
-    #[arg(long, short, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..), conflicts_with = EXISTING)]
-    jobs: u8,
+    /// Time limit; the most telling runs come first, and the suite is repeated with another seed per 5 minutes [default: the suite once]
+    #[arg(long, value_name = "TIME")]
+    budget: Option<Span>,
+    /// Runs at the same time, on clusters that the suite starts [default: one more than the CPUs, at most 8; 1 unless the backend is local]
+    #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(u8).range(1..), conflicts_with = EXISTING)]
+    jobs: Option<u8>,
     /// First seed [default: random]
     #[arg(long)]
     seed: Option<u64>,
@@ -74,11 +81,16 @@ pub(super) struct Args {
 }
 
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
-    let rounds = rounds(args.budget)?;
+    let rounds = args.budget.map_or(Ok(1), rounds)?;
     let mut overrides = [args.external.overrides()?, args.backend.overrides(), args.kubernetes.overrides()].concat();
     overrides.extend(args.etcd.as_deref().map(etcd_override));
     let load = |name| scenario::load_adjusted(name, &overrides, |scenario| suite::adapt_cluster(scenario, &args.etcd_flag));
     let mut scenarios: Vec<Scenario> = SUITE.iter().map(|file| load(file.name)).collect::<Result<_, _>>()?;
+
+    let is_local = scenarios[0].cluster.backend == Backend::Local;
+    if is_local {
+        scenarios.extend(LOCAL_SUITE.iter().chain(CANARIES).map(|file| load(file.name)).collect::<Result<Vec<_>, _>>()?);
+    }
 
     // All scenarios name the same etcd.
     let prepared = run::describe(&scenarios[0]).await?;
@@ -90,6 +102,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let open_bugs: Vec<_> = etcd.release().map(open_in).unwrap_or_default();
     let target = Target { capabilities: prepared.capabilities(), etcd: &etcd, open_bugs: &open_bugs };
     let mut notes = suite::adapt(&mut scenarios, &target);
+    notes.extend((!is_local).then(|| ONLY_LOCAL.to_owned()));
     notes.extend(etcd.release().map(|_| BEYOND_THE_SUITE.to_owned()));
     notes.extend(etcd.known_bad.as_ref().map(|defect| format!("etcd {} {defect}.", etcd.version)));
     notes.extend(etcd.release().and_then(outdated_table_remark));
@@ -105,7 +118,21 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     // Members that differ would keep the end of a run waiting until they agree.
     let flags = RunFlags { out: args.out, fail_fast: true, ..RunFlags::default() };
     let judged = Judged { json: args.json, ..Judged::default() };
-    run_plan(runs.collect(), rounds, Verification::new(&open_bugs, notes), args.jobs, &flags, &judged).await
+    let policy = policy(args.jobs.or_else(|| is_local.then(default_jobs)), args.budget);
+    run_plan(runs.collect(), rounds, Verification::new(&open_bugs, notes), policy, &flags, &judged).await
+}
+
+/// A run waits for its cluster about half of the time.
+fn default_jobs() -> u8 {
+    let processors = std::thread::available_parallelism().map_or(1, usize::from);
+    u8::try_from(processors + 1).map_or(JOBS_MAX, |jobs| jobs.min(JOBS_MAX))
+}
+
+/// How the suite is run; by default one run at a time.
+pub(super) fn policy(jobs: Option<u8>, budget: Option<Span>) -> Policy {
+    let jobs = jobs.unwrap_or(1);
+    let stops_after = |result: &RunResult| result.verdict == RunVerdict::Violation;
+    Policy { name: NAME, jobs, stops_after, is_quiet: true, repeats: jobs > 1, budget: budget.map(|budget| budget.0) }
 }
 
 /// Makes the runs of the suite up to the first violation, and shows their common verdict.
@@ -113,14 +140,15 @@ pub(super) async fn run_plan(
     runs: Vec<PlannedRun>,
     rounds: u32,
     verification: Verification,
-    jobs: u8,
+    policy: Policy,
     flags: &RunFlags,
     judged: &Judged,
 ) -> Result<Exit, Failure> {
     let seed = runs.first().map_or(0, |run| run.seed);
     let labels = runs.iter().map(|run| run.directory.clone()).collect();
+    let planned = runs.iter().flat_map(|run| &run.scenario.reaches).copied().collect();
+    let verification = Verification { planned, ..verification };
     let matrix = MatrixResult { verification: Some(verification), ..MatrixResult::new(NAME.to_owned(), seed, rounds, labels) };
-    let policy = Policy { name: NAME, jobs, stops_after: |result| result.verdict == RunVerdict::Violation, is_quiet: true };
     let completed = run_series(runs, matrix, policy, flags, judged.expect.as_ref()).await?;
     // Reasons quote what an etcd wrote.
     let escaped = shown(&completed.matrix)?;
@@ -131,14 +159,13 @@ pub(super) async fn run_plan(
 }
 
 fn rounds(budget: Span) -> Result<u32, Failure> {
-    match u32::try_from(budget.0.as_secs() / ROUND.as_secs()).unwrap_or(u32::MAX) {
-        0 if budget.0 >= BUDGET_MIN => Ok(1),
-        0 => Err(Failure::Usage(format!(
-            "a budget of {budget} is too short: the suite takes up to {}. For less, run one of its scenarios: ticketcd run api",
-            Span(ROUND)
-        ))),
-        rounds => Ok(rounds.min(ROUNDS_MAX)),
+    if budget.0 < BUDGET_MIN {
+        let minimum = Span(BUDGET_MIN);
+        return Err(Failure::Usage(format!(
+            "a budget of {budget} is too short: the suite needs at least {minimum}. For less, run one of its scenarios: ticketcd run api"
+        )));
     }
+    Ok(u32::try_from(budget.0.as_secs() / ROUND.as_secs()).map_or(ROUNDS_MAX, |rounds| rounds.clamp(1, ROUNDS_MAX)))
 }
 
 #[cfg(test)]
@@ -147,7 +174,7 @@ mod tests {
 
     #[test]
     fn a_longer_budget_buys_more_seeds() {
-        assert_eq!([150, 180, 360, 3_600].map(|seconds| rounds(Span::seconds(seconds)).unwrap()), [1, 1, 2, 20]);
+        assert_eq!([150, 180, 600, 3_600].map(|seconds| rounds(Span::seconds(seconds)).unwrap()), [1, 1, 2, 12]);
         assert!(rounds(Span::seconds(149)).unwrap_err().to_string().contains("too short"));
     }
 }

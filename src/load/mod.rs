@@ -18,6 +18,8 @@ pub mod workload;
 
 // One file or folder for each workload.
 mod api;
+mod auth;
+mod coordination;
 mod kubernetes;
 mod kv;
 mod shop;

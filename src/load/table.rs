@@ -74,4 +74,8 @@ workloads! {
     /// Sends every kind of request of the KV, watch and lease services, with random options, on a few contended keys. It tests
     /// correctness; its latencies mean little.
     "api" => api::ApiSettings as Api, 25 percent of hunts;
+    /// Sends requests as users whose roles and permissions change all the time. It needs `cluster.auth`.
+    "auth" => auth::AuthSettings as Auth, 0 percent of hunts;
+    /// Uses the lock and election services, with waiters that give up.
+    "coordination" => coordination::CoordinationSettings as Coordination, 0 percent of hunts;
 }

@@ -35,6 +35,11 @@ pub trait WorkloadSettings: Sync {
     /// The parts of etcd's API that it needs, of those that a compatible store may lack.
     fn needs(&self, load: &Load) -> Vec<Feature>;
 
+    /// Whether it adds users and roles. That needs `cluster.auth`, and so a cluster that the run starts.
+    fn manages_users(&self) -> bool {
+        false
+    }
+
     /// The settings of the watches that its clients open, if they open any.
     fn watches(&self, _load: &Load) -> Option<Boards> {
         None

@@ -57,15 +57,15 @@ impl Scenario {
     fn leave_out(
         &mut self,
         scope: Scope,
-        check: impl Fn(&Inject, Option<Trigger>) -> Result<(), Unavailable>,
+        check: impl Fn(&Inject, Option<&Trigger>) -> Result<(), Unavailable>,
     ) -> Vec<(&'static str, Unavailable)> {
         let mut left_out = Vec::new();
-        let mut is_available = |inject: &Inject, when| {
+        let mut is_available = |inject: &Inject, when: Option<&Trigger>| {
             let Err(why) = check(inject, when) else { return true };
             left_out.push((inject.name(), why));
             false
         };
-        self.faults.retain(|fault| (scope == Scope::Optional && !fault.optional) || is_available(&fault.inject, fault.when));
+        self.faults.retain(|fault| (scope == Scope::Optional && !fault.optional) || is_available(&fault.inject, fault.when.as_ref()));
         if let (Scope::All, Some(random)) = (scope, &mut self.random_faults) {
             random.pool.retain(|inject| is_available(inject, None));
         }
@@ -78,7 +78,7 @@ impl Scenario {
     }
 }
 
-fn available(inject: &Inject, when: Option<Trigger>, testbed: &Capabilities) -> Result<(), Unavailable> {
+fn available(inject: &Inject, when: Option<&Trigger>, testbed: &Capabilities) -> Result<(), Unavailable> {
     inject.available(testbed).and(trigger_available(when, testbed)).map_err(|missing| missing.to_string())
 }
 

@@ -65,7 +65,14 @@ const API: &[Embedded] = embed!("scenarios/", "", ["api"]);
 pub const SUITE: &[Embedded] =
     &[VERIFYING[0], API[0], VERIFYING[1], VERIFYING[2], VERIFYING[3], VERIFYING[4], VERIFYING[5], VERIFYING[6], VERIFYING[7]];
 
-/// What `ticketcd verify` runs before that on a store that is not etcd.
+/// What it runs after that on the backend `local`, before the canaries.
+pub const LOCAL_SUITE: &[Embedded] = embed!(
+    "scenarios/verify/",
+    "verify-",
+    ["auth", "coordination", "watches", "snapshots", "compaction", "defragment", "long-tail", "deposed", "membership", "five"]
+);
+
+/// What `ticketcd verify` runs first on a store that is not etcd.
 pub const STORE_SUITE: &[Embedded] = embed!("scenarios/verify/", "verify-", ["kubernetes"]);
 
 const LIBRARY: &[Embedded] = embed!(

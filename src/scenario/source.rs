@@ -8,7 +8,7 @@ use itertools::Itertools;
 use ticketcd_history::{io_reason, text};
 
 use super::limits::FILE_BYTES_MAX;
-use super::{CANARIES, LESSONS, STORE_SUITE, SUITE, ScenarioError, library, nearest};
+use super::{CANARIES, LESSONS, LOCAL_SUITE, STORE_SUITE, SUITE, ScenarioError, library, nearest};
 
 /// The file in which a run keeps its scenario.
 const RUN_SCENARIO: &str = "scenario.toml";
@@ -30,8 +30,14 @@ impl Source {
     /// # Errors
     /// When there is none, or the file is too large, empty, not text, or cannot be read.
     pub fn find(name_or_path: &str) -> Result<Self, ScenarioError> {
-        if let Some(embedded) =
-            library().iter().chain(LESSONS).chain(CANARIES).chain(SUITE).chain(STORE_SUITE).find(|embedded| embedded.name == name_or_path)
+        if let Some(embedded) = library()
+            .iter()
+            .chain(LESSONS)
+            .chain(CANARIES)
+            .chain(SUITE)
+            .chain(LOCAL_SUITE)
+            .chain(STORE_SUITE)
+            .find(|embedded| embedded.name == name_or_path)
         {
             return Ok(Self::new(embedded.path, embedded.text));
         }

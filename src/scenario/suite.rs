@@ -16,6 +16,9 @@ const DIVERGES_ON_OLD_READS: &str = "etcd#18667";
 pub const CATCH_UP: &str = "--snapshot-catchup-entries";
 const CATCH_UP_SINCE: Version = Version::new(3, 5, 14);
 
+/// With this flag a member that restarts soon sends a snapshot, and etcd's assertions make it panic then (etcd#20426).
+const FREQUENT_SNAPSHOTS: &str = "--snapshot-count=10";
+
 /// What a suite runs on.
 pub struct Target<'verify> {
     pub capabilities: Capabilities,
@@ -28,7 +31,7 @@ pub fn short_name(scenario: &Scenario) -> &str {
     scenario.name.strip_prefix(SUITE_PREFIX).unwrap_or(&scenario.name)
 }
 
-/// Gives the members etcd's assertions and the user's flags, and records the protocol where that is possible. An existing cluster has its own
+/// Gives the members etcd's assertions and the user's flags, and records the protocol where that is possible. A canary keeps its timing, and so gets no such record. An existing cluster has its own
 /// flags, and gets no faults.
 pub fn adapt_cluster(scenario: &mut Scenario, flags: &[String]) {
     if scenario.cluster.exists() {
@@ -36,9 +39,11 @@ pub fn adapt_cluster(scenario: &mut Scenario, flags: &[String]) {
         scenario.faults.clear();
         scenario.random_faults = None;
     } else {
-        scenario.cluster.assertions = true;
+        scenario.cluster.assertions = !scenario.cluster.flags.iter().any(|flag| flag == FREQUENT_SNAPSHOTS);
     }
-    scenario.cluster.record_protocol = scenario.cluster.backend == Backend::Local;
+    if scenario.canary.is_none() {
+        scenario.cluster.record_protocol = scenario.cluster.backend == Backend::Local;
+    }
     // These runs are about their triggers, which need that record.
     if !scenario.cluster.record_protocol && scenario.faults.iter().any(|fault| fault.when.is_some()) {
         scenario.faults.clear();
@@ -50,6 +55,7 @@ pub fn adapt_cluster(scenario: &mut Scenario, flags: &[String]) {
 /// Leaves out what the testbed does not allow or the store does not support, and waives the open bugs. Returns what was left out, a sentence each.
 pub fn adapt(scenarios: &mut Vec<Scenario>, target: &Target<'_>) -> Vec<String> {
     let mut notes = Vec::new();
+    scenarios.retain(|scenario| is_expected_to_pass(scenario, target));
     for scenario in scenarios.iter_mut() {
         let skipped = |(fault, why): (&str, _)| format!("The fault {} was skipped, because {why}.", fault.replace('_', " "));
         notes.extend(scenario.leave_out_unavailable(&target.capabilities).into_iter().map(skipped));
@@ -68,13 +74,22 @@ pub fn adapt(scenarios: &mut Vec<Scenario>, target: &Target<'_>) -> Vec<String> 
     }
     // Without their faults these repeat what the others do.
     let has_faults = |scenario: &Scenario| !scenario.faults.is_empty() || scenario.random_faults.is_some();
-    scenarios.retain(|scenario| has_faults(scenario) || ["kubernetes", "sale", "api", "locks"].contains(&short_name(scenario)));
+    let needs_none =
+        |scenario: &Scenario| ["kubernetes", "sale", "api", "locks"].contains(&short_name(scenario)) || scenario.canary.is_some();
+    scenarios.retain(|scenario| has_faults(scenario) || needs_none(scenario));
     scenarios.retain(|scenario| {
         let Some(lacking) = scenario.unsupported_by(target.etcd) else { return true };
         notes.push(format!("The scenario {} was skipped, because the store lacks: {lacking}.", short_name(scenario)));
         false
     });
     notes.into_iter().unique().collect()
+}
+
+/// Whether a scenario is no canary, or that of a bug which the release's line has fixed and whose faults the testbed has.
+fn is_expected_to_pass(scenario: &Scenario, target: &Target<'_>) -> bool {
+    let Some(canary) = &scenario.canary else { return true };
+    let is_open = target.open_bugs.iter().any(|bug| bug.name == canary.defect);
+    !is_open && scenario.faults.iter().all(|fault| fault.inject.available(&target.capabilities).is_ok())
 }
 
 impl Scenario {

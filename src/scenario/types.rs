@@ -11,6 +11,7 @@ pub use crate::fault::{Direction, Inject, LinkSet};
 pub use crate::load::settings::Load;
 pub use crate::load::table::*;
 use crate::load::workload::WorkloadPlan;
+use crate::report::situations::Situation;
 pub use crate::settings::types::*;
 pub use crate::shop::purchase::{
     Alternatives, BatchedSettings, CommandSettings, FencedLockSettings, HoldSettings, LockSettings, NaiveSettings, OptimisticSettings,
@@ -31,6 +32,9 @@ pub struct Scenario {
     /// shown; only `--expect` changes the exit code, so that a violation never exits with 0 unasked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expect: Option<String>,
+    /// The situations that it is meant to reach. `ticketcd verify` names those that none of its runs reached.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reaches: Vec<Situation>,
     /// What a class is asked before the run, for `ticketcd lesson`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lesson: Option<Lesson>,

@@ -30,7 +30,7 @@ async fn a_member_that_lost_its_disk_joins_again_as_another_and_has_all_data() {
     let client = bench.client(old, Route::Harness).await;
     assert!(put(&client, PATIENCE).await);
     let before = client.status(PATIENCE).await.unwrap();
-    let fault = NewDisk { target: Target::Leader, rejoin_after: Span::default(), readdress: true };
+    let fault = NewDisk { target: Target::Leader, rejoin_after: Span::default(), readdress: true, remove_running: false };
     bench.inject(vec![Inject::NewDisk(fault)], &CancellationToken::new()).await;
     assert!(bench.record.is_healed(0));
     let has_vote = bench.record.effects(0).iter().any(|effect| matches!(effect, FaultEffect::VoteWithoutPromotion { .. }));

@@ -140,3 +140,18 @@ fn a_trigger_that_cannot_work_is_rejected_with_the_reason() {
         assert!(run.code == Some(64) && run.text.contains(reason), "{}", run.text);
     }
 }
+
+#[test]
+fn a_fault_waits_for_a_line_in_the_log_and_hits_the_member_that_wrote_it() {
+    let faults = "[[fault]]\nat = \"0s\"\nwhen.event.log = \"became leader\"\ninject.pause = { target = \"any\", for = \"100ms\" }\n\
+                  [[fault]]\nat = \"500ms\"\ninject.move_leader = { to = \"m2\" }\n\
+                  [[fault]]\nat = \"2s\"\ninject.move_leader = { to = \"m3\" }";
+    let run = Run::of(RECORDED, "5s", faults);
+    let injected = |event: Event| match event {
+        Event::Fault(event) if event.fault == 0 => Some(event.stage).filter(|stage| matches!(stage, FaultStage::Injected { .. })),
+        _ => None,
+    };
+    let Some(FaultStage::Injected { members, .. }) = run.events().into_iter().find_map(injected) else { panic!("{}", run.text) };
+    let log = run.file(&format!("members/{}.log", members[0].name()));
+    assert!(members[0].name() != "m1" && log.contains("became leader"), "{members:?}");
+}

@@ -33,7 +33,8 @@ fn an_etcd_that_never_syncs_fails_in_the_first_run_and_every_file_says_so() {
     let directory = tempfile::tempdir().unwrap();
     let at = directory.path();
     let etcd = etcd_binary();
-    let output = ticketcd(at, &["verify", "--etcd", etcd.to_str().unwrap(), "--etcd-flag=--unsafe-no-fsync", "--out", "out"]);
+    let output =
+        ticketcd(at, &["verify", "--etcd", etcd.to_str().unwrap(), "--etcd-flag=--unsafe-no-fsync", "--jobs", "1", "--out", "out"]);
     let table = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(1), "{table}{}", String::from_utf8_lossy(&output.stderr));
     for part in ["VIOLATION", "sale: ", "Not run: api, api-faults,", "Tested", "Untested", "etcd#22294"] {
@@ -74,6 +75,19 @@ async fn an_existing_cluster_gets_no_fault_and_keeps_no_key() {
     let AnswerBody::Range(left) = client.range(&everything, PATIENCE).await.unwrap().body else { panic!("no range") };
     assert_eq!(left.kvs, []);
     testbed.stop().await;
+}
+
+#[test]
+fn a_release_with_published_bypasses_fails_the_authorization_check_and_they_are_named() {
+    let directory = tempfile::tempdir().unwrap();
+    let at = directory.path();
+    let settings = ["--set", "fault=[]", "--set", "load.duration=4s", "--set", "load.workload.auth.raises_alarms=false"];
+    let output = ticketcd(at, &[&["run", "verify-auth", "--etcd", "3.5.1", "--out", "out"][..], &settings].concat());
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    let result = fs::read_to_string(at.join("out/result.json")).unwrap();
+    for part in ["nested_txn_unchecked", "CVE-2026-33343", "rpc_unchecked"] {
+        assert!(result.contains(part), "{part} is not in the result");
+    }
 }
 
 #[test]

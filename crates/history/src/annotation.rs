@@ -64,12 +64,19 @@ pub enum Purpose {
     Lease,
     /// Sending a request that etcd must reject.
     Invalid,
+    /// Waiting for a lock, holding and releasing it.
+    Lock,
+    /// Taking part in an election.
+    Election,
+    /// Changing users, roles or alarms.
+    Admin,
 }
 
 recorded!(number Purpose {
     0 => Unstated, 1 => Purchase, 2 => Search, 3 => Orders, 4 => Revenue, 5 => Cancel, 6 => RangeGuard, 7 => Seed, 8 => Barrier,
     9 => Housekeeping, 10 => Board, 11 => Defragment, 12 => Release, 13 => Settle, 14 => Put, 15 => Range, 16 => Txn, 17 => Update,
-    18 => Create, 19 => Delete, 20 => Event, 21 => Get, 22 => List, 23 => Watch, 24 => Lease, 25 => Invalid,
+    18 => Create, 19 => Delete, 20 => Event, 21 => Get, 22 => List, 23 => Watch, 24 => Lease, 25 => Invalid, 26 => Lock, 27 => Election,
+    28 => Admin,
 });
 
 /// An order, recorded before the first request is sent for it.

@@ -52,6 +52,17 @@ recorded!(enum AuthRequest {
     15 => RoleGrantPermission { role, permission }, 16 => RoleRevokePermission { role, key, range_end },
 });
 
+impl AuthRequest {
+    /// Whether it changes what a user may do.
+    pub fn changes_roles(&self) -> bool {
+        use AuthRequest::{RoleDelete, RoleGrantPermission, RoleRevokePermission, UserGrantRole, UserRevokeRole};
+        matches!(
+            self,
+            UserGrantRole { .. } | UserRevokeRole { .. } | RoleDelete { .. } | RoleGrantPermission { .. } | RoleRevokePermission { .. }
+        )
+    }
+}
+
 /// What a role may do with the keys in `[key, range_end)`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Permission {

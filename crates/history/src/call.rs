@@ -81,6 +81,14 @@ impl CallOutcome {
         }
     }
 
+    /// The cause of its error, if the table of errors knows one.
+    pub fn cause(&self) -> Option<error_table::Cause> {
+        match self {
+            Self::Ok(_) => None,
+            Self::Refused { code, message } | Self::Unknown { code, message } => error_table::cause(Code::from_name(code)?, message),
+        }
+    }
+
     /// Whether there was no response in time.
     pub fn is_timeout(&self) -> bool {
         matches!(self, Self::Unknown { code, .. } if Code::from_name(code).is_some_and(Code::is_timeout))

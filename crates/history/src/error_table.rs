@@ -45,6 +45,10 @@ pub enum Cause {
     NoUsers,
     /// The server has no such method.
     Unimplemented,
+    /// The key of a candidacy does not exist any more.
+    NotElected,
+    /// An election has no candidate.
+    NoCandidate,
     /// The user name or the password is wrong.
     WrongPassword,
     /// The member had no leader, or the leader changed.
@@ -134,7 +138,7 @@ impl Row {
     }
 
     fn effect(&self, request: &Request) -> Effect {
-        let is_lock = matches!(request, Request::Lock { .. });
+        let is_lock = request.queues_at().is_some();
         let is_definite = match self.scope {
             Scope::Any => true,
             Scope::SingleStep => !is_lock,
@@ -227,6 +231,9 @@ static TABLE: &[Row] = &[
     etcd(Code::Unavailable, "etcdserver: request timed out").of(Scope::Nothing).because(Cause::Timeout),
     // The server reads the size before the request.
     prefix(Code::ResourceExhausted, "grpc: received message larger than max").because(Cause::TooLarge),
+    // The election service has compared or read a key, and written nothing.
+    prefix(Code::Unknown, "election: not leader").because(Cause::NotElected),
+    prefix(Code::Unknown, "election: no leader").because(Cause::NoCandidate),
     // The server has no such method, so nothing ran.
     prefix(Code::Unimplemented, "").because(Cause::Unimplemented),
     // A keep-alive writes nothing, and its answer had no time to live.

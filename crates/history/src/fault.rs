@@ -377,6 +377,8 @@ pub enum FaultEffect {
     VoteWithoutPromotion { member: MemberIndex },
     /// Creations, renames and removals of files that a member had not synced are undone.
     NameChangesLost { member: MemberIndex, changes: u64 },
+    /// A learner was promoted before it had started.
+    PromotedUnstarted { member: MemberIndex },
 }
 
 recorded!(enum FaultEffect {
@@ -385,7 +387,7 @@ recorded!(enum FaultEffect {
     7 => ConnectionsCut { connections }, 8 => TrafficStopped { bytes }, 9 => TrafficDelivered { bytes },
     10 => SyncsDelayed { member, syncs }, 11 => WritesRefused { member, writes }, 12 => UnsyncedLost { member, bytes },
     13 => MessagesHeld { messages }, 14 => TrafficStalled { stalls }, 15 => MemberReplaced { member, id },
-    16 => VoteWithoutPromotion { member }, 17 => NameChangesLost { member, changes },
+    16 => VoteWithoutPromotion { member }, 17 => NameChangesLost { member, changes }, 18 => PromotedUnstarted { member },
 });
 
 /// Why a fault was not injected.

@@ -21,6 +21,7 @@ pub mod call;
 pub mod code;
 mod coding;
 pub mod driver;
+pub mod election;
 pub mod error_table;
 pub mod event;
 pub mod fault;

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::auth::{AuthAnswer, AuthRequest};
 use crate::coding::{is_default, recorded};
+use crate::election::{ElectionAnswer, ElectionRequest};
 use crate::maintenance::{MaintenanceAnswer, MaintenanceRequest};
 use crate::membership::{MembershipAnswer, MembershipRequest};
 use crate::{Blob, Revision};
@@ -43,12 +44,17 @@ pub enum Request {
     Membership(MembershipRequest),
     /// Of the auth service.
     Auth(Box<AuthRequest>),
+    /// Of the election service.
+    Election(Box<ElectionRequest>),
+    /// A watch that is closed as soon as the member has created it: it shows whether the user may watch these keys.
+    TrialWatch { key: Blob, range_end: Blob },
 }
 
 recorded!(enum Request {
     0 => Range(value), 1 => Put(value), 2 => Delete(value), 3 => Txn(value), 4 => Compact(value), 5 => LeaseGrant { id, ttl },
     6 => LeaseKeepAlive { id }, 7 => LeaseRevoke { id }, 8 => Lock { name, lease }, 9 => Unlock { key }, 10 => LeaseTimeToLive { id, keys },
-    11 => Leases, 12 => Maintenance(value), 13 => Membership(value), 14 => Auth(value),
+    11 => Leases, 12 => Maintenance(value), 13 => Membership(value), 14 => Auth(value), 15 => Election(value),
+    16 => TrialWatch { key, range_end },
 });
 
 /// A compaction: revisions below this one can no longer be read, except what is newest at it.
@@ -311,12 +317,16 @@ pub enum AnswerBody {
     Membership(MembershipAnswer),
     /// Of the auth service.
     Auth(AuthAnswer),
+    /// Of the election service.
+    Election(Box<ElectionAnswer>),
+    /// To a trial watch.
+    WatchCreated,
 }
 
 recorded!(enum AnswerBody {
     0 => Range(value), 1 => Put { ; prev_kv }, 2 => Delete { deleted, prev_kvs }, 3 => Txn { succeeded, responses }, 4 => Compact,
     5 => Lease { id, ttl }, 6 => Lock { key }, 7 => Unlock, 8 => LeaseTimeToLive { id, ttl, granted, keys }, 9 => Leases(value),
-    10 => Maintenance(value), 11 => Membership(value), 12 => Auth(value),
+    10 => Maintenance(value), 11 => Membership(value), 12 => Auth(value), 13 => Election(value), 14 => WatchCreated,
 });
 
 /// The answer to one operation of a transaction, with its own header revision: a read before a put in the same
@@ -394,7 +404,20 @@ impl Request {
         match self {
             Self::Put(_) | Self::Delete(_) | Self::LeaseRevoke { .. } | Self::Lock { .. } | Self::Unlock { .. } => true,
             Self::Txn(txn) => txn.operations().any(|operation| !matches!(operation, TxnOp::Range(_))),
+            Self::Election(request) => !matches!(**request, ElectionRequest::Leader { .. }),
             _ => false,
+        }
+    }
+
+    /// The name and the lease of a lock or a campaign. Within the server either is several requests: it puts its key, then reads and waits.
+    pub fn queues_at(&self) -> Option<(&Blob, i64)> {
+        match self {
+            Self::Lock { name, lease } => Some((name, *lease)),
+            Self::Election(request) => match &**request {
+                ElectionRequest::Campaign { name, lease, .. } => Some((name, *lease)),
+                _ => None,
+            },
+            _ => None,
         }
     }
 

@@ -44,7 +44,7 @@ fn runs_own_shop(info: &RunInfo) -> bool {
 }
 
 /// The checks of what etcd promises to any client.
-const ETCD_CHECKS: [MakeCheck; 17] = [
+const ETCD_CHECKS: [MakeCheck; 20] = [
     |info| Box::new(etcd::protocol::raft::Raft::new(info)),
     |info| Box::new(etcd::protocol::durability::Durability::new(info)),
     |info| Box::new(etcd::real_time::RealTime::new(info)),
@@ -55,6 +55,9 @@ const ETCD_CHECKS: [MakeCheck; 17] = [
     |info| Box::new(etcd::sessions::Sessions::new(info)),
     |info| Box::new(etcd::watch::Watch::new(info)),
     |info| Box::new(etcd::leases::Leases::new(info)),
+    |info| Box::new(etcd::exclusion::Exclusion::new(info)),
+    |info| Box::new(etcd::authorization::Authorization::new(info)),
+    |info| Box::new(etcd::alarms::Alarms::new(info)),
     |info| Box::new(etcd::compaction::Compaction::new(info)),
     |info| Box::new(etcd::errors::Errors::new(info)),
     |info| Box::new(etcd::responses::Responses::new(info)),

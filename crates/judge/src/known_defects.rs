@@ -131,13 +131,15 @@ const REPLICAS: &[&str] = &["divergence", "replicas"];
 const REAPPLIED: &[&str] = &["divergence", "replicas", "authorship"];
 const READS: &[&str] = &["real_time", "reads", "sessions"];
 const WATCH: &[&str] = &["watch"];
+const AUTHORIZATION: &[&str] = &["authorization"];
+const SHOWN_BY_VERIFY: &str = "the run `auth` of `verify` shows it";
 const LEASES: &[&str] = &["leases"];
 /// What shows that a member ended by itself.
 const EXITS: &[&str] = &["logs", "recovery"];
 /// A member starts with a database that is older than the last snapshot in its log.
 const DATABASE_TOO_OLD: &str = "failed to recover v3 backend from snapshot";
 
-pub const KNOWN_DEFECTS: [KnownDefect; 41] = [
+pub const KNOWN_DEFECTS: [KnownDefect; 45] = [
     defect("etcd#13766", "members differ after a crash under load", REAPPLIED, &[(5, 3), (6, 0)])
         .since(&[(5, 0)])
         .serious(Severity::LosesData),
@@ -151,7 +153,7 @@ pub const KNOWN_DEFECTS: [KnownDefect; 41] = [
     .serious(Severity::LosesData),
     defect("etcd#14571", "authentication makes members differ", REPLICAS, &[(4, 22), (5, 6), (6, 0)])
         .serious(Severity::LosesData)
-        .without_canary("no load has users with limited rights"),
+        .without_canary("the run `auth` of `verify` has its conditions"),
     defect("etcd#14685", "a crash during a defragmentation makes members differ", REAPPLIED, &[(5, 6), (6, 0)])
         .needing(&[Defragmentation])
         .since(&[(5, 0)])
@@ -269,6 +271,28 @@ pub const KNOWN_DEFECTS: [KnownDefect; 41] = [
         .since(&[(7, 0)])
         .panicking_with("unmarshal should never fail")
         .without_canary("it needs an upgrade from 3.5"),
+    defect("CVE-2026-33343", "a nested transaction needs no permission", AUTHORIZATION, &[(4, 42), (5, 28), (6, 9)])
+        .recognised_by("nested_txn_unchecked")
+        .without_canary(SHOWN_BY_VERIFY),
+    defect("CVE-2026-33413", "requests for leases, alarms and compactions need no permission", AUTHORIZATION, &[(4, 42), (5, 28), (6, 9)])
+        .recognised_by("rpc_unchecked")
+        .without_canary(SHOWN_BY_VERIFY),
+    defect(
+        "CVE-2026-44283",
+        "`prev_kv` and the lease of a put in a transaction need no permission",
+        AUTHORIZATION,
+        &[(4, 44), (5, 30), (6, 11)],
+    )
+    .recognised_by("txn_put_unchecked")
+    .without_canary(SHOWN_BY_VERIFY),
+    defect(
+        "GHSA-xg4h-6gfc-h4m8",
+        "a user who may read one key can watch all keys from there on",
+        AUTHORIZATION,
+        &[(5, 33), (6, 14), (7, 1)],
+    )
+    .recognised_by("open_watch_unchecked")
+    .without_canary(SHOWN_BY_VERIFY),
     // The open rest of etcd#15247: `ensureLeadership` of etcdserver/server.go asks nobody when the member has ticked just before, as it
     // has once it was resumed. See docs/findings/resumed-leader-revokes-leases.md.
     defect("etcd/resumed-leader", "a leader that was paused revokes leases that are alive", LEASES, &[])

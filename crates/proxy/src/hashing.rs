@@ -8,6 +8,7 @@ use std::io;
 use ticketcd_client::record::Reader;
 use ticketcd_history::Blob;
 use ticketcd_history::call::{CallOutcome, Return};
+use ticketcd_history::election::{ElectionAnswer, ElectionRequest};
 use ticketcd_history::event::Event;
 use ticketcd_history::program::{HASHED, HASHED_BYTES};
 use ticketcd_history::request::{AnswerBody, GuardTarget, KeyValue, Request, Txn, TxnAnswer, TxnAnswerBody, TxnOp};
@@ -105,6 +106,10 @@ fn each_value(event: &mut Event, visit: Visit<'_>) {
         Event::Invoke(invoke) => match &mut invoke.request {
             Request::Put(put) => visit(Some(&put.key), &mut put.value),
             Request::Txn(txn) => in_txn(txn, visit),
+            Request::Election(request) => match &mut **request {
+                ElectionRequest::Campaign { value, .. } | ElectionRequest::Proclaim { value, .. } => visit(None, value),
+                ElectionRequest::Leader { .. } | ElectionRequest::Resign { .. } => {}
+            },
             _ => {}
         },
         Event::Return(Return { outcome: CallOutcome::Ok(answer), .. }) => match &mut answer.body {
@@ -112,6 +117,11 @@ fn each_value(event: &mut Event, visit: Visit<'_>) {
             AnswerBody::Put { prev_kv } => in_kvs(prev_kv.as_deref_mut(), visit),
             AnswerBody::Delete { prev_kvs, .. } => in_kvs(prev_kvs, visit),
             AnswerBody::Txn { responses, .. } => in_responses(responses, visit),
+            AnswerBody::Election(answer) => {
+                if let ElectionAnswer::Leader(oldest) = &mut **answer {
+                    in_kvs([oldest], visit);
+                }
+            }
             _ => {}
         },
         Event::WatchBatch(WatchBatch { body: WatchBody::Events(events), .. }) => {

@@ -268,6 +268,7 @@ fn purpose(request: &Request) -> Purpose {
         Request::Txn(_) => Purpose::Txn,
         Request::LeaseGrant { .. } | Request::LeaseKeepAlive { .. } | Request::LeaseRevoke { .. } => Purpose::Lease,
         Request::LeaseTimeToLive { .. } | Request::Leases => Purpose::Lease,
+        Request::Election(_) => Purpose::Election,
         _ => Purpose::Unstated,
     }
 }

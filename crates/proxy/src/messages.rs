@@ -5,13 +5,14 @@
 
 use bytes::Bytes;
 use etcd_client::proto::{
-    PbCompactionResponse, PbCompare, PbCompareTarget, PbDeleteResponse, PbLeaseGrantResponse, PbLeaseKeepAliveResponse,
-    PbLeaseLeasesResponse, PbLeaseRevokeResponse, PbLeaseTimeToLiveResponse, PbLockResponse, PbPutResponse, PbRangeResponse,
-    PbRangeStreamResponse, PbResponseHeader, PbTargetUnion, PbTxnOpRequest, PbTxnRequest, PbTxnRequestOp, PbTxnResponse, PbUnlockResponse,
-    PbWatchResponse,
+    PbCampaignResponse, PbCompactionResponse, PbCompare, PbCompareTarget, PbDeleteResponse, PbLeaderKey, PbLeaderResponse,
+    PbLeaseGrantResponse, PbLeaseKeepAliveResponse, PbLeaseLeasesResponse, PbLeaseRevokeResponse, PbLeaseTimeToLiveResponse,
+    PbLockResponse, PbProclaimResponse, PbPutResponse, PbRangeResponse, PbRangeStreamResponse, PbResponseHeader, PbTargetUnion,
+    PbTxnOpRequest, PbTxnRequest, PbTxnRequestOp, PbTxnResponse, PbUnlockResponse, PbWatchResponse,
 };
 use etcd_client::{CompareOp, WatchFilterType};
 use prost::Message;
+use ticketcd_history::election::{ElectionAnswer, ElectionRequest, LeaderKey};
 use ticketcd_history::request::{
     Answer, AnswerBody, Compact, Delete, Guard, GuardTarget, Put, Range, Relation, Request, RevisionFilter, Sort, SortOrder, SortTarget,
     Txn, TxnAnswer, TxnAnswerBody, TxnOp,
@@ -58,6 +59,21 @@ impl Method {
                 |message| decode(message).map(|proto::LockRequest { name, lease }| Request::Lock { name: name.into(), lease })
             }
             b"/v3lockpb.Lock/Unlock" => |message| decode(message).map(|proto::UnlockRequest { key }| Request::Unlock { key: key.into() }),
+            b"/v3electionpb.Election/Campaign" => |message| {
+                let proto::CampaignRequest { name, lease, value } = decode(message)?;
+                Some(election(ElectionRequest::Campaign { name: name.into(), lease, value: value.into() }))
+            },
+            b"/v3electionpb.Election/Leader" => {
+                |message| decode(message).map(|proto::CampaignRequest { name, .. }| election(ElectionRequest::Leader { name: name.into() }))
+            }
+            b"/v3electionpb.Election/Proclaim" => |message| {
+                let proto::ProclaimRequest { leader, value } = decode(message)?;
+                Some(election(ElectionRequest::Proclaim { leader: leader_key(leader?), value: value.into() }))
+            },
+            b"/v3electionpb.Election/Resign" => |message| {
+                let proto::ProclaimRequest { leader, .. } = decode(message)?;
+                Some(election(ElectionRequest::Resign { leader: leader_key(leader?) }))
+            },
             b"/etcdserverpb.Lease/LeaseKeepAlive" => return Some(Self::KeepAlive),
             b"/etcdserverpb.Watch/Watch" => return Some(Self::Watch),
             _ => return None,
@@ -67,6 +83,14 @@ impl Method {
 
 fn decode<T: Message + Default>(message: Bytes) -> Option<T> {
     T::decode(message).ok()
+}
+
+fn election(request: ElectionRequest) -> Request {
+    Request::Election(Box::new(request))
+}
+
+fn leader_key(PbLeaderKey { name, key, rev, lease }: PbLeaderKey) -> LeaderKey {
+    LeaderKey { name: name.into(), key: key.into(), created: rev, lease }
 }
 
 /// A range, a put and a deletion are the same messages inside and outside a transaction, and `etcd-client` exports them only as operations.
@@ -217,10 +241,33 @@ pub(crate) fn answer(request: &Request, message: Bytes) -> Option<Answer> {
             (header, AnswerBody::Lock { key: key.into() })
         }
         Request::Unlock { .. } => (decode::<PbUnlockResponse>(message)?.header, AnswerBody::Unlock),
-        Request::Maintenance(_) | Request::Membership(_) | Request::Auth(_) => return None,
+        Request::Election(request) => {
+            let (header, answer) = election_answer(request, message)?;
+            (header, AnswerBody::Election(Box::new(answer)))
+        }
+        Request::Maintenance(_) | Request::Membership(_) | Request::Auth(_) | Request::TrialWatch { .. } => {
+            return None;
+        }
     };
     let PbResponseHeader { member_id, revision, raft_term, .. } = header.unwrap_or_default();
     Some(Answer { member_id, revision, raft_term, body })
+}
+
+fn election_answer(request: &ElectionRequest, message: Bytes) -> Option<(Option<PbResponseHeader>, ElectionAnswer)> {
+    Some(match request {
+        ElectionRequest::Campaign { .. } => {
+            let PbCampaignResponse { header, leader } = decode(message)?;
+            (header, ElectionAnswer::Elected(leader_key(leader?)))
+        }
+        ElectionRequest::Leader { .. } => {
+            let PbLeaderResponse { header, kv } = decode(message)?;
+            (header, ElectionAnswer::Leader(key_values(kv.as_slice()).pop()?))
+        }
+        // Both have only a header.
+        ElectionRequest::Proclaim { .. } | ElectionRequest::Resign { .. } => {
+            (decode::<PbProclaimResponse>(message)?.header, ElectionAnswer::Done)
+        }
+    })
 }
 
 /// How deep transactions are nested in these responses.

@@ -1,7 +1,8 @@
-//! The requests of `rpc.proto` and `v3lock.proto` that `etcd_client::proto` does not export.
+//! The requests of `rpc.proto`, `v3lock.proto` and `v3election.proto` that `etcd_client::proto` does not export.
 //!
-//! It exports those of locks never, and the others only with the feature `build-server`, which also compiles a server for every service.
+//! It exports those of locks and elections never, and the others only with the feature `build-server`, which also compiles a server for every service.
 
+use etcd_client::proto::PbLeaderKey;
 use prost::{Message, Oneof};
 
 #[derive(Message)]
@@ -47,6 +48,26 @@ pub(crate) struct LockRequest {
 pub(crate) struct UnlockRequest {
     #[prost(bytes = "vec", tag = "1")]
     pub(crate) key: Vec<u8>,
+}
+
+/// Also `LeaderRequest`, which has only the name.
+#[derive(Message)]
+pub(crate) struct CampaignRequest {
+    #[prost(bytes = "vec", tag = "1")]
+    pub(crate) name: Vec<u8>,
+    #[prost(int64, tag = "2")]
+    pub(crate) lease: i64,
+    #[prost(bytes = "vec", tag = "3")]
+    pub(crate) value: Vec<u8>,
+}
+
+/// Also `ResignRequest`, which has no value.
+#[derive(Message)]
+pub(crate) struct ProclaimRequest {
+    #[prost(message, optional, tag = "1")]
+    pub(crate) leader: Option<PbLeaderKey>,
+    #[prost(bytes = "vec", tag = "2")]
+    pub(crate) value: Vec<u8>,
 }
 
 #[derive(Message)]

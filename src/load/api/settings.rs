@@ -36,6 +36,10 @@ pub struct ApiSettings {
     pub lease: u32,
     /// Weight of new watches: from the past or the future, filtered, fragmented, or read slowly.
     pub watch: u32,
+    /// Share of the new watches that are read slowly, in percent. Their member has to hold their events back.
+    pub slow_watch_percent: u32,
+    /// How many revisions in the past a watch starts, at most. etcd sends a watch that is behind 1,000 revisions at a time.
+    pub watch_back_max: u32,
     /// Weight of requests that etcd must reject, such as a transaction that puts a key twice.
     pub invalid: u32,
     /// Bytes of the large values, of which 12 are written and deleted every few seconds. etcd fragments a watch response above
@@ -58,6 +62,8 @@ impl Default for ApiSettings {
             delete: 4,
             lease: 18,
             watch: 3,
+            slow_watch_percent: 3,
+            watch_back_max: 500,
             invalid: 3,
             large_value_size: 64 * 1_024,
             old_reads_in_writes: false,
@@ -87,6 +93,8 @@ impl WorkloadSettings for ApiSettings {
     fn check(&self, path: &str, _: u32) -> Checked {
         between(&format!("{path}.keys"), self.keys, 8, 1_000)?;
         between(&format!("{path}.large_value_size"), self.large_value_size, limits::VALUE_BYTES_MIN, limits::VALUE_BYTES_MAX / 2)?;
+        between(&format!("{path}.slow_watch_percent"), self.slow_watch_percent, 0, 100)?;
+        between(&format!("{path}.watch_back_max"), self.watch_back_max, 1, 30_000)?;
         check_weights(path, self.mix())
     }
 
@@ -140,7 +148,7 @@ impl WorkloadSettings for ApiSettings {
             invalid: invalid.div_ceil(4),
             large_value_size: draws.one_of(&[8, 65_536], 8),
             old_reads_in_writes: draws.percent(50),
-            compact_recreated_keys: false,
+            ..Self::default()
         }
     }
 }

@@ -12,11 +12,11 @@ impl ApiWorker {
         let keys = &self.shared.keys;
         let mut draws = Draws::new(&mut self.random);
         // A slow watch has the large values too: they fill the buffers between the member and this program.
-        let is_slow = draws.percent(3);
+        let is_slow = draws.percent(self.shared.settings.slow_watch_percent);
         let Range { key, range_end, .. } = if is_slow { keys.all() } else { keys.watched_range(&mut draws) };
         let compacted = self.shared.surroundings.progress.compacted();
         let start = match draws.number(0..100_u32) {
-            0..35 => Start::Back(draws.magnitude(1, 500)),
+            0..35 => Start::Back(draws.magnitude(1, self.shared.settings.watch_back_max)),
             35..45 => Start::Ahead(draws.magnitude(1, 30)),
             45..55 => Start::AtCompaction,
             55..63 if compacted > 1 => Start::At(compacted - 1),

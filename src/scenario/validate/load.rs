@@ -77,6 +77,10 @@ pub(super) fn workload(scenario: &Scenario) -> Checked {
         return Ok(());
     }
     load.workload.check(&format!("load.workload.{}", load.workload.name()), scenario.cluster.txn_operations_max())?;
+    if load.workload.manages_users() && !scenario.cluster.auth {
+        let problem = Problem::new("load.workload", "adds users and roles, which needs a cluster that the run starts with authentication");
+        return Err(problem.help("set cluster.auth = true, on the backend \"local\""));
+    }
     let default = Load::default();
     let of_the_shop = [
         ("dataset", scenario.dataset != Dataset::default()),

@@ -36,6 +36,11 @@ fn recorded(ended: &Ended) -> String {
 /// Puts a secret into every place of a request and of a response that has a value, and relies on the order of values.
 async fn use_values(etcd: &mut Client) {
     let value = |number: u32| format!("{SECRET}-{number:02}");
+    let lease = etcd.lease_grant(600, None).await.unwrap().id();
+    let leader = etcd.campaign("election", value(60), lease).await.unwrap().take_leader().unwrap();
+    etcd.proclaim(value(61), Some(etcd_client::ProclaimOptions::new().with_leader(leader.clone()))).await.unwrap();
+    assert_eq!(etcd.leader("election").await.unwrap().kv().unwrap().value(), value(61).as_bytes());
+    etcd.resign(Some(etcd_client::ResignOptions::new().with_leader(leader))).await.unwrap();
     let mut watch = etcd.watch("user:test", Some(WatchOptions::new().with_prefix().with_prev_key())).await.unwrap();
     assert!(watch.message().await.unwrap().unwrap().created());
     for number in 0..12 {

@@ -163,7 +163,7 @@ pub enum Unit {
 
 impl Metric {
     /// The operations that are timed, in the order they are listed.
-    pub const OPERATIONS: [Timed; 20] = [
+    pub const OPERATIONS: [Timed; 23] = [
         Timed::All(Purpose::Purchase),
         Timed::SoldPurchase,
         Timed::All(Purpose::Search),
@@ -184,6 +184,9 @@ impl Metric {
         Timed::All(Purpose::Watch),
         Timed::All(Purpose::Lease),
         Timed::All(Purpose::Invalid),
+        Timed::All(Purpose::Lock),
+        Timed::All(Purpose::Election),
+        Timed::All(Purpose::Admin),
     ];
 
     const CLOCKS: [Clock; 2] = [Clock::Response, Clock::Service];
@@ -411,6 +414,9 @@ fn described(operation: Timed) -> &'static str {
         Purpose::Watch => "a list of objects and the opening of a watch",
         Purpose::Lease => "an operation on a lease",
         Purpose::Invalid => "a request that etcd must reject",
+        Purpose::Lock => "acquiring, holding and releasing a lock",
+        Purpose::Election => "a campaign and the time as the leader",
+        Purpose::Admin => "a change of users, roles or alarms",
         _ => "it",
     }
 }

@@ -34,8 +34,16 @@ pub(super) struct Sent<T> {
 
 impl Channel {
     pub(super) async fn open(remote: &Arc<Remote>) -> Result<Self, ClientError> {
-        let connection = connection::open(remote, Renewal::ByCaller).await?;
-        Ok(Self { remote: Arc::clone(remote), connection, generation: AtomicU64::new(0), renewing: Mutex::new(()) })
+        Ok(Self::over(connection::open(remote, Renewal::ByCaller).await?, remote))
+    }
+
+    /// The same without a token, so that the member need not be there: the first request that is rejected for that gets one.
+    pub(super) async fn open_lazily(remote: &Arc<Remote>) -> Result<Self, ClientError> {
+        Ok(Self::over(connection::open_as(remote, None, Renewal::ByCaller).await?, remote))
+    }
+
+    fn over(connection: etcd_client::Client, remote: &Arc<Remote>) -> Self {
+        Self { remote: Arc::clone(remote), connection, generation: AtomicU64::new(0), renewing: Mutex::new(()) }
     }
 
     /// Makes a call, and again with a new token while the member rejects that.

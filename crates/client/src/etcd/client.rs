@@ -25,7 +25,7 @@ use super::connection::{self, Remote, Renewal};
 use super::endpoint::{Endpoint, Security};
 use super::errors::{self, Cause};
 use super::fit::{self, Misfit};
-use super::lock_queue;
+use super::{lock_queue, services};
 use crate::settings::units::ReleaseLine;
 
 /// A client of one member. Cloning shares its connections. Connecting is lazy: the first call fails when the member is down.
@@ -98,6 +98,17 @@ impl Client {
             channels.push(Channel::open(&remote).await?);
         }
         Ok(Self { remote, channels: channels.into() })
+    }
+
+    /// A client of the same member as another user, who has the same password. It sends nothing yet.
+    pub(super) async fn as_user(&self, user: &str) -> Result<Self, ClientError> {
+        let user = Some((user.to_owned(), self.password().to_owned()));
+        let remote = Remote::new(self.endpoint(), &Security { user, ..self.security().clone() });
+        Ok(Self { channels: [Channel::open_lazily(&remote).await?].into(), remote })
+    }
+
+    fn password(&self) -> &str {
+        self.security().user.as_ref().map_or("", |(_, password)| password)
     }
 
     pub fn endpoint(&self) -> &Endpoint {
@@ -227,11 +238,14 @@ impl Client {
                 let body = AnswerBody::Maintenance(MaintenanceAnswer::Defragmented);
                 Ok(Answer { member_id: 0, revision: 0, raft_term: 0, body })
             }
-            _ => {
-                // Only other clients send the rest; a history may hold them.
-                let message = "this client sends no such request".to_owned();
-                return Ok(CallOutcome::Refused { code: Code::Unimplemented.name().to_owned(), message });
-            }
+            _ => match services::send(connection, request, self.password()).await? {
+                Some((header, body)) => self.answer(header.as_ref(), body),
+                None => {
+                    // Only other clients send the rest; a history may hold them.
+                    let message = "this client sends no such request".to_owned();
+                    return Ok(CallOutcome::Refused { code: Code::Unimplemented.name().to_owned(), message });
+                }
+            },
         };
         Ok(outcome_of(answer))
     }

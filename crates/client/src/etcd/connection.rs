@@ -44,6 +44,9 @@ const PING_SPACING: Duration = Duration::from_secs(5);
 /// The keep-alive of clients without failover. Calls have timeouts of their own; this is for streams, and for calls that wait longer.
 const KEEP_ALIVE: KeepAlive = KeepAlive { interval: Span::milliseconds(5_500), timeout: Span::seconds(2) };
 
+/// The default of HTTP/2.
+const NARROW_WINDOW_BYTES: u32 = 65_535;
+
 /// How a client of HTTP/2 begins: the preface, and settings without any.
 const HTTP_2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 
@@ -62,6 +65,8 @@ pub(super) struct Remote {
     pub(super) cluster: AtomicU64,
     pub(super) public_status: PublicStatus,
     keep_alive: KeepAlive,
+    /// The HTTP/2 flow-control window of each stream, in bytes.
+    stream_window: u32,
     /// How long sent data may stay unacknowledged before the kernel closes a TCP connection.
     tcp_user_timeout: Option<Duration>,
     /// Whether its connection takes requests, if a balancer needs to know.
@@ -83,6 +88,11 @@ impl Remote {
         Arc::new(Self { keep_alive, tcp_user_timeout, readiness: Some(readiness), ..Self::unshared(endpoint, security) })
     }
 
+    /// The same for a stream that is to block its member soon when it is not read.
+    pub(super) fn narrow(endpoint: &Endpoint, security: &Security) -> Arc<Self> {
+        Arc::new(Self { stream_window: NARROW_WINDOW_BYTES, ..Self::unshared(endpoint, security) })
+    }
+
     fn unshared(endpoint: &Endpoint, security: &Security) -> Self {
         Self {
             endpoint: endpoint.clone(),
@@ -92,6 +102,7 @@ impl Remote {
             cluster: AtomicU64::new(0),
             public_status: PublicStatus::default(),
             keep_alive: KEEP_ALIVE,
+            stream_window: transport::STREAM_WINDOW_BYTES,
             tcp_user_timeout: None,
             readiness: None,
             has_answered: AtomicBool::new(false),
@@ -131,7 +142,11 @@ pub(super) async fn open(remote: &Arc<Remote>, renewal: Renewal) -> Result<etcd_
     }
 }
 
-async fn open_as(remote: &Arc<Remote>, user: Option<&(String, String)>, renewal: Renewal) -> Result<etcd_client::Client, ClientError> {
+pub(super) async fn open_as(
+    remote: &Arc<Remote>,
+    user: Option<&(String, String)>,
+    renewal: Renewal,
+) -> Result<etcd_client::Client, ClientError> {
     let connected = channel(remote)?;
     let options =
         user.map(|(name, password)| ConnectOptions::new().with_user(name, password).with_auto_token_refresh(renewal == Renewal::ByLibrary));
@@ -147,7 +162,7 @@ fn channel(remote: &Arc<Remote>) -> Result<Channel, ClientError> {
     }
     let KeepAlive { interval: Span(interval), timeout: Span(timeout) } = remote.keep_alive;
     let keep_alive = (!interval.is_zero()).then_some(transport::KeepAlive { interval, timeout, spacing: PING_SPACING });
-    Ok(transport::channel(origin(endpoint, with_tls), keep_alive, connector(Arc::clone(remote))))
+    Ok(transport::channel(origin(endpoint, with_tls), keep_alive, remote.stream_window, connector(Arc::clone(remote))))
 }
 
 fn connector(remote: Arc<Remote>) -> Connector {

@@ -21,6 +21,7 @@ mod public_status;
 mod readiness;
 pub mod recording_client;
 pub mod sampler;
+mod services;
 mod tls;
 pub mod unix_socket;
 pub mod variables;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ticketcd_history::annotation::Purpose;
+use ticketcd_history::auth::AuthRequest;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Event, TokensRenewed, WorkerClosed};
 use ticketcd_history::request::{Request, TxnOp};
@@ -55,6 +56,18 @@ impl RecordingClient {
     #[must_use]
     pub fn fork(&self) -> Self {
         Self::new(self.clients.clone(), self.member, self.timeout, self.sink.clone()).reading(self.read_mode).through(self.balancer.clone())
+    }
+
+    /// Makes all further calls as another user, who has the same password, and without failover. The call that records this is the
+    /// first of them. Returns whether it succeeded; otherwise it is to be repeated.
+    pub async fn authenticate_as(&mut self, user: &str) -> bool {
+        for client in &mut self.clients {
+            let Ok(of_user) = client.as_user(user).await else { return false };
+            *client = of_user;
+        }
+        self.balancer = None;
+        let request = Request::Auth(Box::new(AuthRequest::Authenticate { user: user.to_owned() }));
+        matches!(self.call(Purpose::Admin, &[], request).await, CallOutcome::Ok(_))
     }
 
     pub fn worker(&self) -> u32 {

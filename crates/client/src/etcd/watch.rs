@@ -1,14 +1,16 @@
 //! A watch of one member, on a connection of its own: the load does not delay it, and a dead connection dies with it.
 
 use std::fmt::Display;
+use std::sync::Arc;
 
 use etcd_client::{WatchOptions, WatchResponse, WatchStream};
 use ticketcd_history::watch::{WatchBody, WatchEnd};
 use ticketcd_history::{Blob, Revision};
 use ticketcd_wire::messages::{Malformed, WithIf as _, watch_body};
 
-use super::client::{Client, open};
+use super::client::Client;
 use super::client_error::ClientError;
+use super::connection::{self, Remote, Renewal};
 use super::errors::states_unsupported;
 
 /// The id that a watch is requested with, to see what becomes of it.
@@ -57,8 +59,12 @@ impl Watch {
 
 /// Opens a stream with its first watch, on a connection of its own.
 pub(super) async fn open_stream(client: &Client, key: &Blob, options: WatchOptions) -> Result<WatchStream, ClientError> {
-    let connection = open(client.endpoint(), client.security()).await?;
-    ticketcd_wire::watch(&connection, key.as_bytes(), options).await.map_err(|error| ClientError::from_etcd(client.endpoint(), &error))
+    open_stream_to(&Remote::new(client.endpoint(), client.security()), key, options).await
+}
+
+pub(super) async fn open_stream_to(remote: &Arc<Remote>, key: &Blob, options: WatchOptions) -> Result<WatchStream, ClientError> {
+    let connection = connection::open(remote, Renewal::ByLibrary).await?;
+    ticketcd_wire::watch(&connection, key.as_bytes(), options).await.map_err(|error| ClientError::from_etcd(&remote.endpoint, &error))
 }
 
 /// Whether who answers uses the id that a watch is requested with. A member does, and etcd's `grpc-proxy` does not. `None` when the

@@ -36,7 +36,7 @@ impl Unanswered {
     pub fn note(&self, request: &Request, at: Nanos) {
         let condition = match request {
             Request::Range(_) | Request::LeaseTimeToLive { .. } | Request::LeaseKeepAlive { .. } | Request::Leases => return,
-            Request::Txn(_) if !request.may_write() => return,
+            Request::Txn(_) | Request::Election(_) | Request::TrialWatch { .. } if !request.may_write() => return,
             Request::Txn(txn) if txn.failure.iter().all(|operation| matches!(operation, TxnOp::Range(_))) => {
                 // One is enough. The key that was written last is the one that is likely to be written again soon; of several, the
                 // first: a purchase has the tickets before what belongs to its buyer alone.

@@ -218,6 +218,8 @@ pub struct FaultWindow {
     pub refusing_disks: Vec<MemberIndex>,
     /// Whether its members were frozen, and continue with what they knew before.
     pub is_pause: bool,
+    /// Whether it ended the term of the leader at once, by ending its process or by a transfer: no deposed leader acts afterwards.
+    pub ends_term: bool,
     pub from: Nanos,
     /// Until when; `None` if the record does not show it.
     pub until: Option<Nanos>,

@@ -1,5 +1,7 @@
 //! The checks of etcd's guarantees.
 
+pub mod alarms;
+pub mod authorization;
 pub mod authorship;
 pub mod branch;
 mod calls;
@@ -7,6 +9,7 @@ pub mod collectors;
 pub mod compaction;
 pub mod divergence;
 pub mod errors;
+pub mod exclusion;
 pub mod leases;
 pub mod logs;
 pub mod protocol;
@@ -20,4 +23,5 @@ mod revision_bounds;
 pub mod serializable;
 pub mod sessions;
 pub mod snapshot;
+mod switch;
 pub mod watch;

@@ -220,6 +220,7 @@ impl Explain for FaultEffect {
             Self::MessagesHeld { messages } => format!("{} held on these links", counted(*messages, "message")),
             Self::TrafficStalled { stalls } => format!("{} on these links", counted(*stalls, "stall")),
             Self::MemberReplaced { member, id } => format!("{} joined with the new id {id:x}", member.name()),
+            Self::PromotedUnstarted { member } => format!("{} was promoted before it had started", member.name()),
             Self::VoteWithoutPromotion { member } => format!("{} was listed with a vote that nobody had given it", member.name()),
         }
     }

@@ -29,6 +29,7 @@ use crate::deciding::{capacity, flaws, objectives};
 use crate::measuring::bottleneck::{self, Pressure};
 use crate::measuring::coverage::Reliance;
 use crate::measuring::latency::{self, Clock};
+use crate::measuring::situations::Situations;
 use crate::measuring::statistics::Statistics;
 use crate::measuring::windows::{FaultHistory, FaultResult, Timeline};
 use crate::measuring::{series, upgrade};
@@ -70,6 +71,7 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
     let mut judge = Judge::in_parallel(&info, standard_checks(&info));
     let mut statistics = Statistics::default();
     let mut reliance = Reliance::default();
+    let mut situations = Situations::new(&info, directory);
     let mut program = info.program.clone().map(ProgramRecord::new);
     let members: Vec<u64> = info.members.iter().map(|member| member.member_id).collect();
     let (mut has_own_answers, mut has_foreign_answers) = (false, false);
@@ -79,6 +81,7 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
         for event in events.iter() {
             statistics.observe(event);
             reliance.observe(event);
+            situations.observe(event);
             if let Some(program) = &mut program {
                 program.observe(event);
             }
@@ -116,6 +119,7 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
     statistics.finish(sales.map(|sales| sales.sold_out_at).unwrap_or_default());
     result.checks = judgement.findings;
     result.coverage = reliance.coverage(&result.checks, &statistics.timeline.faults);
+    result.coverage.situations = situations.into_reached();
     result.load = statistics.load();
     result.load.in_flight_peak = statistics.timeline.load().map(|load| statistics.in_flight.peak(&load));
     result.faults = faults(&statistics);

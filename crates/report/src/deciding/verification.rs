@@ -1,5 +1,7 @@
 //! What `ticketcd verify` adds to a matrix whose runs are the scenarios of its suite: one verdict for all of them.
 
+use std::collections::BTreeSet;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_judge::explain;
@@ -8,6 +10,7 @@ use ticketcd_judge::known_defects::KnownDefect;
 use crate::deciding::result::{RunResult, RunVerdict};
 use crate::deciding::waivers::WaiverState;
 use crate::measuring::coverage::Coverage;
+use crate::measuring::situations::Situation;
 
 /// What the runs of a suite show together.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -24,6 +27,9 @@ pub struct Verification {
     pub open_bugs: Vec<OpenBug>,
     /// What was skipped, and other remarks that change no verdict.
     pub notes: Vec<String>,
+    /// The situations that its runs were to reach. Those that `coverage` lacks were missed.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub planned: BTreeSet<Situation>,
 }
 
 /// A known bug that its release line does not fix.
@@ -56,6 +62,10 @@ impl Verification {
         if result.verdict != RunVerdict::Pass && !result.reasons.is_empty() {
             self.reasons.push(format!("{name}: {}", result.reasons.join("; ")));
             self.reasons.extend(result.first_violation(None).map(|group| group.first.explanation.join(" ")));
+            let groups = result.checks.iter().flat_map(|finding| &finding.anomalies);
+            let recognised = groups.filter_map(|group| KnownDefect::named(group.known_defect.as_deref()?));
+            let fitting = recognised.filter(|bug| bug.is_in(&result.etcd.version) && !bug.is_open_in_line(&result.etcd.version));
+            self.reasons.extend(fitting.map(|bug| format!("This is the known bug {}: {}.", bug.name, bug.title)));
         }
         let of_store: Vec<String> = explain::store(&result.etcd).into_iter().filter(|note| !self.notes.contains(note)).collect();
         self.notes.splice(0..0, of_store);

@@ -14,10 +14,12 @@ use ticketcd_history::Nanos;
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose};
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
+use ticketcd_history::maintenance::MaintenanceRequest;
 use ticketcd_history::request::{Range, Request, TxnOp};
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchRole};
 use ticketcd_judge::core::verdict::{Finding, Verdict};
 
+use crate::measuring::situations::Situation;
 use crate::measuring::windows::{FaultHistory, SECOND};
 use crate::table::{DOUBTFUL, GOOD, Table, plain};
 
@@ -59,10 +61,16 @@ pub enum Guarantee {
     Errors,
     /// All members have the same content in the end.
     Replicas,
+    /// An election has one leader.
+    Elections,
+    /// A user can do exactly what the roles permit.
+    Permissions,
+    /// An alarm holds until it is disarmed.
+    Alarms,
 }
 
 /// Each guarantee, its name for people, and the check that judges it.
-const GUARANTEES: [(Guarantee, &str, &str); 14] = [
+const GUARANTEES: [(Guarantee, &str, &str); 17] = [
     (Guarantee::TicketSale, "ticket sale", "oversell"),
     (Guarantee::Writes, "writes", "authorship"),
     (Guarantee::Compares, "compares", "branch"),
@@ -73,18 +81,21 @@ const GUARANTEES: [(Guarantee, &str, &str); 14] = [
     (Guarantee::Watches, "watches", "watch"),
     (Guarantee::Leases, "leases", "leases"),
     (Guarantee::LeaseExpiry, "lease expiry", "leases"),
-    (Guarantee::Locks, "locks", "locks"),
+    (Guarantee::Locks, "locks", "exclusion"),
     (Guarantee::Compaction, "compaction", "compaction"),
     (Guarantee::Errors, "API errors", "errors"),
     (Guarantee::Replicas, "replicas", "replicas"),
+    (Guarantee::Elections, "elections", "exclusion"),
+    (Guarantee::Permissions, "permissions", "authorization"),
+    (Guarantee::Alarms, "alarms", "alarms"),
 ];
 
 /// A set of guarantees, a bit for each.
-type Guarantees = u16;
+type Guarantees = u32;
 
 impl Guarantee {
     fn bit(self) -> Guarantees {
-        1 << self as u16
+        1 << self as u32
     }
 
     fn name(self) -> &'static str {
@@ -103,6 +114,9 @@ pub struct Coverage {
     pub faults: BTreeSet<String>,
     /// Those of `kill`, `pause`, `partition` and `power_loss` that were not.
     pub faults_not_injected: Vec<String>,
+    /// The situations that the history or the members' logs prove.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub situations: BTreeSet<Situation>,
 }
 
 /// A guarantee that was exercised.
@@ -122,6 +136,7 @@ impl Coverage {
             exercised: exercised.into_iter().map(|(guarantee, faults)| Exercised { guarantee, faults }).collect(),
             faults_not_injected: MAIN_FAULTS.into_iter().filter(|kind| !faults.contains(*kind)).map(str::to_owned).collect(),
             faults,
+            situations: BTreeSet::new(),
         }
     }
 
@@ -132,7 +147,7 @@ impl Coverage {
         for one in self.exercised.iter().chain(&other.exercised) {
             exercised.entry(one.guarantee).or_default().extend(one.faults.iter().cloned());
         }
-        Self::new(exercised, &self.faults | &other.faults)
+        Self { situations: &self.situations | &other.situations, ..Self::new(exercised, &self.faults | &other.faults) }
     }
 
     /// Two lines, each with its label: what was exercised, and what was not. None for a result that does not state its coverage.
@@ -151,8 +166,15 @@ impl Coverage {
         let or = |text: String, instead: &str| if text.is_empty() { instead.to_owned() } else { text };
         vec![
             ("Tested", or(by_faults.map(group).join("; "), "nothing")),
-            ("Untested", or(untested, "what no check judges, such as permissions")),
+            ("Untested", or(untested, "what no check judges, such as performance")),
         ]
+    }
+
+    /// The situations that were reached and those that were not, a line each with its label.
+    pub(crate) fn situation_lines(&self) -> Vec<(&'static str, String)> {
+        let names =
+            |is_reached: bool| Situation::all().filter(|one| self.situations.contains(one) == is_reached).map(Situation::name).join(", ");
+        [("Reached", names(true)), ("Unreached", names(false))].into_iter().filter(|(_, names)| !names.is_empty()).collect()
     }
 
     pub(crate) fn markdown(&self) -> String {
@@ -171,6 +193,9 @@ impl Coverage {
         }
         if !self.faults_not_injected.is_empty() {
             table.row(DOUBTFUL.class, String::new(), ["any".to_owned(), "no".to_owned(), fault_names(&self.faults_not_injected)]);
+        }
+        for situation in &self.situations {
+            table.row(GOOD.class, String::new(), [format!("situation: {}", situation.name()), "yes".to_owned(), String::new()]);
         }
         table
     }
@@ -266,6 +291,9 @@ fn relied_on(request: &Request) -> Guarantees {
         Request::Compact(_) => Guarantee::Compaction.bit(),
         Request::LeaseGrant { .. } | Request::LeaseKeepAlive { .. } | Request::LeaseRevoke { .. } => Guarantee::Leases.bit(),
         Request::Lock { .. } => Guarantee::Locks.bit(),
+        Request::Election(_) => Guarantee::Elections.bit(),
+        Request::Auth(request) if request.changes_roles() => Guarantee::Permissions.bit(),
+        Request::Maintenance(MaintenanceRequest::Alarm(_)) => Guarantee::Alarms.bit(),
         _ => 0,
     }
 }

@@ -16,6 +16,7 @@ pub(crate) mod outages;
 pub mod rate_search;
 pub mod resources;
 pub mod series;
+pub mod situations;
 pub mod statistics;
 pub mod upgrade;
 pub mod windows;

@@ -8,9 +8,12 @@ use std::collections::BTreeMap;
 use ticketcd_base::settings::metric::Timed;
 use ticketcd_history::Nanos;
 use ticketcd_history::annotation::Purpose;
+use ticketcd_history::call::Invoke;
 use ticketcd_history::error_table::{self, Cause};
 use ticketcd_history::event::{Event, Phase};
 use ticketcd_history::fault::{DiskChange, FaultAction};
+use ticketcd_history::maintenance::{AlarmAction, MaintenanceRequest};
+use ticketcd_history::request::Request;
 
 use crate::measuring::failures::FailedRequest;
 use crate::measuring::windows::{AFTERMATH, Timeline};
@@ -110,11 +113,16 @@ pub struct Obstacles {
     stopped: BTreeMap<(Obstacle, Purpose), Occurrences>,
     /// All operations of the counted load, by their kind.
     operations: BTreeMap<Purpose, u64>,
+    /// Whether the load has raised an alarm itself. `NOSPACE` then says nothing about the quota.
+    has_raised_alarm: bool,
 }
 
 impl Obstacles {
     /// Notes a request that failed. `timeline` has observed every event up to this one.
     pub fn observe(&mut self, event: &Event, timeline: &Timeline) {
+        if let Event::Invoke(Invoke { request: Request::Maintenance(MaintenanceRequest::Alarm(alarm)), .. }) = event {
+            self.has_raised_alarm |= alarm.action == AlarmAction::Raise;
+        }
         let Some(request) = FailedRequest::of(event) else { return };
         // Writing the dataset reports its own failure.
         if timeline.phases.last().is_none_or(|(phase, _)| *phase == Phase::Seed) {
@@ -122,6 +130,7 @@ impl Obstacles {
         }
         if let Some(obstacle) = Obstacle::of(request.message)
             && obstacle.is_fatal()
+            && !(obstacle == Obstacle::Quota && self.has_raised_alarm)
             && !obstacle.is_explained(request.at, request.at, timeline)
         {
             self.requests.entry(obstacle).or_default().add(request.message);

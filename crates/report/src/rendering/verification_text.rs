@@ -24,6 +24,8 @@ impl Verification {
         }];
         sentences.extend(self.reasons.iter().cloned());
         sentences.extend((!matrix.not_run.is_empty()).then(|| format!("Not run: {}.", matrix.not_run.join(", "))));
+        let missed = self.planned.difference(&self.coverage.situations).map(|situation| situation.name()).join(", ");
+        sentences.extend((!missed.is_empty() && matrix.not_run.is_empty()).then(|| format!("Planned and not reached: {missed}.")));
         sentences
     }
 }
@@ -59,7 +61,9 @@ pub fn render(matrix: &MatrixResult, verification: &Verification, screen: Screen
         text += &if index == 0 { screen.wrapped(&format!("  {word}"), sentence) } else { labelled("", sentence) };
     }
     text.push('\n');
-    text.extend(verification.coverage.lines().iter().map(|(label, line)| labelled(label, line)));
+    text.extend(
+        [verification.coverage.lines(), verification.coverage.situation_lines()].concat().iter().map(|(label, line)| labelled(label, line)),
+    );
     text.extend(verification.notes.iter().map(|note| labelled("Note", note)));
     if !verification.open_bugs.is_empty() {
         text += &format!("\n{}", screen.wrapped("  ", OPEN_BUGS));

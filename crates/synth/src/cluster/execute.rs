@@ -53,7 +53,9 @@ impl Cluster {
             }
             Request::Leases => AnswerBody::Leases(self.lease_ids()),
             // Nothing else changes the key space, and no check judges its response.
-            Request::Maintenance(_) | Request::Membership(_) | Request::Auth(_) => AnswerBody::Maintenance(MaintenanceAnswer::Defragmented),
+            Request::Maintenance(_) | Request::Membership(_) | Request::Auth(_) | Request::Election(_) | Request::TrialWatch { .. } => {
+                AnswerBody::Maintenance(MaintenanceAnswer::Defragmented)
+            }
         };
         self.keys.commit();
         body

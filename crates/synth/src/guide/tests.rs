@@ -4,8 +4,21 @@ use super::*;
 
 /// Kinds that no synthetic run shows, because it would take a race inside a member, a new member, a cluster that stands still, or a
 /// request that no shop sends. `tests/it/seeded_bugs.rs` shows the latter on a real etcd. The simulated cluster has neither Raft
-/// nor a WAL: those kinds have their mutations in the judge's `etcd/protocol/tests.rs`.
-const WITHOUT_EXAMPLE: [(&str, &str); 37] = [
+/// nor a WAL, users or elections: those kinds have their mutations in the tests of their checks.
+const WITHOUT_EXAMPLE: [(&str, &str); 50] = [
+    ("exclusion", "two_holders"),
+    ("exclusion", "holder_without_key"),
+    ("exclusion", "not_released"),
+    ("exclusion", "wrong_election_response"),
+    ("authorization", "unauthorized"),
+    ("authorization", "nested_txn_unchecked"),
+    ("authorization", "txn_put_unchecked"),
+    ("authorization", "open_watch_unchecked"),
+    ("authorization", "rpc_unchecked"),
+    ("authorization", "wrongly_denied"),
+    ("alarms", "put_despite_alarm"),
+    ("alarms", "wrong_alarms"),
+    ("recovery", "promoted_unstarted"),
     ("raft", "two_leaders"),
     ("raft", "unelected_leader"),
     ("raft", "double_vote"),

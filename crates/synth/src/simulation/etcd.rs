@@ -92,6 +92,18 @@ impl Etcd {
         self.without_answer(worker, &request, false, outcome);
     }
 
+    /// A call that changes no key, with this response at the newest revision, whether that is right or not.
+    pub fn answered(&mut self, worker: u32, request: Request, body: AnswerBody) {
+        let id = self.invoke((worker, Purpose::Unstated, Vec::new()), request);
+        self.answer(id, self.revision(), body);
+    }
+
+    /// A call that changes nothing, and ends like this.
+    pub fn ended(&mut self, worker: u32, request: Request, outcome: CallOutcome) {
+        let id = self.invoke((worker, Purpose::Unstated, Vec::new()), request);
+        self.end(id, outcome);
+    }
+
     /// A lease expires, and its keys are deleted.
     pub fn expire(&mut self, lease: i64) -> Revision {
         self.cluster.end_lease(lease);

@@ -43,7 +43,7 @@ const DRAWN: &[(&str, u8, Draw)] = &[
     ("move_leader", 2, |_| Inject::MoveLeader(MoveLeader { to: Target::Follower })),
     ("new_disk", MEMBERS_MIN, |draws| {
         let target = draws.values.one_of(&[Target::Leader, Target::Follower, Target::Any], Target::Any);
-        Inject::NewDisk(NewDisk { target, rejoin_after: draws.down_for(), readdress: draws.values.percent(30) })
+        Inject::NewDisk(NewDisk { target, rejoin_after: draws.down_for(), readdress: draws.values.percent(30), remove_running: false })
     }),
 ];
 

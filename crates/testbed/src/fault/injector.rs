@@ -19,7 +19,8 @@ use super::executor::FaultExecutor;
 use super::plan::{Plan, PlannedFault};
 use super::target::ResolvedTarget;
 use crate::etcd::sampler::{NotInTime, View, await_view};
-use crate::protocol::trigger::{Fired, Trigger};
+use crate::protocol::log_lines::LogLines;
+use crate::protocol::trigger::{Fired, Trigger, TriggerEvent};
 use crate::record::Sink;
 use crate::testbed::Testbed;
 
@@ -172,7 +173,17 @@ impl Injector {
     /// When the load ends before.
     async fn triggered(&self, trigger: Trigger) -> Result<Fired, NotInjected> {
         let missed = |occurred| NotInjected::NotTriggered { occurred, needed: trigger.nth };
-        let mut armed = self.executor.testbed.links().observer().ok_or(missed(0))?.triggers.arm(trigger);
+        let testbed = &self.executor.testbed;
+        if let TriggerEvent::Log(text) = &trigger.event {
+            let members = testbed.members().filter(|member| trigger.concerns(*member));
+            let mut lines = LogLines::from_now(members.filter_map(|member| Some((member, testbed.log(member)?))));
+            let mut last = None;
+            for occurred in 0..trigger.nth {
+                last = Some(self.ends.load_over.run_until_cancelled(lines.next_with(text)).await.ok_or(missed(occurred))?);
+            }
+            return last.map(Fired::past).ok_or(missed(0));
+        }
+        let mut armed = testbed.links().observer().ok_or(missed(0))?.triggers.arm(trigger.clone());
         let fired = self.ends.load_over.run_until_cancelled(&mut armed.fired).await;
         fired.and_then(Result::ok).ok_or_else(|| missed(armed.occurred()))
     }
@@ -235,8 +246,8 @@ impl Injector {
                 Some((outcome, after)) => self.recovered_from(outcome).await? + after,
             };
             tokio::time::sleep_until(due).await;
-            let fired = match planned.when {
-                Some(trigger) => Some(self.triggered(trigger).await?),
+            let fired = match &planned.when {
+                Some(trigger) => Some(self.triggered(trigger.drawn(self.executor.seed, fault)).await?),
                 None => None,
             };
             let cause = fired.as_ref().map(|fired| fired.member);

@@ -98,6 +98,9 @@ pub struct NewDisk {
     /// Whether its address is updated before it starts, as some operators of clusters do for every new member.
     #[serde(default)]
     pub readdress: bool,
+    /// Whether it is removed while it runs and has clients. It is killed only if it has not exited when it is to join again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub remove_running: bool,
 }
 
 impl Fault for NewDisk {
@@ -121,14 +124,26 @@ impl Fault for NewDisk {
     fn inject(&self, executor: FaultExecutor, target: ResolvedTarget) -> Pending<'_, Injected> {
         Box::pin(async move {
             let others = clients(&executor.testbed, &target.members).await;
-            let mut injection = take_down(executor.clone(), target.members, ProcessOperation::Kill).await?;
             // The settings were checked: it is one.
-            let (member, readdress) = (injection.members[0], self.readdress);
+            let member = target.members[0];
+            let readdress = self.readdress;
+            let mut injection = match executor.testbed.member(member) {
+                Ok(control) if self.remove_running => {
+                    control.expect_end(true);
+                    Injection::over(target.members, Vec::new(), Vec::new())
+                }
+                _ => take_down(executor.clone(), target.members, ProcessOperation::Kill).await?,
+            };
             // Without an answer it may be removed all the same, and healing makes sure of it.
             let removed = ask(&others, |client| remove(client, member)).await;
             injection.actions.push(action(member, MembershipChange::Remove, &removed));
             injection.heal = Box::pin(async move {
                 let mut healing = Healing::default();
+                if executor.testbed.member(member).is_ok_and(|control| control.is_running()) {
+                    // That fails if it exits at this moment, which is as good.
+                    let killed = executor.clone().apply(member, ProcessOperation::Kill).await;
+                    healing.actions.extend(killed.result.is_ok().then_some(FaultAction::Process(killed)));
+                }
                 // What failed is among the actions.
                 let _ = join(&executor, member, readdress, &mut healing).await;
                 executor.release(member);
@@ -205,6 +220,11 @@ async fn join(executor: &FaultExecutor, member: MemberIndex, readdress: bool, he
     let listed = members_with(id, others, |client| client.member_list(REQUEST_TIMEOUT)).await?;
     if listed.iter().any(|listed| listed.id == id && !listed.is_learner) {
         effects.push(FaultEffect::VoteWithoutPromotion { member });
+    } else if let Some((_, client)) = others.first()
+        && client.promote(id, REQUEST_TIMEOUT).await.is_ok()
+    {
+        // etcd must reject that: with a voter that has no log, the next failure can take the quorum.
+        effects.push(FaultEffect::PromotedUnstarted { member });
     }
     // One that has not started has no name yet.
     let name = |name: String| if name.is_empty() { member.name() } else { name };

@@ -79,7 +79,7 @@ impl Plan {
     pub fn check(&self, testbed: &Capabilities) -> Result<(), UnavailableFault> {
         for (fault, planned) in (1..).zip(&self.faults) {
             let inject = &planned.inject;
-            inject.available(testbed).and(trigger_available(planned.when, testbed)).map_err(|missing| UnavailableFault {
+            inject.available(testbed).and(trigger_available(planned.when.as_ref(), testbed)).map_err(|missing| UnavailableFault {
                 fault,
                 name: inject.name(),
                 missing,
@@ -114,8 +114,8 @@ impl Plan {
 }
 
 /// Whether a testbed can observe the event of a trigger, if there is one.
-pub fn trigger_available(trigger: Option<Trigger>, testbed: &Capabilities) -> Result<(), MissingCapability> {
-    testbed.require(if trigger.is_some_and(|trigger| trigger.needs_disk()) { &[Capability::StorageFaults] } else { &[] })
+pub fn trigger_available(trigger: Option<&Trigger>, testbed: &Capabilities) -> Result<(), MissingCapability> {
+    testbed.require(if trigger.is_some_and(Trigger::needs_disk) { &[Capability::StorageFaults] } else { &[] })
 }
 
 /// The faults of a timetable, in its order.
@@ -125,7 +125,7 @@ fn in_sequence(timetable: &[ScheduledFault]) -> Vec<PlannedFault> {
         let previous = faults.last().filter(|_| fault.after_previous);
         let due = previous.map(PlannedFault::heal_due).unwrap_or_default().saturating_add(fault.at.0);
         let follows = previous.map(|_| Follows { fault: faults.len() - 1, after: fault.at.0 });
-        faults.push(PlannedFault { due, follows, when: fault.when, inject: fault.inject.clone() });
+        faults.push(PlannedFault { due, follows, when: fault.when.clone(), inject: fault.inject.clone() });
     }
     faults
 }

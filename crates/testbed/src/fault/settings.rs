@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Inject;
-use crate::protocol::trigger::{Moment, Trigger};
+use crate::protocol::trigger::{Moment, Trigger, TriggerEvent};
 use crate::settings::limits;
 use crate::settings::problem::{Checked, Problem, span, span_or_none, within_load};
 use crate::settings::units::{Span, Target};
@@ -97,13 +97,17 @@ fn check_trigger(trigger: &Trigger, scope: &Scope<'_>) -> Checked {
     if trigger.nth == 0 {
         return Err(Problem::new(scope.at("nth"), "is 0, and events are counted from 1"));
     }
-    if trigger.needs_disk() {
-        return Ok(());
+    if let Some(nth_max) = trigger.nth_max.filter(|nth_max| *nth_max < trigger.nth) {
+        return Err(Problem::new(scope.at("nth_max"), format!("{nth_max} is less than `nth`, which is {}", trigger.nth)));
     }
-    if trigger.hold == Moment::After {
-        return Err(Problem::new(scope.at("hold"), "is \"after\", and a message can be held only before it is delivered").help("omit it"));
+    match (&trigger.event, trigger.hold) {
+        (TriggerEvent::Send(_), Moment::Before) => scope.has_peers(&scope.at("event")),
+        (TriggerEvent::Send(_), Moment::After) => {
+            Err(Problem::new(scope.at("hold"), "is \"after\", and a message can be held only before it is delivered").help("omit it"))
+        }
+        (TriggerEvent::Log(text), _) if text.is_empty() => Err(Problem::new(scope.at("event.log"), "is empty, and every line would match")),
+        _ => Ok(()),
     }
-    scope.has_peers(&scope.at("event"))
 }
 
 /// Whether random faults make sense for a load that lasts so long, on a cluster of so many members.

@@ -3,6 +3,7 @@
 //! What cannot be decoded is recorded as such, so that the checks report unknown and not a violation.
 
 pub(crate) mod http;
+pub(crate) mod log_lines;
 mod peer_tap;
 pub(crate) mod raftpb;
 mod streams;
@@ -53,7 +54,7 @@ impl Observer {
         let mut hold = Hold::default();
         for (member, step) in steps {
             if let Step::Sent(message) = &step {
-                hold.join(self.triggers.pass(member, TriggerEvent::Send(MessageType::of(&message.body)), Moment::Before));
+                hold.join(self.triggers.pass(member, &TriggerEvent::Send(MessageType::of(&message.body)), Moment::Before));
             }
             self.record(member, step);
         }

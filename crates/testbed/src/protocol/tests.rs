@@ -126,17 +126,22 @@ fn only_segments_belong_to_the_wal() {
 fn the_nth_event_of_the_member_is_held_until_its_fault_lets_go() {
     let triggers = Triggers::default();
     let event = TriggerEvent::Sync(trigger::FileKind::Wal);
-    let mut armed =
-        triggers.arm(trigger::Trigger { event, member: crate::settings::units::Target::Member(1), nth: 2, hold: Moment::After });
+    let mut armed = triggers.arm(trigger::Trigger {
+        event: event.clone(),
+        member: crate::settings::units::Target::Member(1),
+        nth: 2,
+        nth_max: None,
+        hold: Moment::After,
+    });
     for (member, moment) in [(DIALER, Moment::After), (LISTENER, Moment::After), (DIALER, Moment::Before)] {
-        assert!(triggers.pass(member, event, moment).is_released());
+        assert!(triggers.pass(member, &event, moment).is_released());
     }
     assert_eq!(armed.occurred(), 1);
-    let hold = triggers.pass(DIALER, event, Moment::After);
+    let hold = triggers.pass(DIALER, &event, Moment::After);
     let fired = armed.fired.try_recv().unwrap();
     assert!(fired.member == DIALER && !hold.is_released());
     drop(fired);
-    assert!(hold.is_released() && triggers.pass(DIALER, event, Moment::After).is_released());
+    assert!(hold.is_released() && triggers.pass(DIALER, &event, Moment::After).is_released());
 }
 
 proptest! {

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use rand::RngExt as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_history::MemberIndex;
@@ -14,6 +15,7 @@ use tokio::sync::oneshot;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::WalTap;
+use crate::settings::streams::stream;
 use crate::settings::units::Target;
 
 /// A step is held at most this long, as when its fault finds no target.
@@ -23,7 +25,7 @@ const HOLD_MAX: Duration = Duration::from_secs(2);
 const INTERVAL: Duration = Duration::from_millis(1);
 
 /// The event that a fault waits for. It is held until the fault is in place, at most for 2 s.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Trigger {
     /// What a member does.
@@ -35,6 +37,9 @@ pub struct Trigger {
     #[serde(default = "first")]
     #[schemars(range(min = 1))]
     pub nth: u32,
+    /// With this, the seed chooses an occurrence from `nth` up to here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub nth_max: Option<u32>,
     /// Where the event is held.
     #[serde(default)]
     pub hold: Moment,
@@ -49,7 +54,7 @@ fn first() -> u32 {
 }
 
 /// What a member does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum TriggerEvent {
     /// It sends a Raft message of this type.
@@ -60,6 +65,8 @@ pub enum TriggerEvent {
     Sync(FileKind),
     /// It renames a file, and the new name is of this kind. Needs FUSE.
     Rename(FileKind),
+    /// It logs a line that contains this text. A line is not held: the fault follows within some milliseconds.
+    Log(String),
 }
 
 /// A type of Raft message.
@@ -106,8 +113,18 @@ pub enum Moment {
 }
 
 impl Trigger {
+    /// The same with the occurrence that the seed chooses for this fault.
+    pub(crate) fn drawn(&self, seed: u64, fault: u32) -> Self {
+        let nth = stream(seed, "trigger", fault).random_range(self.nth..=self.nth_max.unwrap_or_default().max(self.nth));
+        Self { nth, nth_max: None, ..self.clone() }
+    }
+
+    pub(crate) fn concerns(&self, member: MemberIndex) -> bool {
+        [Target::Any, Target::Member(member.0)].contains(&self.member)
+    }
+
     pub fn needs_disk(&self) -> bool {
-        !matches!(self.event, TriggerEvent::Send(_))
+        matches!(self.event, TriggerEvent::Write(_) | TriggerEvent::Sync(_) | TriggerEvent::Rename(_))
     }
 }
 
@@ -157,7 +174,14 @@ pub(crate) struct Armed {
 #[derive(Debug)]
 pub(crate) struct Fired {
     pub(crate) member: MemberIndex,
-    _holding: DropGuard,
+    _holding: Option<DropGuard>,
+}
+
+impl Fired {
+    /// An event that cannot be held.
+    pub(crate) fn past(member: MemberIndex) -> Self {
+        Self { member, _holding: None }
+    }
 }
 
 /// The faults that an event must wait for; usually none.
@@ -174,10 +198,9 @@ impl Triggers {
     }
 
     /// Counts an event, and fires the triggers that have waited for it.
-    pub(crate) fn pass(&self, member: MemberIndex, event: TriggerEvent, moment: Moment) -> Hold {
+    pub(crate) fn pass(&self, member: MemberIndex, event: &TriggerEvent, moment: Moment) -> Hold {
         let is_due = |Waiting { trigger, occurred, .. }: &mut Waiting| {
-            let is_awaited =
-                trigger.event == event && trigger.hold == moment && [Target::Any, Target::Member(member.0)].contains(&trigger.member);
+            let is_awaited = trigger.event == *event && trigger.hold == moment && trigger.concerns(member);
             is_awaited && occurred.fetch_add(1, Ordering::Relaxed) + 1 >= trigger.nth
         };
         let mut hold = Hold::default();
@@ -185,7 +208,7 @@ impl Triggers {
             let in_place = CancellationToken::new();
             hold.0.push(in_place.clone());
             // If the fault has stopped waiting, this drops the guard, which ends the hold.
-            let _ = fire.send(Fired { member, _holding: in_place.drop_guard() });
+            let _ = fire.send(Fired { member, _holding: Some(in_place.drop_guard()) });
         }
         hold
     }

@@ -18,7 +18,7 @@ use super::keep_alive::{Activity, KeepAlive};
 use super::{Stream, TransportError};
 
 /// HTTP/2 flow control: what may be on its way, bytes. The default of 64 KiB makes large ranges wait for round trips.
-const STREAM_WINDOW_BYTES: u32 = 8 << 20;
+pub const STREAM_WINDOW_BYTES: u32 = 8 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 32 << 20;
 
 /// Streams that are opened before the server has stated its limit: the least that RFC 9113 recommends to allow (section 6.5.2).
@@ -36,7 +36,7 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) async fn open(stream: Box<dyn Stream>, keep_alive: Option<KeepAlive>) -> Result<Self, TransportError> {
+    pub(super) async fn open(stream: Box<dyn Stream>, keep_alive: Option<KeepAlive>, stream_window: u32) -> Result<Self, TransportError> {
         let activity = Arc::new(Activity::new());
         let (incoming, outgoing) = tokio::io::split(stream);
         let reading = Arc::clone(&activity);
@@ -44,7 +44,7 @@ impl Connection {
         let (frames, unwritten) = tokio::io::duplex(WRITE_BYTES_MAX);
         let writer = AbortOnDropHandle::new(tokio::spawn(write_coalesced(unwritten, outgoing)));
         let handshake = Builder::new()
-            .initial_window_size(STREAM_WINDOW_BYTES)
+            .initial_window_size(stream_window)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .initial_max_send_streams(EARLY_STREAMS_MAX)
             .max_header_list_size(HEADER_LIST_BYTES_MAX)

@@ -23,6 +23,7 @@ use tower::util::BoxCloneSyncService;
 use tower::{BoxError, service_fn};
 
 use self::connection::Connection;
+pub use self::connection::STREAM_WINDOW_BYTES;
 pub use self::keep_alive::KeepAlive;
 
 const AGENT: HeaderValue = HeaderValue::from_static(concat!("ticketcd/", env!("CARGO_PKG_VERSION")));
@@ -75,8 +76,8 @@ impl From<TransportError> for Status {
 
 /// A channel that connects for its first call, and again for the first call after a connection has ended. Requests name the scheme and
 /// authority of `origin`.
-pub fn channel(origin: Uri, keep_alive: Option<KeepAlive>, connect: Connector) -> Channel {
-    let transport = Arc::new(Transport { origin, keep_alive, connect, attempt: Mutex::default() });
+pub fn channel(origin: Uri, keep_alive: Option<KeepAlive>, stream_window: u32, connect: Connector) -> Channel {
+    let transport = Arc::new(Transport { origin, keep_alive, stream_window, connect, attempt: Mutex::default() });
     Channel::Custom(BoxCloneSyncService::new(service_fn(move |request| Arc::clone(&transport).call(request))))
 }
 
@@ -86,6 +87,8 @@ type Attempt = watch::Receiver<Option<Result<Connection, TransportError>>>;
 struct Transport {
     origin: Uri,
     keep_alive: Option<KeepAlive>,
+    /// The HTTP/2 flow-control window of each stream, in bytes.
+    stream_window: u32,
     connect: Connector,
     /// The latest one.
     attempt: Mutex<Option<Attempt>>,
@@ -122,9 +125,10 @@ impl Transport {
         let connecting = (self.connect)();
         let keep_alive = self.keep_alive;
         let origin = self.origin.clone();
+        let stream_window = self.stream_window;
         tokio::spawn(async move {
             let connection = match connecting.await {
-                Ok(stream) => Connection::open(stream, keep_alive).await,
+                Ok(stream) => Connection::open(stream, keep_alive, stream_window).await,
                 Err(error) => Err(TransportError::NotConnected(error.into())),
             };
             if let Err(error) = &connection {

@@ -42,7 +42,9 @@ async fn client(keep_alive: Option<KeepAlive>) -> (Client, Endpoint) {
             Ok(Box::new(InspectWriter::new(stream, count)) as Box<dyn Stream>)
         })
     });
-    let client = Client::from_channel(channel(Uri::from_static("https://member:2379"), keep_alive, connect), None).await.unwrap();
+    let client = Client::from_channel(channel(Uri::from_static("https://member:2379"), keep_alive, STREAM_WINDOW_BYTES, connect), None)
+        .await
+        .unwrap();
     (client, Endpoint { attempts, writes })
 }
 

@@ -16,7 +16,8 @@ use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::etcd::client::Client;
-use crate::etcd::watch::{contents, failed, open_stream};
+use crate::etcd::connection::Remote;
+use crate::etcd::watch::{contents, failed, open_stream_to};
 use crate::record::Clock;
 
 /// Longest time for a stream to be set up.
@@ -94,7 +95,9 @@ impl Reader {
     /// Opens the stream with its first watch, and forwards until it ends; the error is why.
     async fn forward(&self, client: &Client, mut commands: mpsc::UnboundedReceiver<StreamCommand>) -> Result<Infallible, WatchEnd> {
         let Some(StreamCommand::Create(first, id)) = commands.recv().await else { return Err(WatchEnd::NotOpened) };
-        let opened = tokio::time::timeout(OPEN_TIMEOUT, open_stream(client, &first.key, create_options(&first, id))).await;
+        let remote = if self.is_slow { Remote::narrow } else { Remote::new };
+        let remote = remote(client.endpoint(), client.security());
+        let opened = tokio::time::timeout(OPEN_TIMEOUT, open_stream_to(&remote, &first.key, create_options(&first, id))).await;
         let (sender, responses) = opened.map_err(|_| WatchEnd::NotOpened)?.map_err(failed)?.split();
         // Concurrently: a member that does not read must not block our reading.
         tokio::select! {

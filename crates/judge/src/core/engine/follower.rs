@@ -176,12 +176,14 @@ impl Follower {
                     FaultAction::Disk { member, change: DiskChange::Full | DiskChange::Failing } => Some(*member),
                     _ => None,
                 });
+                let hits_leader = leader.is_some_and(|leader| members.contains(&leader.member));
                 self.faults.push(FaultWindow {
                     fault,
                     name: fault_name(kind, members, *leader),
                     members: members.clone(),
                     refusing_disks: refusing_disks.collect(),
                     is_pause: kind == "pause",
+                    ends_term: kind == "move_leader" || ["kill", "power_loss"].contains(&kind) && hits_leader,
                     from: at,
                     until: None,
                     survivable,

@@ -7,6 +7,7 @@ use rustc_hash::FxBuildHasher;
 
 use crate::core::excerpt::{excerpt, first_difference};
 use crate::core::key_space::{KeyRange, Versions};
+use ticketcd_history::election::ElectionRequest;
 use ticketcd_history::request::{Answer, AnswerBody, Delete, Put, Request, TxnOp, carried_out, lock_key};
 use ticketcd_history::watch::WatchEvent;
 use ticketcd_history::{Blob, Revision};
@@ -38,14 +39,22 @@ const WAYS_MAX: usize = 64;
 /// The ways to execute a request that write; `None` if they cannot be enumerated.
 pub(super) fn ways(request: &Request) -> Option<Vec<Way>> {
     let single = |operation| (vec![vec![operation]], Vec::new());
+    let leased = |key, value: &Blob, lease| TxnOp::Put(Put { key, value: value.clone(), lease, ..Put::default() });
     let (if_held, otherwise) = match request {
         Request::Put(put) => single(TxnOp::Put(put.clone())),
         Request::Delete(delete) => single(TxnOp::Delete(delete.clone())),
         Request::Txn(txn) => (branches(&txn.success)?, branches(&txn.failure)?),
         // The member grants a lease itself, and names the key after it.
         Request::Lock { lease: 0, .. } => return None,
-        Request::Lock { name, lease } => single(TxnOp::Put(Put { key: lock_key(name, *lease), lease: *lease, ..Put::default() })),
+        Request::Lock { name, lease } => single(leased(lock_key(name, *lease), &Blob::default(), *lease)),
         Request::Unlock { key } => single(TxnOp::Delete(Delete { key: key.clone(), ..Delete::default() })),
+        Request::Election(request) => match &**request {
+            ElectionRequest::Campaign { lease: 0, .. } => return None,
+            ElectionRequest::Campaign { name, lease, value } => single(leased(lock_key(name, *lease), value, *lease)),
+            ElectionRequest::Proclaim { leader, value } => single(leased(leader.key.clone(), value, leader.lease)),
+            ElectionRequest::Resign { leader } => single(TxnOp::Delete(Delete { key: leader.key.clone(), ..Delete::default() })),
+            ElectionRequest::Leader { .. } => return Some(Vec::new()),
+        },
         _ => return Some(Vec::new()),
     };
     let ways = |guards_held, branches: Vec<_>| branches.into_iter().map(move |operations| Way { guards_held, operations });

@@ -43,7 +43,7 @@ use crate::explain::order_names;
 use ticketcd_history::audit::AuditClosed;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
-use ticketcd_history::request::{AnswerBody, Request};
+use ticketcd_history::request::AnswerBody;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::store::Feature;
 use ticketcd_history::{Nanos, Revision, seconds};
@@ -189,11 +189,13 @@ impl Authorship {
     fn ended(&mut self, invoke: &Invoke, returned: Option<&Return>) {
         match returned.map(|returned| (returned.done, &returned.outcome)) {
             Some((done, CallOutcome::Ok(answer))) if answer.wrote() => self.acknowledge(invoke, answer.revision, done),
-            // A lock has put its key, unless the key was there.
-            Some((_, CallOutcome::Ok(answer))) if matches!(answer.body, AnswerBody::Lock { .. }) => self.attempts.add(invoke, false),
+            // A lock or a campaign has put its key, unless the key was there.
+            Some((_, CallOutcome::Ok(answer))) if matches!(answer.body, AnswerBody::Lock { .. } | AnswerBody::Election(_)) => {
+                self.attempts.add(invoke, false)
+            }
             Some((_, CallOutcome::Ok(_))) => {}
             // A lock call puts its key before it waits: an error does not show whether it did.
-            Some((_, CallOutcome::Refused { .. })) => self.attempts.add(invoke, !matches!(invoke.request, Request::Lock { .. })),
+            Some((_, CallOutcome::Refused { .. })) => self.attempts.add(invoke, invoke.request.queues_at().is_none()),
             Some((_, CallOutcome::Unknown { .. })) | None => self.attempts.add(invoke, false),
         }
     }

@@ -148,7 +148,7 @@ impl Compaction {
         let has_cause = match &invoke.request {
             Request::Compact(compact) => compact.revision <= highest,
             // A lock reads and watches at revisions of its own choice, and so does a stream after its first chunk.
-            Request::Lock { .. } => highest > 0,
+            request if request.queues_at().is_some() => highest > 0,
             Request::Range(range) if range.stream && range.revision <= 0 => highest > 0,
             // The check `errors` reports this one. Before the first compaction, the compacted revision is -1.
             request if negative_revision_in_txn(request).is_some_and(|lowest| lowest < -1 || highest > 0 || self.requested.contains(0)) => {

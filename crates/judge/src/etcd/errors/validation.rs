@@ -10,7 +10,7 @@ use ticketcd_history::request::{Delete, Put, Request, Txn, TxnOp};
 pub(super) fn may_reject(request: &Request, error: ApiError) -> bool {
     match (error, request) {
         // Within the server a lock is several requests, which are not recorded.
-        (ApiError::Compacted | ApiError::LeaseNotFound, Request::Lock { .. }) => true,
+        (ApiError::Compacted | ApiError::LeaseNotFound, Request::Lock { .. } | Request::Election(_)) => true,
         (ApiError::Compacted | ApiError::FutureRevision, Request::Compact(_)) => true,
         (ApiError::Compacted, _) => ranges(request).any(|range| range.revision > 0 || range.stream),
         (ApiError::FutureRevision, _) => ranges(request).any(|range| range.revision > 0),

@@ -12,6 +12,7 @@ use crate::etcd::calls::{Call, deletions, puts};
 use crate::etcd::revision_bounds::RevisionBounds;
 use ticketcd_history::api_error::ApiError;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
+use ticketcd_history::election::ElectionRequest;
 use ticketcd_history::request::{Answer, AnswerBody, Delete, Request, TxnOp, carried_out, lock_key};
 use ticketcd_history::{Blob, Nanos, Revision};
 
@@ -162,7 +163,7 @@ impl Book {
     pub(super) fn call(&mut self, invoke: &Invoke, returned: Option<&Return>) {
         let done = returned.map_or(Nanos::MAX, |returned| returned.done);
         let outcome = returned.map(|returned| &returned.outcome);
-        if let Request::Lock { name, lease: 0 } = &invoke.request {
+        if let Some((name, 0)) = invoke.request.queues_at() {
             self.locked_without_lease(name, invoke, done, outcome);
         }
         match outcome {
@@ -234,6 +235,7 @@ impl Book {
             (&Request::Lock { lease, .. }, _) if lease != 0 => (lease, UseResult::Attached),
             // Its response does not show whether it deleted the key.
             (Request::Unlock { .. }, _) => return self.note_uncertain(invoke),
+            (Request::Election(_), _) => return self.note_resignation(invoke),
             _ => return self.wrote(invoke, done, answer),
         };
         self.add(id, invoke, done, answer.revision, result);
@@ -302,17 +304,27 @@ impl Book {
     /// What a request may have deleted, whatever its outcome.
     fn note_uncertain(&mut self, invoke: &Invoke) {
         // etcd itself removes a lock call that was given up from the queue: it deletes the key.
-        match &invoke.request {
-            Request::Lock { name, lease } => note_first(&mut self.uncertain_keys, lock_key(name, *lease), invoke.sent),
-            Request::Unlock { key } => note_first(&mut self.uncertain_keys, key.clone(), invoke.sent),
-            _ => {}
+        if let Some((name, lease)) = invoke.request.queues_at() {
+            note_first(&mut self.uncertain_keys, lock_key(name, lease), invoke.sent);
         }
+        if let Request::Unlock { key } = &invoke.request {
+            note_first(&mut self.uncertain_keys, key.clone(), invoke.sent);
+        }
+        self.note_resignation(invoke);
         for delete in deletions(&invoke.request) {
             if delete.range_end.is_empty() {
                 note_first(&mut self.uncertain_keys, delete.key.clone(), invoke.sent);
             } else if !self.uncertain_ranges.iter().any(|(known, sent)| known == delete && *sent <= invoke.sent) {
                 self.uncertain_ranges.push((delete.clone(), invoke.sent));
             }
+        }
+    }
+
+    fn note_resignation(&mut self, invoke: &Invoke) {
+        if let Request::Election(request) = &invoke.request
+            && let ElectionRequest::Resign { leader } = &**request
+        {
+            note_first(&mut self.uncertain_keys, leader.key.clone(), invoke.sent);
         }
     }
 

@@ -51,6 +51,17 @@ impl Conditions {
             || self.elections.iter().any(|(last_of_old, first_of_new)| *last_of_old <= until && *first_of_new >= from)
     }
 
+    /// Whether no deposed leader can have acted in an interval: each election follows a fault that ended the term at once, and no other
+    /// fault was in force.
+    pub(super) fn has_only_clean_elections(&self, from: Nanos, until: Nanos) -> bool {
+        let from = from.saturating_sub(DEPOSED_FOR);
+        let is_caused =
+            |(last_of_old, first_of_new): &(Nanos, Nanos)| self.faults.iter().any(|fault| fault.is_in_force(*last_of_old, *first_of_new));
+        let mut elections = self.elections.iter().filter(|(last_of_old, first_of_new)| *last_of_old <= until && *first_of_new >= from);
+        let mut faults = self.faults.iter().filter(|fault| fault.is_in_force(from, until));
+        self.term_last_seen >= until && faults.all(|fault| fault.ends_term) && elections.all(is_caused)
+    }
+
     /// Whether one leader, and no other, responded throughout an interval.
     pub(super) fn is_calm(&self, from: Nanos, until: Nanos) -> bool {
         let from = from.saturating_sub(DEPOSED_FOR);

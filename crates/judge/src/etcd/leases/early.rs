@@ -4,15 +4,22 @@
 //! Three things contradict that, if they are received before that time: the deletion of an attached key that no client requested, a
 //! response that the lease does not exist, and an audit without it.
 //!
-//! A member that was no longer the leader may have responded to a keep-alive. So across a change of leader only the grant obliges, which
-//! went through consensus, and only what went through consensus contradicts it. Other early ends are counted.
+//! A new leader renews every lease, so a change of leader alone shortens none. But a leader that was stalled or cut off may respond to a
+//! keep-alive that no successor hears of. Where that may have happened only the grant obliges, which went through consensus. Across any
+//! change of leader, only what went through consensus is evidence. Other early ends are counted.
 
-use super::book::{Lease, Renewal, Use, UseResult};
+use super::book::{Lease, Renewal, SECOND, Use, UseResult};
 use super::{EARLY_EXPIRY, LOST_LEASE, REVOKED_AFTER_PAUSE, Review};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::verdict::Anomaly;
 use crate::explain::call_name;
 use ticketcd_history::{Nanos, seconds};
+
+/// How long a leader that has handed over may still respond to keep-alives: its lessor is demoted after its Raft node.
+const DEMOTED_WITHIN: Nanos = SECOND / 2;
+
+/// Lease checkpoints carry the remaining time over to a new leader, but only of leases that have more than this left.
+const CHECKPOINT_INTERVAL: Nanos = 300 * SECOND;
 
 /// Evidence that a lease did not exist.
 struct Ending {
@@ -68,6 +75,8 @@ impl Review<'_> {
         let Some(last) = last.filter(is_owed) else { return };
         let (renewal, what, how) = if !self.conditions.may_elect_within(last.sent, ending.at) {
             (last, "The last acknowledged grant or keep-alive", ", without a change of leader")
+        } else if ending.is_by_consensus && self.binds_next_leader(last, ending.at) {
+            (last, "The last acknowledged grant or keep-alive", ". The leader changed in between, and a new leader renews every lease")
         } else if let Some(granted) = grant.renewal().filter(is_owed).filter(|_| ending.is_by_consensus) {
             (granted, "The grant", "")
         } else {
@@ -84,6 +93,14 @@ impl Review<'_> {
         anomaly.severity = missing / 1_000_000;
         let kind = if self.expired_for_paused_leader(lease, grant, renewal, ending.at) { &REVOKED_AFTER_PAUSE } else { ending.kind };
         self.add(kind, ending.at, anomaly);
+    }
+
+    /// Whether a renewal that an end at this time breaks holds across the elections in between.
+    fn binds_next_leader(&self, renewal: Renewal, ended_at: Nanos) -> bool {
+        let ttl = renewal.owed_until - renewal.sent;
+        // A stalled leader revokes what it has not seen renewed for a whole TTL.
+        let is_clean = self.conditions.has_only_clean_elections(renewal.sent.saturating_sub(ttl), ended_at);
+        is_clean && ttl <= CHECKPOINT_INTERVAL && renewal.owed_until - ended_at > DEMOTED_WITHIN
     }
 
     /// Whether the lease had expired for a leader that was paused: it knew the lease, missed the renewal `broken`, and resumed in time

@@ -5,6 +5,7 @@ use crate::core::verdict::{Finding, Verdict};
 use crate::testing::{Etcd, Record, RequestOutcome, Shape, Simulation, anomalies_of};
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::event::Event;
+use ticketcd_history::fault::{FaultEvent, FaultStage, FaultTarget, TargetRole};
 use ticketcd_history::request::{AnswerBody, Delete, Put, Request};
 use ticketcd_history::{Blob, MemberIndex};
 
@@ -38,6 +39,28 @@ fn leases_that_live_long_enough_pass() {
     let finding = judge(&shop.finish()).unwrap();
     assert_eq!((finding.verdict, kinds(&finding)), (Verdict::Pass, vec![]), "{finding:#?}");
     assert_eq!((finding.evidence["leases"], finding.evidence["expiries_judged"]), (1, 1));
+}
+
+#[test]
+fn a_renewal_binds_the_next_leader_unless_a_deposed_one_may_have_acknowledged_it() {
+    let across = |kind: &str| {
+        let mut shop = Simulation::new(&Shape::default());
+        let lease = locked(&mut shop);
+        shop.wait(8 * SECOND);
+        shop.change_leader();
+        shop.expire_at_once(lease);
+        shop.sample();
+        let mut record = shop.finish();
+        let stages = [
+            FaultStage::Planned { kind: kind.to_owned(), target: FaultTarget::Members(TargetRole::Leader), due: 0, survivable: true },
+            FaultStage::Injected { members: vec![MemberIndex(0)], actions: Vec::new(), leader: None },
+        ];
+        let last = record.events.len() - 1;
+        record.events.splice(last..last, stages.map(|stage| Event::Fault(FaultEvent { fault: 0, at: 10 * SECOND, stage })));
+        anomalies_of(&record, "leases")
+    };
+    assert_eq!(across("move_leader"), ["early_expiry"]);
+    assert_eq!(across("partition"), [""; 0]);
 }
 
 #[test]

@@ -28,7 +28,7 @@ pub static CHECK: CheckInfo = CheckInfo {
     name: "recovery",
     promise: "A member exits only when it is stopped, a learner has no vote until it is promoted, and after a fault is healed the cluster makes progress.",
     source: "etcd's promise to survive the loss of a minority",
-    kinds: &[&CRASHED, &VOTE_WITHOUT_PROMOTION, &NOT_RECOVERED],
+    kinds: &[&CRASHED, &VOTE_WITHOUT_PROMOTION, &PROMOTED_UNSTARTED, &NOT_RECOVERED],
     basis: Basis::Log,
     view: None,
     online: false,
@@ -41,6 +41,8 @@ static VOTE_WITHOUT_PROMOTION: AnomalyKind = AnomalyKind::new(
     "vote_without_promotion",
     "The cluster lists a learner as a member with a vote, and nobody has promoted it. etcd then rejects its promotion, so that it never votes: the cluster survives fewer failures than it seems.",
 );
+static PROMOTED_UNSTARTED: AnomalyKind =
+    AnomalyKind::new("promoted_unstarted", "A learner was promoted before it had started. etcd must reject that until it has caught up.");
 static NOT_RECOVERED: AnomalyKind = AnomalyKind::new(
     "not_recovered",
     "The cluster made no progress within 60 s after a fault was healed. The verdict is then unknown: etcd does not promise how fast it recovers.",
@@ -53,8 +55,8 @@ pub const RECOVERY_MAX: Nanos = 60_000_000_000;
 pub struct Recovery {
     faults: BTreeMap<u32, Aftermath>,
     crashes: Vec<(MemberIndex, Nanos, ProcessExit)>,
-    /// Members that were listed with a vote before they were given one.
-    voters: Vec<(MemberIndex, Nanos)>,
+    /// Learners that had a vote too early.
+    voters: Vec<(&'static AnomalyKind, MemberIndex, Nanos)>,
     acknowledged_writes: u64,
     samples: u64,
     samples_unanswered: u64,
@@ -131,9 +133,13 @@ impl Check for Recovery {
                 violations.add(&CRASHED, *at, Anomaly::of_member(*member, vec![what]));
             }
         }
-        for (member, at) in &self.voters {
-            let what = format!("At {:.3} s the cluster listed {} with a vote, and it was still a learner.", seconds(*at), member.name());
-            violations.add(&VOTE_WITHOUT_PROMOTION, *at, Anomaly::of_member(*member, vec![what]));
+        for &(kind, member, at) in &self.voters {
+            let what = if *kind == PROMOTED_UNSTARTED {
+                format!("At {:.3} s the cluster promoted the learner {}, which had not started yet.", seconds(at), member.name())
+            } else {
+                format!("At {:.3} s the cluster listed {} with a vote, and it was still a learner.", seconds(at), member.name())
+            };
+            violations.add(kind, at, Anomaly::of_member(member, vec![what]));
         }
         for (fault, aftermath) in &self.faults {
             let Some(fault) = end.faults.iter().find(|window| window.fault == *fault && window.survivable) else { continue };
@@ -180,7 +186,10 @@ impl Recovery {
         match &event.stage {
             FaultStage::Healed { .. } => fault.healed = Some(event.at),
             FaultStage::NotRecovered { reason, .. } => fault.not_recovered = Some((event.at, reason.in_words())),
-            FaultStage::Effect(FaultEffect::VoteWithoutPromotion { member }) => self.voters.push((*member, event.at)),
+            FaultStage::Effect(FaultEffect::VoteWithoutPromotion { member }) => {
+                self.voters.push((&VOTE_WITHOUT_PROMOTION, *member, event.at))
+            }
+            FaultStage::Effect(FaultEffect::PromotedUnstarted { member }) => self.voters.push((&PROMOTED_UNSTARTED, *member, event.at)),
             _ => {}
         }
     }

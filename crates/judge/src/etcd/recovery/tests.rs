@@ -55,11 +55,15 @@ fn without_progress_after_healing_it_is_unknown() {
 
 #[test]
 fn a_vote_that_nobody_gave_is_reported() {
-    let mut record = killed_and_healed(true);
-    let stage = FaultStage::Effect(FaultEffect::VoteWithoutPromotion { member: M2 });
-    let position = record.events.len() - 1;
-    record.events.insert(position, Event::Fault(FaultEvent { fault: 0, at: 1_000, stage }));
-    assert_eq!(verdict(&judge(&record)), (Verdict::Violation, vec!["vote_without_promotion"]));
+    for (effect, kind) in [
+        (FaultEffect::VoteWithoutPromotion { member: M2 }, "vote_without_promotion"),
+        (FaultEffect::PromotedUnstarted { member: M2 }, "promoted_unstarted"),
+    ] {
+        let mut record = killed_and_healed(true);
+        let position = record.events.len() - 1;
+        record.events.insert(position, Event::Fault(FaultEvent { fault: 0, at: 1_000, stage: FaultStage::Effect(effect) }));
+        assert_eq!(verdict(&judge(&record)), (Verdict::Violation, vec![kind]));
+    }
 }
 
 #[test]

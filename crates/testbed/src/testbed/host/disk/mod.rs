@@ -264,7 +264,7 @@ impl Shared {
         let Some((event, Observed { member, triggers, .. })) = event.zip(self.observed.get()) else { return operation() };
         let kills = self.kills.load(Ordering::SeqCst);
         let signals = self.signals.load(Ordering::SeqCst);
-        let hold = |moment| triggers.pass(*member, event, moment).block(|| self.signals.load(Ordering::SeqCst) != signals);
+        let hold = |moment| triggers.pass(*member, &event, moment).block(|| self.signals.load(Ordering::SeqCst) != signals);
         hold(Moment::Before);
         if self.kills.load(Ordering::SeqCst) != kills {
             return Err(Errno::EIO.into());

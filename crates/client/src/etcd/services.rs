@@ -1,0 +1,135 @@
+//! The requests that only the workloads `auth` and `coordination` send: users and roles, elections, alarms, and trial watches.
+
+use etcd_client::{
+    AlarmOptions, AlarmType, Client, Error, PermissionType, ProclaimOptions, ResignOptions, ResponseHeader, RoleRevokePermissionOptions,
+    WatchOptions,
+};
+use ticketcd_history::Blob;
+use ticketcd_history::auth::{Access, AuthAnswer, AuthRequest};
+use ticketcd_history::election::{ElectionAnswer, ElectionRequest, LeaderKey};
+use ticketcd_history::error_table::etcd_texts;
+use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceAnswer, MaintenanceRequest};
+use ticketcd_history::request::{AnswerBody, Request};
+use ticketcd_wire::messages::key_values;
+use tonic::Status;
+
+/// The header and the rest of a response.
+type Response = (Option<ResponseHeader>, AnswerBody);
+
+/// Sends a request; `None` if it is none of these. Every user that is added gets `password`.
+pub(super) async fn send(etcd: &Client, request: &Request, password: &str) -> Result<Option<Response>, Error> {
+    match request {
+        Request::Auth(request) => auth(etcd, request, password).await,
+        Request::Election(request) => election(etcd, request).await.map(Some),
+        Request::Maintenance(MaintenanceRequest::Alarm(request)) => alarm(etcd, request).await.map(Some),
+        Request::Maintenance(MaintenanceRequest::Hash) => {
+            let mut response = etcd.maintenance_client().hash().await?;
+            Ok(Some((response.take_header(), AnswerBody::Maintenance(MaintenanceAnswer::Hash { hash: response.hash() }))))
+        }
+        Request::TrialWatch { key, range_end } => trial_watch(etcd, key, range_end).await.map(Some),
+        _ => Ok(None),
+    }
+}
+
+async fn auth(etcd: &Client, request: &AuthRequest, password: &str) -> Result<Option<Response>, Error> {
+    let mut auth = etcd.auth_client();
+    let header = match request {
+        AuthRequest::Authenticate { user } => {
+            let header = auth.authenticate(user.clone(), password.to_owned()).await?.take_header();
+            // The first call has the header; only this one makes the connection send the token.
+            etcd.clone().update_user(Some((user.clone(), password.to_owned()))).await?;
+            header
+        }
+        AuthRequest::UserAdd { user, no_password: false } => auth.user_add(user, password, None).await?.take_header(),
+        AuthRequest::UserGrantRole { user, role } => auth.user_grant_role(user, role).await?.take_header(),
+        AuthRequest::UserRevokeRole { user, role } => auth.user_revoke_role(user, role).await?.take_header(),
+        AuthRequest::RoleAdd { role } => auth.role_add(role).await?.take_header(),
+        AuthRequest::RoleDelete { role } => auth.role_delete(role).await?.take_header(),
+        AuthRequest::RoleGrantPermission { role, permission } => {
+            let access = match permission.access {
+                Access::Read => PermissionType::Read,
+                Access::Write => PermissionType::Write,
+                Access::ReadWrite => PermissionType::Readwrite,
+            };
+            let sent = etcd_client::Permission::new(access, permission.key.as_bytes()).with_range_end(permission.range_end.as_bytes());
+            auth.role_grant_permission(role, sent).await?.take_header()
+        }
+        AuthRequest::RoleRevokePermission { role, key, range_end } => {
+            let options = RoleRevokePermissionOptions::new().with_range_end(range_end.as_bytes());
+            auth.role_revoke_permission(role, key.as_bytes(), Some(options)).await?.take_header()
+        }
+        _ => return Ok(None),
+    };
+    Ok(Some((header, AnswerBody::Auth(AuthAnswer::Done))))
+}
+
+async fn election(etcd: &Client, request: &ElectionRequest) -> Result<Response, Error> {
+    let mut elections = etcd.election_client();
+    let (header, answer) = match request {
+        ElectionRequest::Campaign { name, lease, value } => {
+            let mut response = elections.campaign(name.as_bytes(), value.as_bytes(), *lease).await?;
+            let leader = response.leader().map(|sent| LeaderKey {
+                name: sent.name().into(),
+                key: sent.key().into(),
+                created: sent.rev(),
+                lease: sent.lease(),
+            });
+            (response.take_header(), ElectionAnswer::Elected(leader.unwrap_or_default()))
+        }
+        ElectionRequest::Proclaim { leader, value } => {
+            let options = ProclaimOptions::new().with_leader(leader_key(leader));
+            (elections.proclaim(value.as_bytes(), Some(options)).await?.take_header(), ElectionAnswer::Done)
+        }
+        ElectionRequest::Leader { name } => {
+            let mut response = elections.leader(name.as_bytes()).await?;
+            let oldest = key_values(response.0.kv.as_slice()).pop().unwrap_or_default();
+            (response.take_header(), ElectionAnswer::Leader(oldest))
+        }
+        ElectionRequest::Resign { leader } => {
+            let options = ResignOptions::new().with_leader(leader_key(leader));
+            (elections.resign(Some(options)).await?.take_header(), ElectionAnswer::Done)
+        }
+    };
+    Ok((header, AnswerBody::Election(Box::new(answer))))
+}
+
+fn leader_key(LeaderKey { name, key, created, lease }: &LeaderKey) -> etcd_client::LeaderKey {
+    etcd_client::LeaderKey::new().with_name(name.as_bytes()).with_key(key.as_bytes()).with_rev(*created).with_lease(*lease)
+}
+
+async fn alarm(etcd: &Client, request: &AlarmRequest) -> Result<Response, Error> {
+    let action = match request.action {
+        AlarmAction::List => etcd_client::AlarmAction::Get,
+        AlarmAction::Raise => etcd_client::AlarmAction::Activate,
+        AlarmAction::Disarm => etcd_client::AlarmAction::Deactivate,
+    };
+    let kind = match request.alarm.kind {
+        AlarmKind::Any => AlarmType::None,
+        AlarmKind::NoSpace => AlarmType::Nospace,
+        AlarmKind::Corrupt => AlarmType::Corrupt,
+    };
+    let mut options = AlarmOptions::new();
+    options.with_member(request.alarm.member_id);
+    let mut response = etcd.maintenance_client().alarm(action, kind, Some(options)).await?;
+    let recorded = |raised: &etcd_client::AlarmMember| {
+        let kind = match raised.alarm() {
+            AlarmType::None => AlarmKind::Any,
+            AlarmType::Nospace => AlarmKind::NoSpace,
+            AlarmType::Corrupt => AlarmKind::Corrupt,
+        };
+        Alarm { member_id: raised.member_id(), kind }
+    };
+    let alarms = response.alarms().iter().map(recorded).collect();
+    Ok((response.take_header(), AnswerBody::Maintenance(MaintenanceAnswer::Alarms(alarms))))
+}
+
+/// A member rejects a watch within the stream, with a gRPC error as Go prints it. That becomes the error of the call.
+async fn trial_watch(etcd: &Client, key: &Blob, range_end: &Blob) -> Result<Response, Error> {
+    let mut stream = ticketcd_wire::watch(etcd, key.as_bytes(), WatchOptions::new().with_range(range_end.as_bytes())).await?;
+    let mut response = stream.message().await?.ok_or_else(|| Status::unavailable("the stream ended without a response"))?;
+    if !response.canceled() {
+        return Ok((response.take_header(), AnswerBody::WatchCreated));
+    }
+    let reason = response.cancel_reason();
+    Err(Status::unknown(etcd_texts().find(|text| reason.ends_with(text)).unwrap_or(reason)).into())
+}

@@ -1,0 +1,155 @@
+//! Alarms: a raised alarm is listed until it is disarmed, and under `NOSPACE` no put succeeds.
+//!
+//! Source: etcd's maintenance guide (space quota). Alarms go through consensus. Only those that a client has raised are judged.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use super::calls::Call;
+use super::switch::{Change, Period, Switch};
+use crate::core::anomalies::{Anomalies, evidence};
+use crate::core::anomaly_kind::AnomalyKind;
+use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
+use crate::core::shared_cluster::SharedScope;
+use crate::core::verdict::Finding;
+use ticketcd_history::call::{CallOutcome, Invoke, Return};
+use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceAnswer, MaintenanceRequest};
+use ticketcd_history::request::{Answer, AnswerBody, Request};
+use ticketcd_history::run_info::RunInfo;
+use ticketcd_history::{Nanos, seconds};
+
+pub static CHECK: CheckInfo = CheckInfo {
+    name: "alarms",
+    promise: "A raised alarm is listed until it is disarmed, and no put succeeds under the alarm NOSPACE.",
+    source: "etcd's maintenance guide (space quota)",
+    kinds: &[&PUT_DESPITE_ALARM, &WRONG_ALARMS],
+    basis: Basis::Audits,
+    view: None,
+    online: false,
+    if_shared: SharedScope::Full("no alarm is raised there"),
+};
+
+static PUT_DESPITE_ALARM: AnomalyKind = AnomalyKind::new("put_despite_alarm", "A put succeeded while the alarm NOSPACE was raised.");
+static WRONG_ALARMS: AnomalyKind =
+    AnomalyKind::new("wrong_alarms", "A list of alarms lacks one that is raised, or has one that was disarmed.");
+
+#[derive(Default)]
+pub struct Alarms {
+    run_tag: String,
+    /// `NOSPACE`, by the member id that it was raised for.
+    switches: BTreeMap<u64, Switch>,
+    /// Since the first request to raise an alarm.
+    puts: Vec<(Call, Range<Nanos>)>,
+    lists: Vec<(Call, Range<Nanos>, Vec<Alarm>)>,
+    raised: u64,
+}
+
+impl Check for Alarms {
+    fn info(&self) -> &'static CheckInfo {
+        &CHECK
+    }
+
+    fn observes(&self, kind: ObservationKind) -> bool {
+        kind == ObservationKind::Call
+    }
+
+    fn observe(&mut self, observation: &Observation<'_>) {
+        let Observation::Call(invoke, returned) = *observation else { return };
+        match (&invoke.request, returned) {
+            (Request::Maintenance(MaintenanceRequest::Alarm(request)), _) => self.alarm_call(request, invoke, returned),
+            (Request::Put(_), Some(Return { done, outcome: CallOutcome::Ok(_), .. })) if self.raised > 0 => {
+                self.puts.push((Call::new(invoke), invoke.sent..*done));
+            }
+            _ => {}
+        }
+    }
+
+    fn applies(&self) -> bool {
+        self.raised > 0
+    }
+
+    fn finish(self: Box<Self>, _: &End<'_>) -> Finding {
+        let mut anomalies = Anomalies::new();
+        for (member_id, switch) in &self.switches {
+            self.judge(*member_id, &switch.periods().collect::<Vec<_>>(), &mut anomalies);
+        }
+        anomalies.into_finding(&CHECK, evidence([("alarms_raised", self.raised), ("lists_judged", self.lists.len() as u64)]), None)
+    }
+}
+
+impl Alarms {
+    pub fn new(info: &RunInfo) -> Self {
+        Self { run_tag: info.run_tag.clone(), ..Self::default() }
+    }
+
+    fn alarm_call(&mut self, request: &AlarmRequest, invoke: &Invoke, returned: Option<&Return>) {
+        if request.action == AlarmAction::List {
+            if let Some(Return { done, outcome: CallOutcome::Ok(Answer { body, .. }), .. }) = returned
+                && let AnswerBody::Maintenance(MaintenanceAnswer::Alarms(listed)) = body
+            {
+                self.lists.push((Call::new(invoke), invoke.sent..*done, listed.clone()));
+            }
+        } else if let Some(change) = Change::of(invoke, returned).filter(|_| request.alarm.kind == AlarmKind::NoSpace) {
+            let is_raised = request.action == AlarmAction::Raise;
+            self.raised += u64::from(is_raised);
+            self.switches.entry(request.alarm.member_id).or_default().set(is_raised, change);
+        }
+    }
+
+    fn judge(&self, member_id: u64, periods: &[Period], anomalies: &mut Anomalies) {
+        let raised_before = |during: &Range<Nanos>| {
+            let period = periods.iter().find(|period| period.holds_throughout(during))?;
+            Some(format!("The alarm NOSPACE had been raised at {:.3} s, and was not disarmed.", seconds(period.must.start)))
+        };
+        for (call, during) in &self.puts {
+            if let Some(however) = raised_before(during) {
+                anomalies.add(&PUT_DESPITE_ALARM, during.end, call.contradicted(&self.run_tag, during.end, "put a key", however));
+            }
+        }
+        for (call, during, listed) in &self.lists {
+            let (response, however) = if listed.contains(&Alarm { member_id, kind: AlarmKind::NoSpace }) {
+                let is_possible = periods.iter().any(|period| period.may_hold_in(during));
+                ("listed the alarm NOSPACE", (!is_possible).then(|| "It had been disarmed before the call was sent.".to_owned()))
+            } else {
+                ("listed no alarm NOSPACE", raised_before(during))
+            };
+            if let Some(however) = however {
+                anomalies.add(&WRONG_ALARMS, during.end, call.contradicted(&self.run_tag, during.end, response, however));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{Etcd, anomalies_of};
+    use ticketcd_history::request::Put;
+
+    const ALARM: Alarm = Alarm { member_id: 1, kind: AlarmKind::NoSpace };
+
+    fn call(etcd: &mut Etcd, action: AlarmAction, listed: &[Alarm]) {
+        let request = Request::Maintenance(MaintenanceRequest::Alarm(AlarmRequest { action, alarm: ALARM }));
+        etcd.answered(1, request, AnswerBody::Maintenance(MaintenanceAnswer::Alarms(listed.to_vec())));
+    }
+
+    /// What is found in a list and a put after the alarm was raised, and perhaps disarmed.
+    fn found(is_disarmed: bool, listed: &[Alarm]) -> Vec<String> {
+        let mut etcd = Etcd::default();
+        call(&mut etcd, AlarmAction::Raise, &[ALARM]);
+        if is_disarmed {
+            call(&mut etcd, AlarmAction::Disarm, &[ALARM]);
+        }
+        call(&mut etcd, AlarmAction::List, listed);
+        etcd.call(2, Request::Put(Put { key: "a".into(), ..Put::default() }));
+        anomalies_of(&etcd.finish(), "alarms")
+    }
+
+    #[test]
+    fn an_alarm_holds_exactly_until_it_is_disarmed() {
+        assert_eq!(found(true, &[]), [""; 0]);
+        assert_eq!(found(true, &[ALARM]), ["wrong_alarms"]);
+        assert_eq!(found(false, &[ALARM]), ["put_despite_alarm"]);
+        assert_eq!(found(false, &[]), ["wrong_alarms", "put_despite_alarm"]);
+    }
+}

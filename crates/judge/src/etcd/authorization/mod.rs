@@ -1,0 +1,237 @@
+//! Authorization: a user's request is allowed or denied as the permissions were at some moment between its call and its response.
+//!
+//! Source: etcd's documentation of role-based access control. A worker's calls are those of the user that it has authenticated as; the
+//! others are the harness's, which has the role `root`.
+//!
+//! A member decides some requests from its own state, which may be stale: serializable reads, watches, and reads and renewals of leases.
+//! For these the interval begins with the worker's last linearizable read at that member.
+
+mod grants;
+mod needs;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use itertools::Itertools as _;
+use rustc_hash::FxHashMap;
+
+use self::grants::{Grant, Keys, Right, Roles};
+use self::needs::{Need, Subject, needs};
+use super::calls::Call;
+use super::switch::{Change, Period};
+use crate::core::anomalies::{Anomalies, evidence};
+use crate::core::anomaly_kind::AnomalyKind;
+use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
+use crate::core::shared_cluster::SharedScope;
+use crate::core::verdict::Finding;
+use ticketcd_history::auth::AuthRequest;
+use ticketcd_history::call::{CallOutcome, Invoke, Return};
+use ticketcd_history::error_table::Cause;
+use ticketcd_history::request::Request;
+use ticketcd_history::run_info::RunInfo;
+use ticketcd_history::{Blob, MemberIndex, Nanos, Revision, seconds};
+
+pub static CHECK: CheckInfo = CheckInfo {
+    name: "authorization",
+    promise: "A user's request is allowed or denied as the permissions were at some moment between its call and its response.",
+    source: "etcd's role-based access control",
+    kinds: &[&UNAUTHORIZED, &NESTED_TXN_UNCHECKED, &TXN_PUT_UNCHECKED, &OPEN_WATCH_UNCHECKED, &RPC_UNCHECKED, &WRONGLY_DENIED],
+    basis: Basis::Audits,
+    view: None,
+    online: false,
+    if_shared: SharedScope::Full("no user is added there"),
+};
+
+static UNAUTHORIZED: AnomalyKind =
+    AnomalyKind::new("unauthorized", "A request succeeded for a user who lacked a permission that it needs.");
+static NESTED_TXN_UNCHECKED: AnomalyKind =
+    AnomalyKind::new("nested_txn_unchecked", "A nested transaction succeeded without a permission that it needs. This is CVE-2026-33343.");
+static TXN_PUT_UNCHECKED: AnomalyKind = AnomalyKind::new(
+    "txn_put_unchecked",
+    "A put within a transaction succeeded without the permission that its `prev_kv` or its lease needs. This is CVE-2026-44283.",
+);
+static OPEN_WATCH_UNCHECKED: AnomalyKind =
+    AnomalyKind::new("open_watch_unchecked", "A user who may read one key watched all keys from there on. This is GHSA-xg4h-6gfc-h4m8.");
+static RPC_UNCHECKED: AnomalyKind = AnomalyKind::new(
+    "rpc_unchecked",
+    "A user renewed or listed leases, or changed an alarm, without the permission for that. This is CVE-2026-33413.",
+);
+static WRONGLY_DENIED: AnomalyKind =
+    AnomalyKind::new("wrongly_denied", "A request was denied to a user who had every permission that it needs.");
+
+#[derive(Default)]
+pub struct Authorization {
+    run_tag: String,
+    roles: Roles,
+    changes: u64,
+    sessions: FxHashMap<u32, Session>,
+    decisions: BTreeMap<String, Vec<Decision>>,
+    /// The keys that were attached to leases and never changed afterwards, each with its lease and when that was received.
+    attached: BTreeMap<Blob, (i64, Nanos)>,
+    /// The same for those that were, with the revision of that change.
+    detached: Vec<(Blob, i64, Nanos, Revision)>,
+}
+
+/// A worker that has authenticated.
+struct Session {
+    user: String,
+    /// The member of its last linearizable read, and when that was sent.
+    caught_up: Option<(MemberIndex, Nanos)>,
+}
+
+/// A call that was allowed or denied.
+struct Decision {
+    call: Call,
+    /// The permissions of some moment in it count.
+    during: Range<Nanos>,
+    /// The revision of its response; none if it was denied.
+    allowed_at: Option<Revision>,
+    needs: Vec<Need>,
+}
+
+impl Check for Authorization {
+    fn info(&self) -> &'static CheckInfo {
+        &CHECK
+    }
+
+    fn observes(&self, kind: ObservationKind) -> bool {
+        matches!(kind, ObservationKind::Read | ObservationKind::Call | ObservationKind::Revision)
+    }
+
+    fn observe(&mut self, observation: &Observation<'_>) {
+        match *observation {
+            Observation::Call(invoke, returned) => {
+                if let Request::Auth(request) = &invoke.request {
+                    self.auth_call(request, invoke, returned);
+                }
+                if let Some(returned) = returned.filter(|_| self.changes > 0) {
+                    self.decided(invoke, returned);
+                }
+            }
+            Observation::Revision(revision) if self.changes > 0 => self.revision(revision),
+            _ => {}
+        }
+    }
+
+    fn applies(&self) -> bool {
+        !self.sessions.is_empty()
+    }
+
+    fn finish(mut self: Box<Self>, _: &End<'_>) -> Finding {
+        let mut grants = std::mem::take(&mut self.roles).into_grants();
+        let mut anomalies = Anomalies::new();
+        for (user, decisions) in &self.decisions {
+            let mut ahead = grants.remove(user).unwrap_or_default();
+            let mut current: Vec<Grant> = Vec::new();
+            for decision in decisions.iter().sorted_by_key(|decision| decision.during.start) {
+                current.extend(std::iter::from_fn(|| ahead.pop_if(|grant| grant.period.may.start <= decision.during.end)));
+                current.retain(|grant| grant.period.may.end >= decision.during.start);
+                current.sort_by(|one, other| one.keys.cmp(&other.keys));
+                self.judge(user, decision, &current, &mut anomalies);
+            }
+        }
+        let (allowed, denied) = self.decisions.values().flatten().fold((0, 0), |(allowed, denied), decision| match decision.allowed_at {
+            Some(_) => (allowed + 1, denied),
+            None => (allowed, denied + 1),
+        });
+        let lacking = (allowed == 0 || denied == 0).then(|| "It takes both a request that was allowed and one that was denied.".to_owned());
+        anomalies.into_finding(&CHECK, evidence([("allowed", allowed), ("denied", denied), ("role_changes", self.changes)]), lacking)
+    }
+}
+
+impl Authorization {
+    pub fn new(info: &RunInfo) -> Self {
+        Self { run_tag: info.run_tag.clone(), ..Self::default() }
+    }
+
+    fn auth_call(&mut self, request: &AuthRequest, invoke: &Invoke, returned: Option<&Return>) {
+        if let AuthRequest::Authenticate { user } = request {
+            self.sessions.insert(invoke.id.worker, Session { user: user.clone(), caught_up: None });
+        } else if let Some(change) = Change::of(invoke, returned) {
+            self.changes += u64::from(self.roles.change(request, change));
+        }
+    }
+
+    fn decided(&mut self, invoke: &Invoke, returned: &Return) {
+        let Some(session) = self.sessions.get_mut(&invoke.id.worker) else { return };
+        let allowed_at = match &returned.outcome {
+            CallOutcome::Ok(answer) => Some(answer.revision),
+            outcome if outcome.cause() == Some(Cause::NotPermitted) => None,
+            _ => return,
+        };
+        let is_ordered = invoke.request.is_linearizable() || matches!(invoke.request, Request::LeaseRevoke { .. });
+        let from = match session.caught_up {
+            _ if is_ordered => invoke.sent,
+            Some((member, at)) if member == invoke.member => at,
+            _ => return,
+        };
+        if is_ordered && matches!(invoke.request, Request::Range(_)) {
+            session.caught_up = Some((invoke.member, invoke.sent));
+        }
+        let decision = Decision { call: Call::new(invoke), during: from..returned.done, allowed_at, needs: needs(&invoke.request) };
+        if !decision.needs.is_empty() {
+            self.decisions.entry(session.user.clone()).or_default().push(decision);
+        }
+    }
+
+    fn revision(&mut self, sequenced: &SequencedRevision<'_>) {
+        for event in sequenced.events {
+            if let Some((lease, since)) = self.attached.remove(&event.kv.key) {
+                self.detached.push((event.kv.key.clone(), lease, since, sequenced.revision));
+            }
+            if !event.deleted && event.kv.lease != 0 {
+                self.attached.insert(event.kv.key.clone(), (event.kv.lease, sequenced.at));
+            }
+        }
+    }
+
+    fn judge(&self, user: &str, decision: &Decision, grants: &[Grant], anomalies: &mut Anomalies) {
+        let Decision { call, during, needs, .. } = decision;
+        let covers = |right: Right, keys: &Keys, holds: fn(&Period, &Range<Nanos>) -> bool| {
+            keys.are_within(grants.iter().filter(|grant| grant.right == right && holds(&grant.period, during)).map(|grant| &grant.keys))
+        };
+        let since = format!("From {:.3} s until then", seconds(during.start));
+        let Some(revision) = decision.allowed_at else {
+            // Which keys a lease has is known only in part.
+            let is_met = |need: &Need| matches!(&need.of, Subject::Keys(right, keys) if covers(*right, keys, Period::holds_throughout));
+            if needs.iter().all(is_met) {
+                let however = format!("{since}, the user had every permission that it needs.");
+                anomalies.add(
+                    &WRONGLY_DENIED,
+                    during.end,
+                    call.contradicted(&self.run_tag, during.end, &format!("was denied to {user}"), however),
+                );
+            }
+            return;
+        };
+        let lacked = |right: Right, keys: &Keys| {
+            let verb = if right == Right::Read { "read" } else { "write" };
+            (!covers(right, keys, Period::may_hold_in)).then(|| format!("no permission to {verb} {}", keys.describe()))
+        };
+        let unmet = needs.iter().find_map(|need| {
+            let lack = match &need.of {
+                Subject::Keys(right, keys) => lacked(*right, keys)?,
+                Subject::Lease(right, lease) => {
+                    let mut keys = self.keys_of(*lease, during.start, revision);
+                    keys.find_map(|key| lacked(*right, &Keys::new(key, &Blob::default())))? + ", which was attached to the lease"
+                }
+                Subject::RootRole => "no role root".to_owned(),
+            };
+            Some((need.kind, lack))
+        });
+        if let Some((kind, lack)) = unmet {
+            let however = format!("{since}, the user had {lack}.");
+            anomalies.add(kind, during.end, call.contradicted(&self.run_tag, during.end, &format!("succeeded for {user}"), however));
+        }
+    }
+
+    /// The keys that were attached to a lease, or to any, before a time and until a revision at least.
+    fn keys_of(&self, lease: Option<i64>, before: Nanos, until: Revision) -> impl Iterator<Item = &Blob> {
+        let for_good = self.attached.iter().map(|(key, (id, since))| (key, *id, *since));
+        let first = self.detached.partition_point(|(.., detached)| *detached < until);
+        let for_now = self.detached[first..].iter().map(|(key, id, since, _)| (key, *id, *since));
+        for_good.chain(for_now).filter(move |(_, id, since)| lease.is_none_or(|lease| lease == *id) && *since < before).map(|(key, ..)| key)
+    }
+}

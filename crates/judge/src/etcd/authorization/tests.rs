@@ -1,0 +1,125 @@
+use crate::testing::{Etcd, anomalies_of};
+use ticketcd_history::Blob;
+use ticketcd_history::auth::{Access, AuthAnswer, AuthRequest, Permission};
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::request::{AnswerBody, Put, Range, Request, Txn, TxnOp};
+
+const ADMIN: u32 = 1;
+const USER: u32 = 2;
+
+fn auth(request: AuthRequest) -> Request {
+    Request::Auth(Box::new(request))
+}
+
+fn change(etcd: &mut Etcd, worker: u32, request: AuthRequest) {
+    etcd.answered(worker, auth(request), AnswerBody::Auth(AuthAnswer::Done));
+}
+
+/// A user who may read `r` and write the keys from `a` up to `c`, by two permissions.
+fn granted() -> Etcd {
+    let mut etcd = Etcd::default();
+    change(&mut etcd, ADMIN, AuthRequest::RoleAdd { role: "role".into() });
+    for (access, key, range_end) in [(Access::Read, "r", ""), (Access::Write, "a", "b"), (Access::Write, "b", "c")] {
+        let permission = Permission { access, key: key.into(), range_end: range_end.into() };
+        change(&mut etcd, ADMIN, AuthRequest::RoleGrantPermission { role: "role".into(), permission });
+    }
+    change(&mut etcd, ADMIN, AuthRequest::UserGrantRole { user: "user".into(), role: "role".into() });
+    change(&mut etcd, USER, AuthRequest::Authenticate { user: "user".into() });
+    etcd.call(USER, read());
+    etcd
+}
+
+fn denied() -> CallOutcome {
+    CallOutcome::Refused { code: "PermissionDenied".to_owned(), message: "etcdserver: permission denied".to_owned() }
+}
+
+fn read() -> Request {
+    Request::Range(Range { key: "r".into(), ..Range::default() })
+}
+
+fn put(key: &str) -> Put {
+    Put { key: key.into(), value: "v".into(), ..Put::default() }
+}
+
+fn txn(operation: TxnOp) -> Txn {
+    Txn { success: vec![operation], ..Txn::default() }
+}
+
+fn found(etcd: Etcd) -> Vec<String> {
+    anomalies_of(&etcd.finish(), "authorization")
+}
+
+fn after_success(request: Request) -> Vec<String> {
+    let mut etcd = granted();
+    etcd.call(ADMIN, Request::LeaseGrant { id: 7, ttl: 100 });
+    etcd.call(ADMIN, Request::Put(Put { lease: 7, ..put("r") }));
+    etcd.call(USER, read());
+    if let Request::TrialWatch { .. } = request {
+        etcd.answered(USER, request, AnswerBody::WatchCreated);
+    } else {
+        etcd.call(USER, request);
+    }
+    found(etcd)
+}
+
+#[test]
+fn each_way_around_a_permission_has_its_kind() {
+    let with_previous = Put { prev_kv: true, ..put("a") };
+    let watch = |range_end: Blob| Request::TrialWatch { key: "r".into(), range_end };
+    let deletion = |range_end: &str| {
+        Request::Delete(ticketcd_history::request::Delete { key: "a".into(), range_end: range_end.into(), prev_kv: false })
+    };
+    for (request, kinds) in [
+        (Request::Put(put("b")), &[][..]),
+        (deletion("c"), &[]),
+        (watch(Blob::default()), &[]),
+        (Request::LeaseTimeToLive { id: 7, keys: true }, &[]),
+        (Request::Put(put("c")), &["unauthorized"]),
+        (deletion("d"), &["unauthorized"]),
+        (Request::Put(with_previous.clone()), &["unauthorized"]),
+        (Request::LeaseRevoke { id: 7 }, &["unauthorized"]),
+        (Request::Txn(txn(TxnOp::Put(with_previous))), &["txn_put_unchecked"]),
+        (Request::Txn(txn(TxnOp::Txn(Box::new(txn(TxnOp::Put(put("c"))))))), &["nested_txn_unchecked"]),
+        (watch([0].into()), &["open_watch_unchecked"]),
+        (Request::LeaseKeepAlive { id: 7 }, &["rpc_unchecked"]),
+    ] {
+        assert_eq!(after_success(request.clone()), kinds, "{request:?}");
+    }
+}
+
+#[test]
+fn a_revocation_binds_once_it_is_acknowledged_and_excuses_once_it_is_sent() {
+    let revocation = || AuthRequest::RoleRevokePermission { role: "role".into(), key: "r".into(), range_end: Blob::default() };
+    let judged = |revoke: &dyn Fn(&mut Etcd), is_allowed: bool| {
+        let mut etcd = granted();
+        revoke(&mut etcd);
+        if is_allowed {
+            etcd.call(USER, read());
+        } else {
+            etcd.ended(USER, read(), denied());
+        }
+        found(etcd)
+    };
+    let acknowledged = |etcd: &mut Etcd| change(etcd, ADMIN, revocation());
+    let unanswered = |etcd: &mut Etcd| etcd.unanswered(ADMIN, auth(revocation()), false);
+    assert_eq!(judged(&acknowledged, true), ["unauthorized"]);
+    assert_eq!(judged(&|_| {}, false), ["wrongly_denied"]);
+    for kinds in [judged(&acknowledged, false), judged(&unanswered, true), judged(&unanswered, false)] {
+        assert_eq!(kinds, [""; 0]);
+    }
+}
+
+#[test]
+fn a_serializable_read_may_be_decided_by_roles_that_its_member_has_not_been_shown_to_have_lost() {
+    let stale = |catches_up: bool| {
+        let mut etcd = granted();
+        change(&mut etcd, ADMIN, AuthRequest::RoleDelete { role: "role".into() });
+        if catches_up {
+            etcd.ended(USER, read(), denied());
+        }
+        etcd.call(USER, Request::Range(Range { key: "r".into(), serializable: true, ..Range::default() }));
+        found(etcd)
+    };
+    assert_eq!(stale(false), [""; 0]);
+    assert_eq!(stale(true), ["unauthorized"]);
+}

@@ -1,0 +1,280 @@
+//! Mutual exclusion in the lock and election services: the oldest key under a name holds the lock or leads, and no other does.
+//!
+//! Source: etcd's `concurrency` package, which both services run within the server. A campaign does not check that its own key still exists
+//! when the older ones are gone, so that is judged only of a lock.
+
+use super::calls::Call;
+use super::revision_bounds::RevisionBounds;
+use crate::core::anomalies::{Anomalies, evidence};
+use crate::core::anomaly_kind::AnomalyKind;
+use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind, ReplayedCall};
+use crate::core::key_space::{KeyRange, Versions};
+use crate::core::shared_cluster::SharedScope;
+use crate::core::verdict::Finding;
+use ticketcd_history::call::{CallOutcome, Invoke, Return};
+use ticketcd_history::election::{ElectionAnswer, ElectionRequest, LeaderKey};
+use ticketcd_history::error_table::Cause;
+use ticketcd_history::request::{AnswerBody, KeyValue, Request, prefix_end};
+use ticketcd_history::run_info::RunInfo;
+use ticketcd_history::{Blob, Nanos, Revision};
+
+pub static CHECK: CheckInfo = CheckInfo {
+    name: "exclusion",
+    promise: "The lock and election services have one holder at a time: the client with the oldest key.",
+    source: "etcd's lock and election API",
+    kinds: &[&TWO_HOLDERS, &HOLDER_WITHOUT_KEY, &NOT_RELEASED, &WRONG_ELECTION_RESPONSE],
+    basis: Basis::Log,
+    view: None,
+    online: false,
+    if_shared: SharedScope::WithinPrefix("the locks of the run are under its prefix"),
+};
+
+static TWO_HOLDERS: AnomalyKind =
+    AnomalyKind::new("two_holders", "A client acquired a lock or won an election while an older key existed.");
+static HOLDER_WITHOUT_KEY: AnomalyKind =
+    AnomalyKind::new("holder_without_key", "A client acquired a lock although its key was gone, as after the end of its lease.");
+static NOT_RELEASED: AnomalyKind = AnomalyKind::new("not_released", "A key still exists after its `Unlock` or `Resign` was acknowledged.");
+static WRONG_ELECTION_RESPONSE: AnomalyKind = AnomalyKind::new(
+    "wrong_election_response",
+    "`Leader` did not return the oldest key, or `Proclaim` succeeded for a candidacy that had ended or failed for one that had not.",
+);
+
+#[derive(Default)]
+pub struct Exclusion {
+    run_tag: String,
+    /// Whether any call of these services has ended. Most runs have none.
+    is_used: bool,
+    bounds: RevisionBounds<Claim>,
+    judged: u64,
+    anomalies: Anomalies,
+}
+
+/// What a response without a revision of its own says about a candidacy.
+struct Claim {
+    call: Call,
+    done: Nanos,
+    leader: LeaderKey,
+    /// Whether it leads; otherwise it has ended.
+    is_elected: bool,
+}
+
+/// The kind, what the response was, and what contradicts it.
+type Contradiction = (&'static AnomalyKind, String, String);
+
+impl Check for Exclusion {
+    fn info(&self) -> &'static CheckInfo {
+        &CHECK
+    }
+
+    fn observes(&self, kind: ObservationKind) -> bool {
+        matches!(kind, ObservationKind::Call | ObservationKind::Replayed)
+    }
+
+    fn observe(&mut self, observation: &Observation<'_>) {
+        match observation {
+            Observation::Call(invoke, Some(returned)) => {
+                self.is_used |= matches!(invoke.request, Request::Lock { .. } | Request::Unlock { .. } | Request::Election(_));
+                if self.is_used {
+                    self.ended(invoke, returned);
+                }
+            }
+            Observation::Replayed(call) if self.is_used && call.versions.covers(call.answer.revision) => self.replayed(call),
+            _ => {}
+        }
+    }
+
+    fn applies(&self) -> bool {
+        self.judged > 0
+    }
+
+    fn finish(self: Box<Self>, _: &End<'_>) -> Finding {
+        self.anomalies.into_finding(&CHECK, evidence([("responses_judged", self.judged)]), None)
+    }
+}
+
+impl Exclusion {
+    pub fn new(info: &RunInfo) -> Self {
+        Self { run_tag: info.run_tag.clone(), ..Self::default() }
+    }
+
+    fn ended(&mut self, invoke: &Invoke, returned: &Return) {
+        let claim =
+            |leader: &LeaderKey, is_elected| Claim { call: Call::new(invoke), done: returned.done, leader: leader.clone(), is_elected };
+        match (&invoke.request, &returned.outcome) {
+            (_, CallOutcome::Ok(answer)) => {
+                self.bounds.note(returned.done, answer.revision);
+                if let AnswerBody::Election(answer) = &answer.body
+                    && let ElectionAnswer::Elected(leader) = &**answer
+                {
+                    self.bounds.wait(invoke, returned.done, claim(leader, true));
+                }
+            }
+            (Request::Election(request), outcome) if outcome.cause() == Some(Cause::NotElected) => {
+                if let ElectionRequest::Proclaim { leader, .. } = &**request {
+                    self.bounds.wait(invoke, returned.done, claim(leader, false));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn replayed(&mut self, replayed: &ReplayedCall<'_>) {
+        let ReplayedCall { invoke, returned, answer, versions } = *replayed;
+        let state = State { versions, revision: answer.revision };
+        while let Some((revisions, claim)) = self.bounds.next_bounded_by(invoke, answer) {
+            self.conclude(claim.call, claim.done, state.against_claim(&claim, *revisions.start()));
+        }
+        let contradiction = match (&invoke.request, &answer.body) {
+            (Request::Lock { name, .. }, AnswerBody::Lock { key }) => state.against_lock(name, key, self.bounds.lowest(invoke)),
+            (Request::Unlock { key }, _) => state.key(key).map(|kept| state.not_released(kept)),
+            (Request::Election(request), AnswerBody::Election(answer)) => state.against_election(request, answer),
+            _ => return,
+        };
+        self.conclude(Call::new(invoke), returned.done, contradiction);
+    }
+
+    fn conclude(&mut self, call: Call, done: Nanos, contradiction: Option<Contradiction>) {
+        self.judged += 1;
+        if let Some((kind, response, however)) = contradiction {
+            self.anomalies.add(kind, done, call.contradicted(&self.run_tag, done, &response, however));
+        }
+    }
+}
+
+/// The key space at a revision.
+#[derive(Clone, Copy)]
+struct State<'run> {
+    versions: &'run Versions,
+    revision: Revision,
+}
+
+impl<'run> State<'run> {
+    fn key(self, key: &Blob) -> Option<&'run KeyValue> {
+        self.versions.get(key.as_bytes(), self.revision)
+    }
+
+    fn candidacy(self, leader: &LeaderKey) -> Option<&'run KeyValue> {
+        self.key(&leader.key).filter(|found| found.create_revision == leader.created)
+    }
+
+    fn oldest(self, name: &Blob) -> Option<KeyValue> {
+        let prefix = Blob::from([name.as_bytes(), b"/"].concat());
+        let end = prefix_end(prefix.as_bytes());
+        self.versions.range(KeyRange::new(&prefix, &end), self.revision).min_by_key(|queued| queued.create_revision).cloned()
+    }
+
+    /// `known` is a revision that existed before the call was sent.
+    fn against_lock(self, name: &Blob, key: &Blob, known: Revision) -> Option<Contradiction> {
+        let response = format!("acquired the lock {} with the key {}", name.to_text(), key.to_text());
+        if self.key(key).is_none() {
+            return Some((
+                &HOLDER_WITHOUT_KEY,
+                response,
+                format!("At revision {}, that of the response, the key did not exist.", self.revision),
+            ));
+        }
+        let holder = self.oldest(name).filter(|holder| holder.key != *key)?;
+        // Another call with the same lease may have deleted the key and put it again. This one queued with the first or a later one.
+        let from = known.max(self.versions.known_from());
+        let queued = (from..=self.revision).find_map(|revision| self.versions.get(key.as_bytes(), revision))?.create_revision;
+        (holder.create_revision < queued).then(|| (&TWO_HOLDERS, response, self.still_holds(&holder)))
+    }
+
+    fn against_election(self, request: &ElectionRequest, answer: &ElectionAnswer) -> Option<Contradiction> {
+        let revision = self.revision;
+        match (request, answer) {
+            (ElectionRequest::Leader { name }, ElectionAnswer::Leader(named)) => {
+                let oldest = self.oldest(name);
+                let however = match &oldest {
+                    Some(oldest) if oldest == named => return None,
+                    Some(oldest) => {
+                        format!("At revision {revision} the oldest key was {}, written at {}.", oldest.key.to_text(), oldest.mod_revision)
+                    }
+                    None => format!("At revision {revision} there was no candidate."),
+                };
+                Some((
+                    &WRONG_ELECTION_RESPONSE,
+                    format!("found the leader {}, written at {}", named.key.to_text(), named.mod_revision),
+                    however,
+                ))
+            }
+            (ElectionRequest::Proclaim { leader, .. }, _) if self.candidacy(leader).is_none_or(|found| found.mod_revision != revision) => {
+                let however = format!("Revision {revision} did not write the key that was created at revision {}.", leader.created);
+                Some((&WRONG_ELECTION_RESPONSE, format!("proclaimed a value for {}", leader.key.to_text()), however))
+            }
+            (ElectionRequest::Resign { leader }, _) => self.candidacy(leader).map(|kept| self.not_released(kept)),
+            _ => None,
+        }
+    }
+
+    /// This state is later than the response. Keys with a given create revision only disappear, so what exists now existed then.
+    fn against_claim(self, Claim { leader, is_elected, .. }: &Claim, known: Revision) -> Option<Contradiction> {
+        if *is_elected {
+            let holder = self.oldest(&leader.name).filter(|holder| holder.create_revision < leader.created)?;
+            let response = format!("won the election {} with the key {}", leader.name.to_text(), leader.key.to_text());
+            return Some((&TWO_HOLDERS, response, self.still_holds(&holder)));
+        }
+        self.candidacy(leader).filter(|_| leader.created <= known)?;
+        let however = format!("Its key {} still existed at revision {}.", leader.key.to_text(), self.revision);
+        Some((&WRONG_ELECTION_RESPONSE, "failed with \"not leader\"".to_owned(), however))
+    }
+
+    fn still_holds(self, holder: &KeyValue) -> String {
+        let key = holder.key.to_text();
+        format!("The older key {key}, created at revision {}, still existed at revision {}.", holder.create_revision, self.revision)
+    }
+
+    fn not_released(self, kept: &KeyValue) -> Contradiction {
+        let however = format!("At revision {}, that of the response, the key still existed.", self.revision);
+        (&NOT_RELEASED, format!("released {}", kept.key.to_text()), however)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{Etcd, anomalies_of};
+    use ticketcd_history::request::Put;
+
+    /// What is found in a response while `q/1` (revision 2) and `q/2` (revision 3) are queued.
+    fn found(request: Request, body: AnswerBody) -> Vec<String> {
+        let mut etcd = Etcd::default();
+        let put = |key: &str| Request::Put(Put { key: key.into(), ..Put::default() });
+        etcd.call(1, put("q/1"));
+        etcd.call(1, put("q/2"));
+        etcd.answered(2, request, body);
+        etcd.call(1, put("later"));
+        anomalies_of(&etcd.finish(), "exclusion")
+    }
+
+    fn of_election(request: ElectionRequest, answer: ElectionAnswer) -> Vec<String> {
+        found(Request::Election(Box::new(request)), AnswerBody::Election(Box::new(answer)))
+    }
+
+    fn leader(key: &str, created: Revision) -> LeaderKey {
+        LeaderKey { name: "q".into(), key: key.into(), created, lease: 1 }
+    }
+
+    #[test]
+    fn only_the_oldest_key_holds_a_lock_and_an_unlock_deletes_it() {
+        let locked = |key: &str| found(Request::Lock { name: "q".into(), lease: 1 }, AnswerBody::Lock { key: key.into() });
+        assert_eq!(locked("q/1"), [""; 0]);
+        assert_eq!(locked("q/2"), ["two_holders"]);
+        assert_eq!(locked("q/3"), ["holder_without_key"]);
+        assert_eq!(found(Request::Unlock { key: "q/1".into() }, AnswerBody::Unlock), ["not_released"]);
+    }
+
+    #[test]
+    fn only_the_oldest_key_leads_and_only_its_own_candidacy_counts() {
+        let campaign = || ElectionRequest::Campaign { name: "q".into(), lease: 1, value: Blob::default() };
+        assert_eq!(of_election(campaign(), ElectionAnswer::Elected(leader("q/1", 2))), [""; 0]);
+        assert_eq!(of_election(campaign(), ElectionAnswer::Elected(leader("q/2", 3))), ["two_holders"]);
+        let resigned = |created| of_election(ElectionRequest::Resign { leader: leader("q/2", created) }, ElectionAnswer::Done);
+        assert_eq!(resigned(1), [""; 0]);
+        assert_eq!(resigned(3), ["not_released"]);
+        let proclaim = ElectionRequest::Proclaim { leader: leader("q/2", 1), value: Blob::default() };
+        assert_eq!(of_election(proclaim, ElectionAnswer::Done), ["wrong_election_response"]);
+        let second = KeyValue { key: "q/2".into(), create_revision: 3, mod_revision: 3, version: 1, ..KeyValue::default() };
+        assert_eq!(of_election(ElectionRequest::Leader { name: "q".into() }, ElectionAnswer::Leader(second)), ["wrong_election_response"]);
+    }
+}
