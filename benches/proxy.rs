@@ -141,12 +141,7 @@ impl Bench<'_> {
         let ports = Ports::bind(3).expect("ports");
         let (proxy, collectors) = self.runtime.block_on(async {
             let next = self.clients[0].status(TIMEOUT).await.expect("a status").revision + 1;
-            let options = Options {
-                members: self.members.clone(),
-                begins_with_key: "".into(),
-                collected: None,
-                process_of: ticketcd::net::own_process,
-            };
+            let options = Options::new(self.members.clone(), ticketcd::net::own_process);
             (Proxy::start(&ports, options, sink.clone()).expect("a proxy"), collects.then(|| Collectors::start(&self.clients, &sink, next)))
         });
         let rate = self.load(request, ports.urls());

@@ -28,7 +28,7 @@ use crate::testbed::local;
 
 /// Changes whenever the same seed and index draw another scenario than before, so that a hunt is not resumed with other draws.
 /// A further fault or strategy is drawn too, and changes it.
-pub const DRAW_VERSION: u32 = 3_000 + Inject::NAMES.len() as u32 + 100 * Strategy::NAMES.len() as u32;
+pub const DRAW_VERSION: u32 = 3_003 + Inject::DRAWN_COUNT as u32 + 100 * Strategy::NAMES.len() as u32;
 
 /// Every fault that is drawn.
 pub fn faults() -> Vec<&'static str> {
@@ -110,7 +110,7 @@ fn fit(scenario: &mut Scenario, release: &Version) {
 
 /// What a drawn load does, in a word: a strategy that needs no settings, or another workload than the shop.
 pub fn subjects() -> Vec<&'static str> {
-    Strategy::names_with_defaults().into_iter().chain(Workload::OTHERS.iter().copied()).collect()
+    Strategy::names_with_defaults().into_iter().chain(Workload::drawn()).collect()
 }
 
 fn dataset_and_load(draws: &mut Draws<'_>) -> (Dataset, Load) {

@@ -199,7 +199,7 @@ impl Painter {
             }
             FaultStage::Injected { members, actions, leader } => {
                 if let Some(fault) = self.faults.get_mut(&number) {
-                    fault.name = fault_name(&fault.kind, members, *leader);
+                    fault.name = fault_name(&fault.kind, members, actions, *leader);
                     fault.injected = Some(at);
                     fault.links = disturbed(actions);
                 }

@@ -154,7 +154,10 @@ impl State {
                 }
             }
             Event::Program(ProgramEvent { at, change: ProgramChange::Started { process } }) => {
-                return Some((*at, format!("started the program as process {process}; waiting for its load to begin")));
+                return Some((*at, format!("started the program as process {process}")));
+            }
+            Event::Program(ProgramEvent { at, change: ProgramChange::InstanceExited { instance, exit, .. } }) => {
+                return Some((*at, format!("{} ended: {}", instance.name(), exit.in_words())));
             }
             Event::Program(ProgramEvent { at, change: ProgramChange::Exited { exit, .. } }) => {
                 return Some((*at, format!("the program ended: {}", exit.in_words())));

@@ -29,8 +29,10 @@ macro_rules! workloads {
         }
 
         impl Workload {
-            /// The names of the workloads beside the shop.
-            pub const OTHERS: &'static [&'static str] = &[$($name),*];
+            /// The names of the workloads that hunts draw beside the shop.
+            pub fn drawn() -> impl Iterator<Item = &'static str> {
+                [$(($name, $percent)),*].into_iter().filter(|(_, percent)| *percent > 0).map(|(name, _)| name)
+            }
 
             pub fn name(&self) -> &'static str {
                 match self {

@@ -120,7 +120,7 @@ pub(super) async fn start_testbed<'run>(
         shape_clients: setup.plan.shapes_clients(),
         shape_disks: setup.plan.shapes_disks(),
         run_directory: Some(setup.directory.clone()),
-        listed_urls: setup.exec.iter().flat_map(|exec| exec.ports.urls()).collect(),
+        listed_urls: setup.exec.iter().flat_map(|exec| exec.urls.clone()).collect(),
         ..StartOptions::new(setup.supervisor.clone())
     };
     if let Some(in_pod) = &setup.in_pod {

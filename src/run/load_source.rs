@@ -1,10 +1,14 @@
 //! What the phase driver needs of whatever makes the load of a run.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use ticketcd_history::Nanos;
 use ticketcd_history::invalid::InvalidReason;
 use tokio_util::sync::CancellationToken;
 
 use super::drain_and_audit::OpenShop;
+use crate::fault::Instances;
 
 /// A source of load that has written its keys and is warmed up.
 pub(super) trait LoadSource {
@@ -13,6 +17,16 @@ pub(super) trait LoadSource {
 
     /// When the steady phase began. The duration of the load and the times of faults count from then.
     fn steady_began(&self) -> Nanos;
+
+    /// What the faults of instances act on, if it has any.
+    fn instances(&self) -> Option<Arc<dyn Instances>> {
+        None
+    }
+
+    /// How long a load that ends with its faults goes on after the recovery from the last: long enough for figures of the time after it.
+    fn calm_after_faults(&self) -> Duration {
+        Duration::from_secs(2)
+    }
 
     /// Makes load until `over`, or until the source ends by itself. Returns when no operation is in flight.
     async fn generate(&mut self, over: &CancellationToken);

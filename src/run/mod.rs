@@ -208,6 +208,8 @@ async fn run_in(options: RunOptions, interrupted: Option<CancellationToken>) -> 
             "exec runs one program on this machine; remove load.drivers and the backend \"kubernetes\"".to_owned(),
         ));
     }
+    let instances = options.program.as_ref().map(|_| options.scenario.program.instances.unwrap_or(1));
+    exec::check_targets(&options.scenario.fault_plan(options.seed), instances)?;
     let page = options.page.clone();
     let recorded = launcher.launch(options, interrupted).await?;
     judge(recorded, page).await

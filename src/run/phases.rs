@@ -1,5 +1,6 @@
 //! The phases of a run on a testbed that is up, whatever makes its load: seed, warm-up, load under faults, drain and audit.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use ticketcd_history::Nanos;
@@ -18,9 +19,6 @@ use super::workload_load::WorkloadLoad;
 use crate::etcd::Client;
 use crate::fault::{Ends, Injector};
 use crate::load::Housekeeping;
-
-/// How long a load that ends with its faults goes on after the recovery from the last: long enough for figures of the time after it.
-const CALM_AFTER_FAULTS: Duration = Duration::from_secs(2);
 
 pub(super) async fn run_phases(context: &RunContext<'_>, outcomes: Outcomes) -> Result<(), InvalidReason> {
     context.read_snapshot(SnapshotStage::Before).await.map_err(failed(RunStep::ReadSnapshot))?;
@@ -44,16 +42,14 @@ async fn run_load<Source: LoadSource>(
     let housekeeping = Housekeeping::new(&settings.housekeeping, clients, context.collectors.collector_progress(), &context.sink);
     let began = source.steady_began();
     let load_over = CancellationToken::new();
+    let ends = Ends { cancel: context.stop.clone(), load_over: load_over.clone() };
+    let injector = Injector::new(context.setup.options.seed, &context.testbed, context.sampler.view(), &context.sink, began, ends);
+    let faults = inject_faults::<Source>(context, injector.with_instances(source.instances()), source.calm_after_faults(), &load_over);
     let generating = async {
         source.generate(&load_over).await;
         load_over.cancel();
     };
-    tokio::join!(
-        end_load(context, began, &load_over),
-        context.control.host(inject_faults(context, began, &load_over, Source::MAY_END_EARLY)),
-        housekeeping.keep(&load_over),
-        generating,
-    );
+    tokio::join!(end_load(context, began, &load_over), context.control.host(faults), housekeeping.keep(&load_over), generating,);
     source.close().await
 }
 
@@ -70,13 +66,16 @@ async fn end_load(context: &RunContext<'_>, began: Nanos, load_over: &Cancellati
 }
 
 /// Injects the faults of the plan, and those of the live page's buttons.
-async fn inject_faults(context: &RunContext<'_>, began: Nanos, load_over: &CancellationToken, may_end_early: bool) {
+async fn inject_faults<Source: LoadSource>(
+    context: &RunContext<'_>,
+    injector: Arc<Injector>,
+    calm: Duration,
+    load_over: &CancellationToken,
+) {
     let setup = context.setup;
     let plan = &setup.plan;
-    let ends = Ends { cancel: context.stop.clone(), load_over: load_over.clone() };
-    let injector = Injector::new(setup.options.seed, &context.testbed, context.sampler.view(), &context.sink, began, ends);
     let planned = async {
-        if may_end_early {
+        if Source::MAY_END_EARLY {
             injector.run_until(plan, load_over).await;
         } else {
             injector.run(plan).await;
@@ -85,7 +84,7 @@ async fn inject_faults(context: &RunContext<'_>, began: Nanos, load_over: &Cance
             context.enter(Phase::Recovery).await;
         }
         if context.scenario.load.ends_with_faults {
-            load_over.run_until_cancelled(sleep(CALM_AFTER_FAULTS)).await;
+            load_over.run_until_cancelled(sleep(calm)).await;
             load_over.cancel();
         }
     };

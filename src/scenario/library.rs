@@ -91,6 +91,7 @@ const LIBRARY: &[Embedded] = embed!(
         "kubernetes",
         "api",
         "exec",
+        "exec-instances",
         "exec-shop",
         "crash-recovery",
         "soak",

@@ -171,7 +171,7 @@ mod tests {
         let place = |table, key| belongs_to(table, key).unwrap_or_default();
         assert_eq!(place("load", "shards"), "it belongs to `load.strategy.sharded.shards`");
         assert_eq!(place("load", "hold"), "it belongs to `load.strategy.hold`");
-        assert_eq!(place("load", "lock"), "it belongs to `load.strategy.lock`");
+        assert_eq!(place("load", "lock"), "it belongs to `load.strategy.lock` or `load.workload.coordination.lock`");
         assert_eq!(
             place("load.strategy.naive", "ttl"),
             "it belongs to `load.strategy.fenced-lock.ttl`, `load.strategy.hold.ttl` or `load.strategy.lock.ttl`"

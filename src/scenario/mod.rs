@@ -106,7 +106,12 @@ pub fn terms(origin: &str, text: &str) -> Result<Terms, ScenarioError> {
         scenario_sha256: fingerprint(text),
         advice: scenario.advice(),
         is_to_sell: scenario.load.is_to_sell(),
-        program: ProgramTerms { must_exit: scenario.program.must_exit, fails_on_warnings: scenario.program.fail_on_warnings },
+        program: ProgramTerms {
+            must_exit: scenario.program.must_exit,
+            fails_on_warnings: scenario.program.fail_on_warnings,
+            restarts: scenario.program.restart,
+            accepted: scenario.program.accept.clone(),
+        },
         objectives: scenario.objectives,
         known: scenario.known,
         arrivals: scenario.load.arrivals,

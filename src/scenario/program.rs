@@ -2,15 +2,27 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_judge::program::{Acceptance, WARNINGS};
 
 use super::limits;
 use super::units::Span;
-use crate::settings::problem::{Checked, span};
+use crate::settings::problem::{Checked, Problem, between, span};
+
+const INSTANCES_MAX: u32 = 16;
 
 /// How `ticketcd exec` runs a program. Of `load`, only `duration`, `ends_with_faults` and `housekeeping` apply then.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Program {
+    /// How many copies are started, named `i1`, `i2` and so on. Without it there is one, which has no name, ports or log.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 16))]
+    pub instances: Option<u8>,
+    /// Whether an instance that exits is started again a second later, as by a service manager. Its exit code does not fail the run then.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub restart: bool,
+    /// With `load.ends_with_faults`: how long the program runs on after the last fault. Warnings about liveness need at least 4 s.
+    pub recovery_time: Span,
     /// Whether the shop's dataset is written first, and the program's sales are checked. By default, if `dataset` has any setting.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sells: Option<bool>,
@@ -27,11 +39,17 @@ pub struct Program {
     pub fail_on_warnings: bool,
     /// Whether all values are recorded as they are. Otherwise those that are not the shop's are hashed.
     pub record_values: bool,
+    /// Warnings that are harmless. They are counted apart, and do not fail the run.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub accept: Vec<Acceptance>,
 }
 
 impl Default for Program {
     fn default() -> Self {
         Self {
+            instances: None,
+            restart: false,
+            recovery_time: Span::seconds(2),
             sells: None,
             begins_with_key: String::new(),
             start_timeout: Span::seconds(120),
@@ -39,6 +57,7 @@ impl Default for Program {
             must_exit: false,
             fail_on_warnings: false,
             record_values: false,
+            accept: Vec::new(),
         }
     }
 }
@@ -50,6 +69,21 @@ impl Program {
 
     pub(super) fn check(&self) -> Checked {
         span("program.start_timeout", self.start_timeout, limits::SPAN_MAX)?;
-        span("program.stop_timeout", self.stop_timeout, limits::SPAN_MAX)
+        span("program.stop_timeout", self.stop_timeout, limits::SPAN_MAX)?;
+        span("program.recovery_time", self.recovery_time, limits::SPAN_MAX)?;
+        between("program.instances", self.instances.unwrap_or(1).into(), 1, INSTANCES_MAX)?;
+        self.accept.iter().enumerate().try_for_each(|(index, acceptance)| check_acceptance(&format!("program.accept.{index}"), acceptance))
     }
+}
+
+fn check_acceptance(path: &str, acceptance: &Acceptance) -> Checked {
+    let kinds = WARNINGS.map(|kind| kind.name);
+    if !kinds.contains(&acceptance.warning.as_str()) {
+        let problem = Problem::new(format!("{path}.warning"), format!("{:?} is no kind of warning", acceptance.warning));
+        return Err(problem.help(format!("there are {}", kinds.join(", "))));
+    }
+    if acceptance.reason.trim().is_empty() {
+        return Err(Problem::new(format!("{path}.reason"), "is empty").help("say why the warning is harmless"));
+    }
+    Ok(())
 }

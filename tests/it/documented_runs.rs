@@ -28,7 +28,7 @@ const NOT_RUN: [(&str, &str); 38] = [
     ("ticketcd run quickstart --backend kubernetes --image $ETCD_IMAGE --ticketcd-image $TICKETCD_IMAGE", ON_KUBERNETES),
     ("ticketcd capacity --backend kubernetes --image $ETCD_IMAGE --drivers 4 --namespace load-test", ON_KUBERNETES),
     ("ticketcd run kv --selector app=etcd --secret etcd-client --server-name etcd.example --namespace storage", ON_KUBERNETES),
-    ("ticketcd exec -- ./my-service --etcd {endpoints}", "there is no such program; tests/it/exec.rs runs others"),
+    ("ticketcd exec --instances 3 -- ./my-service --etcd {endpoints}", "there is no such program; tests/it/exec.rs runs others"),
     ("ticketcd exec exec-shop -- go run -C docs/examples/shop-go . naive", EXAMPLE),
     ("npm ci --prefix docs/examples/shop-js", EXAMPLE),
     ("ticketcd exec exec-shop -- node docs/examples/shop-js/shop.js guarded", EXAMPLE),

@@ -1,6 +1,7 @@
 //! `ticketcd exec` with the test as the program's client: what the proxy records, what is warned about, and how a program ends.
 
 mod examples;
+mod instances;
 mod lifetime;
 mod processes;
 mod recording;

@@ -144,6 +144,7 @@ fn whole_run() -> RunResult {
     let outage = |seconds| Some(Outage { start_seconds: 3.0, seconds });
     let cost = AvailabilityResult { write_outage: outage(1.16), read_outage: outage(1.14), failed_requests: 63 };
     let fault = FaultResult {
+        instances: Vec::new(),
         availability: Some(cost.clone()),
         in_flight: Some(InFlight { orders: 1_890, transactions: 1_204, requests: 1_777 }),
         requests_met: Some(3_410),

@@ -4,7 +4,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::coding::recorded;
-use crate::{MemberIndex, Nanos};
+use crate::program::Instance;
+use crate::{MemberIndex, Nanos, Revision};
 
 /// Something happened to a fault. Every fault of the plan has its `Planned` before the load begins; only a random fault of a load that
 /// ends with its timetable has it when it is due.
@@ -81,11 +82,45 @@ pub enum FaultTarget {
     PeersOf(TargetRole),
     /// The links between clients and these members.
     ClientsOf(TargetRole),
+    /// Instances of the user's program.
+    Instances(InstanceRole),
 }
 
 recorded!(enum FaultTarget {
     0 => Members(value), 1 => Isolate(value), 2 => Split(value), 3 => OneWay { from, to }, 4 => PeersOf(value), 5 => ClientsOf(value),
+    6 => Instances(value),
 });
+
+/// Instances of a program, as a scenario names them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum InstanceRole {
+    /// The one that holds the most locks, elections and leased keys.
+    Holder,
+    Any,
+    All,
+    Instance(Instance),
+}
+
+recorded!(enum InstanceRole { 0 => Holder, 1 => Any, 2 => All, 3 => Instance(value) });
+
+/// What is done to an instance of a program.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum InstanceOperation {
+    Pause,
+    Kill,
+    /// Its traffic is held back in both directions.
+    CutOff,
+    /// Responses to its writes are dropped, with their connection.
+    LoseResponses,
+    /// Its connections are reset and it is cut off, until the revisions of its watches are compacted.
+    BreakWatches,
+    /// The end of any of these.
+    Restore,
+}
+
+recorded!(number InstanceOperation { 0 => Pause, 1 => Kill, 2 => CutOff, 3 => LoseResponses, 4 => BreakWatches, 5 => Restore });
 
 /// A leader and the term it leads in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -123,12 +158,21 @@ pub enum FaultAction {
     Disk { member: MemberIndex, change: DiskChange },
     /// To the list of members that etcd keeps, or to who leads them.
     Membership { member: MemberIndex, change: MembershipChange, result: ActionResult },
+    /// To an instance of the user's program.
+    Instance { instance: Instance, operation: InstanceOperation },
 }
 
 recorded!(enum FaultAction {
     0 => Process(value), 1 => Links { links, change }, 2 => ClusterVersion { to }, 3 => Disk { member, change },
-    4 => Membership { member, change, result },
+    4 => Membership { member, change, result }, 5 => Instance { instance, operation },
 });
+
+impl FaultAction {
+    /// The instance that it was done to, if any.
+    pub fn instance(&self) -> Option<Instance> {
+        if let Self::Instance { instance, .. } = self { Some(*instance) } else { None }
+    }
+}
 
 /// What a disk does since an action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -379,6 +423,10 @@ pub enum FaultEffect {
     NameChangesLost { member: MemberIndex, changes: u64 },
     /// A learner was promoted before it had started.
     PromotedUnstarted { member: MemberIndex },
+    /// Writes of a program were applied, and their responses dropped.
+    ResponsesLost { responses: u64 },
+    /// The revisions before this one were compacted.
+    Compacted { revision: Revision },
 }
 
 recorded!(enum FaultEffect {
@@ -388,6 +436,7 @@ recorded!(enum FaultEffect {
     10 => SyncsDelayed { member, syncs }, 11 => WritesRefused { member, writes }, 12 => UnsyncedLost { member, bytes },
     13 => MessagesHeld { messages }, 14 => TrafficStalled { stalls }, 15 => MemberReplaced { member, id },
     16 => VoteWithoutPromotion { member }, 17 => NameChangesLost { member, changes }, 18 => PromotedUnstarted { member },
+    19 => ResponsesLost { responses }, 20 => Compacted { revision },
 });
 
 /// Why a fault was not injected.

@@ -40,13 +40,15 @@ pub enum InvalidReason {
     ProgramIdle { key: String },
     /// A pod of the run was evicted, deleted or could not be reached. `role` is as in [`PodInfo`](crate::run_info::PodInfo).
     PodLost { role: String, detail: String },
+    /// The program's load never began, and the proxy had closed connections of another user.
+    ProgramOfOtherUser,
 }
 
 recorded!(enum InvalidReason {
     0 => NeverHealthy(value), 1 => InterruptedBeforeHealthy, 2 => NotRecorded, 3 => StepFailed { step, detail },
     4 => FaultAborted { detail }, 5 => ForeignProcess { member, pid }, 6 => ContainerRemoved { member, container },
     7 => FaultWithoutEffect { fault, kind }, 8 => PodLost { role, detail },
-    40 => ProgramIdle { key },
+    40 => ProgramIdle { key }, 41 => ProgramOfOtherUser,
 });
 
 /// Why a cluster never became healthy.

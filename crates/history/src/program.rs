@@ -34,6 +34,32 @@ pub struct ProgramEvent {
 
 recorded!(ProgramEvent { at, change });
 
+/// One of the copies of a program that `--instances` starts, by its position from 0.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Instance {
+    pub position: u8,
+}
+
+recorded!(Instance { position });
+
+impl Instance {
+    pub fn index(self) -> usize {
+        self.position.into()
+    }
+
+    /// `i1` for the first.
+    pub fn name(self) -> String {
+        format!("i{}", self.index() + 1)
+    }
+}
+
+/// The name of the lock or election that a key queues for, if the key is named after its lease: in hexadecimal by etcd and its Go
+/// client, in decimal by others.
+pub fn queue_of(key: &[u8], lease: i64) -> Option<&[u8]> {
+    let name = |id: String| key.strip_suffix(id.as_bytes()).filter(|name| name.ends_with(b"/"));
+    name(format!("{lease:x}")).or_else(|| name(lease.to_string()))
+}
+
 /// A `process` is the id of one of the program's processes; 0 where it was not found.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -62,6 +88,26 @@ pub enum ProgramChange {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         stopped: Option<ProgramStop>,
     },
+    /// A process is one of this instance.
+    Belongs {
+        process: u32,
+        instance: Instance,
+    },
+    /// As `Exited`, of one instance.
+    InstanceExited {
+        instance: Instance,
+        exit: ProcessExit,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        stopped: Option<ProgramStop>,
+    },
+    /// The processes that were alive when the load had lasted its time.
+    Running {
+        processes: Vec<u32>,
+    },
+    /// A connection of a process was ended by its member or by a fault.
+    Disconnected {
+        process: u32,
+    },
 }
 
 recorded!(enum ProgramChange {
@@ -70,6 +116,10 @@ recorded!(enum ProgramChange {
     2 => WatchStream { stream, process },
     3 => Unrecorded { method, requests },
     4 => Exited { exit; stopped },
+    5 => Belongs { process, instance },
+    6 => InstanceExited { instance, exit; stopped },
+    7 => Running { processes },
+    8 => Disconnected { process },
 });
 
 /// Why a run stopped its program.

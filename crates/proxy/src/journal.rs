@@ -14,11 +14,13 @@ use ticketcd_client::record::Sink;
 use ticketcd_history::annotation::{Purpose, QueryClosed};
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Event, LoadSample, Phase, PhaseBegan, WorkerClosed};
-use ticketcd_history::program::{ProgramChange, ProgramEvent};
-use ticketcd_history::request::{Request, TxnOp};
+use ticketcd_history::program::{Instance, ProgramChange, ProgramEvent};
+use ticketcd_history::request::{Answer, AnswerBody, Put, Request, TxnOp};
 use ticketcd_history::{Blob, MemberIndex, Nanos, Revision};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
+
+use crate::gates::{Gate, Gates};
 
 /// Kinds of unrecorded requests that are counted apart, and the letters of each name: a path may be anything.
 const UNRECORDED_MAX: usize = 64;
@@ -39,6 +41,7 @@ pub(crate) struct Traffic {
     sink: Sink,
     begins_with_key: Blob,
     collected: Option<CollectorProgress>,
+    gates: Arc<Gates>,
     /// When the counted load began.
     pub(crate) began: watch::Sender<Option<Nanos>>,
     processes: Mutex<FxHashMap<u32, Process>>,
@@ -58,17 +61,18 @@ struct Process {
 }
 
 /// Each change is made as a whole.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Traffic {
-    pub(crate) fn new(sink: Sink, begins_with_key: Blob, collected: Option<CollectorProgress>) -> Self {
+    pub(crate) fn new(sink: Sink, begins_with_key: Blob, collected: Option<CollectorProgress>, gates: Arc<Gates>) -> Self {
         Self {
             waited: sink.waited().into(),
             sink,
             begins_with_key,
             collected,
+            gates,
             began: watch::Sender::new(None),
             processes: Mutex::default(),
             unrecorded: Mutex::default(),
@@ -112,6 +116,9 @@ pub(crate) struct Call {
 pub(crate) struct Journal {
     traffic: Arc<Traffic>,
     process: u32,
+    instance: Instance,
+    /// Whether a fault has taken a response: the connection must end before the program gets it.
+    pub(crate) has_lost_response: bool,
     pub(crate) member: MemberIndex,
     /// When the bytes arrived that are being read.
     pub(crate) now: Nanos,
@@ -126,9 +133,35 @@ pub(crate) struct Journal {
 }
 
 impl Journal {
-    pub(crate) fn open(traffic: Arc<Traffic>, process: u32, member: MemberIndex) -> Self {
+    /// `instance` is none for a program that has no named ones.
+    pub(crate) fn open(traffic: Arc<Traffic>, process: u32, instance: Option<Instance>, member: MemberIndex) -> Self {
         lock(&traffic.processes).entry(process).or_default().connections += 1;
-        Self { traffic, process, member, now: 0, is_counted: false, events: Vec::new(), freed: Vec::new(), largest: 0, compacts_at: 0 }
+        let mut journal = Self {
+            now: traffic.sink.now(),
+            traffic,
+            process,
+            instance: instance.unwrap_or_default(),
+            has_lost_response: false,
+            member,
+            is_counted: false,
+            events: Vec::new(),
+            freed: Vec::new(),
+            largest: 0,
+            compacts_at: 0,
+        };
+        if let Some(instance) = instance {
+            journal.note(ProgramChange::Belongs { process, instance });
+        }
+        journal
+    }
+
+    pub(crate) fn gate(&self) -> Arc<Gate> {
+        Arc::clone(self.traffic.gates.of(self.instance))
+    }
+
+    /// The member or a fault has ended the connection.
+    pub(crate) fn disconnected(&mut self) {
+        self.note(ProgramChange::Disconnected { process: self.process });
     }
 
     pub(crate) fn read_clock(&mut self) {
@@ -166,13 +199,24 @@ impl Journal {
         if let Request::Compact(compact) = &request {
             self.compacts_at = self.compacts_at.max(compact.revision);
         }
+        if has_put(&request, |put| put.lease == 0) {
+            self.traffic.gates.writes(self.instance);
+        }
         self.traffic.in_flight.fetch_add(1, Ordering::Relaxed);
         let purpose = purpose(&request);
         self.push(Event::Invoke(Invoke { id, member: self.member, sent: self.now, purpose, orders: Vec::new(), request: request.clone() }));
         Call { id, sent: self.now, request }
     }
 
-    pub(crate) fn finish(&mut self, Call { id, sent, request }: Call, outcome: CallOutcome) {
+    pub(crate) fn finish(&mut self, Call { id, sent, request }: Call, mut outcome: CallOutcome) {
+        match &outcome {
+            CallOutcome::Ok(Answer { body: AnswerBody::Lease { id, ttl }, .. }) => self.traffic.gates.lease(self.instance, *id, *ttl),
+            CallOutcome::Ok(answer) if answer.wrote() && self.traffic.gates.of(self.instance).loses_response() => {
+                self.has_lost_response = true;
+                outcome = CallOutcome::Unknown { code: "Unavailable".to_owned(), message: "a fault dropped the response".to_owned() };
+            }
+            _ => {}
+        }
         if matches!(outcome, CallOutcome::Unknown { .. }) {
             self.traffic.sink.unanswered().note(&request, self.now);
         }
@@ -186,7 +230,7 @@ impl Journal {
     pub(crate) fn start(&mut self, request: Option<&Request>) {
         if !self.is_counted {
             let prefix = self.traffic.begins_with_key.as_bytes();
-            let begins = prefix.is_empty() || request.is_some_and(|request| puts_below(request, prefix));
+            let begins = prefix.is_empty() || request.is_some_and(|request| has_put(request, |put| put.key.as_bytes().starts_with(prefix)));
             let now = self.now;
             if begins && self.traffic.began.send_if_modified(|began| began.is_none() && began.replace(now).is_none()) {
                 self.push(Event::Phase(PhaseBegan { at: now, phase: Phase::Steady }));
@@ -268,17 +312,16 @@ fn purpose(request: &Request) -> Purpose {
         Request::Txn(_) => Purpose::Txn,
         Request::LeaseGrant { .. } | Request::LeaseKeepAlive { .. } | Request::LeaseRevoke { .. } => Purpose::Lease,
         Request::LeaseTimeToLive { .. } | Request::Leases => Purpose::Lease,
+        Request::Lock { .. } | Request::Unlock { .. } => Purpose::Lock,
         Request::Election(_) => Purpose::Election,
         _ => Purpose::Unstated,
     }
 }
 
-fn puts_below(request: &Request, prefix: &[u8]) -> bool {
+fn has_put(request: &Request, is_wanted: impl Fn(&Put) -> bool) -> bool {
     match request {
-        Request::Put(put) => put.key.as_bytes().starts_with(prefix),
-        Request::Txn(txn) => {
-            txn.operations().any(|operation| matches!(operation, TxnOp::Put(put) if put.key.as_bytes().starts_with(prefix)))
-        }
+        Request::Put(put) => is_wanted(put),
+        Request::Txn(txn) => txn.operations().any(|operation| matches!(operation, TxnOp::Put(put) if is_wanted(put))),
         _ => false,
     }
 }

@@ -13,7 +13,8 @@ use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Answer, Request};
 use ticketcd_history::watch::WatchEnd;
 
-use crate::frames::{Frame, Frames, Messages};
+use crate::frames::{Frame, Frames, Messages, PREFACE};
+use crate::gateway::Gateway;
 use crate::hpack::Fields;
 use crate::journal::{Call, Journal};
 use crate::messages::{self, Method, ReadRequest};
@@ -49,10 +50,17 @@ enum End {
 }
 
 pub(crate) struct Tap {
-    /// From the program and from the member; none once they cannot be read.
-    frames: Option<[Frames; 2]>,
+    /// None once the bytes cannot be read.
+    protocol: Option<Protocol>,
+    has_program_spoken: bool,
     streams: FxHashMap<u32, Stream>,
     pub(crate) journal: Journal,
+}
+
+enum Protocol {
+    /// From the program and from the member.
+    Http2(Box<[Frames; 2]>),
+    Http1(Box<Gateway>),
 }
 
 struct Stream {
@@ -76,17 +84,26 @@ enum Exchange {
 
 impl Tap {
     pub(crate) fn new(journal: Journal) -> Self {
-        Self { frames: Some([Frames::of_client(), Frames::default()]), streams: FxHashMap::default(), journal }
+        let protocol = Some(Protocol::Http2(Box::new([Frames::of_client(), Frames::default()])));
+        Self { protocol, has_program_spoken: false, streams: FxHashMap::default(), journal }
     }
 
     /// Reads the next bytes that one side has sent.
     pub(crate) fn read(&mut self, from: Side, bytes: &[u8]) {
-        let Some(mut frames) = self.frames.take() else { return };
+        let Some(mut protocol) = self.protocol.take() else { return };
+        let is_first = from == Side::Program && !bytes.is_empty() && !std::mem::replace(&mut self.has_program_spoken, true);
+        if is_first && !bytes.iter().zip(PREFACE).all(|(byte, expected)| byte == expected) {
+            protocol = Protocol::Http1(Box::default());
+        }
         self.journal.read_clock();
-        if frames[from as usize].read(bytes, |frame| self.frame(from, frame)).is_some() {
-            self.frames = Some(frames);
+        let read = match &mut protocol {
+            Protocol::Http2(frames) => frames[from as usize].read(bytes, |frame| self.frame(from, frame)),
+            Protocol::Http1(gateway) => gateway.read(from, bytes, &mut |from, frame| self.frame(from, frame)),
+        };
+        if read.is_some() {
+            self.protocol = Some(protocol);
         } else {
-            self.journal.pass("a connection that is not gRPC");
+            self.journal.pass("a connection that is neither gRPC nor HTTP/1.1");
             self.end_above(0, &End::Unreadable);
         }
     }
@@ -95,6 +112,9 @@ impl Tap {
     pub(crate) async fn close(mut self, by: Side) {
         self.journal.read_clock();
         self.end_above(0, &End::Closed(by));
+        if by == Side::Member {
+            self.journal.disconnected();
+        }
         self.journal.close().await;
     }
 

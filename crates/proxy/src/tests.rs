@@ -37,7 +37,10 @@ fn record(path: &str, messages: impl IntoIterator<Item = Sent>) -> Vec<Event> {
     let mut chunks = vec![(Side::Program, PREFACE.to_vec()), (Side::Program, headers(0, ":path", path))];
     chunks.extend(messages.into_iter().map(|(from, message)| (from, data(&message))));
     chunks.push((Side::Member, headers(END_STREAM, "grpc-status", "0")));
+    record_bytes(chunks)
+}
 
+fn record_bytes(chunks: Vec<Sent>) -> Vec<Event> {
     let (sink, mut events) = Sink::of_driver(DriverIndex { position: 0 }, Clock::start());
     tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap().block_on(replay(chunks, sink));
     std::iter::from_fn(|| events.try_recv().ok()).collect()
@@ -292,5 +295,47 @@ proptest! {
             record(path, [(Side::Program, message.clone())]);
             record(path, [(Side::Program, request), (Side::Member, message.clone())]);
         }
+    }
+}
+
+/// The events of one request to the JSON gateway, whose response comes in chunks, and in pieces of so many bytes.
+fn record_json(path: &str, request: &str, status: u16, chunks: &[&str], piece: usize) -> Vec<Event> {
+    let request = format!("POST {path} HTTP/1.1\r\nContent-Length: {}\r\n\r\n{request}", request.len());
+    let mut response = format!("HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 {status} Any\r\nTransfer-Encoding: chunked\r\n\r\n");
+    chunks.iter().for_each(|chunk| write!(response, "{:x}\r\n{chunk}\r\n", chunk.len()).unwrap());
+    response.push_str("0\r\nGrpc-Trailer: any\r\n\r\n");
+    let pieces = |side, text: &str| text.as_bytes().chunks(piece).map(|piece| (side, piece.to_vec())).collect::<Vec<_>>();
+    record_bytes([pieces(Side::Program, &request), pieces(Side::Member, &response)].concat())
+}
+
+#[test]
+fn a_transaction_through_the_gateway_is_recorded_in_whatever_pieces_it_comes() {
+    let txn =
+        r#"{"compare":[{"key":"YQ","target":"MOD","modRevision":7,"unknown":1}],"success":[{"request_put":{"key":"YQ==","lease":"-3"}}]}"#;
+    let response = [r#"{"header":{"revision":"8"}"#, r#","succeeded":true,"responses":[{"response_put":{"header":{"revision":"8"}}}]}"#];
+    for piece in [2, 7, 1_000] {
+        let events = record_json("/v3/kv/txn", txn, 200, &response, piece);
+        let Some(Request::Txn(txn)) = request(&events) else { panic!("{events:?}") };
+        assert_eq!((txn.guards[0].key.as_bytes(), &txn.guards[0].target), (&b"a"[..], &GuardTarget::ModRevision(7)));
+        assert!(matches!(&txn.success[..], [ticketcd_history::request::TxnOp::Put(put)] if put.lease == -3));
+        assert!(matches!(outcome(&events), Some(CallOutcome::Ok(answer)) if answer.revision == 8 && answer.wrote()), "{events:?}");
+        assert_eq!(unrecorded(&events), 0);
+    }
+}
+
+#[test]
+fn an_error_of_the_gateway_is_classified_like_one_of_grpc() {
+    let error = r#"{"code":5,"message":"etcdserver: requested lease not found"}"#;
+    let events = record_json("/v3/kv/lease/revoke", r#"{"ID":1}"#, 404, &[error], 1_000);
+    assert!(matches!(outcome(&events), Some(CallOutcome::Refused { .. })), "{events:?}");
+    let events = record_json("/v3/kv/put", r#"{"key":"YQ=="}"#, 502, &["no JSON"], 1_000);
+    assert!(matches!(outcome(&events), Some(CallOutcome::Unknown { .. })), "{events:?}");
+}
+
+#[test]
+fn what_the_gateway_gets_and_the_proxy_cannot_read_is_counted() {
+    for (path, body) in [("/v3/kv/put", r#"{"key":1}"#), ("/v3/kv/put", r#"{"key":"#), ("/version", "")] {
+        let events = record_json(path, body, 200, &["{}"], 1_000);
+        assert_eq!((request(&events), unrecorded(&events)), (None, 1), "{body}");
     }
 }

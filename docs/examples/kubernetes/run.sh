@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Starts kube-apiserver on the endpoints of `ticketcd exec`, and creates, watches and deletes objects until it is sent SIGTERM.
-# It needs kube-apiserver, curl and openssl. The API server listens on 127.0.0.1:PORT.
+# It needs kube-apiserver, curl and openssl. The API server listens on 127.0.0.1:PORT, or on the port of its instance.
 set -euo pipefail
 
-port=${PORT:-16443}
+port=${TICKETCD_PORT:-${PORT:-16443}}
 work=$(mktemp -d)
 token=$(openssl rand -hex 16)
 echo "$token,admin,admin,system:masters" >"$work/tokens"
@@ -27,7 +27,7 @@ api() {
 
 # One object from its creation to its deletion, which a watch must show. Any step may fail while there is no leader.
 round() {
-    local objects=/api/v1/namespaces/default/configmaps name=object-$1 version
+    local objects=/api/v1/namespaces/default/configmaps name=object-$port-$1 version
     version=$(api $objects --data "{\"metadata\": {\"name\": \"$name\"}}" | sed -n 's/.*"resourceVersion": *"\([0-9]*\)".*/\1/p') || return
     # An event is attached to a lease.
     api /api/v1/namespaces/default/events --output /dev/null \

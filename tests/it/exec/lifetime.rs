@@ -26,7 +26,10 @@ fn what_cannot_run_is_refused_before_anything_starts() {
     let cases: [(&[&str], &str); 4] = [
         (&["--", "no-such-program"], "cannot run no-such-program: No such file"),
         (&["--", "/etc/passwd"], "cannot run /etc/passwd: Permission denied"),
-        (&["--set", "cluster.tls=true", "--", "true"], "remove cluster.tls"),
+        (
+            &["--set", "fault=[{at=\"1s\",inject.kill_instance={target=\"i3\",for=\"1s\"}}]", "--instances", "2", "--", "true"],
+            "hits i3, and --instances is 2",
+        ),
         (&[], "<COMMAND>"),
     ];
     for (arguments, error) in cases {

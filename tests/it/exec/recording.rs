@@ -258,7 +258,7 @@ async fn a_recorder_that_is_behind_holds_the_program_back_and_loses_nothing() {
     let (sink, recorder) = Recorder::start(vec![Box::new(Held(held, responded))]).unwrap();
     let ports = Ports::bind(1).unwrap();
     let members = vec![testbed.access(MemberIndex(0), Route::Load).unwrap().endpoint];
-    let options = Options { members, begins_with_key: "".into(), collected: None, process_of: ticketcd::net::own_process };
+    let options = Options::new(members, ticketcd::net::own_process);
     let proxy = Proxy::start(&ports, options, sink.clone()).unwrap();
 
     let mut etcd = Client::connect(ports.urls(), None).await.unwrap();

@@ -202,6 +202,10 @@ impl<'key> KeyRange<'key> {
         Self { key: key.as_bytes(), end: end.as_bytes() }
     }
 
+    pub(crate) fn single(key: &'key Blob) -> Self {
+        Self { key: key.as_bytes(), end: &[] }
+    }
+
     pub fn contains(&self, key: &[u8]) -> bool {
         match self.end {
             [] => key == self.key,
@@ -215,7 +219,7 @@ impl<'key> KeyRange<'key> {
         let ends_within = match (self.end, other.end) {
             (_, []) => return self.contains(other.key),
             ([0], _) => true,
-            (_, [0]) => false,
+            ([], _) | (_, [0]) => false,
             (end, other) => other <= end,
         };
         other.key >= self.key && ends_within

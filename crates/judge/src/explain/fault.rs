@@ -5,14 +5,20 @@ use itertools::Itertools;
 use super::quantity::{count, counted, duration};
 use super::{Explain, all_missing, list};
 use ticketcd_history::fault::{
-    ActionFailure, ActionOutcome, ActionResult, DiskChange, FaultAction, FaultEffect, FaultTarget, Leadership, Link, LinkChange,
-    MembershipChange, NoTarget, NotInjected, NotRecovered, ProcessAction, ProcessOperation, RaftMessage, TargetRole,
+    ActionFailure, ActionOutcome, ActionResult, DiskChange, FaultAction, FaultEffect, FaultTarget, InstanceOperation, InstanceRole,
+    Leadership, Link, LinkChange, MembershipChange, NoTarget, NotInjected, NotRecovered, ProcessAction, ProcessOperation, RaftMessage,
+    TargetRole,
 };
+use ticketcd_history::program::Instance;
 use ticketcd_history::{MemberIndex, Nanos, seconds};
 
 /// A fault as a noun: `kill of m2 (leader)`, `partition of m1, m2, m3`.
-pub fn fault_name(kind: &str, members: &[MemberIndex], leader: Option<Leadership>) -> String {
+pub fn fault_name(kind: &str, members: &[MemberIndex], actions: &[FaultAction], leader: Option<Leadership>) -> String {
     let kind = kind.replace('_', " ");
+    let instances = actions.iter().filter_map(FaultAction::instance).map(Instance::name).join(", ");
+    if !instances.is_empty() {
+        return format!("{kind} ({instances})");
+    }
     if members.is_empty() {
         return kind;
     }
@@ -23,7 +29,7 @@ pub fn fault_name(kind: &str, members: &[MemberIndex], leader: Option<Leadership
 
 /// What an injection did, and whether it hit the leader.
 pub fn applied(actions: &[FaultAction], members: &[MemberIndex], leader: Option<Leadership>) -> String {
-    let actions = list(actions, "; ");
+    let actions = all_in_words(actions).join("; ");
     match leader.filter(|leader| members.contains(&leader.member)) {
         Some(Leadership { member, term }) => format!("{actions}; {} was the leader in term {term}", member.name()),
         None => actions,
@@ -41,7 +47,16 @@ pub fn not_recovered(actions: &[FaultAction], reason: &NotRecovered) -> String {
 
 /// Actions, and what came of them.
 fn followed(actions: &[FaultAction], end: String) -> String {
-    actions.iter().map(Explain::in_words).chain([end]).join("; ")
+    all_in_words(actions).into_iter().chain([end]).join("; ")
+}
+
+/// What was done to several instances is said once.
+fn all_in_words(actions: &[FaultAction]) -> Vec<String> {
+    let further = |actions: &[FaultAction]| {
+        actions.iter().filter_map(FaultAction::instance).map(|instance| format!(", {}", instance.name())).join("")
+    };
+    let groups = actions.chunk_by(|one, next| one.instance().is_some() && next.instance().is_some());
+    groups.map(|group| group[0].in_words() + &further(&group[1..])).collect()
 }
 
 impl Explain for TargetRole {
@@ -67,6 +82,18 @@ impl Explain for FaultTarget {
             Self::OneWay { from, to } => format!("{}→{}", from.in_words(), to.in_words()),
             Self::PeersOf(role) => format!("peers of {}", role.in_words()),
             Self::ClientsOf(role) => format!("clients of {}", role.in_words()),
+            Self::Instances(role) => role.in_words(),
+        }
+    }
+}
+
+impl Explain for InstanceRole {
+    fn in_words(&self) -> String {
+        match self {
+            Self::Holder => "holder".to_owned(),
+            Self::Any => "any".to_owned(),
+            Self::All => "all".to_owned(),
+            Self::Instance(instance) => instance.name(),
         }
     }
 }
@@ -85,6 +112,17 @@ impl Explain for FaultAction {
     fn in_words(&self) -> String {
         match self {
             Self::Process(action) => action.in_words(),
+            Self::Instance { instance, operation } => {
+                let done = match operation {
+                    InstanceOperation::Pause => "paused",
+                    InstanceOperation::Kill => "killed",
+                    InstanceOperation::CutOff => "holding the traffic of",
+                    InstanceOperation::LoseResponses => "dropping responses to the writes of",
+                    InstanceOperation::BreakWatches => "disconnected",
+                    InstanceOperation::Restore => "restored",
+                };
+                format!("{done} {}", instance.name())
+            }
             Self::ClusterVersion { to } => format!("bringing the cluster to version {to}"),
             Self::Links { links, change } => {
                 let links = list(links, ", ");
@@ -220,6 +258,8 @@ impl Explain for FaultEffect {
             Self::MessagesHeld { messages } => format!("{} held on these links", counted(*messages, "message")),
             Self::TrafficStalled { stalls } => format!("{} on these links", counted(*stalls, "stall")),
             Self::MemberReplaced { member, id } => format!("{} joined with the new id {id:x}", member.name()),
+            Self::ResponsesLost { responses } => format!("{} lost", counted(*responses, "response")),
+            Self::Compacted { revision } => format!("compacted at revision {revision}"),
             Self::PromotedUnstarted { member } => format!("{} was promoted before it had started", member.name()),
             Self::VoteWithoutPromotion { member } => format!("{} was listed with a vote that nobody had given it", member.name()),
         }
@@ -290,11 +330,11 @@ mod tests {
         let leader = Some(Leadership { member: M2, term: 3 });
         let killed = applied(&[on(M2, ProcessOperation::Kill)], &[M2], leader);
         assert_eq!(killed, "killed m2 (pid 4711); m2 was the leader in term 3");
-        assert_eq!(fault_name("kill", &[M2], leader), "kill of m2 (leader)");
+        assert_eq!(fault_name("kill", &[M2], &[], leader), "kill of m2 (leader)");
         let links = vec![Link::Peer { from: M1, to: M2 }, Link::FromMember(M1)];
         let delayed = FaultAction::Links { links, change: LinkChange::Delaying { delay: 40_000_000, jitter: 20_000_000 } };
         assert_eq!(applied(&[delayed], &[M1], leader), "delaying traffic m1→m2, m1→clients by 40 ms, with up to 20 ms of jitter");
-        assert_eq!(fault_name("black_hole", &[M1], leader), "black hole of m1");
+        assert_eq!(fault_name("black_hole", &[M1], &[], leader), "black hole of m1");
     }
 
     #[test]

@@ -23,11 +23,14 @@ impl Explain for InvalidReason {
                 member.name()
             ),
             Self::ProgramIdle { key } if key.is_empty() => "the program sent no request of the KV, watch, lease or lock service through \
-                 the proxy: let it connect with gRPC to the endpoints in ETCDCTL_ENDPOINTS or {endpoints}, within program.start_timeout"
+                 the proxy: let it connect to the endpoints in ETCDCTL_ENDPOINTS or {endpoints}, within program.start_timeout"
                 .to_owned(),
             Self::ProgramIdle { key } => {
                 format!("the program put no key with the prefix {key:?} (program.begins_with_key) before its exit or program.start_timeout")
             }
+            Self::ProgramOfOtherUser => "the proxy closed the program's connections, because they came from another user than the one who \
+                 runs ticketcd: run both as the same user"
+                .to_owned(),
             Self::PodLost { role, detail } => format!("the pod of {role} was lost during the run: {detail}"),
             Self::FaultWithoutEffect { fault, kind } => format!(
                 "fault {}, {}, had nothing to act on while it was in force: let it last longer, or begin it under more load",

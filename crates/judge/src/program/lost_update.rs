@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 
 use rustc_hash::FxHashMap;
 
-use super::Sent;
-use crate::core::anomalies::Anomalies;
+use super::warnings::Warnings;
+use super::{Process, Sent};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::key_space::{KeyRange, Versions};
 use crate::core::verdict::Anomaly;
@@ -25,7 +25,7 @@ pub(super) static KIND: AnomalyKind = AnomalyKind::new(
 #[derive(Default)]
 pub(super) struct LostUpdates {
     /// By process and key.
-    reads: FxHashMap<(u32, Blob), Read>,
+    reads: FxHashMap<(Process, Blob), Read>,
     /// The unguarded puts of calls in flight.
     sent: FxHashMap<CallId, Vec<Update>>,
     /// Those that were acknowledged, until the log has reached their revision.
@@ -62,7 +62,7 @@ impl LostUpdates {
     }
 
     /// A process learnt of a write, but not by reading its value.
-    pub(super) fn notified(&mut self, process: u32, kv: &KeyValue) {
+    pub(super) fn notified(&mut self, process: Process, kv: &KeyValue) {
         if let Some(read) = self.reads.get_mut(&(process, kv.key.clone())) {
             read.seen = read.seen.max(kv.mod_revision);
         }
@@ -90,7 +90,7 @@ impl LostUpdates {
     }
 
     /// Judges the puts that the log has reached.
-    pub(super) fn judge(&mut self, versions: &Versions, warnings: &mut Anomalies) {
+    pub(super) fn judge(&mut self, versions: &Versions, warnings: &mut Warnings) {
         while let Some(first) = self.acknowledged.first_entry().filter(|first| *first.key() <= versions.newest()) {
             let (revision, updates) = first.remove_entry();
             for update in updates.iter().filter(|_| versions.covers(revision - 1)) {
@@ -114,7 +114,7 @@ impl Update {
             seen => format!("it had seen the key as of revision {seen}"),
         };
         let explanation = vec![
-            format!("At {:.3} s process {} read {key} ({}): {seen}.", seconds(read.done), call.process, read.call.name()),
+            format!("At {:.3} s {} read {key} ({}): {seen}.", seconds(read.done), call.process, read.call.name()),
             format!("At {:.3} s it put the key without a guard ({}), which became revision {revision}.", seconds(call.at), call.name()),
             format!("Revision {lost} had changed the key in between: that write was overwritten unread."),
         ];

@@ -6,33 +6,64 @@
 //!
 //! Each rule also relies on what a process did *not* do. Where the record cannot show that, the result says so: see [`Unchecked`].
 
+mod ending;
+mod holdings;
+pub mod lanes;
 mod lost_update;
+mod reads;
+mod registration_lost;
 mod repeated_write;
+mod stale_holder;
+mod stalled;
 #[cfg(test)]
 mod tests;
+mod warnings;
 mod watch_gap;
+mod watch_lost;
+mod watches;
 
 use std::fmt;
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
+use self::ending::Ending;
+use self::holdings::Holdings;
+use self::lanes::Lane;
 use self::lost_update::LostUpdates;
+use self::reads::{Read, Reads};
+use self::registration_lost::LostRegistrations;
 use self::repeated_write::RepeatedWrites;
+use self::stale_holder::StaleHolders;
+use self::stalled::Stalls;
+pub use self::warnings::Acceptance;
+use self::warnings::Warnings;
 use self::watch_gap::WatchGaps;
-use crate::core::anomalies::Anomalies;
+use self::watch_lost::LostWatches;
+use self::watches::Watches;
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::FaultWindow;
 use crate::core::key_space::Versions;
 use crate::core::verdict::AnomalyGroup;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
-use ticketcd_history::event::Event;
-use ticketcd_history::program::{ProgramChange, ProgramEvent};
+use ticketcd_history::event::{Event, Phase, PhaseBegan};
+use ticketcd_history::program::{Instance, ProgramChange, ProgramEvent};
 use ticketcd_history::request::{Answer, AnswerBody, Range, RangeAnswer, Request, TxnAnswerBody, TxnOp, carried_out};
-use ticketcd_history::watch::{WatchBatch, WatchBody, WatchEvent, WatchOpened, WatchRole};
+use ticketcd_history::watch::{WatchBatch, WatchBody, WatchEvent, WatchRole};
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 
 /// Every kind of warning.
-pub static WARNINGS: [&AnomalyKind; 3] = [&lost_update::KIND, &repeated_write::KIND, &watch_gap::KIND];
+pub static WARNINGS: [&AnomalyKind; 8] = [
+    &lost_update::KIND,
+    &repeated_write::KIND,
+    &watch_gap::KIND,
+    &watch_gap::AFTER_LIST,
+    &stale_holder::KIND,
+    &watch_lost::KIND,
+    &registration_lost::KIND,
+    &stalled::KIND,
+];
+
+const SECOND: Nanos = 1_000_000_000;
 
 /// Recorded in place of a process that was not found.
 const UNKNOWN_PROCESS: u32 = 0;
@@ -66,35 +97,71 @@ impl fmt::Display for Unchecked {
 /// Follows the requests of a program.
 #[derive(Default)]
 pub struct Conduct {
-    /// The process of each worker, stream and watch of the program.
-    workers: FxHashMap<u32, u32>,
-    streams: FxHashMap<u32, u32>,
-    watches: FxHashMap<u32, u32>,
-    /// Watches that etcd has not created yet. One that it never creates cannot break.
-    unconfirmed: FxHashMap<u32, WatchOpened>,
+    instances: FxHashMap<u32, Instance>,
+    /// The process of each worker and stream of the program.
+    workers: FxHashMap<u32, Process>,
+    streams: FxHashMap<u32, Process>,
     open: FxHashMap<CallId, Invoke>,
     has_unrecorded: bool,
+    /// Workers of a process that was not found. That matters once one of them has written, or has got a response.
+    unknown_workers: FxHashSet<u32>,
     has_unknown_process: bool,
     /// The highest revision in a response to the program.
     newest_seen: Revision,
+    /// When the load ended, and the newest revision then. What a program does as it shuts down shows nothing about its liveness.
+    load_over: Option<(Nanos, Revision)>,
+    running: Vec<u32>,
+    /// The last revision that each process was acknowledged.
+    last_writes: FxHashMap<Process, Revision>,
     versions: Versions,
+    reads: Reads,
+    watches: Watches,
+    holdings: Holdings,
     lost_updates: LostUpdates,
     repeated_writes: RepeatedWrites,
     watch_gaps: WatchGaps,
-    warnings: Anomalies,
+    stale_holders: StaleHolders,
+    lost_registrations: LostRegistrations,
+    stalls: Stalls,
+    warnings: Warnings,
+}
+
+/// What [`Conduct`] has found.
+#[derive(Default)]
+pub struct Conclusion {
+    /// By kind, the earliest first.
+    pub warnings: Vec<AnomalyGroup>,
+    /// Each acceptance, and how many warnings it covered.
+    pub accepted: Vec<(Acceptance, u64)>,
+    pub lanes: Vec<Lane>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+struct Process {
+    instance: Option<Instance>,
+    id: u32,
+}
+
+impl fmt::Display for Process {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.instance {
+            Some(instance) => write!(formatter, "{} (process {})", instance.name(), self.id),
+            None => write!(formatter, "process {}", self.id),
+        }
+    }
 }
 
 /// A request of the program, as a warning names it.
 #[derive(Clone, Copy)]
 struct Sent {
-    process: u32,
+    process: Process,
     id: CallId,
     member: MemberIndex,
     at: Nanos,
 }
 
 impl Sent {
-    fn new(process: u32, invoke: &Invoke) -> Self {
+    fn new(process: Process, invoke: &Invoke) -> Self {
         Self { process, id: invoke.id, member: invoke.member, at: invoke.sent }
     }
 
@@ -105,30 +172,27 @@ impl Sent {
 }
 
 impl Conduct {
+    pub fn accepting(accepted: &[Acceptance]) -> Self {
+        Self { warnings: Warnings::accepting(accepted), ..Self::default() }
+    }
+
     pub fn observe(&mut self, event: &Event) {
         match event {
-            Event::Program(ProgramEvent { change, .. }) => self.note(change),
-            Event::Invoke(invoke) => {
-                let Some(process) = self.workers.get(&invoke.id.worker) else { return };
-                self.lost_updates.sent(Sent::new(*process, invoke), &invoke.request);
-                self.open.insert(invoke.id, invoke.clone());
-            }
+            Event::Program(ProgramEvent { at, change }) => self.note(*at, change),
+            Event::Phase(PhaseBegan { phase: Phase::LoadOver, at }) => self.load_over = Some((*at, self.log_end())),
+            Event::Fault(fault) => self.stalls.fault(fault),
+            Event::Invoke(invoke) => self.invoked(invoke),
             Event::Return(returned) => self.returned(returned),
             Event::WatchOpened(opened) if opened.role == WatchRole::Client => {
                 let Some(process) = self.streams.get(&opened.stream) else { return };
-                self.watches.insert(opened.subscription, *process);
-                self.unconfirmed.insert(opened.subscription, opened.clone());
+                self.watches.opened(*process, opened);
             }
             Event::WatchBatch(batch) => self.delivered(batch),
-            Event::WatchClosed(closed) => {
-                self.watches.remove(&closed.subscription);
-                self.unconfirmed.remove(&closed.subscription);
-                self.watch_gaps.closed(closed);
-            }
+            Event::WatchClosed(closed) => self.watches.closed(closed),
             _ => return,
         }
         self.lost_updates.judge(&self.versions, &mut self.warnings);
-        self.watch_gaps.judge(&self.versions);
+        self.watch_gaps.judge(&self.versions, &self.watches);
     }
 
     /// Why the warnings are incomplete, if they are.
@@ -142,14 +206,25 @@ impl Conduct {
         reasons.into_iter().find_map(|(applies, reason)| applies.then_some(reason))
     }
 
-    /// The warnings by kind, the earliest first.
-    pub fn finish(mut self, faults: &[FaultWindow]) -> Vec<AnomalyGroup> {
+    pub fn finish(mut self, faults: &[FaultWindow]) -> Conclusion {
+        let (at, last_revision) = self.load_over.unwrap_or((0, self.log_end()));
+        let lanes = lanes::lanes(&self.holdings, &self.watches, at);
         if self.has_unrecorded {
-            return Vec::new();
+            return Conclusion { lanes, ..Conclusion::default() };
         }
-        self.repeated_writes.finish(&mut self.warnings);
-        self.watch_gaps.finish(&mut self.warnings);
-        self.warnings.into_warnings(faults)
+        // What a process never did again shows only in a whole record.
+        if self.unchecked().is_none() {
+            let ending = Ending { at, running: &self.running, faults };
+            LostWatches { watches: &self.watches, reads: &self.reads, holdings: &self.holdings, versions: &self.versions, last_revision }
+                .judge(&ending, &mut self.warnings);
+            self.lost_registrations.judge(&self.holdings, &self.versions, &ending, &mut self.warnings);
+            self.stalls.judge(&self.holdings, &ending, &mut self.warnings);
+        }
+        self.watch_gaps.finish(&self.watches, &self.reads, &mut self.warnings);
+        self.stale_holders.finish(&self.holdings, &self.repeated_writes, last_revision, &mut self.warnings);
+        self.repeated_writes.finish(&self.versions, &mut self.warnings);
+        let (warnings, accepted) = self.warnings.finish(faults);
+        Conclusion { warnings, accepted, lanes }
     }
 
     /// A new cluster is at revision 1, which has no event.
@@ -157,19 +232,38 @@ impl Conduct {
         self.versions.newest().max(1)
     }
 
-    fn note(&mut self, change: &ProgramChange) {
+    fn process(&self, id: u32) -> Process {
+        Process { instance: self.instances.get(&id).copied(), id }
+    }
+
+    fn note(&mut self, at: Nanos, change: &ProgramChange) {
         match change {
-            ProgramChange::Worker { process: UNKNOWN_PROCESS, .. } | ProgramChange::WatchStream { process: UNKNOWN_PROCESS, .. } => {
-                self.has_unknown_process = true;
-            }
-            ProgramChange::Worker { worker, process } => drop(self.workers.insert(*worker, *process)),
-            ProgramChange::WatchStream { stream, process } => drop(self.streams.insert(*stream, *process)),
+            ProgramChange::Worker { worker, process: UNKNOWN_PROCESS } => drop(self.unknown_workers.insert(*worker)),
+            ProgramChange::WatchStream { process: UNKNOWN_PROCESS, .. } => self.has_unknown_process = true,
+            ProgramChange::Belongs { process, instance } => drop(self.instances.insert(*process, *instance)),
+            ProgramChange::Worker { worker, process } => drop(self.workers.insert(*worker, self.process(*process))),
+            ProgramChange::WatchStream { stream, process } => drop(self.streams.insert(*stream, self.process(*process))),
             ProgramChange::Unrecorded { method, .. } => self.has_unrecorded |= SERVICES.iter().any(|service| method.starts_with(service)),
-            ProgramChange::Started { .. } | ProgramChange::Exited { .. } => {}
+            ProgramChange::Running { processes } => self.running.clone_from(processes),
+            ProgramChange::Disconnected { process } if self.load_over.is_none() => self.stalls.hit(self.process(*process), at, None),
+            _ => {}
         }
     }
 
+    fn invoked(&mut self, invoke: &Invoke) {
+        self.has_unknown_process |= invoke.request.may_write() && self.unknown_workers.contains(&invoke.id.worker);
+        let Some(process) = self.workers.get(&invoke.id.worker) else { return };
+        let call = Sent::new(*process, invoke);
+        self.lost_updates.sent(call, &invoke.request);
+        self.holdings.sent(call.process, &invoke.request);
+        if self.load_over.is_none() {
+            self.lost_registrations.sent(call, &invoke.request);
+        }
+        self.open.insert(invoke.id, invoke.clone());
+    }
+
     fn returned(&mut self, returned: &Return) {
+        self.has_unknown_process |= matches!(returned.outcome, CallOutcome::Ok(_)) && self.unknown_workers.contains(&returned.id.worker);
         if let CallOutcome::Ok(answer) = &returned.outcome
             && answer.wrote()
         {
@@ -180,39 +274,58 @@ impl Conduct {
         let call = Sent::new(*process, &invoke);
         self.lost_updates.returned(call, &invoke.request, returned);
         self.repeated_writes.returned(call, &invoke.request, returned);
-        let CallOutcome::Ok(answer) = &returned.outcome else { return };
+        if self.holdings.has_contest() {
+            self.stale_holders.returned(call, &invoke.request, &returned.outcome);
+        }
+        if self.load_over.is_none() {
+            self.stalls.returned(call, &invoke.request, returned);
+        }
+        if let CallOutcome::Ok(answer) = &returned.outcome {
+            self.answered(call, returned.done, &invoke.request, answer);
+        }
+    }
+
+    fn answered(&mut self, call: Sent, done: Nanos, request: &Request, answer: &Answer) {
         self.newest_seen = self.newest_seen.max(answer.revision);
-        for (range, found, revision) in reads(&invoke.request, answer) {
-            self.lost_updates.read(call, returned.done, range, found);
-            self.watch_gaps.read(call.process, range, revision);
+        self.holdings.answered(call, done, request, answer);
+        if answer.wrote() {
+            self.last_writes.insert(call.process, answer.revision);
+        }
+        for guard in if let Request::Txn(txn) = request { txn.guards.as_slice() } else { &[] } {
+            self.reads.note(&guard.key, &guard.range_end, Read { call, revision: answer.revision, is_list: false });
+        }
+        for (range, found, revision) in reads(request, answer) {
+            self.lost_updates.read(call, done, range, found);
+            self.reads.note(&range.key, &range.range_end, Read { call, revision, is_list: !found.more });
         }
     }
 
     fn delivered(&mut self, batch: &WatchBatch) {
-        let process = self.watches.get(&batch.subscription).copied();
+        let process = self.watches.owner(batch.subscription);
         if let Some(process) = process {
             self.newest_seen = self.newest_seen.max(batch.revision);
-            if batch.body == WatchBody::Created
-                && let Some(opened) = self.unconfirmed.remove(&batch.subscription)
-            {
-                self.watch_gaps.opened(process, &opened);
+            if let Some(created) = self.watches.received(batch) {
+                self.watch_gaps.created(created, &self.watches, &self.reads, self.last_writes.get(&process).copied());
             }
-            self.watch_gaps.received(batch);
         }
         let WatchBody::Events(events) = &batch.body else { return };
         match process {
             Some(process) => events.iter().for_each(|event| self.lost_updates.notified(process, &event.kv)),
-            None => self.collected(events),
+            None => self.collected(batch.at, events),
         }
     }
 
     /// Takes each revision from the first collector that delivers it. After a gap in the log nothing is judged.
-    fn collected(&mut self, events: &[WatchEvent]) {
+    fn collected(&mut self, at: Nanos, events: &[WatchEvent]) {
         for events in events.chunk_by(|one, next| one.kv.mod_revision == next.kv.mod_revision) {
             let revision = events[0].kv.mod_revision;
             if revision == self.log_end() + 1 {
                 self.versions.apply(revision, events, false);
                 self.repeated_writes.committed(revision, events);
+                // Who held what is judged as of the end of the load, and the run revokes every lease afterwards.
+                if self.load_over.is_none() {
+                    events.iter().for_each(|event| self.holdings.committed(at, event));
+                }
             }
         }
     }

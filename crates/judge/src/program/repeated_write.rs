@@ -2,17 +2,19 @@
 //!
 //! An attempt without a response was committed if a revision has its puts and was acknowledged to no call. Where other attempts without a
 //! response have the same puts, such revisions are theirs first. A request that a process also repeats after an acknowledgement, such as
-//! a heartbeat, is no retry.
+//! a heartbeat, is no retry. Nor is the creation of a leased key under a compare on it: that takes a lock, once more.
 
+use std::collections::HashMap;
 use std::hash::{BuildHasher, Hash, Hasher};
 
 use itertools::Itertools;
 use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 
-use super::Sent;
-use crate::core::anomalies::Anomalies;
+use super::warnings::Warnings;
+use super::{Process, Sent};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::excerpt::first_few;
+use crate::core::key_space::{KeyRange, Versions};
 use crate::core::verdict::Anomaly;
 use ticketcd_history::call::{CallOutcome, Return};
 use ticketcd_history::request::{GuardTarget, Put, Request, TxnOp};
@@ -85,21 +87,17 @@ impl RepeatedWrites {
     }
 
     pub(super) fn returned(&mut self, call: Sent, request: &Request, returned: &Return) {
-        let puts = puts(request);
-        if puts.is_empty() {
-            return;
-        }
-        let content = content(puts.iter().map(|put| (&put.key, &put.value)));
+        let Some(content) = content_of(request) else { return };
         let write = fingerprint(call.process, content, request);
         match &returned.outcome {
             CallOutcome::Ok(answer) if answer.wrote() => self.succeeded(write, call, answer.revision),
             CallOutcome::Unknown { message, .. } => {
                 *self.unanswered.entry(content).or_default() += 1;
-                if self.completed.contains(&write) {
+                if self.completed.contains(&write) || takes_lock(request) {
                     self.lost.remove(&write);
                     return;
                 }
-                let keys = puts.iter().map(|put| put.key.clone()).collect();
+                let keys = puts(request).iter().map(|put| put.key.clone()).collect();
                 let attempts = self.lost.entry(write).or_insert(Attempts { keys, content, unanswered: Vec::new(), acknowledged: None });
                 if attempts.unanswered.last().is_none_or(|last| last.precedes(call)) {
                     let was_given_up = returned.outcome.is_timeout();
@@ -120,27 +118,48 @@ impl RepeatedWrites {
         }
     }
 
-    pub(super) fn finish(self, warnings: &mut Anomalies) {
-        let by_content = self.unacknowledged.iter().map(|(revision, content)| (*content, *revision)).sorted_unstable().into_group_map();
+    /// The revisions that no call has acknowledged, by the hash of their puts.
+    fn by_content(&self) -> HashMap<u64, Vec<Revision>> {
+        self.unacknowledged.iter().map(|(revision, content)| (*content, *revision)).sorted_unstable().into_group_map()
+    }
+
+    /// Those of them that only one attempt without a response can have written.
+    pub(super) fn sole_revisions(&self) -> FxHashMap<u64, Revision> {
+        let is_sole = |(content, revisions): &(u64, Vec<Revision>)| revisions.len() == 1 && self.unanswered.get(content) == Some(&1);
+        self.by_content().into_iter().filter(is_sole).map(|(content, revisions)| (content, revisions[0])).collect()
+    }
+
+    /// An instance is warned only of a retry that undid another write, because its default scenario loses responses on purpose.
+    pub(super) fn finish(self, versions: &Versions, warnings: &mut Warnings) {
+        let by_content = self.by_content();
         for attempts in self.lost.values().sorted_by_key(|attempts| attempts.unanswered.first().map(|first| first.call.id)) {
             let own = attempts.unanswered.len();
             let others = self.unanswered.get(&attempts.content).map_or(0, |all| all - own);
             let unacknowledged = by_content.get(&attempts.content).into_iter().flatten().skip(others).take(own).copied();
             let revisions = unacknowledged.chain(attempts.acknowledged.map(|(_, revision)| revision)).sorted_unstable().collect_vec();
-            if let (Some(first), 2..) = (attempts.unanswered.first(), revisions.len()) {
-                warnings.add(&KIND, first.done, attempts.describe(first.call, &revisions));
+            let (Some(first), 2..) = (attempts.unanswered.first(), revisions.len()) else { continue };
+            let undone = attempts.undone(&revisions, versions);
+            if undone.is_some() || first.call.process.instance.is_none() {
+                warnings.add(&KIND, first.done, attempts.describe(first.call, &revisions, undone));
             }
         }
     }
 }
 
 impl Attempts {
-    fn describe(&self, first: Sent, revisions: &[Revision]) -> Anomaly {
+    /// Another change of one of the keys between the first and the last of these revisions.
+    fn undone(&self, revisions: &[Revision], versions: &Versions) -> Option<Revision> {
+        let between = *revisions.first()?..*revisions.last()?;
+        let changes = self.keys.iter().flat_map(|key| versions.chains(KeyRange::single(key))).flatten();
+        changes.map(|kv| kv.mod_revision).find(|revision| between.contains(revision) && !revisions.contains(revision))
+    }
+
+    fn describe(&self, first: Sent, revisions: &[Revision], undone: Option<Revision>) -> Anomaly {
         let keys = self.keys.iter().map(Blob::to_text).collect_vec();
         let mut explanation = Vec::new();
         for (number, Unanswered { call, done, error, .. }) in self.unanswered.iter().take(SHOWN_MAX).enumerate() {
             let what = match number {
-                0 => format!("process {} put {}", first.process, first_few(&keys, 3)),
+                0 => format!("{} put {}", first.process, first_few(&keys, 3)),
                 _ => "it sent the same request again".to_owned(),
             };
             let lost = format!("At {:.3} s the call ended with an unknown outcome: {error}.", seconds(*done));
@@ -151,6 +170,7 @@ impl Attempts {
         }));
         let listed = first_few(&revisions.iter().map(Revision::to_string).collect_vec(), SHOWN_MAX);
         explanation.push(format!("The write was applied {} times: at revisions {listed}.", revisions.len()));
+        explanation.extend(undone.map(|revision| format!("The retry undid the change at revision {revision}.")));
         let severity = revisions.len() as u64;
         Anomaly { severity, revision: revisions.last().copied(), keys, ..Anomaly::of_member(first.member, explanation) }
     }
@@ -165,16 +185,28 @@ fn puts(request: &Request) -> Vec<&Put> {
     }
 }
 
+fn takes_lock(request: &Request) -> bool {
+    let Request::Txn(txn) = request else { return false };
+    puts(request).iter().any(|put| put.lease != 0 && txn.guards.iter().any(|guard| guard.key == put.key))
+}
+
+/// The hash of what a request puts, if anything.
+pub(super) fn content_of(request: &Request) -> Option<u64> {
+    let puts = puts(request);
+    (!puts.is_empty()).then(|| content(puts.iter().map(|put| (&put.key, &put.value))))
+}
+
 fn content<'put>(puts: impl Iterator<Item = (&'put Blob, &'put Blob)>) -> u64 {
     let mut hasher = FxBuildHasher.build_hasher();
     puts.for_each(|put| put.hash(&mut hasher));
     hasher.finish()
 }
 
-/// The same puts under other guards are another write: its process has read again.
-fn fingerprint(process: u32, content: u64, request: &Request) -> u64 {
+/// The same puts under other guards or leases are another write: its process has read again.
+fn fingerprint(process: Process, content: u64, request: &Request) -> u64 {
     let mut hasher = FxBuildHasher.build_hasher();
     (process, content).hash(&mut hasher);
+    puts(request).iter().for_each(|put| put.lease.hash(&mut hasher));
     let guards = if let Request::Txn(txn) = request { txn.guards.as_slice() } else { &[] };
     for guard in guards {
         match &guard.target {

@@ -1,10 +1,11 @@
 //! The limits of each warning: histories that differ in one request from one that is reported.
 
-use super::Conduct;
+use super::{Acceptance, Conduct, SECOND};
+use crate::core::check::FaultWindow;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
-use ticketcd_history::event::Event;
-use ticketcd_history::program::{ProgramChange, ProgramEvent};
+use ticketcd_history::event::{Event, Phase, PhaseBegan};
+use ticketcd_history::program::{Instance, ProgramChange, ProgramEvent};
 use ticketcd_history::request::{
     Answer, AnswerBody, Guard, GuardTarget, KeyValue, Put, Range, RangeAnswer, Relation, Request, Txn, TxnAnswer, TxnAnswerBody, TxnOp,
 };
@@ -13,12 +14,13 @@ use ticketcd_history::{Blob, MemberIndex, Nanos, Revision};
 
 const NONE: [&str; 0] = [];
 
-/// A history of one key, in which each process has the worker and the stream of its own number.
+/// A history, mostly of one key, in which each process has the worker and the stream of its own number.
 struct History {
     conduct: Conduct,
     now: Nanos,
     stored: KeyValue,
     watches: u32,
+    faults: Vec<FaultWindow>,
 }
 
 fn put(value: &str) -> Put {
@@ -27,8 +29,12 @@ fn put(value: &str) -> Put {
 
 impl History {
     fn new() -> Self {
+        Self::of(Conduct::default())
+    }
+
+    fn of(conduct: Conduct) -> Self {
         let stored = KeyValue { key: "k".into(), mod_revision: 1, ..KeyValue::default() };
-        let mut history = Self { conduct: Conduct::default(), now: 0, stored, watches: 0 };
+        let mut history = Self { conduct, now: 0, stored, watches: 0, faults: Vec::new() };
         for process in [1, 2] {
             for change in [ProgramChange::Worker { worker: process, process }, ProgramChange::WatchStream { stream: process, process }] {
                 history.conduct.observe(&Event::Program(ProgramEvent { at: 0, change }));
@@ -39,7 +45,7 @@ impl History {
     }
 
     fn tick(&mut self) -> Nanos {
-        self.now += 1_000_000_000;
+        self.now += SECOND / 4;
         self.now
     }
 
@@ -106,8 +112,61 @@ impl History {
         self
     }
 
+    fn note(&mut self, change: ProgramChange) -> &mut Self {
+        self.conduct.observe(&Event::Program(ProgramEvent { at: self.now, change }));
+        self
+    }
+
+    /// A revision that changes another key than `k`; without a lease it is a deletion.
+    fn change(&mut self, key: &str, lease: Option<i64>) -> &mut Self {
+        self.stored.mod_revision += 1;
+        let version = lease.is_some().into();
+        let kv =
+            KeyValue { key: key.into(), mod_revision: self.stored.mod_revision, version, lease: lease.unwrap_or(0), ..KeyValue::default() };
+        self.message(0, WatchBody::Events(vec![WatchEvent::new(lease.is_none(), kv)]))
+    }
+
+    fn write(&mut self, process: u32, key: &str) -> &mut Self {
+        self.change(key, Some(0)).call(process, Request::Put(Put { key: key.into(), ..put("") }), Some(AnswerBody::Put { prev_kv: None }))
+    }
+
+    /// Puts a key with a new lease of 2 s, and renews that once.
+    fn register(&mut self, process: u32, key: &str, id: i64) -> &mut Self {
+        self.call(process, Request::LeaseGrant { id, ttl: 2 }, Some(AnswerBody::Lease { id, ttl: 2 })).change(key, Some(id));
+        self.call(process, Request::LeaseKeepAlive { id }, Some(AnswerBody::Lease { id, ttl: 2 }))
+    }
+
+    fn queue(&mut self, process: u32, lease: i64) -> &mut Self {
+        self.call(process, Request::Lock { name: "lock".into(), lease }, None).register(process, &format!("lock/{lease}"), lease)
+    }
+
+    /// A fault of 3 s.
+    fn fault(&mut self) -> &mut Self {
+        let from = self.now;
+        self.now += 3 * SECOND;
+        self.faults.push(FaultWindow {
+            fault: 0,
+            name: "kill".to_owned(),
+            members: Vec::new(),
+            refusing_disks: Vec::new(),
+            is_pause: false,
+            ends_term: false,
+            from,
+            until: Some(self.now),
+            survivable: true,
+        });
+        self
+    }
+
+    /// The load ends so many seconds later, with these processes alive.
+    fn over(&mut self, seconds: u64, processes: &[u32]) -> &mut Self {
+        self.now += seconds * SECOND;
+        self.conduct.observe(&Event::Phase(PhaseBegan { phase: Phase::LoadOver, at: self.now }));
+        self.note(ProgramChange::Running { processes: processes.to_vec() })
+    }
+
     fn warnings(&mut self) -> Vec<String> {
-        std::mem::take(&mut self.conduct).finish(&[]).into_iter().map(|group| group.kind).collect()
+        std::mem::take(&mut self.conduct).finish(&self.faults).warnings.into_iter().map(|group| group.kind).collect()
     }
 }
 
@@ -162,4 +221,118 @@ fn a_watch_has_a_gap_only_if_its_process_never_learns_of_a_change() {
     assert_eq!(broken().put(2, "b").watch(0).get(1).warnings(), NONE, "watch, then list");
     assert_eq!(broken().put(2, "b").watch(0).watch(4).warnings(), NONE, "a new watch came before the resumed one");
     assert_eq!(ended(WatchEnd::Closed).put(2, "b").watch(0).warnings(), NONE);
+}
+
+fn after(steps: impl FnOnce(&mut History) -> &mut History) -> History {
+    let mut history = History::new();
+    steps(&mut history);
+    history
+}
+
+#[test]
+fn a_second_watch_hides_no_gap_of_the_first() {
+    let broken = || after(|history| history.watch(0).watch(0).end(WatchEnd::EndedByMember).put(2, "b").deliver(1));
+    assert_eq!(broken().watch(0).warnings(), ["watch_gap"]);
+    assert_eq!(broken().watch(4).warnings(), NONE, "it resumes from where the other has come to");
+}
+
+#[test]
+fn a_watch_after_a_list_must_begin_at_its_revision() {
+    let listed = || after(|history| history.get(1).put(2, "b"));
+    assert_eq!(listed().watch(0).warnings(), ["list_watch_gap"]);
+    assert_eq!(listed().watch(3).warnings(), NONE);
+    assert_eq!(listed().watch(0).get(1).warnings(), NONE, "it was read again");
+    assert_eq!(listed().fault().fault().watch(0).warnings(), NONE, "the read was long before");
+    assert_eq!(History::new().get(1).put(1, "a").watch(0).warnings(), NONE, "its own write");
+}
+
+#[test]
+fn a_watch_is_lost_if_its_process_lives_on_without_it() {
+    let broken = || after(|history| history.watch(0).end(WatchEnd::EndedByMember).fault());
+    assert_eq!(broken().put(2, "b").over(5, &[1]).warnings(), ["watch_lost"]);
+    assert_eq!(broken().over(5, &[1]).warnings(), NONE, "nothing changed");
+    assert_eq!(broken().put(2, "b").over(1, &[1]).warnings(), NONE, "it has had no time");
+    assert_eq!(broken().put(2, "b").over(5, &[2]).warnings(), NONE, "it has exited");
+    assert_eq!(broken().watch(3).put(2, "b").over(5, &[1]).warnings(), NONE);
+    assert_eq!(broken().get(1).put(2, "b").over(5, &[1]).warnings(), NONE, "it polls");
+    assert_eq!(broken().queue(1, 1).put(2, "b").over(5, &[1]).warnings(), NONE, "it has become the holder");
+
+    let mut retrying = broken();
+    retrying.put(2, "b");
+    for watch in 2..12 {
+        retrying.watch(3).message(watch, WatchBody::Cancelled { compact_revision: 4, reason: String::new() }).end(WatchEnd::Cancelled);
+    }
+    assert_eq!(retrying.over(0, &[1]).warnings(), ["watch_lost"], "it asks for a compacted revision for ever");
+}
+
+#[test]
+fn a_registration_is_lost_if_its_process_lives_on_without_it() {
+    let expired = || after(|history| history.register(1, "service/a", 7).fault().change("service/a", None));
+    assert_eq!(expired().over(5, &[1]).warnings(), ["registration_lost"]);
+    assert_eq!(expired().over(1, &[1]).warnings(), NONE, "it has had no time");
+    assert_eq!(expired().over(5, &[]).warnings(), NONE, "it has exited");
+    assert_eq!(expired().register(1, "service/a", 8).over(5, &[1]).warnings(), NONE);
+    assert_eq!(expired().register(1, "service/b", 8).over(5, &[1]).warnings(), NONE, "under another name");
+    assert_eq!(expired().register(2, "service/b", 8).over(5, &[1]).warnings(), ["registration_lost"], "that is another process");
+    assert_eq!(History::new().register(1, "service/a", 7).change("service/a", None).over(5, &[1]).warnings(), NONE, "it was deleted");
+}
+
+#[test]
+fn a_stale_holder_writes_what_only_holders_write() {
+    let queued = || after(|history| history.queue(1, 1).queue(2, 2).put(1, "a").write(1, "jobs/1"));
+    let expire = |history: &mut History| _ = history.fault().change("lock/1", None);
+    let succeeded = || {
+        let mut history = queued();
+        expire(&mut history);
+        history.put(2, "b").write(2, "jobs/2");
+        history
+    };
+    assert_eq!(succeeded().put(1, "c").warnings(), ["stale_holder"]);
+    assert_eq!(succeeded().commit("c").unanswered(1, "c").warnings(), ["stale_holder"], "it had given up on the write");
+    assert_eq!(succeeded().put_if(1, "lock/2", Relation::Greater).warnings(), ["stale_holder"], "the compare fenced nothing");
+    assert_eq!(succeeded().put_if(1, "k", Relation::Equal).warnings(), NONE);
+    assert_eq!(succeeded().write(1, "jobs/3").write(1, "jobs/4").warnings(), ["stale_holder"]);
+    assert_eq!(succeeded().write(1, "jobs/3").warnings(), NONE, "one write of another key");
+    assert_eq!(succeeded().change("lock/2", None).queue(1, 3).put(1, "c").warnings(), NONE, "it holds again");
+
+    let mut shared = queued();
+    expire(shared.put(2, "as a waiter"));
+    assert_eq!(shared.put(2, "b").put(1, "c").warnings(), NONE, "the lock does not protect the key");
+}
+
+#[test]
+fn a_process_has_stalled_if_a_fault_ended_its_steady_work() {
+    let working = || after(|history| history.get(1).get(1).get(1).get(1).get(1));
+    assert_eq!(working().fault().unanswered(1, "a").over(5, &[1]).warnings(), ["stalled"]);
+    assert_eq!(working().fault().note(ProgramChange::Disconnected { process: 1 }).over(5, &[1]).warnings(), ["stalled"]);
+    assert_eq!(working().fault().over(5, &[1]).warnings(), NONE, "the fault did not touch it");
+    assert_eq!(working().fault().unanswered(1, "a").get(1).over(5, &[1]).warnings(), NONE);
+    assert_eq!(working().fault().unanswered(1, "a").over(5, &[]).warnings(), NONE, "it has exited");
+    assert_eq!(working().queue(2, 2).queue(1, 1).fault().unanswered(1, "a").over(5, &[1]).warnings(), NONE, "it waits for a lock");
+    assert_eq!(History::new().get(1).fault().unanswered(1, "a").over(5, &[1]).warnings(), NONE, "it never worked steadily");
+}
+
+#[test]
+fn an_instance_is_warned_only_of_a_retry_that_undid_a_write() {
+    let lost = || {
+        let mut history = History::new();
+        history
+            .note(ProgramChange::Belongs { process: 1, instance: Instance::default() })
+            .note(ProgramChange::Worker { worker: 1, process: 1 });
+        history.commit("a").unanswered(1, "a");
+        history
+    };
+    assert_eq!(lost().put(1, "a").warnings(), NONE);
+    assert_eq!(lost().put(2, "b").put(1, "a").warnings(), ["applied_twice"]);
+}
+
+#[test]
+fn a_warning_is_accepted_by_its_kind_and_its_prefix() {
+    let accepting = |warning: &str, prefix: &str| {
+        let acceptance = Acceptance { warning: warning.to_owned(), prefix: prefix.to_owned(), reason: "harmless".to_owned() };
+        History::of(Conduct::accepting(&[acceptance])).get(1).put(2, "b").put(1, "a").warnings()
+    };
+    assert_eq!(accepting("lost_update", "k"), NONE);
+    assert_eq!(accepting("lost_update", "other"), ["lost_update"]);
+    assert_eq!(accepting("watch_gap", "k"), ["lost_update"]);
 }

@@ -1,164 +1,146 @@
-//! A watch that was resumed with a gap: it broke, its process watched the same keys again, and a change in between was never delivered.
+//! A watch that begins too late: behind a change that its process has neither read nor received. That happens after a watch broke, and
+//! after a list that the process takes as the state from which its watch goes on.
 //!
-//! The gap is harmless if the process reads these keys at a later revision, as after a compaction, or if another of its watches of
-//! them covers the change. A watch that the process closed itself is not resumed by the next one.
+//! The gap is harmless if the process reads the key at a later revision, in whatever pages, or if a further watch makes up for it. A
+//! watch that the process closed itself is not resumed by the next one.
 
 use std::collections::BTreeMap;
 
-use rustc_hash::FxHashMap;
+use itertools::Itertools as _;
 
-use crate::core::anomalies::Anomalies;
+use super::SECOND;
+use super::reads::{Change, Read, Reads, changes_for, name_changes, name_keys};
+use super::warnings::Warnings;
+use super::watches::{Origin, Watch, Watches};
 use crate::core::anomaly_kind::AnomalyKind;
-use crate::core::key_space::{KeyRange, Versions};
+use crate::core::key_space::Versions;
 use crate::core::verdict::Anomaly;
-use ticketcd_history::request::{KeyValue, Range};
-use ticketcd_history::watch::{WatchBatch, WatchBody, WatchClosed, WatchOpened};
-use ticketcd_history::{Blob, Nanos, Revision, seconds};
+use ticketcd_history::{Nanos, Revision, seconds};
 
 pub(super) static KIND: AnomalyKind = AnomalyKind::new(
     "watch_gap",
     "A process resumed a broken watch behind a change that it had not received, and did not read the keys again. Resume from the revision after the last event.",
 );
 
-/// A process, and the first key and the end of a range that it watches.
-type Subject = (u32, Blob, Blob);
+pub(super) static AFTER_LIST: AnomalyKind = AnomalyKind::new(
+    "list_watch_gap",
+    "A process listed keys, then watched them from now on, and missed a change in between. Start the watch at the revision of the list's header plus one.",
+);
+
+/// An older read is taken to have nothing to do with a watch.
+const LIST_AGE_MAX: Nanos = 5 * SECOND;
 
 #[derive(Default)]
 pub(super) struct WatchGaps {
-    subjects: BTreeMap<Subject, Knowledge>,
-    /// The watches that are open.
-    watches: FxHashMap<u32, (Subject, WatchOpened)>,
-    /// Resumptions by the last revision that they skip, until the log has reached it.
-    waiting: BTreeMap<Revision, Vec<(Subject, Resumption)>>,
-}
-
-/// What a process knows of a range.
-#[derive(Default)]
-struct Knowledge {
-    /// It has everything up to this revision, or has chosen to do without.
-    until: Revision,
-    /// The newest revision at which it has read the range.
-    read: Revision,
-    /// The watch that broke last and was not resumed yet, and when.
-    broken: Option<(u32, Nanos)>,
-    /// The lowest revision from which on one of its watches has delivered, since the last one broke.
-    covered_from: Revision,
-    gaps: Vec<Gap>,
-}
-
-struct Resumption {
-    broken: (u32, Nanos),
-    /// The first revision that the process lacked.
-    from: Revision,
-    by: WatchOpened,
+    /// By the last revision that they skip, until the log has reached it.
+    waiting: BTreeMap<Revision, Vec<Gap>>,
+    /// Those with a change.
+    found: Vec<(Gap, Vec<Change>)>,
 }
 
 struct Gap {
-    resumption: Resumption,
-    /// The first change that was skipped.
-    missed: KeyValue,
-    changes: u64,
+    /// The position of the watch that begins behind it.
+    watch: usize,
+    before: Before,
+    /// The last revision that the process had.
+    after: Revision,
+    last_write: Option<Revision>,
+}
+
+enum Before {
+    Watch(usize),
+    List(Read),
 }
 
 impl WatchGaps {
-    pub(super) fn opened(&mut self, process: u32, opened: &WatchOpened) {
-        self.watches.insert(opened.subscription, ((process, opened.key.clone(), opened.range_end.clone()), opened.clone()));
-    }
-
-    pub(super) fn received(&mut self, batch: &WatchBatch) {
-        let Some((subject, opened)) = self.watches.get(&batch.subscription) else { return };
-        let known = self.subjects.entry(subject.clone()).or_default();
-        match &batch.body {
-            WatchBody::Created => {
-                let start = if opened.start_revision > 0 { opened.start_revision } else { batch.revision + 1 };
-                if let Some(broken) = known.broken.take().filter(|_| known.until > 0 && start > known.until + 1) {
-                    let resumption = Resumption { broken, from: known.until + 1, by: opened.clone() };
-                    self.waiting.entry(start - 1).or_default().push((subject.clone(), resumption));
-                }
-                known.until = known.until.max(start - 1);
-                known.cover(start);
+    /// `last_write` is that of the watch's process.
+    pub(super) fn created(&mut self, position: usize, watches: &Watches, reads: &Reads, last_write: Option<Revision>) {
+        let watch = &watches.all[position];
+        let (before, after) = match watch.origin {
+            Origin::Resumes(broken) => (Before::Watch(broken), watches.all[broken].until),
+            Origin::First if watch.opened.start_revision == 0 => {
+                let list = reads.list_before(watch.process, &watch.opened);
+                let Some(list) = list.filter(|list| list.call.at + LIST_AGE_MAX >= watch.opened.at) else { return };
+                (Before::List(list), list.revision)
             }
-            WatchBody::Events(events) => {
-                // A watch from "now" may begin below the revision in its confirmation.
-                known.cover(events.first().map_or(Revision::MAX, |event| event.kv.mod_revision));
-                known.until = known.until.max(events.last().map_or(0, |event| event.kv.mod_revision));
-            }
-            WatchBody::Progress | WatchBody::Cancelled { .. } => {}
-        }
-    }
-
-    pub(super) fn closed(&mut self, closed: &WatchClosed) {
-        let Some((subject, _)) = self.watches.remove(&closed.subscription) else { return };
-        if let Some(known) = self.subjects.get_mut(&subject).filter(|_| !closed.is_intended()) {
-            known.broken.get_or_insert((closed.subscription, closed.at));
-            known.covered_from = Revision::MAX;
-        }
-    }
-
-    pub(super) fn read(&mut self, process: u32, range: &Range, revision: Revision) {
-        let keys = KeyRange::new(&range.key, &range.range_end);
-        let following = self.subjects.range_mut((process, range.key.clone(), Blob::default())..);
-        for ((_, key, end), known) in following.take_while(|((owner, key, _), _)| *owner == process && keys.contains(key.as_bytes())) {
-            if keys.encloses(KeyRange::new(key, end)) {
-                known.read = known.read.max(revision);
-                known.until = known.until.max(revision);
-                known.gaps.retain(|gap| gap.missed.mod_revision > revision);
-            }
+            Origin::First | Origin::Further => return,
+        };
+        if watch.start > after + 1 {
+            self.waiting.entry(watch.start - 1).or_default().push(Gap { watch: position, before, after, last_write });
         }
     }
 
     /// Looks for changes in the revisions that were skipped, once the log has them.
-    pub(super) fn judge(&mut self, versions: &Versions) {
+    pub(super) fn judge(&mut self, versions: &Versions, watches: &Watches) {
         while let Some(first) = self.waiting.first_entry().filter(|first| *first.key() <= versions.newest()) {
-            let (last, resumptions) = first.remove_entry();
-            for (subject, resumption) in resumptions {
-                let Some(known) = self.subjects.get_mut(&subject) else { continue };
-                let skipped = resumption.from.max(known.read + 1)..=last.min(known.covered_from - 1);
-                let options = resumption.by.options;
-                let is_wanted = |change: &KeyValue| if change.version == 0 { !options.no_delete } else { !options.no_put };
-                let changes = versions.chains(KeyRange::new(&subject.1, &subject.2)).flatten();
-                let changes: Vec<_> = changes.filter(|change| skipped.contains(&change.mod_revision) && is_wanted(change)).collect();
-                if let Some(missed) = changes.iter().min_by_key(|change| change.mod_revision) {
-                    known.gaps.push(Gap { resumption, missed: (*missed).clone(), changes: changes.len() as u64 });
-                }
+            let (last, gaps) = first.remove_entry();
+            for gap in gaps {
+                let changes = changes_for(&watches.all[gap.watch].opened, versions, gap.after, last);
+                self.found.extend((!changes.is_empty()).then_some((gap, changes)));
             }
         }
     }
 
-    pub(super) fn finish(self, warnings: &mut Anomalies) {
-        for ((process, ..), known) in &self.subjects {
-            known.gaps.iter().for_each(|gap| warnings.add(&KIND, gap.resumption.by.at, gap.describe(*process)));
+    pub(super) fn finish(self, watches: &Watches, reads: &Reads, warnings: &mut Warnings) {
+        let by_subject = watches.all.iter().into_group_map_by(|watch| watch.subject());
+        for (gap, mut missed) in self.found {
+            let watch = &watches.all[gap.watch];
+            let others = by_subject.get(&watch.subject()).into_iter().flatten().filter(|other| makes_up_for(other, watch));
+            let covered = others.map(|other| other.start..=other.until.max(watch.start)).collect_vec();
+            missed.retain(|change| change.revision < watch.start && !covered.iter().any(|range| range.contains(&change.revision)));
+            missed.retain(|change| !reads.has_seen(watch.process, change));
+            let kind = match (&gap.before, missed.as_slice()) {
+                (_, []) => continue,
+                // Such as a service that lists its peers, registers, and watches them.
+                (Before::List(_), [only]) if gap.last_write == Some(only.revision) => continue,
+                (Before::List(_), _) => &AFTER_LIST,
+                (Before::Watch(_), _) => &KIND,
+            };
+            warnings.add(kind, watch.opened.at, gap.describe(watches, &missed));
         }
     }
 }
 
-impl Knowledge {
-    /// A watch delivers from this revision on.
-    fn cover(&mut self, from: Revision) {
-        self.covered_from = self.covered_from.min(from);
-        self.gaps.retain(|gap| gap.missed.mod_revision < from);
+/// Whether another watch of the same keys serves the same reader: it came later and resumes no other, or it ran all along and the process
+/// named the revision that it had come to by it.
+fn makes_up_for(other: &Watch, watch: &Watch) -> bool {
+    if other.opened.at > watch.opened.at {
+        return other.origin == Origin::Further;
     }
+    watch.opened.start_revision > 0 && other.opened.subscription != watch.opened.subscription && other.until + 1 >= watch.start
 }
 
 impl Gap {
-    fn describe(&self, process: u32) -> Anomaly {
-        let Resumption { broken: (watch, broke_at), from, by } = &self.resumption;
-        let keys = if by.range_end.is_empty() { by.key.to_text() } else { format!("{} to {}", by.key.to_text(), by.range_end.to_text()) };
-        let start = if by.start_revision > 0 { format!("revision {}", by.start_revision) } else { "now".to_owned() };
-        let key = self.missed.key.to_text();
-        let revision = self.missed.mod_revision;
-        let more = if self.changes > 1 { format!(", nor {} more", self.changes - 1) } else { String::new() };
+    fn describe(&self, watches: &Watches, missed: &[Change]) -> Anomaly {
+        let Watch { process, opened, .. } = &watches.all[self.watch];
+        let keys = name_keys(opened);
+        let before = match self.before {
+            Before::Watch(position) => {
+                let broken = &watches.all[position];
+                let at = seconds(broken.end.map_or(0, |end| end.at));
+                format!("At {at:.3} s watch {} of {process} on {keys} broke, after revision {}.", broken.opened.subscription, self.after)
+            }
+            Before::List(Read { call, revision, .. }) => {
+                format!("At {:.3} s {process} read {keys} at revision {revision} ({}).", seconds(call.at), call.name())
+            }
+        };
+        let start = if opened.start_revision > 0 { format!("revision {}", opened.start_revision) } else { "now".to_owned() };
+        let member = opened.member.name();
         let explanation = vec![
-            format!("At {:.3} s watch {watch} of process {process} on {keys} broke, after revision {}.", seconds(*broke_at), from - 1),
+            before,
             format!(
-                "At {:.3} s it opened watch {} at {} on the same keys, from {start} on.",
-                seconds(by.at),
-                by.subscription,
-                by.member.name()
+                "At {:.3} s it opened watch {} at {member} on the same keys, from {start} on.",
+                seconds(opened.at),
+                opened.subscription
             ),
-            format!("It never received the change of {key} at revision {revision}{more}, and did not read the keys again."),
+            format!("It never received {}, and did not read the keys again.", name_changes(&missed[0], missed.len())),
         ];
-        let anomaly = Anomaly::of_member(by.member, explanation);
-        Anomaly { severity: self.changes, revision: Some(revision), keys: vec![key], watch: Some(by.subscription), ..anomaly }
+        Anomaly {
+            severity: missed.len() as u64,
+            revision: Some(missed[0].revision),
+            keys: vec![missed[0].key.to_text()],
+            watch: Some(opened.subscription),
+            ..Anomaly::of_member(opened.member, explanation)
+        }
     }
 }

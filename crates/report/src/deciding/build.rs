@@ -72,7 +72,10 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
     let mut statistics = Statistics::default();
     let mut reliance = Reliance::default();
     let mut situations = Situations::new(&info, directory);
-    let mut program = info.program.clone().map(ProgramRecord::new);
+    let scenario = read_terms(&run, terms);
+    let terms = scenario.as_ref().ok();
+    let owed = terms.map(|terms| terms.program.clone()).unwrap_or_default();
+    let mut program = info.program.clone().map(|info| ProgramRecord::new(info, owed));
     let members: Vec<u64> = info.members.iter().map(|member| member.member_id).collect();
     let (mut has_own_answers, mut has_foreign_answers) = (false, false);
     let mut reader = ReadAhead::new(HistoryReader::open(&run.history())?);
@@ -127,8 +130,6 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
     let measure = if program.is_some() { latency::measure_by_frequency } else { latency::measure };
     (result.latency, result.spectra) = measure(&statistics.samples, &statistics.timeline.windows());
     result.latency.extend(statistics.deliveries.lines(result.load.seconds));
-    let scenario = read_terms(&run, terms);
-    let terms = scenario.as_ref().ok();
     if let Some(terms) = terms {
         if terms.scenario_sha256 != result.scenario_sha256 {
             let modified = "scenario.toml was modified after the run (its hash differs); its current objectives and waivers are used.";
@@ -151,8 +152,7 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
     notes.extend(result.known.iter().filter(|waiver| waiver.state == WaiverState::Unused).map(WaiverResult::sentence));
     let flaws = itertools::join(judgement.flaws.iter().map(|flaw| flaws::describe(flaw, statistics.ended)), "; ");
     let record_lacks = (!flaws.is_empty()).then_some(flaws);
-    let owed = terms.map(|terms| terms.program).unwrap_or_default();
-    result.program = program.map(|program| program.finish(&result.checks, &result.known, &judgement.faults, owed, record_lacks.is_none()));
+    result.program = program.map(|program| program.finish(&result.checks, &result.known, &judgement.faults, record_lacks.is_none()));
     let is_to_sell = terms.is_some_and(|terms| terms.is_to_sell) && result.program.is_none();
     let is_whole = statistics.ended && !statistics.interrupted;
     if let Some(minimum) = terms.and_then(|terms| terms.in_flight_min).filter(|_| is_whole) {

@@ -7,17 +7,19 @@ use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_history::event::Event;
+use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::member::ProcessExit;
-use ticketcd_history::program::{ProgramChange, ProgramInfo, ProgramStop};
+use ticketcd_history::program::{Instance, ProgramChange, ProgramInfo, ProgramStop};
 use ticketcd_judge::checks::is_of_shop;
 use ticketcd_judge::core::check::FaultWindow;
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, Verdict};
 use ticketcd_judge::explain::Explain as _;
-use ticketcd_judge::program::Conduct;
+use ticketcd_judge::program::lanes::Lane;
+use ticketcd_judge::program::{Acceptance, Conclusion, Conduct};
 
 use crate::deciding::terms::ProgramTerms;
 use crate::deciding::waivers::{WaiverResult, is_waived};
-use crate::numbers::count;
+use crate::numbers::{count, counted};
 
 const SIGKILL: i32 = 9;
 const SIGTERM: i32 = 15;
@@ -31,10 +33,19 @@ pub struct ProgramResult {
     pub etcd: Verdict,
     /// Whether the program kept the rules of the shop; none in a run without the shop's dataset.
     pub shop: Option<Verdict>,
-    /// How it ended; none if it was not started, or the record ends before.
+    /// How it ended; none if it was not started, or the record ends before. Of instances: the first that failed, or else the first.
     pub exit: Option<ProgramExit>,
-    /// What it did that is unsafe, by kind: `lost_update`, `applied_twice`, `watch_gap`.
+    /// With `--instances`: those that have ended.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub instances: Vec<InstanceResult>,
+    /// What it did that is unsafe, or did not recover from, by kind.
     pub warnings: Vec<AnomalyGroup>,
+    /// The entries of `program.accept`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accepted: Vec<AcceptedWarnings>,
+    /// The leases, holdings and watches of its instances or processes over time.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lanes: Vec<Lane>,
     /// Why the program was not checked for warnings, or only in part. With `fails_on_warnings` the run cannot pass then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warnings_unchecked: Option<String>,
@@ -44,6 +55,23 @@ pub struct ProgramResult {
     pub unrecorded: BTreeMap<String, u64>,
     /// Whether values other than the shop's are recorded as hashes.
     pub hashes_values: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct InstanceResult {
+    /// `i1` for the first.
+    pub name: String,
+    /// How it ended the last time.
+    pub exit: ProgramExit,
+    /// How often it had exited before, with `program.restart`.
+    pub restarts: u32,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct AcceptedWarnings {
+    pub accept: Acceptance,
+    /// How many warnings it covered.
+    pub count: u64,
 }
 
 /// How a program ended.
@@ -62,14 +90,14 @@ pub struct ProgramExit {
 }
 
 impl ProgramExit {
-    fn new(exit: ProcessExit, stopped: Option<ProgramStop>, must_exit: bool) -> Self {
+    fn new(exit: ProcessExit, stopped: Option<ProgramStop>, terms: &ProgramTerms) -> Self {
         let how = exit.in_words();
         // A shell reports 128 and the signal.
         let obeyed = [ProcessExit::Code(0), ProcessExit::Signal(SIGTERM), ProcessExit::Code(128 + SIGTERM)].contains(&exit);
         let when = if stopped == Some(ProgramStop::LoadOver) { "at the end of the load" } else { "when the run was stopped" };
         let (failed, sentence) = match stopped {
-            None => (exit != ProcessExit::Code(0), format!("ended by itself: {how}")),
-            Some(ProgramStop::LoadOver) if must_exit => (true, format!("had to exit by itself, and still ran {when}: {how}")),
+            None => (exit != ProcessExit::Code(0) && !terms.restarts, format!("ended by itself: {how}")),
+            Some(ProgramStop::LoadOver) if terms.must_exit => (true, format!("had to exit by itself, and still ran {when}: {how}")),
             Some(_) if exit == ProcessExit::Signal(SIGKILL) => (true, format!("did not exit after SIGTERM {when}, and was killed")),
             Some(_) if exit == ProcessExit::Signal(SIGTERM) => (false, format!("was stopped with SIGTERM {when}")),
             Some(_) => (!obeyed, format!("was stopped with SIGTERM {when}: {how}")),
@@ -83,6 +111,14 @@ impl ProgramExit {
 impl ProgramResult {
     /// `shop ended by itself: exit code 0`.
     pub(crate) fn exit_in_words(&self) -> String {
+        if !self.instances.is_empty() {
+            let alike = self.instances.iter().chunk_by(|instance| (&instance.exit.sentence, instance.restarts));
+            let in_words = |(sentence, restarts): (&String, u32), names: String| {
+                let restarts = if restarts > 0 { format!(", after {}", counted(restarts.into(), "restart")) } else { String::new() };
+                format!("{} ({names}) {sentence}{restarts}", self.name)
+            };
+            return alike.into_iter().map(|(end, instances)| in_words(end, instances.map(|instance| &instance.name).join(", "))).join("; ");
+        }
         format!("{} {}", self.name, self.exit.as_ref().map_or("has no recorded exit", |exit| &exit.sentence))
     }
 
@@ -107,52 +143,72 @@ impl ProgramResult {
 /// Gathers a [`ProgramResult`] from the events of a run.
 pub(crate) struct ProgramRecord {
     info: ProgramInfo,
+    terms: ProgramTerms,
     conduct: Conduct,
     has_requests: bool,
-    exit: Option<(ProcessExit, Option<ProgramStop>)>,
+    is_of_other_user: bool,
+    exit: Option<ProgramExit>,
+    instances: BTreeMap<Instance, InstanceResult>,
     unrecorded: BTreeMap<String, u64>,
 }
 
 impl ProgramRecord {
-    pub(crate) fn new(info: ProgramInfo) -> Self {
-        Self { info, conduct: Conduct::default(), has_requests: false, exit: None, unrecorded: BTreeMap::new() }
+    pub(crate) fn new(info: ProgramInfo, terms: ProgramTerms) -> Self {
+        let conduct = Conduct::accepting(&terms.accepted);
+        Self {
+            info,
+            terms,
+            conduct,
+            has_requests: false,
+            is_of_other_user: false,
+            exit: None,
+            instances: BTreeMap::new(),
+            unrecorded: BTreeMap::new(),
+        }
     }
 
     pub(crate) fn observe(&mut self, event: &Event) {
         self.conduct.observe(event);
+        self.is_of_other_user |= matches!(event, Event::Invalid(invalid) if invalid.reason == InvalidReason::ProgramOfOtherUser);
         let Event::Program(event) = event else { return };
         match &event.change {
             ProgramChange::Worker { .. } => self.has_requests = true,
-            ProgramChange::Exited { exit, stopped } => self.exit = Some((*exit, *stopped)),
+            ProgramChange::Exited { exit, stopped } => self.exit = Some(ProgramExit::new(*exit, *stopped, &self.terms)),
+            ProgramChange::InstanceExited { instance, exit, stopped } => {
+                let restarts = self.instances.get(instance).map_or(0, |before| before.restarts + 1);
+                let exit = ProgramExit::new(*exit, *stopped, &self.terms);
+                self.instances.insert(*instance, InstanceResult { name: instance.name(), exit, restarts });
+            }
             ProgramChange::Unrecorded { method, requests } => drop(self.unrecorded.insert(method.clone(), *requests)),
-            ProgramChange::Started { .. } | ProgramChange::WatchStream { .. } => {}
+            _ => {}
         }
     }
 
     /// `is_whole`: whether the record has no flaw.
-    pub(crate) fn finish(
-        self,
-        findings: &[Finding],
-        known: &[WaiverResult],
-        faults: &[FaultWindow],
-        terms: ProgramTerms,
-        is_whole: bool,
-    ) -> ProgramResult {
+    pub(crate) fn finish(self, findings: &[Finding], known: &[WaiverResult], faults: &[FaultWindow], is_whole: bool) -> ProgramResult {
         let least = if is_whole && self.has_requests { Verdict::Pass } else { Verdict::Unknown };
-        let counted = |finding: &Finding| match finding.verdict {
+        let judged = |finding: &Finding| match finding.verdict {
             Verdict::Violation if is_waived(known, finding) => least,
             verdict => verdict.max(least),
         };
-        let verdict = |of_shop: bool| findings.iter().filter(|finding| is_of_shop(&finding.name) == of_shop).map(counted).max();
-        let unchecked = self.conduct.unchecked().map(|reason| reason.to_string());
+        let verdict = |of_shop: bool| findings.iter().filter(|finding| is_of_shop(&finding.name) == of_shop).map(judged).max();
+        // A program that has failed over this would otherwise get the blame.
+        let refused = self.is_of_other_user.then(|| InvalidReason::ProgramOfOtherUser.in_words());
+        let unchecked = refused.or_else(|| self.conduct.unchecked().map(|reason| reason.to_string()));
+        let Conclusion { warnings, accepted, lanes } = self.conduct.finish(faults);
+        let instances = self.instances.into_values().collect_vec();
+        let worst = instances.iter().map(|instance| &instance.exit).find_or_first(|exit| exit.failed);
         ProgramResult {
             name: self.info.name,
             etcd: verdict(false).unwrap_or(Verdict::Unknown),
             shop: verdict(true),
-            exit: self.exit.map(|(exit, stopped)| ProgramExit::new(exit, stopped, terms.must_exit)),
-            warnings: self.conduct.finish(faults),
+            exit: self.exit.or(worst.cloned()),
+            instances,
+            warnings,
+            accepted: accepted.into_iter().map(|(accept, count)| AcceptedWarnings { accept, count }).collect(),
+            lanes,
             warnings_unchecked: unchecked.or_else(|| (!is_whole).then(|| "the record is incomplete".to_owned())),
-            fails_on_warnings: terms.fails_on_warnings,
+            fails_on_warnings: self.terms.fails_on_warnings,
             unrecorded: self.unrecorded,
             hashes_values: self.info.hashes_values,
         }
@@ -165,7 +221,8 @@ mod tests {
 
     #[test]
     fn an_exit_fails_the_run_unless_it_is_a_success_or_obeys_sigterm() {
-        let fails = |exit, stopped, must_exit| ProgramExit::new(exit, stopped, must_exit).failed;
+        let fails =
+            |exit, stopped, must_exit| ProgramExit::new(exit, stopped, &ProgramTerms { must_exit, ..ProgramTerms::default() }).failed;
         for exit in [ProcessExit::Code(0), ProcessExit::Signal(SIGTERM), ProcessExit::Code(143)] {
             assert_eq!(fails(exit, None, false), exit != ProcessExit::Code(0));
             assert!(!fails(exit, Some(ProgramStop::LoadOver), false));

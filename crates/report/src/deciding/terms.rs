@@ -1,6 +1,7 @@
 //! What a run owes by its scenario.
 
 use ticketcd_base::settings::types::{Arrivals, Known, Objective, Pinning};
+use ticketcd_judge::program::Acceptance;
 
 /// What a run owes by its scenario: all that a report needs of it.
 #[derive(Clone, Debug)]
@@ -22,9 +23,12 @@ pub struct Terms {
 }
 
 /// What fails a run whose load is a user's program, besides an exit with an error.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct ProgramTerms {
     /// That it still runs at the end of the load.
     pub must_exit: bool,
     pub fails_on_warnings: bool,
+    /// Whether it is started again when it exits, which is no failure then.
+    pub restarts: bool,
+    pub accepted: Vec<Acceptance>,
 }

@@ -155,19 +155,26 @@ impl Coverage {
         if self.exercised.is_empty() && self.not_exercised.is_empty() {
             return Vec::new();
         }
+        // Expiries are not related to faults: see `Reliance::coverage`.
+        let related = || self.exercised.iter().filter(|one| one.guarantee != Guarantee::LeaseExpiry);
+        let expiry = self.has(Guarantee::LeaseExpiry).then(|| Guarantee::LeaseExpiry.name().to_owned());
         let group = |faults: &BTreeSet<String>| {
-            let names = self.exercised.iter().filter(|one| one.faults == *faults).map(|one| one.guarantee.name()).join(", ");
+            let names = related().filter(|one| one.faults == *faults).map(|one| one.guarantee.name()).join(", ");
             if faults.is_empty() { format!("{names} without faults") } else { format!("{names} under {}", fault_names(faults)) }
         };
-        let by_faults = self.exercised.iter().map(|one| &one.faults).unique().sorted_by_key(|faults| std::cmp::Reverse(faults.len()));
+        let by_faults = related().map(|one| &one.faults).unique().sorted_by_key(|faults| std::cmp::Reverse(faults.len()));
         let guarantees = self.not_exercised.iter().map(|guarantee| guarantee.name()).join(", ");
         let faults = (!self.faults_not_injected.is_empty()).then(|| format!("faults: {}", fault_names(&self.faults_not_injected)));
         let untested = Some(guarantees).filter(|names| !names.is_empty()).into_iter().chain(faults).join("; ");
         let or = |text: String, instead: &str| if text.is_empty() { instead.to_owned() } else { text };
         vec![
-            ("Tested", or(by_faults.map(group).join("; "), "nothing")),
+            ("Tested", or(by_faults.map(group).chain(expiry).join("; "), "nothing")),
             ("Untested", or(untested, "what no check judges, such as performance")),
         ]
+    }
+
+    pub(crate) fn has(&self, guarantee: Guarantee) -> bool {
+        self.exercised.iter().any(|exercised| exercised.guarantee == guarantee)
     }
 
     /// The situations that were reached and those that were not, a line each with its label.

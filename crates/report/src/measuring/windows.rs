@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use ticketcd_history::Nanos;
 use ticketcd_history::event::{Event, FaultStage, Phase, RateStep};
 use ticketcd_history::fault::{FaultAction, NotInjected};
+use ticketcd_history::program::Instance;
 use ticketcd_judge::explain::{self, Explain};
 
 use crate::measuring::availability::AvailabilityResult;
@@ -24,6 +25,9 @@ pub struct FaultResult {
     pub target: String,
     /// The members it hit.
     pub members: Vec<String>,
+    /// The instances of a program that it hit.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub instances: Vec<String>,
     /// When it was injected, seconds since the counted load began (`load.began_seconds`).
     pub start_seconds: Option<f64>,
     /// When it was healed and the members it hit responded again, seconds since the counted load began.
@@ -224,6 +228,7 @@ impl FaultHistory {
                 self.from = Some(at);
                 self.actions.extend_from_slice(actions);
                 described.members = members.iter().map(|member| member.name()).collect();
+                described.instances = actions.iter().filter_map(FaultAction::instance).map(Instance::name).collect();
                 described.what_happened = explain::applied(actions, members, *leader);
             }
             FaultStage::Effect(effect) => described.effects.push(effect.in_words().to_string()),

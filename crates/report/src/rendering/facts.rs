@@ -7,6 +7,7 @@ use ticketcd_judge::known_defects::KnownDefect;
 
 use crate::deciding::result::{RunResult, RunVerdict, groups};
 use crate::deciding::waivers::{self, WaiverState};
+use crate::measuring::coverage::Guarantee;
 use crate::measuring::in_flight::InFlight;
 use crate::measuring::statistics::LoadResult;
 use crate::measuring::windows::FaultResult;
@@ -48,7 +49,10 @@ pub fn headline(result: &RunResult) -> String {
     let is_something_waived = result.known.iter().any(|waiver| waiver.state == WaiverState::Waived);
     match result.verdict {
         RunVerdict::Pass if is_something_waived => "No violation except known ones that are waived:".to_owned(),
-        RunVerdict::Pass => claims(&result.checks),
+        RunVerdict::Pass if result.program.as_ref().is_some_and(|program| !program.warnings.is_empty()) => {
+            "No violation found, but the program has warnings.".to_owned()
+        }
+        RunVerdict::Pass => claims(&result.checks, result.program.is_none() || result.coverage.has(Guarantee::LinearizableReads)),
         RunVerdict::Violation => "A guarantee was violated:".to_owned(),
         RunVerdict::Unknown => "No violation found, but not enough evidence for a pass:".to_owned(),
         RunVerdict::ObjectiveMissed => "No violation found, but an objective was missed:".to_owned(),
@@ -57,8 +61,8 @@ pub fn headline(result: &RunResult) -> String {
     }
 }
 
-/// What the checks that passed have shown, as a sentence.
-fn claims(checks: &[Finding]) -> String {
+/// What the checks that passed have shown, as a sentence. `real_time` compares writes too, and so passes without `has_reads`.
+fn claims(checks: &[Finding], has_reads: bool) -> String {
     let has_shown = |(name, evidence): &(&str, &str)| {
         let mut passed = checks.iter().filter(|finding| finding.name == *name && finding.verdict == Verdict::Pass);
         passed.any(|finding| finding.evidence.get(*evidence).is_some_and(|count| *count > 0))
@@ -69,7 +73,11 @@ fn claims(checks: &[Finding]) -> String {
         NO_STALE_READ if has_stale_reads => "no stale linearizable read",
         sentence => sentence,
     };
-    let shown: Vec<&str> = CLAIMS.iter().filter(|claim| claim.checks.iter().all(has_shown)).map(wording).collect();
+    let shown: Vec<&str> = CLAIMS
+        .iter()
+        .filter(|claim| claim.checks.iter().all(has_shown) && (has_reads || claim.sentence != NO_STALE_READ))
+        .map(wording)
+        .collect();
     if shown.is_empty() {
         return "Every check passed, but the run has no sale, no compared read and no second member.".to_owned();
     }
@@ -99,7 +107,8 @@ pub(crate) fn in_flight_cell(in_flight: InFlight, load: &LoadResult) -> String {
 
 /// What keeps a fault from showing what it was meant to.
 pub(crate) fn fault_remarks(fault: &FaultResult) -> impl Iterator<Item = &str> {
-    let idle = (fault.requests_met == Some(0)).then_some("it met no request, so only the recovery from it was tested");
+    let idle = (fault.requests_met == Some(0) && fault.instances.is_empty())
+        .then_some("it met no request, so only the recovery from it was tested");
     fault.trouble.as_deref().into_iter().chain(idle)
 }
 

@@ -5,10 +5,11 @@ use ticketcd_base::terminal::Screen;
 use ticketcd_judge::core::verdict::{AnomalyGroup, Verdict};
 use ticketcd_judge::program::WARNINGS;
 
-use crate::deciding::program::ProgramResult;
-use crate::deciding::result::RunResult;
+use crate::deciding::program::{AcceptedWarnings, ProgramResult};
+use crate::deciding::result::{RunResult, RunVerdict};
 use crate::numbers::count;
 use crate::rendering::facts::{explanation, group_title};
+use crate::table::{DOUBTFUL, Tone};
 
 /// Labels, and what stands behind each. None for a run without a program.
 pub(crate) fn lines(result: &RunResult) -> Vec<(&'static str, String)> {
@@ -24,18 +25,30 @@ pub(crate) fn lines(result: &RunResult) -> Vec<(&'static str, String)> {
         Verdict::Violation => "its rules were violated",
     });
     let unrecorded = program.unrecorded.iter().map(|(method, requests)| format!("{} × {method}", count(*requests))).join(", ");
-    let mut lines = vec![("etcd", etcd.to_owned())];
+    let mut lines = vec![("Warnings", warnings_line(program))];
+    lines.extend(program.accepted.iter().map(|accepted| ("Accepted", accepted_line(accepted))));
+    lines.push(("etcd", etcd.to_owned()));
     lines.extend(shop.map(|shop| ("Shop", shop.to_owned())));
-    lines.extend([("Program", program.exit_in_words()), ("Warnings", warnings_line(program))]);
+    lines.push(("Program", program.exit_in_words()));
     lines.extend((!unrecorded.is_empty()).then(|| ("Unchecked", format!("passed on without a record: {unrecorded}"))));
     lines
+}
+
+fn accepted_line(AcceptedWarnings { accept, count: covered }: &AcceptedWarnings) -> String {
+    let keys = if accept.prefix.is_empty() { String::new() } else { format!(" under {}", accept.prefix) };
+    format!("{} × {}{keys}: {}", count(*covered), accept.warning.replace('_', " "), accept.reason.trim_end_matches('.'))
+}
+
+/// The tone of a run's verdict: a pass with warnings is not shown as all good.
+pub(crate) fn tone(result: &RunResult) -> Tone {
+    if result.verdict == RunVerdict::Pass && !warnings(result).is_empty() { DOUBTFUL } else { result.verdict.tone() }
 }
 
 fn warnings_line(program: &ProgramResult) -> String {
     let found = program.warnings_in_words();
     let hint = if program.fails_on_warnings { "" } else { "; --fail-on-warnings fails the run for these" };
     match (&program.warnings_unchecked, program.warnings.is_empty()) {
-        (None, true) => "none: no lost update, write applied twice or watch gap was found".to_owned(),
+        (None, true) => "none".to_owned(),
         (None, false) => format!("{found}{hint}"),
         (Some(reason), true) => format!("not checked: {reason}"),
         (Some(reason), false) => format!("{found}{hint}; not checked in full: {reason}"),

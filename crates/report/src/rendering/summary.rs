@@ -82,7 +82,7 @@ pub fn last_line(result: &RunResult, directory: &Path, screen: Screen) -> String
     let quoted = printable::shell::word(&directory);
     let directory = printable::text(&directory);
     let interrupted = if result.interrupted { ", interrupted" } else { "" };
-    let verdict = screen.paint(result.verdict.tone().style, verdict_word(result.verdict));
+    let verdict = screen.paint(program::tone(result).style, verdict_word(result.verdict));
     let mut parts = vec![format!("{verdict}{interrupted}"), format!("seed {}", result.seed), directory.to_string()];
     match synthetic::command(&result.etcd) {
         Some(command) => parts.push(format!("rerun: {command} --out NEW_DIR")),
@@ -203,7 +203,7 @@ impl Summary<'_> {
     fn verdict(&mut self) {
         let result = self.result;
         let word = format!("{:<9}", verdict_word(result.verdict).to_uppercase());
-        let lead = format!("  {} ", self.screen.paint(result.verdict.tone().style, &word));
+        let lead = format!("  {} ", self.screen.paint(program::tone(result).style, &word));
         for (index, sentence) in verdict(result).iter().enumerate() {
             let (sentence, command) = split_command(sentence);
             match index {

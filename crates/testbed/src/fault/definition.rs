@@ -77,6 +77,8 @@ pub struct Injection {
     pub actions: Vec<FaultAction>,
     /// What it caused at once.
     pub effects: Vec<FaultEffect>,
+    /// By how much it lasts longer than its settings say.
+    pub extension: Duration,
     /// Undoes the fault, from when it is first awaited.
     pub heal: Pending<'static, Healing>,
 }
@@ -84,7 +86,11 @@ pub struct Injection {
 impl Injection {
     /// One that needs no healing.
     pub(super) fn over(members: Vec<MemberIndex>, actions: Vec<FaultAction>, effects: Vec<FaultEffect>) -> Self {
-        Self { members, actions, effects, heal: Box::pin(std::future::ready(Healing::default())) }
+        Self::new(members, actions, effects, Box::pin(std::future::ready(Healing::default())))
+    }
+
+    pub fn new(members: Vec<MemberIndex>, actions: Vec<FaultAction>, effects: Vec<FaultEffect>, heal: Pending<'static, Healing>) -> Self {
+        Self { members, actions, effects, extension: Duration::ZERO, heal }
     }
 }
 
@@ -101,7 +107,9 @@ impl Healing {
         self.actions.iter().all(|action| match action {
             FaultAction::Process(action) => action.result.is_ok(),
             FaultAction::Membership { result, .. } => result.is_ok(),
-            FaultAction::Links { .. } | FaultAction::ClusterVersion { .. } | FaultAction::Disk { .. } => true,
+            FaultAction::Links { .. } | FaultAction::ClusterVersion { .. } | FaultAction::Disk { .. } | FaultAction::Instance { .. } => {
+                true
+            }
         })
     }
 }

@@ -104,7 +104,7 @@ impl Fault for Disk {
             }
             healing
         });
-        Box::pin(std::future::ready(Ok(Injection { members, actions, effects: Vec::new(), heal })))
+        Box::pin(std::future::ready(Ok(Injection::new(members, actions, Vec::new(), heal))))
     }
 
     /// A full disk matters only to a member that needs more of it.

@@ -18,7 +18,7 @@ type Draw = fn(&mut Draws<'_>) -> Inject;
 /// The faults of random scenarios, each with the fewest members among which it has a target. What a seed draws depends on their order.
 ///
 /// Random scenarios are for any testbed and any etcd. So they have no `disconnect`, which needs containers, and neither `replace` nor
-/// `cluster_version`, which need a second etcd.
+/// `cluster_version`, which need a second etcd, nor the faults of instances, which need a program.
 const DRAWN: &[(&str, u8, Draw)] = &[
     ("kill", 1, |draws| Inject::Kill(Kill { target: draws.target(), restart_after: draws.down_for() })),
     ("terminate", 1, |draws| Inject::Terminate(Terminate { target: draws.target(), restart_after: draws.down_for() })),
@@ -51,6 +51,9 @@ const DRAWN: &[(&str, u8, Draw)] = &[
 const POWER_LOSS_WEIGHT: usize = 3;
 
 impl Inject {
+    /// How many faults are ever drawn.
+    pub const DRAWN_COUNT: usize = DRAWN.len();
+
     /// The names of those that are drawn for a cluster of so many members.
     pub fn drawn(members: u8) -> Vec<&'static str> {
         DRAWN.iter().filter(|(_, members_min, _)| members >= *members_min).map(|(name, ..)| *name).collect()
@@ -192,7 +195,8 @@ mod tests {
     #[test]
     fn every_fault_is_drawn_by_its_name_or_left_out_on_purpose() {
         let mut names = Inject::NAMES.to_vec();
-        names.retain(|name| !["disconnect", "replace", "cluster_version"].contains(name));
+        let of_instances = ["pause_instance", "kill_instance", "cut_instance", "lose_responses", "break_watches"];
+        names.retain(|name| !["disconnect", "replace", "cluster_version"].contains(name) && !of_instances.contains(name));
         assert_eq!(Inject::drawn(3), names);
         for name in names {
             assert_eq!(Inject::draw_among(&mut Draws::new(&mut stream(1, "fault", 0), 3), &[name]).name(), name);

@@ -7,6 +7,7 @@ use ticketcd_history::fault::{ActionFailure, ActionOutcome, NoTarget, ProcessAct
 use ticketcd_history::{MemberIndex, nanos};
 use tokio::task::JoinSet;
 
+use super::Instances;
 use super::links::Links;
 use super::ownership::FaultOwnership;
 use super::target::{self, Aim, Claim, ClusterState, MemberHealth, ResolvedTarget};
@@ -28,6 +29,8 @@ pub struct FaultExecutor {
     pub(super) seed: u64,
     pub(super) testbed: Arc<Testbed>,
     pub(super) links: Arc<Links>,
+    /// Those of the user's program, if one makes the load.
+    pub(super) instances: Option<Arc<dyn Instances>>,
     ownership: Arc<Mutex<FaultOwnership>>,
     /// One operation on a process at a time, so that a start does not meet a kill half-way.
     member_locks: Arc<[tokio::sync::Mutex<()>]>,
@@ -38,7 +41,7 @@ impl FaultExecutor {
     pub fn new(testbed: &Arc<Testbed>) -> Self {
         let links = Arc::new(Links::new(testbed.links().clone()));
         let member_locks = testbed.members().map(|_| tokio::sync::Mutex::default()).collect();
-        Self { fault: 0, seed: 0, testbed: Arc::clone(testbed), links, ownership: Arc::default(), member_locks }
+        Self { fault: 0, seed: 0, testbed: Arc::clone(testbed), links, instances: None, ownership: Arc::default(), member_locks }
     }
 
     /// The same, for a run with this seed.

@@ -13,11 +13,11 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::Inject;
 use super::effects::Effects;
 use super::executor::FaultExecutor;
 use super::plan::{Plan, PlannedFault};
-use super::target::ResolvedTarget;
+use super::target::{Aim, ResolvedTarget};
+use super::{Inject, Instances};
 use crate::etcd::sampler::{NotInTime, View, await_view};
 use crate::protocol::log_lines::LogLines;
 use crate::protocol::trigger::{Fired, Trigger, TriggerEvent};
@@ -101,6 +101,14 @@ impl Injector {
         let executor = FaultExecutor::new(testbed).seeded(seed);
         let sink = sink.clone();
         Arc::new(Self { executor, view, sink, steady_began, ends, in_force: watch::Sender::new(0), heal: watch::Sender::new(()) })
+    }
+
+    /// The same with the instances of a program, if there is one. Call it before anything else.
+    pub fn with_instances(mut self: Arc<Self>, instances: Option<Arc<dyn Instances>>) -> Arc<Self> {
+        if let Some(injector) = Arc::get_mut(&mut self) {
+            injector.executor.instances = instances;
+        }
+        self
     }
 
     /// Carries out the plan and records each step. Begins by recording every fault as planned: call it before the load begins.
@@ -286,6 +294,8 @@ impl Injector {
                 return false;
             }
         };
+        // An instance is hit when it has been chosen, which may take a while.
+        let at = if matches!(inject.aim(), Aim::Instances(_)) { self.sink.now() } else { at };
         // The event that triggered it goes on.
         drop(fired);
         let members = injection.members;
@@ -296,7 +306,7 @@ impl Injector {
         let mut effects = Effects::new(&before, &members, at);
         let end = async {
             let settled = async {
-                tokio::time::sleep(inject.lasts()).await;
+                tokio::time::sleep(inject.lasts() + injection.extension).await;
                 inject.settle(executor).await
             };
             tokio::select! {

@@ -227,5 +227,5 @@ pub(super) async fn shape(executor: FaultExecutor, target: ResolvedTarget, state
         let effects = COUNTED.iter().zip(since).filter(|(_, count)| *count > 0).map(|((_, effect), count)| effect(count)).collect();
         Healing { actions: vec![FaultAction::Links { links, change: LinkChange::Restored }], effects }
     });
-    Ok(Injection { members, actions, effects: Vec::new(), heal })
+    Ok(Injection::new(members, actions, Vec::new(), heal))
 }

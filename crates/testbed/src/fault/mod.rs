@@ -27,6 +27,7 @@ mod target;
 
 // The faults themselves; the table names them.
 mod disk;
+mod instance_faults;
 mod link_faults;
 mod membership;
 mod partition;
@@ -39,6 +40,7 @@ pub use disk::DiskTrouble;
 pub use draws::Draws;
 pub use executor::FaultExecutor;
 pub use injector::{Ends, Injector, Intervention};
+pub use instance_faults::{InstanceTarget, Instances, OnInstances};
 pub use link_set::{Direction, LinkSet};
 pub use links::isolating;
 pub use plan::{Follows, Plan, PlannedFault, UnavailableFault, trigger_available};

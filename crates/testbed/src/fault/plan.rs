@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;
+use ticketcd_history::fault::InstanceRole;
 
-use super::Inject;
 use super::settings::{RandomFaults, ScheduledFault};
+use super::{Aim, Inject};
 use crate::protocol::trigger::Trigger;
 use crate::settings::streams::stream;
 use crate::settings::units::Span;
@@ -91,6 +92,13 @@ impl Plan {
     /// The names of its faults, in order.
     pub fn names(&self) -> Vec<&'static str> {
         self.faults.iter().map(|fault| fault.inject.name()).collect()
+    }
+
+    /// The name and the target of each fault of a program's instances.
+    pub fn of_instances(&self) -> impl Iterator<Item = (&'static str, InstanceRole)> {
+        self.faults
+            .iter()
+            .filter_map(|fault| if let Aim::Instances(role) = fault.inject.aim() { Some((fault.inject.name(), role)) } else { None })
     }
 
     /// Whether any fault shapes the links between members, so that their traffic must go through link proxies.

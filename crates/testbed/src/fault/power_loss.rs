@@ -75,7 +75,7 @@ impl Fault for PowerLoss {
             let switched_off = members.iter().map(|member| FaultAction::Disk { member: *member, change: DiskChange::PoweredOff });
             let actions = switched_off.chain(kills).collect();
             let effects = cuts.iter().flat_map(Cut::effects).collect();
-            Ok(Injection { members, actions, effects, heal: Box::pin(restart(executor, cuts)) })
+            Ok(Injection::new(members, actions, effects, Box::pin(restart(executor, cuts))))
         })
     }
 }

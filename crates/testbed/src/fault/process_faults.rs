@@ -241,7 +241,7 @@ pub(super) async fn take_down(executor: FaultExecutor, members: Vec<MemberIndex>
     let Injection { members, actions, .. } = sort_out(&executor, executor.all(&members, end).await)?;
     let effects = members.iter().map(|member| FaultEffect::ProcessEnded { member: *member, times: 1 }).collect();
     let heal = Box::pin(undo(executor, members.clone(), ProcessOperation::Start));
-    Ok(Injection { members, actions, effects, heal })
+    Ok(Injection::new(members, actions, effects, heal))
 }
 
 /// Heals members by an operation, one after the other, and gives up the claim on each.

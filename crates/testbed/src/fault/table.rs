@@ -67,4 +67,9 @@ faults! {
     "power_loss" => power_loss::PowerLoss,
     "move_leader" => membership::MoveLeader,
     "new_disk" => membership::NewDisk,
+    "pause_instance" => instance_faults::PauseInstance,
+    "kill_instance" => instance_faults::KillInstance,
+    "cut_instance" => instance_faults::CutInstance,
+    "lose_responses" => instance_faults::LoseResponses,
+    "break_watches" => instance_faults::BreakWatches,
 }

@@ -3,7 +3,7 @@
 use itertools::Itertools;
 use rand::seq::SliceRandom;
 use ticketcd_history::MemberIndex;
-use ticketcd_history::fault::{FaultTarget, NoTarget};
+use ticketcd_history::fault::{FaultTarget, InstanceRole, NoTarget};
 
 use super::links;
 use crate::net::Link;
@@ -30,6 +30,8 @@ pub enum Aim<'a> {
     PeersOf(Target),
     /// The links between the load and these members, both ways.
     ClientsOf(Target),
+    /// No member, but instances of the user's program.
+    Instances(InstanceRole),
 }
 
 /// What a fault is about to hit.
@@ -62,6 +64,7 @@ impl Aim<'_> {
             Self::OneWay { from, to } => FaultTarget::OneWay { from: from.into(), to: to.into() },
             Self::PeersOf(target) => FaultTarget::PeersOf(target.into()),
             Self::ClientsOf(target) => FaultTarget::ClientsOf(target.into()),
+            Self::Instances(role) => FaultTarget::Instances(role),
         }
     }
 
@@ -91,6 +94,7 @@ impl Aim<'_> {
             Self::Down(target) | Self::Alone(target) => return processes(target, Some(Claim::Down)),
             Self::Unwell(target) => return processes(target, Some(Claim::Unwell)),
             Self::Serving(target) => return processes(target, None),
+            Self::Instances(_) => return Ok(ResolvedTarget { members: Vec::new(), links: Vec::new(), claim: None }),
             Self::Isolate(target) => of_links(target, links::isolating)?,
             Self::PeersOf(target) => of_links(target, links::touching)?,
             Self::ClientsOf(target) => of_links(target, |members, _| links::of_clients(members))?,

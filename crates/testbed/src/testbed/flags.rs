@@ -63,7 +63,7 @@ pub(super) fn arguments(setting: &Setting, release: &Version) -> Vec<String> {
         // JSON lines on standard error, which is the member's log file; 3.4 writes plain text by default.
         "--logger=zap".to_owned(),
         "--log-outputs=stderr".to_owned(),
-        // The JSON gateway is not used, and it would dial the member's own client URL.
+        // Only a user's program needs the JSON gateway, and `exec` switches it on.
         "--enable-grpc-gateway=false".to_owned(),
     ];
     arguments.extend_from_slice(&setting.tls);

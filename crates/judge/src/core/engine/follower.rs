@@ -179,7 +179,7 @@ impl Follower {
                 let hits_leader = leader.is_some_and(|leader| members.contains(&leader.member));
                 self.faults.push(FaultWindow {
                     fault,
-                    name: fault_name(kind, members, *leader),
+                    name: fault_name(kind, members, actions, *leader),
                     members: members.clone(),
                     refusing_disks: refusing_disks.collect(),
                     is_pause: kind == "pause",

@@ -3,6 +3,9 @@
 //! An outage is the time from one successful request of a kind to the next. While no request of that kind is in flight or has failed, a
 //! success of the other kind ends it too: a shop that is sold out writes nothing, and is not down. No outage can be measured that is shorter
 //! than the time between two requests of the load.
+//!
+//! A user's program may be idle. Its outage begins with the first request that it sends after a success, unless a fault kept it silent for
+//! much longer than it ever is otherwise: a client that cannot connect sends nothing.
 
 use std::collections::BTreeMap;
 
@@ -38,6 +41,8 @@ struct OpenRequest {
 struct Service {
     /// Ascending.
     served: Vec<Nanos>,
+    /// From when a request was waiting, after each success. Ascending, and kept only for a program.
+    wanted: Vec<Nanos>,
     /// How many ended, with any outcome, by tick.
     ended: BTreeMap<u64, u64>,
     in_flight: u64,
@@ -64,12 +69,29 @@ impl Service {
         self.ended.range(from / TICK..=until.max(from) / TICK).map(|(_, requests)| requests).sum()
     }
 
-    /// The longest time between two moments in which nothing was served.
-    fn longest_gap(&self, from: Nanos, until: Nanos) -> Option<(Nanos, Nanos)> {
+    fn want(&mut self, at: Nanos) {
+        if self.wanted.last().is_none_or(|last| self.served.last().is_some_and(|served| last < served) && at > *last) {
+            self.wanted.push(at);
+        }
+    }
+
+    /// The times between two moments in which nothing was served.
+    fn gaps(&self, from: Nanos, until: Nanos) -> impl Iterator<Item = (Nanos, Nanos)> {
         let later = &self.served[self.served.partition_point(|at| *at <= from)..];
-        let moments = [from].into_iter().chain(later.iter().copied().take_while(|at| *at < until)).chain([until.max(from)]);
-        let longest = moments.tuple_windows().max_by_key(|(began, ended)| ended - began);
-        longest.filter(|_| self.requests(from, until) > 0)
+        [from].into_iter().chain(later.iter().copied().take_while(move |at| *at < until)).chain([until.max(from)]).tuple_windows()
+    }
+
+    /// The part of each gap in which a program was waiting.
+    fn gaps_of_program(&self, from: Nanos, until: Nanos, load: &Window, timeline: &Timeline) -> Vec<(Nanos, Nanos)> {
+        let is_disturbed = |(began, ended): &(Nanos, Nanos)| timeline.disturbed(*began, *ended, 0);
+        let usual = self.gaps(load.from, load.until).filter(|gap| !is_disturbed(gap)).map(|(began, ended)| ended - began).max();
+        let waited = |(began, ended): (Nanos, Nanos)| {
+            let was_silenced = is_disturbed(&(began, ended)) && ended < load.until && usual.is_some_and(|usual| ended - began > 2 * usual);
+            let last_served = self.served[..self.served.partition_point(|at| *at <= began)].last().copied().unwrap_or(0);
+            let wanted = self.wanted.get(self.wanted.partition_point(|at| *at < last_served)).copied().unwrap_or(ended);
+            (if was_silenced { began } else { wanted.clamp(began, ended) }, ended)
+        };
+        self.gaps(from, until).map(waited).collect()
     }
 }
 
@@ -85,6 +107,7 @@ pub(crate) struct Outages {
     /// When each request that failed was sent, and when it ended.
     failed: Vec<(Nanos, Nanos)>,
     retried: u64,
+    is_of_program: bool,
 }
 
 impl Outages {
@@ -92,6 +115,7 @@ impl Outages {
     pub(crate) fn observe(&mut self, event: &Event, timeline: &Timeline) {
         match event {
             Event::Invoke(invoke) if is_of_load(invoke.purpose) => self.invoked(invoke),
+            Event::Program(_) => self.is_of_program = true,
             Event::Return(returned) => {
                 let Some(request) = self.open.remove(&returned.id.worker) else { return };
                 self.leave(&request);
@@ -104,9 +128,14 @@ impl Outages {
     }
 
     fn invoked(&mut self, invoke: &Invoke) {
-        let access = access(&invoke.request);
+        // A program that waits for a lock waits for another one, not for etcd.
+        let access = access(&invoke.request).filter(|_| !self.is_of_program || invoke.request.queues_at().is_none());
         if let Some(access) = access {
-            self.services[access as usize].in_flight += 1;
+            let service = &mut self.services[access as usize];
+            service.in_flight += 1;
+            if self.is_of_program {
+                service.want(invoke.sent);
+            }
         }
         // A call that was dropped has no return.
         if let Some(dropped) = self.open.insert(invoke.id.worker, OpenRequest { sent: invoke.sent, access }) {
@@ -143,6 +172,9 @@ impl Outages {
         own.is_failing = !is_ok;
         if is_ok {
             own.serve(done);
+            if self.is_of_program && own.in_flight > 0 {
+                own.want(done);
+            }
             self.services.iter_mut().filter(|other| other.in_flight == 0 && !other.is_failing).for_each(|other| other.serve(done));
         }
     }
@@ -160,7 +192,14 @@ impl Outages {
         let outage = |access: Access| {
             let service = &self.services[access as usize];
             let (from, until) = if window.fault.is_some() { service.widen(window, &load) } else { (window.from, window.until) };
-            let (began, ended) = service.longest_gap(from, until.min(load.until))?;
+            let until = until.min(load.until);
+            let gaps = if self.is_of_program {
+                service.gaps_of_program(from, until, &load, timeline)
+            } else {
+                service.gaps(from, until).collect()
+            };
+            let (began, ended) =
+                gaps.into_iter().max_by_key(|(began, ended)| ended - began).filter(|_| service.requests(from, until) > 0)?;
             Some(Outage { start_seconds: timeline.seconds(began), seconds: (ended - began) as f64 / 1e9 })
         };
         let belongs = |(sent, done): &&(Nanos, Nanos)| match window.fault {

@@ -2,6 +2,7 @@
 
 mod chart;
 mod evidence;
+mod program_lanes;
 mod run;
 
 pub(crate) use chart::{Band, CLASSES, Chart, Intervals, Line, mean, nice_step};

@@ -8,6 +8,7 @@ use ticketcd_judge::core::verdict::{AnomalyGroup, EventStock, Finding, StockSeco
 use ticketcd_judge::known_defects::KnownDefect;
 
 use super::evidence::{self, Lanes};
+use super::program_lanes::ProgramLanes;
 use super::{Band, CLASSES, Chart, Intervals, Line};
 use crate::deciding::result::RunResult;
 use crate::measuring::availability::{AvailabilityResult, RequestCounts};
@@ -63,6 +64,10 @@ impl Page<'_> {
     /// A time of the result, which counts from the start of the measurement window, on the clock of the page: since the run began.
     fn since_start(&self, seconds: f64) -> f64 {
         self.result.load.began_seconds + seconds
+    }
+
+    fn program_lanes(&self) -> Option<ProgramLanes> {
+        ProgramLanes::new(self.result)
     }
 
     /// The faults, as they are marked in charts over time.
@@ -330,7 +335,8 @@ impl Page<'_> {
 }
 
 pub(super) fn fault_name(fault: &FaultResult) -> String {
-    let members = if fault.members.is_empty() { String::new() } else { format!(" ({})", fault.members.join(", ")) };
+    let hit = fault.members.iter().chain(&fault.instances).join(", ");
+    let members = if hit.is_empty() { hit } else { format!(" ({hit})") };
     format!("{}: {}{members}", fault.kind.replace('_', " "), fault.target)
 }
 

@@ -19,7 +19,7 @@ const KILLED_TIMEOUT: Duration = Duration::from_secs(30);
 const INTERVAL: Duration = Duration::from_millis(2);
 
 /// What was started for a member.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(in crate::testbed) struct ProcessTree {
     /// The process that everything is below of.
     pub(in crate::testbed) supervisor: u32,

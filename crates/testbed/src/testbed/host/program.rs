@@ -11,7 +11,7 @@ use nix::sys::signal::Signal;
 use nix::unistd::{AccessFlags, access};
 use ticketcd_history::member::ProcessExit;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
-use tokio::process::{Child, ChildStdin, ChildStdout, Command};
+use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command};
 
 use super::process_tree::ProcessTree;
 use super::supervisor::Report;
@@ -26,6 +26,29 @@ pub struct Program {
     tree: ProcessTree,
     /// None if it had ended before it was looked at.
     first: Option<Process>,
+}
+
+/// The processes of a [`Program`]. Use it only until that has exited: their ids are reused then.
+#[derive(Clone, Copy, Debug)]
+pub struct Processes(ProcessTree);
+
+impl Processes {
+    /// Those that are alive.
+    pub fn ids(self) -> Vec<u32> {
+        self.0.alive().iter().map(|process| process.pid).collect()
+    }
+
+    pub fn pause(self) {
+        self.0.signal(Signal::SIGSTOP);
+    }
+
+    pub fn resume(self) {
+        self.0.signal(Signal::SIGCONT);
+    }
+
+    pub fn kill(self) {
+        self.0.signal(Signal::SIGKILL);
+    }
 }
 
 /// Whether a program can be executed: a path as it is, a name in the directories of `PATH`.
@@ -44,16 +67,16 @@ pub fn find(program: &OsStr) -> io::Result<()> {
 }
 
 impl Program {
-    /// Starts a command with these changes to the environment; a variable without a value is removed. It has no input, and its output
-    /// goes to this process's standard error.
+    /// Starts a command with these changes to the environment; a variable without a value is removed. It has no input, and all
+    /// of its output goes to `output`.
     ///
     /// # Errors
     /// When the supervisor cannot be started.
-    pub async fn start(supervisor: &Path, command: &[OsString], variables: &[(&str, Option<String>)]) -> io::Result<Self> {
+    pub async fn start(supervisor: &Path, command: &[OsString], variables: &[(&str, Option<String>)], output: Stdio) -> io::Result<Self> {
         let mut supervised = Command::new(supervisor);
         supervised.arg0("ticketcd").args(["supervisor", "--program", "--"]).args(command);
         // Ctrl-C in the terminal is for the harness alone.
-        supervised.stdin(Stdio::piped()).stdout(Stdio::piped()).process_group(0);
+        supervised.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(output).process_group(0);
         for (name, value) in variables {
             match value {
                 Some(value) => supervised.env(name, value),
@@ -74,6 +97,15 @@ impl Program {
         self.tree.group
     }
 
+    /// Its output, if that is piped and was not taken before.
+    pub fn take_output(&mut self) -> Option<ChildStderr> {
+        self.supervisor.stderr.take()
+    }
+
+    pub fn processes(&self) -> Processes {
+        Processes(self.tree)
+    }
+
     /// Waits until all of its processes have ended, and returns how the first did. Cancel safe; it returns once.
     pub async fn exit(&mut self) -> ProcessExit {
         if let Some(Report::Ended(exit)) = self.reports.next_line().await.ok().flatten().as_deref().and_then(Report::parse) {
@@ -88,6 +120,8 @@ impl Program {
 
     /// Sends SIGTERM to its first process, and kills all of them if they have not ended within `grace`.
     pub async fn stop(&mut self, grace: Duration) -> ProcessExit {
+        // A fault may have paused it.
+        self.processes().resume();
         if let Some(first) = self.first {
             first.signal(Signal::SIGTERM);
         }

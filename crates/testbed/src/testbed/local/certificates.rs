@@ -27,23 +27,30 @@ pub(super) fn create(directory: &Path, listen: IpAddr) -> io::Result<(Vec<String
         let path = directory.join(name);
         fs::write(&path, text).map(|()| path)
     };
-    let issue = |name: &str, names: &[&str], purpose: ExtendedKeyUsagePurpose| -> io::Result<(PathBuf, PathBuf)> {
+    let issue = |name: &str, names: &[&str], purposes: &[ExtendedKeyUsagePurpose]| -> io::Result<(PathBuf, PathBuf)> {
         let mut params = params(name, names)?;
-        params.extended_key_usages = vec![purpose];
+        params.extended_key_usages = purposes.to_vec();
         let key = KeyPair::generate().map_err(io::Error::other)?;
         let certificate = params.signed_by(&key, &authority).map_err(io::Error::other)?;
         Ok((write(&format!("{name}.pem"), certificate.pem())?, write(&format!("{name}-key.pem"), key.serialize_pem())?))
     };
     let ca = write("ca.pem", authority.pem())?;
-    let (certificate, key) = issue("member", &[&NAMES[..], &[&listen.to_string()]].concat(), ExtendedKeyUsagePurpose::ServerAuth)?;
+    // A member's JSON gateway is its own client.
+    let purposes = [ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+    let (certificate, key) = issue("member", &[&NAMES[..], &[&listen.to_string()]].concat(), &purposes)?;
     let flags = vec![
         format!("--cert-file={}", certificate.display()),
         format!("--key-file={}", key.display()),
         format!("--trusted-ca-file={}", ca.display()),
         "--client-cert-auth=true".to_owned(),
     ];
-    let (certificate, key) = issue("client", &[], ExtendedKeyUsagePurpose::ClientAuth)?;
+    let (certificate, key) = issue("client", &[], &[ExtendedKeyUsagePurpose::ClientAuth])?;
     Ok((flags, Security { ca_certificate: Some(ca), certificate: Some(certificate), key: Some(key), ..Security::default() }))
+}
+
+/// The members' certificate and its key, by the certificate of the authority that issued them.
+pub fn member_identity(authority: &Path) -> (PathBuf, PathBuf) {
+    (authority.with_file_name("member.pem"), authority.with_file_name("member-key.pem"))
 }
 
 fn params(common_name: &str, names: &[&str]) -> io::Result<CertificateParams> {

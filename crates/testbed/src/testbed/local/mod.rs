@@ -16,6 +16,7 @@ use async_trait::async_trait;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::run_info::EtcdInfo;
 
+pub use self::certificates::member_identity;
 pub use super::host::disk::Disk;
 pub use super::host::{disk, scratch, supervisor};
 

@@ -1,42 +1,43 @@
 //! A user's program as the load of a run, behind the recording proxy.
 
+mod faults;
+mod instances;
+mod output;
+
 use std::ffi::OsString;
-use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
 
 use itertools::Itertools as _;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::event::{Event, Phase};
+use ticketcd_history::event::Phase;
+use ticketcd_history::fault::InstanceRole;
 use ticketcd_history::invalid::{InvalidReason, RunStep};
-use ticketcd_history::member::ProcessExit;
-use ticketcd_history::program::{ProgramChange, ProgramEvent, ProgramInfo, ProgramStop};
+use ticketcd_history::program::{ProgramInfo, ProgramStop};
 use ticketcd_history::request::Request;
 use ticketcd_history::run_info::{RunInfo, StockLayout, WorkloadKind};
 use ticketcd_history::{MemberIndex, Nanos, io_reason};
 use ticketcd_model::Keyspace;
-use ticketcd_proxy::{Options, Ports, Proxy, Values};
+use ticketcd_proxy::{Gates, Options, Ports, Proxy, Tls, TlsFiles, Values};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
+use self::faults::InstanceFaults;
+use self::instances::{Instances, Launch};
 use super::context::{HEALTH_TIMEOUT, RunContext, SEED_TIMEOUT, failed, unless_stopped};
 use super::drain_and_audit::OpenShop;
 use super::load_source::LoadSource;
 use super::setup::RunError;
-use crate::etcd::variables;
+use crate::etcd::{Security, variables};
+use crate::fault::{self, Plan};
 use crate::load::write_dataset;
 use crate::net::own_process;
 use crate::printable;
 use crate::scenario::Scenario;
-use crate::testbed::program::{self, Program};
-use crate::testbed::{Capabilities, Route};
-
-/// In the arguments of the program, this is replaced by its endpoints.
-const PLACEHOLDER: &[u8] = b"{endpoints}";
-
-/// Variables of etcdctl that are about another cluster than the run's, if they are set.
-const OF_ANOTHER_CLUSTER: [&str; 4] = ["ETCDCTL_CACERT", "ETCDCTL_CERT", "ETCDCTL_KEY", "ETCDCTL_DISCOVERY_SRV"];
+use crate::testbed::{Capabilities, Route, local, program};
 
 /// Workers that revoke the leases that the program has left.
 const REVOKING_WORKERS: usize = 16;
@@ -45,7 +46,8 @@ const REVOKING_WORKERS: usize = 16;
 pub(super) struct Exec {
     command: Vec<OsString>,
     /// Those of the proxy.
-    pub(super) ports: Ports,
+    ports: Ports,
+    pub(super) urls: Vec<String>,
 }
 
 impl Exec {
@@ -64,12 +66,10 @@ impl Exec {
             let what = "exec needs a new, empty cluster, to have its whole history";
             return Err(RunError::Refused(format!("{what}; remove cluster.snapshot and cluster.external")));
         }
-        if scenario.cluster.tls {
-            return Err(RunError::Refused("the proxy of exec cannot read requests under TLS; remove cluster.tls".to_owned()));
-        }
         let ports = Ports::bind(scenario.cluster.members);
         let ports = ports.map_err(|error| RunError::NotCarriedOut(format!("cannot bind a port for the proxy: {}", io_reason(&error))))?;
-        Ok(Self { command: command.to_vec(), ports })
+        let urls = ports.urls_with(if scenario.cluster.tls { "https" } else { "http" });
+        Ok(Self { command: command.to_vec(), ports, urls })
     }
 
     /// Describes the run as one of this program.
@@ -85,6 +85,18 @@ impl Exec {
     }
 }
 
+/// Whether the instances exist that the faults of a plan hit. `instances` is none without a program.
+pub(super) fn check_targets(plan: &Plan, instances: Option<u8>) -> Result<(), RunError> {
+    let problem = plan.of_instances().find_map(|(name, role)| match (role, instances) {
+        (_, None) => Some(format!("the fault {name} hits a program; run this scenario with `ticketcd exec`")),
+        (InstanceRole::Instance(instance), Some(count)) if instance.position >= count => {
+            Some(format!("the fault {name} hits {}, and --instances is {count}; name another target, or start more", instance.name()))
+        }
+        _ => None,
+    });
+    problem.map_or(Ok(()), |problem| Err(RunError::Refused(problem)))
+}
+
 /// The values that a run with a program records as they are.
 pub(super) fn recorded_values(scenario: &Scenario, keys: &Keyspace) -> Values {
     match (scenario.program.record_values, scenario.program_sells()) {
@@ -97,10 +109,9 @@ pub(super) fn recorded_values(scenario: &Scenario, keys: &Keyspace) -> Values {
 /// A program whose load has begun.
 pub(super) struct ProgramLoad<'context> {
     context: &'context RunContext<'context>,
-    /// The program and its proxy, until the program has ended.
-    running: Option<(Program, Proxy)>,
-    /// Set if the program exited during the warm-up.
-    exit: Option<ProcessExit>,
+    faults: Arc<InstanceFaults>,
+    /// The tasks of the instances, and their proxy, until the program has ended.
+    running: Option<(JoinSet<()>, Proxy)>,
     steady_began: Nanos,
 }
 
@@ -118,22 +129,30 @@ impl<'context> ProgramLoad<'context> {
         if context.stop.is_cancelled() {
             return Ok(None);
         }
-        let proxy = start_proxy(context, exec).await?;
+        let instances = Instances::new(launch(context, exec)?).map_err(failed(RunStep::StartProgram))?;
+        let gates = Gates::new(settings.instances.unwrap_or(1));
+        let proxy = start_proxy(context, exec, &instances, &gates).await?;
         context.enter(Phase::WarmUp).await;
-        let mut program = start_program(context, exec).await?;
-        let exit = tokio::select! {
-            exit = program.exit() => Some(exit),
-            () = proxy.await_beginning() => None,
-            () = sleep(settings.start_timeout.0) => None,
-            () = context.stop.cancelled() => None,
-        };
-        if let Some(steady_began) = proxy.began() {
-            return Ok(Some(Self { context, running: Some((program, proxy)), exit, steady_began }));
+        let mut tasks = instances.start().await.map_err(failed(RunStep::StartProgram))?;
+        tokio::select! {
+            () = all_ended(&mut tasks) => {}
+            () = proxy.await_beginning() => {}
+            () = sleep(settings.start_timeout.0) => {}
+            () = context.stop.cancelled() => {}
         }
-        end(context, program, exit, ProgramStop::RunStopped).await;
+        if let Some(steady_began) = proxy.began() {
+            let collected = context.collectors.collector_progress();
+            let faults =
+                Arc::new(InstanceFaults { instances, gates, clients: context.direct.clone(), collected, sink: context.sink.clone() });
+            return Ok(Some(Self { context, faults, running: Some((tasks, proxy)), steady_began }));
+        }
+        instances.stop(ProgramStop::RunStopped).await;
+        all_ended(&mut tasks).await;
+        let is_of_other_user = proxy.has_refused();
         proxy.stop().await;
         if !context.stop.is_cancelled() {
-            return Err(InvalidReason::ProgramIdle { key: settings.begins_with_key.clone() });
+            let idle = InvalidReason::ProgramIdle { key: settings.begins_with_key.clone() };
+            return Err(if is_of_other_user { InvalidReason::ProgramOfOtherUser } else { idle });
         }
         revoke_leases(context).await;
         Ok(None)
@@ -147,16 +166,25 @@ impl LoadSource for ProgramLoad<'_> {
         self.steady_began
     }
 
+    fn instances(&self) -> Option<Arc<dyn fault::Instances>> {
+        Some(Arc::clone(&self.faults) as _)
+    }
+
+    fn calm_after_faults(&self) -> Duration {
+        self.context.scenario.program.recovery_time.0
+    }
+
     async fn generate(&mut self, over: &CancellationToken) {
-        let Some((mut program, proxy)) = self.running.take() else { return };
-        let exit = match self.exit {
-            Some(exit) => Some(exit),
-            None => over.run_until_cancelled(program.exit()).await,
-        };
+        let Some((mut tasks, proxy)) = self.running.take() else { return };
+        over.run_until_cancelled(all_ended(&mut tasks)).await;
         // The load is over with the program's exit, however long the proxy takes to stop.
         over.cancel();
         let reason = if self.context.stop.is_cancelled() { ProgramStop::RunStopped } else { ProgramStop::LoadOver };
-        end(self.context, program, exit, reason).await;
+        self.faults.instances.stop(reason).await;
+        all_ended(&mut tasks).await;
+        if proxy.has_refused() {
+            tracing::warn!("the proxy has closed connections because they came from another user than the one who runs ticketcd");
+        }
         proxy.stop().await;
     }
 
@@ -167,59 +195,72 @@ impl LoadSource for ProgramLoad<'_> {
 }
 
 /// The proxy reaches the members as any load does: faults of client links are between it and them.
-async fn start_proxy(context: &RunContext<'_>, exec: &Exec) -> Result<Proxy, InvalidReason> {
+async fn start_proxy(
+    context: &RunContext<'_>,
+    exec: &Exec,
+    instances: &Arc<Instances>,
+    gates: &Arc<Gates>,
+) -> Result<Proxy, InvalidReason> {
     let testbed = &context.testbed;
     let mut listed = Vec::new();
     if let Some(client) = context.direct.first() {
         listed = client.member_list(HEALTH_TIMEOUT).await.map_err(failed(RunStep::Connect))?;
     }
-    let urls = exec.ports.urls();
-    if let Some(other) = listed.iter().flat_map(|member| &member.client_urls).find(|url| !urls.contains(url)) {
+    if let Some(other) = listed.iter().flat_map(|member| &member.client_urls).find(|url| !exec.urls.contains(url)) {
         return Err(failed(RunStep::StartProgram)(format!("a member advertises {other}, which leads past the proxy")));
     }
     let members = testbed.members().map(|member| testbed.access(member, Route::Load).map(|access| access.endpoint));
+    let instances = Arc::clone(instances);
     let options = Options {
         members: members.try_collect().map_err(failed(RunStep::Connect))?,
         begins_with_key: context.scenario.program.begins_with_key.as_str().into(),
         collected: Some(context.collectors.collector_progress()),
         process_of: own_process,
+        instance_of: Arc::new(move |process| instances.of_process(process)),
+        gates: Arc::clone(gates),
+        tls: tls(&security(context)?).transpose().map_err(failed(RunStep::StartProgram))?,
     };
     Proxy::start(&exec.ports, options, context.sink.clone()).map_err(failed(RunStep::StartProgram))
 }
 
-async fn start_program(context: &RunContext<'_>, exec: &Exec) -> Result<Program, InvalidReason> {
-    let endpoints = exec.ports.urls().join(",");
-    let command = exec.command.iter().map(|word| with_endpoints(word.as_bytes(), &endpoints)).collect_vec();
-    let access = context.testbed.access(MemberIndex(0), Route::Load).map_err(failed(RunStep::Connect))?;
-    let (user, password) = access.security.user.unzip();
-    let mut environment = vec![("ETCDCTL_ENDPOINTS", Some(endpoints)), (variables::USER, user), (variables::PASSWORD, password)];
-    environment.extend(OF_ANOTHER_CLUSTER.map(|name| (name, None)));
-    let program = Program::start(&context.setup.supervisor, &command, &environment).await.map_err(failed(RunStep::StartProgram))?;
-    record(context, ProgramChange::Started { process: program.id() }).await;
-    Ok(program)
+fn security(context: &RunContext<'_>) -> Result<Security, InvalidReason> {
+    Ok(context.testbed.access(MemberIndex(0), Route::Load).map_err(failed(RunStep::Connect))?.security)
 }
 
-fn with_endpoints(mut word: &[u8], endpoints: &str) -> OsString {
-    let mut replaced = Vec::new();
-    while let Some(at) = word.windows(PLACEHOLDER.len()).position(|part| part == PLACEHOLDER) {
-        replaced.extend([&word[..at], endpoints.as_bytes()].concat());
-        word = &word[at + PLACEHOLDER.len()..];
-    }
-    replaced.extend(word);
-    OsString::from_vec(replaced)
+fn tls(security: &Security) -> Option<std::io::Result<Tls>> {
+    let authority = security.ca_certificate.as_deref()?;
+    let (certificate, key) = local::member_identity(authority);
+    let client = (security.certificate.as_deref()?, security.key.as_deref()?);
+    Some(Tls::new(&TlsFiles { authority, member: (&certificate, &key), client }))
 }
 
-/// Stops the program for this reason, unless it has an `exit`, and records its end.
-async fn end(context: &RunContext<'_>, mut program: Program, exit: Option<ProcessExit>, reason: ProgramStop) {
-    let change = match exit {
-        Some(exit) => ProgramChange::Exited { exit, stopped: None },
-        None => ProgramChange::Exited { exit: program.stop(context.scenario.program.stop_timeout.0).await, stopped: Some(reason) },
-    };
-    record(context, change).await;
+/// The program gets the variables of etcdctl. Those that this cluster does not need are removed: they are about another one.
+fn launch(context: &RunContext<'_>, exec: &Exec) -> Result<Launch, InvalidReason> {
+    let endpoints = exec.urls.join(",");
+    let Security { user, ca_certificate, certificate, key, .. } = security(context)?;
+    let (user, password) = user.unzip();
+    let mut environment = vec![
+        ("ETCDCTL_ENDPOINTS", Some(endpoints.clone())),
+        (variables::USER, user),
+        (variables::PASSWORD, password),
+        ("ETCDCTL_DISCOVERY_SRV", None),
+    ];
+    let files = [("ETCDCTL_CACERT", ca_certificate), ("ETCDCTL_CERT", certificate), ("ETCDCTL_KEY", key)];
+    environment.extend(files.map(|(name, path)| (name, path.map(|path| path.display().to_string()))));
+    Ok(Launch {
+        supervisor: context.setup.supervisor.clone(),
+        command: exec.command.clone(),
+        endpoints,
+        environment,
+        settings: context.scenario.program.clone(),
+        logs: context.setup.directory.join("instances"),
+        sink: context.sink.clone(),
+    })
 }
 
-async fn record(context: &RunContext<'_>, change: ProgramChange) {
-    context.sink.record(Event::Program(ProgramEvent { at: context.sink.now(), change })).await;
+/// Cancel safe.
+async fn all_ended(tasks: &mut JoinSet<()>) {
+    while tasks.join_next().await.is_some() {}
 }
 
 /// A lease that expired during the audit would change the members while they are compared.
@@ -241,14 +282,4 @@ async fn revoke_leases(context: &RunContext<'_>) {
         });
     }
     workers.join_all().await;
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_placeholder_is_replaced_and_nothing_else() {
-        assert_eq!(with_endpoints(b"--a={endpoints};{endpoints}{other}\xff", "E").as_bytes(), b"--a=E;E{other}\xff");
-    }
 }

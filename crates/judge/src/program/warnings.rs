@@ -1,0 +1,54 @@
+//! The warnings about a program, without those that its scenario accepts.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::core::anomalies::Anomalies;
+use crate::core::anomaly_kind::AnomalyKind;
+use crate::core::check::FaultWindow;
+use crate::core::verdict::{Anomaly, AnomalyGroup};
+use ticketcd_history::Nanos;
+
+/// A kind of warning that is harmless for some keys.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Acceptance {
+    /// The kind of warning, such as `applied_twice`.
+    pub warning: String,
+    /// What all keys of the warning begin with; if it is empty, any keys.
+    #[serde(default)]
+    pub prefix: String,
+    /// Why it is harmless. Every report repeats this.
+    pub reason: String,
+}
+
+impl Acceptance {
+    fn covers(&self, kind: &AnomalyKind, keys: &[String]) -> bool {
+        let is_below = !keys.is_empty() && keys.iter().all(|key| key.starts_with(&self.prefix));
+        self.warning == kind.name && (is_below || self.prefix.is_empty())
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Warnings {
+    found: Anomalies,
+    /// Each with how many warnings it has covered.
+    accepted: Vec<(Acceptance, u64)>,
+}
+
+impl Warnings {
+    pub(super) fn accepting(accepted: &[Acceptance]) -> Self {
+        Self { found: Anomalies::new(), accepted: accepted.iter().map(|acceptance| (acceptance.clone(), 0)).collect() }
+    }
+
+    pub(super) fn add(&mut self, kind: &'static AnomalyKind, at: Nanos, warning: Anomaly) {
+        match self.accepted.iter_mut().find(|(acceptance, _)| acceptance.covers(kind, &warning.keys)) {
+            Some((_, count)) => *count += 1,
+            None => self.found.add(kind, at, warning),
+        }
+    }
+
+    pub(super) fn finish(self, faults: &[FaultWindow]) -> (Vec<AnomalyGroup>, Vec<(Acceptance, u64)>) {
+        (self.found.into_warnings(faults), self.accepted)
+    }
+}

@@ -1,0 +1,193 @@
+//! What faults do to the connections of one instance of the program, and what they need to know to choose it.
+
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use rustc_hash::FxHashMap;
+use ticketcd_history::program::Instance;
+use tokio::sync::{oneshot, watch};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use crate::journal::lock;
+
+/// A retry gets its response: one is lost in this time, at most.
+const LOSS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Leases that are remembered, at most; and how long one is after its last renewal, beyond its TTL, since an election extends it.
+const LEASES_MAX: usize = 256;
+const LEASE_GRACE: Duration = Duration::from_secs(10);
+
+/// The gates of all instances.
+#[derive(Debug)]
+pub struct Gates {
+    gates: Vec<Arc<Gate>>,
+    /// Who waits for the next write.
+    awaited_write: Mutex<Option<oneshot::Sender<Closed>>>,
+    leases: Mutex<FxHashMap<i64, GrantedLease>>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Gate {
+    instance: Instance,
+    /// How many faults keep it closed.
+    closures: watch::Sender<u32>,
+    /// Cancelled and replaced by a reset.
+    connections: Mutex<CancellationToken>,
+    /// How many faults lose its responses, when the last was lost, and how many were.
+    losing: AtomicU32,
+    last_loss: Mutex<Option<Instant>>,
+    lost: AtomicU64,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct GrantedLease {
+    pub id: i64,
+    pub instance: Instance,
+    pub ttl: Duration,
+    renewed: Instant,
+}
+
+/// No byte of an instance passes, in either direction, until this is dropped.
+#[derive(Debug)]
+pub struct Closed(Arc<Gate>);
+
+/// Responses to the writes of an instance are lost until this is dropped.
+#[derive(Debug)]
+pub struct Losing {
+    gate: Arc<Gate>,
+    before: u64,
+}
+
+impl Gates {
+    pub fn new(instances: u8) -> Arc<Self> {
+        let gate = |position| {
+            Arc::new(Gate {
+                instance: Instance { position },
+                closures: watch::Sender::new(0),
+                connections: Mutex::default(),
+                losing: AtomicU32::new(0),
+                last_loss: Mutex::default(),
+                lost: AtomicU64::new(0),
+            })
+        };
+        Arc::new(Self { gates: (0..instances.max(1)).map(gate).collect(), awaited_write: Mutex::default(), leases: Mutex::default() })
+    }
+
+    pub(crate) fn of(&self, instance: Instance) -> &Arc<Gate> {
+        &self.gates[instance.index()]
+    }
+
+    pub fn close(&self, instance: Instance) -> Closed {
+        let gate = self.of(instance);
+        gate.closures.send_modify(|closures| *closures += 1);
+        Closed(Arc::clone(gate))
+    }
+
+    /// Closes the gate of the next instance that writes a key without a lease, in front of that write. A later call supersedes this one.
+    pub async fn close_at_next_write(&self) -> Option<Closed> {
+        let (sender, closed) = oneshot::channel();
+        *lock(&self.awaited_write) = Some(sender);
+        closed.await.ok()
+    }
+
+    /// Ends the connections of an instance.
+    pub fn reset(&self, instance: Instance) {
+        std::mem::take(&mut *lock(&self.of(instance).connections)).cancel();
+    }
+
+    pub fn lose_responses(&self, instance: Instance) -> Losing {
+        let gate = Arc::clone(self.of(instance));
+        gate.losing.fetch_add(1, Ordering::Relaxed);
+        Losing { before: gate.lost.load(Ordering::Relaxed), gate }
+    }
+
+    /// The leases that may be alive.
+    pub fn leases(&self) -> Vec<GrantedLease> {
+        lock(&self.leases).values().filter(|lease| lease.may_be_alive()).copied().collect()
+    }
+
+    pub(crate) fn writes(&self, instance: Instance) {
+        if let Some(waiting) = lock(&self.awaited_write).take() {
+            // If nobody waits any more, the gate opens again.
+            let _ = waiting.send(self.close(instance));
+        }
+    }
+
+    /// etcd has granted or renewed a lease; with a TTL of 0, it is gone.
+    pub(crate) fn lease(&self, instance: Instance, id: i64, ttl: i64) {
+        let mut leases = lock(&self.leases);
+        let Ok(ttl @ 1..) = u32::try_from(ttl) else {
+            leases.remove(&id);
+            return;
+        };
+        leases.insert(id, GrantedLease { id, instance, ttl: Duration::from_secs(ttl.into()), renewed: Instant::now() });
+        if leases.len() > LEASES_MAX
+            && let Some(oldest) = leases.values().min_by_key(|lease| lease.renewed).map(|lease| lease.id)
+        {
+            leases.remove(&oldest);
+        }
+    }
+}
+
+impl GrantedLease {
+    fn may_be_alive(&self) -> bool {
+        self.renewed.elapsed() < self.ttl + LEASE_GRACE
+    }
+}
+
+impl Gate {
+    pub(crate) fn is_closed(&self) -> bool {
+        *self.closures.borrow() > 0
+    }
+
+    pub(crate) async fn opened(&self) {
+        // The sender is this gate's own.
+        let _ = self.closures.subscribe().wait_for(|closures| *closures == 0).await;
+    }
+
+    /// Cancelled by the next reset.
+    pub(crate) fn until_reset(&self) -> CancellationToken {
+        lock(&self.connections).clone()
+    }
+
+    /// Whether the response to a write is to be lost. It counts as lost then.
+    pub(crate) fn loses_response(&self) -> bool {
+        if self.losing.load(Ordering::Relaxed) == 0 {
+            return false;
+        }
+        let mut last = lock(&self.last_loss);
+        let is_due = last.is_none_or(|last| last.elapsed() >= LOSS_INTERVAL);
+        if is_due {
+            *last = Some(Instant::now());
+            self.lost.fetch_add(1, Ordering::Relaxed);
+        }
+        is_due
+    }
+}
+
+impl Closed {
+    pub fn instance(&self) -> Instance {
+        self.0.instance
+    }
+}
+
+impl Drop for Closed {
+    fn drop(&mut self) {
+        self.0.closures.send_modify(|closures| *closures -= 1);
+    }
+}
+
+impl Losing {
+    /// How many responses were lost so far.
+    pub fn lost(&self) -> u64 {
+        self.gate.lost.load(Ordering::Relaxed) - self.before
+    }
+}
+
+impl Drop for Losing {
+    fn drop(&mut self) {
+        self.gate.losing.fetch_sub(1, Ordering::Relaxed);
+    }
+}

@@ -1,0 +1,115 @@
+//! Faults of the instances of a user's program. The run that has the program carries them out: see [`Instances`].
+
+use std::fmt::Debug;
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use ticketcd_history::fault::{InstanceOperation, InstanceRole};
+use ticketcd_history::program::Instance;
+
+use super::{Aim, Facts, Fault, FaultExecutor, Injected, Injection, Pending, ResolvedTarget, Scope};
+use crate::settings::problem::Checked;
+use crate::settings::units::Span;
+
+/// The instances of a program, as faults reach them.
+pub trait Instances: Debug + Send + Sync {
+    /// `draw` decides where the target leaves a choice.
+    fn inject(&self, operation: InstanceOperation, on: OnInstances, draw: u64) -> Pending<'_, Injection>;
+}
+
+/// Which instances of the program a fault hits, and for how long.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(inline)]
+pub struct OnInstances {
+    /// `"holder"`, `"any"`, `"all"`, or one such as `"i2"`. The holder is the one with the most locks, elections and leased keys.
+    #[schemars(with = "String", regex(pattern = r"^(holder|any|all|i[1-9][0-9]*)$"))]
+    pub target: InstanceTarget,
+    /// How long.
+    #[serde(rename = "for")]
+    pub lasts: Span,
+    /// Whether it lasts longer by the TTL of the instances' leases, so that they expire. Leases of more than 90 s do not count.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub plus_lease_ttl: bool,
+}
+
+impl OnInstances {
+    pub const LEASE_TTL_MAX: Duration = Duration::from_secs(90);
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct InstanceTarget(pub InstanceRole);
+
+#[derive(Debug, thiserror::Error)]
+#[error("{0:?} is no instance: write \"holder\", \"any\", \"all\", or one such as \"i2\"")]
+pub struct UnknownInstance(String);
+
+impl TryFrom<String> for InstanceTarget {
+    type Error = UnknownInstance;
+
+    fn try_from(text: String) -> Result<Self, UnknownInstance> {
+        let numbered = || Some(Instance { position: text.strip_prefix('i')?.parse::<u8>().ok()?.checked_sub(1)? });
+        let role = match text.as_str() {
+            "holder" => Some(InstanceRole::Holder),
+            "any" => Some(InstanceRole::Any),
+            "all" => Some(InstanceRole::All),
+            _ => numbered().map(InstanceRole::Instance),
+        };
+        role.map(Self).ok_or(UnknownInstance(text))
+    }
+}
+
+impl From<InstanceTarget> for String {
+    fn from(target: InstanceTarget) -> Self {
+        match target.0 {
+            InstanceRole::Holder => "holder".to_owned(),
+            InstanceRole::Any => "any".to_owned(),
+            InstanceRole::All => "all".to_owned(),
+            InstanceRole::Instance(instance) => instance.name(),
+        }
+    }
+}
+
+/// Declares faults that differ only in their operation.
+macro_rules! instance_faults {
+    ($($(#[doc = $doc:literal])* $fault:ident => $operation:ident,)*) => {$(
+        $(#[doc = $doc])*
+        #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+        #[serde(transparent)]
+        pub struct $fault(pub OnInstances);
+
+        impl Fault for $fault {
+            fn check(&self, scope: &Scope<'_>) -> Checked {
+                scope.lasts(self.0.lasts)
+            }
+
+            fn facts(&self) -> Facts<'_> {
+                Facts { aim: Aim::Instances(self.0.target.0), lasts: self.0.lasts.0, needs: &[] }
+            }
+
+            fn inject(&self, executor: FaultExecutor, _: ResolvedTarget) -> Pending<'_, Injected> {
+                Box::pin(inject(executor, InstanceOperation::$operation, self.0))
+            }
+        }
+    )*};
+}
+
+instance_faults! {
+    /// SIGSTOP to all processes of an instance of the program, and SIGCONT later.
+    PauseInstance => Pause,
+    /// SIGKILL to all processes of an instance of the program, and a start later.
+    KillInstance => Kill,
+    /// The traffic of an instance of the program is held back. The holder is cut off in front of its next write, which arrives late.
+    CutInstance => CutOff,
+    /// Once a second, etcd applies a write of an instance of the program, and the connection ends before the response.
+    LoseResponses => LoseResponses,
+    /// An instance of the program is disconnected, and the revisions that its watches would resume from are compacted.
+    BreakWatches => BreakWatches,
+}
+
+async fn inject(executor: FaultExecutor, operation: InstanceOperation, on: OnInstances) -> Injected {
+    let instances = executor.instances.as_ref().ok_or_else(Vec::new)?;
+    Ok(instances.inject(operation, on, executor.seed.wrapping_add(executor.fault.into())).await)
+}

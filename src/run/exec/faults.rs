@@ -1,0 +1,225 @@
+//! Carries out the faults of instances: chooses the target, and acts on its processes or on its gate in the proxy.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use itertools::Itertools as _;
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::fault::{FaultAction, FaultEffect, InstanceOperation, InstanceRole};
+use ticketcd_history::program::{Instance, queue_of};
+use ticketcd_history::request::{Answer, AnswerBody, Delete, Range, Request, Sort, SortOrder, SortTarget, prefix_end};
+use ticketcd_history::{Blob, MemberIndex, Revision};
+use ticketcd_proxy::{Closed, Gates, Losing};
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::instances::Instances;
+use crate::etcd::{Client, CollectorProgress, RecordingClient};
+use crate::fault::{self, Healing, Injection, OnInstances, Pending};
+use crate::record::Sink;
+use crate::shop::put;
+use crate::testbed::program::Processes;
+
+/// How long a fault waits for an instance to hold something, and then for a write of that one.
+const HOLDER_WAIT: Duration = Duration::from_secs(5);
+const WRITE_WAIT: Duration = Duration::from_secs(2);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Put and deleted, so that there is a revision to compact at that no watch of the program has reached.
+const FILLER_KEY: &str = "ticketcd/break-watches";
+
+#[derive(Clone)]
+pub(super) struct InstanceFaults {
+    pub(super) instances: Arc<Instances>,
+    pub(super) gates: Arc<Gates>,
+    /// Past the proxy, one for each member.
+    pub(super) clients: Vec<Client>,
+    pub(super) collected: CollectorProgress,
+    pub(super) sink: Sink,
+}
+
+impl fmt::Debug for InstanceFaults {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("InstanceFaults").finish_non_exhaustive()
+    }
+}
+
+/// What a fault has to undo for one instance.
+enum Undo {
+    Resume(Instance),
+    Revive(Instance),
+    Open(Closed),
+    Deliver(Losing),
+}
+
+impl fault::Instances for InstanceFaults {
+    fn inject(&self, operation: InstanceOperation, on: OnInstances, draw: u64) -> Pending<'_, Injection> {
+        Box::pin(async move {
+            let (targets, closed) = self.choose(on.target.0, operation, draw).await;
+            let mut undo = Vec::new();
+            for instance in &targets {
+                undo.push(self.apply(operation, *instance).await);
+            }
+            drop(closed);
+            let leases = self.gates.leases().into_iter().filter(|lease| on.plus_lease_ttl && targets.contains(&lease.instance));
+            let extension = leases.map(|lease| lease.ttl).filter(|ttl| *ttl <= OnInstances::LEASE_TTL_MAX).max().unwrap_or_default();
+            let actions = |operation| targets.iter().map(|instance| FaultAction::Instance { instance: *instance, operation }).collect();
+            let heal = Box::pin(self.clone().heal(operation, undo, actions(InstanceOperation::Restore)));
+            Injection { extension, ..Injection::new(Vec::new(), actions(operation), Vec::new(), heal) }
+        })
+    }
+}
+
+impl InstanceFaults {
+    /// The instances to hit, and the gate of one that is already cut off in front of a write. Without a holder, it is any.
+    async fn choose(&self, role: InstanceRole, operation: InstanceOperation, draw: u64) -> (Vec<Instance>, Option<Closed>) {
+        let mut candidates = Vec::new();
+        match role {
+            InstanceRole::All => return (self.instances.all().collect(), None),
+            InstanceRole::Instance(instance) => return (vec![instance], None),
+            InstanceRole::Holder => {
+                let holders = timeout_at(Instant::now() + HOLDER_WAIT, self.await_holders()).await.unwrap_or_default();
+                let is_cut = operation == InstanceOperation::CutOff && !holders.is_empty();
+                if is_cut && let Ok(Some(closed)) = timeout_at(Instant::now() + WRITE_WAIT, self.cut_writing_holder()).await {
+                    return (vec![closed.instance()], Some(closed));
+                }
+                let now = if is_cut { self.holders().await } else { Vec::new() };
+                candidates = if now.is_empty() { holders } else { now };
+            }
+            InstanceRole::Any => {}
+        }
+        if candidates.is_empty() {
+            candidates = self.instances.all().collect();
+        }
+        (vec![candidates[(draw % candidates.len() as u64) as usize]], None)
+    }
+
+    async fn await_holders(&self) -> Vec<Instance> {
+        loop {
+            let holders = self.holders().await;
+            if !holders.is_empty() {
+                return holders;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// A write of another instance waits only while the holders are looked up.
+    async fn cut_writing_holder(&self) -> Option<Closed> {
+        loop {
+            let closed = self.gates.close_at_next_write().await?;
+            if self.holders().await.contains(&closed.instance()) {
+                return Some(closed);
+            }
+        }
+    }
+
+    /// The instances with the most leased keys, not counting those that wait in the queue of a lock or an election.
+    async fn holders(&self) -> Vec<Instance> {
+        let mut held: BTreeMap<Instance, usize> = BTreeMap::new();
+        for lease in self.gates.leases().into_iter().filter(|lease| lease.ttl <= OnInstances::LEASE_TTL_MAX) {
+            let Some(AnswerBody::LeaseTimeToLive { keys, .. }) = self.ask(Request::LeaseTimeToLive { id: lease.id, keys: true }).await
+            else {
+                continue;
+            };
+            for key in keys {
+                if !self.is_waiting(&key, lease.id).await {
+                    *held.entry(lease.instance).or_default() += 1;
+                }
+            }
+        }
+        held.into_iter().max_set_by_key(|(_, keys)| *keys).into_iter().map(|(instance, _)| instance).collect()
+    }
+
+    async fn is_waiting(&self, key: &Blob, lease: i64) -> bool {
+        let Some(queue) = queue_of(key.as_bytes(), lease) else { return false };
+        let sort = Sort { order: SortOrder::Ascend, target: SortTarget::CreateRevision };
+        let oldest =
+            Range { key: queue.to_vec().into(), range_end: prefix_end(queue), limit: 1, keys_only: true, sort, ..Range::default() };
+        !matches!(self.ask(Request::Range(oldest)).await, Some(AnswerBody::Range(found)) if found.kvs.iter().any(|kv| kv.key == *key))
+    }
+
+    /// A read, from the first member that responds.
+    async fn ask(&self, request: Request) -> Option<AnswerBody> {
+        for client in &self.clients {
+            if let CallOutcome::Ok(answer) = client.call(&request, REQUEST_TIMEOUT).await {
+                return Some(answer.body);
+            }
+        }
+        None
+    }
+
+    async fn apply(&self, operation: InstanceOperation, instance: Instance) -> Undo {
+        match operation {
+            InstanceOperation::Pause => {
+                self.instances.processes(instance).await.into_iter().for_each(Processes::pause);
+                Undo::Resume(instance)
+            }
+            InstanceOperation::Kill => {
+                self.instances.kill(instance).await;
+                Undo::Revive(instance)
+            }
+            InstanceOperation::LoseResponses => Undo::Deliver(self.gates.lose_responses(instance)),
+            InstanceOperation::BreakWatches => {
+                let closed = self.gates.close(instance);
+                self.gates.reset(instance);
+                Undo::Open(closed)
+            }
+            InstanceOperation::CutOff | InstanceOperation::Restore => Undo::Open(self.gates.close(instance)),
+        }
+    }
+
+    async fn heal(self, operation: InstanceOperation, undo: Vec<Undo>, actions: Vec<FaultAction>) -> Healing {
+        let mut effects = Vec::new();
+        if operation == InstanceOperation::BreakWatches {
+            effects.extend(self.compact().await.map(|revision| FaultEffect::Compacted { revision }));
+        }
+        let mut responses = 0;
+        for step in undo {
+            match step {
+                Undo::Resume(instance) => self.instances.processes(instance).await.into_iter().for_each(Processes::resume),
+                Undo::Revive(instance) => self.instances.revive(instance),
+                Undo::Open(closed) => drop(closed),
+                Undo::Deliver(losing) => responses += losing.lost(),
+            }
+        }
+        effects.extend((responses > 0).then_some(FaultEffect::ResponsesLost { responses }));
+        Healing { actions, effects }
+    }
+
+    /// Compacts behind everything that the program has seen, by the first member that does it.
+    async fn compact(&self) -> Option<Revision> {
+        let mut caller = RecordingClient::new(self.clients.clone(), MemberIndex(0), REQUEST_TIMEOUT, self.sink.clone());
+        let mut compacted = None;
+        for _ in &self.clients {
+            compacted = self.compact_by(&mut caller).await;
+            if compacted.is_some() {
+                break;
+            }
+            caller.rotate();
+        }
+        caller.close().await;
+        compacted
+    }
+
+    async fn compact_by(&self, caller: &mut RecordingClient) -> Option<Revision> {
+        let mut call = async |request| match caller.call(Purpose::Housekeeping, &[], request).await {
+            CallOutcome::Ok(Answer { revision, .. }) => Some(revision),
+            _ => None,
+        };
+        call(Request::Put(put(FILLER_KEY.into(), Blob::default()))).await?;
+        let revision = call(Request::Delete(Delete { key: FILLER_KEY.into(), ..Delete::default() })).await?;
+        // What is compacted before a collector has it would be missing in the evidence.
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
+        while self.collected.of_each().iter().any(|collected| *collected < revision) && Instant::now() < deadline {
+            sleep(POLL_INTERVAL).await;
+        }
+        call(Request::compact(revision)).await?;
+        self.collected.note_compaction(revision);
+        Some(revision)
+    }
+}

@@ -1,0 +1,258 @@
+//! The instances of a program: each is started, kept running, and stopped. A program without `--instances` is one without a name.
+
+use std::collections::HashMap;
+use std::ffi::OsString;
+use std::io;
+use std::net::{Ipv4Addr, TcpListener};
+use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
+use std::path::PathBuf;
+use std::process::Stdio;
+use std::sync::Arc;
+use std::time::Duration;
+
+use itertools::Itertools as _;
+use ticketcd_history::event::{Event, Invalid};
+use ticketcd_history::invalid::RunStep;
+use ticketcd_history::member::ProcessExit;
+use ticketcd_history::program::{Instance, ProgramChange, ProgramEvent, ProgramStop};
+use tokio::sync::{Mutex, watch};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use super::output::Output;
+use crate::record::Sink;
+use crate::run::context::failed;
+use crate::scenario::types;
+use crate::testbed::program::{Processes, Program};
+
+/// The free ports of an instance: the placeholder and the variable of each.
+const PORTS: [(&str, &str); 3] = [("{port}", "TICKETCD_PORT"), ("{port2}", "TICKETCD_PORT2"), ("{port3}", "TICKETCD_PORT3")];
+
+/// The pause before an instance that has exited is started again.
+const RESTART_DELAY: Duration = Duration::from_secs(1);
+
+/// What every instance is started with.
+#[derive(Debug)]
+pub(super) struct Launch {
+    pub(super) supervisor: PathBuf,
+    pub(super) command: Vec<OsString>,
+    pub(super) endpoints: String,
+    /// A variable without a value is removed.
+    pub(super) environment: Vec<(&'static str, Option<String>)>,
+    pub(super) settings: types::Program,
+    /// The directory of the instances' logs.
+    pub(super) logs: PathBuf,
+    pub(super) sink: Sink,
+}
+
+#[derive(Debug)]
+pub(super) struct Instances {
+    launch: Launch,
+    slots: Vec<Slot>,
+    /// The instance of each process that has been looked up: that takes a list of all processes.
+    known: Mutex<HashMap<u32, Instance>>,
+    /// Set once, to stop all of them.
+    stop: watch::Sender<Option<ProgramStop>>,
+}
+
+#[derive(Debug)]
+struct Slot {
+    ports: Vec<u16>,
+    /// None while it does not run. It is locked during a start, so that no process is looked up before it is known.
+    processes: Mutex<Option<Processes>>,
+    /// How many faults keep it down.
+    kills: watch::Sender<u32>,
+}
+
+impl Instances {
+    /// # Errors
+    /// When there are no free ports.
+    pub(super) fn new(launch: Launch) -> io::Result<Arc<Self>> {
+        let count = usize::from(launch.settings.instances.unwrap_or(1));
+        // All are bound at once, so that they differ.
+        let listeners: Vec<_> = (0..count * PORTS.len()).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).try_collect()?;
+        let ports: Vec<_> = listeners.iter().map(|listener| listener.local_addr().map(|address| address.port())).try_collect()?;
+        let slot = |ports: &[u16]| Slot { ports: ports.to_vec(), processes: Mutex::default(), kills: watch::Sender::new(0) };
+        Ok(Arc::new(Self {
+            launch,
+            slots: ports.chunks(PORTS.len()).map(slot).collect(),
+            known: Mutex::default(),
+            stop: watch::Sender::new(None),
+        }))
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = Instance> + use<> {
+        (0..self.launch.settings.instances.unwrap_or(1)).map(|position| Instance { position })
+    }
+
+    fn is_named(&self) -> bool {
+        self.launch.settings.instances.is_some()
+    }
+
+    /// Starts them. Each task ends when its instance has ended for good; dropping it kills the instance.
+    ///
+    /// # Errors
+    /// When one cannot be started.
+    pub(super) async fn start(self: &Arc<Self>) -> io::Result<JoinSet<()>> {
+        let mut tasks = JoinSet::new();
+        for instance in self.all() {
+            let output = self.is_named().then(|| Output::create(&self.launch.logs, instance)).transpose()?;
+            let program = self.start_one(instance).await?;
+            tasks.spawn(Arc::clone(self).keep(instance, program, output));
+        }
+        Ok(tasks)
+    }
+
+    /// Sends SIGTERM to all that run. At the regular end of the load, that records which processes have lived to see it.
+    pub(super) async fn stop(&self, reason: ProgramStop) {
+        if reason == ProgramStop::LoadOver {
+            let mut processes = Vec::new();
+            for instance in self.all() {
+                processes.extend(self.processes(instance).await.into_iter().flat_map(Processes::ids));
+            }
+            self.record(ProgramChange::Running { processes }).await;
+        }
+        self.stop.send_replace(Some(reason));
+    }
+
+    pub(super) async fn processes(&self, instance: Instance) -> Option<Processes> {
+        *self.slots[instance.index()].processes.lock().await
+    }
+
+    /// The named instance that has a process. It blocks.
+    pub(super) fn of_process(&self, process: u32) -> Option<Instance> {
+        if let Some(instance) = self.known.blocking_lock().get(&process) {
+            return Some(*instance);
+        }
+        let has_it = |instance: &Instance| {
+            let processes = *self.slots[instance.index()].processes.blocking_lock();
+            processes.is_some_and(|all| all.ids().contains(&process))
+        };
+        let instance = self.all().filter(|_| self.is_named()).find(has_it)?;
+        self.known.blocking_lock().insert(process, instance);
+        Some(instance)
+    }
+
+    /// Kills an instance, and keeps it down until [`Self::revive`].
+    pub(super) async fn kill(&self, instance: Instance) {
+        self.slots[instance.index()].kills.send_modify(|kills| *kills += 1);
+        self.processes(instance).await.into_iter().for_each(Processes::kill);
+    }
+
+    pub(super) fn revive(&self, instance: Instance) {
+        self.slots[instance.index()].kills.send_modify(|kills| *kills -= 1);
+    }
+
+    async fn start_one(&self, instance: Instance) -> io::Result<Program> {
+        let slot = &self.slots[instance.index()];
+        let mut placeholders = vec![("{endpoints}", self.launch.endpoints.clone())];
+        let mut environment = self.launch.environment.clone();
+        if self.is_named() {
+            let numbers = slot
+                .ports
+                .iter()
+                .map(u16::to_string)
+                .zip(PORTS)
+                .chain([((instance.index() + 1).to_string(), ("{instance}", "TICKETCD_INSTANCE"))]);
+            for (number, (placeholder, variable)) in numbers {
+                placeholders.push((placeholder, number.clone()));
+                environment.push((variable, Some(number)));
+            }
+            environment.push(("TICKETCD_INSTANCES", Some(self.slots.len().to_string())));
+        }
+        let command = self.launch.command.iter().map(|word| filled_in(word.as_bytes(), &placeholders)).collect_vec();
+        let output = if self.is_named() { Stdio::piped() } else { Stdio::inherit() };
+        let mut processes = slot.processes.lock().await;
+        let program = Program::start(&self.launch.supervisor, &command, &environment, output).await?;
+        *processes = Some(program.processes());
+        drop(processes);
+        self.record(ProgramChange::Started { process: program.id() }).await;
+        Ok(program)
+    }
+
+    async fn keep(self: Arc<Self>, instance: Instance, mut program: Program, mut output: Option<Output>) {
+        while self.run(instance, program, output.as_mut()).await {
+            match self.start_one(instance).await {
+                Ok(started) => program = started,
+                Err(error) => {
+                    let sink = &self.launch.sink;
+                    return sink.record(Event::Invalid(Invalid { at: sink.now(), reason: failed(RunStep::StartProgram)(error) })).await;
+                }
+            }
+        }
+    }
+
+    /// Follows an instance to its end. Returns whether it is to be started again, when that is due.
+    async fn run(&self, instance: Instance, mut program: Program, output: Option<&mut Output>) -> bool {
+        let slot = &self.slots[instance.index()];
+        let mut kills = slot.kills.subscribe();
+        let pipe = program.take_output();
+        let copying = async {
+            if let Some((output, pipe)) = output.zip(pipe) {
+                output.copy(pipe).await;
+            }
+        };
+        let ending = async {
+            let ended = tokio::select! {
+                exit = program.exit() => (exit, None),
+                reason = self.stopped() => (program.stop(self.launch.settings.stop_timeout.0).await, Some(reason)),
+            };
+            *slot.processes.lock().await = None;
+            ended
+        };
+        let ((exit, stopped), ()) = tokio::join!(ending, copying);
+        // The sender is this slot's own.
+        let was_killed = kills.has_changed().unwrap_or(false);
+        if !was_killed {
+            self.record_exit(instance, exit, stopped).await;
+        }
+        let due = async { if was_killed { drop(kills.wait_for(|kills| *kills == 0).await) } else { sleep(RESTART_DELAY).await } };
+        (was_killed || self.launch.settings.restart)
+            && tokio::select! {
+                biased;
+                _ = self.stopped() => false,
+                () = due => true,
+            }
+    }
+
+    async fn stopped(&self) -> ProgramStop {
+        // The sender is this one's own.
+        self.stop.subscribe().wait_for(Option::is_some).await.ok().and_then(|reason| *reason).unwrap_or(ProgramStop::RunStopped)
+    }
+
+    async fn record_exit(&self, instance: Instance, exit: ProcessExit, stopped: Option<ProgramStop>) {
+        let change = if self.is_named() {
+            ProgramChange::InstanceExited { instance, exit, stopped }
+        } else {
+            ProgramChange::Exited { exit, stopped }
+        };
+        self.record(change).await;
+    }
+
+    async fn record(&self, change: ProgramChange) {
+        let sink = &self.launch.sink;
+        sink.record(Event::Program(ProgramEvent { at: sink.now(), change })).await;
+    }
+}
+
+fn filled_in(mut word: &[u8], placeholders: &[(&str, String)]) -> OsString {
+    let mut filled = Vec::new();
+    while !word.is_empty() {
+        let placeholder = placeholders.iter().find(|(placeholder, _)| word.starts_with(placeholder.as_bytes()));
+        let (length, text) = placeholder.map_or((1, &word[..1]), |(placeholder, value)| (placeholder.len(), value.as_bytes()));
+        filled.extend(text);
+        word = &word[length..];
+    }
+    OsString::from_vec(filled)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_placeholder_is_replaced_and_nothing_else() {
+        let placeholders = [("{endpoints}", "E".to_owned()), ("{port}", "{endpoints}".to_owned())];
+        assert_eq!(filled_in(b"--a={endpoints};{port}{other}\xff", &placeholders).as_bytes(), b"--a=E;{endpoints}{other}\xff");
+    }
+}

@@ -1,0 +1,70 @@
+//! `--instances`: copies of a program, the faults that hit them, and the bugs that the default scenario brings out.
+
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+
+use ticketcd_history::event::Event;
+use ticketcd_history::request::Request;
+
+use super::{CALM, Ended, Run};
+use crate::support::{Prerequisite, go_build_in, require};
+
+/// Runs `docs/examples/service-go`.
+fn service(arguments: &[&str], roles: &[&str]) -> Option<Ended> {
+    static BUILT: OnceLock<PathBuf> = OnceLock::new();
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/examples/service-go");
+    let program = require(Prerequisite::Go).then(|| BUILT.get_or_init(|| go_build_in(&source, ".", "service-go")).to_str().unwrap())?;
+    Some(Run::start(&[&["--instances", "3", "--fail-on-warnings"], arguments].concat(), &[&[program], roles].concat()).wait())
+}
+
+#[test]
+fn the_default_scenario_brings_out_a_stale_leader_a_lost_registration_and_a_lost_watch() {
+    let Some(ended) = service(&[], &["-buggy", "leader", "registration", "cache"]) else { return };
+    assert_eq!(ended.code, Some(7));
+    assert_eq!(ended.warnings(), ["registration_lost", "stale_holder", "watch_lost"]);
+    assert_eq!(ended.program().lanes.iter().map(|lane| lane.name.as_str()).collect::<Vec<_>>(), ["i1", "i2", "i3"]);
+    assert!(ended.run.read("run/report.html").contains("holds /election/"));
+}
+
+#[test]
+fn the_corrected_service_gets_no_warning() {
+    let Some(ended) = service(&[], &["leader", "mutex", "registration", "cache"]) else { return };
+    assert_eq!((ended.code, ended.warnings()), (Some(0), Vec::new()));
+}
+
+#[test]
+fn the_holder_of_a_lock_is_cut_off_in_front_of_its_write_paused_and_killed() {
+    let faults = r#"fault=[
+        {at="2s",inject.cut_instance={target="holder",for="3s",plus_lease_ttl=true}},
+        {at="1s",after_previous=true,inject.pause_instance={target="i1",for="500ms"}},
+        {at="0s",after_previous=true,inject.kill_instance={target="i2",for="500ms"}},
+    ]"#;
+    let accept = r#"program.accept=[{warning="lost_update",prefix="/counter",reason="It follows from the stale holder."}]"#;
+    let Some(ended) = service(&["--set", faults, "--set", accept, "--set", "program.recovery_time=2s"], &["-buggy", "mutex"]) else {
+        return;
+    };
+    assert_eq!(ended.warnings(), ["stale_holder"]);
+    assert!(ended.summary.contains("lost update under /counter: It follows from the stale holder"));
+    assert_eq!(ended.result.faults[2].instances, ["i2"]);
+    assert!(ended.program().instances.iter().map(|instance| instance.exit.stopped && !instance.exit.failed).eq([true; 3]));
+}
+
+#[test]
+fn each_instance_has_its_number_its_ports_and_its_log_and_reaches_the_gateway_over_tls() {
+    let script = r#"echo "I am {instance} of $TICKETCD_INSTANCES on {port} $TICKETCD_PORT2"
+        put() { curl -sf --noproxy '*' --cacert "$ETCDCTL_CACERT" "$@" "$ETCDCTL_ENDPOINTS/v3/kv/put" -d '{"key":"YQ=="}' >/dev/null; }
+        put && exit 9
+        put --cert "$ETCDCTL_CERT" --key "$ETCDCTL_KEY" && exit $(({instance} - 1))"#;
+    let arguments = [&CALM[..], &["--set", "cluster.tls=true", "--instances", "2"]].concat();
+    let ended = Run::start(&arguments, &["sh", "-c", script]).wait();
+    assert_eq!(ended.code, Some(7));
+    assert!(ended.summary.contains("sh (i1) ended by itself: exit code 0; sh (i2) ended by itself: exit code 1"));
+    assert_eq!(
+        ended.events().filter(|event| matches!(event, Event::Invoke(invoke) if matches!(invoke.request, Request::Put(_)))).count(),
+        2
+    );
+    let logs = ["i1", "i2"].map(|name| ended.run.read(&format!("run/instances/{name}.log")));
+    assert!(logs[1].starts_with("I am 2 of 2 on ") && ended.run.read("stderr").contains(&format!("i2 | {}", logs[1])));
+    let ports: std::collections::BTreeSet<&str> = logs.iter().flat_map(|log| log.split_whitespace().skip(6)).collect();
+    assert_eq!(ports.len(), 4);
+}
