@@ -71,7 +71,11 @@ fn every_kind_of_request_and_compactions_from_several_drivers_pass() {
     assert_eq!(result["verdict"], "pass", "{}", result["reasons"]);
     // `RangeStream` came with etcd 3.7.
     let has_range_stream = crate::support::etcd().version.minor >= 7;
-    let not_exercised: &[&str] = if has_range_stream { &["ticket_sale", "locks"] } else { &["ticket_sale", "range_stream", "locks"] };
+    let not_exercised: &[&str] = if has_range_stream {
+        &["ticket_sale", "locks", "elections", "permissions", "alarms"]
+    } else {
+        &["ticket_sale", "range_stream", "locks", "elections", "permissions", "alarms"]
+    };
     assert_eq!(result["coverage"]["not_exercised"], serde_json::json!(not_exercised));
 }
 

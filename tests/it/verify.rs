@@ -81,7 +81,8 @@ async fn an_existing_cluster_gets_no_fault_and_keeps_no_key() {
 fn a_release_with_published_bypasses_fails_the_authorization_check_and_they_are_named() {
     let directory = tempfile::tempdir().unwrap();
     let at = directory.path();
-    let settings = ["--set", "fault=[]", "--set", "load.duration=4s", "--set", "load.workload.auth.raises_alarms=false"];
+    let settings = ["fault=[]", "load.duration=4s", "load.workload.auth.raises_alarms=false", r#"cluster.flags=["--bcrypt-cost=4"]"#];
+    let settings = settings.map(|setting| ["--set", setting]).concat();
     let output = ticketcd(at, &[&["run", "verify-auth", "--etcd", "3.5.1", "--out", "out"][..], &settings].concat());
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     let result = fs::read_to_string(at.join("out/result.json")).unwrap();

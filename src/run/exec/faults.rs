@@ -13,7 +13,7 @@ use ticketcd_history::program::{Instance, queue_of};
 use ticketcd_history::request::{Answer, AnswerBody, Delete, Range, Request, Sort, SortOrder, SortTarget, prefix_end};
 use ticketcd_history::{Blob, MemberIndex, Revision};
 use ticketcd_proxy::{Closed, Gates, Losing};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::instances::Instances;
 use crate::etcd::{Client, CollectorProgress, RecordingClient};
@@ -75,27 +75,26 @@ impl fault::Instances for InstanceFaults {
 }
 
 impl InstanceFaults {
-    /// The instances to hit, and the gate of one that is already cut off in front of a write. Without a holder, it is any.
+    /// The instances to hit, and the gate of one that is already cut off in front of a write. Without a holder, it is any that runs.
     async fn choose(&self, role: InstanceRole, operation: InstanceOperation, draw: u64) -> (Vec<Instance>, Option<Closed>) {
-        let mut candidates = Vec::new();
-        match role {
+        let holders = match role {
             InstanceRole::All => return (self.instances.all().collect(), None),
             InstanceRole::Instance(instance) => return (vec![instance], None),
+            InstanceRole::Any => Vec::new(),
             InstanceRole::Holder => {
-                let holders = timeout_at(Instant::now() + HOLDER_WAIT, self.await_holders()).await.unwrap_or_default();
-                let is_cut = operation == InstanceOperation::CutOff && !holders.is_empty();
-                if is_cut && let Ok(Some(closed)) = timeout_at(Instant::now() + WRITE_WAIT, self.cut_writing_holder()).await {
-                    return (vec![closed.instance()], Some(closed));
+                let mut holders = timeout(HOLDER_WAIT, self.await_holders()).await.unwrap_or_default();
+                if operation == InstanceOperation::CutOff && !holders.is_empty() {
+                    if let Ok(Some(closed)) = timeout(WRITE_WAIT, self.cut_writing_holder()).await {
+                        return (vec![closed.instance()], Some(closed));
+                    }
+                    holders = timeout(HOLDER_WAIT, self.await_holders()).await.unwrap_or(holders);
                 }
-                let now = if is_cut { self.holders().await } else { Vec::new() };
-                candidates = if now.is_empty() { holders } else { now };
+                holders
             }
-            InstanceRole::Any => {}
-        }
-        if candidates.is_empty() {
-            candidates = self.instances.all().collect();
-        }
-        (vec![candidates[(draw % candidates.len() as u64) as usize]], None)
+        };
+        let candidates = if holders.is_empty() { self.instances.running().await } else { holders };
+        let drawn = draw.checked_rem(candidates.len() as u64).map(|position| candidates[position as usize]);
+        (vec![drawn.unwrap_or_default()], None)
     }
 
     async fn await_holders(&self) -> Vec<Instance> {

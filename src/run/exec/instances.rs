@@ -18,6 +18,7 @@ use ticketcd_history::program::{Instance, ProgramChange, ProgramEvent, ProgramSt
 use tokio::sync::{Mutex, watch};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
 
 use super::output::Output;
 use crate::record::Sink;
@@ -30,6 +31,9 @@ const PORTS: [(&str, &str); 3] = [("{port}", "TICKETCD_PORT"), ("{port2}", "TICK
 
 /// The pause before an instance that has exited is started again.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
+
+/// How long the output of an instance is read after its end: it may have given the pipe to a process that is not its own.
+const OUTPUT_GRACE: Duration = Duration::from_secs(2);
 
 /// What every instance is started with.
 #[derive(Debug)]
@@ -115,6 +119,14 @@ impl Instances {
         self.stop.send_replace(Some(reason));
     }
 
+    pub(super) async fn running(&self) -> Vec<Instance> {
+        let mut running = Vec::new();
+        for instance in self.all() {
+            running.extend(self.processes(instance).await.map(|_| instance));
+        }
+        running
+    }
+
     pub(super) async fn processes(&self, instance: Instance) -> Option<Processes> {
         *self.slots[instance.index()].processes.lock().await
     }
@@ -187,9 +199,12 @@ impl Instances {
         let slot = &self.slots[instance.index()];
         let mut kills = slot.kills.subscribe();
         let pipe = program.take_output();
+        let has_ended = CancellationToken::new();
         let copying = async {
-            if let Some((output, pipe)) = output.zip(pipe) {
-                output.copy(pipe).await;
+            let Some((output, pipe)) = output.zip(pipe) else { return };
+            tokio::select! {
+                () = output.copy(pipe) => {}
+                () = async { has_ended.cancelled().await; sleep(OUTPUT_GRACE).await } => {}
             }
         };
         let ending = async {
@@ -198,6 +213,7 @@ impl Instances {
                 reason = self.stopped() => (program.stop(self.launch.settings.stop_timeout.0).await, Some(reason)),
             };
             *slot.processes.lock().await = None;
+            has_ended.cancel();
             ended
         };
         let ((exit, stopped), ()) = tokio::join!(ending, copying);

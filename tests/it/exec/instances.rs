@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
+use ticketcd_history::annotation::Purpose;
 use ticketcd_history::event::Event;
-use ticketcd_history::request::Request;
 
 use super::{CALM, Ended, Run};
 use crate::support::{Prerequisite, go_build_in, require};
@@ -59,10 +59,7 @@ fn each_instance_has_its_number_its_ports_and_its_log_and_reaches_the_gateway_ov
     let ended = Run::start(&arguments, &["sh", "-c", script]).wait();
     assert_eq!(ended.code, Some(7));
     assert!(ended.summary.contains("sh (i1) ended by itself: exit code 0; sh (i2) ended by itself: exit code 1"));
-    assert_eq!(
-        ended.events().filter(|event| matches!(event, Event::Invoke(invoke) if matches!(invoke.request, Request::Put(_)))).count(),
-        2
-    );
+    assert_eq!(ended.events().filter(|event| matches!(event, Event::Invoke(invoke) if invoke.purpose == Purpose::Put)).count(), 2);
     let logs = ["i1", "i2"].map(|name| ended.run.read(&format!("run/instances/{name}.log")));
     assert!(logs[1].starts_with("I am 2 of 2 on ") && ended.run.read("stderr").contains(&format!("i2 | {}", logs[1])));
     let ports: std::collections::BTreeSet<&str> = logs.iter().flat_map(|log| log.split_whitespace().skip(6)).collect();

@@ -162,11 +162,11 @@ async fn members_are_listed_with_the_proxy_and_what_it_does_not_know_is_passed_o
     assert_eq!(ended.code, Some(0));
     let unrecorded: Vec<_> = ended.program().unrecorded.iter().map(|(method, count)| format!("{count} {method}")).collect();
     let expected = [
-        "1 a connection that is not gRPC",
         "1 etcdserverpb.Cluster/MemberList",
         "1 etcdserverpb.KV/Put (compressed, too large or malformed)",
         "1 etcdserverpb.Maintenance/Snapshot",
         "1 future.Service/Method",
+        "1 health",
     ];
     assert_eq!(unrecorded, expected);
     assert!(ended.summary.contains("not checked: the proxy could not record"));

@@ -73,14 +73,12 @@ impl Check for Exclusion {
     fn observe(&mut self, observation: &Observation<'_>) {
         match observation {
             Observation::Call(invoke, Some(returned)) => {
-                self.is_used |= is_of_services(invoke);
+                self.is_used |= matches!(invoke.request, Request::Lock { .. } | Request::Unlock { .. } | Request::Election(_));
                 if self.is_used {
                     self.ended(invoke, returned);
                 }
             }
-            Observation::Replayed(call) if (self.is_used || is_of_services(call.invoke)) && call.versions.covers(call.answer.revision) => {
-                self.replayed(call)
-            }
+            Observation::Replayed(call) if self.is_used && call.versions.covers(call.answer.revision) => self.replayed(call),
             _ => {}
         }
     }
@@ -92,10 +90,6 @@ impl Check for Exclusion {
     fn finish(self: Box<Self>, _: &End<'_>) -> Finding {
         self.anomalies.into_finding(&CHECK, evidence([("responses_judged", self.judged)]), None)
     }
-}
-
-fn is_of_services(invoke: &Invoke) -> bool {
-    matches!(invoke.request, Request::Lock { .. } | Request::Unlock { .. } | Request::Election(_))
 }
 
 impl Exclusion {

@@ -93,9 +93,16 @@ impl CheckGroup {
 /// A call whose response can be compared with the key space: only those about keys can.
 fn replayed<'run>(invoke: &'run Invoke, returned: &'run Return, versions: &'run Versions) -> Option<ReplayedCall<'run>> {
     match (&invoke.request, &returned.outcome) {
-        (Request::Range(_) | Request::Put(_) | Request::Delete(_) | Request::Txn(_), CallOutcome::Ok(answer)) => {
-            Some(ReplayedCall { invoke, returned, answer, versions })
-        }
+        (
+            Request::Range(_)
+            | Request::Put(_)
+            | Request::Delete(_)
+            | Request::Txn(_)
+            | Request::Lock { .. }
+            | Request::Unlock { .. }
+            | Request::Election(_),
+            CallOutcome::Ok(answer),
+        ) => Some(ReplayedCall { invoke, returned, answer, versions }),
         _ => None,
     }
 }
