@@ -185,15 +185,15 @@ impl<'run> Claim<'run> {
         None
     }
 
-    /// What another holder did that this write of a key conflicts with, in words, and how many of the `unfenced` writes do so.
-    fn rival(&mut self, key: &'run Blob, expiry: Moment, write: &Write, unfenced: &[&Write]) -> Option<(String, usize)> {
+    /// What another holder did that this write of a key conflicts with, by its revision and in words, and how many of the `unfenced` writes do so.
+    fn rival(&mut self, key: &'run Blob, expiry: Moment, write: &Write, unfenced: &[&Write]) -> Option<((Revision, String), usize)> {
         let process = write.call.process;
         if self.is_own_key(key) {
             let mut others = self.by_process.keys().copied().filter(|other| *other != process);
             let holder = others.find(|other| {
                 self.last_turn(*other, write.revision).is_some_and(|turn| turn.key == *key && turn.holds_at(write.revision))
             })?;
-            return Some((format!("After that, {holder} held it."), 1));
+            return Some(((expiry.revision, format!("After that, {holder} held it.")), 1));
         }
         let key = key.as_bytes();
         let directories = key.iter().positions(|byte| *byte == b'/').rev().map(|slash| &key[..=slash]).chain([&key[..0]]);
@@ -204,7 +204,8 @@ impl<'run> Claim<'run> {
             let count = unfenced.iter().filter(|write| write.keys.iter().any(|key| scope.contains(key.as_bytes()))).count();
             // A single write of another key may be how a process announces that it has stepped down.
             let is_shown = matches!(scope, Scope::Key(_)) || count > 1;
-            return (is_shown && accesses.iter().any(|access| access.standing == Standing::Holder)).then(|| (rival.in_words(), count));
+            return (is_shown && accesses.iter().any(|access| access.standing == Standing::Holder))
+                .then(|| ((rival.write.revision, rival.in_words()), count));
         }
         None
     }
@@ -235,7 +236,15 @@ impl<'run> Claim<'run> {
         Some(accesses)
     }
 
-    fn describe(&self, entry: &Entry, expiry: Moment, write: &Write, key: &Blob, rival: &str, count: usize) -> Anomaly {
+    fn describe(
+        &self,
+        entry: &Entry,
+        expiry: Moment,
+        write: &Write,
+        key: &Blob,
+        (rival_revision, rival): &(Revision, String),
+        count: usize,
+    ) -> Anomaly {
         let Write { call, revision, .. } = write;
         let role = if entry.held.is_some_and(|held| held.revision < expiry.revision) { "held" } else { "waited for" };
         let key = key.to_text();
@@ -255,6 +264,9 @@ impl<'run> Claim<'run> {
                 seconds(call.at)
             ),
         ];
+        if rival_revision > revision {
+            explanation.swap(1, 2);
+        }
         explanation.extend((count > 1).then(|| format!("It made {count} such writes after the expiry.")));
         Anomaly { severity: count as u64, revision: Some(*revision), keys: vec![key], ..Anomaly::of_member(call.member, explanation) }
     }

@@ -4,8 +4,8 @@
 //! success of the other kind ends it too: a shop that is sold out writes nothing, and is not down. No outage can be measured that is shorter
 //! than the time between two requests of the load.
 //!
-//! A user's program may be idle. Its outage begins with the first request that it sends after a success, unless a fault kept it silent for
-//! much longer than it ever is otherwise: a client that cannot connect sends nothing.
+//! A user's program may be idle. Its outage begins with the first request that it sends after a success, unless a fault has silenced one
+//! that otherwise never pauses for a second: a client that cannot connect sends nothing.
 
 use std::collections::BTreeMap;
 
@@ -86,7 +86,9 @@ impl Service {
         let is_disturbed = |(began, ended): &(Nanos, Nanos)| timeline.disturbed(*began, *ended, 0);
         let usual = self.gaps(load.from, load.until).filter(|gap| !is_disturbed(gap)).map(|(began, ended)| ended - began).max();
         let waited = |(began, ended): (Nanos, Nanos)| {
-            let was_silenced = is_disturbed(&(began, ended)) && ended < load.until && usual.is_some_and(|usual| ended - began > 2 * usual);
+            let was_silenced = is_disturbed(&(began, ended))
+                && ended < load.until
+                && usual.is_some_and(|usual| usual < SECOND && ended - began > 2 * usual);
             let last_served = self.served[..self.served.partition_point(|at| *at <= began)].last().copied().unwrap_or(0);
             let wanted = self.wanted.get(self.wanted.partition_point(|at| *at < last_served)).copied().unwrap_or(ended);
             (if was_silenced { began } else { wanted.clamp(began, ended) }, ended)
