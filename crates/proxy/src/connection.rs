@@ -11,9 +11,10 @@ use tokio::sync::Mutex;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
+use crate::frames::Side;
 use crate::gates::Gate;
 use crate::journal::Journal;
-use crate::tap::{Side, Tap};
+use crate::tap::Tap;
 use crate::tls::{Socket, Tls};
 
 /// Bytes that are read at once, and written at once: under load, many messages.

@@ -24,6 +24,13 @@ pub(crate) const END_HEADERS: u8 = 0x04;
 const PADDED: u8 = 0x08;
 const PRIORITY: u8 = 0x20;
 
+/// An end of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Side {
+    Program,
+    Member,
+}
+
 /// The frames that change the state of a call.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Frame<'bytes> {

@@ -1,7 +1,7 @@
 //! What faults do to the connections of one instance of the program, and what they need to know to choose it.
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use rustc_hash::FxHashMap;
@@ -9,8 +9,6 @@ use ticketcd_history::program::Instance;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-
-use crate::journal::lock;
 
 /// A retry gets its response: one is lost in this time, at most.
 const LOSS_INTERVAL: Duration = Duration::from_secs(1);
@@ -190,4 +188,9 @@ impl Drop for Losing {
     fn drop(&mut self) {
         self.gate.losing.fetch_sub(1, Ordering::Relaxed);
     }
+}
+
+/// Each change is made as a whole.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

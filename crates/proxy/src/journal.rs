@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rustc_hash::FxHashMap;
@@ -20,7 +20,7 @@ use ticketcd_history::{Blob, MemberIndex, Nanos, Revision};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use crate::gates::{Gate, Gates};
+use crate::gates::{Gate, Gates, lock};
 
 /// Kinds of unrecorded requests that are counted apart, and the letters of each name: a path may be anything.
 const UNRECORDED_MAX: usize = 64;
@@ -58,11 +58,6 @@ struct Process {
     connections: u32,
     /// The last call of each of its idle workers.
     idle: Vec<CallId>,
-}
-
-/// Each change is made as a whole.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Traffic {

@@ -26,9 +26,9 @@ mod tests;
 mod tls;
 mod watches;
 
+pub use frames::Side;
 pub use gates::{Closed, Gates, GrantedLease, Losing};
 pub use hashing::{Recordable, Values};
 pub use replay::replay;
 pub use server::{InstanceOf, Options, Ports, Proxy};
-pub use tap::Side;
 pub use tls::{Tls, TlsFiles};

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use ticketcd_client::record::Sink;
 use ticketcd_history::{Blob, MemberIndex};
 
+use crate::frames::Side;
 use crate::gates::Gates;
 use crate::journal::{Journal, Traffic};
-use crate::tap::{Side, Tap};
+use crate::tap::Tap;
 
 const PROCESS: u32 = 1;
 

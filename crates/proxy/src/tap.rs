@@ -13,7 +13,7 @@ use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Answer, Request};
 use ticketcd_history::watch::WatchEnd;
 
-use crate::frames::{Frame, Frames, Messages, PREFACE};
+use crate::frames::{Frame, Frames, Messages, PREFACE, Side};
 use crate::gateway::Gateway;
 use crate::hpack::Fields;
 use crate::journal::{Call, Journal};
@@ -27,13 +27,6 @@ const RESPONSE_BYTES_MAX: usize = 512 << 20;
 /// gRPC's codes.
 const OK: i32 = 0;
 const UNKNOWN: i32 = 2;
-
-/// An end of a connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Side {
-    Program,
-    Member,
-}
 
 /// Why a stream is followed no further.
 enum End {

@@ -122,7 +122,7 @@ impl Exclusion {
         let ReplayedCall { invoke, returned, answer, versions } = *replayed;
         let state = State { versions, revision: answer.revision };
         while let Some((revisions, claim)) = self.bounds.next_bounded_by(invoke, answer) {
-            self.conclude(claim.call, claim.done, state.against_claim(&claim, *revisions.start()));
+            self.conclude(claim.call, claim.done, state.revision, state.against_claim(&claim, *revisions.start()));
         }
         let contradiction = match (&invoke.request, &answer.body) {
             (Request::Lock { name, .. }, AnswerBody::Lock { key }) => state.against_lock(name, key, self.bounds.lowest(invoke)),
@@ -130,13 +130,16 @@ impl Exclusion {
             (Request::Election(request), AnswerBody::Election(answer)) => state.against_election(request, answer),
             _ => return,
         };
-        self.conclude(Call::new(invoke), returned.done, contradiction);
+        self.conclude(Call::new(invoke), returned.done, state.revision, contradiction);
     }
 
-    fn conclude(&mut self, call: Call, done: Nanos, contradiction: Option<Contradiction>) {
+    /// The revision lets a gap in the log before it excuse the anomaly.
+    fn conclude(&mut self, call: Call, done: Nanos, revision: Revision, contradiction: Option<Contradiction>) {
         self.judged += 1;
         if let Some((kind, response, however)) = contradiction {
-            self.anomalies.add(kind, done, call.contradicted(&self.run_tag, done, &response, however));
+            let mut anomaly = call.contradicted(&self.run_tag, done, &response, however);
+            anomaly.revision = Some(revision);
+            self.anomalies.add(kind, done, anomaly);
         }
     }
 }

@@ -3,7 +3,7 @@
 use bytes::{Buf as _, Bytes, BytesMut};
 use httparse::{EMPTY_HEADER, Header, Status};
 
-use crate::tap::Side;
+use crate::frames::Side;
 
 const HEAD_BYTES_MAX: usize = 1 << 20;
 const HEADERS_MAX: usize = 128;

@@ -10,9 +10,8 @@ use serde_json::{Deserializer, Value};
 
 use self::http::{Part, Reader};
 use self::schema::{Message, Route};
-use crate::frames::Frame;
+use crate::frames::{Frame, Side};
 use crate::hpack::Fields;
-use crate::tap::Side;
 
 /// The largest JSON value that is read.
 const VALUE_BYTES_MAX: usize = 256 << 20;
