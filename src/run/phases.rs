@@ -43,8 +43,9 @@ async fn run_load<Source: LoadSource>(
     let began = source.steady_began();
     let load_over = CancellationToken::new();
     let ends = Ends { cancel: context.stop.clone(), load_over: load_over.clone() };
-    let injector = Injector::new(context.setup.options.seed, &context.testbed, context.sampler.view(), &context.sink, began, ends);
-    let faults = inject_faults::<Source>(context, injector.with_instances(source.instances()), source.calm_after_faults(), &load_over);
+    let seed = context.setup.options.seed;
+    let injector = Injector::with_instances(seed, &context.testbed, context.sampler.view(), &context.sink, began, ends, source.instances());
+    let faults = inject_faults::<Source>(context, injector, source.calm_after_faults(), &load_over);
     let generating = async {
         source.generate(&load_over).await;
         load_over.cancel();

@@ -26,7 +26,7 @@ const ROLES: usize = 8;
 const PAUSE: Duration = Duration::from_millis(60);
 /// The alarm is raised for so many changes, after twice as many.
 const ALARM_CHANGES: u64 = 6;
-/// No member has this id, so that the alarm is told from a real one.
+/// No member has this id, which distinguishes the alarm from a real one.
 const ALARM_ID: u64 = 1;
 /// How long it tries to disarm the alarm at the end: until every fault is healed.
 const DISARMING_MAX: Duration = Duration::from_secs(30);

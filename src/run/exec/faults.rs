@@ -10,7 +10,7 @@ use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::fault::{FaultAction, FaultEffect, InstanceOperation, InstanceRole};
 use ticketcd_history::program::{Instance, queue_of};
-use ticketcd_history::request::{Answer, AnswerBody, Delete, Range, Request, Sort, SortOrder, SortTarget, prefix_end};
+use ticketcd_history::request::{Answer, AnswerBody, Range, Request, Sort, SortOrder, SortTarget, prefix_end};
 use ticketcd_history::{Blob, MemberIndex, Revision};
 use ticketcd_proxy::{Closed, Gates, Losing};
 use tokio::time::{Instant, sleep, timeout};
@@ -19,7 +19,7 @@ use super::instances::Instances;
 use crate::etcd::{Client, CollectorProgress, RecordingClient};
 use crate::fault::{self, Healing, Injection, OnInstances, Pending};
 use crate::record::Sink;
-use crate::shop::put;
+use crate::shop::{delete, get, put};
 use crate::testbed::program::Processes;
 
 /// How long a fault waits for an instance to hold something, and then for a write of that one.
@@ -211,7 +211,7 @@ impl InstanceFaults {
             _ => None,
         };
         call(Request::Put(put(FILLER_KEY.into(), Blob::default()))).await?;
-        let revision = call(Request::Delete(Delete { key: FILLER_KEY.into(), ..Delete::default() })).await?;
+        let revision = call(Request::Delete(delete(get(FILLER_KEY.into())))).await?;
         // What is compacted before a collector has it would be missing in the evidence.
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         while self.collected.of_each().iter().any(|collected| *collected < revision) && Instant::now() < deadline {

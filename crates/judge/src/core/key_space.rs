@@ -219,7 +219,7 @@ impl<'key> KeyRange<'key> {
         let ends_within = match (self.end, other.end) {
             (_, []) => return self.contains(other.key),
             ([0], _) => true,
-            ([], _) | (_, [0]) => false,
+            (_, [0]) => false,
             (end, other) => other <= end,
         };
         other.key >= self.key && ends_within

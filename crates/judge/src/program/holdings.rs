@@ -1,7 +1,7 @@
 //! Which process held which lock, election or leased key, and when.
 //!
 //! Every recipe of etcd's clients is made of leased keys. Either all candidates try to create the same key, or each creates one that is
-//! named after its lease, and the oldest holds. Both create under a compare, which tells them from a mere registration.
+//! named after its lease, and the oldest holds. Both create under a compare, which distinguishes them from a mere registration.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{Process, SECOND, Sent};
 use ticketcd_history::program::queue_of;
-use ticketcd_history::request::{Answer, AnswerBody, Request, TxnOp, lock_key};
+use ticketcd_history::request::{Answer, AnswerBody, Put, Request, Txn, TxnOp, lock_key};
 use ticketcd_history::watch::WatchEvent;
 use ticketcd_history::{Blob, Nanos, Revision};
 
@@ -36,7 +36,7 @@ pub(super) struct Lease {
     /// When the last request was sent that renewed it, if any did.
     pub(super) renewed: Option<Nanos>,
     /// When etcd first responded to a keep-alive that it is gone.
-    pub(super) told_gone: Option<Nanos>,
+    pub(super) reported_expired: Option<Nanos>,
     pub(super) revoked: Option<Nanos>,
 }
 
@@ -78,6 +78,11 @@ impl Entry {
     }
 }
 
+/// Whether a put of a transaction competes for a lock or an election: its key is leased, and compared first.
+pub(super) fn is_contest(txn: &Txn, put: &Put) -> bool {
+    put.lease != 0 && txn.guards.iter().any(|guard| guard.key == put.key)
+}
+
 impl Holdings {
     pub(super) fn sent(&mut self, process: Process, request: &Request) {
         if let Some((name, lease)) = request.queues_at() {
@@ -90,7 +95,7 @@ impl Holdings {
                 for operation in txn.operations() {
                     let TxnOp::Put(put) = operation else { continue };
                     self.attach(process, put.lease);
-                    if put.lease != 0 && txn.guards.iter().any(|guard| guard.key == put.key) {
+                    if is_contest(txn, put) {
                         self.contested.insert(put.key.clone());
                     }
                 }
@@ -110,11 +115,13 @@ impl Holdings {
         match (request, self.leases.get_mut(&id)) {
             (Request::LeaseGrant { .. }, _) => {
                 let ttl = ttl.unsigned_abs().saturating_mul(SECOND);
-                self.leases
-                    .insert(id, Lease { process: call.process, ttl, granted: call.at, renewed: None, told_gone: None, revoked: None });
+                self.leases.insert(
+                    id,
+                    Lease { process: call.process, ttl, granted: call.at, renewed: None, reported_expired: None, revoked: None },
+                );
             }
             (Request::LeaseKeepAlive { .. }, Some(lease)) if ttl > 0 => lease.renewed = lease.renewed.max(Some(call.at)),
-            (Request::LeaseKeepAlive { .. }, Some(lease)) => lease.told_gone = lease.told_gone.or(Some(done)),
+            (Request::LeaseKeepAlive { .. }, Some(lease)) => lease.reported_expired = lease.reported_expired.or(Some(done)),
             (Request::LeaseRevoke { .. }, Some(lease)) => lease.revoked = Some(done),
             _ => {}
         }

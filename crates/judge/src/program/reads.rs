@@ -6,6 +6,7 @@ use rustc_hash::FxHashMap;
 
 use super::{Process, Sent};
 use crate::core::key_space::{KeyRange, Versions};
+use crate::core::verdict::Anomaly;
 use ticketcd_history::request::KeyValue;
 use ticketcd_history::watch::WatchOpened;
 use ticketcd_history::{Blob, Revision};
@@ -92,10 +93,21 @@ pub(super) fn changes_for(watch: &WatchOpened, versions: &Versions, after: Revis
     changes
 }
 
+/// The warning about a watch that has missed these changes, of which there is at least one.
+pub(super) fn missed_by(watch: &WatchOpened, missed: &[Change], explanation: Vec<String>) -> Anomaly {
+    Anomaly {
+        severity: missed.len() as u64,
+        revision: Some(missed[0].revision),
+        keys: vec![missed[0].key.to_text()],
+        watch: Some(watch.subscription),
+        ..Anomaly::of_member(watch.member, explanation)
+    }
+}
+
 /// `the change of /a at revision 7, nor 3 more`.
-pub(super) fn name_changes(first: &Change, all: usize) -> String {
-    let more = if all > 1 { format!(", nor {} more", all - 1) } else { String::new() };
-    format!("the change of {} at revision {}{more}", first.key.to_text(), first.revision)
+pub(super) fn name_changes(missed: &[Change]) -> String {
+    let more = if missed.len() > 1 { format!(", nor {} more", missed.len() - 1) } else { String::new() };
+    format!("the change of {} at revision {}{more}", missed[0].key.to_text(), missed[0].revision)
 }
 
 /// `/a`, or `/a to /b`.

@@ -54,8 +54,8 @@ impl LostRegistrations {
             let is_replaced =
                 newest_key[&entry.process] > expiry.revision || versions.get(entry.key.as_bytes(), versions.newest()).is_some();
             // Clients renew a lease two or three times within its TTL, and so notice its end within half of that.
-            let has_had_time = match lease.told_gone {
-                Some(told) => ending.has_had(entry.process, told, RECOVERY_MIN),
+            let has_had_time = match lease.reported_expired {
+                Some(reported) => ending.has_had(entry.process, reported, RECOVERY_MIN),
                 None => ending.has_had(entry.process, expiry.at, lease.ttl / 2),
             };
             if has_had_time && !is_replaced && !self.is_released(entry, renewed) {
@@ -72,7 +72,8 @@ impl LostRegistrations {
 
 fn describe(entry: &Entry, lease: &Lease, expired: Nanos, ending: &Ending<'_>) -> Anomaly {
     let key = entry.key.to_text();
-    let told = lease.told_gone.map(|at| format!("At {:.3} s etcd responded to its keep-alive that the lease is gone.", seconds(at)));
+    let reported =
+        lease.reported_expired.map(|at| format!("At {:.3} s etcd responded to its keep-alive that the lease is gone.", seconds(at)));
     let mut explanation = vec![
         format!(
             "At {:.3} s {} put {key} with a lease of {:.0} s, which it kept alive.",
@@ -82,7 +83,7 @@ fn describe(entry: &Entry, lease: &Lease, expired: Nanos, ending: &Ending<'_>) -
         ),
         format!("At {:.3} s the lease expired, and etcd deleted the key.", seconds(expired)),
     ];
-    explanation.extend(told);
+    explanation.extend(reported);
     explanation.push(format!(
         "The process ran for another {:.1} s with a healthy cluster, and the key stayed absent.",
         seconds(ending.healthy_since(expired))

@@ -10,6 +10,7 @@ use std::hash::{BuildHasher, Hash, Hasher};
 use itertools::Itertools;
 use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 
+use super::holdings::is_contest;
 use super::warnings::Warnings;
 use super::{Process, Sent};
 use crate::core::anomaly_kind::AnomalyKind;
@@ -187,7 +188,7 @@ fn puts(request: &Request) -> Vec<&Put> {
 
 fn takes_lock(request: &Request) -> bool {
     let Request::Txn(txn) = request else { return false };
-    puts(request).iter().any(|put| put.lease != 0 && txn.guards.iter().any(|guard| guard.key == put.key))
+    puts(request).iter().any(|put| is_contest(txn, put))
 }
 
 /// The hash of what a request puts, if anything.

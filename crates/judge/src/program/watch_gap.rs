@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use itertools::Itertools as _;
 
 use super::SECOND;
-use super::reads::{Change, Read, Reads, changes_for, name_changes, name_keys};
+use super::reads::{Change, Read, Reads, changes_for, missed_by, name_changes, name_keys};
 use super::warnings::Warnings;
 use super::watches::{Origin, Watch, Watches};
 use crate::core::anomaly_kind::AnomalyKind;
@@ -133,14 +133,8 @@ impl Gap {
                 seconds(opened.at),
                 opened.subscription
             ),
-            format!("It never received {}, and did not read the keys again.", name_changes(&missed[0], missed.len())),
+            format!("It never received {}, and did not read the keys again.", name_changes(missed)),
         ];
-        Anomaly {
-            severity: missed.len() as u64,
-            revision: Some(missed[0].revision),
-            keys: vec![missed[0].key.to_text()],
-            watch: Some(opened.subscription),
-            ..Anomaly::of_member(opened.member, explanation)
-        }
+        missed_by(opened, missed, explanation)
     }
 }

@@ -8,7 +8,7 @@ use rustc_hash::FxHashSet;
 
 use super::ending::{Ending, RECOVERY_MIN};
 use super::holdings::Holdings;
-use super::reads::{Change, Reads, changes_for, name_changes, name_keys};
+use super::reads::{Change, Reads, changes_for, missed_by, name_changes, name_keys};
 use super::warnings::Warnings;
 use super::watches::{Cause, End, Origin, Watch, Watches};
 use crate::core::anomaly_kind::AnomalyKind;
@@ -81,13 +81,7 @@ fn describe(watch: &Watch, cause: Cause, since: Nanos, missed: &[Change], ending
             "The process ran for another {:.1} s with a healthy cluster, without a watch of these keys.",
             seconds(ending.healthy_since(since))
         ),
-        format!("It never received {}.", name_changes(&missed[0], missed.len())),
+        format!("It never received {}.", name_changes(missed)),
     ];
-    Anomaly {
-        severity: missed.len() as u64,
-        revision: Some(missed[0].revision),
-        keys: vec![missed[0].key.to_text()],
-        watch: Some(opened.subscription),
-        ..Anomaly::of_member(opened.member, explanation)
-    }
+    missed_by(opened, missed, explanation)
 }

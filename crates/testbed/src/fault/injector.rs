@@ -93,22 +93,28 @@ impl Injector {
     /// An injector of faults on a testbed, whose steady phase begins at this moment. `view` must come from a sampler of the same testbed
     /// that runs longer.
     pub fn new(seed: u64, testbed: &Arc<Testbed>, view: watch::Receiver<View>, sink: &Sink, steady_began: Nanos, ends: Ends) -> Arc<Self> {
+        Self::with_instances(seed, testbed, view, sink, steady_began, ends, None)
+    }
+
+    /// The same with the instances of a program, if one makes the load.
+    pub fn with_instances(
+        seed: u64,
+        testbed: &Arc<Testbed>,
+        view: watch::Receiver<View>,
+        sink: &Sink,
+        steady_began: Nanos,
+        ends: Ends,
+        instances: Option<Arc<dyn Instances>>,
+    ) -> Arc<Self> {
         // A cluster in production has run for longer than its kernel keeps dirty pages. Otherwise a member that never syncs would lose
         // even its membership in a power cut, and wait for ever without an error.
         for disk in testbed.members().filter_map(|member| testbed.member(member).ok()?.disk().ok()) {
             disk.write_back();
         }
-        let executor = FaultExecutor::new(testbed).seeded(seed);
+        let mut executor = FaultExecutor::new(testbed).seeded(seed);
+        executor.instances = instances;
         let sink = sink.clone();
         Arc::new(Self { executor, view, sink, steady_began, ends, in_force: watch::Sender::new(0), heal: watch::Sender::new(()) })
-    }
-
-    /// The same with the instances of a program, if there is one. Call it before anything else.
-    pub fn with_instances(mut self: Arc<Self>, instances: Option<Arc<dyn Instances>>) -> Arc<Self> {
-        if let Some(injector) = Arc::get_mut(&mut self) {
-            injector.executor.instances = instances;
-        }
-        self
     }
 
     /// Carries out the plan and records each step. Begins by recording every fault as planned: call it before the load begins.
