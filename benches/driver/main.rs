@@ -3,7 +3,7 @@
 //! `make bench-compare` measures all variants in turn, each on a new cluster, then what the parts of the driver cost ([`parts`]) and
 //! whole runs ([`runs`]), and writes the tables into `docs/performance.md`. CPU time is that of this process; members and their
 //! supervisors are others.
-//! `cargo bench --bench driver -- [FILE] [ROUNDS] [SECONDS]` measures otherwise.
+//! `cargo bench --bench driver -- [FILE] [ROUNDS] [SECONDS] [TABLE]` measures otherwise; TABLE is `buyers`, `members`, `parts` or `runs`.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "it prints for developers")]
 
@@ -14,7 +14,6 @@ mod tables;
 use std::fmt::Write as _;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use etcd_client::{Compare, CompareOp, GetOptions, KeyValue, Txn, TxnOp, TxnOpResponse, WatchOptions};
@@ -43,7 +42,9 @@ use tables::spread;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const EVENTS: u32 = 1_000;
+/// The warm-up grows with the buyers, whose first requests are all reads.
 const WARM_UP: Duration = Duration::from_millis(500);
+const WARM_UP_PER_BUYER: Duration = Duration::from_micros(300);
 /// As long as a buyer of ticketcd pauses.
 const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(50);
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -63,21 +64,9 @@ const LOOP: Variant =
     Variant { name: "`etcd-client` loop, three watches", is_driver: false, records: false, collects: true, proxies: false };
 const DRIVER: Variant = Variant { name: "ticketcd", is_driver: true, records: true, collects: true, proxies: false };
 
-/// Members, buyers, and what they buy with. The first variant of each pair of numbers is what the others are compared with.
-const VARIANTS: [(u8, u32, Variant); 12] = [
-    (3, 64, LOOP),
-    (3, 64, DRIVER),
-    (3, 256, LOOP),
-    (3, 256, DRIVER),
-    (3, 1_000, LOOP),
-    (3, 1_000, DRIVER),
-    (3, 10_000, LOOP),
-    (3, 10_000, DRIVER),
-    (1, 256, LOOP),
-    (1, 256, DRIVER),
-    (5, 256, LOOP),
-    (5, 256, DRIVER),
-];
+/// The numbers of members and buyers in each table.
+const BY_BUYERS: [(u8, u32); 4] = [(3, 64), (3, 256), (3, 1_000), (3, 10_000)];
+const BY_MEMBERS: [(u8, u32); 2] = [(1, 256), (5, 256)];
 
 /// One measurement.
 #[derive(Clone, Copy, Debug)]
@@ -87,37 +76,36 @@ struct Measured {
 }
 
 fn main() {
-    let (document, rounds, seconds) = tables::arguments(3, 4);
-    let mut measured: Vec<Vec<Measured>> = vec![Vec::new(); VARIANTS.len()];
-    let mut starts = Vec::new();
-    for round in 1..=rounds {
-        for ((members, buyers, variant), measured) in VARIANTS.iter().zip(&mut measured) {
-            let (one, start_seconds) = measure(round, *members, *buyers, *variant, seconds);
-            measured.push(one);
-            starts.push(start_seconds);
+    let (document, rounds, seconds) = tables::arguments(7, 4);
+    let only = std::env::args().filter(|argument| argument != "--bench").nth(4);
+    let all: [(&str, &dyn Fn() -> String); 4] = [
+        ("buyers", &|| compare(&BY_BUYERS, rounds, seconds)),
+        ("members", &|| compare(&BY_MEMBERS, rounds, seconds)),
+        ("parts", &|| parts::table(2 * rounds, seconds)),
+        ("runs", &|| runs::table(rounds)),
+    ];
+    for (name, measure) in all.into_iter().filter(|(name, _)| only.as_ref().is_none_or(|only| only == name)) {
+        let table = measure();
+        println!("{table}");
+        if let Some(path) = &document {
+            tables::replace(path, name, table.trim_end());
         }
-    }
-    let all = [table(&measured, starts, rounds), parts::table(6 * rounds, seconds), runs::table(rounds)];
-    let table = all.each_ref().map(|table| table.trim_end()).join("\n\n");
-    println!("{table}");
-    if let Some(path) = document {
-        tables::replace(&path, "driver", &table);
     }
 }
 
-/// Drives one variant on a new cluster for so many seconds. Returns also after how many seconds its members were healthy.
-fn measure(round: u64, members: u8, buyers: u32, variant: Variant, seconds: u64) -> (Measured, f64) {
+/// Drives one variant on a new cluster.
+fn measure(round: u64, members: u8, buyers: u32, variant: Variant, seconds: u64) -> Measured {
     // A runtime for each, so that nothing of one is left for the next.
     let runtime = ticketcd::cli::runtime().expect("a runtime");
-    let (measured, start_seconds) = runtime.block_on(measure_on_cluster(members, buyers, variant, Duration::from_secs(seconds)));
+    let measured = runtime.block_on(measure_on_cluster(members, buyers, variant, Duration::from_secs(seconds)));
     eprintln!(
         "round {round}: members {members}, buyers {buyers}, {}: {:.1} µs, {:.0}/s",
         variant.name, measured.cpu_us_per_purchase, measured.purchases_per_second
     );
-    (measured, start_seconds)
+    measured
 }
 
-async fn measure_on_cluster(members: u8, buyers: u32, variant: Variant, duration: Duration) -> (Measured, f64) {
+async fn measure_on_cluster(members: u8, buyers: u32, variant: Variant, duration: Duration) -> Measured {
     let mut scenario = Scenario::new("driver");
     scenario.cluster.members = members;
     scenario.dataset.events = EVENTS;
@@ -125,10 +113,10 @@ async fn measure_on_cluster(members: u8, buyers: u32, variant: Variant, duration
     scenario.dataset.stock = Stock { min: 1_000_000, max: 1_000_000 };
     scenario.dataset.popularity = Popularity::Uniform;
     scenario.load.buyers = buyers;
+    // The loop has no timeout.
+    scenario.load.timeout.0 = TIMEOUT;
     let scratch = tempfile::tempdir().expect("a temporary directory");
-    let began = Instant::now();
     let testbed = start(&scenario.cluster, variant.proxies).await;
-    let start_seconds = began.elapsed().as_secs_f64();
     let load_clients = testbed.clients(Route::Load, 1).await.expect("clients");
     let direct = testbed.clients(Route::Harness, 1).await.expect("clients");
     let keys = Keyspace::new("");
@@ -141,14 +129,15 @@ async fn measure_on_cluster(members: u8, buyers: u32, variant: Variant, duration
         stop: CancellationToken::new(),
     };
     dataset::load(&dataset, &target, LoadOptions::default(), |_| {}).await.expect("the dataset is written");
+    let meter = Meter { cluster: &direct[0], warm_up: WARM_UP + WARM_UP_PER_BUYER * buyers, duration };
     let measured = if variant.is_driver {
-        drive(&scenario, &dataset, variant, (&load_clients, &direct), duration, scratch.path().join("history.zst")).await
+        drive(&scenario, &dataset, variant, (&load_clients, &direct), &meter, scratch.path().join("history.zst")).await
     } else {
         let events = dataset.catalogue.events.iter().map(|event| (event.id.clone(), event.kinds[0].kind.clone())).collect();
-        call_in_a_loop(&testbed, events, buyers, duration).await
+        call_in_a_loop(&testbed, events, buyers, &meter).await
     };
     testbed.stop().await;
-    (measured, start_seconds)
+    measured
 }
 
 async fn start(cluster: &Cluster, proxies: bool) -> Testbed {
@@ -179,7 +168,7 @@ async fn drive(
     dataset: &Dataset,
     variant: Variant,
     (clients, direct): (&[Client], &[Client]),
-    duration: Duration,
+    meter: &Meter<'_>,
     history: PathBuf,
 ) -> Measured {
     let (sink, recorder) = if variant.records {
@@ -205,11 +194,12 @@ async fn drive(
         None,
     );
     let mut load = Load::new(settings, 1, Box::new(workload), clients, sink.clone());
-    let never = CancellationToken::new();
-    load.drive(Phase::WarmUp, WARM_UP, 0.0, &never).await;
-    let meter = Meter::start();
-    let counts = load.drive(Phase::Steady, duration, 0.0, &never).await;
-    let measured = meter.read(counts.answered);
+    let over = CancellationToken::new();
+    let measuring = async {
+        let _ends_load = over.drop_guard_ref();
+        meter.measure().await
+    };
+    let (_, measured) = tokio::join!(load.drive(Phase::Steady, meter.duration + TIMEOUT, 0.0, &over), measuring);
     load.close().await;
     if let Some(collectors) = collectors {
         collectors.stop().await;
@@ -222,7 +212,7 @@ async fn drive(
 }
 
 /// Buyers without anything of ticketcd: each reads the stock and writes it back in a guarded transaction, with values of the same size.
-async fn call_in_a_loop(testbed: &Testbed, events: Vec<(String, String)>, buyers: u32, duration: Duration) -> Measured {
+async fn call_in_a_loop(testbed: &Testbed, events: Vec<(String, String)>, buyers: u32, meter: &Meter<'_>) -> Measured {
     let mut clients = Vec::new();
     for member in testbed.members() {
         let Access { endpoint, .. } = testbed.access(member, Route::Harness).expect("a member");
@@ -238,32 +228,28 @@ async fn call_in_a_loop(testbed: &Testbed, events: Vec<(String, String)>, buyers
             while let Ok(Some(_)) = watch.message().await {}
         });
     }
-    let (events, bought) = (Arc::new(events), Arc::new(AtomicU64::new(0)));
+    let events = Arc::new(events);
     for buyer in 0..buyers {
         let client = clients[buyer as usize % clients.len()].1.clone();
-        let (events, bought) = (Arc::clone(&events), Arc::clone(&bought));
+        let events = Arc::clone(&events);
         tasks.spawn(async move {
             let mut random = ChaCha8Rng::seed_from_u64(buyer.into());
             loop {
                 let (event, kind) = &events[random.random_range(0..events.len())];
-                match buy(&client, event, kind, buyer).await {
-                    Ok(is_written) => _ = bought.fetch_add(is_written.into(), Ordering::Relaxed),
-                    // An overloaded etcd rejects requests. A buyer that stopped over that would relieve it.
-                    Err(_) => tokio::time::sleep(PAUSE_AFTER_ERROR).await,
+                // An overloaded etcd rejects requests. A buyer that stopped over that would relieve it.
+                if buy(&client, event, kind, buyer).await.is_err() {
+                    tokio::time::sleep(PAUSE_AFTER_ERROR).await;
                 }
             }
         });
     }
-    tokio::time::sleep(WARM_UP).await;
-    let (meter, before) = (Meter::start(), bought.load(Ordering::Relaxed));
-    tokio::time::sleep(duration).await;
-    let measured = meter.read(bought.load(Ordering::Relaxed) - before);
+    let measured = meter.measure().await;
     tasks.shutdown().await;
     measured
 }
 
-/// One purchase: whether it was written.
-async fn buy(client: &etcd_client::Client, event: &str, kind: &str, buyer: u32) -> Result<bool, etcd_client::Error> {
+/// One attempt to buy.
+async fn buy(client: &etcd_client::Client, event: &str, kind: &str, buyer: u32) -> Result<(), etcd_client::Error> {
     let (event_key, tickets) = (format!("event:{event}"), format!("ticket:{event}:"));
     let (ticket, purchases) = (format!("{tickets}{kind}"), format!("purchase:user{buyer}:{event}"));
     let reads = || {
@@ -282,7 +268,7 @@ async fn buy(client: &etcd_client::Client, event: &str, kind: &str, buyer: u32) 
         TxnOp::put(key, value, None)
     });
     let txn = Txn::new().when(compares).and_then(writes).or_else(reads());
-    Ok(client.kv_client().txn(txn).await?.succeeded())
+    client.kv_client().txn(txn).await.map(drop)
 }
 
 fn found(response: TxnOpResponse) -> Vec<KeyValue> {
@@ -300,23 +286,29 @@ async fn connect(endpoint: &str) -> etcd_client::Client {
     etcd_client::Client::from_channel(etcd_client::Channel::Tonic(channel), None).await.expect("a client")
 }
 
-/// CPU time and time since a moment.
-struct Meter {
-    began: Instant,
-    cpu_us: i64,
+/// Measures a window in the middle of a load. Each purchase is one revision, so etcd counts them, in the same way for both clients.
+struct Meter<'cluster> {
+    cluster: &'cluster Client,
+    warm_up: Duration,
+    duration: Duration,
 }
 
-impl Meter {
-    fn start() -> Self {
-        Self { began: Instant::now(), cpu_us: cpu_us() }
+impl Meter<'_> {
+    async fn measure(&self) -> Measured {
+        tokio::time::sleep(self.warm_up).await;
+        let first = self.revision().await;
+        let began = Instant::now();
+        let cpu_us_before = cpu_us();
+        tokio::time::sleep(self.duration).await;
+        let purchases = (self.revision().await - first).max(1) as f64;
+        Measured {
+            cpu_us_per_purchase: (cpu_us() - cpu_us_before) as f64 / purchases,
+            purchases_per_second: purchases / began.elapsed().as_secs_f64(),
+        }
     }
 
-    fn read(&self, purchases: u64) -> Measured {
-        let purchases = purchases.max(1) as f64;
-        Measured {
-            cpu_us_per_purchase: (cpu_us() - self.cpu_us) as f64 / purchases,
-            purchases_per_second: purchases / self.began.elapsed().as_secs_f64(),
-        }
+    async fn revision(&self) -> i64 {
+        self.cluster.status(TIMEOUT).await.expect("a status").revision
     }
 }
 
@@ -328,36 +320,33 @@ fn cpu_us() -> i64 {
 /// A figure of a measurement.
 type Figure = fn(&Measured) -> f64;
 
-fn table(measured: &[Vec<Measured>], starts: Vec<f64>, rounds: u64) -> String {
-    let mut table = "| members | buyers | client | CPU µs per purchase | purchases/s | CPU, ratio | throughput, ratio |\n".to_owned();
-    table.push_str("|---:|---:|---|---:|---:|---:|---:|\n");
-    for ((members, buyers, variant), of_variant) in VARIANTS.iter().zip(measured) {
-        let is_reference = |(other_members, other_buyers, _): &(u8, u32, Variant)| (other_members, other_buyers) == (members, buyers);
-        let reference = VARIANTS.iter().position(is_reference).map_or(of_variant, |place| &measured[place]);
-        let each = |value: Figure| of_variant.iter().map(value).collect::<Vec<_>>();
-        // Round by round: the machine may have been slower in one of them.
-        let ratios = |value: Figure| of_variant.iter().zip(reference).map(|(one, other)| value(one) / value(other)).collect();
-        let (cpu, rate): (Figure, Figure) = (|one| one.cpu_us_per_purchase, |one| one.purchases_per_second);
+/// The loop and the driver in one round. They take turns in going first, because the machine's speed drifts.
+fn pair(round: u64, members: u8, buyers: u32, seconds: u64) -> [Measured; 2] {
+    let shift = usize::from(round.is_multiple_of(2));
+    let mut order = [LOOP, DRIVER];
+    order.rotate_left(shift);
+    let mut measured = order.map(|variant| measure(round, members, buyers, variant, seconds));
+    measured.rotate_left(shift);
+    measured
+}
+
+fn compare(sizes: &[(u8, u32)], rounds: u64, seconds: u64) -> String {
+    let mut table = "| members | buyers | sold/s, loop | throughput, ratio | CPU µs per purchase, loop | CPU, ratio |\n".to_owned();
+    table.push_str("|---:|---:|---:|---:|---:|---:|\n");
+    for &(members, buyers) in sizes {
+        let pairs: Vec<_> = (1..=rounds).map(|round| pair(round, members, buyers, seconds)).collect();
+        let figures: [Figure; 2] = [|one| one.purchases_per_second, |one| one.cpu_us_per_purchase];
+        let [rate, cpu] = figures.map(|figure| {
+            let of_loop = pairs.iter().map(|[plain, _]| figure(plain)).collect();
+            let ratios = pairs.iter().map(|[plain, driver]| figure(driver) / figure(plain)).collect();
+            format!("{} | {}", spread(of_loop, 0), spread(ratios, 2))
+        });
         // Writing to a string does not fail.
-        let _ = writeln!(
-            table,
-            "| {members} | {buyers} | {} | {} | {} | {} | {} |",
-            variant.name,
-            spread(each(cpu), 0),
-            spread(each(rate), 0),
-            spread(ratios(cpu), 2),
-            spread(ratios(rate), 2)
-        );
+        let _ = writeln!(table, "| {members} | {buyers} | {rate} | {cpu} |");
     }
     // Figures of an unoptimised build are higher, those of this program more than those of its libraries.
     let build = if cfg!(debug_assertions) { "development build" } else { "optimised build" };
     let etcd = ticketcd::release::resolve(None).map(|etcd| etcd.info().version).unwrap_or_default();
     let processors = std::thread::available_parallelism().map_or(0, usize::from);
-    let _ = write!(
-        table,
-        "\nMedian (lowest–highest) of {rounds} rounds; {build}, etcd {etcd}, {processors} CPUs for everything. Members were healthy {} s \
-         after their start.",
-        spread(starts, 2)
-    );
-    table
+    format!("{table}\nMedian (lowest–highest) of {rounds} rounds of {seconds} s; {build}, etcd {etcd}, {processors} CPUs for everything.")
 }

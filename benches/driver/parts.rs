@@ -28,7 +28,7 @@ pub(crate) fn table(rounds: u64, seconds: u64) -> String {
         if round % 2 == 0 {
             order.reverse();
         }
-        measured.push(order.map(|variant| (variant, measure(round, MEMBERS, BUYERS, variant, seconds).0)).into());
+        measured.push(order.map(|variant| (variant, measure(round, MEMBERS, BUYERS, variant, seconds))).into());
     }
     let mut table = "| with, relative to without | throughput, ratio | CPU per purchase, ratio |\n|---|---:|---:|\n".to_owned();
     for (part, with, without) in PARTS {
