@@ -5,6 +5,7 @@
 //! (etcd issue 15220).
 
 use std::convert::Infallible;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
@@ -235,11 +236,12 @@ impl Worker {
         let mut watch = opened.map_err(|_| WatchEnd::NotOpened)?.map_err(failed)?;
         let mut ticks = tokio::time::interval_at(Instant::now() + PROGRESS_INTERVAL, PROGRESS_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut deadline = Instant::now() + SILENCE_MAX;
+        // Postponing a timer is much cheaper than registering one for each message.
+        let mut silence = pin!(tokio::time::sleep(SILENCE_MAX));
         loop {
             let (revision, body) = tokio::select! {
                 message = watch.message() => message?,
-                () = tokio::time::sleep_until(deadline), if self.answers_progress => return Err(WatchEnd::Silent),
+                () = &mut silence, if self.answers_progress => return Err(WatchEnd::Silent),
                 _ = ticks.tick() => {
                     watch.request_progress().await?;
                     continue;
@@ -266,7 +268,7 @@ impl Worker {
                 return Err(WatchEnd::Cancelled);
             }
             *back_off = BACK_OFF_MIN;
-            deadline = Instant::now() + SILENCE_MAX;
+            silence.as_mut().reset(Instant::now() + SILENCE_MAX);
         }
     }
 }

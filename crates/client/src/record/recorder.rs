@@ -20,17 +20,17 @@ const OWN_LANE: usize = 0;
 /// Events handed out between two looks at the clock.
 const BATCH_LENGTH: usize = 1024;
 /// Pause when the queue is empty. Producers never wake the recorder: under load that would be a system call for nearly every event.
-/// In this time a small part of the queue fills.
-const EMPTY_PAUSE: Duration = Duration::from_millis(2);
+/// Each round begins with cold CPU caches, so few long ones cost less than many short ones. In this time a small part of the queue fills.
+const EMPTY_PAUSE: Duration = Duration::from_millis(20);
 /// How often readers get their moment to flush. The history ends a frame that is 200 ms old, so that it has every event after 250 ms.
-const IDLE_INTERVAL: Duration = Duration::from_millis(40);
+const IDLE_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Something that reads every event: the history's writer, statistics, a view, a check. An error means that an event cannot be kept:
 /// the run cannot go on.
 pub trait Reader: Send {
     fn observe(&mut self, event: &Event) -> std::io::Result<()>;
 
-    /// Called about every 40 ms, whether events come or not: a moment to flush.
+    /// Called about every 20 ms, whether events come or not: a moment to flush.
     fn idle(&mut self) -> std::io::Result<()> {
         Ok(())
     }

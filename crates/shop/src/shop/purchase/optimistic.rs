@@ -104,9 +104,10 @@ impl ActiveStrategy for OptimisticSettings {
             let buying = async {
                 loop {
                     let write = checkout.decide(retries, |stock| decide(shop, stock, order, None)).await?;
-                    let mut answered = checkout.send(write.txn.clone()).await;
-                    if answered == Err(OrderOutcome::Unknown) && self.retry == Retry::SameGuard {
-                        answered = resend(checkout, &write.txn).await.ok_or(OrderOutcome::Unknown);
+                    let copy = (self.retry == Retry::SameGuard).then(|| write.txn.clone());
+                    let mut answered = checkout.send(write.txn).await;
+                    if let Some(copy) = copy.filter(|_| answered == Err(OrderOutcome::Unknown)) {
+                        answered = resend(checkout, &copy).await.ok_or(OrderOutcome::Unknown);
                     }
                     match answered {
                         Ok(Answered::Applied(revision)) => return Ok(checkout.sold(revision, write.after, write.paid)),
