@@ -65,3 +65,16 @@ fn each_instance_has_its_number_its_ports_and_its_log_and_reaches_the_gateway_ov
     let ports: std::collections::BTreeSet<&str> = logs.iter().flat_map(|log| log.split_whitespace().skip(6)).collect();
     assert_eq!(ports.len(), 4);
 }
+
+#[test]
+fn an_instance_that_exits_is_started_again_only_with_restart() {
+    let script = r#"curl -sf --noproxy '*' "$ETCDCTL_ENDPOINTS/v3/kv/put" -d '{"key":"YQ=="}' >/dev/null
+        [ -e first ] || { touch first; exit 3; }
+        touch second; exec sleep 600"#;
+    for (restart, code) in [(true, 0), (false, 7)] {
+        let setting = format!("program.restart={restart}");
+        let arguments = [&CALM[..], &["--set", "load.duration=5s", "--set", &setting, "--instances", "1"]].concat();
+        let ended = Run::start(&arguments, &["sh", "-c", script]).wait();
+        assert_eq!((ended.code, ended.run.path("second").exists()), (Some(code), restart));
+    }
+}

@@ -1,6 +1,7 @@
 use ticketcd_history::MemberIndex;
 use ticketcd_history::call::CallId;
 use ticketcd_history::event::{FaultEvent, FaultStage, PhaseBegan};
+use ticketcd_history::program::{ProgramChange, ProgramEvent};
 use ticketcd_history::request::{Answer, AnswerBody, Put, Range};
 
 use super::*;
@@ -132,4 +133,28 @@ fn neither_a_retried_attempt_nor_an_error_of_the_api_is_a_failed_request() {
     let statistics = load.statistics();
     let availability = statistics.outages.of_load(&statistics.timeline).unwrap();
     assert_eq!(availability.sentence(), "longest: linearizable reads 10 ms; no request failed, 1 retried");
+}
+
+fn load_of_program() -> Load {
+    let started = ProgramEvent { at: 0, change: ProgramChange::Started { process: 1 } };
+    Load { events: vec![(0, Event::Program(started))], faults: 0 }
+}
+
+#[test]
+fn the_pauses_of_a_slow_program_are_no_outage_even_under_a_fault() {
+    let mut load = load_of_program();
+    for sent in [100, 2_000, 9_000] {
+        load.call(put(), (sent, sent + 5), ok(), false);
+    }
+    load.fault(3_000, 4_000);
+    assert_eq!(figures(&load.statistics(), "steady").0, Some(5));
+}
+
+#[test]
+fn a_busy_program_that_a_fault_silences_has_an_outage() {
+    let mut load = load_of_program();
+    load.serve(put, 10, 3_000);
+    load.fault(3_000, 4_000);
+    load.serve(put, 5_000, 10_000);
+    assert_eq!(figures(&load.statistics(), "steady").0, Some(2_000));
 }
