@@ -66,6 +66,8 @@ struct Series<'a> {
     /// Those that are to be repeated, and the directories of all that ever were.
     to_repeat: VecDeque<(PlannedRun, String)>,
     repeated: Vec<String>,
+    /// Whether the run that began last needs the machine for itself.
+    is_saturated: bool,
     began: Instant,
     /// The directories of all runs, in the order of the rows.
     order: Vec<String>,
@@ -95,6 +97,7 @@ pub(super) async fn run_series(
         pending: runs.into_iter().zip(matrix.not_run.clone()).collect(),
         to_repeat: VecDeque::new(),
         repeated: Vec::new(),
+        is_saturated: false,
         began: Instant::now(),
         policy,
         flags,
@@ -116,9 +119,13 @@ impl Suite for Series<'_> {
         if !is_first && self.pending.front().is_some_and(|(run, _)| !self.has_time_for(run)) {
             self.leave_out_pending()?;
         }
+        if running > 0 && (self.is_saturated || self.pending.front().is_some_and(|(run, _)| run.saturates())) {
+            return Ok(None);
+        }
         let Some((run, label)) = self.pending.pop_front().or_else(|| self.to_repeat.pop_front_if(|_| running == 0)) else {
             return Ok(None);
         };
+        self.is_saturated = run.saturates();
         let is_quiet = self.policy.is_quiet;
         if is_quiet {
             note_wrapped(&format!("{}: {}", run.directory, run.scenario.description));
@@ -182,6 +189,11 @@ impl Series<'_> {
 }
 
 impl PlannedRun {
+    /// A run that demands a concurrency keeps a queue at its cluster, and would starve others.
+    fn saturates(&self) -> bool {
+        self.scenario.load.in_flight_min.is_some()
+    }
+
     /// How long it takes at most, as a rule.
     fn estimate(&self) -> Duration {
         let load = &self.scenario.load;

@@ -13,7 +13,7 @@ use crate::run;
 use crate::scenario::suite::{self, Target};
 use crate::scenario::types::Scenario;
 use crate::scenario::units::Span;
-use crate::scenario::{self, CANARIES, LOCAL_SUITE, STORE_SUITE, SUITE};
+use crate::scenario::{self, CANARIES, Embedded, LOCAL_SUITE, OPENING_SUITE, STORE_SUITE, SUITE};
 use crate::testbed::Backend;
 
 use super::kubernetes_flags::KubernetesFlags;
@@ -40,9 +40,10 @@ const JOBS_MAX: u8 = 8;
 
 const BEYOND_THE_SUITE: &str = "The suite has no upgrade: `rehearse` tests that.";
 
-const ONLY_LOCAL: &str = "Permissions, elections, membership changes and the canaries were not run, because they need the backend local.";
+const ONLY_LOCAL: &str =
+    "The rush, permissions, elections, membership changes and the canaries were not run, because they need the backend local.";
 
-/// Runs a fixed suite of scenarios, with etcd's own assertions on and with Raft and the WAL checked: a ticket sale under faults, every
+/// Runs a fixed suite of scenarios, with etcd's own assertions on and with Raft and the WAL checked: a sale to thousands of buyers under faults, every
 /// kind of request, permissions, locks and elections, snapshots, crashes, power loss, and a reproducer of each bug that the release line has
 /// fixed. It stops at the first violation, and states what it tested and what it did not. Known
 /// bugs that are open in the release line are listed and do not fail it.
@@ -85,18 +86,19 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let mut overrides = [args.external.overrides()?, args.backend.overrides(), args.kubernetes.overrides()].concat();
     overrides.extend(args.etcd.as_deref().map(etcd_override));
     let load = |name| scenario::load_adjusted(name, &overrides, |scenario| suite::adapt_cluster(scenario, &args.etcd_flag));
-    let mut scenarios: Vec<Scenario> = SUITE.iter().map(|file| load(file.name)).collect::<Result<_, _>>()?;
+    let load_all = |files: &[Embedded]| files.iter().map(|file| load(file.name)).collect::<Result<Vec<Scenario>, _>>();
+    let mut scenarios = load_all(SUITE)?;
 
     let is_local = scenarios[0].cluster.backend == Backend::Local;
     if is_local {
-        scenarios.extend(LOCAL_SUITE.iter().chain(CANARIES).map(|file| load(file.name)).collect::<Result<Vec<_>, _>>()?);
+        scenarios = [load_all(OPENING_SUITE)?, scenarios, load_all(LOCAL_SUITE)?, load_all(CANARIES)?].concat();
     }
 
     // All scenarios name the same etcd.
     let prepared = run::describe(&scenarios[0]).await?;
     let etcd = prepared.etcd();
     if etcd.compatible.is_some() {
-        scenarios.splice(0..0, STORE_SUITE.iter().map(|file| load(file.name)).collect::<Result<Vec<_>, _>>()?);
+        scenarios.splice(0..0, load_all(STORE_SUITE)?);
     }
     let open_in = |release| defects_of(release).into_iter().filter(|bug| bug.is_open_in_line(release)).collect();
     let open_bugs: Vec<_> = etcd.release().map(open_in).unwrap_or_default();

@@ -342,10 +342,25 @@ mod tests {
         }
     }
 
+    fn four_rounds_of_faults() -> Scenario {
+        let mut text = r#"name = "a"
+            load = { buyers = 60, warm_up = "0s", duration = "29s", arrivals.closed.think = "5ms", workload.kv = { put = 20, range = 80 } }"#
+            .to_owned();
+        let faults = [
+            (0, r#"hold_messages = { on.peers = "leader", for = "4080ms" }"#),
+            (0, r#"hold_messages = { on.peers = "leader", for = "4600ms" }"#),
+            (25, r#"pause = { target = "leader", for = "4s" }"#),
+        ];
+        for (round, (delay, fault)) in itertools::iproduct!([1_000, 8_000, 15_000, 22_000], faults) {
+            text.push_str(&format!("\n[[fault]]\nat = \"{}ms\"\ninject.{fault}", round + delay));
+        }
+        scenario::parse("a test", &text).unwrap()
+    }
+
     #[test]
     fn what_a_violation_needs_stays_and_is_not_tried_again_after_each_step() {
         let names = |scenario: &Scenario| scenario.faults.iter().map(|fault| fault.inject.name()).collect::<Vec<_>>();
-        let (scenario, tries) = shrunk(scenario::load("canary-20418", &[]).unwrap(), |scenario| {
+        let (scenario, tries) = shrunk(four_rounds_of_faults(), |scenario| {
             let has_faults = ["hold_messages", "pause"].iter().all(|name| names(scenario).contains(name));
             has_faults && scenario.load.buyers > 10
         });

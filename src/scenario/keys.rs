@@ -170,7 +170,7 @@ fn words_of_definition(name: &str) -> Option<&'static str> {
     Some(match name {
         "Span" => "time",
         "Rate" => "rate: operations per second, or a percentage such as `\"60%\"`",
-        "Bound" => "time, share or number",
+        "Bound" => "number, with or without a unit",
         "Target" => "target: `leader`, `follower`, `any`, `minority`, `majority`, `all` or a member such as `m1`",
         "PerMember" => "text, or a list with one for each member",
         _ => return None,

@@ -25,8 +25,11 @@ macro_rules! embed {
 pub const LESSON_PREFIX: &str = "lesson-";
 
 /// The lessons, in the order in which a class takes them.
-pub const LESSONS: &[Embedded] =
-    embed!("scenarios/lessons/", "lesson-", ["oversell", "guard", "lock", "fence", "quorum", "stale", "retry", "defect", "upgrade"]);
+pub const LESSONS: &[Embedded] = embed!(
+    "scenarios/lessons/",
+    "lesson-",
+    ["oversell", "guard", "lock", "fence", "purchase", "quorum", "stale", "retry", "defect", "upgrade"]
+);
 
 /// The canaries: each shows a known defect of etcd on releases that have it.
 pub const CANARIES: &[Embedded] = embed!(
@@ -64,6 +67,9 @@ const API: &[Embedded] = embed!("scenarios/", "", ["api"]);
 /// The suite of `ticketcd verify`, in its order: the sale first, and then what finds most.
 pub const SUITE: &[Embedded] =
     &[VERIFYING[0], API[0], VERIFYING[1], VERIFYING[2], VERIFYING[3], VERIFYING[4], VERIFYING[5], VERIFYING[6], VERIFYING[7]];
+
+/// What it runs before that on the backend `local`: a sale that saturates the machine.
+pub const OPENING_SUITE: &[Embedded] = embed!("scenarios/verify/", "verify-", ["rush"]);
 
 /// What it runs after that on the backend `local`, before the canaries.
 pub const LOCAL_SUITE: &[Embedded] = embed!(

@@ -36,7 +36,7 @@ pub use abort_if::ConditionError;
 pub use available::Unavailable;
 pub use budget::BudgetError;
 pub use error::ScenarioError;
-pub use library::{CANARIES, Embedded, LESSON_PREFIX, LESSONS, LOCAL_SUITE, STORE_SUITE, SUITE, library};
+pub use library::{CANARIES, Embedded, LESSON_PREFIX, LESSONS, LOCAL_SUITE, OPENING_SUITE, STORE_SUITE, SUITE, library};
 pub use overrides::Override;
 pub use reference::reference;
 pub use source::Source;

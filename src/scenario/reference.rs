@@ -15,7 +15,7 @@ const HEAD: &str = "\
 Every key of a scenario file. `ticketcd schema reference` prints this page from the types; the [guide](scenario-guide.md)
 explains how the keys work together, and [scenario.schema.json](scenario.schema.json) serves editors.
 
-A time is written `\"250ms\"`, `\"8s\"`, `\"1.5s\"` or `\"2m\"`. Of a choice exactly one is written, as a dotted key
+A time is written `\"250ms\"`, `\"8s\"`, `\"1.5s\"` or `\"2m\"`. For a choice, set exactly one variant, as a dotted key
 (`arrivals.poisson = { rate = \"60%\" }`) or, when it has a name only, as text (`popularity = \"uniform\"`).
 `ticketcd scenario show NAME --resolved` prints the value of every key of a scenario.
 ";

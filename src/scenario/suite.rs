@@ -31,8 +31,8 @@ pub fn short_name(scenario: &Scenario) -> &str {
     scenario.name.strip_prefix(SUITE_PREFIX).unwrap_or(&scenario.name)
 }
 
-/// Gives the members etcd's assertions and the user's flags, and records the protocol where that is possible. A canary keeps its timing, and so gets no such record. An existing cluster has its own
-/// flags, and gets no faults.
+/// Gives the members etcd's assertions and the user's flags, and records the protocol where that is possible. An existing cluster has its
+/// own flags, and gets no faults.
 pub fn adapt_cluster(scenario: &mut Scenario, flags: &[String]) {
     if scenario.cluster.exists() {
         scenario.cluster.flags.clear();
@@ -41,9 +41,7 @@ pub fn adapt_cluster(scenario: &mut Scenario, flags: &[String]) {
     } else {
         scenario.cluster.assertions = !scenario.cluster.flags.iter().any(|flag| flag == FREQUENT_SNAPSHOTS);
     }
-    if scenario.canary.is_none() {
-        scenario.cluster.record_protocol = scenario.cluster.backend == Backend::Local;
-    }
+    scenario.cluster.record_protocol = scenario.cluster.backend == Backend::Local;
     // These runs are about their triggers, which need that record.
     if !scenario.cluster.record_protocol && scenario.faults.iter().any(|fault| fault.when.is_some()) {
         scenario.faults.clear();

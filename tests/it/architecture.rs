@@ -13,7 +13,7 @@ const OF_REPORT: &[&str] = &["measuring", "deciding", "rendering"];
 /// The modules of the packages that work with a cluster, each of which uses only those before it in its package, and all of the above.
 const OF_CLIENT: &[&str] = &["record", "etcd"];
 const OF_SHOP: &[&str] = &["shop", "dataset"];
-const OF_TESTBED: &[&str] = &["protocol", "net", "release", "snapshot", "testbed", "fault"];
+const OF_TESTBED: &[&str] = &["bolt", "protocol", "net", "release", "snapshot", "testbed", "fault"];
 
 /// The modules of the program, each of which uses only those before it, all of the above, and the report.
 const OF_PROGRAM: &[&str] = &["load", "scenario", "drivers", "live", "run", "hunt", "cli"];

@@ -6,7 +6,6 @@ use std::os::unix::fs::FileExt;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use rand::{Rng, RngExt};
 use ticketcd::fault::{Disk as DiskFault, DiskTrouble, Inject, PowerLoss};
 use ticketcd::settings::streams::stream;
 use ticketcd::settings::units::{Span, Target};
@@ -22,11 +21,6 @@ use crate::support::{Prerequisite, eventually, require, ticketcd_binary};
 /// Whether this machine can have such disks. Where it cannot, runs with these faults are refused, and there is nothing to test.
 fn is_possible() -> bool {
     require(Prerequisite::Fuse)
-}
-
-/// A stream with which a cut loses all that was not synced: its first draw decides that.
-fn total_loss() -> impl Rng {
-    (0..10_000).map(|seed| stream(seed, "test", 0)).find(|random| random.clone().random_ratio(1, 100)).unwrap()
 }
 
 #[test]
@@ -52,7 +46,7 @@ fn a_disk_keeps_what_was_synced_and_loses_the_rest() {
     drop(file);
     File::open(&path).unwrap().sync_all().unwrap();
     fs::remove_file(path.join("old")).unwrap();
-    assert_eq!(disk.lose_unsynced(NameOrder::Journaled, &mut total_loss()).unwrap(), Loss { bytes: 10, name_changes: 1 });
+    assert_eq!(disk.lose_unsynced(NameOrder::Journaled, true, &mut stream(1, "test", 0)).unwrap(), Loss { bytes: 10, name_changes: 1 });
     assert_eq!(fs::read(&log).unwrap(), b"synced, ");
     assert_eq!(fs::read(path.join("old")).unwrap(), b"from before");
     assert_eq!(fs::read_dir(path.join("wal")).unwrap().count(), 1);
@@ -94,7 +88,7 @@ fn a_sync_that_has_begun_does_not_count_once_the_disk_is_off() {
     disk.switch_off();
     disk.user_killed();
     assert!(sync.join().unwrap().is_err());
-    assert_eq!(disk.lose_unsynced(NameOrder::Journaled, &mut total_loss()).unwrap().bytes, 9);
+    assert_eq!(disk.lose_unsynced(NameOrder::Journaled, true, &mut stream(1, "test", 0)).unwrap().bytes, 9);
     assert_eq!(fs::read(path.join("log")).unwrap(), b"");
 }
 
@@ -191,7 +185,7 @@ async fn what_was_acknowledged_survives_a_loss_of_power_everywhere() {
     let client = bench.client(bench.leader().await, Route::Harness).await;
     assert!(put(&client, PATIENCE).await);
     let revision = client.status(PATIENCE).await.unwrap().revision;
-    let power_loss = PowerLoss { target: Target::All, restart_after: Span::default(), names: NameOrder::Journaled };
+    let power_loss = PowerLoss { target: Target::All, restart_after: Span::default(), names: NameOrder::Journaled, lose_all: false };
     bench.inject(vec![Inject::PowerLoss(power_loss)], &CancellationToken::new()).await;
     assert!(bench.record.is_healed(0));
     let ended = bench.record.effects(0).into_iter().filter(|effect| matches!(effect, FaultEffect::ProcessEnded { .. })).count();
@@ -214,7 +208,7 @@ async fn a_cut_during_a_slow_sync_loses_what_was_being_synced() {
         let request = Request::Put(Put { key: "key".into(), value: vec![b'x'; 16 << 10].into(), ..Put::default() });
         assert!(!matches!(client.call(&request, PATIENCE).await, CallOutcome::Ok(_)), "no sync of it has ended");
     };
-    let power_loss = PowerLoss { target: Target::All, restart_after: Span::default(), names: NameOrder::Journaled };
+    let power_loss = PowerLoss { target: Target::All, restart_after: Span::default(), names: NameOrder::Journaled, lose_all: false };
     let cancel = CancellationToken::new();
     let speed_up = async {
         eventually("the members are killed", async || bench.record.hit(0).is_some()).await;

@@ -4,7 +4,7 @@ use std::process::{Command, Output};
 
 use itertools::Itertools as _;
 
-use crate::support::ticketcd_binary;
+use crate::support::{Prerequisite, require, ticketcd_binary};
 
 fn lesson(arguments: &[&str]) -> (Output, String) {
     let output = Command::new(ticketcd_binary()).arg("lesson").args(arguments).output().unwrap();
@@ -23,6 +23,23 @@ fn a_lesson_asks_runs_and_explains() {
     assert!(order.map(place).is_sorted(), "{text}");
     // Both buyers of the violation are drawn.
     assert!(text.lines().filter(|line| line.trim_start().starts_with("buyer ") && line.contains('W')).count() >= 2, "{text}");
+}
+
+#[test]
+fn one_purchase_is_drawn_from_its_request_to_its_commit() {
+    if !require(Prerequisite::Fuse) {
+        return;
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let (output, text) = lesson(&["purchase", "--no-wait", "--out", directory.path().to_str().unwrap()]);
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
+    let page = std::fs::read_to_string(directory.path().join("report.html")).unwrap();
+    for shown in [&text, &page] {
+        let (_, diagram) = shown.split_once("  request\n").unwrap_or_else(|| panic!("{shown}"));
+        let (in_flight, _) = diagram.split_once("response: OK").unwrap();
+        assert!(in_flight.matches("fsync of entr").count() >= 2 && in_flight.contains("MsgAppResp"), "{in_flight}");
+    }
+    assert!(page.contains("One election") && page.contains("MsgVoteResp term"));
 }
 
 #[test]

@@ -40,6 +40,10 @@ impl Run {
         result["checks"].as_array().unwrap().iter().find(|check| check["name"] == name).cloned().unwrap_or_default()
     }
 
+    fn steps(&self) -> Vec<Step> {
+        self.events().into_iter().filter_map(|event| if let Event::Protocol(event) = event { Some(event.step) } else { None }).collect()
+    }
+
     fn events(&self) -> Vec<Event> {
         HistoryReader::open(&RunDir::new(self.directory.path().join("run")).history()).unwrap().map(Result::unwrap).collect()
     }
@@ -131,7 +135,8 @@ fn a_trigger_that_never_fires_makes_the_run_invalid() {
 fn a_trigger_that_cannot_work_is_rejected_with_the_reason() {
     for (cluster, when, reason) in [
         ("", "event.send = \"append\"", "set cluster.record_protocol = true"),
-        (RECORDED, "event.send = \"append\", hold = \"after\"", "held only before it is delivered"),
+        (RECORDED, "event.sync = \"wal\", to = \"m1\"", "only a message has a receiver"),
+        (RECORDED, "event.send = \"append\", member = \"m1\", to = \"m1\"", "sends no message to itself"),
         (RECORDED, "event.sync = \"wal\", member = \"leader\"", "can change while the fault waits"),
         (RECORDED, "event.sync = \"wal\", member = \"m4\"", "there is no member m4"),
         (RECORDED, "event.sync = \"wal\", nth = 0", "counted from 1"),
@@ -154,4 +159,41 @@ fn a_fault_waits_for_a_line_in_the_log_and_hits_the_member_that_wrote_it() {
     let Some(FaultStage::Injected { members, .. }) = run.events().into_iter().find_map(injected) else { panic!("{}", run.text) };
     let log = run.file(&format!("members/{}.log", members[0].name()));
     assert!(members[0].name() != "m1" && log.contains("became leader"), "{members:?}");
+}
+
+#[test]
+fn snapshots_are_checked_against_the_backend_and_quorums_across_a_replacement() {
+    if !require(Prerequisite::Fuse) {
+        return;
+    }
+    let faults = "[[fault]]\nat = \"1s\"\ninject.new_disk = { target = \"follower\", rejoin_after = \"100ms\" }";
+    let run = Run::of(&format!("{RECORDED}\nflags = [\"--snapshot-count=10\", \"--snapshot-catchup-entries=5\"]"), "3s", faults);
+    assert_eq!(run.code, Some(0), "{}", run.text);
+    assert!(run.check("durability")["evidence"]["snapshots"].as_u64() > Some(0), "{}", run.check("durability"));
+    assert_eq!(run.check("raft")["reason"], Value::Null);
+    let steps = run.steps();
+    assert!(steps.iter().any(|step| matches!(step, Step::SnapshotSaved { .. })));
+    assert!(steps.iter().any(|step| matches!(step, Step::SnapshotReceived { .. })));
+}
+
+#[test]
+fn a_message_on_a_link_is_delayed_only_if_it_is_held_before_its_delivery() {
+    for (hold, is_delayed) in [("before", true), ("after", false)] {
+        let faults = format!(
+            r#"
+            [[fault]]
+            at = "0s"
+            inject.move_leader = {{ to = "m1" }}
+            [[fault]]
+            after_previous = true
+            at = "0s"
+            when = {{ event.send = "heartbeat", to = "m3", hold = "{hold}" }}
+            inject.pause = {{ target = "m2", for = "100ms" }}"#
+        );
+        let run = Run::of(RECORDED, "4s", &faults);
+        assert_eq!(run.code, Some(0), "{}", run.text);
+        let receiver = |step| if let Step::Delivered(message) = step { Some(message.to.name()) } else { None };
+        let receivers: Vec<String> = run.steps().into_iter().filter_map(receiver).collect();
+        assert!(receivers.is_empty() != is_delayed && receivers.iter().all(|name| name == "m3"), "{hold}: {receivers:?}");
+    }
 }

@@ -33,24 +33,23 @@ fn an_etcd_that_never_syncs_fails_in_the_first_run_and_every_file_says_so() {
     let directory = tempfile::tempdir().unwrap();
     let at = directory.path();
     let etcd = etcd_binary();
-    let output =
-        ticketcd(at, &["verify", "--etcd", etcd.to_str().unwrap(), "--etcd-flag=--unsafe-no-fsync", "--jobs", "1", "--out", "out"]);
+    let output = ticketcd(at, &["verify", "--etcd", etcd.to_str().unwrap(), "--etcd-flag=--unsafe-no-fsync", "--out", "out"]);
     let table = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(1), "{table}{}", String::from_utf8_lossy(&output.stderr));
-    for part in ["VIOLATION", "sale: ", "Not run: api, api-faults,", "Tested", "Untested", "etcd#22294"] {
+    for part in ["VIOLATION", "rush: ", "Not run: sale, api, api-faults,", "Tested", "Untested", "etcd#22294"] {
         assert!(table.contains(part), "{part} is not in {table}");
     }
     let matrix = matrix(at);
-    assert_eq!((&matrix["rows"][0]["variant"], &matrix["verification"]["exit_code"]), (&"sale".into(), &1.into()));
+    assert_eq!((&matrix["rows"][0]["variant"], &matrix["verification"]["exit_code"]), (&"rush".into(), &1.into()));
     for (file, part) in [
-        ("out/junit.xml", "<testsuite name=\"sale\""),
+        ("out/junit.xml", "<testsuite name=\"rush\""),
         ("out/junit.xml", "<failure type=\"violation\""),
         ("out/junit.xml", "<error type=\"not_run\""),
-        ("out/report.html", "sale/report.html"),
+        ("out/report.html", "rush/report.html"),
         ("out/summary.md", ": violation"),
         ("step.md", ": violation"),
-        ("out/sale/scenario.toml", "assertions = true"),
-        ("out/sale/result.json", "ack_before_sync"),
+        ("out/rush/scenario.toml", "assertions = true"),
+        ("out/rush/result.json", "ack_before_sync"),
     ] {
         assert!(fs::read_to_string(at.join(file)).unwrap().contains(part), "{part} is not in {file}");
     }

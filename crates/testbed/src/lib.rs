@@ -1,9 +1,11 @@
 //! Where a run happens and what breaks there: etcd releases, testbeds, link proxies and faults.
 //!
-//! Every module uses only those before it in this list: protocol, net, release, snapshot, testbed, fault.
+//! Every module uses only those before it in this list: bolt, protocol, net, release, snapshot, testbed, fault.
 
 use ticketcd_base::{platform, printable, settings, terminal};
 use ticketcd_client::{etcd, record};
+
+mod bolt;
 
 pub mod protocol;
 

@@ -17,6 +17,7 @@ use ticketcd_judge::checks::standard_checks;
 use ticketcd_judge::core::check::CheckInfo;
 use ticketcd_judge::core::engine::Judge;
 use ticketcd_judge::core::verdict::TicketSales;
+use ticketcd_judge::etcd::protocol::walkthrough::Walkthroughs;
 use ticketcd_judge::explain;
 
 use crate::deciding::decide::{decide, too_few_in_flight};
@@ -72,6 +73,7 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
     let mut statistics = Statistics::default();
     let mut reliance = Reliance::default();
     let mut situations = Situations::new(&info, directory);
+    let mut walkthroughs = Walkthroughs::default();
     let scenario = read_terms(&run, terms);
     let terms = scenario.as_ref().ok();
     let owed = terms.map(|terms| terms.program.clone()).unwrap_or_default();
@@ -85,6 +87,7 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
             statistics.observe(event);
             reliance.observe(event);
             situations.observe(event);
+            walkthroughs.observe(event);
             if let Some(program) = &mut program {
                 program.observe(event);
             }
@@ -123,6 +126,7 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
     result.checks = judgement.findings;
     result.coverage = reliance.coverage(&result.checks, &statistics.timeline.faults);
     result.coverage.situations = situations.into_reached();
+    result.walkthroughs = walkthroughs.finish();
     result.load = statistics.load();
     result.load.in_flight_peak = statistics.timeline.load().map(|load| statistics.in_flight.peak(&load));
     result.faults = faults(&statistics);

@@ -9,6 +9,7 @@ use ticketcd_base::printable;
 use ticketcd_history::run_info::{EtcdInfo, HostInfo, PodInfo, Profile, StockLayout};
 use ticketcd_judge::checks::check_infos;
 use ticketcd_judge::core::verdict::{AnomalyGroup, EventStock, Finding, RevenueRow, Verdict};
+use ticketcd_judge::etcd::protocol::walkthrough::Walkthrough;
 use ticketcd_judge::program::WARNINGS;
 
 use crate::deciding::objectives::ObjectiveResult;
@@ -127,6 +128,9 @@ pub struct RunResult {
     /// Which guarantees the run exercised under which faults, and which it did not.
     #[serde(default)]
     pub coverage: Coverage,
+    /// Sequence diagrams of one write and one election, where the protocol was recorded.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub walkthroughs: Vec<Walkthrough>,
     /// The revenue of each event type, counted in ways that must agree.
     pub revenue: Vec<RevenueRow>,
     /// Remarks that change no verdict but that a reader should know.

@@ -240,7 +240,7 @@ impl Situations {
         }
     }
 
-    fn sent(&mut self, from: MemberIndex, at: Nanos, Message { to, term, body, dropped }: &Message) {
+    fn sent(&mut self, from: MemberIndex, at: Nanos, Message { to, term, body, dropped, .. }: &Message) {
         match body {
             MessageBody::VoteRequest { .. } => match self.candidate {
                 Some((latest, first)) if latest >= *term => self.note(Situation::CompetingCandidates, latest == *term && first != from),

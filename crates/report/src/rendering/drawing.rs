@@ -1,12 +1,14 @@
-//! One drawing of a run for the terminal: how the requests of an anomaly crossed, or how the sale went.
+//! One drawing of a run for the terminal: how the requests of an anomaly crossed, what happened to one purchase, or how the sale went.
 
 use std::path::Path;
 
 use ticketcd_base::terminal::Screen;
 use ticketcd_history::Nanos;
+use ticketcd_judge::etcd::protocol::walkthrough::Walkthrough;
 
 use crate::deciding::result::RunResult;
 use crate::numbers::{count, milliseconds};
+use crate::rendering::sequence::{caption, diagram};
 use crate::rendering::surroundings::{CallFact, CallKind, Lane, Surroundings, gather};
 
 /// Columns before a lane, for the name of its buyer.
@@ -17,12 +19,21 @@ const LANES_MAX: usize = 5;
 
 const BARS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
-/// Draws the first anomaly whose requests are known, of this check or of any, else the sales of each second. Nothing where there is neither.
+/// Draws the first anomaly whose requests are known, of this check or of any, else the first walkthrough, else the sales of each second.
 pub fn draw(directory: &Path, result: &RunResult, check: Option<&str>, screen: Screen) -> String {
     // A record that cannot be read again has no drawing.
     let around = gather(directory, &result.checks).unwrap_or_default();
     let meant = around.iter().find(|around| around.calls.len() > 1 && check.is_none_or(|check| around.check == check));
-    meant.map_or_else(|| sales(result, screen), |around| lanes(around, screen))
+    match (meant, result.walkthroughs.first()) {
+        (Some(around), _) => lanes(around, screen),
+        (None, Some(walkthrough)) => sequence(walkthrough, screen),
+        (None, None) => sales(result, screen),
+    }
+}
+
+fn sequence(walkthrough: &Walkthrough, screen: Screen) -> String {
+    let (title, legend) = caption(walkthrough);
+    format!("\n{}\n  {}\n", screen.wrapped("  ", &format!("{title}. {legend}")), diagram(&walkthrough.steps).join("\n  "))
 }
 
 /// A lane for each buyer, from left to right in time.

@@ -4,12 +4,26 @@ use std::cmp::Ordering;
 
 use itertools::Itertools as _;
 use ticketcd_judge::core::verdict::SequenceStep;
+use ticketcd_judge::etcd::protocol::walkthrough::{Subject, Walkthrough};
 
 /// Columns from one lifeline to the next.
 const LANE: usize = 8;
 
 /// Columns for the time of a step, with its unit and a gap.
 const TIME: usize = 11;
+
+/// The title of a walkthrough, and how to read it.
+pub(crate) fn caption(walkthrough: &Walkthrough) -> (&'static str, &'static str) {
+    const REPLICATION: &str = "The leader sends the entry (MsgApp). Each follower syncs it to its WAL and acknowledges it (MsgAppResp). Once a \
+                               quorum has it, the leader commits it and announces the new commit index.";
+    const ELECTION: &str = "A candidate syncs its own vote and requests the others (MsgVote). Each voter syncs its vote and grants it \
+                            (MsgVoteResp). With a quorum, the candidate leads the term.";
+    match walkthrough.subject {
+        Subject::Purchase => ("One purchase", REPLICATION),
+        Subject::Write => ("One write", REPLICATION),
+        Subject::Election => ("One election", ELECTION),
+    }
+}
 
 /// No lines for no steps.
 pub(crate) fn diagram(steps: &[SequenceStep]) -> Vec<String> {

@@ -5,7 +5,7 @@ use super::*;
 /// Kinds that no synthetic run shows, because it would take a race inside a member, a new member, a cluster that stands still, or a
 /// request that no shop sends. `tests/it/seeded_bugs.rs` shows the latter on a real etcd. The simulated cluster has neither Raft
 /// nor a WAL, users or elections: those kinds have their mutations in the tests of their checks.
-const WITHOUT_EXAMPLE: [(&str, &str); 50] = [
+const WITHOUT_EXAMPLE: [(&str, &str); 52] = [
     ("exclusion", "two_holders"),
     ("exclusion", "holder_without_key"),
     ("exclusion", "not_released"),
@@ -30,6 +30,8 @@ const WITHOUT_EXAMPLE: [(&str, &str); 50] = [
     ("durability", "vote_before_sync"),
     ("durability", "ack_before_sync"),
     ("durability", "response_before_sync"),
+    ("durability", "snapshot_before_commit"),
+    ("durability", "wal_released_early"),
     ("reads", "wrong_prev_kv"),
     ("watch", "unrequested_event"),
     ("watch", "cancelled_without_cause"),

@@ -128,7 +128,7 @@ impl<'a> Draws<'a> {
     fn power_loss(&mut self) -> PowerLoss {
         // What a minority loses, the others still have.
         let target = if self.values.percent(50) { Target::All } else { self.target() };
-        PowerLoss { target, restart_after: self.down_for(), names: NameOrder::Journaled }
+        PowerLoss { target, restart_after: self.down_for(), names: NameOrder::Journaled, lose_all: false }
     }
 
     /// How long a fault lasts: short, for a run of some seconds.

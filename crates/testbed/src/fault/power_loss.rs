@@ -34,6 +34,9 @@ pub struct PowerLoss {
     /// Which syncs make creations, renames and removals durable.
     #[serde(default)]
     pub names: NameOrder,
+    /// Whether everything that was not synced is lost, as a reproducer needs it. By default the seed decides.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lose_all: bool,
 }
 
 /// What the cut did to one member.
@@ -67,7 +70,7 @@ impl Fault for PowerLoss {
                 disk.switch_off();
             }
             tokio::time::sleep(LAST_SYNC).await;
-            let cuts: JoinSet<_> = disks.into_iter().map(|(member, disk)| cut(executor.clone(), member, disk, self.names)).collect();
+            let cuts: JoinSet<_> = disks.into_iter().map(|(member, disk)| cut(executor.clone(), member, disk, self.clone())).collect();
             let mut cuts = cuts.join_all().await;
             cuts.sort_by_key(|cut| cut.kill.member);
 
@@ -93,12 +96,12 @@ impl Cut {
 }
 
 /// Kills a member whose disk is off, takes unsynced changes back, and switches the disk on again.
-async fn cut(executor: FaultExecutor, member: MemberIndex, disk: Arc<Disk>, order: NameOrder) -> Cut {
+async fn cut(executor: FaultExecutor, member: MemberIndex, disk: Arc<Disk>, settings: PowerLoss) -> Cut {
     let mut random = stream(executor.seed, &format!("power loss of {}", member.name()), executor.fault);
     let lose = async {
         let disk = Arc::clone(&disk);
         disk.switch_on();
-        spawn_blocking(move || disk.lose_unsynced(order, &mut random)).await?
+        spawn_blocking(move || disk.lose_unsynced(settings.names, settings.lose_all, &mut random)).await?
     };
     let (kill, loss) = executor.kill_then(member, lose).await;
     if loss.is_none() {

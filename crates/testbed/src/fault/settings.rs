@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Inject;
-use crate::protocol::trigger::{Moment, Trigger, TriggerEvent};
+use crate::protocol::trigger::{Trigger, TriggerEvent};
 use crate::settings::limits;
 use crate::settings::problem::{Checked, Problem, span, span_or_none, within_load};
 use crate::settings::units::{Span, Target};
@@ -89,22 +89,25 @@ pub fn check_timetable(timetable: &[ScheduledFault], load: Span, members: u8) ->
 }
 
 fn check_trigger(trigger: &Trigger, scope: &Scope<'_>) -> Checked {
-    if !matches!(trigger.member, Target::Any | Target::Member(_)) {
-        let problem = Problem::new(scope.at("member"), format!("is the role {}, which can change while the fault waits", trigger.member));
-        return Err(problem.help("name a member such as \"m2\", or omit it"));
+    for (key, member) in [("member", trigger.member), ("to", trigger.to.unwrap_or(Target::Any))] {
+        if !matches!(member, Target::Any | Target::Member(_)) {
+            let problem = Problem::new(scope.at(key), format!("is the role {member}, which can change while the fault waits"));
+            return Err(problem.help("name a member such as \"m2\", or omit it"));
+        }
+        scope.target(key, member)?;
     }
-    scope.target("member", trigger.member)?;
     if trigger.nth == 0 {
         return Err(Problem::new(scope.at("nth"), "is 0, and events are counted from 1"));
     }
     if let Some(nth_max) = trigger.nth_max.filter(|nth_max| *nth_max < trigger.nth) {
         return Err(Problem::new(scope.at("nth_max"), format!("{nth_max} is less than `nth`, which is {}", trigger.nth)));
     }
-    match (&trigger.event, trigger.hold) {
-        (TriggerEvent::Send(_), Moment::Before) => scope.has_peers(&scope.at("event")),
-        (TriggerEvent::Send(_), Moment::After) => {
-            Err(Problem::new(scope.at("hold"), "is \"after\", and a message can be held only before it is delivered").help("omit it"))
+    match (&trigger.event, trigger.to) {
+        (TriggerEvent::Send(_), Some(to @ Target::Member(_))) if to == trigger.member => {
+            Err(Problem::new(scope.at("to"), format!("is {to}, which sends no message to itself")).help("name another member"))
         }
+        (TriggerEvent::Send(_), _) => scope.has_peers(&scope.at("event")),
+        (_, Some(_)) => Err(Problem::new(scope.at("to"), "is set, and only a message has a receiver").help("omit it")),
         (TriggerEvent::Log(text), _) if text.is_empty() => Err(Problem::new(scope.at("event.log"), "is empty, and every line would match")),
         _ => Ok(()),
     }

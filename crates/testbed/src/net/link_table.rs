@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use super::peer_header::{self, PeerHeader};
 use super::raft_stream::RaftMessages;
 use crate::protocol::trigger::Hold;
-use crate::protocol::{Observer, PeerTap};
+use crate::protocol::{InTransit, Observer, PeerTap};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Flow {
@@ -223,19 +223,21 @@ impl LinkTable {
         self.observer.as_ref()
     }
 
-    /// Reports the Raft messages that these bytes complete. They must not be forwarded before the hold is released.
-    pub(super) fn observe(&self, connection: &Connection, direction: Direction, bytes: &[u8], dropped: bool) -> Hold {
-        let Some(observer) = self.observer().filter(|_| connection.dialer != Dialer::Client) else { return Hold::default() };
+    /// Reports the Raft messages that these bytes complete; `flow` is what becomes of the bytes. They must not be forwarded before the hold is released.
+    pub(super) fn observe(&self, connection: &Connection, direction: Direction, bytes: &[u8], flow: Flow) -> (InTransit, Hold) {
+        let Some(observer) = self.observer().filter(|_| connection.dialer != Dialer::Client) else { return Default::default() };
+        let dropped = flow == Flow::Lost;
         let identify = |head: &[u8]| match self.dialer(&peer_header::parse(head)) {
             Dialer::Member(member) => Some(member),
             Dialer::Client | Dialer::Id(_) | Dialer::Unidentified => None,
         };
         let mut tap = connection.tap.lock().unwrap_or_else(PoisonError::into_inner);
         let tap = tap.get_or_insert_with(|| PeerTap::new(connection.listener));
-        observer.read(match direction {
+        let steps = match direction {
             Direction::Forward => tap.requested(bytes, dropped, identify),
             Direction::Backward => tap.responded(bytes, dropped),
-        })
+        };
+        observer.read(steps, flow == Flow::Held)
     }
 
     /// Sets the state of a link; open connections obey it at once.

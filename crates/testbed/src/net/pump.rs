@@ -14,7 +14,8 @@ use tokio::sync::watch;
 
 use super::link_table::{Connection, Direction, Flow, LinkTable, Port};
 use super::queue::Queue;
-use super::raft_stream::{Parcel, RaftStream, asks_for_appends};
+use super::raft_stream::{RaftMessages, RaftStream, asks_for_appends};
+use crate::protocol::InTransit;
 use crate::protocol::trigger::Hold;
 
 /// One read takes at most this much.
@@ -104,8 +105,10 @@ pub(super) struct Pump<'a, R, W> {
     /// Whether it has nothing but new entries of the log, which are held back together.
     has_appends: bool,
     held: Vec<HeldMessage>,
-    /// Bytes with a message that has triggered a fault. They go on when the fault is in place.
-    triggering: Option<(Vec<u8>, Hold)>,
+    /// The faults that a message has triggered. Nothing goes on until they are in place.
+    hold: Hold,
+    /// The bytes with that message, if it is held before its delivery.
+    triggering: Option<(Vec<u8>, InTransit)>,
     /// When all bytes before are sent, on a link of limited bandwidth.
     free_at: Instant,
     /// Nothing more can be read: the end is in the queue, or was lost.
@@ -116,6 +119,7 @@ pub(super) struct Pump<'a, R, W> {
 struct HeldMessage {
     kind: RaftMessage,
     bytes: Vec<u8>,
+    recorded: InTransit,
     /// Set once it is not to be held any more.
     due: Option<Instant>,
 }
@@ -146,6 +150,7 @@ impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
             messages: None,
             has_appends: false,
             held: Vec::new(),
+            hold: Hold::default(),
             triggering: None,
             free_at: Instant::now(),
             drained: false,
@@ -175,12 +180,17 @@ impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
         self.look_up();
         self.arrive(first)?;
         loop {
-            if let Some((bytes, hold)) = self.triggering.take() {
-                hold.released().await;
+            if !self.hold.is_released() {
+                std::mem::take(&mut self.hold).released().await;
+            }
+            if let Some((bytes, recorded)) = self.triggering.take() {
                 self.follow();
-                self.forward(&bytes)?;
+                self.forward(&bytes, recorded)?;
             }
             let is_blocked = self.obey()?;
+            if !self.hold.is_released() {
+                continue;
+            }
             let due = if self.port.state.flow == Flow::Open && !is_blocked { self.next_due() } else { None };
             tokio::select! {
                 // The link table is borrowed here, so its channel cannot close.
@@ -257,18 +267,21 @@ impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
         if bytes.is_empty() {
             return Ok(());
         }
-        let is_dropped = self.port.state.flow == Flow::Lost;
-        let hold = self.links.observe(self.connection, self.direction, bytes, is_dropped);
+        let state = self.port.state;
+        let is_direct = state.is_immediate() && state.held == RaftMessages::NONE && self.queue.is_empty();
+        let flow = if is_direct { Flow::Open } else { state.flow.max(Flow::Held) };
+        let (recorded, hold) = self.links.observe(self.connection, self.direction, bytes, flow);
         // What is recorded as dropped must not outlast the fault that drops it.
-        if is_dropped || hold.is_released() {
-            return self.forward(bytes);
+        if flow == Flow::Lost || hold.is_released() {
+            return self.forward(bytes, recorded);
         }
-        self.triggering = Some((bytes.to_vec(), hold));
+        self.hold = hold;
+        self.triggering = Some((bytes.to_vec(), recorded));
         Ok(())
     }
 
     /// Does with bytes what the link's state asks for.
-    fn forward(&mut self, bytes: &[u8]) -> Result<(), End> {
+    fn forward(&mut self, bytes: &[u8], mut recorded: InTransit) -> Result<(), End> {
         let state = self.port.state;
         match state.flow {
             Flow::Lost => {
@@ -282,29 +295,38 @@ impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
             Flow::Open if self.connection.has_lost(self.direction) => return Ok(()),
             Flow::Open => {}
         }
-        let Some(messages) = &mut self.messages else { return self.pass_on(bytes) };
+        let Some(messages) = &mut self.messages else { return self.pass_on(bytes, recorded) };
         let mut others = Vec::with_capacity(bytes.len());
-        for Parcel { bytes, message } in messages.take_apart(bytes) {
-            match message.filter(|message| state.held.contains(*message)) {
+        for parcel in messages.take_apart(bytes) {
+            match parcel.message.filter(|message| state.held.contains(*message)) {
                 Some(kind) => {
                     self.port.counters.held_messages.fetch_add(1, Ordering::Relaxed);
-                    self.held.push(HeldMessage { kind, bytes, due: None });
+                    let recorded = recorded.split_off(parcel.encoded_message().unwrap_or_default());
+                    self.held.push(HeldMessage { kind, bytes: parcel.bytes, recorded, due: None });
                 }
-                None => others.extend(bytes),
+                None => others.extend(parcel.bytes),
             }
         }
-        self.pass_on(&others)
+        self.pass_on(&others, recorded)
     }
 
     /// Delivers bytes, now or when they are due.
-    fn pass_on(&mut self, bytes: &[u8]) -> Result<(), End> {
-        let is_immediate = self.port.state.is_immediate() && self.queue.is_empty();
-        let written = if is_immediate { self.write(bytes)? } else { 0 };
+    fn pass_on(&mut self, bytes: &[u8], mut recorded: InTransit) -> Result<(), End> {
+        let is_immediate = bytes.is_empty() || self.port.state.is_immediate() && self.queue.is_empty();
+        let written = if is_immediate { self.delivering(&std::mem::take(&mut recorded), |pump| pump.write(bytes))? } else { 0 };
         if let Some(rest) = bytes.get(written..).filter(|rest| !rest.is_empty()) {
             let due = self.draw_due(rest.len());
-            self.queue.push(rest, due);
+            self.queue.push(rest, recorded, due);
         }
         Ok(())
+    }
+
+    /// Makes a write that may deliver these messages, and reports them where the protocol is recorded.
+    fn delivering(&mut self, messages: &InTransit, write: impl FnOnce(&Self) -> Result<usize, End>) -> Result<usize, End> {
+        let Some(observer) = self.links.observer() else { return write(self) };
+        let (written, hold) = observer.deliver(messages, || write(self));
+        self.hold.join(hold);
+        written
     }
 
     /// The sender closed or reset the connection. Either reaches the other side as a close.
@@ -356,10 +378,11 @@ impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
     fn deliver(&mut self) -> Result<bool, End> {
         let now = Instant::now();
         for message in self.held.extract_if(.., |message| message.due.is_some_and(|due| due <= now)) {
-            self.queue.push(&message.bytes, now);
+            self.queue.push(&message.bytes, message.recorded, now);
         }
-        while let due @ [_, ..] = self.queue.due(now) {
-            match self.write(due)? {
+        while !self.queue.due(now).is_empty() {
+            let messages = self.queue.take_due_messages(now);
+            match self.delivering(&messages, |pump| pump.write(pump.queue.due(now)))? {
                 0 => return Ok(true),
                 count => self.queue.consume(count),
             }
@@ -374,6 +397,9 @@ impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
 
     /// Writes as much as fits; 0 when nothing does.
     fn write(&self, bytes: &[u8]) -> Result<usize, End> {
+        if bytes.is_empty() {
+            return Ok(0);
+        }
         match self.writer.try_write(bytes) {
             Ok(count) => {
                 self.port.counters.carried_bytes.fetch_add(count as u64, Ordering::Relaxed);

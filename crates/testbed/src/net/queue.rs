@@ -3,6 +3,8 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
+use crate::protocol::InTransit;
+
 /// Bytes a direction of a connection may have in flight; then it stops reading, which slows the sender down.
 pub(super) const QUEUE_BYTES_MAX: usize = 4 * 1024 * 1024;
 
@@ -22,13 +24,14 @@ pub(super) struct Queue {
 struct Parcel {
     due: Instant,
     length: usize,
+    messages: InTransit,
 }
 
 impl Queue {
     /// Appends bytes. They are due then, or when those before them are.
-    pub(super) fn push(&mut self, bytes: &[u8], due: Instant) {
+    pub(super) fn push(&mut self, bytes: &[u8], messages: InTransit, due: Instant) {
         self.bytes.extend(bytes);
-        self.parcels.push_back(Parcel { due, length: bytes.len() });
+        self.parcels.push_back(Parcel { due, length: bytes.len(), messages });
     }
 
     /// Appends the end of the stream, which is due in the same way.
@@ -61,6 +64,15 @@ impl Queue {
         let due: usize = self.parcels.iter().take_while(|parcel| parcel.due <= now).map(|parcel| parcel.length).sum();
         let (front, _) = self.bytes.as_slices();
         front.get(..due).unwrap_or(front)
+    }
+
+    /// Takes out the messages of the bytes that are due now.
+    pub(super) fn take_due_messages(&mut self, now: Instant) -> InTransit {
+        let mut due = InTransit::default();
+        for parcel in self.parcels.iter_mut().take_while(|parcel| parcel.due <= now) {
+            due.append(&mut parcel.messages);
+        }
+        due
     }
 
     /// Whether all that is left is the end, and it is due.
@@ -105,8 +117,8 @@ mod tests {
     fn order_is_kept_when_a_later_piece_is_due_first() {
         let start = Instant::now();
         let mut queue = Queue::default();
-        queue.push(b"slow", start + 5 * SECOND);
-        queue.push(b"fast", start + SECOND);
+        queue.push(b"slow", InTransit::default(), start + 5 * SECOND);
+        queue.push(b"fast", InTransit::default(), start + SECOND);
         queue.push_end(start);
         assert_eq!(queue.due(start + 4 * SECOND), b"");
         assert_eq!(queue.due(start + 5 * SECOND), b"slowfast");
@@ -119,8 +131,8 @@ mod tests {
     fn a_partial_write_leaves_the_rest() {
         let start = Instant::now();
         let mut queue = Queue::default();
-        queue.push(b"abc", start);
-        queue.push(b"def", start + SECOND);
+        queue.push(b"abc", InTransit::default(), start);
+        queue.push(b"def", InTransit::default(), start + SECOND);
         queue.consume(2);
         assert_eq!(queue.due(start), b"c");
         queue.consume(1);
@@ -132,7 +144,7 @@ mod tests {
     fn a_healed_link_delivers_at_once() {
         let start = Instant::now();
         let mut queue = Queue::default();
-        queue.push(b"late", start + 60 * SECOND);
+        queue.push(b"late", InTransit::default(), start + 60 * SECOND);
         queue.push_end(start + 60 * SECOND);
         queue.hurry(start, Duration::ZERO);
         assert_eq!(queue.due(start), b"late");

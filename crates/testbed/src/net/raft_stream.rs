@@ -66,6 +66,14 @@ pub(super) struct Parcel {
     pub(super) message: Option<RaftMessage>,
 }
 
+impl Parcel {
+    /// Its message without the framing of the chunk and of the stream.
+    pub(super) fn encoded_message(&self) -> Option<&[u8]> {
+        let chunk = self.bytes.splitn(2, |byte| *byte == b'\n').nth(1)?;
+        chunk.strip_suffix(b"\r\n")?.get(LENGTH_BYTES..)
+    }
+}
+
 /// Whether the answer to this request has nothing but new entries of the log.
 pub(super) fn asks_for_appends(request: &[u8]) -> bool {
     request.starts_with(REQUEST_APPENDS)

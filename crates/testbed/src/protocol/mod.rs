@@ -1,4 +1,4 @@
-//! Records the Raft protocol from outside: the messages on peer connections, and the records in the WAL. Faults can wait for both.
+//! Records the Raft protocol from outside: the messages on peer connections, and what members store. Faults can wait for both.
 //!
 //! What cannot be decoded is recorded as such, so that the checks report unknown and not a violation.
 
@@ -6,9 +6,11 @@ pub(crate) mod http;
 pub(crate) mod log_lines;
 mod peer_tap;
 pub(crate) mod raftpb;
+mod storage_tap;
 mod streams;
 #[cfg(test)]
 mod tests;
+mod transit;
 pub mod trigger;
 mod wal_tap;
 
@@ -17,7 +19,9 @@ use ticketcd_history::event::Event;
 use ticketcd_history::protocol::{ProtocolEvent, Step};
 
 pub(crate) use peer_tap::PeerTap;
-use trigger::{Hold, MessageType, Moment, TriggerEvent, Triggers};
+pub(crate) use storage_tap::StorageTap;
+pub(crate) use transit::InTransit;
+use trigger::Triggers;
 pub(crate) use wal_tap::WalTap;
 
 use crate::record::Sink;
@@ -47,17 +51,5 @@ impl Observer {
     /// Returns when the step is in the recorder's queue, so that it precedes whatever the caller causes next.
     fn record(&self, member: MemberIndex, step: Step) {
         self.sink.record_blocking(Event::Protocol(ProtocolEvent { member, at: self.sink.now(), step }));
-    }
-
-    /// Records the steps in bytes that a link proxy has read. It may forward them when the hold is released.
-    pub(crate) fn read(&self, steps: Vec<(MemberIndex, Step)>) -> Hold {
-        let mut hold = Hold::default();
-        for (member, step) in steps {
-            if let Step::Sent(message) = &step {
-                hold.join(self.triggers.pass(member, &TriggerEvent::Send(MessageType::of(&message.body)), Moment::Before));
-            }
-            self.record(member, step);
-        }
-        hold
     }
 }

@@ -116,7 +116,10 @@ impl PeerTap {
     ) -> Vec<(MemberIndex, Step)> {
         match (messages, link) {
             (Ok(messages), Some((from, to))) => {
-                let step = |message: &RaftMessage| Some(Step::Sent(Message { to, term: message.term, body: message.recorded()?, dropped }));
+                let step = |message: &RaftMessage| {
+                    let body = message.recorded()?;
+                    Some(Step::Sent(Message { to, term: message.term, body, dropped, sender_id: message.from, delayed: false }))
+                };
                 messages.iter().filter_map(step).map(|step| (from, step)).collect()
             }
             (Ok(messages), None) if messages.is_empty() => Vec::new(),

@@ -2,8 +2,7 @@
 
 use prost::Message;
 use prost::bytes::Bytes;
-use sha2::{Digest as _, Sha256};
-use ticketcd_history::protocol::{self, LogPosition, MessageBody};
+use ticketcd_history::protocol::{self, Command, LogPosition, MessageBody, hash};
 
 /// etcd rejects a longer message.
 pub(crate) const MESSAGE_BYTES_MAX: u64 = 512 << 20;
@@ -15,6 +14,7 @@ pub(crate) const SNAPSHOT_RECORD: u64 = 5;
 
 /// The kind of entry that has a request. The others change the membership.
 pub(crate) const REQUEST: u64 = 0;
+const CONF_CHANGE: u64 = 1;
 
 /// The types of messages.
 pub(super) const APPEND: u64 = 3;
@@ -29,6 +29,8 @@ const HEARTBEAT_RESPONSE: u64 = 9;
 pub(super) struct RaftMessage {
     #[prost(uint64, tag = "1")]
     pub(super) kind: u64,
+    #[prost(uint64, tag = "3")]
+    pub(super) from: u64,
     #[prost(uint64, tag = "4")]
     pub(super) term: u64,
     #[prost(uint64, tag = "5")]
@@ -57,6 +59,42 @@ pub(crate) struct Entry {
     pub(crate) index: u64,
     #[prost(bytes = "bytes", tag = "4")]
     pub(crate) data: Bytes,
+}
+
+#[derive(Message)]
+struct ConfChange {
+    #[prost(uint64, tag = "2")]
+    kind: u64,
+    #[prost(uint64, tag = "3")]
+    member_id: u64,
+}
+
+#[derive(Message)]
+struct InternalRaftRequest {
+    #[prost(message, optional, tag = "4")]
+    put: Option<Put>,
+    #[prost(message, required, tag = "6")]
+    txn: Txn,
+}
+
+#[derive(Message)]
+struct Txn {
+    #[prost(message, repeated, tag = "2")]
+    success: Vec<RequestOp>,
+}
+
+#[derive(Message)]
+struct RequestOp {
+    #[prost(message, optional, tag = "2")]
+    put: Option<Put>,
+}
+
+#[derive(Message)]
+struct Put {
+    #[prost(bytes = "bytes", tag = "1")]
+    key: Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    value: Bytes,
 }
 
 #[derive(Message)]
@@ -119,7 +157,7 @@ impl RaftMessage {
     /// What the history keeps of it, if anything. The heartbeats that only keep a stream alive have no term.
     pub(super) fn recorded(&self) -> Option<MessageBody> {
         let position = LogPosition { term: self.log_term, index: self.index };
-        let context = || (!self.context.is_empty()).then(|| hash(&self.context));
+        let context = || (!self.context.is_empty()).then(|| hash(&[&self.context]));
         let Metadata { term, index, .. } = self.snapshot.metadata;
         Some(match self.kind {
             _ if self.reject || self.term == 0 => return None,
@@ -140,10 +178,22 @@ impl RaftMessage {
 impl Entry {
     pub(super) fn recorded(&self) -> protocol::Entry {
         let position = LogPosition { term: self.term, index: self.index };
-        protocol::Entry { position, hash: hash(&self.data), is_conf_change: self.kind != REQUEST }
+        protocol::Entry { position, hash: hash(&[&self.data]), is_conf_change: self.kind != REQUEST, command: self.command() }
     }
-}
 
-fn hash(bytes: &[u8]) -> u64 {
-    Sha256::digest(bytes).first_chunk().copied().map_or(0, u64::from_be_bytes)
+    fn command(&self) -> Option<Command> {
+        match self.kind {
+            REQUEST => {
+                let InternalRaftRequest { put, txn } = InternalRaftRequest::decode(self.data.clone()).ok()?;
+                let Put { key, value } = put.or_else(|| txn.success.into_iter().rev().find_map(|operation| operation.put))?;
+                Some(Command::write(&key, &value))
+            }
+            CONF_CHANGE => {
+                let ConfChange { kind, member_id } = ConfChange::decode(self.data.clone()).ok()?;
+                let by_kind = [Command::AddVoter, Command::RemoveMember, Command::UpdateMember, Command::AddLearner];
+                by_kind.get(usize::try_from(kind).ok()?).map(|command| command(member_id))
+            }
+            _ => None,
+        }
+    }
 }

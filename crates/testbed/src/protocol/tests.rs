@@ -5,6 +5,7 @@ use prost::Message as _;
 use ticketcd_history::protocol::{LogPosition, MessageBody, WalRecord};
 
 use super::raftpb::{APPEND, ENTRY_RECORD, Entry, RaftMessage, Record};
+use super::trigger::{Moment, TriggerEvent};
 use super::*;
 
 const LISTENER: MemberIndex = MemberIndex(0);
@@ -129,6 +130,7 @@ fn the_nth_event_of_the_member_is_held_until_its_fault_lets_go() {
     let mut armed = triggers.arm(trigger::Trigger {
         event: event.clone(),
         member: crate::settings::units::Target::Member(1),
+        to: None,
         nth: 2,
         nth_max: None,
         hold: Moment::After,

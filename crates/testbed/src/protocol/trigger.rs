@@ -10,7 +10,7 @@ use rand::RngExt as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_history::MemberIndex;
-use ticketcd_history::protocol::MessageBody;
+use ticketcd_history::protocol::{Message, MessageBody};
 use tokio::sync::oneshot;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -33,6 +33,9 @@ pub struct Trigger {
     /// The member that does it: a name such as `"m2"`, or `"any"`.
     #[serde(default = "any")]
     pub member: Target,
+    /// For a message, its receiver: a name such as `"m3"`. By default any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub to: Option<Target>,
     /// Which occurrence, counted from when the fault is due.
     #[serde(default = "first")]
     #[schemars(range(min = 1))]
@@ -108,7 +111,7 @@ pub enum Moment {
     /// Before it takes effect: the message is not delivered yet, the file is not changed yet.
     #[default]
     Before,
-    /// After the file operation has taken effect, and before it returns to etcd.
+    /// After it has taken effect: the message is delivered and the next one waits, the file is changed and the call has not returned.
     After,
 }
 
@@ -129,7 +132,7 @@ impl Trigger {
 }
 
 impl MessageType {
-    pub(super) fn of(body: &MessageBody) -> Self {
+    fn of(body: &MessageBody) -> Self {
         match body {
             MessageBody::VoteRequest { .. } => Self::VoteRequest,
             MessageBody::VoteGranted => Self::VoteGranted,
@@ -199,9 +202,19 @@ impl Triggers {
 
     /// Counts an event, and fires the triggers that have waited for it.
     pub(crate) fn pass(&self, member: MemberIndex, event: &TriggerEvent, moment: Moment) -> Hold {
+        self.fire(member, |trigger| trigger.event == *event && trigger.hold == moment)
+    }
+
+    /// The same for a message.
+    pub(super) fn pass_message(&self, sender: MemberIndex, message: &Message, moment: Moment) -> Hold {
+        let event = TriggerEvent::Send(MessageType::of(&message.body));
+        let receivers = [None, Some(Target::Any), Some(Target::Member(message.to.0))];
+        self.fire(sender, |trigger| trigger.event == event && trigger.hold == moment && receivers.contains(&trigger.to))
+    }
+
+    fn fire(&self, member: MemberIndex, is_awaited: impl Fn(&Trigger) -> bool) -> Hold {
         let is_due = |Waiting { trigger, occurred, .. }: &mut Waiting| {
-            let is_awaited = trigger.event == *event && trigger.hold == moment && trigger.concerns(member);
-            is_awaited && occurred.fetch_add(1, Ordering::Relaxed) + 1 >= trigger.nth
+            trigger.concerns(member) && is_awaited(trigger) && occurred.fetch_add(1, Ordering::Relaxed) + 1 >= trigger.nth
         };
         let mut hold = Hold::default();
         for Waiting { fire, .. } in self.0.lock().unwrap_or_else(PoisonError::into_inner).extract_if(.., is_due) {

@@ -11,8 +11,8 @@ use sha2::{Digest as _, Sha256};
 use ticketcd_history::Blob;
 
 use super::Problem;
-use super::bolt::{self, Bolt, Bucket, Entry};
 use super::progress::Progress;
+use crate::bolt::{self, Bolt, Bucket, Entry};
 use crate::settings::units::ReleaseLine;
 
 const HASH_BYTES: u64 = 32;
@@ -153,7 +153,7 @@ pub(super) fn boundaries(file: &File) -> Result<Vec<Blob>, Problem> {
     let hasher = BuildHasherDefault::<DefaultHasher>::default();
     let mut progress = Progress::of("checking its pages");
     let mut boundaries = BTreeSet::new();
-    bolt.visit(revisions, |bolt::Entry { key: revision, value, .. }| {
+    bolt.visit::<Problem>(revisions, |bolt::Entry { key: revision, value, .. }| {
         progress.add(value.len());
         if hasher.hash_one(revision) % PART_BYTES < value.len() as u64 + KEY_BYTES {
             boundaries.insert(KeyValue::decode(value).map_err(|_| Problem::Damaged("a key is malformed"))?.key);

@@ -8,6 +8,7 @@ use ticketcd_history::io_reason;
 use ticketcd_judge::explain::quantity::count;
 
 use super::{Blocker, size};
+use crate::bolt::BoltError;
 use crate::release::zip::ZipError;
 use crate::release::{ReleaseError, Version};
 use crate::settings::units::ReleaseLine;
@@ -90,6 +91,16 @@ pub enum Problem {
     Unwritable(io::Error),
     #[error(transparent)]
     NoTool(#[from] ReleaseError),
+}
+
+impl From<BoltError> for Problem {
+    fn from(error: BoltError) -> Self {
+        match error {
+            BoltError::Unreadable(error) => Self::Unreadable(error),
+            BoltError::Incomplete { found, expected } => Self::Incomplete { found, expected },
+            BoltError::Damaged(what) => Self::Damaged(what),
+        }
+    }
 }
 
 impl From<ZipError> for Problem {

@@ -11,7 +11,8 @@ use std::path::Path;
 use flate2::read::MultiGzDecoder;
 
 use super::room::Room;
-use super::{Problem, bolt, tarball};
+use super::{Problem, tarball};
+use crate::bolt;
 use crate::release::zip;
 
 /// Archives within archives, such as a compressed tar file in a zip file.

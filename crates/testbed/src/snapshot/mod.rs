@@ -6,7 +6,6 @@
 //! Everything here blocks, for a time that grows with the database.
 
 mod blockers;
-mod bolt;
 mod database;
 mod error;
 mod files;

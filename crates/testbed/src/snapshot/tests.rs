@@ -41,7 +41,7 @@ fn meta_page(id: u64) -> Vec<u8> {
     let format = [0xED0C_DAED_u32, 2, 4096, 0].map(u32::to_le_bytes).concat();
     // The root page, its counter, the list of free pages, the number of pages, and the transaction.
     let fields = [format, [ROOT_PAGE as u64, 0, u64::MAX, 4, id].map(u64::to_le_bytes).concat()].concat();
-    [&page_header(id, 4, 0)[..], &fields, &bolt::fnv1a(&fields).to_le_bytes()].concat()
+    [&page_header(id, 4, 0)[..], &fields, &crate::bolt::fnv1a(&fields).to_le_bytes()].concat()
 }
 
 /// A database without members that has applied the log up to `applied_index`.

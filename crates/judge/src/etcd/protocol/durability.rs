@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 
 use super::IF_SHARED;
 use super::quorum::Quorum;
+use super::snapshots::{SNAPSHOT_BEFORE_COMMIT, Snapshots, WAL_RELEASED_EARLY};
+use super::synced_writes::SyncedWrites;
 use super::trace::{Trace, has_entry, is_vote};
 use crate::core::anomalies::evidence;
 use crate::core::anomaly_kind::AnomalyKind;
@@ -15,15 +17,15 @@ use crate::core::verdict::{Anomaly, Finding};
 use crate::etcd::calls::{Call, deletions, puts};
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
-use ticketcd_history::protocol::{Message, MessageBody, ProtocolEvent, Step, WalRecord};
+use ticketcd_history::protocol::{Command, LogPosition, Message, MessageBody, ProtocolEvent, Step, WalRecord};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{MemberIndex, Nanos, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "durability",
-    promise: "Votes, acknowledged entries and successful writes are synced to the WAL first.",
+    promise: "Votes, acknowledged entries and successful writes are synced to the WAL first, and stay there until the backend has them.",
     source: "Ongaro, “Consensus: Bridging Theory and Practice” (2014), sections 3.8 and 10.2.1",
-    kinds: &[&VOTE_BEFORE_SYNC, &ACK_BEFORE_SYNC, &RESPONSE_BEFORE_SYNC],
+    kinds: &[&VOTE_BEFORE_SYNC, &ACK_BEFORE_SYNC, &RESPONSE_BEFORE_SYNC, &SNAPSHOT_BEFORE_COMMIT, &WAL_RELEASED_EARLY],
     basis: Basis::Protocol,
     view: None,
     online: false,
@@ -35,11 +37,15 @@ static VOTE_BEFORE_SYNC: AnomalyKind =
 static ACK_BEFORE_SYNC: AnomalyKind =
     AnomalyKind::new("ack_before_sync", "A follower acknowledged entries before it had synced them to its WAL.");
 static RESPONSE_BEFORE_SYNC: AnomalyKind =
-    AnomalyKind::new("response_before_sync", "A write succeeded although no quorum had synced any entry since it was sent.");
+    AnomalyKind::new("response_before_sync", "A write succeeded before a quorum had synced its entry.");
 
 pub struct Durability {
     run_tag: String,
+    /// A user's program has its values recorded as hashes, by which no entry can be found.
+    has_plain_values: bool,
     quorum: Quorum,
+    /// For each term, the first entry of its own that the leader was seen to send.
+    first_indexes: BTreeMap<u64, u64>,
     /// Of the members whose WAL is recorded.
     wals: BTreeMap<MemberIndex, Wal>,
     syncs: u64,
@@ -58,8 +64,10 @@ struct Wal {
     index: u64,
     /// The latest term, and whether it has voted in it.
     hard_state: (u64, bool),
-    /// When it last synced an entry.
-    appended_at: Option<Nanos>,
+    /// The end of its most up-to-date log.
+    last: LogPosition,
+    writes: SyncedWrites,
+    snapshots: Snapshots,
 }
 
 impl Wal {
@@ -67,13 +75,17 @@ impl Wal {
         for record in records {
             match *record {
                 WalRecord::Entry(entry) => {
-                    self.appended_at = Some(at);
+                    self.writes.add(&entry, at);
+                    self.last = self.last.max(entry.position);
                     if entry.position.index.checked_sub(1) == Some(self.index) {
                         self.index = entry.position.index;
                     }
                 }
                 WalRecord::HardState { term, vote, .. } => self.hard_state = self.hard_state.max((term, vote != 0)),
-                WalRecord::Snapshot(last) => self.index = self.index.max(last.index),
+                WalRecord::Snapshot(last) => {
+                    self.index = self.index.max(last.index);
+                    self.last = self.last.max(last);
+                }
             }
         }
     }
@@ -91,7 +103,7 @@ impl Check for Durability {
     fn observe(&mut self, observation: &Observation<'_>) {
         match observation {
             _ if self.hole.is_some() => {}
-            Observation::Event(Event::Protocol(event)) => self.step(event),
+            Observation::Event(event) => self.event(event),
             Observation::Call(invoke, Some(Return { done, outcome: CallOutcome::Ok(_), .. })) if self.applies() => {
                 self.responded(invoke, *done)
             }
@@ -104,8 +116,14 @@ impl Check for Durability {
     }
 
     fn finish(self: Box<Self>, _end: &End<'_>) -> Finding {
-        let counts =
-            evidence([("syncs", self.syncs), ("votes", self.votes), ("acknowledgements", self.acknowledgements), ("writes", self.writes)]);
+        let snapshots = self.wals.values().map(|wal| wal.snapshots.checked).sum();
+        let counts = evidence([
+            ("syncs", self.syncs),
+            ("votes", self.votes),
+            ("acknowledgements", self.acknowledgements),
+            ("writes", self.writes),
+            ("snapshots", snapshots),
+        ]);
         let is_idle = self.acknowledgements + self.writes == 0;
         let lacking = self.hole.or_else(|| is_idle.then(|| "No entry was acknowledged and no write succeeded.".to_owned()));
         let finding = self.trace.anomalies.into_finding(&CHECK, counts, lacking);
@@ -117,7 +135,9 @@ impl Durability {
     pub fn new(info: &RunInfo) -> Self {
         Self {
             run_tag: info.run_tag.clone(),
+            has_plain_values: info.program.is_none(),
             quorum: Quorum::new(info),
+            first_indexes: BTreeMap::new(),
             wals: BTreeMap::new(),
             syncs: 0,
             votes: 0,
@@ -128,9 +148,13 @@ impl Durability {
         }
     }
 
-    fn step(&mut self, event: &ProtocolEvent) {
-        self.trace.remember(event);
+    fn event(&mut self, event: &Event) {
         self.quorum.observe(event);
+        let Event::Protocol(event) = event else { return };
+        self.trace.remember(event);
+        if let Some(wal) = self.wals.get_mut(&event.member) {
+            wal.snapshots.observe(event, &mut self.trace);
+        }
         match &event.step {
             Step::WalObserved => {
                 self.wals.entry(event.member).or_default();
@@ -143,7 +167,7 @@ impl Durability {
             Step::UndecodedWal => {
                 self.hole = Some(format!("The WAL of {} could not be decoded at {:.1} s.", event.member.name(), seconds(event.at)));
             }
-            Step::UndecodedTraffic => {}
+            _ => {}
         }
     }
 
@@ -165,32 +189,45 @@ impl Durability {
                     self.trace.report(&VOTE_BEFORE_SYNC, Anomaly::of_member(event.member, explanation), |step| is_vote(step, term));
                 }
             }
+            MessageBody::Append { ref entries, .. } => {
+                if let Some(own) = entries.iter().find(|entry| entry.position.term == term) {
+                    self.first_indexes.entry(term).or_insert(own.position.index);
+                }
+            }
             MessageBody::AppendAccepted { index } => {
                 self.acknowledgements += 1;
-                if index > wal.index {
-                    let synced = if wal.index == 0 { "no synced entry".to_owned() } else { format!("no synced entry {}", wal.index + 1) };
+                let is_of_this_term = self.first_indexes.get(&term).is_some_and(|first| *first <= index);
+                if index > wal.index || is_of_this_term && wal.last < (LogPosition { term, index }) {
+                    let synced = match wal.index {
+                        0 => "no synced entry".to_owned(),
+                        last if last < index => format!("no synced entry {}", last + 1),
+                        _ => format!("only the entry {index} of an earlier term"),
+                    };
+                    let from = wal.index.min(index.saturating_sub(1));
                     let explanation = vec![
                         format!("{} acknowledged the log up to entry {index} to {}, the leader of term {term}.", opening(), to.name()),
                         format!("Its WAL had {synced}."),
                         "The leader counts this towards a quorum, so a power loss could lose a committed write.".to_owned(),
                     ];
-                    let anomaly = Anomaly { severity: index - wal.index, ..Anomaly::of_member(event.member, explanation) };
-                    self.trace.report(&ACK_BEFORE_SYNC, anomaly, |step| ends_at(step, event.member) && has_entry(step, wal.index..=index));
+                    let anomaly = Anomaly { severity: index - from, ..Anomaly::of_member(event.member, explanation) };
+                    self.trace.report(&ACK_BEFORE_SYNC, anomaly, |step| ends_at(step, event.member) && has_entry(step, from..=index));
                 }
             }
             _ => {}
         }
     }
 
-    /// The history does not show which entry is that of a write, only that it was created after the write was sent.
     fn responded(&mut self, invoke: &Invoke, done: Nanos) {
         let is_write = puts(&invoke.request).next().is_some() || deletions(&invoke.request).next().is_some();
         let Some(needed) = self.quorum.size().filter(|_| is_write) else { return };
         self.writes += 1;
-        let synced = self.wals.values().filter(|wal| wal.appended_at.is_some_and(|at| at >= invoke.sent)).count();
+        let can_match = self.has_plain_values && self.wals.values().any(|wal| wal.writes.has_decoded());
+        let command = Command::of(&invoke.request).filter(|_| can_match);
+        let synced = self.wals.values().filter(|wal| wal.writes.may_have(command, invoke.sent)).count();
         if synced < needed {
             let response = format!("acknowledged a write that was sent at {:.3} s", seconds(invoke.sent));
-            let however = format!("In between, {synced} of {} members synced an entry; a quorum is {needed}.", self.wals.len());
+            let entry = if command.is_some() { "its entry" } else { "an entry" };
+            let however = format!("In between, {synced} of {} members synced {entry}; a quorum is {needed}.", self.wals.len());
             let mut anomaly = Call::new(invoke).contradicted(&self.run_tag, done, &response, however);
             anomaly.explanation.push("A power loss could lose this write.".to_owned());
             self.trace.report_call(&RESPONSE_BEFORE_SYNC, anomaly, (invoke, done), |step| step.at >= invoke.sent && has_entry(step, ..));

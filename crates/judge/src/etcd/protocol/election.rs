@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::quorum::Quorum;
+use super::quorum::{Peer, Quorum};
 use super::replication::Replication;
 use super::trace::{Trace, is_vote};
 use crate::core::anomaly_kind::AnomalyKind;
@@ -27,34 +27,37 @@ struct Election {
     /// The end of each candidate's log.
     candidates: BTreeMap<MemberIndex, LogPosition>,
     /// The first vote of each member: for whom, and when.
-    votes: BTreeMap<MemberIndex, (MemberIndex, Nanos)>,
+    votes: BTreeMap<Peer, (MemberIndex, Nanos)>,
     /// The voters whose vote may have reached each candidate.
-    received: BTreeMap<MemberIndex, BTreeSet<MemberIndex>>,
+    received: BTreeMap<MemberIndex, BTreeSet<Peer>>,
     /// When each member first acted as the leader.
     leaders: BTreeMap<MemberIndex, Nanos>,
 }
 
 impl Elections {
-    pub(super) fn observe(&mut self, event: &ProtocolEvent, message: &Message, quorum: &Quorum, log: &Replication, trace: &mut Trace) {
+    pub(super) fn sent(&mut self, event: &ProtocolEvent, message: &Message, quorum: &Quorum, log: &Replication, trace: &mut Trace) {
         let election = self.terms.entry(message.term).or_default();
         match message.body {
             MessageBody::Append { .. } | MessageBody::Heartbeat { .. } | MessageBody::Snapshot { .. } => {
                 election.lead(event, message.term, quorum, trace);
             }
-            // A member that replaces another has its name, and none of its votes or entries.
+            // A record without decoded changes of membership may lack the ids that distinguish a member from its replacement.
             _ if quorum.size().is_none() => {}
             MessageBody::VoteRequest { last } => {
                 election.candidates.insert(event.member, last);
-                election.vote(event, message.term, event.member, trace);
+                election.vote(event, message, event.member, trace);
             }
             MessageBody::VoteGranted => {
-                election.vote(event, message.term, message.to, trace);
+                election.vote(event, message, message.to, trace);
                 election.check_candidate(event, message, log, trace);
-                if !message.dropped {
-                    election.received.entry(message.to).or_default().insert(event.member);
-                }
             }
             MessageBody::AppendAccepted { .. } | MessageBody::HeartbeatResponse { .. } => {}
+        }
+    }
+
+    pub(super) fn delivered(&mut self, sender: Peer, message: &Message) {
+        if message.body == MessageBody::VoteGranted {
+            self.terms.entry(message.term).or_default().received.entry(message.to).or_default().insert(sender);
         }
     }
 
@@ -65,8 +68,9 @@ impl Elections {
 }
 
 impl Election {
-    fn vote(&mut self, event: &ProtocolEvent, term: u64, candidate: MemberIndex, trace: &mut Trace) {
-        let (first, first_at) = *self.votes.entry(event.member).or_insert((candidate, event.at));
+    fn vote(&mut self, event: &ProtocolEvent, message: &Message, candidate: MemberIndex, trace: &mut Trace) {
+        let term = message.term;
+        let (first, first_at) = *self.votes.entry(Peer::sender(event, message)).or_insert((candidate, event.at));
         if first == candidate {
             return;
         }
@@ -81,7 +85,7 @@ impl Election {
 
     fn check_candidate(&self, event: &ProtocolEvent, vote: &Message, log: &Replication, trace: &mut Trace) {
         let Some(last) = self.candidates.get(&vote.to) else { return };
-        let Some(kept) = log.kept_by(event.member, vote.term).filter(|kept| kept > last) else { return };
+        let Some(kept) = log.kept_by(Peer::sender(event, vote), vote.term).filter(|kept| kept > last) else { return };
         let voter = event.member.name();
         let candidate = vote.to.name();
         let explanation = vec![
@@ -107,7 +111,7 @@ impl Election {
             trace.report(&TWO_LEADERS, Anomaly::of_member(event.member, vec![before, acted.clone(), rule]), |step| is_vote(step, term));
         }
         self.leaders.insert(event.member, event.at);
-        let votes = 1 + self.received.get(&event.member).map_or(0, BTreeSet::len);
+        let votes = 1 + self.received.get(&event.member).into_iter().flatten().filter(|voter| quorum.may_be_voter(**voter)).count();
         if let Some(needed) = quorum.size().filter(|needed| votes < *needed) {
             let counted = format!("It had {votes} of the {needed} votes that make a quorum, its own included.");
             trace.report(&UNELECTED_LEADER, Anomaly::of_member(event.member, vec![acted, counted]), |step| is_vote(step, term));

@@ -9,9 +9,13 @@ mod quorum;
 pub mod raft;
 mod read_index;
 mod replication;
+mod sequence;
+mod snapshots;
+mod synced_writes;
 #[cfg(test)]
 mod tests;
 mod trace;
+pub mod walkthrough;
 
 use crate::core::shared_cluster::SharedScope;
 

@@ -1,42 +1,76 @@
-//! How many members make a quorum.
+//! Who counts towards a quorum, and how many it takes.
+//!
+//! Each member counts by the configuration that it has applied, which the history does not show. So this is the weakest quorum of any
+//! configuration that may have been in force. Replacing one of three or five members leaves its size as it is.
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use itertools::Itertools as _;
-use ticketcd_history::protocol::{Entry, MessageBody, ProtocolEvent, Step, WalRecord};
+use ticketcd_history::event::{Event, FaultEvent, FaultStage};
+use ticketcd_history::fault::FaultEffect;
+use ticketcd_history::protocol::{Command, Message, ProtocolEvent};
 use ticketcd_history::run_info::RunInfo;
-use ticketcd_history::{Nanos, seconds};
+use ticketcd_history::{MemberIndex, Nanos, seconds};
 
 /// The term of the entries that a new cluster begins with. They list its members, and are committed without a leader.
 pub(super) const BOOTSTRAP_TERM: u64 = 1;
 
-/// The quorum of the members that the run began with. It is unknown from the first change of membership on: each member counts by the
-/// configuration that it has applied, which the history does not show.
+/// A member as Raft knows it. One that replaces another has its name, and none of its votes or entries.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Peer {
+    member: MemberIndex,
+    id: u64,
+}
+
+impl Peer {
+    pub(super) fn sender(event: &ProtocolEvent, message: &Message) -> Self {
+        Self { member: event.member, id: message.sender_id }
+    }
+}
+
+#[derive(Default)]
 pub(super) struct Quorum {
-    members: usize,
-    changed_at: Option<Nanos>,
+    /// The first members, and those whose promotion was acknowledged.
+    voters_ever: usize,
+    voters_min: usize,
+    /// The ids for which an entry has proposed each change.
+    added_as_voter: BTreeSet<u64>,
+    added_as_learner: BTreeSet<u64>,
+    removed: BTreeSet<u64>,
+    /// The first change that could not be decoded.
+    unknown_since: Option<Nanos>,
 }
 
 impl Quorum {
     pub(super) fn new(info: &RunInfo) -> Self {
-        Self { members: info.members.len(), changed_at: None }
+        Self { voters_ever: info.members.len(), voters_min: info.members.len(), ..Self::default() }
     }
 
-    pub(super) fn observe(&mut self, event: &ProtocolEvent) {
-        let is_change = |entry: &Entry| entry.is_conf_change && entry.position.term > BOOTSTRAP_TERM;
-        let has_change = match &event.step {
-            Step::Sent(message) => matches!(&message.body, MessageBody::Append { entries, .. } if entries.iter().any(is_change)),
-            Step::Synced(records) | Step::Recovered(records) => {
-                records.iter().any(|record| matches!(record, WalRecord::Entry(entry) if is_change(entry)))
+    /// Returns whether responses that made no quorum before may make one now.
+    pub(super) fn observe(&mut self, event: &Event) -> bool {
+        let mut is_weaker = false;
+        match event {
+            Event::Protocol(ProtocolEvent { at, step, .. }) => {
+                for entry in step.entries().filter(|entry| entry.is_conf_change && entry.position.term > BOOTSTRAP_TERM) {
+                    match entry.command {
+                        Some(Command::AddVoter(id)) => is_weaker |= self.added_as_voter.insert(id),
+                        Some(Command::RemoveMember(id)) => is_weaker |= self.removed.insert(id),
+                        Some(Command::AddLearner(id)) => _ = self.added_as_learner.insert(id),
+                        Some(Command::UpdateMember(_)) => {}
+                        Some(Command::Write(_)) | None => _ = self.unknown_since.get_or_insert(*at),
+                    }
+                }
             }
-            Step::WalObserved | Step::UndecodedTraffic | Step::UndecodedWal => false,
-        };
-        if has_change {
-            self.changed_at.get_or_insert(event.at);
+            Event::Fault(FaultEvent { stage: FaultStage::Effect(FaultEffect::MemberReplaced { .. }), .. }) => self.voters_ever += 1,
+            _ => {}
         }
+        self.voters_min = self.voters_min.min(self.voters_ever.saturating_sub(self.removed.len()));
+        is_weaker
     }
 
-    /// `None` also in a run that ended before its members were known.
+    /// `None` if it is unknown, as in a run that ended before its members were known.
     pub(super) fn size(&self) -> Option<usize> {
-        (self.members > 0 && self.changed_at.is_none()).then_some(self.members / 2 + 1)
+        (self.voters_ever > 0 && self.unknown_since.is_none()).then_some(self.voters_min / 2 + 1)
     }
 
     /// How many followers make a quorum with their leader. `None` where a leader needs none, or their number is unknown.
@@ -44,13 +78,24 @@ impl Quorum {
         self.size().map(|size| size - 1).filter(|followers| *followers > 0)
     }
 
+    pub(super) fn may_be_voter(&self, peer: Peer) -> bool {
+        self.added_as_voter.contains(&peer.id) || !self.added_as_learner.contains(&peer.id)
+    }
+
+    /// The highest value that enough followers have reached for a quorum with their leader.
+    pub(super) fn reached(&self, progress: &BTreeMap<Peer, u64>) -> Option<u64> {
+        let of_voters = progress.iter().filter(|(peer, _)| self.may_be_voter(**peer)).map(|(_, value)| *value);
+        of_voters.sorted_unstable().rev().nth(self.followers()? - 1)
+    }
+
     /// What was not checked, in a sentence.
     pub(super) fn remark(&self) -> Option<String> {
-        self.changed_at.map(|at| format!("Votes and quorums were not checked after the change of membership at {:.1} s.", seconds(at)))
+        self.unknown_since.map(|at| format!("Votes and quorums were not checked after the change of membership at {:.1} s.", seconds(at)))
     }
 }
 
-/// The highest value that at least `count` of these have reached.
-pub(super) fn reached_by(count: usize, values: impl Iterator<Item = u64>) -> Option<u64> {
-    values.sorted_unstable().rev().nth(count.checked_sub(1)?)
+/// Notes that a peer has got at least this far.
+pub(super) fn raise(progress: &mut BTreeMap<Peer, u64>, peer: Peer, value: u64) {
+    let highest = progress.entry(peer).or_default();
+    *highest = value.max(*highest);
 }

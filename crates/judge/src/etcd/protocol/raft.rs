@@ -2,7 +2,7 @@
 
 use super::IF_SHARED;
 use super::election::{DOUBLE_VOTE, Elections, TWO_LEADERS, UNELECTED_LEADER, VOTE_FOR_STALE_LOG};
-use super::quorum::Quorum;
+use super::quorum::{Peer, Quorum};
 use super::read_index::{ReadIndex, UNCONFIRMED_READ};
 use super::replication::{COMMIT_WITHOUT_QUORUM, COMMITTED_ENTRY_REPLACED, ENTRY_MISMATCH, Replication};
 use super::trace::Trace;
@@ -11,7 +11,7 @@ use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationK
 use crate::core::verdict::Finding;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
-use ticketcd_history::protocol::{ProtocolEvent, Step, WalRecord};
+use ticketcd_history::protocol::Step;
 use ticketcd_history::request::Request;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::seconds;
@@ -60,7 +60,7 @@ impl Check for Raft {
     fn observe(&mut self, observation: &Observation<'_>) {
         match observation {
             _ if self.hole.is_some() => {}
-            Observation::Event(Event::Protocol(event)) => self.step(event),
+            Observation::Event(event) => self.event(event),
             Observation::Call(
                 invoke @ Invoke { request: Request::Range(range), .. },
                 Some(Return { done, outcome: CallOutcome::Ok(_), .. }),
@@ -103,29 +103,33 @@ impl Raft {
         }
     }
 
-    fn step(&mut self, event: &ProtocolEvent) {
+    fn event(&mut self, event: &Event) {
+        if self.quorum.observe(event) {
+            self.replication.recount(&self.quorum);
+            self.read_index.recount(&self.quorum);
+        }
+        let Event::Protocol(event) = event else { return };
         self.trace.remember(event);
-        self.quorum.observe(event);
         match &event.step {
             Step::Sent(message) => {
                 self.messages += 1;
-                self.elections.observe(event, message, &self.quorum, &self.replication, &mut self.trace);
-                self.replication.observe(event, message, &self.quorum, &mut self.trace);
-                self.read_index.observe(event, message, &self.quorum);
+                self.elections.sent(event, message, &self.quorum, &self.replication, &mut self.trace);
+                self.replication.sent(event, message, &self.quorum, &mut self.trace);
+                self.read_index.sent(event.at, message);
             }
-            Step::Synced(records) => {
-                for record in records {
-                    if let WalRecord::Entry(entry) = record {
-                        self.replication.compare(event, entry, &mut self.trace);
-                    }
-                }
-            }
+            // Not a recovered entry: it may be torn, and its hash then differs.
+            Step::Synced(_) => event.step.entries().for_each(|entry| self.replication.compare(event, entry, &mut self.trace)),
             Step::UndecodedTraffic => {
                 let member = event.member.name();
                 self.hole = Some(format!("Peer traffic of {member} could not be decoded at {:.1} s.", seconds(event.at)));
             }
-            // A recovered entry may be torn, and its hash then differs.
-            Step::Recovered(_) | Step::WalObserved | Step::UndecodedWal => {}
+            _ => {}
+        }
+        if let Some(message) = event.step.delivered() {
+            let sender = Peer::sender(event, message);
+            self.elections.delivered(sender, message);
+            self.replication.delivered(sender, message, &self.quorum);
+            self.read_index.delivered(event.at, sender, message, &self.quorum);
         }
     }
 }

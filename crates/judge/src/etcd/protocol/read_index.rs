@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::quorum::{Quorum, reached_by};
+use super::quorum::{Peer, Quorum, raise};
 use super::trace::{Trace, body};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::etcd::calls::Call;
 use ticketcd_history::call::Invoke;
 use ticketcd_history::protocol::{Message, MessageBody, ProtocolEvent};
-use ticketcd_history::{MemberIndex, Nanos, seconds};
+use ticketcd_history::{Nanos, seconds};
 
 pub(super) static UNCONFIRMED_READ: AnomalyKind =
     AnomalyKind::new("unconfirmed_read", "A linearizable read returned although no quorum had confirmed the leader since it began.");
@@ -21,29 +21,33 @@ pub(super) struct ReadIndex {
     /// The term, the context and the first heartbeat of the latest rounds.
     rounds: VecDeque<(u64, u64, Nanos)>,
     /// For each term and follower, when the latest round began that it answered.
-    answered: BTreeMap<u64, BTreeMap<MemberIndex, Nanos>>,
+    answered: BTreeMap<u64, BTreeMap<Peer, Nanos>>,
     /// When the latest round began that a quorum answered.
     confirmed: Option<Nanos>,
     pub(super) reads: u64,
 }
 
 impl ReadIndex {
-    pub(super) fn observe(&mut self, event: &ProtocolEvent, message: &Message, quorum: &Quorum) {
-        match message.body {
-            MessageBody::Heartbeat { context: Some(context), .. } if self.began(message.term, context).is_none() => {
-                self.rounds.truncate(ROUNDS_MAX - 1);
-                self.rounds.push_front((message.term, context, event.at));
-            }
-            MessageBody::HeartbeatResponse { context: Some(context) } if !message.dropped => {
-                let began = self.began(message.term, context).unwrap_or(event.at);
-                let followers = self.answered.entry(message.term).or_default();
-                let latest = followers.entry(event.member).or_default();
-                *latest = began.max(*latest);
-                let confirmed = quorum.followers().and_then(|needed| reached_by(needed, followers.values().copied()));
-                self.confirmed = self.confirmed.max(confirmed);
-            }
-            _ => {}
+    pub(super) fn sent(&mut self, at: Nanos, message: &Message) {
+        if let MessageBody::Heartbeat { context: Some(context), .. } = message.body
+            && self.began(message.term, context).is_none()
+        {
+            self.rounds.truncate(ROUNDS_MAX - 1);
+            self.rounds.push_front((message.term, context, at));
         }
+    }
+
+    pub(super) fn delivered(&mut self, at: Nanos, sender: Peer, message: &Message, quorum: &Quorum) {
+        let MessageBody::HeartbeatResponse { context: Some(context) } = message.body else { return };
+        let began = self.began(message.term, context).unwrap_or(at);
+        let followers = self.answered.entry(message.term).or_default();
+        raise(followers, sender, began);
+        self.confirmed = self.confirmed.max(quorum.reached(followers));
+    }
+
+    /// Counts all responses again, after a change of membership.
+    pub(super) fn recount(&mut self, quorum: &Quorum) {
+        self.confirmed = self.answered.values().map(|followers| quorum.reached(followers)).fold(self.confirmed, Option::max);
     }
 
     fn began(&self, term: u64, context: u64) -> Option<Nanos> {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::quorum::{BOOTSTRAP_TERM, Quorum, reached_by};
+use super::quorum::{BOOTSTRAP_TERM, Peer, Quorum, raise};
 use super::trace::{Trace, body, has_entry, is_vote};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::verdict::Anomaly;
@@ -39,13 +39,13 @@ struct Term {
     /// The highest commit index that its leader announced.
     commit: u64,
     /// The highest index that each follower acknowledged.
-    acknowledged: BTreeMap<MemberIndex, u64>,
-    /// The same, without the acknowledgements that were dropped.
-    matched: BTreeMap<MemberIndex, u64>,
+    acknowledged: BTreeMap<Peer, u64>,
+    /// The same, of the acknowledgements that were delivered.
+    matched: BTreeMap<Peer, u64>,
 }
 
 impl Replication {
-    pub(super) fn observe(&mut self, event: &ProtocolEvent, message: &Message, quorum: &Quorum, trace: &mut Trace) {
+    pub(super) fn sent(&mut self, event: &ProtocolEvent, message: &Message, quorum: &Quorum, trace: &mut Trace) {
         match &message.body {
             MessageBody::Append { after, entries, commit } => {
                 self.locate(event, *after, trace);
@@ -60,9 +60,27 @@ impl Replication {
                 self.locate(event, *last, trace);
                 self.announce(event, message.term, last.index, quorum, trace);
             }
-            MessageBody::AppendAccepted { index } => self.acknowledge(event.member, message, *index, quorum),
+            MessageBody::AppendAccepted { index } => {
+                if let Some(term) = self.terms.get_mut(&message.term) {
+                    raise(&mut term.acknowledged, Peer::sender(event, message), *index);
+                }
+            }
             MessageBody::VoteRequest { .. } | MessageBody::VoteGranted | MessageBody::HeartbeatResponse { .. } => {}
         }
+    }
+
+    pub(super) fn delivered(&mut self, sender: Peer, message: &Message, quorum: &Quorum) {
+        if let MessageBody::AppendAccepted { index } = message.body
+            && let Some(term) = self.terms.get_mut(&message.term)
+        {
+            raise(&mut term.matched, sender, index);
+            self.committable = self.committable.max(term.committable(quorum));
+        }
+    }
+
+    /// Counts all acknowledgements again, after a change of membership.
+    pub(super) fn recount(&mut self, quorum: &Quorum) {
+        self.committable = self.terms.values().map(|term| term.committable(quorum)).fold(self.committable, u64::max);
     }
 
     /// Compares an entry that a member sent or synced with its earlier copies.
@@ -88,7 +106,7 @@ impl Replication {
 
     /// An entry that a member must still have when it votes in this term: one that the last leader created and the member acknowledged.
     /// Entries of earlier leaders may have been overwritten since.
-    pub(super) fn kept_by(&self, member: MemberIndex, voting_in: u64) -> Option<LogPosition> {
+    pub(super) fn kept_by(&self, member: Peer, voting_in: u64) -> Option<LogPosition> {
         let (&term, last) = self.terms.range(..voting_in).next_back()?;
         let index = *last.acknowledged.get(&member)?;
         (index >= last.first_index?).then_some(LogPosition { term, index })
@@ -115,19 +133,6 @@ impl Replication {
         trace.report(&COMMITTED_ENTRY_REPLACED, anomaly, |step| is_vote(step, term) || has_entry(step, index..=index));
     }
 
-    fn acknowledge(&mut self, follower: MemberIndex, message: &Message, index: u64, quorum: &Quorum) {
-        let Some(term) = self.terms.get_mut(&message.term) else { return };
-        raise(&mut term.acknowledged, follower, index);
-        if !message.dropped {
-            raise(&mut term.matched, follower, index);
-        }
-        let replicated = quorum.followers().and_then(|followers| reached_by(followers, term.matched.values().copied()));
-        // A quorum commits only entries of the leader's own term, and with them all before (section 5.4.2 of the paper).
-        if let Some(index) = replicated.filter(|index| term.first_index.is_some_and(|first| first <= *index)) {
-            self.committable = self.committable.max(index);
-        }
-    }
-
     fn announce(&mut self, event: &ProtocolEvent, term: u64, commit: u64, quorum: &Quorum, trace: &mut Trace) {
         let announced = &mut self.terms.entry(term).or_default().commit;
         *announced = commit.max(*announced);
@@ -148,7 +153,9 @@ impl Replication {
     }
 }
 
-fn raise(indexes: &mut BTreeMap<MemberIndex, u64>, member: MemberIndex, index: u64) {
-    let highest = indexes.entry(member).or_default();
-    *highest = index.max(*highest);
+impl Term {
+    /// A quorum commits only entries of the leader's own term, and with them all before (section 5.4.2 of the paper).
+    fn committable(&self, quorum: &Quorum) -> u64 {
+        quorum.reached(&self.matched).filter(|index| self.first_index.is_some_and(|first| first <= *index)).unwrap_or(0)
+    }
 }

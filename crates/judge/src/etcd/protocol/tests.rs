@@ -1,5 +1,6 @@
 use super::durability::Durability;
 use super::raft::Raft;
+use super::walkthrough::{Subject, Walkthroughs};
 use crate::core::check::Check;
 use crate::core::engine::Judge;
 use crate::core::verdict::{Finding, Verdict};
@@ -8,12 +9,14 @@ use ticketcd_history::MemberIndex;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::{CallId, Invoke, Return};
 use ticketcd_history::event::Event;
-use ticketcd_history::protocol::{Entry, LogPosition, Message, MessageBody, ProtocolEvent, Step, WalRecord};
+use ticketcd_history::protocol::{Command, Entry, LogPosition, Message, MessageBody, ProtocolEvent, Step, WalRecord};
 use ticketcd_history::request::{Put, Range, Request};
 
 const M1: MemberIndex = MemberIndex(0);
 const M2: MemberIndex = MemberIndex(1);
 const M3: MemberIndex = MemberIndex(2);
+
+const NEW_ID: u64 = 99;
 
 /// The end of the log of a new cluster.
 const BOOTSTRAP: LogPosition = LogPosition { term: 1, index: 1 };
@@ -22,6 +25,7 @@ const BOOTSTRAP: LogPosition = LogPosition { term: 1, index: 1 };
 struct Script {
     record: Record,
     calls: u32,
+    ids: [u64; 3],
 }
 
 fn at(term: u64, index: u64) -> LogPosition {
@@ -29,7 +33,11 @@ fn at(term: u64, index: u64) -> LogPosition {
 }
 
 fn entry(term: u64, index: u64) -> Entry {
-    Entry { position: at(term, index), hash: term * 1_000 + index, is_conf_change: false }
+    Entry { position: at(term, index), hash: term * 1_000 + index, is_conf_change: false, command: None }
+}
+
+fn change(index: u64, command: Command) -> Entry {
+    Entry { is_conf_change: true, command: Some(command), ..entry(2, index) }
 }
 
 fn vote(term: u64) -> WalRecord {
@@ -47,7 +55,7 @@ fn read() -> Request {
 impl Script {
     /// m1 leads term 2, and has committed entry 2 with m2.
     fn new() -> Self {
-        let mut script = Self { record: Etcd::default().finish(), calls: 0 };
+        let mut script = Self { record: Etcd::default().finish(), calls: 0, ids: [1, 2, 3] };
         script.record.events.clear();
         for member in [M1, M2, M3] {
             script.step(member, Step::WalObserved).sync(member, WalRecord::Entry(Entry { is_conf_change: true, ..entry(1, 1) }));
@@ -67,7 +75,7 @@ impl Script {
     }
 
     fn send(&mut self, from: MemberIndex, to: MemberIndex, term: u64, body: MessageBody) -> &mut Self {
-        self.step(from, Step::Sent(Message { to, term, body, dropped: false }))
+        self.step(from, Step::Sent(Message { to, term, body, dropped: false, sender_id: self.ids[from.index()], delayed: false }))
     }
 
     fn sync(&mut self, member: MemberIndex, record: WalRecord) -> &mut Self {
@@ -108,6 +116,24 @@ impl Script {
         self
     }
 
+    /// The last message is delayed. Returns the step that delivers it.
+    fn delayed(&mut self) -> Step {
+        let Some(Event::Protocol(ProtocolEvent { step: Step::Sent(message), .. })) = self.record.events.last_mut() else { unreachable!() };
+        message.delayed = true;
+        Step::Delivered(message.clone())
+    }
+
+    fn commit(&mut self, commit: u64) -> &mut Self {
+        self.send(M1, M2, 2, MessageBody::Heartbeat { commit, context: None })
+    }
+
+    /// Entries 3 and 4 replace m3 by a learner, which catches up.
+    fn replace_m3(&mut self) -> &mut Self {
+        self.replicate(M1, M2, at(2, 2), change(3, Command::RemoveMember(self.ids[2])));
+        self.ids[2] = NEW_ID;
+        self.replicate(M1, M2, at(2, 3), change(4, Command::AddLearner(NEW_ID))).commit(4).sync(M3, WalRecord::Snapshot(at(2, 4)))
+    }
+
     /// A call that succeeds, with what happens while it is in flight.
     fn call(&mut self, request: Request, meanwhile: impl FnOnce(&mut Self) -> &mut Self) -> &mut Self {
         let mut etcd = Etcd::default();
@@ -120,7 +146,7 @@ impl Script {
             id,
             member: M1,
             sent: self.now(),
-            purpose: Purpose::Seed,
+            purpose: Purpose::Purchase,
             orders: Vec::new(),
             request,
         }));
@@ -274,10 +300,100 @@ fn what_was_not_decoded_is_no_violation() {
 }
 
 #[test]
-fn quorums_are_not_counted_after_a_change_of_membership() {
+fn quorums_are_not_counted_after_a_change_of_membership_that_was_not_decoded() {
     let mut script = Script::new();
     script.append(M1, M2, at(2, 2), Entry { is_conf_change: true, ..entry(2, 3) });
     script.send(M1, M2, 2, MessageBody::Heartbeat { commit: 3, context: None }).call(read(), |script| script);
     assert_eq!(script.verdicts(), [Verdict::Pass; 2]);
     assert!(script.findings()[0].reason.as_ref().unwrap().contains("change of membership"));
+}
+
+#[test]
+fn a_delayed_acknowledgement_counts_from_its_delivery() {
+    for (is_delivered, expected) in [(false, &["commit_without_quorum"][..]), (true, &[])] {
+        let mut script = Script::new();
+        let delivery = script.append(M1, M2, at(2, 2), entry(2, 3)).sync(M2, WalRecord::Entry(entry(2, 3))).accept(M2, M1, 2, 3).delayed();
+        if is_delivered {
+            script.step(M2, delivery);
+        }
+        assert_eq!(script.commit(3).kinds(), expected);
+    }
+}
+
+#[test]
+fn a_learner_counts_towards_no_quorum_until_its_promotion_is_proposed() {
+    assert_eq!(Script::new().replace_m3().replicate(M1, M3, at(2, 4), entry(2, 5)).commit(5).kinds(), ["commit_without_quorum"]);
+    assert_eq!(Script::new().replace_m3().elect(M2, M3, 3, at(2, 4)).append(M2, M3, at(2, 4), entry(3, 5)).kinds(), ["unelected_leader"]);
+    let mut script = Script::new();
+    script.replace_m3().replicate(M1, M3, at(2, 4), entry(2, 5)).append(M1, M2, at(2, 5), change(6, Command::AddVoter(NEW_ID)));
+    assert_eq!(script.commit(5).verdicts(), [Verdict::Pass; 2]);
+}
+
+#[test]
+fn a_replacement_is_not_bound_by_the_vote_of_its_predecessor() {
+    let mut script = Script::new();
+    script.elect(M1, M3, 3, at(2, 2)).replace_m3().elect(M2, M3, 3, at(2, 4));
+    assert_eq!(script.verdicts(), [Verdict::Pass; 2]);
+}
+
+#[test]
+fn an_entry_that_overwrites_another_needs_its_own_sync() {
+    let mut script = Script::new();
+    script.sync(M1, WalRecord::Entry(entry(2, 3))).elect(M2, M3, 3, at(2, 2)).append(M2, M1, at(2, 2), entry(3, 3));
+    assert_eq!(script.accept(M1, M2, 3, 3).kinds(), ["ack_before_sync"]);
+}
+
+#[test]
+fn the_syncs_of_another_write_do_not_make_a_write_durable() {
+    let beside = |command| Script::new().call(put(), |script| script.replicate(M1, M2, at(2, 2), Entry { command, ..entry(2, 3) })).kinds();
+    assert_eq!(beside(Some(Command::write(b"a", b"2"))), ["response_before_sync"]);
+    assert!(beside(Some(Command::write(b"a", b"1"))).is_empty());
+}
+
+#[test]
+fn a_snapshot_needs_a_backend_with_its_entries() {
+    let committed = |index| Step::BackendCommitted { index };
+    let snapshot_after = |step| Script::new().step(M1, committed(Some(1))).step(M1, step).sync(M1, WalRecord::Snapshot(at(2, 2))).kinds();
+    assert_eq!(snapshot_after(Step::SnapshotSaved { index: 2 }), ["snapshot_before_commit"]);
+    for step in [committed(Some(2)), committed(None), Step::SnapshotReceived { index: 2 }] {
+        assert!(snapshot_after(step).is_empty());
+    }
+}
+
+#[test]
+fn the_wal_is_kept_from_the_last_snapshot_on() {
+    let kept_from = |index| Script::new().sync(M1, WalRecord::Snapshot(at(2, 2))).step(M1, Step::WalReleased { index }).kinds();
+    assert!(kept_from(3).is_empty());
+    assert_eq!(kept_from(4), ["wal_released_early"]);
+}
+
+#[test]
+fn a_walkthrough_has_the_steps_of_its_own_entry_or_term() {
+    let own = Entry { command: Command::of(&put()), ..entry(2, 4) };
+    let mut script = Script::new();
+    script.call(put(), |script| script.replicate(M1, M2, at(2, 2), entry(2, 3)).commit(3).replicate(M1, M2, at(2, 3), own));
+    script.commit(4).commit(4).elect(M2, M3, 3, at(2, 4)).append(M2, M3, at(2, 4), entry(3, 5)).elect(M3, M1, 4, at(2, 4));
+    let mut walkthroughs = Walkthroughs::default();
+    script.record.events.iter().for_each(|event| walkthroughs.observe(event));
+    let found = walkthroughs.finish();
+    let lines = |place: usize| found[place].steps.iter().map(|step| format!("{} {}", step.from, step.label)).collect::<Vec<_>>();
+    assert_eq!([found[0].subject, found[1].subject], [Subject::Purchase, Subject::Election]);
+    let purchase = [
+        "client request",
+        "m1 MsgApp term 2, entry 4, commit 1",
+        "m2 fsync of entry 4",
+        "m2 MsgAppResp term 2, index 4",
+        "m1 fsync of entry 4",
+        "m1 response: OK",
+        "m1 MsgHeartbeat term 2, commit 4",
+    ];
+    assert_eq!(lines(0), purchase);
+    let election = [
+        "m2 fsync of term 3, vote",
+        "m2 MsgVote term 3, log ends at 4 of term 2",
+        "m3 fsync of term 3, vote",
+        "m3 MsgVoteResp term 3, granted",
+        "m2 MsgApp term 3, entry 5, commit 1",
+    ];
+    assert_eq!(lines(1), election);
 }

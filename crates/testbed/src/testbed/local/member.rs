@@ -151,11 +151,11 @@ impl Driver for LocalMember {
     /// Empties its disk, and has it start as a new member of a cluster of these members.
     fn make_new(&self, members: Vec<(String, String)>) -> Result<(), TestbedError> {
         let data = self.directory.join(DATA);
-        remove_content(&data).map_err(TestbedError::io(format!("remove {}", data.display())))?;
-        if let Some(disk) = &self.disk {
-            // It stands for another disk: no power cut brings the old data back.
-            disk.write_back();
-        }
+        let removed = match &self.disk {
+            Some(disk) => disk.wipe(|| remove_content(&data)),
+            None => remove_content(&data),
+        };
+        removed.map_err(TestbedError::io(format!("remove {}", data.display())))?;
         let mut setting = lock(&self.setting);
         (setting.members, setting.joins) = (members, true);
         Ok(())

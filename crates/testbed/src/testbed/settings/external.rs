@@ -19,7 +19,7 @@ pub(in crate::testbed) const DEFAULT_PREFIX: &str = "ticketcd/";
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct External {
-    /// Client URL of each member, in the order m1, m2, …: `"https://etcd-1.example:2379"`.
+    /// Client URLs, in the order m1, m2, …; one is enough to find the other members: `"https://etcd-1.example:2379"`.
     pub endpoints: Vec<String>,
     /// Prefix of every key of the run; by default `ticketcd/` and a name that is new for each run. The run's keys are removed at its end.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -40,9 +40,9 @@ impl Cache {
     }
 
     /// Loses all that is not synced, or a random part of it.
-    pub(super) fn lose(&mut self, order: NameOrder, random: &mut impl Rng) -> io::Result<Loss> {
+    pub(super) fn lose(&mut self, order: NameOrder, loses_all: bool, random: &mut impl Rng) -> io::Result<Loss> {
         let at_risk = self.directories.at_risk(order);
-        let loss = if random.random_ratio(TOTAL_LOSS_PERCENT, 100) {
+        let loss = if loses_all || random.random_ratio(TOTAL_LOSS_PERCENT, 100) {
             Loss { name_changes: at_risk, bytes: self.contents.lose_all()? }
         } else {
             Loss { name_changes: random.random_range(0..=at_risk), bytes: self.contents.lose_some(random)? }

@@ -7,6 +7,7 @@ use std::io;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
@@ -16,8 +17,8 @@ use fuser::{
 };
 
 use super::{Refusal, Shared, SyncScope};
-use crate::protocol::WalTap;
 use crate::protocol::trigger::{FileKind, TriggerEvent};
+use crate::protocol::{StorageTap, WalTap};
 use crate::testbed::lock;
 
 /// How long the kernel may cache names and attributes: not at all, because a power loss changes files without its knowledge.
@@ -130,6 +131,10 @@ impl Files {
         WalTap::is_segment(&self.path(INodeNo(number)).ok()?).then_some(&observed.wal)
     }
 
+    fn storage_tap(&self) -> Option<&StorageTap> {
+        self.disk.observed.get().map(|observed| &observed.storage)
+    }
+
     /// Names need hardly any room.
     fn check_change(&self) -> io::Result<()> {
         if self.disk.state().refusal == Refusal::Failing { Err(nix::errno::Errno::EIO.into()) } else { Ok(()) }
@@ -190,6 +195,10 @@ impl Files {
         drop(cache);
         if let Some((tap, records)) = wal {
             tap.synced(records);
+        } else if let Some(tap) = self.storage_tap()
+            && let Ok(path) = self.path(INodeNo(number))
+        {
+            tap.synced(&path, &file);
         }
         Ok(())
     }
@@ -226,6 +235,9 @@ impl Files {
         cache.directories.rename(names.number(from), &self.storage.join(from), &self.storage.join(to))?;
         cache.contents.forget_removed();
         names.rename(from, to);
+        if let Some(tap) = self.storage_tap() {
+            tap.renamed(to);
+        }
         Ok(())
     }
 
@@ -324,7 +336,13 @@ impl Filesystem for Files {
     }
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        answer(reply, self.remove(parent, name, |path| fs::remove_file(path)));
+        let removed = self.remove(parent, name, |path| fs::remove_file(path));
+        if let Some(tap) = self.storage_tap().filter(|_| removed.is_ok() && !self.disk.is_being_wiped.load(Ordering::SeqCst))
+            && let Ok(path) = self.child(parent, name)
+        {
+            tap.removed(&self.storage.join(path));
+        }
+        answer(reply, removed);
     }
 
     fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
@@ -358,6 +376,10 @@ impl Filesystem for Files {
             Ok(open) => {
                 if let Some(tap) = self.wal_tap(open.number) {
                     tap.opened(open.number, &open.file);
+                } else if let Some(tap) = self.storage_tap()
+                    && let Ok(path) = self.path(file)
+                {
+                    tap.opened(&path, &open.file);
                 }
                 let handle = u64::from(open.file.as_raw_fd().cast_unsigned());
                 lock(&self.open).insert(handle, open);

@@ -19,7 +19,7 @@ use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::Path;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Condvar, LazyLock, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ use ticketcd_history::MemberIndex;
 
 use crate::platform;
 use crate::protocol::trigger::{Moment, TriggerEvent, Triggers};
-use crate::protocol::{Observer, WalTap};
+use crate::protocol::{Observer, StorageTap, WalTap};
 use crate::testbed::lock;
 use cache::{Cache, Power};
 use files::{Files, Names};
@@ -122,12 +122,14 @@ struct Shared {
     /// How often its user was killed, and how often it was sent any signal.
     kills: AtomicU32,
     signals: AtomicU32,
+    is_being_wiped: AtomicBool,
 }
 
 #[derive(Debug)]
 struct Observed {
     member: MemberIndex,
     wal: WalTap,
+    storage: StorageTap,
     triggers: Triggers,
 }
 
@@ -169,6 +171,7 @@ impl Disk {
             observed: OnceLock::new(),
             kills: AtomicU32::new(0),
             signals: AtomicU32::new(0),
+            is_being_wiped: AtomicBool::new(false),
         });
         let mut config = Config::default();
         config.mount_options = vec![MountOption::FSName("ticketcd".to_owned()), MountOption::NoAtime];
@@ -182,6 +185,7 @@ impl Disk {
         self.shared.observed.get_or_init(|| Observed {
             member,
             wal: WalTap::new(member, observer.clone()),
+            storage: StorageTap::new(member, observer.clone()),
             triggers: observer.triggers.clone(),
         });
     }
@@ -202,6 +206,15 @@ impl Disk {
     /// Makes everything durable that was written so far, as the kernel does by itself after a while.
     pub fn write_back(&self) {
         lock(&self.shared.cache).write_back();
+    }
+
+    /// Turns it into a new disk with `remove_all`: the removals are not recorded as the member's, and no power loss takes them back.
+    pub(crate) fn wipe(&self, remove_all: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+        self.shared.is_being_wiped.store(true, Ordering::SeqCst);
+        let removed = remove_all();
+        self.shared.is_being_wiped.store(false, Ordering::SeqCst);
+        self.write_back();
+        removed
     }
 
     /// From now on no sync completes, not even one that has begun.
@@ -227,8 +240,8 @@ impl Disk {
     }
 
     /// Takes back all that was not synced, or a random part of it, as a power cut does. Nothing may use the disk.
-    pub fn lose_unsynced(&self, order: NameOrder, random: &mut impl Rng) -> io::Result<Loss> {
-        let loss = lock(&self.shared.cache).lose(order, random);
+    pub fn lose_unsynced(&self, order: NameOrder, loses_all: bool, random: &mut impl Rng) -> io::Result<Loss> {
+        let loss = lock(&self.shared.cache).lose(order, loses_all, random);
         // A name may belong to another file now.
         lock(&self.shared.names).forget();
         loss

@@ -5,9 +5,8 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
+use std::io;
 use std::os::unix::fs::FileExt as _;
-
-use super::Problem;
 
 const MAGIC: [u8; 4] = 0xED0C_DAED_u32.to_le_bytes();
 /// A page begins with its id (8 bytes), its kind (2), its number of elements (2) and the number of pages that continue it (4).
@@ -25,10 +24,20 @@ const PAGE_SIZES: [u64; 5] = [4096, 8192, 16384, 32768, 65536];
 /// A page with its continuations holds a few values, of which etcd recommends none above 10 MiB.
 const NODE_BYTES_MAX: u64 = 512 << 20;
 
-const MALFORMED: Problem = Problem::Damaged("a page of the database is malformed");
+const MALFORMED: BoltError = BoltError::Damaged("a page of the database is malformed");
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum BoltError {
+    #[error(transparent)]
+    Unreadable(#[from] io::Error),
+    #[error("the database has {found} of {expected} bytes")]
+    Incomplete { found: u64, expected: u64 },
+    #[error("{0}")]
+    Damaged(&'static str),
+}
 
 /// Whether a file that begins with these bytes is a database.
-pub(super) fn is_database(beginning: &[u8]) -> bool {
+pub(crate) fn is_database(beginning: &[u8]) -> bool {
     beginning.get(HEADER_BYTES..HEADER_BYTES + MAGIC.len()) == Some(&MAGIC)
 }
 
@@ -54,7 +63,7 @@ impl Meta {
 
 /// Where the first page of a bucket is in the file.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Bucket {
+pub(crate) struct Bucket {
     position: u64,
     /// Its length, where it is part of another page.
     inline_bytes: Option<u64>,
@@ -62,43 +71,43 @@ pub(super) struct Bucket {
 
 impl Bucket {
     /// Where to write what in a file, so that the bucket is empty: its first page becomes a leaf without elements.
-    pub(super) fn emptying(self) -> (u64, &'static [u8]) {
+    pub(crate) fn emptying(self) -> (u64, &'static [u8]) {
         (self.position + KIND_AT as u64, &[2, 0, 0, 0])
     }
 }
 
-pub(super) struct Entry<'page> {
-    pub(super) key: &'page [u8],
-    pub(super) value: &'page [u8],
+pub(crate) struct Entry<'page> {
+    pub(crate) key: &'page [u8],
+    pub(crate) value: &'page [u8],
     /// Where the value is in the file.
-    pub(super) position: u64,
+    pub(crate) position: u64,
 }
 
 /// A database at its last transaction.
-pub(super) struct Bolt<'file> {
+pub(crate) struct Bolt<'file> {
     file: &'file File,
     meta: Meta,
 }
 
 impl<'file> Bolt<'file> {
-    pub(super) fn open(file: &'file File) -> Result<Self, Problem> {
+    pub(crate) fn open(file: &'file File) -> Result<Self, BoltError> {
         let found = file.metadata()?.len();
         let first = Meta::at(file, 0);
         let second = PAGE_SIZES.into_iter().find_map(|position| Meta::at(file, position).filter(|meta| meta.page_bytes == position));
         let newest = first.into_iter().chain(second).max_by_key(|meta| meta.transaction);
-        let bolt = Self { file, meta: newest.ok_or(Problem::Damaged("the header of the database is incomplete or invalid"))? };
-        if found < bolt.bytes() { Err(Problem::Incomplete { found, expected: bolt.bytes() }) } else { Ok(bolt) }
+        let bolt = Self { file, meta: newest.ok_or(BoltError::Damaged("the header of the database is incomplete or invalid"))? };
+        if found < bolt.bytes() { Err(BoltError::Incomplete { found, expected: bolt.bytes() }) } else { Ok(bolt) }
     }
 
     /// The size of the database. Its file may be longer.
-    pub(super) fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         self.meta.pages.saturating_mul(self.meta.page_bytes)
     }
 
     /// The buckets at the top, by their names.
-    pub(super) fn buckets(&self) -> Result<BTreeMap<Vec<u8>, Bucket>, Problem> {
+    pub(crate) fn buckets(&self) -> Result<BTreeMap<Vec<u8>, Bucket>, BoltError> {
         let mut buckets = BTreeMap::new();
-        self.visit(self.page(self.meta.root)?, |entry| {
+        self.visit::<BoltError>(self.page(self.meta.root)?, |entry| {
             let inline_bytes = entry.value.len().checked_sub(BUCKET_BYTES).ok_or(MALFORMED)?;
             let bucket = match number(entry.value, 0, 8)? {
                 0 => Bucket { position: entry.position + BUCKET_BYTES as u64, inline_bytes: Some(inline_bytes as u64) },
@@ -111,7 +120,7 @@ impl<'file> Bolt<'file> {
     }
 
     /// Shows every entry of a bucket to `visit`, in the order of their keys.
-    pub(super) fn visit(&self, bucket: Bucket, mut visit: impl FnMut(Entry<'_>) -> Result<(), Problem>) -> Result<(), Problem> {
+    pub(crate) fn visit<E: From<BoltError>>(&self, bucket: Bucket, mut visit: impl FnMut(Entry<'_>) -> Result<(), E>) -> Result<(), E> {
         let mut open = vec![bucket];
         // No tree has more than the database: this ends a circle.
         let mut bytes_left = self.bytes();
@@ -131,19 +140,19 @@ impl<'file> Bolt<'file> {
                         let entry = entry(&page, node.position, element)?;
                         // If entries could overlap, one page could hold gigabytes of them.
                         if entry.position - (entry.key.len() as u64) < end {
-                            return Err(MALFORMED);
+                            return Err(MALFORMED.into());
                         }
                         end = entry.position + entry.value.len() as u64;
                         visit(entry)?;
                     }
                 }
-                _ => return Err(MALFORMED),
+                _ => return Err(MALFORMED.into()),
             }
         }
         Ok(())
     }
 
-    fn page(&self, id: u64) -> Result<Bucket, Problem> {
+    fn page(&self, id: u64) -> Result<Bucket, BoltError> {
         if id >= self.meta.pages {
             return Err(MALFORMED);
         }
@@ -151,7 +160,7 @@ impl<'file> Bolt<'file> {
     }
 
     /// A page with those that continue it.
-    fn read(&self, node: Bucket) -> Result<Vec<u8>, Problem> {
+    fn read(&self, node: Bucket) -> Result<Vec<u8>, BoltError> {
         let Some(bytes) = node.inline_bytes else {
             let first = self.read_at(node.position, self.meta.page_bytes)?;
             return match number(&first, KIND_AT + 4, 4)? {
@@ -163,7 +172,7 @@ impl<'file> Bolt<'file> {
         self.read_at(node.position, bytes)
     }
 
-    fn read_at(&self, position: u64, bytes: u64) -> Result<Vec<u8>, Problem> {
+    fn read_at(&self, position: u64, bytes: u64) -> Result<Vec<u8>, BoltError> {
         if bytes > NODE_BYTES_MAX || position + bytes > self.bytes() {
             return Err(MALFORMED);
         }
@@ -174,7 +183,7 @@ impl<'file> Bolt<'file> {
 }
 
 /// An element of a leaf has flags, the distance to its key, and the lengths of key and value, which follow each other: 4 bytes each.
-fn entry(page: &[u8], page_position: u64, element: usize) -> Result<Entry<'_>, Problem> {
+fn entry(page: &[u8], page_position: u64, element: usize) -> Result<Entry<'_>, BoltError> {
     let key = element + index(page, element + 4, 4)?;
     let value = key + index(page, element + 8, 4)?;
     let end = value + index(page, element + 12, 4)?;
@@ -183,16 +192,16 @@ fn entry(page: &[u8], page_position: u64, element: usize) -> Result<Entry<'_>, P
 }
 
 /// A little-endian number of up to eight bytes.
-fn number(page: &[u8], at: usize, bytes: usize) -> Result<u64, Problem> {
+fn number(page: &[u8], at: usize, bytes: usize) -> Result<u64, BoltError> {
     let mut number = [0; 8];
     number[..bytes].copy_from_slice(page.get(at..at + bytes).ok_or(MALFORMED)?);
     Ok(u64::from_le_bytes(number))
 }
 
-fn index(page: &[u8], at: usize, bytes: usize) -> Result<usize, Problem> {
+fn index(page: &[u8], at: usize, bytes: usize) -> Result<usize, BoltError> {
     usize::try_from(number(page, at, bytes)?).map_err(|_| MALFORMED)
 }
 
-pub(super) fn fnv1a(bytes: &[u8]) -> u64 {
+pub(crate) fn fnv1a(bytes: &[u8]) -> u64 {
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3))
 }
