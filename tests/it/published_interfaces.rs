@@ -65,9 +65,9 @@ fn every_key_of_the_schema_is_documented() {
 
 #[test]
 fn every_fault_is_documented_with_an_example() {
-    let page = page("scenario-guide.md");
+    let page = page("faults.md");
     for name in ticketcd::fault::Inject::NAMES {
-        assert!(page.contains(&format!("`inject.{name} = {{")), "docs/scenario-guide.md has no example of {name}");
+        assert!(page.contains(&format!("`inject.{name} = {{")), "docs/faults.md has no example of {name}");
     }
 }
 
@@ -147,9 +147,11 @@ fn every_scenario_that_comes_along_fits_the_published_schema() {
 
 #[test]
 fn every_example_of_the_documentation_is_a_valid_scenario() {
-    let page = [page("scenario-guide.md"), page("strategies.md"), page("your-cluster.md")].concat();
+    let page = ["scenario-guide.md", "load.md", "faults.md", "strategies.md", "your-cluster.md"].map(page).concat();
     let blocks = page.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next());
-    let named = blocks.map(|block| if block.contains("name =") { block.to_owned() } else { format!("name = \"example\"\n{block}") });
+    let named = blocks.map(|block| {
+        if block.lines().any(|line| line.starts_with("name =")) { block.to_owned() } else { format!("name = \"example\"\n{block}") }
+    });
     let inline = page.split('`').skip(1).step_by(2).filter_map(|code| match code.split_once('.')? {
         ("inject", _) if code.contains('=') => Some(format!("name = \"example\"\n[[fault]]\nat = \"1s\"\n{code}")),
         ("arrivals", _) if code.contains('=') => Some(format!("name = \"example\"\n[load]\nduration = \"30s\"\n{code}")),
