@@ -146,7 +146,7 @@ pub const KNOWN_DEFECTS: [KnownDefect; 45] = [
     defect(
         "etcd#14370",
         "a single member loses acknowledged writes in a crash",
-        &["ledger", "recovery", "replicas", "authorship", "real_time"],
+        &["ledger", "recovery", "replicas", "authorship", "real_time", "durability"],
         &[(4, 21), (5, 5), (6, 0)],
     )
     .needing(&[OneMember])

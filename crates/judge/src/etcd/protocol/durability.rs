@@ -15,6 +15,7 @@ use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::verdict::{Anomaly, Finding};
 use crate::etcd::calls::{Call, deletions, puts};
+use crate::known_defects::KnownDefect;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
 use ticketcd_history::protocol::{Command, LogPosition, Message, MessageBody, ProtocolEvent, Step, WalRecord};
@@ -39,7 +40,12 @@ static ACK_BEFORE_SYNC: AnomalyKind =
 static RESPONSE_BEFORE_SYNC: AnomalyKind =
     AnomalyKind::new("response_before_sync", "A write succeeded before a quorum had synced its entry.");
 
+/// A single member applies a write, and responds, while it still writes its WAL.
+const EARLY_RESPONSES: &str = "etcd#14370";
+
 pub struct Durability {
+    /// Whether the cluster is known to have that bug.
+    responds_early: bool,
     run_tag: String,
     /// A user's program has its values recorded as hashes, by which no entry can be found.
     has_plain_values: bool,
@@ -126,14 +132,19 @@ impl Check for Durability {
         ]);
         let is_idle = self.acknowledgements + self.writes == 0;
         let lacking = self.hole.or_else(|| is_idle.then(|| "No entry was acknowledged and no write succeeded.".to_owned()));
-        let finding = self.trace.anomalies.into_finding(&CHECK, counts, lacking);
+        let mut finding = self.trace.anomalies.into_finding(&CHECK, counts, lacking);
+        if let Some(group) = finding.anomalies.iter_mut().find(|group| self.responds_early && group.kind == RESPONSE_BEFORE_SYNC.name) {
+            group.known_defect = Some(EARLY_RESPONSES.to_owned());
+        }
         Finding { reason: finding.reason.or(self.quorum.remark()), ..finding }
     }
 }
 
 impl Durability {
     pub fn new(info: &RunInfo) -> Self {
+        let is_affected = KnownDefect::named(EARLY_RESPONSES).zip(info.etcd.release()).is_some_and(|(bug, release)| bug.is_in(release));
         Self {
+            responds_early: is_affected && info.members.len() == 1,
             run_tag: info.run_tag.clone(),
             has_plain_values: info.program.is_none(),
             quorum: Quorum::new(info),
