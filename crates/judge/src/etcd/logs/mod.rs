@@ -93,7 +93,7 @@ const REMOVED: &str = "failed to find local ID in cluster members";
 const CORRUPT_ALARM: &str = "CORRUPT";
 
 /// Errors of the machine; unless an injected fault caused them, they are neither etcd's fault nor evidence.
-const MACHINE_TROUBLE: [&str; 8] = [
+const MACHINE_TROUBLE: [&str; 10] = [
     "no space left on device",
     "disk quota exceeded",
     "read-only file system",
@@ -102,6 +102,9 @@ const MACHINE_TROUBLE: [&str; 8] = [
     "out of memory",
     "too many open files in system",
     "address already in use",
+    // What a FUSE disk returns after ticketcd, which serves it, was killed.
+    "transport endpoint is not connected",
+    "software caused connection abort",
 ];
 
 /// Since 3.7, a panic while entries are applied is logged a second time, with this message and without its cause.

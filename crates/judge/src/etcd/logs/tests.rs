@@ -199,6 +199,7 @@ fn logs_that_are_missing_or_empty_leave_it_unknown() {
 fn a_machine_that_failed_is_no_violation_of_etcd() {
     let lines = [
         r#"{"level":"fatal","ts":"2026-05-01T20:00:05Z","msg":"failed to save","error":"write wal: no space left on device"}"#,
+        r#"{"level":"fatal","ts":"2026-05-01T20:00:05Z","msg":"failed to save","error":"write wal: transport endpoint is not connected"}"#,
         r#"{"level":"panic","ts":"2026-05-01T20:00:05Z","msg":"failed to create","error":"open 0.snap: read-only file system"}"#,
         "fatal error: runtime: cannot allocate memory\n\ngoroutine 1 [running]:",
     ];
