@@ -1,6 +1,7 @@
 //! Linux: `prctl`, `/proc`, control groups and mounts.
 
 mod proc;
+mod sock_diag;
 mod sockets;
 
 use std::fs::{self, File};

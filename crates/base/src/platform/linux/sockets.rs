@@ -21,9 +21,10 @@ pub(super) fn is_foreign(dialer: SocketAddr, own: SocketAddr) -> bool {
     if !from.is_loopback() {
         return false;
     }
-    let Ok(table) = fs::read_to_string("/proc/net/tcp") else { return false };
-    let owner = owner(&table, (from, dialer.port()), (to, own.port()));
-    owner.is_some_and(|owner| owner != geteuid().as_raw())
+    let local = (from, dialer.port());
+    let remote = (to, own.port());
+    let in_table = || owner(&fs::read_to_string("/proc/net/tcp").ok()?, local, remote);
+    super::sock_diag::owner(local, remote).or_else(in_table).is_some_and(|owner| owner != geteuid().as_raw())
 }
 
 /// The process at the other end of a connection over the loopback.
