@@ -45,6 +45,11 @@ const EVENTS: u32 = 1_000;
 /// The warm-up grows with the buyers, whose first requests are all reads.
 const WARM_UP: Duration = Duration::from_millis(500);
 const WARM_UP_PER_BUYER: Duration = Duration::from_micros(300);
+/// So does the measured time: thousands of buyers move in waves of several seconds, and a window must hold several.
+const DURATION_PER_BUYER: Duration = Duration::from_millis(1);
+/// Both clients have one connection to each member for so many buyers. With thousands of calls on one, `tonic`'s channel and etcd
+/// deadlock: neither reads until it can write.
+const BUYERS_PER_CHANNEL: u32 = 1_000;
 /// As long as a buyer of ticketcd pauses.
 const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(50);
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -117,7 +122,8 @@ async fn measure_on_cluster(members: u8, buyers: u32, variant: Variant, duration
     scenario.load.timeout.0 = TIMEOUT;
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let testbed = start(&scenario.cluster, variant.proxies).await;
-    let load_clients = testbed.clients(Route::Load, 1).await.expect("clients");
+    let channels = buyers.div_ceil(BUYERS_PER_CHANNEL).try_into().expect("few channels");
+    let load_clients = testbed.clients(Route::Load, channels).await.expect("clients");
     let direct = testbed.clients(Route::Harness, 1).await.expect("clients");
     let keys = Keyspace::new("");
     let dataset = Dataset::generate(&scenario.dataset, 1, &keys).expect("a dataset");
@@ -129,7 +135,8 @@ async fn measure_on_cluster(members: u8, buyers: u32, variant: Variant, duration
         stop: CancellationToken::new(),
     };
     dataset::load(&dataset, &target, LoadOptions::default(), |_| {}).await.expect("the dataset is written");
-    let meter = Meter { cluster: &direct[0], warm_up: WARM_UP + WARM_UP_PER_BUYER * buyers, duration };
+    let meter =
+        Meter { cluster: &direct[0], warm_up: WARM_UP + WARM_UP_PER_BUYER * buyers, duration: duration + DURATION_PER_BUYER * buyers };
     let measured = if variant.is_driver {
         drive(&scenario, &dataset, variant, (&load_clients, &direct), &meter, scratch.path().join("history.zst")).await
     } else {
@@ -214,14 +221,15 @@ async fn drive(
 /// Buyers without anything of ticketcd: each reads the stock and writes it back in a guarded transaction, with values of the same size.
 async fn call_in_a_loop(testbed: &Testbed, events: Vec<(String, String)>, buyers: u32, meter: &Meter<'_>) -> Measured {
     let mut clients = Vec::new();
+    let mut tasks = JoinSet::new();
     for member in testbed.members() {
         let Access { endpoint, .. } = testbed.access(member, Route::Harness).expect("a member");
-        clients.push((endpoint.to_string(), connect(&endpoint.to_string()).await));
-    }
-    let mut tasks = JoinSet::new();
-    for (endpoint, _) in &clients {
+        let endpoint = endpoint.to_string();
+        for _ in 0..buyers.div_ceil(BUYERS_PER_CHANNEL) {
+            clients.push(connect(&endpoint).await);
+        }
         // On a connection of its own, like a collector.
-        let mut client = connect(endpoint).await;
+        let mut client = connect(&endpoint).await;
         tasks.spawn(async move {
             let options = WatchOptions::new().with_range([0]).with_start_revision(1);
             let mut watch = client.watch([0], Some(options)).await.expect("a watch");
@@ -230,7 +238,7 @@ async fn call_in_a_loop(testbed: &Testbed, events: Vec<(String, String)>, buyers
     }
     let events = Arc::new(events);
     for buyer in 0..buyers {
-        let client = clients[buyer as usize % clients.len()].1.clone();
+        let client = clients[buyer as usize % clients.len()].clone();
         let events = Arc::clone(&events);
         tasks.spawn(async move {
             let mut random = ChaCha8Rng::seed_from_u64(buyer.into());
@@ -348,5 +356,7 @@ fn compare(sizes: &[(u8, u32)], rounds: u64, seconds: u64) -> String {
     let build = if cfg!(debug_assertions) { "development build" } else { "optimised build" };
     let etcd = ticketcd::release::resolve(None).map(|etcd| etcd.info().version).unwrap_or_default();
     let processors = std::thread::available_parallelism().map_or(0, usize::from);
-    format!("{table}\nMedian (lowest–highest) of {rounds} rounds of {seconds} s; {build}, etcd {etcd}, {processors} CPUs for everything.")
+    format!(
+        "{table}\nMedian (lowest–highest) of {rounds} rounds of {seconds} s and 1 ms per buyer; {build}, etcd {etcd}, {processors} CPUs for everything."
+    )
 }

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use zstd::stream::raw::CParameter;
 use zstd::stream::write::Encoder;
 
 use crate::coding::{Output, Recorded as _};
@@ -24,6 +25,9 @@ const FRAME_AGE: Duration = Duration::from_millis(200);
 
 /// Speed matters more than the last few percent.
 const COMPRESSION_LEVEL: i32 = 1;
+
+/// The size of the compressor's hash table, as a power of two. The default of 14 does not stay in the CPU's cache beside a load.
+const HASH_LOG: u32 = 12;
 
 /// Writes events into a history file. Each frame goes to the file in one piece, past any buffer of ours.
 pub struct HistoryWriter {
@@ -49,6 +53,7 @@ impl HistoryWriter {
         file.write_all(&header)?;
         let mut compressor = Encoder::new(Vec::new(), COMPRESSION_LEVEL)?;
         compressor.window_log(WINDOW_LOG)?;
+        compressor.set_parameter(CParameter::HashLog(HASH_LOG))?;
         let mut frame = Output::default();
         frame.bytes.reserve(FRAME_BYTES + (16 << 10));
         let chain = first_chain(FORMAT_VERSION, &header);

@@ -1,10 +1,13 @@
 //! The keys of the shop: how they are built and parsed.
 
-use std::fmt::Display;
+use std::fmt::{Display, Write as _};
 
 use ticketcd_history::Blob;
 use ticketcd_history::request::Range;
 pub use ticketcd_history::request::prefix_end;
+
+/// Room for a key with a user and an event, so that building it allocates once.
+const USUAL_KEY_BYTES: usize = 96;
 
 /// The key space of one shop: every key begins with its prefix, which may be empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -61,93 +64,97 @@ impl Keyspace {
     }
 
     pub fn user(&self, name: impl Display) -> Blob {
-        format!("{}user:{name}", self.prefix).into()
+        self.key(format_args!("user:{name}"))
     }
 
     pub fn event(&self, event: impl Display) -> Blob {
-        format!("{}event:{event}", self.prefix).into()
+        self.key(format_args!("event:{event}"))
     }
 
     pub fn ticket(&self, event: impl Display, kind: impl Display) -> Blob {
-        format!("{}ticket:{event}:{kind}", self.prefix).into()
+        self.key(format_args!("ticket:{event}:{kind}"))
     }
 
     /// `ticket:{event}:`, the prefix of all tickets of an event
     pub fn tickets_of(&self, event: impl Display) -> Blob {
-        format!("{}ticket:{event}:", self.prefix).into()
+        self.key(format_args!("ticket:{event}:"))
     }
 
     pub fn purchase(&self, user: impl Display, event: impl Display) -> Blob {
-        format!("{}purchase:{user}:{event}", self.prefix).into()
+        self.key(format_args!("purchase:{user}:{event}"))
     }
 
     /// `purchase:{username}:`, the prefix of all purchases of a user
     pub fn purchases_of(&self, user: impl Display) -> Blob {
-        format!("{}purchase:{user}:", self.prefix).into()
+        self.key(format_args!("purchase:{user}:"))
     }
 
     pub fn search_type(&self, kind: impl Display) -> Blob {
-        format!("{}search:type:{kind}", self.prefix).into()
+        self.key(format_args!("search:type:{kind}"))
     }
 
     pub fn search_location(&self, location: impl Display) -> Blob {
-        format!("{}search:location:{location}", self.prefix).into()
+        self.key(format_args!("search:location:{location}"))
     }
 
     pub fn search_text(&self, word: impl Display) -> Blob {
-        format!("{}search:text:{word}", self.prefix).into()
+        self.key(format_args!("search:text:{word}"))
     }
 
     /// `hold:record:{event}:{order id}`: what is reserved
     pub fn hold(&self, event: impl Display, order: impl Display) -> Blob {
-        format!("{}hold:record:{event}:{order}", self.prefix).into()
+        self.key(format_args!("hold:record:{event}:{order}"))
     }
 
     /// `hold:record:{event}:`, the prefix of all reservations of an event; of all events without one
     pub fn holds_of(&self, event: Option<&str>) -> Blob {
         match event {
-            Some(event) => format!("{}hold:record:{event}:", self.prefix).into(),
-            None => format!("{}hold:record:", self.prefix).into(),
+            Some(event) => self.key(format_args!("hold:record:{event}:")),
+            None => self.key("hold:record:"),
         }
     }
 
     /// `hold:alive:`, the prefix of the keys that carry the leases of reservations
     pub fn holds_alive(&self) -> Blob {
-        format!("{}hold:alive:", self.prefix).into()
+        self.key("hold:alive:")
     }
 
     /// `hold:alive:{event}:{order id}`: the key that carries the lease of a reservation
     pub fn hold_alive(&self, event: impl Display, order: impl Display) -> Blob {
-        format!("{}hold:alive:{event}:{order}", self.prefix).into()
+        self.key(format_args!("hold:alive:{event}:{order}"))
     }
 
     /// `lock:{event}`, the name of an event's lock: etcd appends `/` and the lease
     pub fn lock(&self, event: impl Display) -> Blob {
-        format!("{}lock:{event}", self.prefix).into()
+        self.key(format_args!("lock:{event}"))
     }
 
     pub fn shard(&self, event: impl Display, kind: impl Display, number: u32) -> Blob {
-        format!("{}shard:{event}:{kind}:{number:03}", self.prefix).into()
+        self.key(format_args!("shard:{event}:{kind}:{number:03}"))
     }
 
     /// `shard:{event}:`, the prefix of all shards of an event
     pub fn shards_of(&self, event: impl Display) -> Blob {
-        format!("{}shard:{event}:", self.prefix).into()
+        self.key(format_args!("shard:{event}:"))
     }
 
     /// `shard:{event}:{type}:`, the prefix of all shards of a ticket
     pub fn shards_of_ticket(&self, event: impl Display, kind: impl Display) -> Blob {
-        format!("{}shard:{event}:{kind}:", self.prefix).into()
+        self.key(format_args!("shard:{event}:{kind}:"))
     }
 
     /// `meta:{name}`: data of the tool itself
     pub fn meta(&self, name: impl Display) -> Blob {
-        format!("{}meta:{name}", self.prefix).into()
+        self.key(format_args!("meta:{name}"))
     }
 
     /// Any key under the prefix, from the part after it: `key("purchase:")` is the prefix of all purchases.
     pub fn key(&self, rest: impl Display) -> Blob {
-        format!("{}{rest}", self.prefix).into()
+        let mut key = String::with_capacity(self.prefix.len() + USUAL_KEY_BYTES);
+        key.push_str(&self.prefix);
+        // Writing to a string does not fail.
+        let _ = write!(key, "{rest}");
+        key.into()
     }
 
     /// Parses a key. `None` if it is not under the prefix or not text.

@@ -1,20 +1,20 @@
 //! The requests of a load on their way to etcd and back.
 //!
-//! `etcd-client`, `tonic` and `prost` are generic, so their code is compiled where it is used. This package uses them for what a load sends
-//! and receives all the time, and is optimised in every build. Its futures are boxed: those of an `async fn` would be compiled by the caller.
+//! Reads and writes of keys bypass `etcd-client` and `tonic`, whose layers cost more CPU time than deciding a purchase does. This package is
+//! optimised in every build. Its futures are boxed: those of an `async fn` would be compiled by the caller.
 
+mod encode;
 pub mod messages;
 pub mod transport;
 
 use std::pin::Pin;
 
-use etcd_client::{Client, KvClient, ResponseHeader, WatchOptions, WatchStream};
-use ticketcd_history::request::{AnswerBody, Put, Range, RangeAnswer, Txn};
+use etcd_client::proto::{PbDeleteResponse, PbPutResponse, PbRangeResponse, PbRangeStreamResponse, PbResponseHeader, PbTxnResponse};
+use etcd_client::{Client, ResponseHeader, WatchOptions, WatchStream};
+use ticketcd_history::request::{AnswerBody, Delete, Put, Range, RangeAnswer, Txn};
 
 use crate::messages::Malformed;
-
-/// The largest answer that is read, bytes. A range or a watch that catches up can be far above tonic's 4 MiB.
-const MESSAGE_BYTES_MAX: usize = 512 << 20;
+use crate::transport::{RESPONSE_BYTES_MAX, Transport};
 
 type Pending<'call, T> = Pin<Box<dyn Future<Output = Result<T, etcd_client::Error>> + Send + 'call>>;
 
@@ -24,53 +24,65 @@ pub struct Reply {
     pub body: Result<AnswerBody, Malformed>,
 }
 
-/// The service of keys, with room for large answers.
-pub fn kv(client: &Client) -> KvClient {
-    client.kv_client().max_decoding_message_size(MESSAGE_BYTES_MAX)
+impl Reply {
+    fn new(header: Option<PbResponseHeader>, body: AnswerBody) -> Self {
+        Self { header: header.map(ResponseHeader), body: Ok(body) }
+    }
 }
 
-pub fn range<'call>(client: &'call Client, range: &'call Range) -> Pending<'call, Reply> {
+pub fn range<'call>(transport: &'call Transport, range: &'call Range) -> Pending<'call, Reply> {
     Box::pin(async {
-        let mut response = kv(client).get(range.key.as_bytes(), Some(messages::get_options(range))).await?;
-        Ok(Reply { header: response.take_header(), body: Ok(AnswerBody::Range(messages::range_answer(&response.0))) })
+        let response: PbRangeResponse = transport.call("/etcdserverpb.KV/Range", encode::message(range)).await?.decode_next()?;
+        Ok(Reply::new(response.header, AnswerBody::Range(messages::range_answer(&response))))
     })
 }
 
 /// Reads a range in chunks, and merges them as etcd's own client does: only the last one has a header, `more` and `count`.
-pub fn range_stream<'call>(client: &'call Client, range: &'call Range) -> Pending<'call, Reply> {
+pub fn range_stream<'call>(transport: &'call Transport, range: &'call Range) -> Pending<'call, Reply> {
     Box::pin(async {
-        let mut chunks = kv(client).get_stream(range.key.as_bytes(), Some(messages::get_options(range))).await?;
+        let mut chunks = transport.call("/etcdserverpb.KV/RangeStream", encode::message(range)).await?;
         let mut header = None;
         let mut whole = RangeAnswer::default();
-        while let Some(mut chunk) = chunks.message().await? {
-            header = chunk.take_header().or(header);
-            let RangeAnswer { kvs, more, count } = messages::range_answer(&chunk.0);
+        while !chunks.is_empty() {
+            let chunk = chunks.decode_next::<PbRangeStreamResponse>()?.range_response.unwrap_or_default();
+            header = chunk.header.or(header);
+            let RangeAnswer { kvs, more, count } = messages::range_answer(&chunk);
             whole.kvs.extend(kvs);
             whole.more |= more;
             if count != 0 {
                 whole.count = count;
             }
         }
-        Ok(Reply { header, body: Ok(AnswerBody::Range(whole)) })
+        Ok(Reply::new(header, AnswerBody::Range(whole)))
     })
 }
 
-pub fn put<'call>(client: &'call Client, put: &'call Put) -> Pending<'call, Reply> {
+pub fn put<'call>(transport: &'call Transport, put: &'call Put) -> Pending<'call, Reply> {
     Box::pin(async {
-        let mut response = kv(client).put(put.key.as_bytes(), put.value.as_bytes(), Some(messages::put_options(put))).await?;
-        Ok(Reply { header: response.take_header(), body: Ok(AnswerBody::Put { prev_kv: messages::previous(&response.0) }) })
+        let response: PbPutResponse = transport.call("/etcdserverpb.KV/Put", encode::message(put)).await?.decode_next()?;
+        Ok(Reply::new(response.header, AnswerBody::Put { prev_kv: messages::previous(&response) }))
     })
 }
 
-pub fn txn<'call>(client: &'call Client, txn: &'call Txn) -> Pending<'call, Reply> {
+pub fn delete<'call>(transport: &'call Transport, delete: &'call Delete) -> Pending<'call, Reply> {
     Box::pin(async {
-        let mut response = kv(client).txn(messages::txn(txn)).await?;
-        Ok(Reply { header: response.take_header(), body: messages::txn_answer(&response.0) })
+        let response: PbDeleteResponse = transport.call("/etcdserverpb.KV/DeleteRange", encode::message(delete)).await?.decode_next()?;
+        Ok(Reply::new(
+            response.header,
+            AnswerBody::Delete { deleted: response.deleted, prev_kvs: messages::key_values(&response.prev_kvs) },
+        ))
+    })
+}
+
+pub fn txn<'call>(transport: &'call Transport, txn: &'call Txn) -> Pending<'call, Reply> {
+    Box::pin(async {
+        let response: PbTxnResponse = transport.call("/etcdserverpb.KV/Txn", encode::message(txn)).await?.decode_next()?;
+        Ok(Reply { header: response.header.map(ResponseHeader), body: messages::txn_answer(&response) })
     })
 }
 
 /// Opens a stream with its first watch.
 pub fn watch<'call>(client: &Client, key: &'call [u8], options: WatchOptions) -> Pending<'call, WatchStream> {
-    let mut watches = client.watch_client().max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let mut watches = client.watch_client().max_decoding_message_size(RESPONSE_BYTES_MAX);
     Box::pin(async move { watches.watch(key, Some(options)).await })
 }

@@ -35,6 +35,7 @@ pub struct ShopWorkload {
     seed: u64,
     shop: Shop,
     cancelling: Cancelling,
+    has_cancellations: bool,
     /// Draws their orders and queries.
     orders: OrderGenerator,
     mix: Weights,
@@ -51,6 +52,7 @@ impl ShopWorkload {
             seed,
             shop,
             cancelling: Cancelling(RetryPolicy::new(load.cancellations.attempts, load.cancellations.back_off)),
+            has_cancellations: load.mix.cancel > 0,
             orders: generator,
             mix: weights(&load.mix),
             purchase_reads: load.strategy.read(),
@@ -141,7 +143,7 @@ impl Buyer {
         let sink = self.caller.sink().clone();
         sink.record(Event::OrderPlaced(order.placed(sink.now()))).await;
         let bought = common.shop.buy(&mut self.caller, &mut self.cache, &order).await;
-        if matches!(bought.outcome, OrderOutcome::Sold { .. }) {
+        if common.has_cancellations && matches!(bought.outcome, OrderOutcome::Sold { .. }) {
             self.cancellable.note(order);
         }
         self.close_order(key, bought).await

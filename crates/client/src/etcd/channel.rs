@@ -5,19 +5,23 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use etcd_client::Error;
+use etcd_client::{Error, ResponseHeader};
+use ticketcd_wire::transport::Transport;
 use tokio::sync::Mutex;
 
 use super::client_error::ClientError;
-use super::connection::{self, Remote, Renewal};
-use super::errors;
+use super::connection::{self, AUTHENTICATE_TIMEOUT, Remote};
+use super::errors::{self, Cause};
 
 /// How often a request is sent whose token is rejected: users or roles may change again meanwhile.
 const ATTEMPTS_MAX: u32 = 10;
 
 pub(super) struct Channel {
     remote: Arc<Remote>,
-    connection: etcd_client::Client,
+    /// For reads and writes of keys.
+    pub(super) transport: Arc<Transport>,
+    /// For all other requests, over the same transport.
+    pub(super) etcd: etcd_client::Client,
     /// Counts its tokens.
     generation: AtomicU64,
     /// All requests in flight are rejected together, and checking a password is expensive for a member: only one of them authenticates.
@@ -33,28 +37,46 @@ pub(super) struct Sent<T> {
 }
 
 impl Channel {
+    /// Connecting is lazy, unless there is a user to authenticate.
     pub(super) async fn open(remote: &Arc<Remote>) -> Result<Self, ClientError> {
-        Ok(Self::over(connection::open(remote, Renewal::ByCaller).await?, remote))
+        let channel = Self::open_lazily(remote).await?;
+        match remote.ask(AUTHENTICATE_TIMEOUT, channel.authenticate()).await {
+            Err(error) if error.cause() != Some(Cause::NoUsers) => Err(error),
+            _ => Ok(channel),
+        }
     }
 
     /// The same without a token, so that the member need not be there: the first request that is rejected for that gets one.
     pub(super) async fn open_lazily(remote: &Arc<Remote>) -> Result<Self, ClientError> {
-        Ok(Self::over(connection::open_as(remote, None, Renewal::ByCaller).await?, remote))
+        let transport = connection::transport(remote)?;
+        let etcd = etcd_client::Client::from_channel(Arc::clone(&transport).channel(), None).await;
+        let etcd = etcd.map_err(|error| ClientError::from_etcd(&remote.endpoint, &error))?;
+        Ok(Self { remote: Arc::clone(remote), transport, etcd, generation: AtomicU64::new(0), renewing: Mutex::new(()) })
     }
 
-    fn over(connection: etcd_client::Client, remote: &Arc<Remote>) -> Self {
-        Self { remote: Arc::clone(remote), connection, generation: AtomicU64::new(0), renewing: Mutex::new(()) }
+    /// Gets a token for its user, if it has one.
+    async fn authenticate(&self) -> Result<(), Error> {
+        let Some((user, password)) = &self.remote.security.user else { return Ok(()) };
+        self.authenticate_as(user, password).await.map(drop)
+    }
+
+    /// Gets the token for all further calls. Returns the header of that response.
+    pub(super) async fn authenticate_as(&self, user: &str, password: &str) -> Result<Option<ResponseHeader>, Error> {
+        let mut response = self.etcd.auth_client().authenticate(user.to_owned(), password.to_owned()).await?;
+        let token = response.token().parse().map_err(|_| Error::InvalidArgs("the auth token is no valid header value".to_owned()))?;
+        self.transport.set_token(token);
+        Ok(response.take_header())
     }
 
     /// Makes a call, and again with a new token while the member rejects that.
-    pub(super) async fn send<'call, T, F>(&'call self, call: impl Fn(&'call etcd_client::Client) -> F) -> Sent<T>
+    pub(super) async fn send<'call, T, F>(&'call self, call: impl Fn(&'call Self) -> F) -> Sent<T>
     where
         F: Future<Output = Result<T, Error>>,
     {
         let mut attempts = 1;
         loop {
             let generation = self.generation.load(Ordering::Acquire);
-            let result = call(&self.connection).await;
+            let result = call(self).await;
             let is_rejected = result.as_ref().is_err_and(errors::is_token_refused);
             if !is_rejected || self.remote.security.user.is_none() || attempts == ATTEMPTS_MAX {
                 return Sent { result, was_rejected: attempts > 1 };
@@ -71,8 +93,7 @@ impl Channel {
     async fn renew(&self, rejected: u64) -> Result<(), Error> {
         let _alone = self.renewing.lock().await;
         if self.generation.load(Ordering::Acquire) == rejected {
-            // Clones share their token. The user is named again: the cluster may have had none when the connection was made.
-            self.connection.clone().update_user(self.remote.security.user.clone()).await?;
+            self.authenticate().await?;
             self.generation.fetch_add(1, Ordering::Release);
             self.remote.tokens.fetch_add(1, Ordering::Relaxed);
         }

@@ -14,14 +14,14 @@ use ticketcd_history::code::Code;
 use ticketcd_history::event::{MemberStatus, MemberVersions};
 use ticketcd_history::maintenance::{MaintenanceAnswer, MaintenanceRequest};
 use ticketcd_history::request::{Answer, AnswerBody, Range, RangeAnswer, Request};
-use ticketcd_wire::messages::{self, Malformed, WithIf as _};
+use ticketcd_wire::messages::{Malformed, WithIf as _};
 use ticketcd_wire::{self as wire, Reply};
 use tokio::time::{Instant, timeout_at};
 
 use super::channel::{Channel, Sent};
 use super::client_error::ClientError;
 use super::cluster_version;
-use super::connection::{self, Remote, Renewal};
+use super::connection::{self, Remote};
 use super::endpoint::{Endpoint, Security};
 use super::errors::{self, Cause};
 use super::fit::{self, Misfit};
@@ -79,7 +79,7 @@ pub struct ListedMember {
 /// # Errors
 /// As for [`Client::connect`].
 pub async fn open(endpoint: &Endpoint, security: &Security) -> Result<etcd_client::Client, ClientError> {
-    connection::open(&Remote::new(endpoint, security), Renewal::ByLibrary).await
+    connection::open(&Remote::new(endpoint, security)).await
 }
 
 impl Client {
@@ -148,7 +148,7 @@ impl Client {
     async fn send_authorised(&self, request: &Request) -> CallOutcome {
         let mut is_repeated = false;
         loop {
-            let Sent { result, was_rejected } = self.channel().send(|connection| self.send(connection, request)).await;
+            let Sent { result, was_rejected } = self.channel().send(|channel| self.send(channel, request)).await;
             let outcome = result.unwrap_or_else(|error| errors::classify(request, &error));
             let Request::Lock { name, lease } = request else { return outcome };
             match outcome {
@@ -168,32 +168,33 @@ impl Client {
     where
         F: Future<Output = Result<T, etcd_client::Error>>,
     {
-        self.remote.ask(timeout, async { self.channel().send(call).await.result }).await
+        self.remote.ask(timeout, async { self.channel().send(|channel| call(&channel.etcd)).await.result }).await
     }
 
-    async fn send(&self, connection: &etcd_client::Client, request: &Request) -> Result<CallOutcome, etcd_client::Error> {
+    async fn ask_range(&self, range: &Range, timeout: Duration) -> Result<Reply, ClientError> {
+        self.remote.ask(timeout, async { self.channel().send(|channel| wire::range(&channel.transport, range)).await.result }).await
+    }
+
+    async fn send(&self, channel: &Channel, request: &Request) -> Result<CallOutcome, etcd_client::Error> {
         let reply = match request {
-            Request::Range(range) if range.stream => wire::range_stream(connection, range).await?,
-            Request::Range(range) => wire::range(connection, range).await?,
-            Request::Put(put) => wire::put(connection, put).await?,
-            Request::Txn(txn) => wire::txn(connection, txn).await?,
+            Request::Range(range) if range.stream => wire::range_stream(&channel.transport, range).await?,
+            Request::Range(range) => wire::range(&channel.transport, range).await?,
+            Request::Put(put) => wire::put(&channel.transport, put).await?,
+            Request::Delete(delete) => wire::delete(&channel.transport, delete).await?,
+            Request::Txn(txn) => wire::txn(&channel.transport, txn).await?,
             // Boxed: its future is large, and would be copied with that of every request.
-            _ => return Box::pin(self.send_other(connection, request)).await,
+            _ => return Box::pin(self.send_other(channel, request)).await,
         };
         Ok(outcome_of(self.checked(reply)))
     }
 
     /// Sends a request that a load does not send all the time.
-    async fn send_other(&self, connection: &etcd_client::Client, request: &Request) -> Result<CallOutcome, etcd_client::Error> {
+    async fn send_other(&self, channel: &Channel, request: &Request) -> Result<CallOutcome, etcd_client::Error> {
+        let connection = &channel.etcd;
         let answer = match request {
-            Request::Delete(delete) => {
-                let response = wire::kv(connection).delete(delete.key.as_bytes(), Some(messages::delete_options(delete))).await?;
-                let prev_kvs = messages::key_values(&response.0.prev_kvs);
-                self.answer(response.header(), AnswerBody::Delete { deleted: response.deleted(), prev_kvs })
-            }
             Request::Compact(compact) => {
                 let options = CompactionOptions::new().with_if(compact.physical, CompactionOptions::with_physical);
-                let response = wire::kv(connection).compact(compact.revision, Some(options)).await?;
+                let response = connection.kv_client().compact(compact.revision, Some(options)).await?;
                 self.answer(response.header(), AnswerBody::Compact)
             }
             Request::LeaseGrant { id, ttl } => {
@@ -238,7 +239,7 @@ impl Client {
                 let body = AnswerBody::Maintenance(MaintenanceAnswer::Defragmented);
                 Ok(Answer { member_id: 0, revision: 0, raft_term: 0, body })
             }
-            _ => match services::send(connection, request, self.password()).await? {
+            _ => match services::send(channel, request, self.password()).await? {
                 Some((header, body)) => self.answer(header.as_ref(), body),
                 None => {
                     // Only other clients send the rest; a history may hold them.
@@ -252,10 +253,10 @@ impl Client {
 
     /// Reads a range without a record of it, as the harness does for itself. A store without serializable reads gets a linearizable one.
     pub async fn range(&self, range: &Range, timeout: Duration) -> Result<Answer, ClientError> {
-        let reply = match self.ask(timeout, |etcd| wire::range(etcd, range)).await {
+        let reply = match self.ask_range(range, timeout).await {
             Err(ClientError::Call { code, message, .. }) if range.serializable && errors::is_unsupported(&code, &message) => {
                 let linearizable = Range { serializable: false, ..range.clone() };
-                self.ask(timeout, |etcd| wire::range(etcd, &linearizable)).await?
+                self.ask_range(&linearizable, timeout).await?
             }
             reply => reply?,
         };

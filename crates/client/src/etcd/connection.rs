@@ -10,10 +10,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use etcd_client::{Channel, ConnectOptions, Error};
+use etcd_client::{ConnectOptions, Error};
 use ticketcd_base::platform;
 use ticketcd_history::io_reason;
-use ticketcd_wire::transport::{self, Connector, Stream};
+use ticketcd_wire::transport::{self, Connector, Stream, Transport};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
@@ -34,7 +34,7 @@ use crate::settings::units::Span;
 /// Longest time to connect, to agree on TLS, and to authenticate.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
-const AUTHENTICATE_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const AUTHENTICATE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Longest time to find out what else answers at an endpoint. A wrong scheme is refused at once, unless both sides are busy.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -125,35 +125,20 @@ impl Remote {
     }
 }
 
-/// What renews the token of a connection.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Renewal {
-    /// `etcd-client`, after it has expired.
-    ByLibrary,
-    ByCaller,
-}
-
-/// A connection of its own to the member. Connecting is lazy, unless there is a user to authenticate.
-pub(super) async fn open(remote: &Arc<Remote>, renewal: Renewal) -> Result<etcd_client::Client, ClientError> {
-    match open_as(remote, remote.security.user.as_ref(), renewal).await {
-        // As for `etcdctl`, a user is none too many.
-        Err(error) if error.cause() == Some(Cause::NoUsers) => open_as(remote, None, renewal).await,
+/// A connection of its own to the member, whose token `etcd-client` renews. Connecting is lazy, unless there is a user to authenticate.
+pub(super) async fn open(remote: &Arc<Remote>) -> Result<etcd_client::Client, ClientError> {
+    let transport = transport(remote)?;
+    let open_with =
+        |options| remote.ask(AUTHENTICATE_TIMEOUT, etcd_client::Client::from_channel(Arc::clone(&transport).channel(), options));
+    let user = remote.security.user.as_ref();
+    match open_with(user.map(|(name, password)| ConnectOptions::new().with_user(name, password).with_auto_token_refresh(true))).await {
+        // Like `etcdctl`, it ignores the user if the cluster has no authentication.
+        Err(error) if error.cause() == Some(Cause::NoUsers) => open_with(None).await,
         opened => opened,
     }
 }
 
-pub(super) async fn open_as(
-    remote: &Arc<Remote>,
-    user: Option<&(String, String)>,
-    renewal: Renewal,
-) -> Result<etcd_client::Client, ClientError> {
-    let connected = channel(remote)?;
-    let options =
-        user.map(|(name, password)| ConnectOptions::new().with_user(name, password).with_auto_token_refresh(renewal == Renewal::ByLibrary));
-    remote.ask(AUTHENTICATE_TIMEOUT, etcd_client::Client::from_channel(connected, options)).await
-}
-
-fn channel(remote: &Arc<Remote>) -> Result<Channel, ClientError> {
+pub(super) fn transport(remote: &Arc<Remote>) -> Result<Arc<Transport>, ClientError> {
     let Remote { endpoint, security, .. } = &**remote;
     let with_tls = uses_tls(endpoint, security);
     if with_tls {
@@ -162,7 +147,7 @@ fn channel(remote: &Arc<Remote>) -> Result<Channel, ClientError> {
     }
     let KeepAlive { interval: Span(interval), timeout: Span(timeout) } = remote.keep_alive;
     let keep_alive = (!interval.is_zero()).then_some(transport::KeepAlive { interval, timeout, spacing: PING_SPACING });
-    Ok(transport::channel(origin(endpoint, with_tls), keep_alive, remote.stream_window, connector(Arc::clone(remote))))
+    Ok(Transport::new(origin(endpoint, with_tls), keep_alive, remote.stream_window, connector(Arc::clone(remote))))
 }
 
 fn connector(remote: Arc<Remote>) -> Connector {

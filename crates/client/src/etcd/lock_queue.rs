@@ -23,7 +23,7 @@ pub(super) async fn await_turn(channel: &Channel, name: &Blob, lease: i64) {
     let head = Range { key: prefix.as_slice().into(), range_end: prefix_end(&prefix), sort, limit: 1, ..Range::default() };
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
-        let read = channel.send(|etcd| wire::range(etcd, &head)).await.result;
+        let read = channel.send(|channel| wire::range(&channel.transport, &head)).await.result;
         let Ok(Reply { body: Ok(AnswerBody::Range(queue)), .. }) = read else { return };
         if queue.kvs.first().is_none_or(|first| first.lease == lease) {
             return;

@@ -13,13 +13,16 @@ use ticketcd_history::request::{AnswerBody, Request};
 use ticketcd_wire::messages::key_values;
 use tonic::Status;
 
+use super::channel::Channel;
+
 /// The header and the rest of a response.
 type Response = (Option<ResponseHeader>, AnswerBody);
 
 /// Sends a request; `None` if it is none of these. Every user that is added gets `password`.
-pub(super) async fn send(etcd: &Client, request: &Request, password: &str) -> Result<Option<Response>, Error> {
+pub(super) async fn send(channel: &Channel, request: &Request, password: &str) -> Result<Option<Response>, Error> {
+    let etcd = &channel.etcd;
     match request {
-        Request::Auth(request) => auth(etcd, request, password).await,
+        Request::Auth(request) => auth(channel, request, password).await,
         Request::Election(request) => election(etcd, request).await.map(Some),
         Request::Maintenance(MaintenanceRequest::Alarm(request)) => alarm(etcd, request).await.map(Some),
         Request::Maintenance(MaintenanceRequest::Hash) => {
@@ -31,15 +34,10 @@ pub(super) async fn send(etcd: &Client, request: &Request, password: &str) -> Re
     }
 }
 
-async fn auth(etcd: &Client, request: &AuthRequest, password: &str) -> Result<Option<Response>, Error> {
-    let mut auth = etcd.auth_client();
+async fn auth(channel: &Channel, request: &AuthRequest, password: &str) -> Result<Option<Response>, Error> {
+    let mut auth = channel.etcd.auth_client();
     let header = match request {
-        AuthRequest::Authenticate { user } => {
-            let header = auth.authenticate(user.clone(), password.to_owned()).await?.take_header();
-            // The first call has the header; only this one makes the connection send the token.
-            etcd.clone().update_user(Some((user.clone(), password.to_owned()))).await?;
-            header
-        }
+        AuthRequest::Authenticate { user } => channel.authenticate_as(user, password).await?,
         AuthRequest::UserAdd { user, no_password: false } => auth.user_add(user, password, None).await?.take_header(),
         AuthRequest::UserGrantRole { user, role } => auth.user_grant_role(user, role).await?.take_header(),
         AuthRequest::UserRevokeRole { user, role } => auth.user_revoke_role(user, role).await?.take_header(),

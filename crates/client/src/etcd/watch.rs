@@ -10,7 +10,7 @@ use ticketcd_wire::messages::{Malformed, WithIf as _, watch_body};
 
 use super::client::Client;
 use super::client_error::ClientError;
-use super::connection::{self, Remote, Renewal};
+use super::connection::{self, Remote};
 use super::errors::states_unsupported;
 
 /// The id that a watch is requested with, to see what becomes of it.
@@ -63,7 +63,7 @@ pub(super) async fn open_stream(client: &Client, key: &Blob, options: WatchOptio
 }
 
 pub(super) async fn open_stream_to(remote: &Arc<Remote>, key: &Blob, options: WatchOptions) -> Result<WatchStream, ClientError> {
-    let connection = connection::open(remote, Renewal::ByLibrary).await?;
+    let connection = connection::open(remote).await?;
     ticketcd_wire::watch(&connection, key.as_bytes(), options).await.map_err(|error| ClientError::from_etcd(&remote.endpoint, &error))
 }
 

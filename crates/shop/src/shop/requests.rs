@@ -3,6 +3,9 @@
 use ticketcd_history::request::{Delete, Guard, GuardTarget, Put, Range, Relation, prefix_end};
 use ticketcd_history::{Blob, Revision};
 
+/// Room for an event, the largest record that a purchase writes.
+const USUAL_RECORD_BYTES: usize = 512;
+
 pub fn get(key: Blob) -> Range {
     Range { key, ..Range::default() }
 }
@@ -34,6 +37,8 @@ pub fn created(key: Blob, revision: Revision) -> Guard {
 
 /// A record of the shop as its JSON.
 pub fn json<T: serde::Serialize>(record: &T) -> Blob {
+    let mut json = Vec::with_capacity(USUAL_RECORD_BYTES);
     // Fields with names that hold text, whole numbers and exact amounts always have one.
-    serde_json::to_vec(record).expect("a record of the shop has a form in JSON").into()
+    serde_json::to_writer(&mut json, record).expect("a record of the shop has a form in JSON");
+    json.into()
 }

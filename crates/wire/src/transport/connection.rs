@@ -6,14 +6,14 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
+use h2::SendStream;
 use h2::client::{Builder, SendRequest};
 use http::{Request, Response};
 use tokio::io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream};
 use tokio_util::io::InspectReader;
 use tokio_util::task::AbortOnDropHandle;
-use tonic::body::Body;
 
-use super::body::{self, ResponseBody};
+use super::body::ResponseBody;
 use super::keep_alive::{Activity, KeepAlive};
 use super::{Stream, TransportError};
 
@@ -28,6 +28,10 @@ const HEADER_LIST_BYTES_MAX: u32 = 16 << 10;
 /// The most that is written at once.
 const WRITE_BYTES_MAX: usize = 64 << 10;
 
+/// What may wait for the socket. `h2` stops reading while it cannot queue the response to a ping, and etcd stops reading while its responses
+/// are not read: with less room than etcd's flow-control window of up to 16 MiB, thousands of calls can deadlock a connection.
+const UNWRITTEN_BYTES_MAX: usize = 32 << 20;
+
 /// Clones share the connection. It is closed when the last one is dropped, and its last call has ended.
 #[derive(Clone)]
 pub(super) struct Connection {
@@ -41,7 +45,7 @@ impl Connection {
         let (incoming, outgoing) = tokio::io::split(stream);
         let reading = Arc::clone(&activity);
         let incoming = InspectReader::new(incoming, move |_| reading.note_read());
-        let (frames, unwritten) = tokio::io::duplex(WRITE_BYTES_MAX);
+        let (frames, unwritten) = tokio::io::duplex(UNWRITTEN_BYTES_MAX);
         let writer = AbortOnDropHandle::new(tokio::spawn(write_coalesced(unwritten, outgoing)));
         let handshake = Builder::new()
             .initial_window_size(stream_window)
@@ -71,21 +75,25 @@ impl Connection {
         Ok(Self { requests, activity })
     }
 
-    /// Whether it takes further calls: it has not ended, and the server has sent no GOAWAY.
-    pub(super) fn is_open(&self) -> bool {
+    /// Another handle, if it takes further calls: it has not ended, and the server has sent no GOAWAY.
+    pub(super) fn if_open(&self) -> Option<Self> {
         // A new handle waits for no stream of its own, so that it is ready or has failed.
-        matches!(self.requests.clone().poll_ready(&mut Context::from_waker(Waker::noop())), Poll::Ready(Ok(())))
+        let mut handle = self.clone();
+        matches!(handle.requests.poll_ready(&mut Context::from_waker(Waker::noop())), Poll::Ready(Ok(()))).then_some(handle)
     }
 
-    /// Sends a request, and waits for the headers of its response. Dropping the future or the response cancels the call.
-    pub(super) async fn send(mut self, request: Request<Body>) -> Result<Response<Body>, TransportError> {
+    /// Opens a stream, has `write` send the messages of the request, and waits for the headers of the response. Dropping the future or the
+    /// response cancels the call.
+    pub(super) async fn send(
+        mut self,
+        head: Request<()>,
+        write: impl FnOnce(SendStream<Bytes>),
+    ) -> Result<Response<ResponseBody>, TransportError> {
         let call = self.activity.begin_call();
-        let (head, messages) = request.into_parts();
-        let opened = self.requests.send_request(Request::from_parts(head, ()), false);
-        let (response, stream) = opened.map_err(|_| TransportError::NotSent)?;
-        body::send(messages, stream);
+        let (response, stream) = self.requests.send_request(head, false).map_err(|_| TransportError::NotSent)?;
+        write(stream);
         match response.await {
-            Ok(response) => Ok(response.map(|stream| Body::new(ResponseBody::new(stream, call)))),
+            Ok(response) => Ok(response.map(|stream| ResponseBody::new(stream, call))),
             Err(error) if is_declined(&error) => Err(TransportError::Declined),
             Err(error) => Err(call.failure(error)),
         }

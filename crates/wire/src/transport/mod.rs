@@ -1,4 +1,4 @@
-//! The channel under `etcd-client`: gRPC calls to one endpoint, directly on `h2`.
+//! gRPC calls to one endpoint, directly on `h2`: those of this package, and those of `etcd-client`.
 //!
 //! `tonic`'s own channel passes each request through three more tasks, and writes each of 256 bytes or more with a system call of its own.
 //! Here a call opens its stream itself, and requests that are ready together are written together.
@@ -6,15 +6,18 @@
 mod body;
 mod connection;
 mod keep_alive;
+mod response;
 
 use std::error::Error;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use bytes::Bytes;
 use etcd_client::Channel;
-use http::header::{HeaderValue, USER_AGENT};
-use http::{Request, Response, Uri};
+use http::header::{CONTENT_TYPE, HeaderName, HeaderValue, TE, USER_AGENT};
+use http::uri::PathAndQuery;
+use http::{Method, Request, Response, Uri};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 use tonic::Status;
@@ -25,8 +28,16 @@ use tower::{BoxError, service_fn};
 use self::connection::Connection;
 pub use self::connection::STREAM_WINDOW_BYTES;
 pub use self::keep_alive::KeepAlive;
+use self::response::Messages;
+pub(crate) use self::response::{MESSAGE_PREFIX_BYTES, RESPONSE_BYTES_MAX};
 
 const AGENT: HeaderValue = HeaderValue::from_static(concat!("ticketcd/", env!("CARGO_PKG_VERSION")));
+const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
+const TRAILERS: HeaderValue = HeaderValue::from_static("trailers");
+const TOKEN: HeaderName = HeaderName::from_static("token");
+
+/// The method that issues tokens. etcd would reject it for an expired one.
+const AUTHENTICATE: &str = "/etcdserverpb.Auth/Authenticate";
 
 /// Anything that bytes go through.
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -74,17 +85,11 @@ impl From<TransportError> for Status {
     }
 }
 
-/// A channel that connects for its first call, and again for the first call after a connection has ended. Requests name the scheme and
-/// authority of `origin`.
-pub fn channel(origin: Uri, keep_alive: Option<KeepAlive>, stream_window: u32, connect: Connector) -> Channel {
-    let transport = Arc::new(Transport { origin, keep_alive, stream_window, connect, attempt: Mutex::default() });
-    Channel::Custom(BoxCloneSyncService::new(service_fn(move |request| Arc::clone(&transport).call(request))))
-}
-
 /// The result of an attempt to connect, once it has one.
 type Attempt = watch::Receiver<Option<Result<Connection, TransportError>>>;
 
-struct Transport {
+/// Connects for its first call, and again for the first call after a connection has ended.
+pub struct Transport {
     origin: Uri,
     keep_alive: Option<KeepAlive>,
     /// The HTTP/2 flow-control window of each stream, in bytes.
@@ -92,28 +97,73 @@ struct Transport {
     connect: Connector,
     /// The latest one.
     attempt: Mutex<Option<Attempt>>,
+    token: Mutex<Option<HeaderValue>>,
 }
 
 impl Transport {
-    async fn call(self: Arc<Self>, mut request: Request<Body>) -> Result<Response<Body>, BoxError> {
+    /// Requests name the scheme and authority of `origin`.
+    pub fn new(origin: Uri, keep_alive: Option<KeepAlive>, stream_window: u32, connect: Connector) -> Arc<Self> {
+        Arc::new(Self { origin, keep_alive, stream_window, connect, attempt: Mutex::default(), token: Mutex::default() })
+    }
+
+    /// The channel over which `etcd-client` uses it.
+    pub fn channel(self: Arc<Self>) -> Channel {
+        Channel::Custom(BoxCloneSyncService::new(service_fn(move |request| Arc::clone(&self).forward(request))))
+    }
+
+    /// Sets etcd's auth token for all further calls.
+    pub fn set_token(&self, token: HeaderValue) {
+        *self.token.lock().unwrap_or_else(PoisonError::into_inner) = Some(token);
+    }
+
+    /// Calls a method that takes one message.
+    pub(crate) async fn call(&self, method: &'static str, message: Bytes) -> Result<Messages, Status> {
+        let connection = self.connection().await?;
+        let mut head = Request::new(());
+        *head.method_mut() = Method::POST;
+        *head.uri_mut() = PathAndQuery::from_static(method).into();
+        head.headers_mut().insert(TE, TRAILERS);
+        head.headers_mut().insert(CONTENT_TYPE, GRPC);
+        self.address(&mut head)?;
+        // An error in sending reaches the caller with the response.
+        let response = connection.send(head, |mut stream| drop(stream.send_data(message, true))).await?;
+        Messages::receive(response).await
+    }
+
+    async fn forward(self: Arc<Self>, request: Request<Body>) -> Result<Response<Body>, BoxError> {
+        let connection = self.connection().await.map_err(Status::from)?;
+        let (head, messages) = request.into_parts();
+        let mut head = Request::from_parts(head, ());
+        self.address(&mut head)?;
+        let response = connection.send(head, |stream| body::send(messages, stream)).await.map_err(Status::from)?;
+        Ok(response.map(Body::new))
+    }
+
+    /// Adds the server, the program and the token to a request that has only a path.
+    fn address(&self, request: &mut Request<()>) -> Result<(), Status> {
         let mut uri = std::mem::take(request.uri_mut()).into_parts();
         uri.scheme = self.origin.scheme().cloned();
         uri.authority = self.origin.authority().cloned();
-        *request.uri_mut() = Uri::from_parts(uri)?;
+        *request.uri_mut() = Uri::from_parts(uri).map_err(|error| Status::internal(error.to_string()))?;
         request.headers_mut().insert(USER_AGENT, AGENT);
-        let connection = self.connection().await.map_err(Status::from)?;
-        Ok(connection.send(request).await.map_err(Status::from)?)
+        if let Some(token) = &*self.token.lock().unwrap_or_else(PoisonError::into_inner)
+            && request.uri().path() != AUTHENTICATE
+        {
+            request.headers_mut().insert(TOKEN, token.clone());
+        }
+        Ok(())
     }
 
     /// The connection that takes calls. All calls that find none wait for the same attempt.
     async fn connection(&self) -> Result<Connection, TransportError> {
         let mut attempt = {
             let mut latest = self.attempt.lock().unwrap_or_else(PoisonError::into_inner);
-            match latest.as_ref().map(|attempt| (attempt, attempt.borrow().clone())) {
-                Some((_, Some(Ok(connection)))) if connection.is_open() => return Ok(connection),
-                Some((connecting, None)) => connecting.clone(),
-                _ => latest.insert(self.start_attempt()).clone(),
-            }
+            let connecting = match latest.as_ref().map(Attempt::borrow).as_deref() {
+                Some(Some(Ok(connection))) if let Some(open) = connection.if_open() => return Ok(open),
+                Some(None) => latest.clone(),
+                _ => None,
+            };
+            connecting.unwrap_or_else(|| latest.insert(self.start_attempt()).clone())
         };
         let result = attempt.wait_for(Option::is_some).await.ok().and_then(|result| result.clone());
         result.unwrap_or(Err(TransportError::NotSent))

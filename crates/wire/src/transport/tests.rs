@@ -9,11 +9,13 @@ use etcd_client::{Client, Error};
 use h2::server::{self, SendResponse};
 use h2::{Reason, RecvStream};
 use http::HeaderMap;
+use ticketcd_history::request::Put;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tokio_util::io::InspectWriter;
+use tonic::Code;
 
 use super::*;
 
@@ -28,7 +30,7 @@ struct Endpoint {
     writes: Arc<AtomicUsize>,
 }
 
-async fn client(keep_alive: Option<KeepAlive>) -> (Client, Endpoint) {
+fn client(keep_alive: Option<KeepAlive>) -> (Arc<Transport>, Endpoint) {
     let (attempt, attempts) = mpsc::unbounded_channel();
     let writes = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&writes);
@@ -42,9 +44,7 @@ async fn client(keep_alive: Option<KeepAlive>) -> (Client, Endpoint) {
             Ok(Box::new(InspectWriter::new(stream, count)) as Box<dyn Stream>)
         })
     });
-    let client = Client::from_channel(channel(Uri::from_static("https://member:2379"), keep_alive, STREAM_WINDOW_BYTES, connect), None)
-        .await
-        .unwrap();
+    let client = Transport::new(Uri::from_static("https://member:2379"), keep_alive, STREAM_WINDOW_BYTES, connect);
     (client, Endpoint { attempts, writes })
 }
 
@@ -93,14 +93,24 @@ async fn while_serving<T>(server: &mut Server, awaited: impl Future<Output = T>)
     }
 }
 
-fn put(client: &Client) -> JoinHandle<Result<(), TransportError>> {
-    let mut kv = client.kv_client();
-    tokio::spawn(async move { kv.put("key", [b'v'; 256], None).await.map(drop).map_err(|error| transport_error(&error)) })
+fn put(client: &Arc<Transport>) -> JoinHandle<Result<(), TransportError>> {
+    let put = put_of(client, 256);
+    tokio::spawn(async move { put.await.map_err(|error| transport_error(&error)) })
+}
+
+fn put_of(client: &Arc<Transport>, value_bytes: usize) -> impl Future<Output = Result<(), Error>> + use<> {
+    let client = Arc::clone(client);
+    let put = Put { key: "key".into(), value: vec![b'v'; value_bytes].into(), ..Put::default() };
+    async move { crate::put(&client, &put).await.map(drop) }
+}
+
+async fn library_over(client: &Arc<Transport>) -> Client {
+    Client::from_channel(Arc::clone(client).channel(), None).await.unwrap()
 }
 
 fn transport_error(error: &Error) -> TransportError {
     let Error::GRpcStatus(status) = error else { panic!("{error}") };
-    assert_eq!(status.code(), tonic::Code::Unavailable);
+    assert_eq!(status.code(), Code::Unavailable);
     TransportError::of(status).unwrap().clone()
 }
 
@@ -125,7 +135,7 @@ async fn next_of(socket: &mut DuplexStream, wanted: u8) -> u8 {
 
 #[tokio::test]
 async fn a_request_names_the_origin_and_the_program() {
-    let (client, mut endpoint) = client(None).await;
+    let (client, mut endpoint) = client(None);
     let _put = put(&client);
     let (request, _) = next_call(&mut endpoint.serve().await).await;
     assert_eq!(request.uri(), "https://member:2379/etcdserverpb.KV/Put");
@@ -134,7 +144,7 @@ async fn a_request_names_the_origin_and_the_program() {
 
 #[tokio::test]
 async fn a_unary_request_ends_with_its_only_data_frame() {
-    let (client, mut endpoint) = client(None).await;
+    let (client, mut endpoint) = client(None);
     let _put = put(&client);
     let mut socket = endpoint.accept().await;
     socket.read_exact(&mut [0; PREFACE_BYTES]).await.unwrap();
@@ -143,7 +153,7 @@ async fn a_unary_request_ends_with_its_only_data_frame() {
 
 #[tokio::test]
 async fn requests_that_are_ready_together_are_written_together() {
-    let (client, mut endpoint) = client(None).await;
+    let (client, mut endpoint) = client(None);
     let first = put(&client);
     respond_to_all(endpoint.serve().await);
     first.await.unwrap().unwrap();
@@ -158,9 +168,8 @@ async fn requests_that_are_ready_together_are_written_together() {
 #[tokio::test]
 async fn messages_larger_than_every_window_pass_in_both_directions() {
     const BYTES: usize = 40 << 20;
-    let (client, mut endpoint) = client(None).await;
-    let mut kv = crate::kv(&client);
-    let put = tokio::spawn(async move { kv.put("key", vec![0; 1 << 20], None).await });
+    let (client, mut endpoint) = client(None);
+    let put = tokio::spawn(put_of(&client, 1 << 20));
     let mut server = endpoint.serve().await;
     let (request, call) = next_call(&mut server).await;
     let mut body = request.into_body();
@@ -178,7 +187,7 @@ async fn messages_larger_than_every_window_pass_in_both_directions() {
 
 #[tokio::test]
 async fn calls_wait_for_a_stream_where_the_server_allows_few() {
-    let (client, mut endpoint) = client(None).await;
+    let (client, mut endpoint) = client(None);
     let first = put(&client);
     respond_to_all(server::Builder::new().max_concurrent_streams(2).handshake(endpoint.accept().await).await.unwrap());
     first.await.unwrap().unwrap();
@@ -190,7 +199,7 @@ async fn calls_wait_for_a_stream_where_the_server_allows_few() {
 
 #[tokio::test]
 async fn calls_share_an_attempt_to_connect_and_the_next_call_makes_a_new_one() {
-    let (client, mut endpoint) = client(None).await;
+    let (client, mut endpoint) = client(None);
     let puts = [(); 3].map(|()| put(&client));
     drop(endpoint.attempts.recv().await);
     for put in puts {
@@ -205,7 +214,7 @@ async fn calls_share_an_attempt_to_connect_and_the_next_call_makes_a_new_one() {
 
 #[tokio::test]
 async fn an_attempt_to_connect_outlives_the_call_that_started_it() {
-    let (client, mut endpoint) = client(None).await;
+    let (client, mut endpoint) = client(None);
     let impatient = put(&client);
     let accept = endpoint.attempts.recv().await.unwrap();
     impatient.abort();
@@ -218,7 +227,7 @@ async fn an_attempt_to_connect_outlives_the_call_that_started_it() {
 
 #[tokio::test]
 async fn a_request_that_was_sent_on_a_connection_that_breaks_may_have_been_processed() {
-    let (client, mut endpoint) = client(None).await;
+    let (client, mut endpoint) = client(None);
     let broken = put(&client);
     let mut server = endpoint.serve().await;
     let call = next_call(&mut server).await;
@@ -232,7 +241,7 @@ async fn a_request_that_was_sent_on_a_connection_that_breaks_may_have_been_proce
 
 #[tokio::test]
 async fn of_the_resets_of_a_stream_only_refused_stream_proves_that_it_was_not_processed() {
-    let (client, mut endpoint) = client(None).await;
+    let (client, mut endpoint) = client(None);
     let mut next = put(&client);
     let mut server = endpoint.serve().await;
     for reason in [Reason::REFUSED_STREAM, Reason::CANCEL, Reason::INTERNAL_ERROR, Reason::NO_ERROR] {
@@ -246,7 +255,7 @@ async fn of_the_resets_of_a_stream_only_refused_stream_proves_that_it_was_not_pr
 #[tokio::test]
 async fn goaway_declines_only_the_streams_behind_its_last_one() {
     for reason in [Reason::NO_ERROR, Reason::ENHANCE_YOUR_CALM] {
-        let (client, mut endpoint) = client(None).await;
+        let (client, mut endpoint) = client(None);
         let first = put(&client);
         let mut socket = endpoint.accept().await;
         socket.read_exact(&mut [0; PREFACE_BYTES]).await.unwrap();
@@ -269,7 +278,7 @@ async fn goaway_declines_only_the_streams_behind_its_last_one() {
 
 #[tokio::test]
 async fn a_call_that_is_dropped_is_cancelled_and_a_client_that_is_dropped_closes_its_connection() {
-    let (client, mut endpoint) = client(None).await;
+    let (client, mut endpoint) = client(None);
     let dropped = put(&client);
     let mut server = endpoint.serve().await;
     let (_request, mut call) = next_call(&mut server).await;
@@ -281,8 +290,8 @@ async fn a_call_that_is_dropped_is_cancelled_and_a_client_that_is_dropped_closes
 
 #[tokio::test]
 async fn a_stream_of_requests_goes_on_after_the_response_has_begun() {
-    let (client, mut endpoint) = client(None).await;
-    let mut watches = client.watch_client();
+    let (client, mut endpoint) = client(None);
+    let mut watches = library_over(&client).await.watch_client();
     let opening = tokio::spawn(async move { watches.watch("key", None).await });
     let mut server = endpoint.serve().await;
     let (request, mut call) = next_call(&mut server).await;
@@ -300,7 +309,7 @@ const INTERVAL: Duration = Duration::from_millis(10);
 
 #[tokio::test]
 async fn a_connection_that_does_not_respond_to_a_ping_is_closed() {
-    let (client, mut endpoint) = client(Some(KeepAlive { interval: INTERVAL, timeout: 2 * INTERVAL, spacing: Duration::ZERO })).await;
+    let (client, mut endpoint) = client(Some(KeepAlive { interval: INTERVAL, timeout: 2 * INTERVAL, spacing: Duration::ZERO }));
     let unanswered = put(&client);
     let mut socket = endpoint.accept().await;
     let error = unanswered.await.unwrap().unwrap_err();
@@ -311,8 +320,7 @@ async fn a_connection_that_does_not_respond_to_a_ping_is_closed() {
 
 #[tokio::test]
 async fn pings_are_sent_only_while_a_call_is_in_flight() {
-    let (client, mut endpoint) =
-        client(Some(KeepAlive { interval: INTERVAL, timeout: Duration::from_secs(60), spacing: Duration::ZERO })).await;
+    let (client, mut endpoint) = client(Some(KeepAlive { interval: INTERVAL, timeout: Duration::from_secs(60), spacing: Duration::ZERO }));
     let slow = put(&client);
     let mut server = endpoint.serve().await;
     let (_request, call) = next_call(&mut server).await;
@@ -330,4 +338,63 @@ async fn pings_are_sent_only_while_a_call_is_in_flight() {
     let _next = put(&client);
     let _call = next_call(&mut server).await;
     while_serving(&mut server, three_pings()).await;
+}
+
+#[tokio::test]
+async fn the_token_is_sent_with_every_call_but_that_for_a_new_one() {
+    let (client, mut endpoint) = client(None);
+    client.set_token(HeaderValue::from_static("secret"));
+    let _put = put(&client);
+    let mut server = endpoint.serve().await;
+    assert_eq!(next_call(&mut server).await.0.headers()[TOKEN], "secret");
+    let mut library = library_over(&client).await;
+    tokio::spawn(async move {
+        let _ = library.leases().await;
+        library.auth_client().authenticate("user".to_owned(), "password".to_owned()).await
+    });
+    assert_eq!(next_call(&mut server).await.0.headers()[TOKEN], "secret");
+    assert_eq!(next_call(&mut server).await.0.headers().get(TOKEN), None);
+}
+
+#[tokio::test]
+async fn only_a_whole_message_with_the_status_ok_is_a_success() {
+    let cases: [(u16, &[u8], Option<u16>, Code); 7] = [
+        (200, &[0, 0, 0, 0, 0], Some(7), Code::PermissionDenied),
+        (200, &[0, 0, 0, 0, 0], None, Code::Internal),
+        (200, &[], Some(0), Code::Internal),
+        (200, &[0, 0, 0, 0, 9, 1], Some(0), Code::Internal),
+        (200, &[0, 0, 0, 0, 1, 0xff], Some(0), Code::Internal),
+        (200, &[1, 0, 0, 0, 0], Some(0), Code::Internal),
+        (503, b"no healthy upstream", None, Code::Unavailable),
+    ];
+    for (http_status, body, grpc_status, expected) in cases {
+        let (client, mut endpoint) = client(None);
+        let put = tokio::spawn(put_of(&client, 1));
+        let mut server = endpoint.serve().await;
+        let (_request, mut call) = next_call(&mut server).await;
+        let mut stream = call.send_response(Response::builder().status(http_status).body(()).unwrap(), false).unwrap();
+        stream.send_data(body.into(), false).unwrap();
+        stream.send_trailers(grpc_status.map(|code| (Status::GRPC_STATUS, code.into())).into_iter().collect()).unwrap();
+        let result = while_serving(&mut server, put).await.unwrap();
+        assert!(matches!(&result, Err(Error::GRpcStatus(status)) if status.code() == expected), "{body:?}: {result:?}");
+    }
+}
+
+#[tokio::test]
+async fn responses_are_read_while_the_server_reads_nothing() {
+    const WIDE_STREAM_WINDOW: &[u8] = &[0, 0, 6, 4, 0, 0, 0, 0, 0, 0, 4, 1, 0, 0, 0];
+    const WIDE_CONNECTION_WINDOW: &[u8] = &[0, 0, 4, 8, 0, 0, 0, 0, 0, 1, 0, 0, 0];
+    const PING_REQUEST: &[u8] = &[0, 0, 8, 6, 0, 0, 0, 0, 0, 1, 2, 3, 4, 5, 6, 7, 8];
+    const FIRST_STREAM_REFUSED: &[u8] = &[0, 0, 4, 3, 0, 0, 0, 0, 1, 0, 0, 0, 7];
+    let (client, mut endpoint) = client(None);
+    let put = tokio::spawn(put_of(&client, 4 * PIPE_BYTES));
+    let mut socket = endpoint.accept().await;
+    socket.write_all(&[WIDE_STREAM_WINDOW, WIDE_CONNECTION_WINDOW].concat()).await.unwrap();
+    // On this one thread the client fills the socket meanwhile.
+    for _ in 0..1_000 {
+        tokio::task::yield_now().await;
+    }
+    socket.write_all(&[PING_REQUEST, FIRST_STREAM_REFUSED].concat()).await.unwrap();
+    let result = timeout(Duration::from_secs(30), put).await.expect("no deadlock").unwrap();
+    assert!(matches!(transport_error(&result.unwrap_err()), TransportError::Declined));
 }

@@ -1,10 +1,10 @@
 //! An order at the checkout: what its buyer remembers of the stock, the requests that most strategies send, and when they try again.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use rustc_hash::FxHashMap;
 use ticketcd_history::annotation::{OrderOutcome, Purpose};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Answer, AnswerBody, Request, Txn, TxnAnswer};
@@ -106,10 +106,10 @@ impl<'a> Checkout<'a> {
     ///
     /// # Errors
     /// The refusal, once it is final; a conflict when no attempt is left.
-    pub async fn decide<T>(&mut self, retries: RetryPolicy, mut work_out: impl FnMut(&Stock) -> Decision<T>) -> Decision<T> {
+    pub async fn decide<T>(&mut self, retries: RetryPolicy, mut work_out: impl FnMut(&mut Stock) -> Decision<T>) -> Decision<T> {
         while self.attempts < retries.attempts_max {
-            let stock = if let Some(stock) = self.cache.take(&self.order.event) { stock } else { self.read().await? };
-            match work_out(&stock) {
+            let mut stock = if let Some(stock) = self.cache.take(&self.order.event) { stock } else { self.read().await? };
+            match work_out(&mut stock) {
                 Ok(write) => {
                     retries.back_off(self.attempts, self.cache).await;
                     return Ok(write);
@@ -147,15 +147,17 @@ pub async fn send(caller: &mut RecordingClient, purpose: Purpose, order: OrderKe
     }
 }
 
-/// Events in the cache; the least recently used is evicted.
-const EVENTS_MAX: usize = 64;
+/// Events in the cache; the least recently used is evicted. Older stock has mostly changed, and a failed transaction costs etcd more than
+/// the read that it was to save.
+const EVENTS_MAX: usize = 4;
+/// The same for stock that is split into parts: few others write the part of a buyer.
+const SPLIT_EVENTS_MAX: usize = 64;
 
 /// The stock as one buyer last read or wrote it. Buyers do not share it. Guards make a purchase safe; the cache only saves the
 /// read before it.
 pub struct StockCache {
-    /// By event, the stock and when it was stored.
-    stocks: FxHashMap<String, (Stock, u64)>,
-    clock: u64,
+    /// Events and their stock, the most recently used first.
+    stocks: VecDeque<(String, Stock)>,
     random: ChaCha8Rng,
     /// Draws what the buyer does about a reservation.
     pub(super) intentions: ChaCha8Rng,
@@ -166,7 +168,7 @@ pub struct StockCache {
 impl StockCache {
     /// An empty cache. The random stream is for the pauses after conflicts.
     pub fn new(random: ChaCha8Rng) -> Self {
-        Self { stocks: FxHashMap::default(), clock: 0, intentions: random.clone(), random, session: None }
+        Self { stocks: VecDeque::new(), intentions: random.clone(), random, session: None }
     }
 
     /// The same with a separate random stream for what the buyer does about a reservation, so that the plan of a seed does not
@@ -177,23 +179,22 @@ impl StockCache {
 
     /// Removes the stock of an event and returns it; [`put`](Self::put) stores it again.
     pub fn take(&mut self, event: &str) -> Option<Stock> {
-        self.stocks.remove(event).map(|(stock, _)| stock)
+        let position = self.stocks.iter().position(|(name, _)| name == event)?;
+        self.stocks.remove(position).map(|(_, stock)| stock)
     }
 
     /// Stores the stock of an event.
     pub fn put(&mut self, event: &str, stock: Stock) {
-        if self.stocks.len() >= EVENTS_MAX && !self.stocks.contains_key(event) {
-            let oldest = self.stocks.iter().min_by_key(|(_, (_, stored))| *stored).map(|(event, _)| event.clone());
-            oldest.and_then(|oldest| self.stocks.remove(&oldest));
-        }
-        self.clock += 1;
-        self.stocks.insert(event.to_owned(), (stock, self.clock));
+        self.take(event);
+        let capacity = if stock.parts.is_empty() { EVENTS_MAX } else { SPLIT_EVENTS_MAX };
+        self.stocks.truncate(capacity - 1);
+        self.stocks.push_front((event.to_owned(), stock));
     }
 
     /// Forgets the stock of an event after a cancellation, which writes the tickets and the event. Of tickets that are split into parts it
     /// writes one part: what is known of the others is still worth a try.
     pub fn forget_cancelled(&mut self, event: &str) {
-        self.stocks.retain(|name, (stock, _)| name != event || !stock.parts.is_empty());
+        self.stocks.retain(|(name, stock)| name != event || !stock.parts.is_empty());
     }
 
     /// Revokes the buyer's lease.

@@ -70,8 +70,8 @@ pub(super) async fn get_check_put(
     guards: Vec<Guard>,
     pause: impl FnOnce() -> Duration,
 ) -> Result<Sale, OrderOutcome> {
-    let stock = checkout.read().await?;
-    let write = decide(checkout.shop, &stock, checkout.order, None)?;
+    let mut stock = checkout.read().await?;
+    let write = decide(checkout.shop, &mut stock, checkout.order, None)?;
     let pause = pause();
     if !pause.is_zero() {
         tokio::time::sleep(pause).await;

@@ -74,7 +74,7 @@ impl ActiveStrategy for QuotedSettings {
             let retries = RetryPolicy::new(self.attempts, self.back_off);
             let mut quote = None;
             let (shop, order) = (checkout.shop, checkout.order);
-            let mut work_out = |stock: &Stock| {
+            let mut work_out = |stock: &mut Stock| {
                 // A refusal discards the quote.
                 let quoted = quote.take().unwrap_or_else(|| stock.clone());
                 let mut write = decide(shop, stock, order, Some(&quoted))?;
@@ -109,7 +109,7 @@ mod tests {
         let (quote, mut now, order) = (stock(None), stock(None), order(&[("pink", 2)]));
         let pink = now.tickets.get_mut("pink").unwrap();
         (pink.value.price, pink.mod_revision) = ("60.00".parse().unwrap(), 38);
-        let write = decide(&shop(), &now, &order, Some(&quote)).unwrap();
+        let write = decide(&shop(), &mut now, &order, Some(&quote)).unwrap();
         assert_eq!(write.paid.0, 2 * 4990);
         assert_eq!(values(&write)[0], r#"{"total_quantity":9,"current_quantity":1,"price":60.00}"#);
         assert!(values(&write).last().unwrap().contains(r#""price":49.90"#));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::request::{Answer, AnswerBody, KeyValue, Request, Txn, TxnAnswer, TxnAnswerBody, TxnOp};
 use ticketcd_history::{Blob, Revision};
-use ticketcd_model::records::{EventRecord, Shard, Ticket};
+use ticketcd_model::records::{self, EventRecord, Shard, Ticket};
 use ticketcd_model::{Keyspace, ShopKey};
 
 use crate::etcd::{CallError, RecordingClient};
@@ -157,6 +157,6 @@ pub fn raw(kvs: &[KeyValue]) -> Seen<Blob> {
 
 /// A value as a record, with its revision.
 pub fn record<T: serde::de::DeserializeOwned>(kv: &KeyValue) -> Result<Seen<T>, ReadError> {
-    let value = serde_json::from_slice(kv.value.as_bytes()).map_err(|source| ReadError::Json { key: kv.key.to_text(), source })?;
+    let value = records::parse(kv.value.as_bytes()).map_err(|source| ReadError::Json { key: kv.key.to_text(), source })?;
     Ok(Seen { value, mod_revision: kv.mod_revision })
 }

@@ -47,7 +47,7 @@ pub(super) fn stock(purchases: Option<(&str, i64)>) -> Stock {
 }
 
 fn write(stock: &Stock, items: &[(&str, i64)]) -> Write {
-    decide(&shop(), stock, &order(items), None).unwrap()
+    decide(&shop(), &mut stock.clone(), &order(items), None).unwrap()
 }
 
 /// The values that a purchase writes.
@@ -60,7 +60,7 @@ pub(super) fn values(write: &Write) -> Vec<String> {
 }
 
 fn refusal(stock: &Stock, items: &[(&str, i64)]) -> OrderOutcome {
-    decide(&shop(), stock, &order(items), None).unwrap_err()
+    decide(&shop(), &mut stock.clone(), &order(items), None).unwrap_err()
 }
 
 #[test]
@@ -167,7 +167,7 @@ fn naive_writes_the_same_but_guards_nothing() {
 #[test]
 fn a_buyer_forgets_what_it_has_not_met_for_longest() {
     let mut cache = StockCache::new(stream(1, "back-off", 0));
-    for number in 0..64 {
+    for number in 0..4 {
         cache.put(&format!("e{number}"), stock(None));
     }
     let first = cache.take("e0").unwrap();

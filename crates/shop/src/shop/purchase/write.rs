@@ -22,13 +22,13 @@ pub struct Write {
     pub after: Stock,
 }
 
-/// Computes the purchase of an order from the stock, at the prices of `quote` if there is one.
+/// Computes the purchase of an order from the stock, at the prices of `quote` if there is one. The stock moves into the result.
 ///
 /// # Errors
 /// The outcome of an order that is refused. It is true for this stock; whether it is true *now* is for the caller to know.
-pub fn decide(shop: &Shop, stock: &Stock, order: &Order, quote: Option<&Stock>) -> Result<Write, OrderOutcome> {
-    let mut after = stock.clone();
-    let (lines, paid) = after.take(order, quote)?;
+pub fn decide(shop: &Shop, stock: &mut Stock, order: &Order, quote: Option<&Stock>) -> Result<Write, OrderOutcome> {
+    let (lines, paid) = stock.take(order, quote)?;
+    let mut after = std::mem::take(stock);
     let mut changes = after.changes(&shop.keys, order);
     changes.push(after.enter(shop, order, lines)?);
     Ok(Write { txn: transaction(shop, order, changes), paid, after })
