@@ -136,7 +136,9 @@ impl Check for Durability {
         if let Some(group) = finding.anomalies.iter_mut().find(|group| self.responds_early && group.kind == RESPONSE_BEFORE_SYNC.name) {
             group.known_defect = Some(EARLY_RESPONSES.to_owned());
         }
-        Finding { reason: finding.reason.or(self.quorum.remark()), ..finding }
+        let has_unchecked = self.wals.values().any(|wal| wal.snapshots.has_unchecked);
+        let unchecked = has_unchecked.then(|| "A backend could not be decoded, so its snapshots were not checked.".to_owned());
+        Finding { reason: finding.reason.or(self.quorum.remark()).or(unchecked), ..finding }
     }
 }
 

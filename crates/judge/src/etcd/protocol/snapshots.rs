@@ -25,6 +25,7 @@ pub(super) struct Snapshots {
     /// Of a snapshot record in its WAL.
     recorded: u64,
     pub(super) checked: u64,
+    pub(super) has_unchecked: bool,
 }
 
 impl Snapshots {
@@ -48,6 +49,7 @@ impl Snapshots {
         }
         self.recorded = snapshot;
         self.checked += u64::from(self.is_backend_decoded);
+        self.has_unchecked |= !self.is_backend_decoded;
         if self.is_backend_decoded && snapshot > self.in_backend {
             let explanation = vec![
                 format!("At {:.3} s {} recorded a snapshot at entry {snapshot} in its WAL.", seconds(event.at), event.member.name()),

@@ -361,6 +361,17 @@ fn a_snapshot_needs_a_backend_with_its_entries() {
 }
 
 #[test]
+fn a_snapshot_that_could_not_be_checked_is_named() {
+    let reason = |index| {
+        let mut script = Script::new();
+        script.step(M1, Step::BackendCommitted { index }).sync(M1, WalRecord::Snapshot(at(2, 2)));
+        script.findings().into_iter().find(|finding| finding.name == "durability").unwrap().reason
+    };
+    assert_eq!(reason(Some(2)), None);
+    assert!(reason(None).unwrap().contains("snapshots were not checked"));
+}
+
+#[test]
 fn the_wal_is_kept_from_the_last_snapshot_on() {
     let kept_from = |index| Script::new().sync(M1, WalRecord::Snapshot(at(2, 2))).step(M1, Step::WalReleased { index }).kinds();
     assert!(kept_from(3).is_empty());
