@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use ticketcd_history::event::{Event, Phase, PhaseBegan};
@@ -49,6 +50,8 @@ pub(super) struct RunContext<'run> {
     pub(super) sink: Sink,
     /// Ends the load early: on Ctrl-C, when a check reports a violation, or when the record cannot be kept.
     pub(super) stop: CancellationToken,
+    /// Whether the cluster has had its time to recover from a fault, and did not.
+    pub(super) is_unrecovered: AtomicBool,
     pub(super) testbed: Arc<Testbed>,
     /// Clients of the harness itself: they go past the link proxies.
     pub(super) direct: Vec<Client>,
@@ -132,7 +135,7 @@ pub(super) async fn start_testbed<'run>(
         testbed.await_healthy(HEALTH_TIMEOUT).await.map_err(|error| not_usable(&error))?;
         let direct = testbed.clients(Route::Harness, 1).await.map_err(failed(RunStep::Connect))?;
         // Over connections of its own, so that no poll waits behind the collectors.
-        let sampling = async { testbed.clients(Route::Harness, 1).await.map(|clients| Sampler::start(clients, sink.clone())) };
+        let sampling = testbed.sampler(sink.clone());
         let sampler = control.host(sampling).await.map_err(failed(RunStep::Connect))?;
         let gaps = |late: NotInTime| InvalidReason::NeverHealthy(NeverHealthy::Gaps { waited: nanos(late.after), missing: late.missing });
         sampler.await_all_healthy(HEALTH_TIMEOUT).await.map_err(gaps)?;
@@ -171,7 +174,22 @@ pub(super) async fn start_testbed<'run>(
         watches =
             Some(Watches::start_on(&setup.info.etcd, &clients, &settings, scenario.load.timeout.0, collectors.collector_progress(), &sink));
     }
-    Ok(RunContext { scenario, setup, control, sink, stop, testbed, direct, sampler, collectors, metrics, host, watches, drivers })
+    Ok(RunContext {
+        scenario,
+        setup,
+        control,
+        sink,
+        stop,
+        is_unrecovered: AtomicBool::new(false),
+        testbed,
+        direct,
+        sampler,
+        collectors,
+        metrics,
+        host,
+        watches,
+        drivers,
+    })
 }
 
 /// Why a run on this testbed would show nothing.

@@ -1,6 +1,7 @@
 //! The end of a run: the drain, then the audit of every member.
 
 use std::error::Error;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use itertools::Itertools;
@@ -34,6 +35,8 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(8);
 const BOARDS_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long any of these may still take once Ctrl-C was pressed.
 const INTERRUPTED_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long each step waits for members that did not recover from a fault: they have had their minute.
+const UNRECOVERED_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a member gets to end by itself before it is killed, which etcd promises to survive: a member without a quorum may hang.
 const TERMINATION_GRACE: Duration = Duration::from_millis(500);
 
@@ -97,7 +100,8 @@ fn warn<T>(what: &str, result: Result<T, impl std::fmt::Display>) {
 }
 
 async fn await_all_healthy(context: &RunContext<'_>) -> Result<(), NotAtRest> {
-    let healthy = context.sampler.await_all_healthy(HEALTH_TIMEOUT).await;
+    let timeout = if context.is_unrecovered.load(Ordering::Relaxed) { UNRECOVERED_TIMEOUT } else { HEALTH_TIMEOUT };
+    let healthy = context.sampler.await_all_healthy(timeout).await;
     healthy.map_err(|late| format!("after {:.1} s: {}", late.after.as_secs_f64(), all_missing(&late.missing)).into())
 }
 

@@ -1,6 +1,7 @@
 //! The phases of a run on a testbed that is up, whatever makes its load: seed, warm-up, load under faults, drain and audit.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ticketcd_history::Nanos;
@@ -81,6 +82,7 @@ async fn inject_faults<Source: LoadSource>(
         } else {
             injector.run(plan).await;
         }
+        context.is_unrecovered.store(injector.has_given_up(), Ordering::Relaxed);
         if !plan.faults.is_empty() && !load_over.is_cancelled() && !context.stop.is_cancelled() {
             context.enter(Phase::Recovery).await;
         }

@@ -118,7 +118,7 @@ impl Bench {
     pub async fn inject(&self, faults: Vec<Inject>, cancel: &CancellationToken) {
         let (due, count) = (Duration::ZERO, u32::try_from(faults.len()).unwrap());
         let plan = Plan {
-            faults: faults.into_iter().map(|inject| PlannedFault { due, follows: None, when: None, inject }).collect(),
+            faults: faults.into_iter().map(|inject| PlannedFault { due, follows: None, when: None, is_exclusive: false, inject }).collect(),
             accompanying: 0,
         };
         assert_eq!(plan.check(&self.testbed.capabilities()), Ok(()));
@@ -188,6 +188,26 @@ async fn a_killed_leader_is_replaced_started_again_and_follows() {
     assert!(elected(&effects), "{effects:?}");
     assert_eq!(bench.record.exits(leader), [ProcessExit::Signal(9)]);
     assert!(bench.pid(leader).is_some_and(|new| Some(new) != pid));
+    bench.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn exclusive_faults_that_are_due_together_take_turns() {
+    let bench = Bench::start().await;
+    let lasts = Span::milliseconds(500);
+    let pause = |member| {
+        let inject = Inject::Pause(Pause { target: Target::Member(member), lasts });
+        PlannedFault { due: Duration::ZERO, follows: None, when: None, is_exclusive: true, inject }
+    };
+    let plan = Plan { faults: vec![pause(0), pause(1)], accompanying: 0 };
+    Injector::new(1, &bench.testbed, bench.sampler.view(), &bench.sink, bench.sink.now(), Ends::default()).run(&plan).await;
+    eventually("both are healed", async || bench.record.is_healed(0) && bench.record.is_healed(1)).await;
+    let injected_at = |event: &Event| match event {
+        Event::Fault(event) if matches!(event.stage, FaultStage::Injected { .. }) => Some(Duration::from_nanos(event.at)),
+        _ => None,
+    };
+    let moments: Vec<_> = bench.record.0.lock().unwrap().iter().filter_map(injected_at).collect();
+    assert!(moments[1] >= moments[0] + lasts.0, "{moments:?}");
     bench.stop().await;
 }
 

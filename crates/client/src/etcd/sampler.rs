@@ -36,10 +36,16 @@ pub struct Sampler {
 impl Sampler {
     /// Starts sampling. `clients` are in the order of the members.
     pub fn start(clients: Vec<Client>, sink: Sink) -> Self {
+        Self::sparing(watch::channel(None).1, clients, sink)
+    }
+
+    /// The same, but a member is not asked while it is `leaving` the cluster, and counts as silent. The request would make it panic
+    /// (etcd#21966), which hides whether a removed member stops serving by itself.
+    pub fn sparing(leaving: watch::Receiver<Option<MemberIndex>>, clients: Vec<Client>, sink: Sink) -> Self {
         let (publisher, view) = watch::channel(View::new(clients.len()));
         let (hurry, hurried) = watch::channel(());
         let polls = (0..).map(MemberIndex).zip(clients);
-        let polls = polls.map(|(member, client)| poll(member, client, sink.clone(), publisher.clone(), hurried.clone()));
+        let polls = polls.map(|(member, client)| poll(member, client, sink.clone(), publisher.clone(), hurried.clone(), leaving.clone()));
         let tasks = polls.collect();
         Self { view, sink, hurry, tasks }
     }
@@ -66,7 +72,14 @@ impl Sampler {
 }
 
 /// Samples one member for ever.
-async fn poll(member: MemberIndex, client: Client, sink: Sink, publisher: watch::Sender<View>, mut hurried: watch::Receiver<()>) {
+async fn poll(
+    member: MemberIndex,
+    client: Client,
+    sink: Sink,
+    publisher: watch::Sender<View>,
+    mut hurried: watch::Receiver<()>,
+    leaving: watch::Receiver<Option<MemberIndex>>,
+) {
     let mut ticks = interval(PERIOD);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -76,7 +89,8 @@ async fn poll(member: MemberIndex, client: Client, sink: Sink, publisher: watch:
             Ok(()) = hurried.changed() => {}
         }
         let asked = sink.now();
-        let status = client.status(TIMEOUT).await.ok();
+        let is_leaving = *leaving.borrow() == Some(member);
+        let status = if is_leaving { None } else { client.status(TIMEOUT).await.ok() };
         let at = sink.now();
         publisher.send_modify(|view| view.note(member, asked, status.clone()));
         sink.record(Event::Sample(MemberSample { member, at, status, took: at - asked })).await;

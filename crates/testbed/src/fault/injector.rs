@@ -2,15 +2,16 @@
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, Invalid};
 use ticketcd_history::fault::{FaultEffect, NoTarget, NotInjected, NotRecovered};
 use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::{MemberIndex, Nanos, nanos};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Mutex, MutexGuard, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::effects::Effects;
@@ -78,6 +79,18 @@ pub struct Injector {
     in_force: watch::Sender<usize>,
     /// Heals every fault that is in force.
     heal: watch::Sender<()>,
+    /// Exclusive faults take turns. Otherwise all that wait for a leader would hit the first one together.
+    turn: Mutex<()>,
+    has_given_up: AtomicBool,
+}
+
+/// A fault that has all that it waited for.
+struct Ready<'injector> {
+    target: ResolvedTarget,
+    /// The event that triggered it is held until it is injected.
+    fired: Option<Fired>,
+    /// Kept until it is healed.
+    turn: Option<MutexGuard<'injector, ()>>,
 }
 
 /// Takes a fault off the count of those in force when it is dropped, also by a panic.
@@ -114,7 +127,22 @@ impl Injector {
         let mut executor = FaultExecutor::new(testbed).seeded(seed);
         executor.instances = instances;
         let sink = sink.clone();
-        Arc::new(Self { executor, view, sink, steady_began, ends, in_force: watch::Sender::new(0), heal: watch::Sender::new(()) })
+        Arc::new(Self {
+            executor,
+            view,
+            sink,
+            steady_began,
+            ends,
+            in_force: watch::Sender::new(0),
+            heal: watch::Sender::new(()),
+            turn: Mutex::new(()),
+            has_given_up: AtomicBool::new(false),
+        })
+    }
+
+    /// Whether it has waited in vain for the recovery from a fault.
+    pub fn has_given_up(&self) -> bool {
+        self.has_given_up.load(Ordering::Relaxed)
     }
 
     /// Carries out the plan and records each step. Begins by recording every fault as planned: call it before the load begins.
@@ -175,7 +203,9 @@ impl Injector {
             let Ok(target) = target else { continue };
             self.record_planned(next, &inject, due).await;
             let injector = Arc::clone(self);
-            faults.spawn(async move { injector.inject(next, &inject, target, None, &injector.ends.load_over).await });
+            faults.spawn(async move {
+                injector.inject(next, &inject, Ready { target, fired: None, turn: None }, &injector.ends.load_over).await
+            });
             next += 1;
         }
         await_all(&mut faults, &self.sink).await;
@@ -264,10 +294,12 @@ impl Injector {
                 Some(trigger) => Some(self.triggered(trigger.drawn(self.executor.seed, fault)).await?),
                 None => None,
             };
+            // Bounded, so that the waits of many faults do not add up on a cluster that has no leader any more.
+            let turn = if planned.is_exclusive { timeout(TARGET_WAIT, self.turn.lock()).await.ok() } else { None };
             let cause = fired.as_ref().map(|fired| fired.member);
             let resolve = |view: &View| self.executor.of_fault(fault).resolve(planned.inject.aim(), view, cause);
             let late = |late: NotInTime<_>| NotInjected::NoTarget { reason: late.missing, waited: nanos(late.after) };
-            await_view(&mut self.view.clone(), TARGET_WAIT, resolve).await.map(|target| (target, fired)).map_err(late)
+            await_view(&mut self.view.clone(), TARGET_WAIT, resolve).await.map(|target| Ready { target, fired, turn }).map_err(late)
         };
         let resolved = tokio::select! {
             // In this order nothing is injected after an interruption, and no claim is forgotten.
@@ -277,7 +309,7 @@ impl Injector {
             resolved = resolved => resolved,
         };
         match resolved {
-            Ok((target, fired)) => self.inject(fault, &planned.inject, target, fired, &CancellationToken::new()).await,
+            Ok(ready) => self.inject(fault, &planned.inject, ready, &CancellationToken::new()).await,
             Err(reason) => {
                 self.record(fault, self.sink.now(), FaultStage::NotInjected(reason)).await;
                 false
@@ -286,7 +318,8 @@ impl Injector {
     }
 
     /// The same from its injection on. `over` heals it before its time, like an interruption and somebody who heals everything.
-    async fn inject(&self, fault: u32, inject: &Inject, target: ResolvedTarget, fired: Option<Fired>, over: &CancellationToken) -> bool {
+    async fn inject(&self, fault: u32, inject: &Inject, ready: Ready<'_>, over: &CancellationToken) -> bool {
+        let Ready { target, fired, turn } = ready;
         let executor = self.executor.of_fault(fault);
         let mut heal = self.heal.subscribe();
         let before = self.view.borrow().clone();
@@ -327,6 +360,7 @@ impl Injector {
 
         let healing = injection.heal.await;
         drop(in_force);
+        drop(turn);
         let is_complete = healing.is_complete();
         // One that was cut short may not have come to anything.
         if !inject.had_effect(&healing.effects) && !self.ends.cancel.is_cancelled() {
@@ -336,6 +370,7 @@ impl Injector {
         self.record_effects(fault, healing.effects).await;
         let healed = self.sink.now();
         let recovery = self.watch_until(self.recovery(&members, healed), fault, &mut effects).await;
+        self.has_given_up.fetch_or(recovery.is_err(), Ordering::Relaxed);
         let (at, actions) = (self.sink.now(), healing.actions);
         let stage = match recovery.and(settled) {
             _ if !is_complete => FaultStage::NotRecovered { actions, reason: NotRecovered::HealingFailed },

@@ -130,6 +130,7 @@ impl Fault for NewDisk {
             let mut injection = match executor.testbed.member(member) {
                 Ok(control) if self.remove_running => {
                     control.expect_end(true);
+                    executor.testbed.leaving.send_replace(Some(member));
                     Injection::over(target.members, Vec::new(), Vec::new())
                 }
                 _ => take_down(executor.clone(), target.members, ProcessOperation::Kill).await?,
@@ -144,6 +145,7 @@ impl Fault for NewDisk {
                     let killed = executor.clone().apply(member, ProcessOperation::Kill).await;
                     healing.actions.extend(killed.result.is_ok().then_some(FaultAction::Process(killed)));
                 }
+                executor.testbed.leaving.send_replace(None);
                 // What failed is among the actions.
                 let _ = join(&executor, member, readdress, &mut healing).await;
                 executor.release(member);

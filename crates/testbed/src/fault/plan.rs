@@ -37,6 +37,8 @@ pub struct PlannedFault {
     pub follows: Option<Follows>,
     /// The event that it waits for once it is due, if any.
     pub when: Option<Trigger>,
+    /// Whether it waits until the other exclusive faults that were due before it are healed.
+    pub is_exclusive: bool,
     pub inject: Inject,
 }
 
@@ -133,7 +135,7 @@ fn in_sequence(timetable: &[ScheduledFault]) -> Vec<PlannedFault> {
         let previous = faults.last().filter(|_| fault.after_previous);
         let due = previous.map(PlannedFault::heal_due).unwrap_or_default().saturating_add(fault.at.0);
         let follows = previous.map(|_| Follows { fault: faults.len() - 1, after: fault.at.0 });
-        faults.push(PlannedFault { due, follows, when: fault.when.clone(), inject: fault.inject.clone() });
+        faults.push(PlannedFault { due, follows, when: fault.when.clone(), is_exclusive: false, inject: fault.inject.clone() });
     }
     faults
 }
@@ -180,7 +182,7 @@ fn draw_random(random: &RandomFaults, load: Span, seed: u64) -> Vec<PlannedFault
         if due > last_heal {
             break;
         }
-        let fault = PlannedFault { due, follows: None, when: None, inject: inject.clone() };
+        let fault = PlannedFault { due, follows: None, when: None, is_exclusive: !random.overlap, inject: inject.clone() };
         previous = Some(due);
         if fault.heal_due() > last_heal {
             continue;

@@ -30,6 +30,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use ticketcd_history::MemberIndex;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 pub use backends::{CoordinatorSite, Provided};
@@ -43,8 +44,10 @@ pub use member::{Member, MemberControl, Termination};
 pub use prepare::{Prepared, StartOptions};
 pub use settings::{Backend, Cluster, External, Kubernetes, Maintenance, PerMember, SecretKeys};
 
+use crate::etcd::sampler::Sampler;
 use crate::etcd::{Client, ClientError, Endpoint, Security};
 use crate::net::{LinkTable, Proxy, ProxyOptions, Side};
+use crate::record::Sink;
 use host::scratch::Cleaner;
 
 /// Where link proxies listen for what is on this machine.
@@ -62,6 +65,8 @@ pub struct Testbed {
     /// Whether members are still to demand a user of clients, once they are healthy.
     demands_user: AtomicBool,
     loading_time: Duration,
+    /// The member that is removed from the cluster while it runs.
+    pub(crate) leaving: watch::Sender<Option<MemberIndex>>,
     /// They hold their ports, whether their members run or not.
     _proxies: Vec<Proxy>,
     /// Remove what members leave behind. So they are dropped last.
@@ -95,7 +100,16 @@ impl Testbed {
     /// Members that nothing else belongs to.
     fn new(members: Vec<MemberControl>, links: LinkTable, capabilities: Capabilities) -> Self {
         let (demands_user, cleaners) = (AtomicBool::new(false), Mutex::default());
-        Self { members, links, capabilities, demands_user, loading_time: Duration::ZERO, _proxies: Vec::new(), cleaners }
+        Self {
+            members,
+            links,
+            capabilities,
+            demands_user,
+            loading_time: Duration::ZERO,
+            leaving: watch::Sender::new(None),
+            _proxies: Vec::new(),
+            cleaners,
+        }
     }
 
     /// What may be done on it.
@@ -152,6 +166,11 @@ impl Testbed {
             clients.push(access.connect(channels).await?);
         }
         Ok(clients)
+    }
+
+    /// Starts sampling the status of every member.
+    pub async fn sampler(&self, sink: Sink) -> Result<Sampler, ClientError> {
+        Ok(Sampler::sparing(self.leaving.subscribe(), self.clients(Route::Harness, 1).await?, sink))
     }
 
     /// The state of every link.
