@@ -40,9 +40,12 @@ pub(super) struct Args {
     /// Start no further run after this total time [default: 20m]
     #[arg(long = "budget", visible_alias = "for", value_name = "TIME", conflicts_with_all = ["runs", "only"])]
     time: Option<Span>,
-    /// Number of scenarios to run
+    /// Run the first so many scenarios, without steering
     #[arg(long, value_name = "COUNT", conflicts_with = "only", value_parser = clap::value_parser!(u32).range(1..))]
     runs: Option<u32>,
+    /// Run the scenarios in their order, instead of preferring those that promise new pairs of situations
+    #[arg(long, conflicts_with = "only")]
+    no_steering: bool,
     /// Number of scenarios to run at the same time [default: one per CPU core, at most 4]
     #[arg(long, value_name = "COUNT", conflicts_with = "only", value_parser = clap::value_parser!(u8).range(1..=JOBS_MAX))]
     jobs: Option<u8>,
@@ -100,8 +103,19 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     // "latest" is another version tomorrow.
     let etcd_name = args.etcd.filter(|name| name != "latest").unwrap_or_else(|| etcd.version.to_string());
     let jobs = args.jobs.unwrap_or_else(default_jobs);
-    let (waived, keeps_inconclusive) = (args.waive, args.keep_inconclusive);
-    hunt(HuntOptions { seed, limit, jobs, etcd, etcd_name, directory, waived, keeps_inconclusive }, args.json, args.shrink).await
+    let steers = args.runs.is_none() && !args.no_steering;
+    let options = HuntOptions {
+        seed,
+        limit,
+        jobs,
+        etcd,
+        etcd_name,
+        directory,
+        waived: args.waive,
+        keeps_inconclusive: args.keep_inconclusive,
+        steers,
+    };
+    hunt(options, args.json, args.shrink).await
 }
 
 /// A run waits for its cluster most of the time.

@@ -10,8 +10,8 @@
 use ticketcd_judge::known_defects::KnownDefect;
 
 use super::features::can_meet;
-use super::focus::{break_often, concentrate};
-use crate::fault::Draws as FaultDraws;
+use super::focus::{break_in_turn, break_often, concentrate};
+use crate::fault::{Aim, Draws as FaultDraws};
 use crate::release::{EtcdBinary, Version};
 use crate::run::RunError;
 use crate::scenario::streams::stream;
@@ -20,7 +20,7 @@ use crate::scenario::types::{
     Arrivals, Boards, Cancellations, Closed, Cluster, Constant, Dataset, Housekeeping, Inject, Known, Load, Mix, Pinning, Popularity,
     Queries, Ramp, ReadMode, Retry, Scenario, ScheduledFault, Spike, Stock, Strategy, Workload,
 };
-use crate::scenario::units::{Rate, Span};
+use crate::scenario::units::{Rate, Span, Target};
 use crate::scenario::{self, ScenarioError};
 use crate::settings::draws::Draws;
 use crate::shop::purchase::StrategyDraws;
@@ -28,7 +28,7 @@ use crate::testbed::local;
 
 /// Changes whenever the same seed and index draw another scenario than before, so that a hunt is not resumed with other draws.
 /// A further fault or strategy is drawn too, and changes it.
-pub const DRAW_VERSION: u32 = 3_003 + Inject::DRAWN_COUNT as u32 + 100 * Strategy::NAMES.len() as u32;
+pub const DRAW_VERSION: u32 = 3_004 + Inject::DRAWN_COUNT as u32 + 100 * Strategy::NAMES.len() as u32;
 
 /// Every fault that is drawn.
 pub fn faults() -> Vec<&'static str> {
@@ -74,6 +74,12 @@ pub fn draw(hunt_seed: u64, index: u32) -> Result<Drawn, ScenarioError> {
     }
     scenario.cluster.flags.extend(catch_up(hunt_seed, index));
     concentrate(&mut scenario, &mut Draws::new(&mut stream(hunt_seed, "hunt focus", index)));
+    keep_from_starving(&mut scenario);
+    if scenario.load.workload.manages_users() {
+        scenario.cluster.auth = true;
+        // The default cost would make checking passwords most of the load.
+        scenario.cluster.flags.push("--bcrypt-cost=4".to_owned());
+    }
     scenario.known = scenario.load.strategy.fails_by_design().iter().map(|check| Known::forever(BY_DESIGN, check)).collect();
     // Parsed and validated like a file, because the file that is kept of it must be accepted too.
     let scenario = scenario::parse("the drawn scenario", &scenario.to_toml())?;
@@ -331,6 +337,21 @@ fn add_faults(draws: &mut Draws<'_>, scenario: &mut Scenario) {
     }
 }
 
+/// Keeps faults from overlapping where one would leave another without a target, which makes the run invalid.
+fn keep_from_starving(scenario: &mut Scenario) {
+    let members = scenario.cluster.members;
+    let needs_healthy_cluster = |inject: &Inject| matches!(inject.aim(), Aim::Alone(_) | Aim::Serving(_));
+    let takes_quorum =
+        |inject: &Inject| matches!(inject.aim(), Aim::Down(target) if members == 1 || matches!(target, Target::All | Target::Majority));
+    if let Some(random) = &mut scenario.random_faults {
+        random.overlap &= !random.pool.iter().any(|inject| needs_healthy_cluster(inject) || takes_quorum(inject));
+    }
+    let timetable: Vec<Inject> = scenario.faults.iter().map(|fault| fault.inject.clone()).collect();
+    if timetable.len() > 1 && timetable.iter().any(needs_healthy_cluster) {
+        break_in_turn(scenario, timetable);
+    }
+}
+
 /// Waives those of these defects of etcd that a scenario can meet.
 fn waive(scenario: &mut Scenario, defects: &[KnownDefect]) {
     let met = defects.iter().filter(|defect| can_meet(scenario, defect));
@@ -361,7 +382,18 @@ mod tests {
             let plan = drawn.scenario.fault_plan(drawn.seed);
             let last = plan.faults.iter().map(|fault| fault.heal_due()).max().unwrap_or_default();
             let load = &drawn.scenario.load;
-            assert!(load.warm_up.0 + load.duration.0.max(last) <= Duration::from_secs(16), "{}", drawn.scenario.name);
+            let steady = if load.ends_with_faults { last } else { load.duration.0.max(last) };
+            assert!(load.warm_up.0 + steady <= Duration::from_secs(16), "{}", drawn.scenario.name);
+        }
+    }
+
+    #[test]
+    fn no_fault_is_planned_to_overlap_with_a_change_of_leader_or_membership() {
+        let plans = many().take(500).map(|drawn| drawn.scenario.fault_plan(drawn.seed));
+        let changing: Vec<_> = plans.filter(|plan| plan.names().iter().any(|name| ["move_leader", "new_disk"].contains(name))).collect();
+        assert!(changing.len() > 20);
+        for plan in changing {
+            assert!(plan.faults.windows(2).all(|pair| pair[0].heal_due() < pair[1].due), "{plan:?}");
         }
     }
 
@@ -400,7 +432,9 @@ mod tests {
         }
         let expected: BTreeSet<(&str, &str)> =
             subjects().into_iter().flat_map(|subject| faults().into_iter().map(move |kind| (subject, kind))).collect();
-        assert_eq!(pairs, expected);
+        let (in_focus, others): (BTreeSet<_>, _) = pairs.into_iter().partition(|(subject, _)| !subjects().contains(subject));
+        assert_eq!(others, expected);
+        assert!(in_focus.contains(&("auth", "new_disk")) && in_focus.contains(&("coordination", "pause")), "{in_focus:?}");
         assert_eq!((seen["members"].len(), seen["retries"].len(), seen["arrivals"].len()), (3, 3, 5), "{seen:?}");
         for target in ["leader", "follower", "any", "minority", "majority", "all", "m1", "m5", "isolated", "|", "peers", "clients"] {
             assert!(seen["targets"].contains(target), "{target} is never hit");

@@ -73,11 +73,11 @@ fn injected(scenario: &Scenario) -> impl Iterator<Item = &Inject> {
     scenario.faults.iter().map(|fault| &fault.inject).chain(scenario.random_faults.iter().flat_map(|random| &random.pool))
 }
 
-fn defragments(scenario: &Scenario) -> bool {
+pub(super) fn defragments(scenario: &Scenario) -> bool {
     !scenario.load.housekeeping.defragment_every.0.is_zero()
 }
 
-fn compacts(scenario: &Scenario) -> bool {
+pub(super) fn compacts(scenario: &Scenario) -> bool {
     !scenario.load.housekeeping.compact_every.0.is_zero()
 }
 

@@ -6,8 +6,14 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use crate::fault::{Disk, DiskTrouble, Draws as FaultDraws, Inject, Kill, Partition, Pause, SlowCpu};
-use crate::scenario::types::{Arrivals, Boards, Closed, Load, Mix, Popularity, RandomFaults, Scenario, ScheduledFault, Stock, Workload};
+use rand::seq::SliceRandom as _;
+
+use crate::fault::{Disk, DiskTrouble, Draws as FaultDraws, Inject, Kill, NewDisk, Partition, Pause, SlowCpu};
+use crate::load::table::{ApiSettings, AuthSettings, CoordinationSettings};
+use crate::scenario::types::{
+    Arrivals, Boards, Closed, Cluster, Dataset, Housekeeping, Load, Mix, Popularity, RandomFaults, Scenario, ScheduledFault, Stock,
+    Workload,
+};
 use crate::scenario::units::{Span, Target};
 use crate::settings::draws::Draws;
 
@@ -23,7 +29,8 @@ const SNAPSHOT_SYNCS: RangeInclusive<u32> = 10..=13;
 /// Changes most drawn scenarios so that they concentrate on one part.
 pub fn concentrate(scenario: &mut Scenario, draws: &mut Draws<'_>) {
     match draws.number(0..100_u32) {
-        0..40 => {}
+        0..25 => {}
+        25..40 => thresholds(scenario, draws),
         40..60 => crashes(scenario, draws),
         60..80 => snapshots(scenario, draws),
         _ => watches(scenario, draws),
@@ -54,6 +61,55 @@ fn snapshots(scenario: &mut Scenario, draws: &mut Draws<'_>) {
     scenario.dataset.stock = Stock { min: 1_000, max: 4_000 };
     scenario.random_faults = None;
     fall_behind(scenario, draws);
+}
+
+/// Several rare states in one run: etcd's thresholds for snapshots and compactions are low, and faults of different kinds follow each other.
+fn thresholds(scenario: &mut Scenario, draws: &mut Draws<'_>) {
+    let flags = ["--snapshot-count=10", "--snapshot-catchup-entries=20", "--compaction-batch-limit=2"];
+    scenario.cluster = Cluster {
+        members: draws.one_of(&[3, 3, 5], 3),
+        election_timeout: Span::milliseconds(500),
+        heartbeat_interval: Span::milliseconds(50),
+        flags: flags.into_iter().chain(draws.percent(40).then_some("--pre-vote=false")).map(str::to_owned).collect(),
+        // They would end most of these runs: etcd#20426.
+        assertions: false,
+        ..scenario.cluster.clone()
+    };
+    let workload = match draws.number(0..4_u8) {
+        0 => Workload::Auth(AuthSettings::default()),
+        1 => Workload::Coordination(CoordinationSettings::default()),
+        _ => Workload::Api(ApiSettings { put: 60, watch: 5, slow_watch_percent: 10, watch_back_max: 4_000, ..ApiSettings::default() }),
+    };
+    scenario.dataset = Dataset::default();
+    scenario.load = Load {
+        buyers: draws.number(12..=20),
+        workload,
+        warm_up: Span::default(),
+        timeout: Span::milliseconds(500),
+        arrivals: Arrivals::Closed(Closed { think: Span::milliseconds(10) }),
+        housekeeping: Housekeeping {
+            compact_every: draws.milliseconds(&[0, 700, 700]),
+            keep_revisions: 20,
+            defragment_every: draws.milliseconds(&[0, 50]),
+        },
+        ..Load::default()
+    };
+    let mut faults = vec![
+        Inject::Partition(Partition { isolate: Some(Target::Leader), split: None, one_way: None, lasts: Span::milliseconds(2_500) }),
+        Inject::Pause(Pause { target: Target::Leader, lasts: Span::milliseconds(1_500) }),
+        Inject::Kill(Kill { target: draws.one_of(&[Target::Leader, Target::All], Target::All), restart_after: Span::milliseconds(100) }),
+    ];
+    if draws.percent(40) {
+        let remove_running = draws.percent(70);
+        faults.push(Inject::NewDisk(NewDisk {
+            target: Target::Follower,
+            rejoin_after: Span::seconds(1),
+            readdress: false,
+            remove_running,
+        }));
+    }
+    faults.shuffle(draws.random());
+    break_in_turn(scenario, faults);
 }
 
 /// Many watches that begin in the past.
@@ -119,6 +175,15 @@ fn fall_behind(scenario: &mut Scenario, draws: &mut Draws<'_>) {
     let faults = |number| round.iter().map(move |(at, inject)| ScheduledFault::at(Span(begin(number) + at.0), inject.clone()));
     scenario.faults = (0..rounds).flat_map(faults).collect();
     scenario.load.duration = Span(begin(rounds));
+}
+
+/// A timetable in which each fault waits for the recovery from the one before. The load ends with it.
+pub fn break_in_turn(scenario: &mut Scenario, faults: Vec<Inject>) {
+    let in_turn = |(position, inject)| ScheduledFault { after_previous: position > 0, ..ScheduledFault::at(Span(AFTERMATH), inject) };
+    scenario.faults = faults.into_iter().enumerate().map(in_turn).collect();
+    scenario.random_faults = None;
+    scenario.load.duration = Span::seconds(60);
+    scenario.load.ends_with_faults = true;
 }
 
 /// One random fault of the pool after the other, in place of a timetable.

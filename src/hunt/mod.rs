@@ -12,9 +12,10 @@ mod nearest;
 pub mod record;
 pub mod render;
 pub mod shrink;
+mod steering;
 pub mod summary;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -32,6 +33,7 @@ use crate::run::{RunError, RunOptions};
 use draw::Drawn;
 use ledger::{Ledger, Quarry};
 pub use record::{Found, Outcome, Record};
+use steering::{Situations, Steering, allowed_by};
 pub use summary::{Place, Summary, hunt_schema};
 
 /// How many runs without a verdict are kept by default: each is a few megabytes.
@@ -39,6 +41,12 @@ const INCONCLUSIVE_KEPT_MAX: usize = 3;
 
 /// A hunt ends after so many internal errors one after another: the next would be no different.
 const INTERNAL_ERRORS_MAX: usize = 3;
+
+/// A steered hunt chooses among so many scenarios: the first that it has not run.
+const CANDIDATES: usize = 400;
+
+/// Of so many runs one is not steered, so that what reaches no situation is run too.
+const UNSTEERED_EVERY: usize = 4;
 
 pub struct HuntOptions {
     /// The seed that every scenario is drawn from.
@@ -56,6 +64,14 @@ pub struct HuntOptions {
     pub waived: Vec<KnownDefect>,
     /// Whether every run without a verdict is kept, instead of the first few.
     pub keeps_inconclusive: bool,
+    /// Whether it prefers the scenarios that promise new pairs of situations. Otherwise they are run in their order.
+    pub steers: bool,
+}
+
+impl HuntOptions {
+    fn draw(&self, run: u32) -> Result<Drawn, RunError> {
+        draw::draw_for(self.seed, run, &self.etcd, &self.waived)
+    }
 }
 
 /// When a hunt is over.
@@ -84,6 +100,9 @@ pub struct Hunt {
     records: Vec<Record>,
     /// Which runs are finished or in progress.
     started: BTreeSet<u32>,
+    steering: Steering,
+    /// What the plans of the next scenarios allow; empty without steering.
+    candidates: BTreeMap<u32, Situations>,
 }
 
 impl Hunt {
@@ -96,7 +115,29 @@ impl Hunt {
         let quarry = Quarry::new(options.seed, options.etcd.version.to_string(), options.etcd.sha256.clone());
         let (ledger, records) = Ledger::open(&options.directory, &quarry)?;
         let started = records.iter().map(|record| record.run).collect();
-        Ok(Self { options, ledger, records, started })
+        let mut steering = Steering::default();
+        for record in records.iter().filter(|_| options.steers) {
+            let allowed = allowed_by(&options.draw(record.run)?);
+            steering.started(&allowed);
+            steering.ended(&allowed, &record.situations);
+        }
+        Ok(Self { options, ledger, records, started, steering, candidates: BTreeMap::new() })
+    }
+
+    /// Chooses the next run.
+    fn choose(&mut self) -> Result<u32, RunError> {
+        let mut not_run = (1..u32::MAX).filter(|run| !self.started.contains(run)).peekable();
+        let first = not_run.peek().copied().unwrap_or(u32::MAX);
+        if !self.options.steers || (self.started.len() + 1).is_multiple_of(UNSTEERED_EVERY) {
+            return Ok(first);
+        }
+        // The candidates so far are the first of these.
+        for run in not_run.take(CANDIDATES).skip(self.candidates.len()) {
+            self.candidates.insert(run, allowed_by(&self.options.draw(run)?));
+        }
+        // Backwards, because the last of equal ones is the maximum.
+        let promises = self.candidates.iter().rev().map(|(run, allowed)| (*run, self.steering.promise(allowed)));
+        Ok(promises.max_by(|(_, one), (_, other)| one.total_cmp(other)).map_or(first, |(run, _)| run))
     }
 
     /// The runs that are finished, those before it was resumed included.
@@ -179,18 +220,19 @@ impl<Show: FnMut(&Record) -> ControlFlow<()>> Suite for Hunting<'_, Show> {
     type Key = (u32, Drawn);
     type Error = HuntError;
 
-    /// Draws the first scenario that was not run yet.
     fn plan(&mut self, _: usize) -> Result<Option<(Self::Key, RunOptions)>, HuntError> {
         let hunt = &mut *self.hunt;
         if hunt.is_over() {
             return Ok(None);
         }
-        let run = (1..).find(|run| !hunt.started.contains(run)).unwrap_or(u32::MAX);
-        let drawn = draw::draw_for(hunt.options.seed, run, &hunt.options.etcd, &hunt.options.waived)?;
+        let run = hunt.choose()?;
+        let drawn = hunt.options.draw(run)?;
         let directory = hunt.directory_of(run);
         // Left by a hunt that was killed in the middle of this run.
         remove(&directory)?;
         hunt.started.insert(run);
+        hunt.candidates.remove(&run);
+        hunt.steering.started(&allowed_by(&drawn));
         let options = RunOptions { is_quiet: true, ..RunOptions::new(drawn.scenario.clone(), drawn.seed, Some(directory)) };
         Ok(Some(((run, drawn), options)))
     }
@@ -198,6 +240,7 @@ impl<Show: FnMut(&Record) -> ControlFlow<()>> Suite for Hunting<'_, Show> {
     fn observe(&mut self, (run, drawn): Self::Key, ended: Ended) -> Result<ControlFlow<()>, HuntError> {
         let hunt = &mut *self.hunt;
         let mut record = hunt.record_of(run, &drawn, ended)?;
+        hunt.steering.ended(&allowed_by(&drawn), &record.situations);
         if hunt.is_kept(record.outcome) {
             record.kept = Some(name_of(run));
         } else {

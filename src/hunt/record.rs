@@ -11,6 +11,7 @@ use super::draw::Drawn;
 use super::features;
 use super::nearest::nearest;
 use crate::report::result::causes;
+use crate::report::situations::Situation;
 use crate::report::waivers::{self, WaiverResult, WaiverState};
 use crate::report::{RunResult, RunVerdict};
 use crate::scenario::Scenario;
@@ -32,6 +33,9 @@ pub struct Record {
     pub watches: Option<(u32, u8)>,
     /// What else it exercised: names of [`features::ALL`].
     pub features: BTreeSet<String>,
+    /// The situations that it reached.
+    #[serde(default)]
+    pub situations: BTreeSet<Situation>,
     /// How it ended.
     pub outcome: Outcome,
     /// Why, in sentences; empty for a pass.
@@ -126,6 +130,7 @@ impl Record {
             mix: features::mix(load),
             watches: load.watches().map(|watches| (watches.open_max, watches.streams)),
             features: features::of(scenario, &plan),
+            situations: BTreeSet::new(),
             outcome: Outcome::InternalError,
             reasons: Vec::new(),
             findings: Vec::new(),
@@ -140,6 +145,7 @@ impl Record {
         if result.load.sold_out > 0 {
             self.features.insert(features::SOLD_OUT.to_owned());
         }
+        self.situations.clone_from(&result.coverage.situations);
         self.findings = findings(result, scenario);
         self.outcome = outcome(result);
         self.reasons.clone_from(&result.reasons);

@@ -19,7 +19,7 @@ pub fn line(place: &Place, record: &Record, screen: Screen) -> String {
     let faults = if record.faults.is_empty() { "none".to_owned() } else { faults(&record.faults) };
     let mix: Vec<String> = record.mix.iter().map(|(operation, share)| format!("{operation} {share}")).collect();
     let Record { run, seconds, members, strategy, .. } = record;
-    let columns = format!("{run:>4}  {:<11} {seconds:>5.1} s  {members:>7}  {strategy:<11}  {watches:<10}  ", record.outcome.name());
+    let columns = format!("{run:>4}  {:<11} {seconds:>5.1} s  {members:>7}  {strategy:<12} {watches:<10}  ", record.outcome.name());
     let rest = format!("{faults} | {}", mix.join(" "));
     let mut text = if screen.is_terminal() { screen.wrapped(&columns, &rest) } else { format!("{columns}{rest}\n") };
     let lead = "      ";
@@ -118,7 +118,14 @@ fn coverage(coverage: &Coverage, screen: Screen) -> String {
     text.push_str(&counts("    strategies ", &coverage.strategies, ""));
     text.push_str(&counts("    faults     ", &coverage.faults, ""));
     text.push_str(&counts("    also       ", &coverage.features, ""));
-    let never = [&coverage.strategies, &coverage.faults, &coverage.features].into_iter().flatten().filter(|entry| entry.runs == 0);
+    if coverage.situations.iter().any(|entry| entry.runs > 0) {
+        text.push_str(&counts("    situations ", &coverage.situations, ""));
+        text.push_str(&format!("               {} of them within one run\n", counted(coverage.situation_pairs, "pair")));
+    }
+    let never = [&coverage.strategies, &coverage.faults, &coverage.features, &coverage.situations]
+        .into_iter()
+        .flatten()
+        .filter(|entry| entry.runs == 0);
     let never: Vec<&str> = never.map(|entry| entry.name.as_str()).collect();
     if !never.is_empty() {
         text.push_str(&screen.wrapped_parts("    never      ", &never, " · "));
@@ -206,7 +213,7 @@ mod tests {
         assert!(text.contains("replicas: differs · 1 run, 3 anomalies · first in run 2\n"), "{text}");
         let (faults, strategies) = (super::super::draw::faults().len(), super::super::draw::subjects().len());
         let pairs = format!(" of {} combinations of a strategy and a fault\n", strategies * faults);
-        assert!(text.contains(&pairs) && !text.contains(" with "), "{text}");
+        assert!(text.contains(&pairs) && !text.contains("never: "), "{text}");
         assert!(text.contains("\n    never      "), "{text}");
         // Most pairs were met: those that were not are named.
         let all = |strategy: &str| Record {

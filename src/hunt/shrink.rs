@@ -258,6 +258,10 @@ fn shorter(scenario: &Scenario) -> [Vec<Scenario>; 5] {
     let with = |change: &dyn Fn(&mut Scenario)| {
         let mut shorter = scenario.clone();
         change(&mut shorter);
+        match shorter.faults.first_mut() {
+            Some(first) => first.after_previous = false,
+            None => shorter.load.ends_with_faults = false,
+        }
         shorter
     };
     let (faults, duration) = (scenario.faults.len(), scenario.load.duration.0);

@@ -5,9 +5,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::draw::{MEMBERS, faults, subjects};
-use super::features;
 use super::record::{Found, Outcome, Record};
+use super::{features, steering};
 use crate::printable::shell;
+use crate::report::situations::Situation;
 
 /// Version of the shape of the summary. It grows when a field changes its meaning or goes; new fields may come any time.
 pub const SCHEMA_VERSION: u32 = 1;
@@ -95,6 +96,12 @@ pub struct Coverage {
     pub pairs_seen: u64,
     /// Those that were not: each strategy with the kinds of fault it has not met.
     pub pairs_never: Vec<NeverMet>,
+    /// Runs by situation.
+    #[serde(default)]
+    pub situations: Vec<Count>,
+    /// How many different pairs of situations were reached within one run.
+    #[serde(default)]
+    pub situation_pairs: u64,
 }
 
 /// How many runs exercised something.
@@ -212,16 +219,20 @@ impl Coverage {
             faults: faults.iter().filter(|fault| !have_met(strategy, fault)).map(|fault| (*fault).to_owned()).collect(),
         });
         let pairs_never: Vec<NeverMet> = pairs_never.filter(|never| !never.faults.is_empty()).collect();
+        // Some workloads are drawn only with a few faults, and are in no pair.
+        let subjects_run = strategies.iter().copied().chain(records.iter().map(|record| record.strategy.as_str())).unique();
         let pairs = (strategies.len() * faults.len()) as u64;
         Self {
             runs: records.len() as u64,
             members: MEMBERS.iter().map(|members| count(&members.to_string(), &|record| record.members == *members)).collect(),
-            strategies: strategies.iter().map(|strategy| count(strategy, &|record| record.strategy == *strategy)).collect(),
+            strategies: subjects_run.map(|strategy| count(strategy, &|record| record.strategy == strategy)).collect(),
             faults: faults.iter().map(|kind| count(kind, &|record| has_fault(record, kind))).collect(),
             features: features::ALL.iter().map(|(name, _)| count(name, &|record| record.features.contains(*name))).collect(),
             pairs,
             pairs_seen: pairs - pairs_never.iter().map(|never| never.faults.len() as u64).sum::<u64>(),
             pairs_never,
+            situations: Situation::all().map(|one| count(one.name(), &|record| record.situations.contains(&one))).collect(),
+            situation_pairs: records.iter().flat_map(|record| steering::pairs(&record.situations)).sorted().dedup().count() as u64,
         }
     }
 }

@@ -117,7 +117,7 @@ impl Situation {
         SITUATIONS.into_iter().map(|(situation, _)| situation)
     }
 
-    pub(crate) fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         SITUATIONS[self as usize].1
     }
 }
