@@ -7,8 +7,10 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use itertools::Itertools as _;
+use ticketcd_judge::known_defects::KnownDefect;
 use tokio_util::sync::CancellationToken;
 
+use crate::hunt::record::{Found, findings};
 use crate::printable::shell;
 use crate::report::decide::unmet;
 use crate::report::matrix::{MATRIX, MatrixResult};
@@ -147,6 +149,9 @@ impl Suite for Series<'_> {
         if let Some(surprise) = self.expected.and_then(|expected| unmet(expected, result.verdict, &result.checks)) {
             surprises.get_or_insert_default().push(format!("{}: {surprise}", run.directory));
         }
+        if let Some(verification) = &mut matrix.verification {
+            verification.notes.extend(run.known_bugs_in(result));
+        }
         matrix.finish(&label, result, run.variant, run.directory);
         // Runs that are side by side end in any order.
         matrix.rows.sort_by_cached_key(|row| self.order.iter().position(|directory| *directory == row.directory));
@@ -192,6 +197,13 @@ impl PlannedRun {
     /// A run that demands a concurrency keeps a queue at its cluster, and would starve others.
     fn saturates(&self) -> bool {
         self.scenario.load.in_flight_min.is_some()
+    }
+
+    /// A sentence for each known bug of the release whose signature a violation has.
+    fn known_bugs_in(&self, result: &RunResult) -> Vec<String> {
+        let findings = findings(result, &self.scenario);
+        let bugs = findings.iter().filter(|found| !found.is_waived).filter_map(Found::defect).unique().filter_map(KnownDefect::named);
+        bugs.map(|bug| format!("{} has the signature of {}: {}.", self.directory, bug.name, bug.title)).collect()
     }
 
     /// How long it takes at most, as a rule.

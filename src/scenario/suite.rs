@@ -2,7 +2,7 @@
 
 use itertools::Itertools as _;
 use ticketcd_history::run_info::EtcdInfo;
-use ticketcd_judge::known_defects::KnownDefect;
+use ticketcd_judge::known_defects::{KnownDefect, serious_defects};
 
 use super::library::SUITE_PREFIX;
 use super::types::{Known, Scenario, Workload};
@@ -50,7 +50,8 @@ pub fn adapt_cluster(scenario: &mut Scenario, flags: &[String]) {
     scenario.cluster.flags.extend_from_slice(flags);
 }
 
-/// Leaves out what the testbed does not allow or the store does not support, and waives the open bugs. Returns what was left out, a sentence each.
+/// Leaves out what the testbed does not allow or the store does not support, waives the open bugs, and puts first what a known-bad
+/// release will fail. Returns what was left out, a sentence each.
 pub fn adapt(scenarios: &mut Vec<Scenario>, target: &Target<'_>) -> Vec<String> {
     let mut notes = Vec::new();
     scenarios.retain(|scenario| is_expected_to_pass(scenario, target));
@@ -80,7 +81,13 @@ pub fn adapt(scenarios: &mut Vec<Scenario>, target: &Target<'_>) -> Vec<String> 
         notes.push(format!("The scenario {} was skipped, because the store lacks: {lacking}.", short_name(scenario)));
         false
     });
+    scenarios.sort_by_key(|scenario| !reproduces_serious_bug(scenario, target.etcd));
     notes.into_iter().unique().collect()
+}
+
+fn reproduces_serious_bug(scenario: &Scenario, etcd: &EtcdInfo) -> bool {
+    let bugs = etcd.release().map(serious_defects).unwrap_or_default();
+    scenario.canary.as_ref().is_some_and(|canary| bugs.iter().any(|bug| bug.name == canary.defect))
 }
 
 /// Whether a scenario is no canary, or that of a bug which the release's line has fixed and whose faults the testbed has.
@@ -122,6 +129,17 @@ mod tests {
     fn only_a_bug_that_is_recognised_is_waived() {
         let (scenarios, _) = adapted("3.6.18", local::CAPABILITIES);
         assert_eq!(scenarios[0].known, [Known::forever("etcd#22294", "watch")]);
+    }
+
+    #[test]
+    fn a_known_bad_release_begins_with_the_canary_of_its_bug() {
+        let first = |version: &str| {
+            let mut scenarios = ["verify-sale", "canary-13766", "canary-20418"].map(|name| load(name, &[]).unwrap()).to_vec();
+            let etcd = &EtcdInfo { version: version.to_owned(), ..EtcdInfo::default() };
+            adapt(&mut scenarios, &Target { capabilities: local::CAPABILITIES, etcd, open_bugs: &[] });
+            scenarios.remove(0).name
+        };
+        assert_eq!(["3.6.8", "3.6.9"].map(first), ["canary-20418", "verify-sale"]);
     }
 
     #[test]
