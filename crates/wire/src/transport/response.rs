@@ -35,23 +35,28 @@ impl Messages {
             if let Some(status) = frame.trailers_ref().and_then(status_in) {
                 return status.map(|()| messages);
             }
-            messages = messages.extended(frame.into_data().unwrap_or_default())?;
+            messages = messages.extended(frame.into_data().unwrap_or_default());
+            if messages.0.len().max(messages.announced_bytes()) > RESPONSE_BYTES_MAX {
+                return Err(Status::out_of_range(format!("the response is too large: the limit is {} MiB", RESPONSE_BYTES_MAX >> 20)));
+            }
         }
         Err(Status::internal("the response ended without a gRPC status"))
     }
 
     /// Most responses have one frame, which is not copied.
-    fn extended(self, data: Bytes) -> Result<Self, Status> {
+    fn extended(self, data: Bytes) -> Self {
         if self.is_empty() {
-            return Ok(Self(data));
-        }
-        if self.0.len() + data.len() > RESPONSE_BYTES_MAX {
-            return Err(Status::out_of_range(format!("the response is larger than {} MiB", RESPONSE_BYTES_MAX >> 20)));
+            return Self(data);
         }
         // From the third frame on the buffer is not shared, and grows in place.
         let mut received = BytesMut::from(self.0);
         received.extend_from_slice(&data);
-        Ok(Self(received.freeze()))
+        Self(received.freeze())
+    }
+
+    /// The length in the prefix of the next message; 0 until that is complete.
+    fn announced_bytes(&self) -> usize {
+        self.0.first_chunk::<MESSAGE_PREFIX_BYTES>().map_or(0, |&[_, length @ ..]| u32::from_be_bytes(length) as usize)
     }
 
     pub(crate) fn is_empty(&self) -> bool {
