@@ -230,13 +230,12 @@ async fn progress_is_requested_and_answered_for_the_whole_stream() {
     eventually("both are recorded", async || opened().len() == 2).await;
     let streams: BTreeSet<u32> = opened().values().map(|opened| opened.stream).collect();
     assert_eq!(streams.len(), 1);
-    let mut asked = 0;
     eventually("progress is received twice", async || {
-        asked = single.kept.events().iter().filter(|event| matches!(event, Event::ProgressRequested(_))).count();
         let received = |event: &&Event| matches!(event, Event::StreamProgress(progress) if progress.revision >= last && streams.contains(&progress.stream));
         single.kept.events().iter().filter(received).count() >= 2
     })
     .await;
+    let asked = single.kept.events().iter().filter(|event| matches!(event, Event::ProgressRequested(_))).count();
     assert!(asked >= 2);
     let last = single.write(5).await;
     // No key in their range is written: only progress advances them.
