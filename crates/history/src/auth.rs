@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 use crate::Blob;
 use crate::coding::recorded;
 
+/// The name of a client without a token.
+pub const ANONYMOUS: &str = "";
+
 /// A request to the auth service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -15,7 +18,7 @@ pub enum AuthRequest {
     Disable,
     /// Whether authentication is required.
     Status,
-    /// A token is requested.
+    /// A token is requested. For [`ANONYMOUS`] that fails, and marks a client whose further requests have no token.
     Authenticate { user: String },
     /// A user without a password has a certificate.
     UserAdd { user: String, no_password: bool },
@@ -55,11 +58,20 @@ recorded!(enum AuthRequest {
 impl AuthRequest {
     /// Whether it changes what a user may do.
     pub fn changes_roles(&self) -> bool {
-        use AuthRequest::{RoleDelete, RoleGrantPermission, RoleRevokePermission, UserGrantRole, UserRevokeRole};
         matches!(
             self,
-            UserGrantRole { .. } | UserRevokeRole { .. } | RoleDelete { .. } | RoleGrantPermission { .. } | RoleRevokePermission { .. }
+            Self::UserDelete { .. }
+                | Self::UserGrantRole { .. }
+                | Self::UserRevokeRole { .. }
+                | Self::RoleDelete { .. }
+                | Self::RoleGrantPermission { .. }
+                | Self::RoleRevokePermission { .. }
         )
+    }
+
+    /// Whether only a user with the role `root` may send it. Any user may inspect itself and its own roles.
+    pub fn needs_root(&self) -> bool {
+        !matches!(self, Self::Status | Self::Authenticate { .. } | Self::UserGet { .. } | Self::RoleGet { .. })
     }
 }
 

@@ -49,6 +49,8 @@ pub enum Cause {
     NotElected,
     /// An election has no candidate.
     NoCandidate,
+    /// The user, role or grant to add exists already, or the one to change does not exist.
+    AuthStateDiffers,
     /// The user name or the password is wrong.
     WrongPassword,
     /// The member had no leader, or the leader changed.
@@ -185,13 +187,13 @@ static TABLE: &[Row] = &[
     etcd(Code::InvalidArgument, "etcdserver: permission not given"),
     etcd(Code::FailedPrecondition, "etcdserver: root user does not exist"),
     etcd(Code::FailedPrecondition, "etcdserver: root user does not have root role"),
-    etcd(Code::FailedPrecondition, "etcdserver: user name already exists"),
-    etcd(Code::FailedPrecondition, "etcdserver: user name not found"),
-    etcd(Code::FailedPrecondition, "etcdserver: role name already exists"),
-    etcd(Code::FailedPrecondition, "etcdserver: role name not found"),
+    etcd(Code::FailedPrecondition, "etcdserver: user name already exists").because(Cause::AuthStateDiffers),
+    etcd(Code::FailedPrecondition, "etcdserver: user name not found").because(Cause::AuthStateDiffers),
+    etcd(Code::FailedPrecondition, "etcdserver: role name already exists").because(Cause::AuthStateDiffers),
+    etcd(Code::FailedPrecondition, "etcdserver: role name not found").because(Cause::AuthStateDiffers),
     etcd(Code::InvalidArgument, "etcdserver: role name is empty"),
-    etcd(Code::FailedPrecondition, "etcdserver: role is not granted to the user"),
-    etcd(Code::FailedPrecondition, "etcdserver: permission is not granted to the role"),
+    etcd(Code::FailedPrecondition, "etcdserver: role is not granted to the user").because(Cause::AuthStateDiffers),
+    etcd(Code::FailedPrecondition, "etcdserver: permission is not granted to the role").because(Cause::AuthStateDiffers),
     etcd(Code::InvalidArgument, "etcdserver: invalid auth management"),
     // Leases, and the keys of puts that keep a value or a lease, are looked up before anything is written, by every member alike.
     api(Code::NotFound, ApiError::LeaseNotFound).because(Cause::LeaseNotFound),

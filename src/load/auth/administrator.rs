@@ -1,4 +1,4 @@
-//! The worker that changes roles and alarms.
+//! The worker that changes users, roles and alarms.
 //!
 //! Each role is used once and then deleted. So a change without a response leaves a permission in doubt only until that deletion.
 
@@ -11,10 +11,11 @@ use ticketcd_history::Nanos;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::auth::{Access, AuthRequest, Permission};
 use ticketcd_history::call::CallOutcome;
+use ticketcd_history::error_table::Cause;
 use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceRequest};
 use ticketcd_history::request::{Range, Request};
 
-use super::{AuthWorkload, USERS, auth};
+use super::{AuthWorkload, PUBLIC_ROLE, TRANSIENT_USER, USERS, add_user, auth};
 use crate::etcd::RecordingClient;
 use crate::load::worker::{Pending, Values, Worker, close_operation};
 use crate::settings::draws::Draws;
@@ -26,6 +27,8 @@ const ROLES: usize = 8;
 const PAUSE: Duration = Duration::from_millis(60);
 /// The alarm is raised for so many changes, after twice as many.
 const ALARM_CHANGES: u64 = 6;
+/// A user is deleted once in this many changes, and added again by the next.
+const DELETION_EVERY: u64 = 31;
 /// No member has this id, which distinguishes the alarm from a real one.
 const ALARM_ID: u64 = 1;
 /// How long it tries to disarm the alarm at the end: until every fault is healed.
@@ -40,6 +43,7 @@ pub(super) struct Administrator {
     roles: VecDeque<Role>,
     changes: u64,
     may_be_alarmed: bool,
+    may_lack_user: bool,
 }
 
 struct Role {
@@ -56,7 +60,7 @@ pub(super) fn alarm(action: AlarmAction, member_id: u64) -> Request {
 
 impl Administrator {
     pub(super) fn new(shared: Arc<AuthWorkload>, client: RecordingClient, random: ChaCha8Rng, values: Values) -> Self {
-        Self { shared, client, random, values, roles: VecDeque::new(), changes: 0, may_be_alarmed: false }
+        Self { shared, client, random, values, roles: VecDeque::new(), changes: 0, may_be_alarmed: false, may_lack_user: false }
     }
 
     async fn change(&mut self) -> bool {
@@ -64,6 +68,14 @@ impl Administrator {
         let is_alarm_due = self.shared.raises_alarms && self.changes / ALARM_CHANGES % 3 == 2;
         if is_alarm_due != self.may_be_alarmed {
             return self.switch_alarm(is_alarm_due).await;
+        }
+        if self.may_lack_user {
+            self.may_lack_user = !self.send_all(add_user(TRANSIENT_USER, PUBLIC_ROLE)).await;
+            return !self.may_lack_user;
+        }
+        if self.changes.is_multiple_of(DELETION_EVERY) {
+            self.may_lack_user = true;
+            return self.send(auth(AuthRequest::UserDelete { user: TRANSIENT_USER.to_owned() })).await;
         }
         if self.roles.len() < ROLES {
             return self.add_role().await;
@@ -105,8 +117,13 @@ impl Administrator {
             grants.reverse();
         }
         self.roles.push_back(Role { name: name.clone(), user, permission, is_revoked: false });
-        for request in [AuthRequest::RoleAdd { role: name }].into_iter().chain(grants) {
-            if !self.send(auth(request)).await {
+        self.send_all([AuthRequest::RoleAdd { role: name }].into_iter().chain(grants).map(auth)).await
+    }
+
+    /// Sends requests up to the first without a definite response. Returns whether each had one.
+    async fn send_all(&mut self, requests: impl IntoIterator<Item = Request>) -> bool {
+        for request in requests {
+            if !self.send(request).await {
                 return false;
             }
         }
@@ -128,7 +145,7 @@ impl Administrator {
         let is_answered = match &outcome {
             CallOutcome::Ok(_) => true,
             // Such as a role that an earlier request has deleted.
-            CallOutcome::Refused { message, .. } => message.contains("role"),
+            CallOutcome::Refused { .. } => outcome.cause() == Some(Cause::AuthStateDiffers),
             CallOutcome::Unknown { .. } => false,
         };
         if !is_answered {

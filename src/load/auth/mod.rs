@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use ticketcd_history::Blob;
 use ticketcd_history::annotation::Purpose;
-use ticketcd_history::auth::{Access, AuthRequest, Permission};
+use ticketcd_history::auth::{ANONYMOUS, Access, AuthRequest, Permission};
 use ticketcd_history::request::{Put, Range, Request};
 use ticketcd_model::Keyspace;
 
@@ -27,7 +27,11 @@ use crate::settings::streams::stream;
 use crate::shop::{get, put};
 
 const USERS: [&str; 3] = ["user1", "user2", "user3"];
-/// The role that every user keeps.
+/// The user that is deleted and added again.
+const TRANSIENT_USER: &str = USERS[2];
+/// A user and its role that no client uses. Users try to change them, which they may not.
+const SPARE: &str = "spare";
+/// The role that every user has.
 const PUBLIC_ROLE: &str = "public";
 const AREAS: u8 = 3;
 const KEYS_IN_AREA: u8 = 3;
@@ -61,14 +65,13 @@ impl AuthWorkload {
 
     /// Adds the users with their common role, and the leased keys.
     async fn prepare(&self, mut client: RecordingClient) -> Result<(), CallError> {
-        let role = || PUBLIC_ROLE.to_owned();
-        let permission = Permission { access: Access::Read, key: self.public_key(), range_end: Blob::default() };
-        let mut requests =
-            vec![auth(AuthRequest::RoleAdd { role: role() }), auth(AuthRequest::RoleGrantPermission { role: role(), permission })];
-        for user in USERS.map(str::to_owned) {
-            requests.push(auth(AuthRequest::UserAdd { user: user.clone(), no_password: false }));
-            requests.push(auth(AuthRequest::UserGrantRole { user, role: role() }));
+        let mut requests = Vec::new();
+        for role in [PUBLIC_ROLE, SPARE].map(str::to_owned) {
+            requests.push(auth(AuthRequest::RoleAdd { role: role.clone() }));
+            requests.push(auth(AuthRequest::RoleGrantPermission { role, permission: self.public_permission() }));
         }
+        requests.extend(USERS.into_iter().flat_map(|user| add_user(user, PUBLIC_ROLE)));
+        requests.extend(add_user(SPARE, SPARE));
         let mut values = Values::new(client.worker(), VALUE_BYTES);
         for (lease, key) in LEASES.into_iter().zip([self.public_key(), self.keys.key("auth/0/secret")]) {
             requests.push(Request::LeaseGrant { id: lease, ttl: LEASE_TTL });
@@ -84,6 +87,10 @@ impl AuthWorkload {
     /// It precedes the areas, so that no open-ended permission includes it.
     fn public_key(&self) -> Blob {
         self.keys.key("auth/0/public")
+    }
+
+    fn public_permission(&self) -> Permission {
+        Permission { access: Access::Read, key: self.public_key(), range_end: Blob::default() }
     }
 
     fn key(&self, draws: &mut Draws<'_>) -> Blob {
@@ -106,6 +113,11 @@ fn auth(request: AuthRequest) -> Request {
     Request::Auth(Box::new(request))
 }
 
+fn add_user(user: &str, role: &str) -> [Request; 2] {
+    let added = AuthRequest::UserAdd { user: user.to_owned(), no_password: false };
+    [added, AuthRequest::UserGrantRole { user: user.to_owned(), role: role.to_owned() }].map(auth)
+}
+
 impl ActiveWorkload for AuthWorkload {
     fn worker(self: Arc<Self>, number: u32, client: RecordingClient) -> Box<dyn Worker> {
         let random = stream(self.seed, "choices", number);
@@ -114,7 +126,7 @@ impl ActiveWorkload for AuthWorkload {
             return Box::new(Administrator::new(self, client, random, values));
         }
         // Neighbouring workers have different members, so that each user is at every member.
-        let name = USERS[(number as usize / 3) % USERS.len()];
+        let name = USERS.get(number as usize / 3 % (USERS.len() + 1)).unwrap_or(&ANONYMOUS);
         Box::new(User { shared: self, client, random, values, name, is_authenticated: false })
     }
 }

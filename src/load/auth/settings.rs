@@ -15,7 +15,7 @@ use crate::load::workload::{
 use crate::settings::draws::Draws;
 use crate::settings::problem::Checked;
 
-/// Requests of users with limited permissions. The first client is the administrator, and the others share three users.
+/// Requests of users with limited permissions. The first client is the administrator, and the others share three users or have no token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct AuthSettings {
@@ -39,7 +39,7 @@ pub struct AuthSettings {
 
 impl Default for AuthSettings {
     fn default() -> Self {
-        Self { put: 20, range: 20, txn: 30, delete: 5, lease: 10, watch: 10, admin: 5, raises_alarms: true }
+        Self { put: 20, range: 20, txn: 30, delete: 5, lease: 10, watch: 10, admin: 12, raises_alarms: true }
     }
 }
 

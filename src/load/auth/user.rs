@@ -5,13 +5,13 @@ use std::sync::Arc;
 use rand_chacha::ChaCha8Rng;
 use ticketcd_history::Nanos;
 use ticketcd_history::annotation::Purpose;
-use ticketcd_history::auth::AuthRequest;
+use ticketcd_history::auth::{ANONYMOUS, AuthRequest};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::maintenance::{AlarmAction, MaintenanceRequest};
-use ticketcd_history::request::{Delete, Guard, GuardTarget, Put, Range, Relation, Request, Txn, TxnOp};
+use ticketcd_history::request::{Compact, Delete, Guard, GuardTarget, Put, Range, Relation, Request, Txn, TxnOp};
 
 use super::administrator::alarm;
-use super::{AuthWorkload, LEASES, PUBLIC_ROLE, auth};
+use super::{AuthWorkload, LEASES, SPARE, TRANSIENT_USER, auth};
 use crate::etcd::RecordingClient;
 use crate::etcd::errors::Cause;
 use crate::load::worker::{Pending, Values, Worker, close_operation};
@@ -46,7 +46,12 @@ impl User {
 
     async fn send(&mut self, purpose: Purpose, request: Request) -> bool {
         let outcome = self.client.call(purpose, &[], request).await;
-        matches!(outcome, CallOutcome::Ok(_)) || matches!(outcome.cause(), Some(Cause::NotPermitted | Cause::NoSpace))
+        match outcome.cause() {
+            Some(Cause::NotPermitted | Cause::NoSpace) => true,
+            Some(Cause::TokenNotAccepted) => self.name == ANONYMOUS,
+            Some(Cause::WrongPassword) => self.name == TRANSIENT_USER,
+            _ => matches!(outcome, CallOutcome::Ok(_)),
+        }
     }
 
     fn draws(&mut self) -> Draws<'_> {
@@ -117,12 +122,31 @@ impl User {
 
     /// None of them does harm if it is allowed.
     fn admin_request(&mut self) -> Request {
-        match self.draws().number(0..5_u8) {
+        match self.draws().number(0..14_u8) {
             0 => Request::Maintenance(MaintenanceRequest::Hash),
             1 => Request::Maintenance(MaintenanceRequest::Defragment),
             2 => alarm(AlarmAction::Disarm, NO_ALARM),
-            3 => auth(AuthRequest::RoleAdd { role: format!("of-{}", self.name) }),
-            _ => auth(AuthRequest::UserGrantRole { user: self.name.to_owned(), role: PUBLIC_ROLE.to_owned() }),
+            3 => Request::Compact(Compact { revision: 1, physical: false }),
+            _ => auth(self.auth_request()),
+        }
+    }
+
+    fn auth_request(&mut self) -> AuthRequest {
+        let user = SPARE.to_owned();
+        let role = SPARE.to_owned();
+        let permission = self.shared.public_permission();
+        match self.draws().number(0..11_u8) {
+            0 => AuthRequest::UserAdd { user: format!("of-{}", self.name), no_password: false },
+            1 => AuthRequest::UserDelete { user },
+            2 => AuthRequest::UserChangePassword { user },
+            3 => AuthRequest::UserGrantRole { user, role },
+            4 => AuthRequest::UserRevokeRole { user, role },
+            5 => AuthRequest::UserList,
+            6 => AuthRequest::RoleAdd { role: format!("of-{}", self.name) },
+            7 => AuthRequest::RoleDelete { role },
+            8 => AuthRequest::RoleGrantPermission { role, permission },
+            9 => AuthRequest::RoleRevokePermission { role, key: permission.key, range_end: permission.range_end },
+            _ => AuthRequest::RoleList,
         }
     }
 }

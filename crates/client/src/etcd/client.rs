@@ -9,6 +9,7 @@ use etcd_client::{
 };
 use itertools::Itertools as _;
 use ticketcd_history::Revision;
+use ticketcd_history::auth::ANONYMOUS;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::code::Code;
 use ticketcd_history::event::{MemberStatus, MemberVersions};
@@ -100,9 +101,9 @@ impl Client {
         Ok(Self { remote, channels: channels.into() })
     }
 
-    /// A client of the same member as another user, who has the same password. It sends nothing yet.
+    /// A client of the same member as another user, who has the same password, or as [`ANONYMOUS`]. It sends nothing yet.
     pub(super) async fn as_user(&self, user: &str) -> Result<Self, ClientError> {
-        let user = Some((user.to_owned(), self.password().to_owned()));
+        let user = (user != ANONYMOUS).then(|| (user.to_owned(), self.password().to_owned()));
         let remote = Remote::new(self.endpoint(), &Security { user, ..self.security().clone() });
         Ok(Self { channels: [Channel::open_lazily(&remote).await?].into(), remote })
     }

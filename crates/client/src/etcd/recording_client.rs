@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ticketcd_history::annotation::Purpose;
-use ticketcd_history::auth::AuthRequest;
+use ticketcd_history::auth::{ANONYMOUS, AuthRequest};
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Event, TokensRenewed, WorkerClosed};
 use ticketcd_history::request::{Request, TxnOp};
@@ -59,7 +59,7 @@ impl RecordingClient {
     }
 
     /// Makes all further calls as another user, who has the same password, and without failover. The call that records this is the
-    /// first of them. Returns whether it succeeded; otherwise it is to be repeated.
+    /// first of them. Returns whether it succeeded; otherwise it is to be repeated. [`ANONYMOUS`] gets no token, and needs none.
     pub async fn authenticate_as(&mut self, user: &str) -> bool {
         for client in &mut self.clients {
             let Ok(of_user) = client.as_user(user).await else { return false };
@@ -67,7 +67,7 @@ impl RecordingClient {
         }
         self.balancer = None;
         let request = Request::Auth(Box::new(AuthRequest::Authenticate { user: user.to_owned() }));
-        matches!(self.call(Purpose::Admin, &[], request).await, CallOutcome::Ok(_))
+        matches!(self.call(Purpose::Admin, &[], request).await, CallOutcome::Ok(_)) || user == ANONYMOUS
     }
 
     pub fn worker(&self) -> u32 {

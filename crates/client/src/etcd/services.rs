@@ -39,6 +39,16 @@ async fn auth(channel: &Channel, request: &AuthRequest, password: &str) -> Resul
     let header = match request {
         AuthRequest::Authenticate { user } => channel.authenticate_as(user, password).await?,
         AuthRequest::UserAdd { user, no_password: false } => auth.user_add(user, password, None).await?.take_header(),
+        AuthRequest::UserDelete { user } => auth.user_delete(user).await?.take_header(),
+        AuthRequest::UserChangePassword { user } => auth.user_change_password(user, password).await?.take_header(),
+        AuthRequest::UserList => {
+            let mut response = auth.user_list().await?;
+            return Ok(Some((response.take_header(), AnswerBody::Auth(AuthAnswer::Names(response.users().to_vec())))));
+        }
+        AuthRequest::RoleList => {
+            let mut response = auth.role_list().await?;
+            return Ok(Some((response.take_header(), AnswerBody::Auth(AuthAnswer::Names(response.roles().to_vec())))));
+        }
         AuthRequest::UserGrantRole { user, role } => auth.user_grant_role(user, role).await?.take_header(),
         AuthRequest::UserRevokeRole { user, role } => auth.user_revoke_role(user, role).await?.take_header(),
         AuthRequest::RoleAdd { role } => auth.role_add(role).await?.take_header(),

@@ -64,7 +64,11 @@ pub(super) struct Grant {
 }
 
 #[derive(Default)]
-pub(super) struct Roles(BTreeMap<String, Role>);
+pub(super) struct Roles {
+    by_name: BTreeMap<String, Role>,
+    /// A user that is deleted loses every role, and does not get it back by being added again.
+    user_deletions: BTreeMap<String, Vec<Change>>,
+}
 
 #[derive(Default)]
 struct Role {
@@ -80,6 +84,7 @@ impl Roles {
         match request {
             AuthRequest::RoleAdd { role } => self.role(role).exists.set(true, change),
             AuthRequest::RoleDelete { role } => self.role(role).deletions.push(change),
+            AuthRequest::UserDelete { user } => self.user_deletions.entry(user.clone()).or_default().push(change),
             AuthRequest::UserGrantRole { user, role } => self.role(role).users.entry(user.clone()).or_default().set(true, change),
             AuthRequest::UserRevokeRole { user, role } => self.role(role).users.entry(user.clone()).or_default().set(false, change),
             AuthRequest::RoleGrantPermission { role, permission } => {
@@ -96,17 +101,18 @@ impl Roles {
     }
 
     fn role(&mut self, name: &str) -> &mut Role {
-        self.0.entry(name.to_owned()).or_default()
+        self.by_name.entry(name.to_owned()).or_default()
     }
 
     /// The grants of each user, the one that may have begun last first.
     pub(super) fn into_grants(self) -> BTreeMap<String, Vec<Grant>> {
         let mut grants: BTreeMap<String, Vec<Grant>> = BTreeMap::new();
-        for Role { mut exists, deletions, mut users, mut permissions } in self.0.into_values() {
+        for Role { mut exists, deletions, mut users, mut permissions } in self.by_name.into_values() {
             for switch in users.values_mut().chain(permissions.values_mut()).chain([&mut exists]) {
                 deletions.iter().for_each(|deletion| switch.set(false, *deletion));
             }
-            for (user, has_role) in users {
+            for (user, mut has_role) in users {
+                self.user_deletions.get(&user).into_iter().flatten().for_each(|deletion| has_role.set(false, *deletion));
                 for ((keys, right), is_permitted) in &permissions {
                     let factors = [&exists, &has_role, is_permitted].map(|switch| switch.periods().collect::<Vec<_>>());
                     let periods =

@@ -26,7 +26,7 @@ use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::Finding;
-use ticketcd_history::auth::AuthRequest;
+use ticketcd_history::auth::{ANONYMOUS, AuthRequest};
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::error_table::Cause;
 use ticketcd_history::request::Request;
@@ -56,7 +56,7 @@ static OPEN_WATCH_UNCHECKED: AnomalyKind =
     AnomalyKind::new("open_watch_unchecked", "A user who may read one key watched all keys from there on. This is GHSA-xg4h-6gfc-h4m8.");
 static RPC_UNCHECKED: AnomalyKind = AnomalyKind::new(
     "rpc_unchecked",
-    "A user renewed or listed leases, or changed an alarm, without the permission for that. This is CVE-2026-33413.",
+    "A user renewed or listed leases, changed an alarm or compacted, without the permission for that. This is CVE-2026-33413.",
 );
 static WRONGLY_DENIED: AnomalyKind =
     AnomalyKind::new("wrongly_denied", "A request was denied to a user who had every permission that it needs.");
@@ -159,11 +159,12 @@ impl Authorization {
         let allowed_at = match &returned.outcome {
             CallOutcome::Ok(answer) => Some(answer.revision),
             outcome if outcome.cause() == Some(Cause::NotPermitted) => None,
+            outcome if outcome.cause() == Some(Cause::TokenNotAccepted) && session.user == ANONYMOUS => None,
             _ => return,
         };
         let is_ordered = invoke.request.is_linearizable() || matches!(invoke.request, Request::LeaseRevoke { .. });
         let from = match session.caught_up {
-            _ if is_ordered => invoke.sent,
+            _ if is_ordered || session.user == ANONYMOUS => invoke.sent,
             Some((member, at)) if member == invoke.member => at,
             _ => return,
         };
@@ -192,6 +193,7 @@ impl Authorization {
         let covers = |right: Right, keys: &Keys, holds: fn(&Period, &Range<Nanos>) -> bool| {
             keys.are_within(grants.iter().filter(|grant| grant.right == right && holds(&grant.period, during)).map(|grant| &grant.keys))
         };
+        let user = if user == ANONYMOUS { "a client without a token" } else { user };
         let since = format!("From {:.3} s until then", seconds(during.start));
         let Some(revision) = decision.allowed_at else {
             // Which keys a lease has is known only in part.

@@ -4,7 +4,6 @@ use super::grants::{Keys, Right};
 use super::{NESTED_TXN_UNCHECKED, OPEN_WATCH_UNCHECKED, RPC_UNCHECKED, TXN_PUT_UNCHECKED, UNAUTHORIZED};
 use crate::core::anomaly_kind::AnomalyKind;
 use ticketcd_history::Blob;
-use ticketcd_history::auth::AuthRequest;
 use ticketcd_history::maintenance::{AlarmAction, MaintenanceRequest};
 use ticketcd_history::request::{Delete, Put, Request, Txn, TxnOp};
 
@@ -41,9 +40,8 @@ pub(super) fn needs(request: &Request) -> Vec<Need> {
             needs.add(Subject::RootRole, &RPC_UNCHECKED)
         }
         Request::Maintenance(MaintenanceRequest::Defragment | MaintenanceRequest::Hash) => needs.add(Subject::RootRole, &UNAUTHORIZED),
-        Request::Auth(request) if matches!(**request, AuthRequest::RoleAdd { .. } | AuthRequest::UserGrantRole { .. }) => {
-            needs.add(Subject::RootRole, &UNAUTHORIZED);
-        }
+        Request::Compact(_) => needs.add(Subject::RootRole, &RPC_UNCHECKED),
+        Request::Auth(request) if request.needs_root() => needs.add(Subject::RootRole, &UNAUTHORIZED),
         _ => {}
     }
     needs.0

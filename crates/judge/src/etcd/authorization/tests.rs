@@ -1,11 +1,12 @@
 use crate::testing::{Etcd, anomalies_of};
 use ticketcd_history::Blob;
-use ticketcd_history::auth::{Access, AuthAnswer, AuthRequest, Permission};
+use ticketcd_history::auth::{ANONYMOUS, Access, AuthAnswer, AuthRequest, Permission};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{AnswerBody, Put, Range, Request, Txn, TxnOp};
 
 const ADMIN: u32 = 1;
 const USER: u32 = 2;
+const GUEST: u32 = 3;
 
 fn auth(request: AuthRequest) -> Request {
     Request::Auth(Box::new(request))
@@ -107,6 +108,39 @@ fn a_revocation_binds_once_it_is_acknowledged_and_excuses_once_it_is_sent() {
     for kinds in [judged(&acknowledged, false), judged(&unanswered, true), judged(&unanswered, false)] {
         assert_eq!(kinds, [""; 0]);
     }
+}
+
+#[test]
+fn a_deleted_user_has_no_role_until_it_is_granted_again() {
+    let after = |changes: &[AuthRequest]| {
+        let mut etcd = granted();
+        changes.iter().for_each(|request| change(&mut etcd, ADMIN, request.clone()));
+        etcd.call(USER, read());
+        found(etcd)
+    };
+    let changes = [
+        AuthRequest::UserDelete { user: "user".into() },
+        AuthRequest::UserAdd { user: "user".into(), no_password: false },
+        AuthRequest::UserGrantRole { user: "user".into(), role: "role".into() },
+    ];
+    assert_eq!(after(&changes[..1]), ["unauthorized"]);
+    assert_eq!(after(&changes[..2]), ["unauthorized"]);
+    assert_eq!(after(&changes), [""; 0]);
+}
+
+#[test]
+fn a_client_without_a_token_may_read_nothing_whatever_its_member_has_applied() {
+    let mut etcd = granted();
+    etcd.ended(GUEST, auth(AuthRequest::Authenticate { user: ANONYMOUS.into() }), denied());
+    etcd.call(GUEST, Request::Range(Range { key: "r".into(), serializable: true, ..Range::default() }));
+    assert_eq!(found(etcd), ["unauthorized"]);
+}
+
+#[test]
+fn only_root_manages_users_and_roles() {
+    let mut etcd = granted();
+    change(&mut etcd, USER, AuthRequest::UserChangePassword { user: "other".into() });
+    assert_eq!(found(etcd), ["unauthorized"]);
 }
 
 #[test]
