@@ -84,6 +84,7 @@ fn allows(scenario: &Scenario, plan: &Plan, situation: Situation) -> bool {
     let is_low = |name: &str| cluster.flags.iter().filter_map(|flag| number_of(flag, name)).any(|number| number <= FEW_ENTRIES);
     let sends_snapshot = || is_low("--snapshot-count") && is_low(CATCH_UP) && injects(|inject| matches!(inject, Inject::Partition(_)));
     let watches = load.watches().is_some();
+    let writes_much = matches!(&load.workload, Workload::Kv(kv) if kv.txn > 0 && kv.val_size * kv.txn_ops > 100_000);
     match situation {
         Situation::OneMember => cluster.members == 1,
         Situation::FiveMembers => cluster.members >= 5,
@@ -94,7 +95,8 @@ fn allows(scenario: &Scenario, plan: &Plan, situation: Situation) -> bool {
             cluster.members > 1 && injects(|inject| matches!(inject, Inject::Pause(pause) if pause.target == Target::Leader))
         }
         Situation::LogOverwritten => injects(|inject| matches!(inject, Inject::Partition(cut) if cut.isolate == Some(Target::Leader))),
-        Situation::WalCut => matches!(&load.workload, Workload::Kv(kv) if kv.txn > 0 && kv.val_size * kv.txn_ops > 100_000),
+        Situation::InheritedBacklog => writes_much && injects(|inject| matches!(inject, Inject::Partition(_))),
+        Situation::WalCut => writes_much,
         // The audit restarts every member.
         Situation::RestartFromSnapshot => is_low("--snapshot-count"),
         Situation::SnapshotInstalled => sends_snapshot(),

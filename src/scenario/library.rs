@@ -75,7 +75,7 @@ pub const OPENING_SUITE: &[Embedded] = embed!("scenarios/verify/", "verify-", ["
 pub const LOCAL_SUITE: &[Embedded] = embed!(
     "scenarios/verify/",
     "verify-",
-    ["auth", "coordination", "watches", "snapshots", "compaction", "defragment", "long-tail", "deposed", "membership", "five"]
+    ["auth", "coordination", "watches", "snapshots", "compaction", "defragment", "long-tail", "backlog", "deposed", "membership", "five"]
 );
 
 /// What `ticketcd verify` runs first on a store that is not etcd.

@@ -36,6 +36,8 @@ pub enum Situation {
     DeposedLeader,
     /// A member replaced entries in its WAL by those of a later term.
     LogOverwritten,
+    /// A new leader sent uncommitted entries of earlier terms, in a message without an entry of its own.
+    InheritedBacklog,
     /// A member began a new segment of its WAL.
     WalCut,
     /// A member started from a snapshot and the WAL after it.
@@ -75,12 +77,13 @@ pub enum Situation {
 }
 
 /// Each situation, and its name for people.
-const SITUATIONS: [(Situation, &str); 23] = [
+const SITUATIONS: [(Situation, &str); 24] = [
     (Situation::OneMember, "one member"),
     (Situation::FiveMembers, "five members"),
     (Situation::CompetingCandidates, "two candidates in a term"),
     (Situation::DeposedLeader, "deposed leader with clients"),
     (Situation::LogOverwritten, "log overwritten"),
+    (Situation::InheritedBacklog, "backlog of an earlier term"),
     (Situation::WalCut, "WAL cut"),
     (Situation::RestartFromSnapshot, "restart from a snapshot"),
     (Situation::SnapshotInstalled, "snapshot installed"),
@@ -250,6 +253,10 @@ impl Situations {
             MessageBody::Heartbeat { .. } if *term < self.led.0 => {
                 let has_clients = self.members.entry(from).or_default().last_request > self.led.1;
                 self.note(Situation::DeposedLeader, has_clients);
+            }
+            MessageBody::Append { entries, commit, .. } if !dropped => {
+                let is_inherited = entries.last().is_some_and(|last| last.position.term < *term && last.position.index > *commit);
+                self.note(Situation::InheritedBacklog, is_inherited);
             }
             MessageBody::AppendAccepted { .. } if !dropped => self.members.entry(from).or_default().last_acknowledgement = at,
             MessageBody::Snapshot { .. } if !dropped => {

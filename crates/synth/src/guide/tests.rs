@@ -5,7 +5,7 @@ use super::*;
 /// Kinds that no synthetic run shows, because it would take a race inside a member, a new member, a cluster that stands still, or a
 /// request that no shop sends. `tests/it/seeded_bugs.rs` shows the latter on a real etcd. The simulated cluster has neither Raft
 /// nor a WAL, users or elections: those kinds have their mutations in the tests of their checks.
-const WITHOUT_EXAMPLE: [(&str, &str); 52] = [
+const WITHOUT_EXAMPLE: [(&str, &str); 53] = [
     ("exclusion", "two_holders"),
     ("exclusion", "holder_without_key"),
     ("exclusion", "not_released"),
@@ -27,6 +27,7 @@ const WITHOUT_EXAMPLE: [(&str, &str); 52] = [
     ("raft", "commit_without_quorum"),
     ("raft", "committed_entry_replaced"),
     ("raft", "unconfirmed_read"),
+    ("raft", "read_before_commit"),
     ("durability", "vote_before_sync"),
     ("durability", "ack_before_sync"),
     ("durability", "response_before_sync"),

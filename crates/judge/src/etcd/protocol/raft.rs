@@ -3,7 +3,7 @@
 use super::IF_SHARED;
 use super::election::{DOUBLE_VOTE, Elections, TWO_LEADERS, UNELECTED_LEADER, VOTE_FOR_STALE_LOG};
 use super::quorum::{Peer, Quorum};
-use super::read_index::{ReadIndex, UNCONFIRMED_READ};
+use super::read_index::{READ_BEFORE_COMMIT, ReadIndex, UNCONFIRMED_READ};
 use super::replication::{COMMIT_WITHOUT_QUORUM, COMMITTED_ENTRY_REPLACED, ENTRY_MISMATCH, Replication};
 use super::trace::Trace;
 use crate::core::anomalies::evidence;
@@ -29,6 +29,7 @@ pub static CHECK: CheckInfo = CheckInfo {
         &COMMIT_WITHOUT_QUORUM,
         &COMMITTED_ENTRY_REPLACED,
         &UNCONFIRMED_READ,
+        &READ_BEFORE_COMMIT,
     ],
     basis: Basis::Protocol,
     view: None,
@@ -115,7 +116,7 @@ impl Raft {
                 self.messages += 1;
                 self.elections.sent(event, message, &self.quorum, &self.replication, &mut self.trace);
                 self.replication.sent(event, message, &self.quorum, &mut self.trace);
-                self.read_index.sent(event.at, message);
+                self.read_index.sent(event, message, &self.quorum, &self.replication, &mut self.trace);
             }
             // Not a recovered entry: it may be torn, and its hash then differs.
             Step::Synced(_) => event.step.entries().for_each(|entry| self.replication.compare(event, entry, &mut self.trace)),

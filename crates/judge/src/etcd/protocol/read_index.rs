@@ -1,10 +1,13 @@
-//! `ReadIndex`: before a linearizable read returns, a quorum has answered a heartbeat that the leader sent after the read began.
+//! `ReadIndex`: before a linearizable read returns, a quorum has answered a heartbeat that the leader sent after the read began. The
+//! leader sends it only after it has committed an entry of its term (section 6.4 of Ongaro's dissertation).
 
 use std::collections::{BTreeMap, VecDeque};
 
 use super::quorum::{Peer, Quorum, raise};
-use super::trace::{Trace, body};
+use super::replication::Replication;
+use super::trace::{self, Trace, body};
 use crate::core::anomaly_kind::AnomalyKind;
+use crate::core::verdict::Anomaly;
 use crate::etcd::calls::Call;
 use ticketcd_history::call::Invoke;
 use ticketcd_history::protocol::{Message, MessageBody, ProtocolEvent};
@@ -12,6 +15,8 @@ use ticketcd_history::{Nanos, seconds};
 
 pub(super) static UNCONFIRMED_READ: AnomalyKind =
     AnomalyKind::new("unconfirmed_read", "A linearizable read returned although no quorum had confirmed the leader since it began.");
+pub(super) static READ_BEFORE_COMMIT: AnomalyKind =
+    AnomalyKind::new("read_before_commit", "A new leader served a `ReadIndex` request before it had committed an entry of its term.");
 
 /// How many rounds of heartbeats are remembered. A response to an older one counts as a response to a new one.
 const ROUNDS_MAX: usize = 256;
@@ -28,12 +33,22 @@ pub(super) struct ReadIndex {
 }
 
 impl ReadIndex {
-    pub(super) fn sent(&mut self, at: Nanos, message: &Message) {
-        if let MessageBody::Heartbeat { context: Some(context), .. } = message.body
-            && self.began(message.term, context).is_none()
-        {
-            self.rounds.truncate(ROUNDS_MAX - 1);
-            self.rounds.push_front((message.term, context, at));
+    pub(super) fn sent(&mut self, event: &ProtocolEvent, message: &Message, quorum: &Quorum, replication: &Replication, trace: &mut Trace) {
+        let Message { term, body: MessageBody::Heartbeat { context: Some(context), .. }, .. } = *message else { return };
+        if self.began(term, context).is_some() {
+            return;
+        }
+        self.rounds.truncate(ROUNDS_MAX - 1);
+        self.rounds.push_front((term, context, event.at));
+        if !replication.may_have_committed_in(term, quorum) {
+            let leader = event.member.name();
+            let explanation = vec![
+                format!("At {:.3} s {leader}, the leader of term {term}, began a round of ReadIndex heartbeats.", seconds(event.at)),
+                "No quorum had acknowledged an entry of that term yet.".to_owned(),
+                "Until then its commit index may be behind that of its predecessor, and a read at that index is stale.".to_owned(),
+            ];
+            let is_relevant = |step: &ProtocolEvent| trace::message(step).is_some_and(|earlier| earlier.term == term);
+            trace.report(&READ_BEFORE_COMMIT, Anomaly::of_member(event.member, explanation), is_relevant);
         }
     }
 

@@ -112,6 +112,11 @@ impl Replication {
         (index >= last.first_index?).then_some(LogPosition { term, index })
     }
 
+    /// Whether the leader of a term may have committed an entry of its own.
+    pub(super) fn may_have_committed_in(&self, term: u64, quorum: &Quorum) -> bool {
+        quorum.followers().is_none() || self.terms.get(&term).is_some_and(|term| term.committable(quorum) > 0)
+    }
+
     /// Takes note that a leader's log has an entry at this position.
     fn locate(&mut self, event: &ProtocolEvent, LogPosition { term, index }: LogPosition, trace: &mut Trace) {
         if term <= BOOTSTRAP_TERM {

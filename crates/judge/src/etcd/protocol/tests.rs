@@ -255,6 +255,17 @@ fn a_read_needs_an_answered_round_that_began_after_it() {
 }
 
 #[test]
+fn a_new_leader_begins_a_round_only_after_a_commit_in_its_term() {
+    let round_after = |meanwhile: fn(&mut Script) -> &mut Script| {
+        let mut script = Script::new();
+        meanwhile(script.elect(M2, M3, 3, at(2, 2))).send(M2, M3, 3, MessageBody::Heartbeat { commit: 2, context: Some(1) }).kinds()
+    };
+    assert_eq!(round_after(|script| script.append(M2, M1, at(2, 2), entry(3, 3))), ["read_before_commit"]);
+    assert_eq!(round_after(|script| script.append(M2, M1, at(2, 2), entry(3, 3)).accept(M1, M2, 3, 2)), ["read_before_commit"]);
+    assert_eq!(round_after(|script| script.replicate(M2, M1, at(2, 2), entry(3, 3))), [""; 0]);
+}
+
+#[test]
 fn a_vote_needs_its_own_sync_or_that_of_a_later_term() {
     let granted_after = |record| Script::new().sync(M3, record).send(M3, M2, 3, MessageBody::VoteGranted).kinds();
     assert_eq!(granted_after(WalRecord::HardState { term: 3, vote: 0, commit: 0 }), ["vote_before_sync"]);

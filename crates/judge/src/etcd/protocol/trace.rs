@@ -62,7 +62,7 @@ fn related<'trace>(
 }
 
 /// The message that a step sends or delivers, if it is one.
-fn message(event: &ProtocolEvent) -> Option<&Message> {
+pub(super) fn message(event: &ProtocolEvent) -> Option<&Message> {
     if let Step::Sent(message) | Step::Delivered(message) = &event.step { Some(message) } else { None }
 }
 
