@@ -137,11 +137,11 @@ figures:
 # programs in Go: the tables of docs/performance.md, in an hour.
 bench-compare: build
 	$(TICKETCD) etcd install $(ETCD_GOOD)
-	$(CARGO) bench --locked --profile dist --bench driver -- $(CURDIR)/docs/performance.md
-	$(CARGO) bench --locked --profile dist --bench peers -- $(CURDIR)/docs/performance.md
-	$(CARGO) bench --locked --profile dist --bench failover -- $(CURDIR)/docs/performance.md
-	$(CARGO) bench --locked --profile dist --bench drivers -- $(CURDIR)/docs/performance.md
-	$(CARGO) bench --locked --profile dist --bench proxy -- $(CURDIR)/docs/performance.md
+	$(CARGO) bench --locked --bench driver -- $(CURDIR)/docs/performance.md
+	$(CARGO) bench --locked --bench peers -- $(CURDIR)/docs/performance.md
+	$(CARGO) bench --locked --bench failover -- $(CURDIR)/docs/performance.md
+	$(CARGO) bench --locked --bench drivers -- $(CURDIR)/docs/performance.md
+	$(CARGO) bench --locked --bench proxy -- $(CURDIR)/docs/performance.md
 
 # The two runs that are under version control, for readers who do not run anything: one that passes, one that fails.
 example: build

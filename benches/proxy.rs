@@ -1,7 +1,7 @@
 //! What the recording proxy of `ticketcd exec` costs: etcd's Go client on one cluster, directly, through etcd's own `grpc-proxy`, and through
 //! the recording proxy, in turns. And how much memory a short run takes, and a long one.
 //!
-//! `cargo bench --profile dist --bench proxy -- [FILE] [ROUNDS] [SECONDS]` prints the tables, and writes them into FILE; it needs Go.
+//! `cargo bench --bench proxy -- [FILE] [ROUNDS] [SECONDS]` prints the tables, and writes them into FILE; it needs Go.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "it prints for developers")]
 

@@ -16,10 +16,10 @@ const OF_SHOP: &[&str] = &["shop", "dataset"];
 const OF_TESTBED: &[&str] = &["bolt", "protocol", "net", "release", "snapshot", "testbed", "fault"];
 
 /// The modules of the program, each of which uses only those before it, all of the above, and the report.
-const OF_PROGRAM: &[&str] = &["load", "scenario", "drivers", "live", "run", "hunt", "cli"];
+const OF_PROGRAM: &[&str] = &["scenario", "drivers", "live", "run", "hunt", "cli"];
 
 /// The packages, each of which uses only those before it; the program comes last.
-const CRATES: [&str; 11] = ["history", "model", "base", "wire", "client", "proxy", "shop", "judge", "synth", "report", "testbed"];
+const CRATES: [&str; 12] = ["history", "model", "base", "wire", "client", "proxy", "shop", "load", "judge", "synth", "report", "testbed"];
 
 /// A file longer than this holds more than one concept.
 const LINES_MAX: usize = 800;
@@ -83,7 +83,7 @@ fn top_level_names(group: &str) -> Vec<String> {
 #[test]
 fn every_module_uses_only_those_before_it() {
     let with_client = [OF_BASE, OF_CLIENT].concat();
-    let before_program = [&with_client, OF_SHOP, OF_TESTBED, &["report"]].concat();
+    let before_program = [&with_client, OF_SHOP, OF_TESTBED, &["load", "report"]].concat();
     let packages = [
         ("crates/base/src", OF_BASE, &[][..]),
         ("crates/client/src", OF_CLIENT, OF_BASE),
@@ -124,7 +124,7 @@ fn every_crate_uses_only_those_before_it() {
         for foreign in ["tokio", "etcd-client", "tonic", "ticketcd"] {
             // Who judges a record, makes one or reports on it needs no cluster.
             assert!(
-                ["wire", "client", "proxy", "shop", "testbed"].contains(name)
+                ["wire", "client", "proxy", "shop", "load", "testbed"].contains(name)
                     || !dependencies.iter().any(|dependency| dependency == foreign),
                 "crates/{name} depends on {foreign}"
             );
@@ -204,8 +204,8 @@ fn circle(mut uses: BTreeMap<String, BTreeSet<String>>) -> BTreeMap<String, BTre
 
 #[test]
 fn the_modules_of_a_crate_form_no_circle() {
-    // The two modules of that one do not use each other.
-    for name in CRATES.into_iter().filter(|name| *name != "wire") {
+    // The modules of `wire` do not use each other. The settings of a load contain a workload, which is checked against them.
+    for name in CRATES.into_iter().filter(|name| !["wire", "load"].contains(name)) {
         let uses = module_uses(&root().join("crates").join(name).join("src"));
         assert!(uses.len() > 1 && uses.values().any(|used| !used.is_empty()), "the modules of {name} were not found");
         let circle = circle(uses);

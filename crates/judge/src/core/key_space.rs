@@ -19,6 +19,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::core::excerpt::first_difference;
 use crate::core::galloping::partition_point_from_end;
+pub use ticketcd_history::KeyRange;
 use ticketcd_history::request::KeyValue;
 use ticketcd_history::watch::WatchEvent;
 use ticketcd_history::{Blob, Revision};
@@ -189,48 +190,11 @@ impl Part {
     }
 }
 
-/// A range of keys as etcd names it.
-#[derive(Clone, Copy, Debug)]
-pub struct KeyRange<'key> {
-    key: &'key [u8],
-    end: &'key [u8],
-}
-
-impl<'key> KeyRange<'key> {
-    /// `[key, end)`; an empty end is the single key, the byte 0 means "to the end".
-    pub fn new(key: &'key Blob, end: &'key Blob) -> Self {
-        Self { key: key.as_bytes(), end: end.as_bytes() }
-    }
-
-    pub(crate) fn single(key: &'key Blob) -> Self {
-        Self { key: key.as_bytes(), end: &[] }
-    }
-
-    pub fn contains(&self, key: &[u8]) -> bool {
-        match self.end {
-            [] => key == self.key,
-            [0] => key >= self.key,
-            end => key >= self.key && key < end,
-        }
-    }
-
-    /// Whether it contains every key of another range.
-    pub(crate) fn encloses(&self, other: KeyRange<'_>) -> bool {
-        let ends_within = match (self.end, other.end) {
-            (_, []) => return self.contains(other.key),
-            ([0], _) => true,
-            (_, [0]) => false,
-            (end, other) => other <= end,
-        };
-        other.key >= self.key && ends_within
-    }
-
-    /// What all of its keys begin with.
-    fn prefix(&self) -> &'key [u8] {
-        // An end of the byte 0 is behind every key.
-        let end = if self.end == [0] { &[] } else { self.end };
-        &self.key[..first_difference(self.key, end)]
-    }
+/// What all keys of a range begin with.
+fn common_prefix(range: KeyRange<'_>) -> &[u8] {
+    // An end of the byte 0 is behind every key.
+    let end = if range.end == [0] { &[] } else { range.end };
+    &range.key[..first_difference(range.key, end)]
 }
 
 /// The keys of the ranges that were read, in order: all that have certain prefixes.
@@ -258,7 +222,7 @@ impl KeyOrder {
     /// The keys of a range, in order. `all` is every key there is: it is used when no range like this one was read before.
     fn of_range<'all>(&self, range: KeyRange<'_>, all: impl Iterator<Item = &'all Blob>) -> Vec<Blob> {
         let mut orders = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut prefix = range.prefix();
+        let mut prefix = common_prefix(range);
         let place = orders.iter().position(|order| prefix.starts_with(order.prefix.as_bytes())).unwrap_or_else(|| {
             if orders.iter().filter(|order| !order.prefix.as_bytes().starts_with(prefix)).count() >= PREFIXES_MAX {
                 prefix = &[];

@@ -1,0 +1,183 @@
+//! The worker that changes users, roles and alarms.
+//!
+//! Each role is used once and then deleted. So a change without a response leaves a permission in doubt only until that deletion.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use rand_chacha::ChaCha8Rng;
+use ticketcd_base::settings::draws::Draws;
+use ticketcd_client::etcd::RecordingClient;
+use ticketcd_history::Nanos;
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::auth::{Access, AuthRequest, Permission};
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::error_table::Cause;
+use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceRequest};
+use ticketcd_history::request::{Range, Request};
+use ticketcd_shop::shop::put;
+
+use super::{AuthWorkload, PUBLIC_ROLE, TRANSIENT_USER, USERS, add_user, auth};
+use crate::worker::{Pending, Values, Worker, close_operation};
+
+/// Roles that exist at the same time.
+const ROLES: usize = 8;
+/// The time between two changes. Each makes the requests in flight fail with an old auth revision, and their clients authenticate again.
+const PAUSE: Duration = Duration::from_millis(60);
+/// The alarm is raised for so many changes, after twice as many.
+const ALARM_CHANGES: u64 = 6;
+/// A user is deleted once in this many changes, and added again by the next.
+const DELETION_EVERY: u64 = 31;
+/// No member has this id, which distinguishes the alarm from a real one.
+const ALARM_ID: u64 = 1;
+/// How long it tries to disarm the alarm at the end: until every fault is healed.
+const DISARMING_MAX: Duration = Duration::from_secs(30);
+
+pub(super) struct Administrator {
+    shared: Arc<AuthWorkload>,
+    client: RecordingClient,
+    random: ChaCha8Rng,
+    values: Values,
+    /// The oldest first.
+    roles: VecDeque<Role>,
+    changes: u64,
+    may_be_alarmed: bool,
+    may_lack_user: bool,
+}
+
+struct Role {
+    name: String,
+    user: String,
+    permission: Permission,
+    /// Whether its permission or its user was taken from it. It stays for a while then, so that a stale cache can show.
+    is_revoked: bool,
+}
+
+pub(super) fn alarm(action: AlarmAction, member_id: u64) -> Request {
+    Request::Maintenance(MaintenanceRequest::Alarm(AlarmRequest { action, alarm: Alarm { member_id, kind: AlarmKind::NoSpace } }))
+}
+
+impl Administrator {
+    pub(super) fn new(shared: Arc<AuthWorkload>, client: RecordingClient, random: ChaCha8Rng, values: Values) -> Self {
+        Self { shared, client, random, values, roles: VecDeque::new(), changes: 0, may_be_alarmed: false, may_lack_user: false }
+    }
+
+    async fn change(&mut self) -> bool {
+        self.changes += 1;
+        let is_alarm_due = self.shared.raises_alarms && self.changes / ALARM_CHANGES % 3 == 2;
+        if is_alarm_due != self.may_be_alarmed {
+            return self.switch_alarm(is_alarm_due).await;
+        }
+        if self.may_lack_user {
+            self.may_lack_user = !self.send_all(add_user(TRANSIENT_USER, PUBLIC_ROLE)).await;
+            return !self.may_lack_user;
+        }
+        if self.changes.is_multiple_of(DELETION_EVERY) {
+            self.may_lack_user = true;
+            return self.send(auth(AuthRequest::UserDelete { user: TRANSIENT_USER.to_owned() })).await;
+        }
+        if self.roles.len() < ROLES {
+            return self.add_role().await;
+        }
+        let mut draws = Draws::new(&mut self.random);
+        let index = draws.number(0..ROLES);
+        let Role { name, user, permission, is_revoked } = &mut self.roles[index];
+        let role = name.clone();
+        if *is_revoked || draws.percent(25) {
+            let is_answered = self.send(auth(AuthRequest::RoleDelete { role })).await;
+            if is_answered {
+                self.roles.remove(index);
+            }
+            return is_answered;
+        }
+        *is_revoked = true;
+        let request = if draws.percent(60) {
+            AuthRequest::RoleRevokePermission { role, key: permission.key.clone(), range_end: permission.range_end.clone() }
+        } else {
+            AuthRequest::UserRevokeRole { user: user.clone(), role }
+        };
+        self.send(auth(request)).await
+    }
+
+    async fn add_role(&mut self) -> bool {
+        let mut draws = Draws::new(&mut self.random);
+        let Range { key, range_end, .. } = self.shared.range(&mut draws);
+        let range_end = if draws.percent(5) { [0].into() } else { range_end };
+        let access = draws.one_of(&[Access::Read, Access::Write, Access::ReadWrite], Access::Read);
+        let permission = Permission { access, key, range_end };
+        let user = draws.one_of(&USERS, "").to_owned();
+        let name = format!("role{}", self.changes);
+        let mut grants = [
+            AuthRequest::RoleGrantPermission { role: name.clone(), permission: permission.clone() },
+            AuthRequest::UserGrantRole { user: user.clone(), role: name.clone() },
+        ];
+        // Either of them may be the one that takes effect.
+        if draws.percent(50) {
+            grants.reverse();
+        }
+        self.roles.push_back(Role { name: name.clone(), user, permission, is_revoked: false });
+        self.send_all([AuthRequest::RoleAdd { role: name }].into_iter().chain(grants).map(auth)).await
+    }
+
+    /// Sends requests up to the first without a definite response. Returns whether each had one.
+    async fn send_all(&mut self, requests: impl IntoIterator<Item = Request>) -> bool {
+        for request in requests {
+            if !self.send(request).await {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Raises or disarms the alarm, and tries its effect.
+    async fn switch_alarm(&mut self, is_raised: bool) -> bool {
+        let is_answered = self.send(alarm(if is_raised { AlarmAction::Raise } else { AlarmAction::Disarm }, ALARM_ID)).await;
+        self.may_be_alarmed = is_raised || !is_answered;
+        let written = put(self.shared.key(&mut Draws::new(&mut self.random)), self.values.fresh());
+        self.client.call(Purpose::Admin, &[], Request::Put(written)).await;
+        is_answered && self.send(alarm(AlarmAction::List, 0)).await
+    }
+
+    /// Returns whether there was a definite response. Without one, the next request goes to another member.
+    async fn send(&mut self, request: Request) -> bool {
+        let outcome = self.client.call(Purpose::Admin, &[], request).await;
+        let is_answered = match &outcome {
+            CallOutcome::Ok(_) => true,
+            // Such as a role that an earlier request has deleted.
+            CallOutcome::Refused { .. } => outcome.cause() == Some(Cause::AuthStateDiffers),
+            CallOutcome::Unknown { .. } => false,
+        };
+        if !is_answered {
+            self.client.rotate();
+        }
+        is_answered
+    }
+}
+
+impl Worker for Administrator {
+    fn client(&mut self) -> &mut RecordingClient {
+        &mut self.client
+    }
+
+    fn operate(&mut self, due: Nanos) -> Pending<'_, bool> {
+        Box::pin(async move {
+            let sent = self.client.sink().now();
+            let answered = self.change().await;
+            close_operation(&self.client, Purpose::Admin, due, sent, answered).await;
+            tokio::time::sleep(PAUSE).await;
+            answered
+        })
+    }
+
+    /// The run ends with writes, which an alarm would prevent.
+    fn close(mut self: Box<Self>) -> Pending<'static, ()> {
+        Box::pin(async move {
+            let began = Instant::now();
+            while self.shared.raises_alarms && !self.send(alarm(AlarmAction::Disarm, ALARM_ID)).await && began.elapsed() < DISARMING_MAX {
+                tokio::time::sleep(PAUSE).await;
+            }
+            self.client.close().await;
+        })
+    }
+}

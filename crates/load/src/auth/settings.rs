@@ -1,0 +1,101 @@
+//! The settings of the workload `auth`.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::draws::Draws;
+use ticketcd_base::settings::problem::Checked;
+use ticketcd_history::store::Feature;
+use ticketcd_shop::dataset::{DatasetError, Target};
+
+use super::AuthWorkload;
+use crate::settings::Load;
+use crate::worker::Pending;
+use crate::workload::{
+    ActiveWorkload, Footprint, OVERHEAD_BYTES, SeedError, Seeded, WorkloadContext, WorkloadPlan, WorkloadSettings, check_weights,
+    seeding_client,
+};
+
+/// Requests of users with limited permissions. The first client is the administrator, and the others share three users or have no token.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct AuthSettings {
+    /// Weight of puts, with `prev_kv` and leases.
+    pub put: u32,
+    /// Weight of ranges, also serializable ones.
+    pub range: u32,
+    /// Weight of transactions, also nested ones.
+    pub txn: u32,
+    /// Weight of deletions.
+    pub delete: u32,
+    /// Weight of requests that renew, inspect, list or revoke leases whose keys the user may not write.
+    pub lease: u32,
+    /// Weight of watches, also open-ended ones.
+    pub watch: u32,
+    /// Weight of requests that need the role `root`.
+    pub admin: u32,
+    /// Whether the administrator also raises and disarms the alarm `NOSPACE`.
+    pub raises_alarms: bool,
+}
+
+impl Default for AuthSettings {
+    fn default() -> Self {
+        Self { put: 20, range: 20, txn: 30, delete: 5, lease: 10, watch: 10, admin: 12, raises_alarms: true }
+    }
+}
+
+impl AuthSettings {
+    fn mix(&self) -> [(&'static str, u32); 7] {
+        [
+            ("put", self.put),
+            ("range", self.range),
+            ("txn", self.txn),
+            ("delete", self.delete),
+            ("lease", self.lease),
+            ("watch", self.watch),
+            ("admin", self.admin),
+        ]
+    }
+}
+
+impl WorkloadSettings for AuthSettings {
+    fn check(&self, path: &str, _: u32) -> Checked {
+        check_weights(path, self.mix())
+    }
+
+    fn manages_users(&self) -> bool {
+        true
+    }
+
+    fn weights(&self, _: &Load) -> Vec<(&'static str, u32)> {
+        self.mix().to_vec()
+    }
+
+    fn main_operation(&self) -> &'static str {
+        "put"
+    }
+
+    fn needs(&self, _: &Load) -> Vec<Feature> {
+        vec![Feature::Transactions, Feature::Leases]
+    }
+
+    fn footprint(&self, _: &WorkloadPlan<'_>, operations: f64) -> Result<Footprint, DatasetError> {
+        // No operation writes more than three times.
+        Ok(Footprint { keys: 0, bytes: 0, load_bytes: 3 * operations as u64 * OVERHEAD_BYTES })
+    }
+
+    fn start(&self, context: &WorkloadContext<'_>) -> Result<Box<dyn ActiveWorkload>, DatasetError> {
+        Ok(Box::new(AuthWorkload::new(self, &context.plan)))
+    }
+
+    fn seed<'a>(&'a self, context: &'a WorkloadContext<'a>, target: &'a Target) -> Pending<'a, Result<Seeded, SeedError>> {
+        Box::pin(async move {
+            let workload = AuthWorkload::new(self, &context.plan);
+            workload.prepare(seeding_client(target)).await?;
+            Ok(Seeded::without_sale(workload))
+        })
+    }
+
+    fn draw(_: &mut Draws<'_>, _: [u32; 7]) -> Self {
+        Self::default()
+    }
+}

@@ -1,0 +1,171 @@
+//! A worker that sends random requests as one user, whether it may or not.
+
+use std::sync::Arc;
+
+use rand_chacha::ChaCha8Rng;
+use ticketcd_base::settings::draws::Draws;
+use ticketcd_client::etcd::RecordingClient;
+use ticketcd_client::etcd::errors::Cause;
+use ticketcd_history::Nanos;
+use ticketcd_history::annotation::Purpose;
+use ticketcd_history::auth::{ANONYMOUS, AuthRequest};
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::maintenance::{AlarmAction, MaintenanceRequest};
+use ticketcd_history::request::{Compact, Delete, Guard, GuardTarget, Put, Range, Relation, Request, Txn, TxnOp};
+use ticketcd_shop::shop::{delete, get, put};
+
+use super::administrator::alarm;
+use super::{AuthWorkload, LEASES, SPARE, TRANSIENT_USER, auth};
+use crate::worker::{Pending, Values, Worker, close_operation};
+
+/// No alarm has this member id: to disarm it changes nothing.
+const NO_ALARM: u64 = 2;
+
+pub(super) struct User {
+    pub(super) shared: Arc<AuthWorkload>,
+    pub(super) client: RecordingClient,
+    pub(super) random: ChaCha8Rng,
+    pub(super) values: Values,
+    pub(super) name: &'static str,
+    pub(super) is_authenticated: bool,
+}
+
+impl User {
+    async fn attempt(&mut self, purpose: Purpose) -> bool {
+        if !self.is_authenticated {
+            self.is_authenticated = self.client.authenticate_as(self.name).await;
+            return self.is_authenticated;
+        }
+        let request = self.request(purpose);
+        // The member decides such a request alone. After a linearizable read it has every earlier change of the roles.
+        if !request.is_linearizable() && !self.send(purpose, Request::Range(get(self.shared.public_key()))).await {
+            return false;
+        }
+        self.send(purpose, request).await
+    }
+
+    async fn send(&mut self, purpose: Purpose, request: Request) -> bool {
+        let outcome = self.client.call(purpose, &[], request).await;
+        match outcome.cause() {
+            Some(Cause::NotPermitted | Cause::NoSpace) => true,
+            Some(Cause::TokenNotAccepted) => self.name == ANONYMOUS,
+            Some(Cause::WrongPassword) => self.name == TRANSIENT_USER,
+            _ => matches!(outcome, CallOutcome::Ok(_)),
+        }
+    }
+
+    fn draws(&mut self) -> Draws<'_> {
+        Draws::new(&mut self.random)
+    }
+
+    fn request(&mut self, purpose: Purpose) -> Request {
+        match purpose {
+            Purpose::Put => Request::Put(self.put()),
+            Purpose::Delete => Request::Delete(self.delete()),
+            Purpose::Txn => Request::Txn(self.txn(2)),
+            Purpose::Lease => self.lease_request(),
+            Purpose::Admin => self.admin_request(),
+            Purpose::Watch => {
+                let Range { key, range_end, .. } = self.read();
+                Request::TrialWatch { key, range_end }
+            }
+            _ => Request::Range(Range { serializable: self.draws().percent(30), ..self.read() }),
+        }
+    }
+
+    fn read(&mut self) -> Range {
+        let mut draws = Draws::new(&mut self.random);
+        let range = if draws.percent(10) { get(self.shared.public_key()) } else { self.shared.range(&mut draws) };
+        if draws.percent(20) { Range { range_end: [0].into(), ..range } } else { range }
+    }
+
+    fn put(&mut self) -> Put {
+        let mut draws = Draws::new(&mut self.random);
+        let lease = if draws.percent(15) { draws.one_of(&LEASES, 0) } else { 0 };
+        Put { lease, prev_kv: draws.percent(35), ..put(self.shared.key(&mut draws), self.values.fresh()) }
+    }
+
+    fn delete(&mut self) -> Delete {
+        let mut draws = Draws::new(&mut self.random);
+        Delete { prev_kv: draws.percent(40), ..delete(self.shared.range(&mut draws)) }
+    }
+
+    /// A transaction with one operation, so that a single missing permission decides. Either branch may have it.
+    fn txn(&mut self, levels: u8) -> Txn {
+        let operation = match self.draws().number(0..10_u8) {
+            0..3 if levels > 0 => TxnOp::Txn(Box::new(self.txn(levels - 1))),
+            0..7 => TxnOp::Put(self.put()),
+            7 => TxnOp::Delete(self.delete()),
+            _ => TxnOp::Range(self.read()),
+        };
+        if self.draws().percent(60) {
+            return Txn { success: vec![operation], ..Txn::default() };
+        }
+        let Range { key, range_end, .. } = if self.draws().percent(50) { get(self.shared.public_key()) } else { self.read() };
+        let guards = vec![Guard { key, range_end, target: GuardTarget::Version(0), relation: Relation::Equal }];
+        if self.draws().percent(50) {
+            Txn { guards, success: vec![operation], failure: Vec::new() }
+        } else {
+            Txn { guards, success: Vec::new(), failure: vec![operation] }
+        }
+    }
+
+    fn lease_request(&mut self) -> Request {
+        let id = self.draws().one_of(&LEASES, 0);
+        match self.draws().number(0..4_u8) {
+            0 => Request::LeaseKeepAlive { id },
+            1 => Request::LeaseTimeToLive { id, keys: true },
+            2 => Request::LeaseRevoke { id },
+            _ => Request::Leases,
+        }
+    }
+
+    /// None of them does harm if it is allowed.
+    fn admin_request(&mut self) -> Request {
+        match self.draws().number(0..14_u8) {
+            0 => Request::Maintenance(MaintenanceRequest::Hash),
+            1 => Request::Maintenance(MaintenanceRequest::Defragment),
+            2 => alarm(AlarmAction::Disarm, NO_ALARM),
+            3 => Request::Compact(Compact { revision: 1, physical: false }),
+            _ => auth(self.auth_request()),
+        }
+    }
+
+    fn auth_request(&mut self) -> AuthRequest {
+        let user = SPARE.to_owned();
+        let role = SPARE.to_owned();
+        let permission = self.shared.public_permission();
+        match self.draws().number(0..11_u8) {
+            0 => AuthRequest::UserAdd { user: format!("of-{}", self.name), no_password: false },
+            1 => AuthRequest::UserDelete { user },
+            2 => AuthRequest::UserChangePassword { user },
+            3 => AuthRequest::UserGrantRole { user, role },
+            4 => AuthRequest::UserRevokeRole { user, role },
+            5 => AuthRequest::UserList,
+            6 => AuthRequest::RoleAdd { role: format!("of-{}", self.name) },
+            7 => AuthRequest::RoleDelete { role },
+            8 => AuthRequest::RoleGrantPermission { role, permission },
+            9 => AuthRequest::RoleRevokePermission { role, key: permission.key, range_end: permission.range_end },
+            _ => AuthRequest::RoleList,
+        }
+    }
+}
+
+impl Worker for User {
+    fn client(&mut self) -> &mut RecordingClient {
+        &mut self.client
+    }
+
+    fn operate(&mut self, due: Nanos) -> Pending<'_, bool> {
+        Box::pin(async move {
+            let purpose = self.shared.mix.draw(&mut self.random);
+            let sent = self.client.sink().now();
+            let answered = self.attempt(purpose).await;
+            close_operation(&self.client, purpose, due, sent, answered).await
+        })
+    }
+
+    fn close(self: Box<Self>) -> Pending<'static, ()> {
+        Box::pin(self.client.close())
+    }
+}

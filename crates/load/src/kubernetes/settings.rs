@@ -1,0 +1,147 @@
+//! The settings of the workload `kubernetes`.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::draws::Draws;
+use ticketcd_base::settings::limits;
+use ticketcd_base::settings::problem::{Checked, between, span_or_none};
+use ticketcd_base::settings::types::Boards;
+use ticketcd_base::settings::units::Span;
+use ticketcd_history::store::Feature;
+use ticketcd_shop::dataset::{DatasetError, Target};
+
+use super::KubernetesWorkload;
+use crate::settings::Load;
+use crate::worker::Pending;
+use crate::workload::{
+    ActiveWorkload, Footprint, OVERHEAD_BYTES, SeedError, Seeded, WorkloadContext, WorkloadPlan, WorkloadSettings, check_weights,
+    seeding_client, share,
+};
+
+/// The storage of an API server. Weights are those of etcd requests, not of API requests, most of which the API server serves from its
+/// watch cache.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct KubernetesSettings {
+    /// Objects that are written before the load.
+    pub objects: u32,
+    /// Bytes of an object.
+    pub object_size: u32,
+    /// Weight of updates: a put guarded by the `mod_revision` that was last seen, and repeated after a conflict. Most of them are
+    /// heartbeats of nodes.
+    pub update: u32,
+    /// Weight of creations: a put guarded by the absence of the key.
+    pub create: u32,
+    /// Weight of deletions, guarded like updates.
+    pub delete: u32,
+    /// Weight of creations of Event objects, which expire: they share leases.
+    pub event: u32,
+    /// Weight of reads of one object.
+    pub get: u32,
+    /// Weight of lists of all objects, in pages at one revision.
+    pub list: u32,
+    /// Weight of watches: a list, and a watch from its revision on.
+    pub watch: u32,
+    /// Objects in a page of a list, at most.
+    pub page_size: u32,
+    /// Watches open at the same time, at most. Opening another closes the oldest.
+    pub watches_max: u32,
+    /// Interval of progress requests on each watch stream; 0 for none. An API server that waits for its watch cache sends one every 100 ms.
+    pub progress_every: Span,
+}
+
+impl Default for KubernetesSettings {
+    fn default() -> Self {
+        Self {
+            objects: 1_000,
+            object_size: 1_024,
+            update: 60,
+            create: 6,
+            delete: 6,
+            event: 12,
+            get: 12,
+            list: 3,
+            watch: 1,
+            page_size: 500,
+            watches_max: 20,
+            progress_every: Span::seconds(1),
+        }
+    }
+}
+
+impl KubernetesSettings {
+    fn mix(&self) -> [(&'static str, u32); 7] {
+        let Self { create, delete, update, event, get, list, watch, .. } = *self;
+        [("create", create), ("delete", delete), ("update", update), ("event", event), ("get", get), ("list", list), ("watch", watch)]
+    }
+
+    fn workload(&self, context: &WorkloadContext<'_>) -> KubernetesWorkload {
+        let WorkloadPlan { load, seed, keys, .. } = context.plan;
+        KubernetesWorkload::new(self, load.buyers, seed, keys.clone(), context.watches.clone())
+    }
+}
+
+impl WorkloadSettings for KubernetesSettings {
+    fn check(&self, path: &str, _: u32) -> Checked {
+        let at = |key: &str| format!("{path}.{key}");
+        between(&at("objects"), self.objects, 1, limits::KEYS_MAX)?;
+        between(&at("object_size"), self.object_size, limits::VALUE_BYTES_MIN, limits::VALUE_BYTES_MAX / 2)?;
+        check_weights(path, self.mix())?;
+        between(&at("page_size"), self.page_size, 1, limits::KEYS_MAX)?;
+        span_or_none(&at("progress_every"), self.progress_every, limits::SPAN_MAX)?;
+        between(&at("watches_max"), self.watches_max, 1, limits::BOARDS_MAX)
+    }
+
+    fn weights(&self, _: &Load) -> Vec<(&'static str, u32)> {
+        self.mix().to_vec()
+    }
+
+    fn main_operation(&self) -> &'static str {
+        "update"
+    }
+
+    /// Compatible stores are made for this workload.
+    fn needs(&self, _: &Load) -> Vec<Feature> {
+        Vec::new()
+    }
+
+    fn watches(&self, _: &Load) -> Option<Boards> {
+        (self.watch > 0).then(|| Boards { open_max: self.watches_max, progress_every: self.progress_every, ..Boards::default() })
+    }
+
+    fn footprint(&self, _: &WorkloadPlan<'_>, operations: f64) -> Result<Footprint, DatasetError> {
+        let keys = u64::from(self.objects);
+        let bytes = u64::from(self.object_size) + OVERHEAD_BYTES;
+        let writes = operations * share(self.update + self.create + self.delete + self.event, &self.mix());
+        Ok(Footprint { keys, bytes: keys * bytes, load_bytes: writes as u64 * bytes })
+    }
+
+    fn start(&self, context: &WorkloadContext<'_>) -> Result<Box<dyn ActiveWorkload>, DatasetError> {
+        Ok(Box::new(self.workload(context).prepared_elsewhere()))
+    }
+
+    fn seed<'a>(&'a self, context: &'a WorkloadContext<'a>, target: &'a Target) -> Pending<'a, Result<Seeded, SeedError>> {
+        Box::pin(async move {
+            let workload = self.workload(context);
+            workload.prepare(seeding_client(target), context.store).await?;
+            Ok(Seeded::without_sale(workload))
+        })
+    }
+
+    fn draw(draws: &mut Draws<'_>, [create, delete, update, event, get, list, watch]: [u32; 7]) -> Self {
+        Self {
+            objects: draws.magnitude(1, 5_000),
+            object_size: draws.one_of(&[64, 1_024, 4_096], 1_024),
+            create: create.max(1),
+            delete,
+            update,
+            event,
+            get,
+            list,
+            watch,
+            page_size: draws.one_of(&[10, 500], 500),
+            watches_max: draws.magnitude(1, 1_000),
+            ..Self::default()
+        }
+    }
+}
