@@ -75,7 +75,20 @@ pub const OPENING_SUITE: &[Embedded] = embed!("scenarios/verify/", "verify-", ["
 pub const LOCAL_SUITE: &[Embedded] = embed!(
     "scenarios/verify/",
     "verify-",
-    ["auth", "coordination", "watches", "snapshots", "compaction", "defragment", "long-tail", "backlog", "deposed", "membership", "five"]
+    [
+        "auth",
+        "coordination",
+        "watches",
+        "snapshots",
+        "compaction",
+        "defragment",
+        "long-tail",
+        "backlog",
+        "deposed",
+        "membership",
+        "missed-membership",
+        "five"
+    ]
 );
 
 /// What `ticketcd verify` runs first on a store that is not etcd.

@@ -252,7 +252,7 @@ async fn an_audit_reads_every_page_of_a_member_at_rest_and_has_equal_ones_side_b
     // 1100 keys and the barrier's.
     assert_eq!(sizes, [(0, revision, 1000), (1, revision, 1000), (0, revision, 101), (1, revision, 101)]);
     let facts = events.iter().find_map(|event| match event {
-        Event::AuditClosed(closed) => closed.outcome.as_ref().ok(),
+        Event::AuditClosed(closed) => closed.outcome.as_deref().ok(),
         _ => None,
     });
     let facts = facts.unwrap();

@@ -90,6 +90,20 @@ fn a_release_with_published_bypasses_fails_the_authorization_check_and_they_are_
     }
 }
 
+/// `make releases` runs only the first half of the suite.
+#[test]
+fn a_backlog_and_a_missed_change_of_membership_are_reached_and_pass() {
+    let directory = tempfile::tempdir().unwrap();
+    let at = directory.path();
+    for (name, situation) in [("verify-backlog", "inherited_backlog"), ("verify-missed-membership", "snapshot_with_members")] {
+        let output = ticketcd(at, &["run", name, "--set", "cluster.record_protocol=true", "--json", "--out", name]);
+        assert_eq!(output.status.code(), Some(0), "{output:?}");
+        let result: Value = serde_json::from_slice(&output.stdout).unwrap();
+        let reached = &result["coverage"]["situations"];
+        assert!(reached.as_array().unwrap().contains(&situation.into()), "{name} reached only {reached}");
+    }
+}
+
 #[test]
 fn members_get_the_assertions_of_etcd_only_where_a_scenario_asks_for_them() {
     let directory = tempfile::tempdir().unwrap();

@@ -39,7 +39,7 @@ pub struct AuditClosed {
     pub member: MemberIndex,
     pub at: Nanos,
     /// What the member reported, or why it could not be audited.
-    pub outcome: Result<AuditFacts, AuditFailure>,
+    pub outcome: Result<Box<AuditFacts>, AuditFailure>,
 }
 
 recorded!(AuditClosed { stage, member, at, outcome });
@@ -61,7 +61,7 @@ pub enum AuditFailure {
 
 recorded!(enum AuditFailure { 0 => NotAtRest { before, after }, 1 => NotAnswered { detail } });
 
-impl Recorded for Result<AuditFacts, AuditFailure> {
+impl Recorded for Result<Box<AuditFacts>, AuditFailure> {
     fn encode(&self, output: &mut Output) {
         output.head(ARRAY, 2);
         output.head(UNSIGNED, self.is_err().into());
@@ -73,7 +73,7 @@ impl Recorded for Result<AuditFacts, AuditFailure> {
 
     fn decode(input: &mut Input<'_>) -> Option<Self> {
         match (input.head(ARRAY)?, input.head(UNSIGNED)?) {
-            (2, 0) => AuditFacts::decode(input).map(Ok),
+            (2, 0) => Box::decode(input).map(Ok),
             // Early runs of format 3 contain a failure as text.
             (2, 1) => match String::decode(input) {
                 Some(detail) => Some(Err(AuditFailure::NotAnswered { detail })),
@@ -96,9 +96,21 @@ pub struct AuditFacts {
     pub leases: Vec<i64>,
     /// The revision at which the content was read, where the member was not at rest.
     pub read_at: Option<Revision>,
+    /// The cluster as the member knows it. It is not requested on a cluster that others use too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub members: Option<MemberList>,
 }
 
-recorded!(AuditFacts { before, after, leases; read_at });
+recorded!(AuditFacts { before, after, leases; read_at, members });
+
+/// The ids of a cluster's members, in order.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemberList {
+    pub voters: Vec<u64>,
+    pub learners: Vec<u64>,
+}
+
+recorded!(MemberList { voters, learners });
 
 impl AuditFacts {
     /// The revision of the content that was read.

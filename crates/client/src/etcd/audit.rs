@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use ticketcd_history::audit::{AuditClosed, AuditFacts, AuditFailure, AuditPage, AuditStage, AuditStatus};
+use itertools::Itertools as _;
+use ticketcd_history::audit::{AuditClosed, AuditFacts, AuditFailure, AuditPage, AuditStage, AuditStatus, MemberList};
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{KeyValue, Range};
 use ticketcd_history::snapshot::{KeyState, SnapshotPage, SnapshotStage};
@@ -83,7 +84,7 @@ async fn record(stage: AuditStage, readings: Vec<Reading>, sink: &Sink) {
         let outcome = outcome.map(|(facts, pages)| {
             let revision = facts.content_revision();
             turns.extend(pages.into_iter().map(|kvs| AuditPage { stage, member, revision, kvs }).enumerate());
-            facts
+            Box::new(facts)
         });
         audits.push(Event::AuditClosed(AuditClosed { stage, member, at, outcome }));
     }
@@ -115,8 +116,11 @@ async fn attempt_facts(client: &Client) -> Result<(AuditFacts, Pages), ClientErr
     let before = status(client).await?;
     let pages = pages(client, range_of(""), before.revision).await?;
     let leases = client.leases(ANSWER_TIMEOUT).await?;
+    let listed = client.member_list(ANSWER_TIMEOUT).await?;
+    let ids = |is_learner| listed.iter().filter(|member| member.is_learner == is_learner).map(|member| member.id).sorted().collect();
+    let members = Some(MemberList { voters: ids(false), learners: ids(true) });
     let after = status(client).await?;
-    Ok((AuditFacts { before, after, leases, read_at: None }, pages))
+    Ok((AuditFacts { before, after, leases, read_at: None, members }, pages))
 }
 
 async fn status(client: &Client) -> Result<AuditStatus, ClientError> {
@@ -149,7 +153,7 @@ async fn attempt_facts_at(client: &Client, range: Range, revision: Revision) -> 
         return Err(ClientError::Timeout { endpoint: client.endpoint().clone(), after: READING_TIMEOUT });
     }
     let pages = pages(client, range, revision).await?;
-    Ok((AuditFacts { before, after: position(client).await?, leases: Vec::new(), read_at: Some(revision) }, pages))
+    Ok((AuditFacts { before, after: position(client).await?, leases: Vec::new(), read_at: Some(revision), members: None }, pages))
 }
 
 /// Records every key that is not under the run's prefix, of each member in turn, at one revision: what a cluster had before the run.

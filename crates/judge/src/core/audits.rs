@@ -57,7 +57,7 @@ impl Audits {
             Event::AuditClosed(closed) => {
                 let audit = self.audits.entry((closed.stage, closed.member)).or_default();
                 audit.repeated |= audit.outcome.is_some();
-                audit.outcome = Some(closed.outcome.clone());
+                audit.outcome = Some(closed.outcome.clone().map(|facts| *facts));
             }
             _ => {}
         }

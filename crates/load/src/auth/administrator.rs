@@ -25,10 +25,14 @@ use crate::worker::{Pending, Values, Worker, close_operation};
 const ROLES: usize = 8;
 /// The time between two changes. Each makes the requests in flight fail with an old auth revision, and their clients authenticate again.
 const PAUSE: Duration = Duration::from_millis(60);
+/// It makes changes for the first part of each cycle. Every change rebuilds a member's cache of permissions, so one that is wrong after a
+/// snapshot or a restart shows only in the rest.
+const CYCLE: Duration = Duration::from_millis(4_500);
+const CHANGING: Duration = Duration::from_secs(2);
 /// The alarm is raised for so many changes, after twice as many.
-const ALARM_CHANGES: u64 = 6;
+const ALARM_CHANGES: u64 = 5;
 /// A user is deleted once in this many changes, and added again by the next.
-const DELETION_EVERY: u64 = 31;
+const DELETION_EVERY: u64 = 19;
 /// No member has this id, which distinguishes the alarm from a real one.
 const ALARM_ID: u64 = 1;
 /// How long it tries to disarm the alarm at the end: until every fault is healed.
@@ -41,6 +45,7 @@ pub(super) struct Administrator {
     values: Values,
     /// The oldest first.
     roles: VecDeque<Role>,
+    began: Instant,
     changes: u64,
     may_be_alarmed: bool,
     may_lack_user: bool,
@@ -60,7 +65,22 @@ pub(super) fn alarm(action: AlarmAction, member_id: u64) -> Request {
 
 impl Administrator {
     pub(super) fn new(shared: Arc<AuthWorkload>, client: RecordingClient, random: ChaCha8Rng, values: Values) -> Self {
-        Self { shared, client, random, values, roles: VecDeque::new(), changes: 0, may_be_alarmed: false, may_lack_user: false }
+        Self {
+            shared,
+            client,
+            random,
+            values,
+            roles: VecDeque::new(),
+            began: Instant::now(),
+            changes: 0,
+            may_be_alarmed: false,
+            may_lack_user: false,
+        }
+    }
+
+    /// No cycle ends without the user that it has deleted.
+    fn is_changing(&self) -> bool {
+        self.began.elapsed().as_millis() % CYCLE.as_millis() < CHANGING.as_millis() || self.may_lack_user
     }
 
     async fn change(&mut self) -> bool {
@@ -162,6 +182,10 @@ impl Worker for Administrator {
 
     fn operate(&mut self, due: Nanos) -> Pending<'_, bool> {
         Box::pin(async move {
+            if !self.is_changing() {
+                tokio::time::sleep(PAUSE).await;
+                return true;
+            }
             let sent = self.client.sink().now();
             let answered = self.change().await;
             close_operation(&self.client, Purpose::Admin, due, sent, answered).await;

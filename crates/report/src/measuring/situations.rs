@@ -52,6 +52,8 @@ pub enum Situation {
     SnapshotWithRoles,
     /// A snapshot was sent to a member that had missed the raising or disarming of an alarm.
     SnapshotWithAlarms,
+    /// A snapshot was sent to a member that had missed a change of membership.
+    SnapshotWithMembers,
     /// A member resumed a compaction after a crash.
     CompactionInterrupted,
     /// A database with more than 10,000 records was defragmented.
@@ -77,7 +79,7 @@ pub enum Situation {
 }
 
 /// Each situation, and its name for people.
-const SITUATIONS: [(Situation, &str); 24] = [
+const SITUATIONS: [(Situation, &str); 25] = [
     (Situation::OneMember, "one member"),
     (Situation::FiveMembers, "five members"),
     (Situation::CompetingCandidates, "two candidates in a term"),
@@ -91,6 +93,7 @@ const SITUATIONS: [(Situation, &str); 24] = [
     (Situation::SnapshotWithLeases, "snapshot with changed leases"),
     (Situation::SnapshotWithRoles, "snapshot with changed roles"),
     (Situation::SnapshotWithAlarms, "snapshot with changed alarms"),
+    (Situation::SnapshotWithMembers, "snapshot with changed members"),
     (Situation::CompactionInterrupted, "compaction interrupted"),
     (Situation::DefragmentationInBatches, "defragmentation in batches"),
     (Situation::DefragmentationInterrupted, "defragmentation interrupted"),
@@ -138,6 +141,7 @@ pub(crate) struct Situations {
     calls: FxHashMap<CallId, (Situation, Nanos)>,
     /// When the last acknowledged change was sent that a snapshot carries.
     changed: BTreeMap<Situation, Nanos>,
+    last_conf_change: LogPosition,
     /// The member and the start revision of each client's watch, and how far behind it began.
     watches: FxHashMap<u32, Watch>,
     /// The newest revision that a collector has, and the events up to it; none since the first compaction.
@@ -148,6 +152,8 @@ pub(crate) struct Situations {
 
 #[derive(Default)]
 struct Member {
+    /// One that replaces it has another id.
+    id: u64,
     last_request: Nanos,
     last_acknowledgement: Nanos,
     last_synced: LogPosition,
@@ -204,7 +210,7 @@ impl Situations {
             Event::Invoke(invoke) => self.invoked(invoke),
             Event::Return(returned) => self.returned(returned),
             Event::Protocol(ProtocolEvent { member, at, step: Step::Sent(message) }) => self.sent(*member, *at, message),
-            Event::Protocol(ProtocolEvent { member, step: Step::Synced(records), .. }) => self.synced(*member, records),
+            Event::Protocol(ProtocolEvent { member, at, step: Step::Synced(records) }) => self.synced(*member, *at, records),
             Event::WatchOpened(opened) if opened.role == WatchRole::Client => {
                 self.watches
                     .insert(opened.subscription, Watch { member: opened.member, start: opened.start_revision, is_far_behind: false });
@@ -243,7 +249,12 @@ impl Situations {
         }
     }
 
-    fn sent(&mut self, from: MemberIndex, at: Nanos, Message { to, term, body, dropped, .. }: &Message) {
+    fn sent(&mut self, from: MemberIndex, at: Nanos, Message { to, term, body, dropped, sender_id, .. }: &Message) {
+        let sender = self.members.entry(from).or_default();
+        // A new member has missed nothing from before it joined. The stream of appends names no sender.
+        if *sender_id != 0 && std::mem::replace(&mut sender.id, *sender_id) != *sender_id {
+            sender.last_acknowledgement = at;
+        }
         match body {
             MessageBody::VoteRequest { .. } => match self.candidate {
                 Some((latest, first)) if latest >= *term => self.note(Situation::CompetingCandidates, latest == *term && first != from),
@@ -270,9 +281,13 @@ impl Situations {
         }
     }
 
-    fn synced(&mut self, member: MemberIndex, records: &[WalRecord]) {
+    fn synced(&mut self, member: MemberIndex, at: Nanos, records: &[WalRecord]) {
         for record in records {
             let WalRecord::Entry(entry) = record else { continue };
+            if entry.is_conf_change && entry.position > self.last_conf_change {
+                self.last_conf_change = entry.position;
+                self.changed.insert(Situation::SnapshotWithMembers, at);
+            }
             let last = std::mem::replace(&mut self.members.entry(member).or_default().last_synced, entry.position);
             self.note(Situation::LogOverwritten, entry.position.index <= last.index && entry.position.term > last.term);
         }

@@ -152,9 +152,9 @@ impl Etcd {
             let before = self.position();
             self.cluster.let_others_write();
             let leases = if self.info.is_shared() { Vec::new() } else { self.cluster.lease_ids() };
-            Ok(AuditFacts { before, after: self.position(), leases, read_at: self.info.is_shared().then_some(revision) })
+            Ok(AuditFacts { before, after: self.position(), leases, read_at: self.info.is_shared().then_some(revision), members: None })
         };
-        self.record(|at| Event::AuditClosed(AuditClosed { stage, member, at, outcome }));
+        self.record(|at| Event::AuditClosed(AuditClosed { stage, member, at, outcome: outcome.map(Box::new) }));
     }
 
     /// The position of every member that is up.

@@ -171,8 +171,8 @@ mod tests {
         let (stage, member) = (AuditStage::Healed, MemberIndex(0));
         log.compare(&AuditPage { stage, member, revision, kvs: content.iter().map(|event| event.kv.clone()).collect() });
         let status = AuditStatus { applied_index: 1, revision: revision + 9, hash: 0, compact_revision: 0 };
-        let facts = AuditFacts { before: status.clone(), after: status, leases: Vec::new(), read_at: Some(revision) };
-        log.audited(&AuditClosed { stage, member, at: 0, outcome: Ok(facts) })
+        let facts = AuditFacts { before: status.clone(), after: status, leases: Vec::new(), read_at: Some(revision), members: None };
+        log.audited(&AuditClosed { stage, member, at: 0, outcome: Ok(Box::new(facts)) })
     }
 
     #[test]

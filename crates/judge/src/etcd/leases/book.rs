@@ -31,6 +31,8 @@ pub(super) struct Book {
     /// Deletions with an unknown outcome, and when they were first requested.
     uncertain_keys: FxHashMap<Blob, Nanos>,
     uncertain_ranges: Vec<(Delete, Nanos)>,
+    /// The same for `Resign`, which deletes a key only if it has this create revision.
+    resignations: FxHashMap<(Blob, Revision), Nanos>,
     /// Whether a lease may exist whose id no client received.
     pub(super) has_unknown_grants: bool,
     pub(super) lists: Vec<List>,
@@ -95,6 +97,7 @@ pub(super) enum UseResult {
 /// A key had the lease from one revision until before another.
 pub(super) struct Attachment {
     pub(super) key: Blob,
+    created: Revision,
     pub(super) from: Revision,
     pub(super) until: Revision,
     /// When its deletion was received, if that is how it ended.
@@ -324,7 +327,7 @@ impl Book {
         if let Request::Election(request) = &invoke.request
             && let ElectionRequest::Resign { leader } = &**request
         {
-            note_first(&mut self.uncertain_keys, leader.key.clone(), invoke.sent);
+            note_first(&mut self.resignations, (leader.key.clone(), leader.created), invoke.sent);
         }
     }
 
@@ -345,7 +348,14 @@ impl Book {
             if !event.deleted && event.kv.lease != 0 {
                 let attachments = &mut self.leases.entry(event.kv.lease).or_default().attachments;
                 self.attached.insert(key.clone(), (event.kv.lease, attachments.len()));
-                attachments.push(Attachment { key: key.clone(), from: sequenced.revision, until: Revision::MAX, deleted_at: None });
+                let created = event.kv.create_revision;
+                attachments.push(Attachment {
+                    key: key.clone(),
+                    created,
+                    from: sequenced.revision,
+                    until: Revision::MAX,
+                    deleted_at: None,
+                });
             }
         }
     }
@@ -353,12 +363,13 @@ impl Book {
     /// The attached keys that the end of their lease deleted, because no other request can have: each with when that was received.
     pub(super) fn deleted_with<'book>(&'book self, lease: &'book Lease) -> impl Iterator<Item = (&'book Attachment, Nanos)> {
         let deleted = lease.attachments.iter().filter_map(|attachment| Some((attachment, attachment.deleted_at?)));
-        deleted.filter(|(attachment, at)| !self.authored.contains(&attachment.until) && !self.may_be_requested(&attachment.key, *at))
+        deleted.filter(|(attachment, at)| !self.authored.contains(&attachment.until) && !self.may_be_requested(attachment, *at))
     }
 
-    fn may_be_requested(&self, key: &Blob, by: Nanos) -> bool {
+    fn may_be_requested(&self, Attachment { key, created, .. }: &Attachment, by: Nanos) -> bool {
         let in_range = |delete: &Delete| KeyRange::new(&delete.key, &delete.range_end).contains(key.as_bytes());
         self.uncertain_keys.get(key).is_some_and(|sent| *sent <= by)
+            || self.resignations.get(&(key.clone(), *created)).is_some_and(|sent| *sent <= by)
             || self.uncertain_ranges.iter().any(|(delete, sent)| *sent <= by && in_range(delete))
     }
 }

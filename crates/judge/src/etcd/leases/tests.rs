@@ -4,6 +4,7 @@ use crate::core::engine::Judge;
 use crate::core::verdict::{Finding, Verdict};
 use crate::testing::{Etcd, Record, RequestOutcome, Shape, Simulation, anomalies_of};
 use ticketcd_history::annotation::Purpose;
+use ticketcd_history::election::{ElectionRequest, LeaderKey};
 use ticketcd_history::event::Event;
 use ticketcd_history::fault::{FaultEvent, FaultStage, FaultTarget, TargetRole};
 use ticketcd_history::request::{AnswerBody, Delete, Put, Request};
@@ -270,6 +271,20 @@ fn an_expiry_deletes_all_keys_in_one_revision() {
     etcd.write(vec![("a".into(), None)]);
     etcd.expire(lease);
     assert_eq!(kinds(&judge(&etcd.finish()).unwrap()), [("partial_end", 1)]);
+}
+
+#[test]
+fn a_resignation_explains_only_the_deletion_of_the_candidacy_that_it_names() {
+    let after_resigning = |created| {
+        let (mut etcd, lease) = leased();
+        let leader = LeaderKey { name: "q".into(), key: "b".into(), created, lease };
+        etcd.unanswered(1, Request::Election(Box::new(ElectionRequest::Resign { leader })), false);
+        etcd.write(vec![("b".into(), None)]);
+        keep_writing(&mut etcd, 1);
+        anomalies_of(&etcd.finish(), CHECK.name)
+    };
+    assert_eq!(after_resigning(3), [""; 0]);
+    assert!(after_resigning(2).contains(&"partial_end".to_owned()));
 }
 
 #[test]

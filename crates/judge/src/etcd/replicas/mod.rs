@@ -1,4 +1,4 @@
-//! Replicas: at rest every member has the same revision, the same hash, the same leases and the same content; and after a
+//! Replicas: at rest every member has the same revision, the same hash, the same leases, members and content; and after a
 //! restart of all members each has what it had before.
 //!
 //! Source: etcd replicates by Raft ("In Search of an Understandable Consensus Algorithm", Ongaro and Ousterhout, 2014: state
@@ -32,7 +32,7 @@ use crate::core::excerpt::{excerpt, first_difference};
 use crate::core::key_space::superseded;
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
-use ticketcd_history::audit::{AuditFacts, AuditPage, AuditStage};
+use ticketcd_history::audit::{AuditFacts, AuditPage, AuditStage, MemberList};
 use ticketcd_history::event::Event;
 use ticketcd_history::request::KeyValue;
 use ticketcd_history::run_info::RunInfo;
@@ -42,7 +42,7 @@ pub static CHECK: CheckInfo = CheckInfo {
     name: "replicas",
     promise: "When the cluster is quiescent, and again after a restart of all members, every member has the same content.",
     source: "Raft's state machine safety, and etcd's durability",
-    kinds: &[&DIFFERENT_HASH, &DIFFERENT_CONTENT, &DIFFERENT_REVISION, &DIFFERENT_LEASES, &LOST_AFTER_RESTART],
+    kinds: &[&DIFFERENT_HASH, &DIFFERENT_CONTENT, &DIFFERENT_REVISION, &DIFFERENT_LEASES, &DIFFERENT_MEMBERS, &LOST_AFTER_RESTART],
     basis: Basis::Audits,
     view: None,
     online: false,
@@ -57,6 +57,8 @@ static DIFFERENT_REVISION: AnomalyKind =
         .undetectable_if_shared("other clients write during the audit, so that no member is quiescent");
 static DIFFERENT_LEASES: AnomalyKind = AnomalyKind::new("different_leases", "Quiescent members have different leases.")
     .undetectable_if_shared("leases of other clients are granted and expire during the audit");
+static DIFFERENT_MEMBERS: AnomalyKind = AnomalyKind::new("different_members", "Quiescent members have different member lists.")
+    .undetectable_if_shared("the membership may change during the audit");
 static LOST_AFTER_RESTART: AnomalyKind = AnomalyKind::new("lost_after_restart", "A member lost data when all members were restarted.")
     .undetectable_if_shared("the members are not restarted for a second audit");
 
@@ -216,6 +218,11 @@ impl Replicas {
                 let [ours, theirs] = [first, other].map(|reading| reading.facts.leases.iter().format(" "));
                 add(&DIFFERENT_LEASES, 1, format!("{one} has the leases [{ours:x}] and {two} has [{theirs:x}]"));
             }
+            if let (Some(ours), Some(theirs)) = (&first.facts.members, &other.facts.members)
+                && ours != theirs
+            {
+                add(&DIFFERENT_MEMBERS, 1, format!("{one} lists {}, and {two} lists {}", describe(ours), describe(theirs)));
+            }
         } else {
             let applied = format!("Member {two} had applied index {} and {one} index {index}", b.applied_index);
             reasons.push(format!("{applied}, {when}: at least one was not quiescent."));
@@ -304,6 +311,10 @@ fn compare(key: &[u8], (left, ours): (Reading<'_>, Option<&KeyValue>), (right, t
     let members = [left, right].iter().map(|side| side.member.name()).dedup().collect();
     let (severity, revision) = (here.abs_diff(there), Some(here.max(there)));
     Anomaly { explanation, severity, revision, keys: vec![name], members, ..Anomaly::default() }
+}
+
+fn describe(MemberList { voters, learners }: &MemberList) -> String {
+    format!("the voters [{:x}] and the learners [{:x}]", voters.iter().format(" "), learners.iter().format(" "))
 }
 
 fn has(side: Reading<'_>, kv: Option<&KeyValue>) -> String {

@@ -3,7 +3,7 @@ use crate::core::engine::Judge;
 use crate::core::verdict::{AnomalyGroup, Finding, Verdict};
 use crate::testing::{Record, RequestOutcome, Shape, Simulation};
 use ticketcd_history::MemberIndex;
-use ticketcd_history::audit::{AuditClosed, AuditFacts, AuditFailure, AuditPage, AuditStage};
+use ticketcd_history::audit::{AuditClosed, AuditFacts, AuditFailure, AuditPage, AuditStage, MemberList};
 use ticketcd_history::event::Event;
 use ticketcd_history::request::KeyValue;
 use ticketcd_history::run_info::Gateway;
@@ -136,6 +136,17 @@ fn members_at_one_index_with_other_revisions_or_leases_differ() {
     let mut leased = record(3);
     facts(&mut leased, &[Healed], 1, |facts| facts.leases = vec![0x2a]);
     assert_eq!(verdict(&judge(&leased)), (Verdict::Violation, vec!["different_leases"]));
+}
+
+#[test]
+fn a_member_that_missed_a_promotion_has_another_member_list() {
+    let mut audited = record(3);
+    for member in 0..3 {
+        facts(&mut audited, &[Healed], member, |facts| facts.members = Some(MemberList { voters: vec![7], learners: vec![] }));
+    }
+    assert_eq!(verdict(&judge(&audited)), (Verdict::Pass, vec![]));
+    facts(&mut audited, &[Healed], 1, |facts| facts.members = Some(MemberList { voters: vec![], learners: vec![7] }));
+    assert_eq!(verdict(&judge(&audited)), (Verdict::Violation, vec!["different_members"]));
 }
 
 #[test]
