@@ -199,11 +199,17 @@ impl PlannedRun {
         self.scenario.load.in_flight_min.is_some()
     }
 
-    /// A sentence for each known bug of the release whose signature a violation has.
+    /// A sentence for each known bug of the release that a violation matches or resembles.
     fn known_bugs_in(&self, result: &RunResult) -> Vec<String> {
         let findings = findings(result, &self.scenario);
-        let bugs = findings.iter().filter(|found| !found.is_waived).filter_map(Found::defect).unique().filter_map(KnownDefect::named);
-        bugs.map(|bug| format!("{} has the signature of {}: {}.", self.directory, bug.name, bug.title)).collect()
+        findings.iter().filter(|found| !found.is_waived).filter_map(|found| self.known_bug(found)).unique().collect()
+    }
+
+    fn known_bug(&self, found: &Found) -> Option<String> {
+        let bug = KnownDefect::named(found.defect()?)?;
+        let is_its_canary = self.scenario.canary.as_ref().is_some_and(|canary| canary.defect == bug.name);
+        let relation = if found.issue.is_some() || is_its_canary { "has the signature of" } else { "resembles" };
+        Some(format!("{} {relation} {}: {}.", self.directory, bug.name, bug.title))
     }
 
     /// How long it takes at most, as a rule.
