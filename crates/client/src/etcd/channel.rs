@@ -2,6 +2,7 @@
 //!
 //! `etcd-client` can do that, too, but only once, not after a change of users or roles, and not for an error within a stream.
 
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -15,6 +16,10 @@ use super::errors::{self, Cause};
 
 /// How often a request is sent whose token is rejected: users or roles may change again meanwhile.
 const ATTEMPTS_MAX: u32 = 10;
+
+/// The future of a rare request. That of an `async fn` would be part of the future of every request, and be compiled again, with all of
+/// `etcd-client` that it calls, by each package that sends any.
+pub(super) type Boxed<'call, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'call>>;
 
 pub(super) struct Channel {
     remote: Arc<Remote>,
@@ -81,8 +86,7 @@ impl Channel {
             if !is_rejected || self.remote.security.user.is_none() || attempts == ATTEMPTS_MAX {
                 return Sent { result, was_rejected: attempts > 1 };
             }
-            // Boxed, so that the future of every request is not as large as that of this rare case.
-            if let Err(error) = Box::pin(self.renew(generation)).await {
+            if let Err(error) = self.renew(generation).await {
                 return Sent { result: Err(error), was_rejected: true };
             }
             attempts += 1;
@@ -90,13 +94,15 @@ impl Channel {
     }
 
     /// Replaces a token, unless another request has done that.
-    async fn renew(&self, rejected: u64) -> Result<(), Error> {
-        let _alone = self.renewing.lock().await;
-        if self.generation.load(Ordering::Acquire) == rejected {
-            self.authenticate().await?;
-            self.generation.fetch_add(1, Ordering::Release);
-            self.remote.tokens.fetch_add(1, Ordering::Relaxed);
-        }
-        Ok(())
+    fn renew(&self, rejected: u64) -> Boxed<'_, ()> {
+        Box::pin(async move {
+            let _alone = self.renewing.lock().await;
+            if self.generation.load(Ordering::Acquire) == rejected {
+                self.authenticate().await?;
+                self.generation.fetch_add(1, Ordering::Release);
+                self.remote.tokens.fetch_add(1, Ordering::Relaxed);
+            }
+            Ok(())
+        })
     }
 }

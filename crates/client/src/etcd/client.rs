@@ -19,7 +19,7 @@ use ticketcd_wire::messages::{Malformed, WithIf as _};
 use ticketcd_wire::{self as wire, Reply};
 use tokio::time::{Instant, timeout_at};
 
-use super::channel::{Channel, Sent};
+use super::channel::{Boxed, Channel, Sent};
 use super::client_error::ClientError;
 use super::cluster_version;
 use super::connection::{self, Remote};
@@ -183,10 +183,13 @@ impl Client {
             Request::Put(put) => wire::put(&channel.transport, put).await?,
             Request::Delete(delete) => wire::delete(&channel.transport, delete).await?,
             Request::Txn(txn) => wire::txn(&channel.transport, txn).await?,
-            // Boxed: its future is large, and would be copied with that of every request.
-            _ => return Box::pin(self.send_other(channel, request)).await,
+            _ => return self.send_boxed(channel, request).await,
         };
         Ok(outcome_of(self.checked(reply)))
+    }
+
+    fn send_boxed<'call>(&'call self, channel: &'call Channel, request: &'call Request) -> Boxed<'call, CallOutcome> {
+        Box::pin(self.send_other(channel, request))
     }
 
     /// Sends a request that a load does not send all the time.
