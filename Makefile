@@ -10,7 +10,7 @@ TICKETCD = target/debug/ticketcd
 DIST_BINARY ?= target/dist/ticketcd
 EXAMPLES = reports/example
 
-.PHONY: seeded-bugs bench-compare demo install test test-quick test-cluster test-load test-docker test-seeded test-docs test-kubernetes test-all build-tests install-releases releases fuzz hunt build etcd check check-macos format schemas anomalies snapshots figures example dist target/dist/ticketcd clean
+.PHONY: seeded-bugs bench-compare demo install test test-quick test-cluster test-load test-docker test-seeded test-docs test-kubernetes test-all build-tests install-releases releases fuzz hunt build etcd check check-macos format schemas anomalies snapshots figures samples example dist target/dist/ticketcd clean
 
 # Who runs these for the first time waits for the compiler: what only a second build would use is not written. `cargo build` writes it.
 demo test test-all: export CARGO_INCREMENTAL ?= 0
@@ -49,6 +49,8 @@ test-all:
 	$(MAKE) test-cluster test-load test-docker test-seeded test-docs
 	$(MAKE) test-kubernetes
 
+# A test on a cluster waits for elections and timeouts most of the time.
+test-cluster: export TEST_JOBS ?= $(shell echo $$((2 * $$(nproc))))
 test-cluster: export TICKETCD_TEST_RELEASES ?= $(shell find $(CURDIR)/$(RELEASES)/etcd -name etcd -type f 2>/dev/null | paste -sd, -)
 
 # This builds the program too. `cargo build` would compile it a second time, because the tests switch on features of its dependencies.
@@ -97,8 +99,8 @@ install-releases: build
 releases: install-releases
 	rm -rf $(RELEASES)/runs
 	for line in $(RELEASE_LINES); do tools/must-pass $(RELEASES)/runs/verify-$$line $(TICKETCD) verify --etcd $$line --seed 1 $(VERIFY_FLAGS) || exit; done
-	for line in $(RELEASE_LINES); do for scenario in holds kubernetes; do \
-		tools/must-pass $(RELEASES)/runs/$$scenario-$$line $(TICKETCD) run $$scenario --etcd $$line --seed 1 --set '$(WAIVED)' || exit; done; done
+	for scenario in holds kubernetes; do printf '%s\n' $(RELEASE_LINES) | xargs -P 0 -I LINE \
+		tools/must-pass $(RELEASES)/runs/$$scenario-LINE $(TICKETCD) run $$scenario --etcd LINE --seed 1 --set '$(WAIVED)' || exit; done
 	tools/must-pass $(RELEASES)/runs/rehearsal $(TICKETCD) rehearse --from 3.5 --to 3.7 --seed 1
 
 check:
@@ -142,6 +144,10 @@ bench-compare: build
 	$(CARGO) bench --locked --bench failover -- $(CURDIR)/docs/performance.md
 	$(CARGO) bench --locked --bench drivers -- $(CURDIR)/docs/performance.md
 	$(CARGO) bench --locked --bench proxy -- $(CURDIR)/docs/performance.md
+
+# The samples of output in the documentation, in ten minutes; SAMPLES="rush verify" for some of them.
+samples: target/dist/ticketcd
+	tools/samples $< $(SAMPLES)
 
 # The two runs that are under version control, for readers who do not run anything: one that passes, one that fails.
 example: build
