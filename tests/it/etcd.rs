@@ -171,20 +171,20 @@ async fn a_collector_misses_nothing_when_its_member_is_killed() {
     let (kept, sink, recorder) = Kept::start();
     let collectors = Collectors::start(std::slice::from_ref(&client), &sink, 1);
 
-    let mut last = 0;
     for round in 0..3 {
         for number in 0..20 {
-            last = ok(&client, Request::Put(put("k", &format!("{round}/{number}")))).await.revision;
-        }
-        if round == 0 {
-            collectors.await_revision(last, TIMEOUT).await.unwrap();
+            let written = ok(&client, Request::Put(put("k", &format!("{round}/{number}")))).await.revision;
+            // Otherwise its back-off could outlast the member's process. The later puts race with the kill.
+            if number == 0 {
+                collectors.await_revision(written, TIMEOUT).await.unwrap();
+            }
         }
         if round < 2 {
             member.kill();
             member.restart().await;
         }
     }
-    last = ok(&client, Request::Delete(Delete { key: "k".into(), ..Delete::default() })).await.revision;
+    let last = ok(&client, Request::Delete(Delete { key: "k".into(), ..Delete::default() })).await.revision;
     collectors.await_revision(last, TIMEOUT).await.unwrap();
     let behind = collectors.await_revision(last + 1, Duration::from_millis(50)).await;
     assert_eq!(behind, Err(vec![MemberIndex(0)]));
