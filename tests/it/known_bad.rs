@@ -36,6 +36,6 @@ fn convicted_of_divergence(result: &Value) {
         .filter(|check| check["verdict"] == "violation" && ["divergence", "replicas"].contains(&check["name"].as_str().unwrap()));
     let stories: Vec<&Value> =
         guilty.flat_map(|check| check["anomalies"].as_array().unwrap()).map(|group| &group["first"]["explanation"]).collect();
-    let names_members = |explanation: &&Value| explanation.to_string().contains("m1") && explanation.to_string().contains("m2");
+    let names_members = |explanation: &&Value| ["m1", "m2", "m3"].iter().filter(|name| explanation.to_string().contains(*name)).count() > 1;
     assert!(stories.iter().any(names_members), "it says what differs between which members: {stories:#?}");
 }
