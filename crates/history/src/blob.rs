@@ -49,16 +49,9 @@ impl Blob {
         Some(Self(Bytes::Part { buffer: Arc::clone(buffer), start, length }))
     }
 
-    /// Copies of several keys and values in one buffer, which is cheaper to pass to another thread than an allocation for each.
-    pub fn packed<'source>(sources: impl Iterator<Item = &'source [u8]> + Clone) -> impl Iterator<Item = Self> {
-        let mut buffer = Vec::with_capacity(sources.clone().map(<[u8]>::len).sum());
-        sources.clone().for_each(|source| buffer.extend_from_slice(source));
-        let buffer = Arc::new(buffer);
-        let mut end = 0;
-        sources.map(move |source| {
-            end += source.len();
-            Self::part(&buffer, end - source.len()..end).unwrap_or_else(|| source.into())
-        })
+    /// A copy whose [parts](Self::share_part) are not copied again. That is cheaper to pass to another thread than an allocation for each.
+    pub fn shareable(bytes: &[u8]) -> Self {
+        Self::part(&Arc::new(bytes.to_vec()), 0..bytes.len()).unwrap_or_else(|| bytes.into())
     }
 
     /// None when there are too many bytes.

@@ -1,25 +1,25 @@
-//! etcd's messages as the record has them. Responses are converted by `ticketcd_wire`, like those to our own client.
+//! etcd's messages as the record has them. Responses about keys are decoded by `ticketcd_wire`, like those to our own client.
 //!
 //! Each function returns none for a message that is malformed, or has a variant that is not known here. Messages come as [`Bytes`]:
 //! from a slice, `prost` would copy every value twice.
 
 use bytes::Bytes;
 use etcd_client::proto::{
-    PbCampaignResponse, PbCompactionResponse, PbCompare, PbCompareTarget, PbDeleteResponse, PbLeaderKey, PbLeaderResponse,
-    PbLeaseGrantResponse, PbLeaseKeepAliveResponse, PbLeaseLeasesResponse, PbLeaseRevokeResponse, PbLeaseTimeToLiveResponse,
-    PbLockResponse, PbProclaimResponse, PbPutResponse, PbRangeResponse, PbRangeStreamResponse, PbResponseHeader, PbTargetUnion,
-    PbTxnOpRequest, PbTxnRequest, PbTxnRequestOp, PbTxnResponse, PbUnlockResponse, PbWatchResponse,
+    PbCampaignResponse, PbCompactionResponse, PbCompare, PbCompareTarget, PbLeaderKey, PbLeaderResponse, PbLeaseGrantResponse,
+    PbLeaseKeepAliveResponse, PbLeaseLeasesResponse, PbLeaseRevokeResponse, PbLeaseTimeToLiveResponse, PbLockResponse, PbProclaimResponse,
+    PbResponseHeader, PbTargetUnion, PbTxnOpRequest, PbTxnRequest, PbTxnRequestOp, PbUnlockResponse,
 };
 use etcd_client::{CompareOp, WatchFilterType};
 use prost::Message;
+use ticketcd_history::Blob;
 use ticketcd_history::election::{ElectionAnswer, ElectionRequest, LeaderKey};
 use ticketcd_history::request::{
     Answer, AnswerBody, Compact, Delete, Guard, GuardTarget, Put, Range, Relation, Request, RevisionFilter, Sort, SortOrder, SortTarget,
     Txn, TxnAnswer, TxnAnswerBody, TxnOp,
 };
-use ticketcd_history::watch::{WatchBody, WatchOptions};
-use ticketcd_history::{Blob, Revision};
-use ticketcd_wire::messages::{key_values, previous, range_answer, txn_answer, watch_body};
+use ticketcd_history::watch::WatchOptions;
+use ticketcd_wire::decode::{self, Decoded, Reply};
+use ticketcd_wire::watch::{NewWatch, WatchRequest};
 
 use crate::proto::{self, WatchRequestUnion};
 
@@ -200,24 +200,11 @@ pub(crate) fn keep_alive(message: Bytes) -> Option<Request> {
 /// The response to a request; of `RangeStream`, one chunk.
 pub(crate) fn answer(request: &Request, message: Bytes) -> Option<Answer> {
     let (header, body) = match request {
-        Request::Range(range) => {
-            let response: PbRangeResponse =
-                if range.stream { decode::<PbRangeStreamResponse>(message)?.range_response.unwrap_or_default() } else { decode(message)? };
-            (response.header, AnswerBody::Range(range_answer(&response)))
-        }
-        Request::Put(_) => {
-            let response: PbPutResponse = decode(message)?;
-            (response.header, AnswerBody::Put { prev_kv: previous(&response) })
-        }
-        Request::Delete(_) => {
-            let PbDeleteResponse { header, deleted, prev_kvs } = decode(message)?;
-            (header, AnswerBody::Delete { deleted, prev_kvs: key_values(&prev_kvs) })
-        }
-        Request::Txn(_) => {
-            let response: PbTxnResponse = decode(message)?;
-            let is_recordable = |body: &AnswerBody| matches!(body, AnswerBody::Txn { responses, .. } if nesting(responses) <= NESTING_MAX);
-            (response.header, txn_answer(&response).ok().filter(is_recordable)?)
-        }
+        Request::Range(range) if range.stream => kv_answer(decode::range_chunk(&message))?,
+        Request::Range(_) => kv_answer(decode::range(&message))?,
+        Request::Put(_) => kv_answer(decode::put(&message))?,
+        Request::Delete(_) => kv_answer(decode::delete(&message))?,
+        Request::Txn(_) => kv_answer(decode::txn(&message))?,
         Request::Compact(_) => (decode::<PbCompactionResponse>(message)?.header, AnswerBody::Compact),
         Request::LeaseGrant { .. } => {
             let PbLeaseGrantResponse { header, id, ttl, .. } = decode(message)?;
@@ -253,6 +240,12 @@ pub(crate) fn answer(request: &Request, message: Bytes) -> Option<Answer> {
     Some(Answer { member_id, revision, raft_term, body })
 }
 
+fn kv_answer(decoded: Decoded<Reply>) -> Option<(Option<PbResponseHeader>, AnswerBody)> {
+    let Reply { header, body } = decoded.ok()?;
+    let is_too_deep = matches!(&body, AnswerBody::Txn { responses, .. } if nesting(responses) > NESTING_MAX);
+    (!is_too_deep).then(|| (header.map(|header| header.0), body))
+}
+
 fn election_answer(request: &ElectionRequest, message: Bytes) -> Option<(Option<PbResponseHeader>, ElectionAnswer)> {
     Some(match request {
         ElectionRequest::Campaign { .. } => {
@@ -261,7 +254,7 @@ fn election_answer(request: &ElectionRequest, message: Bytes) -> Option<(Option<
         }
         ElectionRequest::Leader { .. } => {
             let PbLeaderResponse { header, kv } = decode(message)?;
-            (header, ElectionAnswer::Leader(key_values(kv.as_slice()).pop()?))
+            (header, ElectionAnswer::Leader(decode::key_value_of(kv?)))
         }
         // Both have only a header.
         ElectionRequest::Proclaim { .. } | ElectionRequest::Resign { .. } => {
@@ -288,21 +281,6 @@ pub(crate) fn join(before: Answer, mut chunk: Answer) -> Answer {
     chunk
 }
 
-pub(crate) enum WatchRequest {
-    Create(NewWatch),
-    Cancel { id: i64 },
-    Progress,
-}
-
-pub(crate) struct NewWatch {
-    /// With 0, etcd chooses one.
-    pub(crate) id: i64,
-    pub(crate) key: Blob,
-    pub(crate) range_end: Blob,
-    pub(crate) start_revision: Revision,
-    pub(crate) options: WatchOptions,
-}
-
 pub(crate) fn watch_request(message: Bytes) -> Option<WatchRequest> {
     Some(match decode::<proto::WatchRequest>(message)?.request? {
         WatchRequestUnion::Create(create) => WatchRequest::Create(new_watch(create)),
@@ -322,24 +300,4 @@ fn new_watch(create: proto::WatchCreateRequest) -> NewWatch {
     // etcd replaces the empty key in the same way, before it looks at anything else in the request.
     let key = if create.key.is_empty() { [0].into() } else { create.key.into() };
     NewWatch { id: create.watch_id, key, range_end: create.range_end.into(), start_revision: create.start_revision, options }
-}
-
-pub(crate) struct WatchResponse {
-    pub(crate) id: i64,
-    pub(crate) revision: Revision,
-    /// Whether it answers a request for a new watch, which was created or rejected.
-    pub(crate) is_confirmation: bool,
-    pub(crate) is_fragment: bool,
-    pub(crate) body: WatchBody,
-}
-
-pub(crate) fn watch_response(message: Bytes) -> Option<WatchResponse> {
-    let response: PbWatchResponse = decode(message)?;
-    Some(WatchResponse {
-        id: response.watch_id,
-        revision: response.header.unwrap_or_default().revision,
-        is_confirmation: response.created,
-        is_fragment: response.fragment,
-        body: watch_body(&etcd_client::WatchResponse(response)).ok()?,
-    })
 }

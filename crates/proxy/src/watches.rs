@@ -18,9 +18,11 @@ use ticketcd_history::watch::{
     ProgressRequested, StreamProgress, WatchBatch, WatchBody, WatchClosed, WatchEnd, WatchEvent, WatchOpened, WatchRole,
 };
 use ticketcd_history::{Nanos, Revision};
+use ticketcd_wire::decode;
+use ticketcd_wire::watch::{NewWatch, WatchRequest, WatchResponse};
 
 use crate::journal::Journal;
-use crate::messages::{self, NewWatch, WatchRequest, WatchResponse};
+use crate::messages;
 
 /// The id of a progress notification for all watches of a stream. etcd also accepts it as the id of a watch.
 const ALL: i64 = -1;
@@ -83,7 +85,8 @@ impl Watches {
 
     /// None if the message cannot be read, or confirms a watch that was not requested.
     pub(crate) fn response(&mut self, message: Bytes, journal: &mut Journal) -> Option<()> {
-        let WatchResponse { id, revision, is_confirmation, is_fragment, body } = messages::watch_response(message)?;
+        let WatchResponse { header, id, is_confirmation, is_fragment, body } = decode::watch(&message).ok()?;
+        let revision = header.map_or(0, |header| header.revision());
         if is_confirmation {
             return self.confirm(id, revision, body, journal);
         }

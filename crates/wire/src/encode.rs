@@ -1,4 +1,4 @@
-//! The requests of etcd's KV service as protobuf (`rpc.proto`), written directly from the types of the history.
+//! The requests of etcd's KV and Watch services as protobuf (`rpc.proto`), written directly from the types of the history.
 //!
 //! The generated types own their bytes: filling them would copy every key and value of a purchase into an allocation of its own.
 
@@ -6,17 +6,12 @@ use bytes::Bytes;
 use ticketcd_history::Blob;
 use ticketcd_history::request::{Delete, Guard, GuardTarget, Put, Range, Relation, SortOrder, SortTarget, Txn, TxnOp};
 
+use crate::protobuf::{Encode, Fields};
 use crate::transport::MESSAGE_PREFIX_BYTES;
+use crate::watch::{NewWatch, WatchRequest};
 
 /// Room for a purchase.
 const USUAL_BYTES: usize = 1024;
-
-const VARINT: u64 = 0;
-const LENGTH_DELIMITED: u64 = 2;
-
-pub(super) trait Encode {
-    fn encode(&self, fields: &mut Fields);
-}
 
 /// A request as an uncompressed gRPC message.
 pub(super) fn message(request: &impl Encode) -> Bytes {
@@ -28,53 +23,6 @@ pub(super) fn message(request: &impl Encode) -> Bytes {
     let length = u32::try_from(message.len() - MESSAGE_PREFIX_BYTES).unwrap_or(u32::MAX);
     message[1..MESSAGE_PREFIX_BYTES].copy_from_slice(&length.to_be_bytes());
     message.into()
-}
-
-/// The fields of a message. A default value is left out, except in a `oneof`.
-pub(super) struct Fields(Vec<u8>);
-
-impl Fields {
-    fn varint(&mut self, mut value: u64) {
-        while value >= 0x80 {
-            self.0.push(value as u8 | 0x80);
-            value >>= 7;
-        }
-        self.0.push(value as u8);
-    }
-
-    fn number(&mut self, tag: u64, value: impl Into<i64>) {
-        match value.into() {
-            0 => {}
-            value => self.oneof_number(tag, value),
-        }
-    }
-
-    fn oneof_number(&mut self, tag: u64, value: i64) {
-        self.varint(tag << 3 | VARINT);
-        self.varint(value.cast_unsigned());
-    }
-
-    fn bytes(&mut self, tag: u64, value: &Blob) {
-        if !value.is_empty() {
-            self.oneof_bytes(tag, value);
-        }
-    }
-
-    fn oneof_bytes(&mut self, tag: u64, value: &Blob) {
-        self.varint(tag << 3 | LENGTH_DELIMITED);
-        self.varint(value.len() as u64);
-        self.0.extend_from_slice(value.as_bytes());
-    }
-
-    fn message(&mut self, tag: u64, message: &impl Encode) {
-        self.varint(tag << 3 | LENGTH_DELIMITED);
-        let start = self.0.len();
-        message.encode(self);
-        // The length is known only now, and belongs in front.
-        let length = self.0.len() - start;
-        self.varint(length as u64);
-        self.0[start..].rotate_left(length);
-    }
 }
 
 impl Encode for Range {
@@ -176,12 +124,48 @@ impl Encode for Guard {
     }
 }
 
+impl Encode for WatchRequest {
+    fn encode(&self, fields: &mut Fields) {
+        match self {
+            Self::Create(watch) => fields.message(1, watch),
+            Self::Cancel { id } => fields.message(2, &WatchId(*id)),
+            Self::Progress => fields.oneof_bytes(3, &Blob::default()),
+        }
+    }
+}
+
+/// The request that cancels a watch.
+struct WatchId(i64);
+
+impl Encode for WatchId {
+    fn encode(&self, fields: &mut Fields) {
+        fields.number(1, self.0);
+    }
+}
+
+impl Encode for NewWatch {
+    fn encode(&self, fields: &mut Fields) {
+        let no_put = self.options.no_put.then_some(0);
+        let no_delete = self.options.no_delete.then_some(1);
+        let packed_filters: Vec<u8> = no_put.into_iter().chain(no_delete).collect();
+        fields.bytes(1, &self.key);
+        fields.bytes(2, &self.range_end);
+        fields.number(3, self.start_revision);
+        fields.number(4, self.options.progress);
+        fields.bytes(5, &packed_filters.into());
+        fields.number(6, self.options.previous);
+        fields.number(7, self.id);
+        fields.number(8, self.options.fragment);
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use etcd_client::proto::PbTxnRequest;
-    use etcd_client::{self as library, Compare, CompareOp, DeleteOptions, GetOptions, PutOptions};
+    use etcd_client::proto::{PbTxnRequest, PbWatchRequest};
+    use etcd_client::{self as library, Compare, CompareOp, DeleteOptions, GetOptions, PutOptions, WatchFilterType};
     use prost::Message as _;
     use ticketcd_history::request::{RevisionFilter, Sort};
+    use ticketcd_history::watch::WatchOptions;
 
     use super::*;
 
@@ -233,6 +217,21 @@ mod tests {
             (sorted(SortTarget::ModRevision, SortOrder::None), options().with_sort(library::SortTarget::Mod, library::SortOrder::None)),
         ] {
             assert_same_operation(TxnOp::Range(Range { key: "a".into(), ..ours }), library::TxnOp::get("a", Some(theirs)));
+        }
+    }
+
+    #[test]
+    fn watches_are_encoded_as_by_etcd_client() {
+        let plain = WatchOptions::default;
+        let theirs = || library::WatchOptions::new().with_key("a").with_range("b").with_start_revision(3).with_watch_id(7);
+        for (options, theirs) in [
+            (WatchOptions { previous: true, no_put: true, ..plain() }, theirs().with_prev_key().with_filters([WatchFilterType::NoPut])),
+            (WatchOptions { progress: true, ..plain() }, theirs().with_progress_notify()),
+            (WatchOptions { fragment: true, ..plain() }, theirs().with_fragment()),
+            (WatchOptions { no_delete: true, ..plain() }, theirs().with_filters([WatchFilterType::NoDelete])),
+        ] {
+            let ours = WatchRequest::Create(NewWatch { id: 7, key: "a".into(), range_end: "b".into(), start_revision: 3, options });
+            assert_eq!(message(&ours)[MESSAGE_PREFIX_BYTES..], PbWatchRequest::from(theirs).encode_to_vec());
         }
     }
 

@@ -1,88 +1,65 @@
 //! The requests of a load on their way to etcd and back.
 //!
-//! Reads and writes of keys bypass `etcd-client` and `tonic`, whose layers cost more CPU time than deciding a purchase does. This package is
-//! optimised in every build. Its futures are boxed: those of an `async fn` would be compiled by the caller.
+//! Reads, writes and watches of keys bypass `etcd-client` and `tonic`, whose layers cost more CPU time than deciding a purchase does. This
+//! package is optimised in every build. Its futures are boxed: those of an `async fn` would be compiled by the caller.
 
+pub mod decode;
 mod encode;
-pub mod messages;
+mod protobuf;
 pub mod transport;
+pub mod watch;
 
 use std::pin::Pin;
 
-use etcd_client::proto::{PbDeleteResponse, PbPutResponse, PbRangeResponse, PbRangeStreamResponse, PbResponseHeader, PbTxnResponse};
-use etcd_client::{Client, ResponseHeader, WatchOptions, WatchStream};
+use bytes::Bytes;
 use ticketcd_history::request::{AnswerBody, Delete, Put, Range, RangeAnswer, Txn};
 
-use crate::messages::Malformed;
-use crate::transport::{RESPONSE_BYTES_MAX, Transport};
+use crate::decode::{Decoded, Reply};
+use crate::transport::Transport;
 
 type Pending<'call, T> = Pin<Box<dyn Future<Output = Result<T, etcd_client::Error>> + Send + 'call>>;
 
-/// A response whose header is not checked yet.
-pub struct Reply {
-    pub header: Option<ResponseHeader>,
-    pub body: Result<AnswerBody, Malformed>,
+pub fn range<'call>(transport: &'call Transport, range: &Range) -> Pending<'call, Decoded<Reply>> {
+    unary(transport, "/etcdserverpb.KV/Range", encode::message(range), decode::range)
 }
 
-impl Reply {
-    fn new(header: Option<PbResponseHeader>, body: AnswerBody) -> Self {
-        Self { header: header.map(ResponseHeader), body: Ok(body) }
-    }
+pub fn put<'call>(transport: &'call Transport, put: &Put) -> Pending<'call, Decoded<Reply>> {
+    unary(transport, "/etcdserverpb.KV/Put", encode::message(put), decode::put)
 }
 
-pub fn range<'call>(transport: &'call Transport, range: &'call Range) -> Pending<'call, Reply> {
-    Box::pin(async {
-        let response: PbRangeResponse = transport.call("/etcdserverpb.KV/Range", encode::message(range)).await?.decode_next()?;
-        Ok(Reply::new(response.header, AnswerBody::Range(messages::range_answer(&response))))
-    })
+pub fn delete<'call>(transport: &'call Transport, delete: &Delete) -> Pending<'call, Decoded<Reply>> {
+    unary(transport, "/etcdserverpb.KV/DeleteRange", encode::message(delete), decode::delete)
+}
+
+pub fn txn<'call>(transport: &'call Transport, txn: &Txn) -> Pending<'call, Decoded<Reply>> {
+    unary(transport, "/etcdserverpb.KV/Txn", encode::message(txn), decode::txn)
+}
+
+fn unary<'call>(
+    transport: &'call Transport,
+    method: &'static str,
+    request: Bytes,
+    decode: fn(&[u8]) -> Decoded<Reply>,
+) -> Pending<'call, Decoded<Reply>> {
+    Box::pin(async move { Ok(decode(&transport.call(method, request).await?.take()?)) })
 }
 
 /// Reads a range in chunks, and merges them as etcd's own client does: only the last one has a header, `more` and `count`.
-pub fn range_stream<'call>(transport: &'call Transport, range: &'call Range) -> Pending<'call, Reply> {
+pub fn range_stream<'call>(transport: &'call Transport, range: &'call Range) -> Pending<'call, Decoded<Reply>> {
     Box::pin(async {
         let mut chunks = transport.call("/etcdserverpb.KV/RangeStream", encode::message(range)).await?;
         let mut header = None;
         let mut whole = RangeAnswer::default();
         while !chunks.is_empty() {
-            let chunk = chunks.decode_next::<PbRangeStreamResponse>()?.range_response.unwrap_or_default();
-            header = chunk.header.or(header);
-            let RangeAnswer { kvs, more, count } = messages::range_answer(&chunk);
+            let chunk = decode::range_chunk(&chunks.take()?);
+            let Ok(Reply { header: of_chunk, body: AnswerBody::Range(RangeAnswer { kvs, more, count }) }) = chunk else { return Ok(chunk) };
+            header = of_chunk.or(header);
             whole.kvs.extend(kvs);
             whole.more |= more;
             if count != 0 {
                 whole.count = count;
             }
         }
-        Ok(Reply::new(header, AnswerBody::Range(whole)))
+        Ok(Ok(Reply { header, body: AnswerBody::Range(whole) }))
     })
-}
-
-pub fn put<'call>(transport: &'call Transport, put: &'call Put) -> Pending<'call, Reply> {
-    Box::pin(async {
-        let response: PbPutResponse = transport.call("/etcdserverpb.KV/Put", encode::message(put)).await?.decode_next()?;
-        Ok(Reply::new(response.header, AnswerBody::Put { prev_kv: messages::previous(&response) }))
-    })
-}
-
-pub fn delete<'call>(transport: &'call Transport, delete: &'call Delete) -> Pending<'call, Reply> {
-    Box::pin(async {
-        let response: PbDeleteResponse = transport.call("/etcdserverpb.KV/DeleteRange", encode::message(delete)).await?.decode_next()?;
-        Ok(Reply::new(
-            response.header,
-            AnswerBody::Delete { deleted: response.deleted, prev_kvs: messages::key_values(&response.prev_kvs) },
-        ))
-    })
-}
-
-pub fn txn<'call>(transport: &'call Transport, txn: &'call Txn) -> Pending<'call, Reply> {
-    Box::pin(async {
-        let response: PbTxnResponse = transport.call("/etcdserverpb.KV/Txn", encode::message(txn)).await?.decode_next()?;
-        Ok(Reply { header: response.header.map(ResponseHeader), body: messages::txn_answer(&response) })
-    })
-}
-
-/// Opens a stream with its first watch.
-pub fn watch<'call>(client: &Client, key: &'call [u8], options: WatchOptions) -> Pending<'call, WatchStream> {
-    let mut watches = client.watch_client().max_decoding_message_size(RESPONSE_BYTES_MAX);
-    Box::pin(async move { watches.watch(key, Some(options)).await })
 }

@@ -15,8 +15,8 @@ use ticketcd_history::code::Code;
 use ticketcd_history::event::{MemberStatus, MemberVersions};
 use ticketcd_history::maintenance::{MaintenanceAnswer, MaintenanceRequest};
 use ticketcd_history::request::{Answer, AnswerBody, Range, RangeAnswer, Request};
-use ticketcd_wire::messages::{Malformed, WithIf as _};
-use ticketcd_wire::{self as wire, Reply};
+use ticketcd_wire as wire;
+use ticketcd_wire::decode::{Decoded, Malformed, Reply};
 use tokio::time::{Instant, timeout_at};
 
 use super::channel::{Boxed, Channel, Sent};
@@ -172,7 +172,7 @@ impl Client {
         self.remote.ask(timeout, async { self.channel().send(|channel| call(&channel.etcd)).await.result }).await
     }
 
-    async fn ask_range(&self, range: &Range, timeout: Duration) -> Result<Reply, ClientError> {
+    async fn ask_range(&self, range: &Range, timeout: Duration) -> Result<Decoded<Reply>, ClientError> {
         self.remote.ask(timeout, async { self.channel().send(|channel| wire::range(&channel.transport, range)).await.result }).await
     }
 
@@ -426,8 +426,9 @@ impl Client {
         self.remote.cluster.load(Ordering::Relaxed)
     }
 
-    fn checked(&self, reply: Reply) -> Result<Answer, Malformed> {
-        self.answer(reply.header.as_ref(), reply.body?)
+    fn checked(&self, reply: Decoded<Reply>) -> Result<Answer, Malformed> {
+        let Reply { header, body } = reply?;
+        self.answer(header.as_ref(), body)
     }
 
     fn answer(&self, header: Option<&ResponseHeader>, body: AnswerBody) -> Result<Answer, Malformed> {
@@ -454,6 +455,15 @@ impl Client {
         ClientError::Call { endpoint: self.endpoint().clone(), code: Malformed::CODE.to_owned(), message: error.to_string() }
     }
 }
+
+/// The options of `etcd-client` have a method without an argument for each flag.
+trait WithIf: Sized {
+    fn with_if(self, is_set: bool, with_flag: fn(Self) -> Self) -> Self {
+        if is_set { with_flag(self) } else { self }
+    }
+}
+
+impl<Options> WithIf for Options {}
 
 /// A malformed response leaves open whether the request was applied.
 fn outcome_of(answer: Result<Answer, Malformed>) -> CallOutcome {

@@ -243,7 +243,7 @@ impl Worker {
                 message = watch.message() => message?,
                 () = &mut silence, if self.answers_progress => return Err(WatchEnd::Silent),
                 _ = ticks.tick() => {
-                    watch.request_progress().await?;
+                    watch.request_progress();
                     continue;
                 }
             };

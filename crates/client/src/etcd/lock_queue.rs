@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use ticketcd_history::Blob;
 use ticketcd_history::request::{AnswerBody, Range, Sort, SortOrder, SortTarget, prefix_end};
-use ticketcd_wire::{self as wire, Reply};
+use ticketcd_wire as wire;
+use ticketcd_wire::decode::Reply;
 
 use super::channel::Channel;
 
@@ -24,7 +25,7 @@ pub(super) async fn await_turn(channel: &Channel, name: &Blob, lease: i64) {
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let read = channel.send(|channel| wire::range(&channel.transport, &head)).await.result;
-        let Ok(Reply { body: Ok(AnswerBody::Range(queue)), .. }) = read else { return };
+        let Ok(Ok(Reply { body: AnswerBody::Range(queue), .. })) = read else { return };
         if queue.kvs.first().is_none_or(|first| first.lease == lease) {
             return;
         }

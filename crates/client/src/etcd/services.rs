@@ -2,7 +2,6 @@
 
 use etcd_client::{
     AlarmOptions, AlarmType, Client, Error, PermissionType, ProclaimOptions, ResignOptions, ResponseHeader, RoleRevokePermissionOptions,
-    WatchOptions,
 };
 use ticketcd_history::Blob;
 use ticketcd_history::auth::{Access, AuthAnswer, AuthRequest};
@@ -10,7 +9,9 @@ use ticketcd_history::election::{ElectionAnswer, ElectionRequest, LeaderKey};
 use ticketcd_history::error_table::etcd_texts;
 use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceAnswer, MaintenanceRequest};
 use ticketcd_history::request::{AnswerBody, Request};
-use ticketcd_wire::messages::key_values;
+use ticketcd_history::watch::WatchBody;
+use ticketcd_wire::decode::key_value_of;
+use ticketcd_wire::watch::{NewWatch, WatchStream};
 use tonic::Status;
 
 use super::channel::Channel;
@@ -29,7 +30,7 @@ pub(super) async fn send(channel: &Channel, request: &Request, password: &str) -
             let mut response = etcd.maintenance_client().hash().await?;
             Ok(Some((response.take_header(), AnswerBody::Maintenance(MaintenanceAnswer::Hash { hash: response.hash() }))))
         }
-        Request::TrialWatch { key, range_end } => trial_watch(etcd, key, range_end).await.map(Some),
+        Request::TrialWatch { key, range_end } => trial_watch(channel, key, range_end).await.map(Some),
         _ => Ok(None),
     }
 }
@@ -90,7 +91,7 @@ async fn election(etcd: &Client, request: &ElectionRequest) -> Result<Response, 
         }
         ElectionRequest::Leader { name } => {
             let mut response = elections.leader(name.as_bytes()).await?;
-            let oldest = key_values(response.0.kv.as_slice()).pop().unwrap_or_default();
+            let oldest = response.0.kv.take().map(key_value_of).unwrap_or_default();
             (response.take_header(), ElectionAnswer::Leader(oldest))
         }
         ElectionRequest::Resign { leader } => {
@@ -132,12 +133,11 @@ async fn alarm(etcd: &Client, request: &AlarmRequest) -> Result<Response, Error>
 }
 
 /// A member rejects a watch within the stream, with a gRPC error as Go prints it. That becomes the error of the call.
-async fn trial_watch(etcd: &Client, key: &Blob, range_end: &Blob) -> Result<Response, Error> {
-    let mut stream = ticketcd_wire::watch(etcd, key.as_bytes(), WatchOptions::new().with_range(range_end.as_bytes())).await?;
-    let mut response = stream.message().await?.ok_or_else(|| Status::unavailable("the stream ended without a response"))?;
-    if !response.canceled() {
-        return Ok((response.take_header(), AnswerBody::WatchCreated));
-    }
-    let reason = response.cancel_reason();
-    Err(Status::unknown(etcd_texts().find(|text| reason.ends_with(text)).unwrap_or(reason)).into())
+async fn trial_watch(channel: &Channel, key: &Blob, range_end: &Blob) -> Result<Response, Error> {
+    let watch = NewWatch { key: key.clone(), range_end: range_end.clone(), ..NewWatch::default() };
+    let mut stream = WatchStream::open(&channel.transport, watch).await?;
+    let response = stream.responses.receive().await?.ok_or_else(|| Status::unavailable("the stream ended without a response"))?;
+    let response = response.map_err(|malformed| Status::internal(malformed.to_string()))?;
+    let WatchBody::Cancelled { reason, .. } = response.body else { return Ok((response.header, AnswerBody::WatchCreated)) };
+    Err(Status::unknown(etcd_texts().find(|text| reason.ends_with(text)).unwrap_or(&reason)).into())
 }

@@ -3,14 +3,15 @@
 use std::fmt::Display;
 use std::sync::Arc;
 
-use etcd_client::{WatchOptions, WatchResponse, WatchStream};
-use ticketcd_history::watch::{WatchBody, WatchEnd};
+use ticketcd_history::watch::{WatchBody, WatchEnd, WatchOptions};
 use ticketcd_history::{Blob, Revision};
-use ticketcd_wire::messages::{Malformed, WithIf as _, watch_body};
+use ticketcd_wire::decode::{Decoded, Malformed};
+use ticketcd_wire::watch::{NewWatch, WatchRequest, WatchResponse, WatchStream};
 
+use super::channel::Channel;
 use super::client::Client;
 use super::client_error::ClientError;
-use super::connection::{self, Remote};
+use super::connection::Remote;
 use super::errors::states_unsupported;
 
 /// The id that a watch is requested with, to see what becomes of it.
@@ -39,13 +40,14 @@ impl Watch {
 
     /// The same, with the previous value of each event if `previous` is set.
     pub(super) async fn open_with(client: &Client, range: &WatchRange, previous: bool) -> Result<Self, ClientError> {
-        let options = WatchOptions::new().with_range(range.range_end.as_bytes()).with_start_revision(range.start_revision);
-        open_stream(client, &range.key, options.with_if(previous, WatchOptions::with_prev_key)).await.map(Self)
+        let WatchRange { key, range_end, start_revision } = range.clone();
+        let options = WatchOptions { previous, ..WatchOptions::default() };
+        open_stream(client, NewWatch { id: 0, key, range_end, start_revision, options }).await.map(Self)
     }
 
     /// Asks for a bookmark, which comes as a message. A member that has not caught up may not answer.
-    pub async fn request_progress(&mut self) -> Result<(), WatchEnd> {
-        self.0.request_progress().await.map_err(failed)
+    pub fn request_progress(&mut self) {
+        self.0.requests.send(&WatchRequest::Progress);
     }
 
     /// The next message: the revision in its header, and its content. Cancel safe.
@@ -53,46 +55,52 @@ impl Watch {
     /// # Errors
     /// When the stream is broken or has ended.
     pub async fn message(&mut self) -> Result<(Revision, WatchBody), WatchEnd> {
-        contents(&self.0.message().await.map_err(failed)?.ok_or(WatchEnd::EndedByMember)?)
+        contents(response_or_end(self.0.responses.receive().await)?)
     }
 }
 
 /// Opens a stream with its first watch, on a connection of its own.
-pub(super) async fn open_stream(client: &Client, key: &Blob, options: WatchOptions) -> Result<WatchStream, ClientError> {
-    open_stream_to(&Remote::new(client.endpoint(), client.security()), key, options).await
+async fn open_stream(client: &Client, first: NewWatch) -> Result<WatchStream, ClientError> {
+    open_stream_to(&Remote::new(client.endpoint(), client.security()), first).await
 }
 
-pub(super) async fn open_stream_to(remote: &Arc<Remote>, key: &Blob, options: WatchOptions) -> Result<WatchStream, ClientError> {
-    let connection = connection::open(remote).await?;
-    ticketcd_wire::watch(&connection, key.as_bytes(), options).await.map_err(|error| ClientError::from_etcd(&remote.endpoint, &error))
+pub(super) async fn open_stream_to(remote: &Arc<Remote>, first: NewWatch) -> Result<WatchStream, ClientError> {
+    let channel = Channel::open(remote).await?;
+    WatchStream::open(&channel.transport, first).await.map_err(|error| ClientError::from_etcd(&remote.endpoint, &error))
 }
 
 /// Whether who answers uses the id that a watch is requested with. A member does, and etcd's `grpc-proxy` does not. `None` when the
 /// watch is refused or not answered. It may take for ever: the caller sets the bound.
 pub async fn uses_requested_watch_id(client: &Client, key: &str) -> Option<bool> {
-    let response = request_id(client, &key.into()).await?;
-    (response.created() && !response.canceled()).then(|| response.watch_id() == TRIAL_ID)
+    let response = request_id(client, key.into()).await?;
+    (response.body == WatchBody::Created).then_some(response.id == TRIAL_ID)
 }
 
 /// Whether who answers states that it does not support watch ids of the client. It may take for ever: the caller sets the bound.
 pub(super) async fn refuses_requested_watch_id(client: &Client, key: &Blob) -> bool {
-    request_id(client, key).await.is_some_and(|response| response.canceled() && states_unsupported(response.cancel_reason()))
+    let body = request_id(client, key.clone()).await.map(|response| response.body);
+    matches!(body, Some(WatchBody::Cancelled { reason, .. }) if states_unsupported(&reason))
 }
 
 /// The first response to a watch that is requested with an id.
-async fn request_id(client: &Client, key: &Blob) -> Option<WatchResponse> {
-    open_stream(client, key, WatchOptions::new().with_watch_id(TRIAL_ID)).await.ok()?.message().await.ok()?
+async fn request_id(client: &Client, key: Blob) -> Option<WatchResponse> {
+    let mut stream = open_stream(client, NewWatch { id: TRIAL_ID, key, ..NewWatch::default() }).await.ok()?;
+    response_or_end(stream.responses.receive().await).ok()
 }
 
 pub(super) fn failed(error: impl Display) -> WatchEnd {
     WatchEnd::Failed { error: error.to_string() }
 }
 
+pub(super) fn response_or_end(received: Result<Option<Decoded<WatchResponse>>, etcd_client::Error>) -> Result<WatchResponse, WatchEnd> {
+    received.map_err(failed)?.ok_or(WatchEnd::EndedByMember)?.map_err(failed)
+}
+
 /// The revision in the header of a response, and its content.
 ///
 /// # Errors
 /// When it is not a response of etcd.
-pub(super) fn contents(response: &WatchResponse) -> Result<(Revision, WatchBody), WatchEnd> {
-    let header = response.header().ok_or(Malformed::NO_HEADER).map_err(failed)?;
-    Ok((header.revision(), watch_body(response).map_err(failed)?))
+pub(super) fn contents(response: WatchResponse) -> Result<(Revision, WatchBody), WatchEnd> {
+    let header = response.header.ok_or(Malformed::NO_HEADER).map_err(failed)?;
+    Ok((header.revision(), response.body))
 }

@@ -84,16 +84,16 @@ impl Connection {
 
     /// Opens a stream, has `write` send the messages of the request, and waits for the headers of the response. Dropping the future or the
     /// response cancels the call.
-    pub(super) async fn send(
+    pub(super) async fn send<Written>(
         mut self,
         head: Request<()>,
-        write: impl FnOnce(SendStream<Bytes>),
-    ) -> Result<Response<ResponseBody>, TransportError> {
+        write: impl FnOnce(SendStream<Bytes>) -> Written,
+    ) -> Result<(Response<ResponseBody>, Written), TransportError> {
         let call = self.activity.begin_call();
         let (response, stream) = self.requests.send_request(head, false).map_err(|_| TransportError::NotSent)?;
-        write(stream);
+        let written = write(stream);
         match response.await {
-            Ok(response) => Ok(response.map(|stream| ResponseBody::new(stream, call))),
+            Ok(response) => Ok((response.map(|stream| ResponseBody::new(stream, call)), written)),
             Err(error) if is_declined(&error) => Err(TransportError::Declined),
             Err(error) => Err(call.failure(error)),
         }

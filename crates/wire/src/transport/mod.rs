@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_client::Channel;
+use h2::SendStream;
 use http::header::{CONTENT_TYPE, HeaderName, HeaderValue, TE, USER_AGENT};
 use http::uri::PathAndQuery;
 use http::{Method, Request, Response, Uri};
@@ -28,8 +29,7 @@ use tower::{BoxError, service_fn};
 use self::connection::Connection;
 pub use self::connection::STREAM_WINDOW_BYTES;
 pub use self::keep_alive::KeepAlive;
-use self::response::Messages;
-pub(crate) use self::response::{MESSAGE_PREFIX_BYTES, RESPONSE_BYTES_MAX};
+pub(crate) use self::response::{MESSAGE_PREFIX_BYTES, Messages};
 
 const AGENT: HeaderValue = HeaderValue::from_static(concat!("ticketcd/", env!("CARGO_PKG_VERSION")));
 const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
@@ -116,18 +116,33 @@ impl Transport {
         *self.token.lock().unwrap_or_else(PoisonError::into_inner) = Some(token);
     }
 
-    /// Calls a method that takes one message.
+    /// Calls a method that takes one message, and waits for the whole response.
     pub(crate) async fn call(&self, method: &'static str, message: Bytes) -> Result<Messages, Status> {
         let connection = self.connection().await?;
+        // An error in sending reaches the caller with the response.
+        let (response, ()) = connection.send(self.head(method)?, |mut stream| drop(stream.send_data(message, true))).await?;
+        Messages::of(response)?.receive_all().await
+    }
+
+    /// Calls a method that streams in both directions, and waits for the headers of the response.
+    pub(crate) async fn stream(&self, method: &'static str, first: Bytes) -> Result<(SendStream<Bytes>, Messages), Status> {
+        let connection = self.connection().await?;
+        let begin = |mut stream: SendStream<Bytes>| {
+            let _ = stream.send_data(first, false);
+            stream
+        };
+        let (response, requests) = connection.send(self.head(method)?, begin).await?;
+        Ok((requests, Messages::of(response)?))
+    }
+
+    fn head(&self, method: &'static str) -> Result<Request<()>, Status> {
         let mut head = Request::new(());
         *head.method_mut() = Method::POST;
         *head.uri_mut() = PathAndQuery::from_static(method).into();
         head.headers_mut().insert(TE, TRAILERS);
         head.headers_mut().insert(CONTENT_TYPE, GRPC);
         self.address(&mut head)?;
-        // An error in sending reaches the caller with the response.
-        let response = connection.send(head, |mut stream| drop(stream.send_data(message, true))).await?;
-        Messages::receive(response).await
+        Ok(head)
     }
 
     async fn forward(self: Arc<Self>, request: Request<Body>) -> Result<Response<Body>, BoxError> {
@@ -135,7 +150,7 @@ impl Transport {
         let (head, messages) = request.into_parts();
         let mut head = Request::from_parts(head, ());
         self.address(&mut head)?;
-        let response = connection.send(head, |stream| body::send(messages, stream)).await.map_err(Status::from)?;
+        let (response, ()) = connection.send(head, |stream| body::send(messages, stream)).await.map_err(Status::from)?;
         Ok(response.map(Body::new))
     }
 

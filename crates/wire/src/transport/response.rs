@@ -1,7 +1,8 @@
-//! A whole gRPC response: its status and its messages.
+//! A gRPC response: its messages and its status.
 
 use std::future::poll_fn;
 use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use http::{HeaderMap, Response, StatusCode};
@@ -14,62 +15,86 @@ use super::body::ResponseBody;
 pub(crate) const MESSAGE_PREFIX_BYTES: usize = 5;
 
 /// A range, or a watch that catches up, can be far above gRPC's default of 4 MiB.
-pub(crate) const RESPONSE_BYTES_MAX: usize = 512 << 20;
+const RESPONSE_BYTES_MAX: usize = 512 << 20;
 
-/// The messages of a successful call that are not decoded yet.
-pub(crate) struct Messages(Bytes);
+/// The messages of a call that have not been taken yet.
+pub(crate) struct Messages {
+    received: Bytes,
+    /// None after the status OK.
+    body: Option<ResponseBody>,
+}
 
 impl Messages {
-    /// Reads a response to its end.
-    pub(super) async fn receive(response: Response<ResponseBody>) -> Result<Self, Status> {
-        let (head, mut body) = response.into_parts();
+    pub(super) fn of(response: Response<ResponseBody>) -> Result<Self, Status> {
+        let (head, body) = response.into_parts();
         // A response without a message may have its status in the headers.
         if let Some(status) = status_in(&head.headers) {
-            return status.map(|()| Self(Bytes::new()));
+            return status.map(|()| Self { received: Bytes::new(), body: None });
         }
         if head.status != StatusCode::OK {
             return Err(Status::new(code_of(head.status), format!("HTTP status {}, without a gRPC status", head.status)));
         }
-        let mut messages = Self(Bytes::new());
-        while let Some(frame) = poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await.transpose()? {
-            if let Some(status) = frame.trailers_ref().and_then(status_in) {
-                return status.map(|()| messages);
-            }
-            messages = messages.extended(frame.into_data().unwrap_or_default());
-            if messages.0.len().max(messages.announced_bytes()) > RESPONSE_BYTES_MAX {
-                return Err(Status::out_of_range(format!("the response is too large: the limit is {} MiB", RESPONSE_BYTES_MAX >> 20)));
-            }
-        }
-        Err(Status::internal("the response ended without a gRPC status"))
+        Ok(Self { received: Bytes::new(), body: Some(body) })
     }
 
-    /// Most responses have one frame, which is not copied.
-    fn extended(self, data: Bytes) -> Self {
+    /// Reads the response to its end.
+    pub(super) async fn receive_all(mut self) -> Result<Self, Status> {
+        while poll_fn(|context| self.poll_frame(context)).await? {}
+        Ok(self)
+    }
+
+    /// Reads no further than to the end of the next message. `None` after the last one.
+    pub(crate) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Bytes>, Status>> {
+        while self.received.len() < MESSAGE_PREFIX_BYTES + self.announced_bytes() && ready!(self.poll_frame(context))? {}
+        Poll::Ready(if self.is_empty() { Ok(None) } else { self.take().map(Some) })
+    }
+
+    /// Receives a frame. Returns whether there was one with data.
+    fn poll_frame(&mut self, context: &mut Context<'_>) -> Poll<Result<bool, Status>> {
+        let Some(body) = &mut self.body else { return Poll::Ready(Ok(false)) };
+        let Some(frame) = ready!(Pin::new(body).poll_frame(context)).transpose()? else {
+            return Poll::Ready(Err(Status::internal("the response ended without a gRPC status")));
+        };
+        if let Some(status) = frame.trailers_ref().and_then(status_in) {
+            self.body = None;
+            return Poll::Ready(status.map(|()| false));
+        }
+        self.extend(frame.into_data().unwrap_or_default());
+        if self.received.len().max(self.announced_bytes()) > RESPONSE_BYTES_MAX {
+            let limit = RESPONSE_BYTES_MAX >> 20;
+            return Poll::Ready(Err(Status::out_of_range(format!("the response is too large: the limit is {limit} MiB"))));
+        }
+        Poll::Ready(Ok(true))
+    }
+
+    /// Most messages have one frame, which is not copied.
+    fn extend(&mut self, data: Bytes) {
         if self.is_empty() {
-            return Self(data);
+            self.received = data;
+            return;
         }
         // From the third frame on the buffer is not shared, and grows in place.
-        let mut received = BytesMut::from(self.0);
+        let mut received = BytesMut::from(std::mem::take(&mut self.received));
         received.extend_from_slice(&data);
-        Self(received.freeze())
+        self.received = received.freeze();
     }
 
     /// The length in the prefix of the next message; 0 until that is complete.
     fn announced_bytes(&self) -> usize {
-        self.0.first_chunk::<MESSAGE_PREFIX_BYTES>().map_or(0, |&[_, length @ ..]| u32::from_be_bytes(length) as usize)
+        self.received.first_chunk::<MESSAGE_PREFIX_BYTES>().map_or(0, |&[_, length @ ..]| u32::from_be_bytes(length) as usize)
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.received.is_empty()
     }
 
-    pub(crate) fn decode_next<Message: prost::Message + Default>(&mut self) -> Result<Message, Status> {
-        let length = match (self.0.try_get_u8(), self.0.try_get_u32()) {
-            (Ok(0), Ok(length)) if length as usize <= self.0.len() => length as usize,
-            (Ok(1..), _) => return Err(Status::internal("the response is compressed, although the request did not allow that")),
-            _ => return Err(Status::internal("the response has no complete message")),
-        };
-        Message::decode(self.0.split_to(length)).map_err(|error| Status::internal(error.to_string()))
+    /// The next of the messages that were received.
+    pub(crate) fn take(&mut self) -> Result<Bytes, Status> {
+        match (self.received.try_get_u8(), self.received.try_get_u32()) {
+            (Ok(0), Ok(length)) if length as usize <= self.received.len() => Ok(self.received.split_to(length as usize)),
+            (Ok(1..), _) => Err(Status::internal("the response is compressed, although the request did not allow that")),
+            _ => Err(Status::internal("the response has no complete message")),
+        }
     }
 }
 

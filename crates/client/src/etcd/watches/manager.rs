@@ -8,11 +8,12 @@ use ticketcd_history::watch::{
     ProgressRequested, StreamProgress, WatchBatch, WatchBody, WatchClosed, WatchEnd, WatchOpened, WatchOptions, WatchRole,
 };
 use ticketcd_history::{MemberIndex, Nanos, Revision};
+use ticketcd_wire::watch::{self as wire, NewWatch};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::numbers::{ALL_WATCHES, Numbers};
-use super::stream::{Forwarder, StreamCommand, StreamEvent};
+use super::stream::{Forwarder, StreamEvent};
 use super::{Command, Delivery, Start, WatchRequest};
 use crate::etcd::client::Client;
 use crate::etcd::collector::CollectorProgress;
@@ -103,7 +104,8 @@ impl Stream {
     fn create_next(&mut self) {
         while let Some(opened) = self.numbers.next() {
             let id = self.numbers.requested_id(opened.subscription);
-            self.forwarder.send(StreamCommand::Create(opened, id));
+            let WatchOpened { key, range_end, start_revision, options, .. } = opened;
+            self.forwarder.send(wire::WatchRequest::Create(NewWatch { id, key, range_end, start_revision, options }));
         }
     }
 
@@ -131,7 +133,7 @@ impl Stream {
         let subscription = addressee?;
         if matches!(body, WatchBody::Created) && !self.watchers.contains_key(&subscription) {
             // It was closed before it had an id.
-            self.forwarder.send(StreamCommand::Cancel(id));
+            self.forwarder.send(wire::WatchRequest::Cancel { id });
         }
         self.watchers.get_mut(&subscription)?.note(id, revision, &body);
         let cancelled = if matches!(body, WatchBody::Cancelled { .. }) { self.watchers.remove(&subscription) } else { None };
@@ -150,7 +152,7 @@ impl Stream {
         let chosen: Vec<_> = self.watchers.extract_if(.., |_, watcher| is_chosen(watcher)).collect();
         for (subscription, watcher) in chosen {
             match watcher.id {
-                Some(id) => self.forwarder.send(StreamCommand::Cancel(id)),
+                Some(id) => self.forwarder.send(wire::WatchRequest::Cancel { id }),
                 None => self.numbers.withdraw(subscription),
             }
             let at = sink.now();
@@ -434,7 +436,7 @@ impl WatchManager {
                 stream.progress_requested = now;
                 stream.unanswered.push_back(now);
                 self.sink.record(Event::ProgressRequested(ProgressRequested { stream: stream.number, at: self.sink.now() })).await;
-                stream.forwarder.send(StreamCommand::Progress);
+                stream.forwarder.send(wire::WatchRequest::Progress);
             }
         }
     }

@@ -1,23 +1,21 @@
-//! One stream to one member, on a connection of its own. It forwards commands and responses, and knows no watch.
+//! One stream to one member, on a connection of its own. It forwards requests and responses, and knows no watch.
 
 use std::convert::Infallible;
 use std::future::poll_fn;
-use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use etcd_client::{WatchFilterType, WatchOptions, WatchRequestSender, WatchResponse, WatchResponseStream};
-use ticketcd_history::watch::{WatchBody, WatchEnd, WatchOpened};
+use ticketcd_history::watch::{WatchBody, WatchEnd};
 use ticketcd_history::{Nanos, Revision};
-use ticketcd_wire::messages::WithIf as _;
+use ticketcd_wire::watch::{WatchRequest, WatchRequests, WatchResponse, WatchResponses};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::etcd::client::Client;
 use crate::etcd::connection::Remote;
-use crate::etcd::watch::{contents, failed, open_stream_to};
+use crate::etcd::watch::{contents, failed, open_stream_to, response_or_end};
 use crate::record::Clock;
 
 /// Longest time for a stream to be set up.
@@ -25,15 +23,6 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
 /// A slow stream is read for the first of these times, and then not for the second. That is too short for it to count as silent.
 const SLOW_READING: Duration = Duration::from_millis(500);
 const SLOW_PAUSE: Duration = Duration::from_secs(2);
-
-pub(super) enum StreamCommand {
-    /// A watch, and the id that it is requested with.
-    Create(WatchOpened, i64),
-    /// The end of a watch.
-    Cancel(i64),
-    /// How far all watches of the stream are.
-    Progress,
-}
 
 pub(super) struct StreamEvent {
     pub(super) stream: u32,
@@ -46,7 +35,7 @@ pub(super) struct StreamEvent {
 
 /// The task of a stream. It forwards until the stream breaks or this is dropped.
 pub(super) struct Forwarder {
-    commands: mpsc::UnboundedSender<StreamCommand>,
+    requests: mpsc::UnboundedSender<WatchRequest>,
     reader: Arc<Reader>,
     _task: AbortOnDropHandle<()>,
 }
@@ -63,9 +52,9 @@ struct Reader {
 }
 
 impl Forwarder {
-    /// Starts the task. Its first command must create a watch.
+    /// Starts the task. Its first request must create a watch.
     pub(super) fn start(stream: u32, client: Client, is_slow: bool, events: mpsc::Sender<StreamEvent>, clock: Clock) -> Self {
-        let (commands, received) = mpsc::unbounded_channel();
+        let (requests, received) = mpsc::unbounded_channel();
         let reader =
             Arc::new(Reader { stream, is_slow, events, clock, unprocessed: AtomicU64::new(0), is_waiting: AtomicBool::new(false) });
         let of_task = Arc::clone(&reader);
@@ -73,12 +62,12 @@ impl Forwarder {
             let Err(end) = of_task.forward(&client, received).await;
             of_task.report(Err(end)).await;
         });
-        Self { commands, reader, _task: AbortOnDropHandle::new(task) }
+        Self { requests, reader, _task: AbortOnDropHandle::new(task) }
     }
 
-    pub(super) fn send(&self, command: StreamCommand) {
+    pub(super) fn send(&self, request: WatchRequest) {
         // A stream that has ended reports that itself.
-        let _ = self.commands.send(command);
+        let _ = self.requests.send(request);
     }
 
     pub(super) fn note_processed(&self) {
@@ -93,34 +82,34 @@ impl Forwarder {
 
 impl Reader {
     /// Opens the stream with its first watch, and forwards until it ends; the error is why.
-    async fn forward(&self, client: &Client, mut commands: mpsc::UnboundedReceiver<StreamCommand>) -> Result<Infallible, WatchEnd> {
-        let Some(StreamCommand::Create(first, id)) = commands.recv().await else { return Err(WatchEnd::NotOpened) };
+    async fn forward(&self, client: &Client, mut requests: mpsc::UnboundedReceiver<WatchRequest>) -> Result<Infallible, WatchEnd> {
+        let Some(WatchRequest::Create(first)) = requests.recv().await else { return Err(WatchEnd::NotOpened) };
         let remote = if self.is_slow { Remote::narrow } else { Remote::new };
         let remote = remote(client.endpoint(), client.security());
-        let opened = tokio::time::timeout(OPEN_TIMEOUT, open_stream_to(&remote, &first.key, create_options(&first, id))).await;
-        let (sender, responses) = opened.map_err(|_| WatchEnd::NotOpened)?.map_err(failed)?.split();
-        // Concurrently: a member that does not read must not block our reading.
+        let opened = tokio::time::timeout(OPEN_TIMEOUT, open_stream_to(&remote, first)).await;
+        let stream = opened.map_err(|_| WatchEnd::NotOpened)?.map_err(failed)?;
+        // Concurrently: a slow stream sends while it does not read.
         tokio::select! {
-            ended = send(sender, commands) => ended,
-            ended = self.receive(responses) => ended,
+            ended = send(stream.requests, requests) => ended,
+            ended = self.receive(stream.responses) => ended,
         }
     }
 
-    async fn receive(&self, mut responses: WatchResponseStream) -> Result<Infallible, WatchEnd> {
+    async fn receive(&self, mut responses: WatchResponses) -> Result<Infallible, WatchEnd> {
         let mut pause_at = Instant::now() + SLOW_READING;
         loop {
             let mut response = self.next(&mut responses).await?;
             // The fragments of a response follow each other directly.
-            while response.0.fragment {
+            while response.is_fragment {
                 let mut rest = self.next(&mut responses).await?;
-                if rest.watch_id() == response.watch_id() {
-                    rest.0.events.splice(0..0, response.0.events);
+                if rest.id == response.id {
+                    rest.prepend(response);
                 } else {
-                    self.pass_on(&response).await?;
+                    self.pass_on(response).await?;
                 }
                 response = rest;
             }
-            self.pass_on(&response).await?;
+            self.pass_on(response).await?;
             if self.is_slow && Instant::now() >= pause_at {
                 tokio::time::sleep(SLOW_PAUSE).await;
                 pause_at = Instant::now() + SLOW_READING;
@@ -128,20 +117,20 @@ impl Reader {
         }
     }
 
-    async fn next(&self, responses: &mut WatchResponseStream) -> Result<WatchResponse, WatchEnd> {
-        let mut message = pin!(responses.message());
+    async fn next(&self, responses: &mut WatchResponses) -> Result<WatchResponse, WatchEnd> {
         let arrived = poll_fn(|context| {
-            let polled = message.as_mut().poll(context);
+            let polled = responses.poll_next(context);
             self.is_waiting.store(polled.is_pending(), Ordering::Release);
             polled
         });
-        arrived.await.map_err(failed)?.ok_or(WatchEnd::EndedByMember)
+        response_or_end(arrived.await)
     }
 
-    async fn pass_on(&self, response: &WatchResponse) -> Result<(), WatchEnd> {
+    async fn pass_on(&self, response: WatchResponse) -> Result<(), WatchEnd> {
+        let id = response.id;
         let (revision, body) = contents(response)?;
         self.unprocessed.fetch_add(1, Ordering::AcqRel);
-        self.report(Ok((response.watch_id(), revision, body))).await;
+        self.report(Ok((id, revision, body))).await;
         Ok(())
     }
 
@@ -151,26 +140,8 @@ impl Reader {
     }
 }
 
-fn create_options(opened: &WatchOpened, id: i64) -> WatchOptions {
-    let no_put = opened.options.no_put.then_some(WatchFilterType::NoPut);
-    let no_delete = opened.options.no_delete.then_some(WatchFilterType::NoDelete);
-    WatchOptions::new()
-        .with_filters(Vec::from_iter(no_put.into_iter().chain(no_delete)))
-        .with_if(opened.options.fragment, WatchOptions::with_fragment)
-        .with_watch_id(id)
-        .with_range(opened.range_end.as_bytes())
-        .with_start_revision(opened.start_revision)
-        .with_if(opened.options.previous, WatchOptions::with_prev_key)
-        .with_if(opened.options.progress, WatchOptions::with_progress_notify)
-}
-
-async fn send(mut sender: WatchRequestSender, mut commands: mpsc::UnboundedReceiver<StreamCommand>) -> Result<Infallible, WatchEnd> {
+async fn send(mut stream: WatchRequests, mut requests: mpsc::UnboundedReceiver<WatchRequest>) -> Result<Infallible, WatchEnd> {
     loop {
-        let sent = match commands.recv().await.ok_or(WatchEnd::Closed)? {
-            StreamCommand::Create(opened, id) => sender.watch(opened.key.as_bytes(), Some(create_options(&opened, id))).await,
-            StreamCommand::Cancel(id) => sender.cancel(id).await,
-            StreamCommand::Progress => sender.request_progress().await,
-        };
-        sent.map_err(failed)?;
+        stream.send(&requests.recv().await.ok_or(WatchEnd::Closed)?);
     }
 }
