@@ -1,7 +1,7 @@
 //! An order at the checkout: what its buyer remembers of the stock, the requests that most strategies send, and when they try again.
 
 use std::collections::VecDeque;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -62,6 +62,8 @@ pub struct Checkout<'a> {
     is_current: bool,
     /// Whether the next read must show the stock as it is then.
     reads_latest: bool,
+    /// The round trips of its last two transactions; zero for one that was no conflict.
+    conflicts_took: [Duration; 2],
 }
 
 /// The answer to a guarded transaction.
@@ -76,7 +78,17 @@ pub enum Answered {
 impl<'a> Checkout<'a> {
     pub fn new(shop: &'a Shop, caller: &'a mut RecordingClient, cache: &'a mut StockCache, order: &'a Order) -> Self {
         let reads_latest = !caller.reads_may_be_stale();
-        Self { shop, caller, cache, order, attempts: 0, reads_parts: false, is_current: false, reads_latest }
+        Self {
+            shop,
+            caller,
+            cache,
+            order,
+            attempts: 0,
+            reads_parts: false,
+            is_current: false,
+            reads_latest,
+            conflicts_took: [Duration::ZERO; 2],
+        }
     }
 
     /// Reads the stock: one round trip.
@@ -107,11 +119,14 @@ impl<'a> Checkout<'a> {
     /// # Errors
     /// The refusal, once it is final; a conflict when no attempt is left.
     pub async fn decide<T>(&mut self, retries: RetryPolicy, mut work_out: impl FnMut(&mut Stock) -> Decision<T>) -> Decision<T> {
+        let has_paused = self.attempts < retries.attempts_max && self.wait_out_overload(retries).await;
         while self.attempts < retries.attempts_max {
             let mut stock = if let Some(stock) = self.cache.take(&self.order.event) { stock } else { self.read().await? };
             match work_out(&mut stock) {
                 Ok(write) => {
-                    retries.back_off(self.attempts, self.cache).await;
+                    if !has_paused {
+                        retries.back_off(self.attempts, self.cache).await;
+                    }
                     return Ok(write);
                 }
                 Err(outcome) if self.is_current => {
@@ -124,13 +139,25 @@ impl<'a> Checkout<'a> {
         Err(OrderOutcome::Conflict)
     }
 
+    /// Pauses if the last conflicts show an overload, and returns whether it did. The stock is forgotten then: it will have changed.
+    async fn wait_out_overload(&mut self, retries: RetryPolicy) -> bool {
+        let Some(limit) = retries.overload_pause(self.conflicts_took) else { return false };
+        self.cache.take(&self.order.event);
+        tokio::time::sleep(limit.mul_f64(self.cache.random.random())).await;
+        true
+    }
+
     /// Sends a transaction that buys something for the order.
     ///
     /// # Errors
     /// How the order ends: refused by etcd, or unknown without an answer that fits the request.
     pub async fn send(&mut self, txn: Txn) -> Result<Answered, OrderOutcome> {
         self.attempts += 1;
-        send(self.caller, Purpose::Purchase, self.order.key, txn).await
+        let began = Instant::now();
+        let answered = send(self.caller, Purpose::Purchase, self.order.key, txn).await;
+        let took = if matches!(answered, Ok(Answered::Conflict(_))) { began.elapsed() } else { Duration::ZERO };
+        self.conflicts_took = [self.conflicts_took[1], took];
+        answered
     }
 }
 
@@ -207,6 +234,9 @@ impl StockCache {
 
 /// The longest pause, as a multiple of the first.
 const BACK_OFF_FACTOR_MAX: u32 = 100;
+/// The longest pause under overload, in round trips, and at most.
+const OVERLOAD_ROUND_TRIPS: u32 = 4;
+const OVERLOAD_PAUSE_MAX: Duration = Duration::from_secs(10);
 
 /// How often an order is tried, and the pause after a conflict.
 #[derive(Clone, Copy, Debug)]
@@ -235,6 +265,14 @@ impl RetryPolicy {
         let doubled = 1_u32.checked_shl(conflicts.saturating_sub(1)).unwrap_or(BACK_OFF_FACTOR_MAX).min(BACK_OFF_FACTOR_MAX);
         (self.back_off * doubled).mul_f64(jitter)
     }
+
+    /// The longest pause after two conflicts with these round trips, if both took longer than any ordinary pause does. Such pauses then
+    /// separate no buyers, and the retries keep the cluster overloaded. One slow round trip may be an election.
+    fn overload_pause(&self, [first, second]: [Duration; 2]) -> Option<Duration> {
+        let round_trip = first.min(second);
+        let is_overloaded = !self.back_off.is_zero() && round_trip > self.back_off * BACK_OFF_FACTOR_MAX;
+        is_overloaded.then(|| (round_trip * OVERLOAD_ROUND_TRIPS).min(OVERLOAD_PAUSE_MAX))
+    }
 }
 
 #[cfg(test)]
@@ -248,5 +286,19 @@ mod tests {
         assert_eq!(longest, [2, 4, 8, 128, 200, 200]);
         assert_eq!(retries.pause(5, 0.0), Duration::ZERO);
         assert_eq!(retries.pause(1, 0.5), Duration::from_millis(1));
+    }
+
+    #[test]
+    fn only_two_slow_conflicts_in_a_row_are_an_overload() {
+        let pause = |back_off, round_trips: [u64; 2]| {
+            let retries = RetryPolicy { attempts_max: 12, back_off: Duration::from_millis(back_off) };
+            retries.overload_pause(round_trips.map(Duration::from_millis)).map(|limit| limit.as_millis())
+        };
+        assert_eq!(pause(2, [900, 300]), Some(1_200));
+        assert_eq!(pause(2, [9_000, 9_000]), Some(10_000));
+        assert_eq!(pause(2, [0, 900]), None);
+        assert_eq!(pause(2, [900, 200]), None);
+        assert_eq!(pause(20, [900, 900]), None);
+        assert_eq!(pause(0, [900, 900]), None, "no back-off was asked for");
     }
 }

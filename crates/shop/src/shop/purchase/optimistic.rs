@@ -51,7 +51,7 @@ const LOOKS_MAX: usize = 64;
 pub struct OptimisticSettings {
     /// Transactions sent for one order before it ends as a conflict.
     pub attempts: u32,
-    /// Longest pause after the first conflict. The limit doubles with each conflict, up to 100 times this value.
+    /// Longest pause after the first conflict. The limit doubles with each conflict, up to 100 times this value, unless etcd is overloaded.
     pub back_off: Span,
     /// What to do when a purchase gets no response.
     pub retry: Retry,

@@ -55,7 +55,7 @@ pub struct ShardedSettings {
     pub shards: u8,
     /// Transactions sent for one order before it ends as a conflict.
     pub attempts: u32,
-    /// Longest pause after the first conflict. The limit doubles with each conflict, up to 100 times this value.
+    /// Longest pause after the first conflict. The limit doubles with each conflict, up to 100 times this value, unless etcd is overloaded.
     pub back_off: Span,
     /// How the stock is read.
     pub read: ReadMode,

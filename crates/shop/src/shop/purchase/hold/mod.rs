@@ -64,7 +64,7 @@ pub struct HoldSettings {
     pub cancel_percent: u8,
     /// Transactions sent to reserve, and again to confirm, before the order ends as a conflict.
     pub attempts: u32,
-    /// Longest pause after the first conflict. The limit doubles with each conflict, up to 100 times this value.
+    /// Longest pause after the first conflict. The limit doubles with each conflict, up to 100 times this value, unless etcd is overloaded.
     pub back_off: Span,
     /// How the stock is read.
     pub read: ReadMode,
