@@ -21,19 +21,11 @@ const PARTS: [(&str, Variant, Variant); 3] =
 
 /// Measures all variants in each round, and compares those of the same round.
 pub(crate) fn table(rounds: u64, seconds: u64) -> String {
-    let mut measured: Vec<Vec<(Variant, Measured)>> = Vec::new();
-    for round in 1..=rounds {
-        let mut order = VARIANTS;
-        // Otherwise a machine that becomes slower would favour those at the beginning.
-        if round % 2 == 0 {
-            order.reverse();
-        }
-        measured.push(order.map(|variant| (variant, measure(round, MEMBERS, BUYERS, variant, seconds))).into());
-    }
+    let measured: Vec<_> = (1..=rounds).map(|round| measure(round, MEMBERS, BUYERS, VARIANTS, seconds)).collect();
     let mut table = "| with, relative to without | throughput, ratio | CPU per purchase, ratio |\n|---|---:|---:|\n".to_owned();
     for (part, with, without) in PARTS {
         let ratios = |figure: Figure| {
-            let of = |round: &[(Variant, Measured)], variant| round.iter().find(|(other, _)| *other == variant).map(|(_, one)| figure(one));
+            let of = |round: &[Measured], variant| VARIANTS.iter().position(|other| *other == variant).map(|index| figure(&round[index]));
             measured.iter().filter_map(|round| Some(of(round, with)? / of(round, without)?)).collect::<Vec<_>>()
         };
         let (rate, cpu) = (ratios(|one| one.purchases_per_second), ratios(|one| one.cpu_us_per_purchase));
