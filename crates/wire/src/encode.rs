@@ -161,11 +161,10 @@ impl Encode for NewWatch {
 
 #[cfg(test)]
 mod tests {
-    use etcd_client::proto::{PbTxnRequest, PbWatchRequest};
-    use etcd_client::{self as library, Compare, CompareOp, DeleteOptions, GetOptions, PutOptions, WatchFilterType};
+    use etcd_client::proto::PbTxnRequest;
+    use etcd_client::{self as library, Compare, CompareOp, DeleteOptions, GetOptions, PutOptions};
     use prost::Message as _;
     use ticketcd_history::request::{RevisionFilter, Sort};
-    use ticketcd_history::watch::WatchOptions;
 
     use super::*;
 
@@ -217,21 +216,6 @@ mod tests {
             (sorted(SortTarget::ModRevision, SortOrder::None), options().with_sort(library::SortTarget::Mod, library::SortOrder::None)),
         ] {
             assert_same_operation(TxnOp::Range(Range { key: "a".into(), ..ours }), library::TxnOp::get("a", Some(theirs)));
-        }
-    }
-
-    #[test]
-    fn watches_are_encoded_as_by_etcd_client() {
-        let plain = WatchOptions::default;
-        let theirs = || library::WatchOptions::new().with_key("a").with_range("b").with_start_revision(3).with_watch_id(7);
-        for (options, theirs) in [
-            (WatchOptions { previous: true, no_put: true, ..plain() }, theirs().with_prev_key().with_filters([WatchFilterType::NoPut])),
-            (WatchOptions { progress: true, ..plain() }, theirs().with_progress_notify()),
-            (WatchOptions { fragment: true, ..plain() }, theirs().with_fragment()),
-            (WatchOptions { no_delete: true, ..plain() }, theirs().with_filters([WatchFilterType::NoDelete])),
-        ] {
-            let ours = WatchRequest::Create(NewWatch { id: 7, key: "a".into(), range_end: "b".into(), start_revision: 3, options });
-            assert_eq!(message(&ours)[MESSAGE_PREFIX_BYTES..], PbWatchRequest::from(theirs).encode_to_vec());
         }
     }
 

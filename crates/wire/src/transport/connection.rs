@@ -25,6 +25,10 @@ const CONNECTION_WINDOW_BYTES: u32 = 32 << 20;
 const EARLY_STREAMS_MAX: usize = 100;
 const HEADER_LIST_BYTES_MAX: u32 = 16 << 10;
 
+/// `h2` counts the late response to a cancelled call as an error of the server, and by default closes a connection after 1,024 of them. An
+/// overloaded member causes that many timeouts within a second, and all other calls would fail with them.
+const LATE_RESPONSES_MAX: usize = 1 << 20;
+
 /// The most that is written at once.
 const WRITE_BYTES_MAX: usize = 64 << 10;
 
@@ -52,6 +56,7 @@ impl Connection {
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .initial_max_send_streams(EARLY_STREAMS_MAX)
             .max_header_list_size(HEADER_LIST_BYTES_MAX)
+            .max_local_error_reset_streams(Some(LATE_RESPONSES_MAX))
             .enable_push(false)
             .handshake(tokio::io::join(incoming, frames));
         let (requests, mut protocol) = handshake.await.map_err(|_| TransportError::NotSent)?;

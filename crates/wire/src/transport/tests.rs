@@ -20,6 +20,8 @@ use tonic::Code;
 use super::*;
 
 const DATA: u8 = 0x0;
+const RST_STREAM: u8 = 0x3;
+const PING: u8 = 0x6;
 const END_STREAM: u8 = 0x1;
 const PREFACE_BYTES: usize = 24;
 const PIPE_BYTES: usize = 1 << 20;
@@ -101,7 +103,7 @@ fn put(client: &Arc<Transport>) -> JoinHandle<Result<(), TransportError>> {
 fn put_of(client: &Arc<Transport>, value_bytes: usize) -> impl Future<Output = Result<(), Error>> + use<> {
     let client = Arc::clone(client);
     let put = Put { key: "key".into(), value: vec![b'v'; value_bytes].into(), ..Put::default() };
-    async move { crate::put(&client, &put).await.map(drop) }
+    async move { crate::put(&client, &put).await?.map(drop).map_err(|malformed| Status::internal(malformed.to_string()).into()) }
 }
 
 async fn library_over(client: &Arc<Transport>) -> Client {
@@ -303,6 +305,49 @@ async fn a_stream_of_requests_goes_on_after_the_response_has_begun() {
     assert!(!while_serving(&mut server, requests.data()).await.unwrap().unwrap().is_empty());
     drop(server);
     assert!(matches!(transport_error(&watch.message().await.unwrap_err()), TransportError::Closed));
+}
+
+#[tokio::test]
+async fn the_messages_of_a_stream_are_found_wherever_its_frames_end() {
+    let both = b"\0\0\0\0\x03one\0\0\0\0\x03two";
+    for frame_bytes in 1..=both.len() {
+        let (client, mut endpoint) = client(None);
+        let opening = tokio::spawn(async move { client.stream("/Stream", Bytes::new()).await });
+        let mut server = endpoint.serve().await;
+        let (_request, mut call) = next_call(&mut server).await;
+        let mut responses = call.send_response(Response::new(()), false).unwrap();
+        both.chunks(frame_bytes).for_each(|frame| responses.send_data(Bytes::from_static(frame), false).unwrap());
+        responses.send_trailers(HeaderMap::from_iter([(Status::GRPC_STATUS, HeaderValue::from(0))])).unwrap();
+        let (_requests, mut messages) = while_serving(&mut server, opening).await.unwrap().unwrap();
+        for expected in [Some("one"), Some("two"), None] {
+            let message = while_serving(&mut server, poll_fn(|context| messages.poll_next(context))).await.unwrap();
+            assert_eq!(message.as_deref(), expected.map(str::as_bytes), "frames of {frame_bytes} bytes");
+        }
+    }
+}
+
+#[tokio::test]
+async fn thousands_of_late_responses_do_not_close_the_connection() {
+    let (client, mut endpoint) = client(None);
+    let cancelled: Vec<_> = (0..2_000).map(|_| put(&client)).collect();
+    let mut socket = endpoint.accept().await;
+    socket.read_exact(&mut [0; PREFACE_BYTES]).await.unwrap();
+    let window_update = [0, 0, 4, 0x8, 0, 0, 0, 0, 0, 0x10, 0, 0, 0];
+    let unlimited_streams = [0, 0, 6, 0x4, 0, 0, 0, 0, 0, 0, 0x3, 0x7f, 0xff, 0xff, 0xff];
+    socket.write_all(&[&unlimited_streams[..], &window_update].concat()).await.unwrap();
+    for _ in &cancelled {
+        next_of(&mut socket, DATA).await;
+    }
+    for call in &cancelled {
+        call.abort();
+        next_of(&mut socket, RST_STREAM).await;
+    }
+    for stream in (1_u32..).step_by(2).take(cancelled.len()) {
+        socket.write_all(&[&[0, 0, 0, DATA, END_STREAM][..], &stream.to_be_bytes()].concat()).await.unwrap();
+    }
+    // A closed connection would not answer.
+    socket.write_all(&[&[0, 0, 8, PING, 0, 0, 0, 0, 0][..], &[0; 8]].concat()).await.unwrap();
+    next_of(&mut socket, PING).await;
 }
 
 const INTERVAL: Duration = Duration::from_millis(10);
