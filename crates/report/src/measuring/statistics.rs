@@ -106,10 +106,19 @@ pub struct LoadResult {
     pub fairness: FairnessResult,
 }
 
+/// One in so many orders makes no difference to a reader.
+const NEGLIGIBLE_ONE_IN: u64 = 20;
+
 impl LoadResult {
     /// How many orders the counted load had.
     pub fn orders(&self) -> u64 {
         self.sold + self.sold_out + self.conflict + self.rejected + self.unknown
+    }
+
+    /// The orders that were sold only after the load had ended, if they are so many that the rate would not seem to fit the number sold.
+    pub(crate) fn sold_late(&self) -> Option<u64> {
+        let in_time = (self.purchases_per_second * self.seconds).round() as u64;
+        Some(self.sold.saturating_sub(in_time)).filter(|late| *late > self.sold / NEGLIGIBLE_ONE_IN)
     }
 
     /// How many operations succeeded, of all kinds. Results of earlier versions have no number of failed orders.

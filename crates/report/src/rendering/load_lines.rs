@@ -130,7 +130,9 @@ fn throughput(load: &LoadResult) -> Vec<Line> {
         let done = format!("{} in {window}: {}", counted(load.succeeded(), "operation"), rate(load.operations_per_second));
         return vec![("Completed", [done].into_iter().chain(shed).collect())];
     }
-    let sold = format!("{} in {window}: {}", counted(load.sold, "order"), rate(load.purchases_per_second));
+    let late = load.sold_late();
+    let mut sold = format!("{} in {window}: {}", counted(load.sold - late.unwrap_or(0), "order"), rate(load.purchases_per_second));
+    sold.extend(late.map(|late| format!(", and {} after the load ended", count(late))));
     let mut orders = present(&[
         (load.sold, "sold"),
         (load.sold_out, "sold out"),

@@ -210,7 +210,13 @@ impl Page<'_> {
         let throughput = match capacity {
             Some(capacity) => ("Capacity", capacity.per_second.map_or_else(dash, rate), "operations of all kinds".to_owned()),
             None if self.has_no_shop() => ("Operations", rate(load.operations_per_second), in_load(load.succeeded())),
-            None => ("Orders sold", rate(load.purchases_per_second), in_load(load.sold)),
+            None => {
+                let sold = match load.sold_late() {
+                    Some(late) => format!("{}, and {} later", in_load(load.sold - late), count(late)),
+                    None => in_load(load.sold),
+                };
+                ("Orders sold", rate(load.purchases_per_second), sold)
+            }
         };
         let slowest = self.result.steady_main(Clock::Response);
         let of_slowest =
