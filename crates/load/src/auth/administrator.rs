@@ -3,6 +3,7 @@
 //! Each role is used once and then deleted. So a change without a response leaves a permission in doubt only until that deletion.
 
 use std::collections::VecDeque;
+use std::ops;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -29,8 +30,9 @@ const PAUSE: Duration = Duration::from_millis(60);
 /// snapshot or a restart shows only in the rest.
 const CYCLE: Duration = Duration::from_millis(4_500);
 const CHANGING: Duration = Duration::from_secs(2);
-/// The alarm is raised for so many changes, after twice as many.
-const ALARM_CHANGES: u64 = 5;
+/// When the alarm is raised, in milliseconds of two cycles. A member that is away during the changes of the first misses how it is raised,
+/// and during those of the second how it is disarmed.
+const ALARMED_MS: [ops::Range<u128>; 2] = [1_200..3_500, 4_500..5_500];
 /// A user is deleted once in this many changes, and added again by the next.
 const DELETION_EVERY: u64 = 19;
 /// No member has this id, which distinguishes the alarm from a real one.
@@ -83,12 +85,17 @@ impl Administrator {
         self.began.elapsed().as_millis() % CYCLE.as_millis() < CHANGING.as_millis() || self.may_lack_user
     }
 
+    fn is_alarm_due(&self) -> bool {
+        let now = self.began.elapsed().as_millis() % (2 * CYCLE.as_millis());
+        self.shared.raises_alarms && ALARMED_MS.iter().any(|alarmed| alarmed.contains(&now))
+    }
+
     async fn change(&mut self) -> bool {
-        self.changes += 1;
-        let is_alarm_due = self.shared.raises_alarms && self.changes / ALARM_CHANGES % 3 == 2;
+        let is_alarm_due = self.is_alarm_due();
         if is_alarm_due != self.may_be_alarmed {
             return self.switch_alarm(is_alarm_due).await;
         }
+        self.changes += 1;
         if self.may_lack_user {
             self.may_lack_user = !self.send_all(add_user(TRANSIENT_USER, PUBLIC_ROLE)).await;
             return !self.may_lack_user;
@@ -182,7 +189,7 @@ impl Worker for Administrator {
 
     fn operate(&mut self, due: Nanos) -> Pending<'_, bool> {
         Box::pin(async move {
-            if !self.is_changing() {
+            if !self.is_changing() && self.is_alarm_due() == self.may_be_alarmed {
                 tokio::time::sleep(PAUSE).await;
                 return true;
             }
