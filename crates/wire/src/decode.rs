@@ -1,7 +1,7 @@
 //! The responses of etcd's KV and Watch services, read from protobuf (`rpc.proto`, `kv.proto`) directly into the types of the history.
 //!
 //! The generated types would allocate for every key and value, and the history again. Here a message is copied once, and its keys and
-//! values are parts of that copy. A field that is not known, or has another wire type, is skipped, as Go's decoder does.
+//! values are parts of that copy. A field that is not known is skipped; a known one of another wire type is an error.
 
 use etcd_client::ResponseHeader;
 use etcd_client::proto::{PbKeyValue, PbResponseHeader};
@@ -27,7 +27,7 @@ impl Malformed {
     pub const CODE: &str = CallOutcome::MALFORMED;
     pub const NO_HEADER: Self = Self("has no header");
     pub const OTHER_CLUSTER: Self = Self("is of another cluster");
-    pub(crate) const NO_PROTOBUF: Self = Self("is not valid protobuf");
+    pub(crate) const UNDECODABLE: Self = Self("failed to decode as protobuf");
     const NO_KEY: Self = Self("has an event without a key");
     const UNKNOWN_EVENT: Self = Self("has an event of an unknown type");
     const NO_RESPONSE: Self = Self("has an operation without a response");
@@ -89,8 +89,10 @@ fn reply(message: &[u8], operation: impl FnOnce(&Message, &[u8]) -> Decoded<TxnA
 /// The field with the number 1, which etcd writes first.
 fn first_field(message: &[u8]) -> Decoded<Option<&[u8]>> {
     for field in fields(message) {
-        if let (1, Bytes(first)) = field? {
-            return Ok(Some(first));
+        match field? {
+            (1, Bytes(first)) => return Ok(Some(first)),
+            (1, _) => return Err(Malformed::UNDECODABLE),
+            _ => {}
         }
     }
     Ok(None)
@@ -105,6 +107,7 @@ fn header(response: &[u8]) -> Decoded<Option<ResponseHeader>> {
             (2, Number(id)) => header.member_id = id.cast_unsigned(),
             (3, Number(revision)) => header.revision = revision,
             (4, Number(term)) => header.raft_term = term.cast_unsigned(),
+            (1..=4, _) => return Err(Malformed::UNDECODABLE),
             _ => {}
         }
     }
@@ -122,6 +125,7 @@ impl Message {
                 (2, Bytes(kv)) => range.kvs.push(self.key_value(kv)?),
                 (3, Number(more)) => range.more = more != 0,
                 (4, Number(count)) => range.count = count,
+                (2..=4, _) => return Err(Malformed::UNDECODABLE),
                 _ => {}
             }
         }
@@ -131,8 +135,10 @@ impl Message {
     fn put(&self, part: &[u8]) -> Decoded<TxnAnswerBody> {
         let mut prev_kv = None;
         for field in fields(part) {
-            if let (2, Bytes(kv)) = field? {
-                prev_kv = Some(Box::new(self.key_value(kv)?));
+            match field? {
+                (2, Bytes(kv)) => prev_kv = Some(Box::new(self.key_value(kv)?)),
+                (2, _) => return Err(Malformed::UNDECODABLE),
+                _ => {}
             }
         }
         Ok(TxnAnswerBody::Put { prev_kv })
@@ -145,6 +151,7 @@ impl Message {
             match field? {
                 (2, Number(count)) => deleted = count,
                 (3, Bytes(kv)) => prev_kvs.push(self.key_value(kv)?),
+                (2..=3, _) => return Err(Malformed::UNDECODABLE),
                 _ => {}
             }
         }
@@ -159,6 +166,7 @@ impl Message {
             match field? {
                 (2, Number(flag)) => succeeded = flag != 0,
                 (3, Bytes(operation)) => responses.push(self.operation(operation, levels)?),
+                (2..=3, _) => return Err(Malformed::UNDECODABLE),
                 _ => {}
             }
         }
@@ -197,6 +205,7 @@ impl Message {
                 (6, Bytes(text)) => reason = String::from_utf8_lossy(text).into_owned(),
                 (7, Number(flag)) => response.is_fragment = flag != 0,
                 (11, Bytes(event)) => events.push(self.event(event)?),
+                (2..=7 | 11, _) => return Err(Malformed::UNDECODABLE),
                 _ => {}
             }
         }
@@ -221,6 +230,7 @@ impl Message {
                 (1, Number(_)) => return Err(Malformed::UNKNOWN_EVENT),
                 (2, Bytes(current)) => kv = Some(self.key_value(current)?),
                 (3, Bytes(before)) => previous = Some(Box::new(self.key_value(before)?)),
+                (1..=3, _) => return Err(Malformed::UNDECODABLE),
                 _ => {}
             }
         }
@@ -237,6 +247,7 @@ impl Message {
                 (4, Number(version)) => kv.version = version,
                 (5, Bytes(value)) => kv.value = self.0.share_part(value),
                 (6, Number(lease)) => kv.lease = lease,
+                (1..=6, _) => return Err(Malformed::UNDECODABLE),
                 _ => {}
             }
         }
@@ -319,6 +330,11 @@ mod tests {
             assert_eq!((read.header.unwrap().0, read.id, read.body), (HEADER, -1, body));
             assert_eq!((read.is_confirmation, read.is_fragment), (sent.created, sent.fragment));
         }
+    }
+
+    #[test]
+    fn the_response_of_another_method_is_malformed() {
+        assert_eq!(range(&every_operation()).unwrap_err(), Malformed::UNDECODABLE);
     }
 
     #[test]

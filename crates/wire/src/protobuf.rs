@@ -85,7 +85,7 @@ pub(crate) fn fields(mut message: &[u8]) -> impl Iterator<Item = Decoded<(u64, V
         if field.is_none() {
             message = &[];
         }
-        Some(field.ok_or(Malformed::NO_PROTOBUF))
+        Some(field.ok_or(Malformed::UNDECODABLE))
     })
 }
 
@@ -133,7 +133,7 @@ mod tests {
         let beyond_the_end = [0x0a, 0x7f, 0x08, 0x01];
         let endless_varint = [&[0x08][..], &[0xff; 10], &[0x01]].concat();
         for message in [&number_zero[..], &group, &beyond_the_end, &endless_varint] {
-            assert_eq!(Vec::from_iter(fields(message)), [Err(Malformed::NO_PROTOBUF)], "{message:02x?}");
+            assert_eq!(Vec::from_iter(fields(message)), [Err(Malformed::UNDECODABLE)], "{message:02x?}");
         }
     }
 }
