@@ -110,7 +110,7 @@ const SITUATIONS: [(Situation, &str); 25] = [
 /// The messages with which members log that they are in a situation.
 const LOGGED: [(&str, Situation); 7] = [
     ("created a new WAL segment", Situation::WalCut),
-    ("recovered v3 backend from snapshot", Situation::RestartFromSnapshot),
+    ("recovered v2 store from snapshot", Situation::RestartFromSnapshot),
     ("Recovered v3 backend from snapshot", Situation::RestartFromSnapshot),
     ("constructed a snapshot from WAL record", Situation::RestartFromSnapshot),
     ("applied snapshot", Situation::SnapshotInstalled),
