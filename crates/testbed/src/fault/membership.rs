@@ -29,6 +29,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long etcd may refuse: without a leader, or while a learner is behind.
 const REFUSING_MAX: Duration = Duration::from_secs(30);
 
+/// How long a new member waits for others that do not know it yet.
+const LAGGING_MAX: Duration = Duration::from_secs(10);
+
 /// Pause between two requests.
 const INTERVAL: Duration = Duration::from_millis(100);
 
@@ -228,6 +231,7 @@ async fn join(executor: &FaultExecutor, member: MemberIndex, readdress: bool, he
         // etcd must reject that: with a voter that has no log, the next failure can take the quorum.
         effects.push(FaultEffect::PromotedUnstarted { member });
     }
+    await_known_everywhere(id, others, |client| client.member_list(REQUEST_TIMEOUT)).await;
     // One that has not started has no name yet.
     let name = |name: String| if name.is_empty() { member.name() } else { name };
     let members = listed.into_iter().flat_map(|listed| listed.peer_urls.into_iter().map(move |url| (name(listed.name.clone()), url)));
@@ -258,6 +262,21 @@ async fn members_with<'a, Member, Listed: Future<Output = Result<Vec<ListedMembe
     .await
 }
 
+/// Waits until no member lists the cluster without `id`. A new member takes its id from the first peer that responds. From one that lags
+/// it gets the id of its predecessor, and exits because that was removed.
+async fn await_known_everywhere<'a, Member, Listed: Future<Output = Result<Vec<ListedMember>, ClientError>>>(
+    id: u64,
+    others: &'a [(MemberIndex, Member)],
+    list: impl Fn(&'a Member) -> Listed,
+) {
+    let began = Instant::now();
+    for (_, member) in others {
+        while began.elapsed() < LAGGING_MAX && list(member).await.is_ok_and(|listed| listed.iter().all(|listed| listed.id != id)) {
+            tokio::time::sleep(INTERVAL).await;
+        }
+    }
+}
+
 /// Adds a learner at this address, unless there is one already: an earlier request may have had no answer.
 async fn add(client: &Client, peer_url: String) -> Result<u64, ClientError> {
     let listed = client.member_list(REQUEST_TIMEOUT).await?;
@@ -279,6 +298,9 @@ async fn promote(client: &Client, id: u64) -> Result<(), ClientError> {
 
 #[cfg(test)]
 mod tests {
+    use std::cell::RefCell;
+    use std::collections::VecDeque;
+
     use super::*;
 
     fn listed(ids: &[u64]) -> Vec<ListedMember> {
@@ -291,5 +313,13 @@ mod tests {
         let others = [(MemberIndex(1), listed(&[2, 3])), (MemberIndex(2), listed(&[2, 3, 9]))];
         let members = members_with(9, &others, |members| async { Ok(members.clone()) }).await.unwrap();
         assert_eq!(members.iter().map(|member| member.id).collect::<Vec<_>>(), [2, 3, 9]);
+    }
+
+    #[tokio::test]
+    async fn a_new_member_waits_for_one_that_still_lists_its_predecessor() {
+        let lists = |ids: &[&[u64]]| RefCell::new(ids.iter().map(|ids| listed(ids)).collect::<VecDeque<_>>());
+        let others = [(MemberIndex(1), lists(&[&[2, 3, 9]])), (MemberIndex(2), lists(&[&[1, 2, 3], &[2, 3], &[2, 3, 9]]))];
+        await_known_everywhere(9, &others, |lists| async { Ok(lists.borrow_mut().pop_front().unwrap()) }).await;
+        assert!(others.iter().all(|(_, lists)| lists.borrow().is_empty()));
     }
 }
