@@ -21,6 +21,9 @@ const DEMOTED_WITHIN: Nanos = SECOND / 2;
 /// Lease checkpoints carry the remaining time over to a new leader, but only of leases that have more than this left.
 const CHECKPOINT_INTERVAL: Nanos = 300 * SECOND;
 
+/// etcd proposes 16 revocations at a time. If these are lost, the next ones wait for their timeout: 7 s by default.
+const QUEUED_FOR: Nanos = 7 * SECOND;
+
 /// Evidence that a lease did not exist.
 struct Ending {
     kind: &'static AnomalyKind,
@@ -103,10 +106,11 @@ impl Review<'_> {
         is_clean && ttl <= CHECKPOINT_INTERVAL && renewal.owed_until - ended_at > DEMOTED_WITHIN
     }
 
-    /// Whether the lease had expired for a leader that was paused: it knew the lease, missed the renewal `broken`, and resumed in time
-    /// to revoke it.
+    /// Whether the lease had expired for a leader that was paused: it knew the lease, and resumed in time to revoke it. Either it missed the
+    /// renewal `broken`, or its revocation was still queued then.
     fn expired_for_paused_leader(&self, lease: &Lease, grant: &Use, broken: Renewal, ended_at: Nanos) -> bool {
-        self.conditions.paused_leaders().filter(|(from, until)| grant.sent < *from && broken.sent < *until).any(|(from, until)| {
+        let has_missed = |until: Nanos| broken.sent < until || ended_at < until.saturating_add(QUEUED_FOR);
+        self.conditions.paused_leaders().filter(|(from, until)| grant.sent < *from && has_missed(*until)).any(|(from, until)| {
             let last_seen = lease.renewal_by(from).or(grant.renewal());
             last_seen.is_some_and(|renewal| renewal.owed_until <= ended_at.min(until))
         })

@@ -90,7 +90,7 @@ fn a_lease_that_expires_early_is_rejected_unless_the_leader_may_have_changed() {
 
 #[test]
 fn an_early_end_is_that_of_a_resumed_leader_only_if_the_lease_had_expired_for_it() {
-    let ended_after = |fault: &str, seconds: u64| {
+    let ended_after = |fault: &str, seconds: u64, renewals_after_it: u32| {
         let mut shop = Simulation::new(&Shape::default());
         let lease = locked(&mut shop);
         let fault = shop.inject(fault, MemberIndex(2));
@@ -100,13 +100,19 @@ fn an_early_end_is_that_of_a_resumed_leader_only_if_the_lease_had_expired_for_it
         shop.keep_alive(1, lease);
         shop.wait(seconds / 2 * SECOND);
         shop.heal(fault, MemberIndex(2));
+        for _ in 0..renewals_after_it {
+            shop.wait(3 * SECOND);
+            shop.keep_alive(1, lease);
+        }
         shop.expire_at_once(lease);
         shop.sample();
         judge(&shop.finish()).unwrap().anomalies.into_iter().map(|group| group.kind).collect::<Vec<_>>()
     };
-    assert_eq!(ended_after("pause", 12), ["revoked_after_pause"]);
-    assert_eq!(ended_after("pause", 8), ["early_expiry"]);
-    assert_eq!(ended_after("kill", 12), ["early_expiry"]);
+    assert_eq!(ended_after("pause", 12, 0), ["revoked_after_pause"]);
+    assert_eq!(ended_after("pause", 12, 2), ["revoked_after_pause"], "its revocation was queued");
+    assert_eq!(ended_after("pause", 12, 4), ["early_expiry"]);
+    assert_eq!(ended_after("pause", 8, 0), ["early_expiry"]);
+    assert_eq!(ended_after("kill", 12, 0), ["early_expiry"]);
 }
 
 /// If a client may have deleted the key, its lease is not at fault.
