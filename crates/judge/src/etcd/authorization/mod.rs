@@ -26,6 +26,7 @@ use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::Finding;
+use crate::known_defects::KnownDefect;
 use ticketcd_history::auth::{ANONYMOUS, AuthRequest};
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::error_table::Cause;
@@ -119,7 +120,7 @@ impl Check for Authorization {
         !self.sessions.is_empty()
     }
 
-    fn finish(mut self: Box<Self>, _: &End<'_>) -> Finding {
+    fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
         let mut grants = std::mem::take(&mut self.roles).into_grants();
         let mut anomalies = Anomalies::new();
         for (user, decisions) in &self.decisions {
@@ -137,7 +138,22 @@ impl Check for Authorization {
             None => (allowed, denied + 1),
         });
         let lacking = (allowed == 0 || denied == 0).then(|| "It takes both a request that was allowed and one that was denied.".to_owned());
-        anomalies.into_finding(&CHECK, evidence([("allowed", allowed), ("denied", denied), ("role_changes", self.changes)]), lacking)
+        let counts = evidence([("allowed", allowed), ("denied", denied), ("role_changes", self.changes)]);
+        let mut finding = anomalies.into_finding(&CHECK, counts, lacking);
+        blame_general_bypass(&mut finding, end.info.etcd.release());
+        finding
+    }
+}
+
+/// Where plain requests need no permission either, a special one does not show that a published bypass is back.
+fn blame_general_bypass(finding: &mut Finding, release: Option<&str>) {
+    if finding.anomalies.iter().all(|group| group.kind != UNAUTHORIZED.name) {
+        return;
+    }
+    let is_fixed = |defect: &KnownDefect| release.is_none_or(|release| !defect.is_in(release));
+    for group in finding.anomalies.iter_mut().filter(|group| KnownDefect::of(CHECK.name, &group.kind).is_some_and(is_fixed)) {
+        group.known_defect = None;
+        group.consequence_of = Some("permissions that are not enforced for plain requests either".to_owned());
     }
 }
 

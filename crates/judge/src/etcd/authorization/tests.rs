@@ -1,3 +1,5 @@
+use super::Authorization;
+use crate::core::engine::Judge;
 use crate::testing::{Etcd, anomalies_of};
 use ticketcd_history::Blob;
 use ticketcd_history::auth::{ANONYMOUS, Access, AuthAnswer, AuthRequest, Permission};
@@ -86,6 +88,23 @@ fn each_way_around_a_permission_has_its_kind() {
     ] {
         assert_eq!(after_success(request.clone()), kinds, "{request:?}");
     }
+}
+
+#[test]
+fn a_general_bypass_is_not_taken_for_a_published_one_that_the_release_has_fixed() {
+    let named_on = |version: &str, is_general: bool| {
+        let mut etcd = granted();
+        etcd.call(USER, Request::Txn(txn(TxnOp::Txn(Box::new(txn(TxnOp::Put(put("c"))))))));
+        if is_general {
+            etcd.call(USER, Request::Put(put("c")));
+        }
+        let mut record = etcd.finish();
+        record.info.etcd.version = version.to_owned();
+        let mut judge = Judge::new(&record.info, vec![Box::new(Authorization::new(&record.info))]);
+        record.events.iter().for_each(|event| judge.observe(event));
+        judge.finish(None).findings[0].anomalies[0].known_defect.is_some()
+    };
+    assert_eq!([named_on("3.7.5", true), named_on("3.7.5", false), named_on("3.6.8", true)], [false, true, true]);
 }
 
 #[test]
