@@ -79,6 +79,6 @@ pub(super) fn canary<P>(parser: P) -> Offered<P> {
 
 /// A known issue of etcd, by the parser of its flag. Those that findings are recognised as are offered, because no release is without them.
 pub(super) fn known_issue<P>(parser: P) -> Offered<P> {
-    let values = || KNOWN_DEFECTS.iter().filter(|defect| defect.kind.is_some()).map(|defect| defect.name.to_owned()).collect();
+    let values = || KNOWN_DEFECTS.iter().filter(|defect| defect.has_signature()).map(|defect| defect.name.to_owned()).collect();
     Offered { parser, values }
 }

@@ -5,8 +5,7 @@ use toml::{Table, Value};
 
 use super::hunt::known_defect;
 use super::{Failure, offered};
-use crate::scenario::types::Known;
-use crate::scenario::{Override, Scenario};
+use crate::scenario::{Override, Scenario, waivers};
 
 #[derive(Default, clap::Args)]
 pub(super) struct ScenarioFlags {
@@ -36,7 +35,7 @@ impl ScenarioFlags {
     /// Adds to the lists of a scenario: the flags of its members, and its waivers.
     pub(super) fn extend(&self, scenario: &mut Scenario) {
         scenario.cluster.flags.extend_from_slice(&self.etcd_flag);
-        scenario.known.extend(self.waive.iter().flat_map(|bug| bug.checks.iter().map(|check| Known::forever(bug.name, check))));
+        scenario.known.extend(self.waive.iter().flat_map(waivers::of_checks));
     }
 }
 
@@ -60,6 +59,7 @@ fn objective(text: &str) -> Result<Table, Failure> {
 mod tests {
     use super::*;
     use crate::scenario::load_adjusted;
+    use crate::scenario::types::Known;
 
     fn load(name: &str, flags: &ScenarioFlags) -> Scenario {
         load_adjusted(name, &flags.overrides().unwrap(), |scenario| flags.extend(scenario)).unwrap()

@@ -14,6 +14,7 @@ use crate::hunt::record::{Found, findings};
 use crate::printable::shell;
 use crate::report::decide::unmet;
 use crate::report::matrix::{MATRIX, MatrixResult};
+use crate::report::waivers::cut_short_by;
 use crate::report::{PAGE, RunResult, RunVerdict, for_people, summary};
 use crate::run::suite::{Ended, Suite, run_suite};
 use crate::run::{self, Finished, RunOptions};
@@ -141,9 +142,9 @@ impl Suite for Series<'_> {
         let finished = ended.outcome?;
         let result = &finished.result;
         note_run(&finished, !self.policy.is_quiet || result.verdict != RunVerdict::Pass);
-        let lacks_verdict = matches!(result.verdict, RunVerdict::Invalid | RunVerdict::Unknown) && !result.interrupted;
-        if self.policy.repeats && lacks_verdict && !self.repeated.contains(&run.directory) && self.has_time_for(&run) {
-            return self.repeat(run, label, &finished).map(ControlFlow::Continue);
+        let may_repeat = self.policy.repeats && !result.interrupted && !self.repeated.contains(&run.directory) && self.has_time_for(&run);
+        if let Some(why) = run.lack_of_evidence(result).filter(|_| may_repeat) {
+            return self.repeat(run, label, &finished.directory, &why).map(ControlFlow::Continue);
         }
         let Completed { matrix, directory, surprises } = &mut self.completed;
         if let Some(surprise) = self.expected.and_then(|expected| unmet(expected, result.verdict, &result.checks)) {
@@ -180,12 +181,12 @@ impl Series<'_> {
     }
 
     /// Keeps the directory of a run under another name, and plans the run again.
-    fn repeat(&mut self, run: PlannedRun, label: String, Finished { result, directory }: &Finished) -> Result<(), Failure> {
+    fn repeat(&mut self, run: PlannedRun, label: String, directory: &Path, why: &str) -> Result<(), Failure> {
         let name = format!("{}-first-try", run.directory);
         let kept = self.completed.directory.join(&name);
         fs::rename(directory, &kept).map_err(cannot_write(&kept))?;
         if let Some(verification) = &mut self.completed.matrix.verification {
-            verification.notes.push(format!("{} had no verdict at first ({name}): {}", run.directory, result.reasons.join("; ")));
+            verification.notes.push(format!("{} had no verdict at first ({name}): {why}", run.directory));
         }
         self.repeated.push(run.directory.clone());
         self.to_repeat.push_back((run, label));
@@ -199,6 +200,22 @@ impl PlannedRun {
         self.scenario.load.in_flight_min.is_some()
     }
 
+    /// Why its result shows less than it was meant to, if it does.
+    fn lack_of_evidence(&self, result: &RunResult) -> Option<String> {
+        match result.verdict {
+            RunVerdict::Invalid | RunVerdict::Unknown => Some(result.reasons.join("; ")),
+            RunVerdict::Pass => {
+                let bug = cut_short_by(&result.known).filter(|bug| !self.is_canary_of(bug))?;
+                Some(format!("it met {}, which is waived", bug.name))
+            }
+            _ => None,
+        }
+    }
+
+    fn is_canary_of(&self, bug: &KnownDefect) -> bool {
+        self.scenario.canary.as_ref().is_some_and(|canary| canary.defect == bug.name)
+    }
+
     /// A sentence for each known bug of the release that a violation matches or resembles.
     fn known_bugs_in(&self, result: &RunResult) -> Vec<String> {
         let findings = findings(result, &self.scenario);
@@ -207,8 +224,7 @@ impl PlannedRun {
 
     fn known_bug(&self, found: &Found) -> Option<String> {
         let bug = KnownDefect::named(found.defect()?)?;
-        let is_its_canary = self.scenario.canary.as_ref().is_some_and(|canary| canary.defect == bug.name);
-        let relation = if found.issue.is_some() || is_its_canary { "has the signature of" } else { "resembles" };
+        let relation = if found.issue.is_some() || self.is_canary_of(bug) { "has the signature of" } else { "resembles" };
         Some(format!("{} {relation} {}: {}.", self.directory, bug.name, bug.title))
     }
 

@@ -13,7 +13,7 @@ use crate::run;
 use crate::scenario::suite::{self, Target};
 use crate::scenario::types::Scenario;
 use crate::scenario::units::Span;
-use crate::scenario::{self, CANARIES, Embedded, LOCAL_SUITE, OPENING_SUITE, STORE_SUITE, SUITE};
+use crate::scenario::{self, CANARIES, Embedded, LOCAL_SUITE, RUSH_SUITE, STORE_SUITE, SUITE};
 use crate::testbed::Backend;
 
 use super::kubernetes_flags::KubernetesFlags;
@@ -32,6 +32,9 @@ const ROUND: Duration = Duration::from_secs(300);
 /// The shortest budget that is accepted. It buys the first half of the suite.
 const BUDGET_MIN: Duration = Duration::from_secs(150);
 
+/// The runs before the rush. They find most bugs within seconds, and take equally long, so that the rush soon has the machine for itself.
+const BEFORE_RUSH: usize = 3;
+
 /// Seeds, at most: a day.
 const ROUNDS_MAX: u32 = 288;
 
@@ -44,9 +47,9 @@ const ONLY_LOCAL: &str =
     "The rush, permissions, elections, membership changes and the canaries were not run, because they need the backend local.";
 
 /// Runs a fixed suite of scenarios, with etcd's own assertions on and with Raft and the WAL checked: a sale to thousands of buyers under faults, every
-/// kind of request, permissions, locks and elections, snapshots, crashes, power loss, and a reproducer of each bug that the release line has
-/// fixed. It stops at the first violation, and states what it tested and what it did not. Known
-/// bugs that are open in the release line are listed and do not fail it.
+/// kind of request, permissions, locks and elections, snapshots, crashes, power loss, and the reproducers of known bugs.
+/// It stops at the first violation, and states what it tested and what it did not. Known bugs that are open in the release line are
+/// listed, and waived by their signature.
 ///
 /// With `--endpoints` it runs what is safe on an existing cluster: no faults, and only keys under a prefix. On an etcd-compatible
 /// store, such as kine, it runs the requests of a Kubernetes API server and whatever else the store supports.
@@ -91,7 +94,8 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
 
     let is_local = scenarios[0].cluster.backend == Backend::Local;
     if is_local {
-        scenarios = [load_all(OPENING_SUITE)?, scenarios, load_all(LOCAL_SUITE)?, load_all(CANARIES)?].concat();
+        scenarios.splice(BEFORE_RUSH..BEFORE_RUSH, load_all(RUSH_SUITE)?);
+        scenarios.extend([load_all(LOCAL_SUITE)?, load_all(CANARIES)?].concat());
     }
 
     // All scenarios name the same etcd.

@@ -21,7 +21,7 @@ use crate::scenario::types::{
     Queries, Ramp, ReadMode, Retry, Scenario, ScheduledFault, Spike, Stock, Strategy, Workload,
 };
 use crate::scenario::units::{Rate, Span, Target};
-use crate::scenario::{self, ScenarioError};
+use crate::scenario::{self, ScenarioError, waivers};
 use crate::settings::draws::Draws;
 use crate::shop::purchase::StrategyDraws;
 use crate::testbed::local;
@@ -355,7 +355,7 @@ fn keep_from_starving(scenario: &mut Scenario) {
 /// Waives those of these defects of etcd that a scenario can meet.
 fn waive(scenario: &mut Scenario, defects: &[KnownDefect]) {
     let met = defects.iter().filter(|defect| can_meet(scenario, defect));
-    let all: Vec<Known> = met.flat_map(|defect| defect.checks.iter().map(|check| Known::forever(defect.name, check))).collect();
+    let all: Vec<Known> = met.flat_map(waivers::of_checks).collect();
     scenario.known.extend(all);
 }
 

@@ -184,8 +184,7 @@ fn found(checks: &[Finding], known: &[WaiverResult]) -> Vec<Found> {
     let violated = checks.iter().filter(|finding| finding.verdict == Verdict::Violation);
     let groups = violated.flat_map(|finding| {
         causes(finding).map(move |group| {
-            let mut waivers = known.iter().filter(|waiver| waiver.check == finding.name && waiver.state == WaiverState::Waived);
-            let waiver = waivers.find(|waiver| waivers::covers(&waiver.issue, group));
+            let waiver = waivers::waiver_of(known, finding, group);
             Found {
                 check: finding.name.clone(),
                 kind: group.kind.clone(),

@@ -91,6 +91,8 @@ fn allows(scenario: &Scenario, plan: &Plan, situation: Situation) -> bool {
         Situation::CompetingCandidates => {
             cluster.members > 1 && cluster.flags.iter().any(|flag| flag == "--pre-vote=false") && injects(|_| true)
         }
+        // It takes a trigger, which no drawn fault has.
+        Situation::VoterRestarted => false,
         Situation::DeposedLeader => {
             cluster.members > 1 && injects(|inject| matches!(inject, Inject::Pause(pause) if pause.target == Target::Leader))
         }
@@ -151,8 +153,9 @@ mod tests {
     }
 
     #[test]
-    fn every_situation_but_a_missed_change_of_membership_is_allowed_by_some_drawn_scenario() {
+    fn every_situation_that_needs_no_directed_faults_is_allowed_by_some_drawn_scenario() {
         let allowed: Situations = (1..=500).flat_map(|run| allowed_by(&draw(1, run).unwrap())).collect();
-        assert_eq!(allowed, Situation::all().filter(|situation| *situation != Situation::SnapshotWithMembers).collect());
+        let directed = [Situation::SnapshotWithMembers, Situation::VoterRestarted];
+        assert_eq!(allowed, Situation::all().filter(|situation| !directed.contains(situation)).collect());
     }
 }

@@ -42,6 +42,7 @@ pub const CANARIES: &[Embedded] = embed!(
         "20271",
         "20418",
         "18667",
+        "snapshot-install",
         "14110",
         "15220",
         "15271",
@@ -52,8 +53,8 @@ pub const CANARIES: &[Embedded] = embed!(
         "learner-promotion",
         "defrag-dir-sync",
         "22340",
-        "snapshot-install",
-        "22376"
+        "22376",
+        "13871"
     ]
 );
 
@@ -68,8 +69,8 @@ const API: &[Embedded] = embed!("scenarios/", "", ["api"]);
 pub const SUITE: &[Embedded] =
     &[VERIFYING[0], API[0], VERIFYING[1], VERIFYING[2], VERIFYING[3], VERIFYING[4], VERIFYING[5], VERIFYING[6], VERIFYING[7]];
 
-/// What it runs before that on the backend `local`: a sale that saturates the machine.
-pub const OPENING_SUITE: &[Embedded] = embed!("scenarios/verify/", "verify-", ["rush"]);
+/// What it runs among them on the backend `local`: a sale that saturates the machine.
+pub const RUSH_SUITE: &[Embedded] = embed!("scenarios/verify/", "verify-", ["rush"]);
 
 /// What it runs after that on the backend `local`, before the canaries.
 pub const LOCAL_SUITE: &[Embedded] = embed!(

@@ -24,6 +24,7 @@ mod resolved;
 mod source;
 pub mod suite;
 mod validate;
+pub mod waivers;
 
 use std::sync::LazyLock;
 
@@ -36,7 +37,7 @@ pub use abort_if::ConditionError;
 pub use available::Unavailable;
 pub use budget::BudgetError;
 pub use error::ScenarioError;
-pub use library::{CANARIES, Embedded, LESSON_PREFIX, LESSONS, LOCAL_SUITE, OPENING_SUITE, STORE_SUITE, SUITE, library};
+pub use library::{CANARIES, Embedded, LESSON_PREFIX, LESSONS, LOCAL_SUITE, RUSH_SUITE, STORE_SUITE, SUITE, library};
 pub use overrides::Override;
 pub use reference::reference;
 pub use source::Source;

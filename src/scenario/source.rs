@@ -8,7 +8,7 @@ use itertools::Itertools;
 use ticketcd_history::{io_reason, text};
 
 use super::limits::FILE_BYTES_MAX;
-use super::{CANARIES, LESSONS, LOCAL_SUITE, OPENING_SUITE, STORE_SUITE, SUITE, ScenarioError, library, nearest};
+use super::{CANARIES, LESSONS, LOCAL_SUITE, RUSH_SUITE, STORE_SUITE, SUITE, ScenarioError, library, nearest};
 
 /// The file in which a run keeps its scenario.
 const RUN_SCENARIO: &str = "scenario.toml";
@@ -35,7 +35,7 @@ impl Source {
             .chain(LESSONS)
             .chain(CANARIES)
             .chain(SUITE)
-            .chain(OPENING_SUITE)
+            .chain(RUSH_SUITE)
             .chain(LOCAL_SUITE)
             .chain(STORE_SUITE)
             .find(|embedded| embedded.name == name_or_path)

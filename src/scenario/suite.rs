@@ -2,22 +2,17 @@
 
 use itertools::Itertools as _;
 use ticketcd_history::run_info::EtcdInfo;
-use ticketcd_judge::known_defects::{KnownDefect, serious_defects};
+use ticketcd_judge::known_defects::{DIVERGES_ON_OLD_READS, KnownDefect, serious_defects};
 
 use super::library::SUITE_PREFIX;
-use super::types::{Known, Scenario, Workload};
+use super::types::{Scenario, Workload};
+use super::waivers;
 use crate::release::Version;
 use crate::testbed::{Backend, Capabilities, Capability};
-
-/// The bug that makes members diverge when a transaction that writes also reads an old revision.
-const DIVERGES_ON_OLD_READS: &str = "etcd#18667";
 
 /// etcd's flag for how far behind a follower may be before it is sent a snapshot. Until 3.5 `--snapshot-count` had that effect too.
 pub const CATCH_UP: &str = "--snapshot-catchup-entries";
 const CATCH_UP_SINCE: Version = Version::new(3, 5, 14);
-
-/// With this flag a member that restarts soon sends a snapshot, and etcd's assertions make it panic then (etcd#20426).
-const FREQUENT_SNAPSHOTS: &str = "--snapshot-count=10";
 
 /// What a suite runs on.
 pub struct Target<'verify> {
@@ -39,7 +34,7 @@ pub fn adapt_cluster(scenario: &mut Scenario, flags: &[String]) {
         scenario.faults.clear();
         scenario.random_faults = None;
     } else {
-        scenario.cluster.assertions = !scenario.cluster.flags.iter().any(|flag| flag == FREQUENT_SNAPSHOTS);
+        scenario.cluster.assertions = true;
     }
     scenario.cluster.record_protocol = scenario.cluster.backend == Backend::Local;
     // These runs are about their triggers, which need that record.
@@ -62,9 +57,7 @@ pub fn adapt(scenarios: &mut Vec<Scenario>, target: &Target<'_>) -> Vec<String> 
         if let Some(release) = target.etcd.release() {
             scenario.fit_release(release);
         }
-        // A waiver of a bug that no kind of anomaly identifies would cover every new bug of its checks too.
-        let recognised = target.open_bugs.iter().filter(|bug| bug.kind.is_some());
-        scenario.known.extend(recognised.flat_map(|bug| bug.checks.iter().map(|check| Known::forever(bug.name, check))));
+        scenario.known.extend(target.open_bugs.iter().flat_map(|bug| waivers::of_signature(bug)));
     }
     if !scenarios.iter().any(|scenario| scenario.cluster.record_protocol) {
         notes.push("Raft and the WAL were not checked, because only the backend local records them.".to_owned());
@@ -90,15 +83,16 @@ fn reproduces_serious_bug(scenario: &Scenario, etcd: &EtcdInfo) -> bool {
     scenario.canary.as_ref().is_some_and(|canary| bugs.iter().any(|bug| bug.name == canary.defect))
 }
 
-/// Whether a scenario is no canary, or that of a bug which the release's line has fixed and whose faults the testbed has.
+/// Whether a scenario is no canary, or one whose faults the testbed has and whose bug is fixed in the release's line or can be waived.
 fn is_expected_to_pass(scenario: &Scenario, target: &Target<'_>) -> bool {
     let Some(canary) = &scenario.canary else { return true };
-    let is_open = target.open_bugs.iter().any(|bug| bug.name == canary.defect);
-    !is_open && scenario.faults.iter().all(|fault| fault.inject.available(&target.capabilities).is_ok())
+    let would_fail = target.open_bugs.iter().any(|bug| bug.name == canary.defect && !bug.has_signature());
+    !would_fail && scenario.faults.iter().all(|fault| fault.inject.available(&target.capabilities).is_ok())
 }
 
 impl Scenario {
-    /// Leaves out what a release cannot take: a flag that it lacks, and reads of old revisions within writes where they make members diverge.
+    /// Leaves out what a release cannot take: a flag that it lacks, and reads of old revisions within writes where they make members diverge
+    /// at once. The canary of that bug sends them.
     pub fn fit_release(&mut self, version: &str) {
         if version.parse().is_ok_and(|release: Version| release < CATCH_UP_SINCE) {
             self.cluster.flags.retain(|flag| !flag.starts_with(CATCH_UP));
@@ -114,6 +108,7 @@ impl Scenario {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::scenario::types::Known;
     use crate::scenario::{SUITE, load};
     use crate::testbed::{Capability, local};
 
@@ -126,9 +121,17 @@ mod tests {
     }
 
     #[test]
-    fn only_a_bug_that_is_recognised_is_waived() {
+    fn open_bugs_are_waived_by_their_signature() {
         let (scenarios, _) = adapted("3.6.18", local::CAPABILITIES);
-        assert_eq!(scenarios[0].known, [Known::forever("etcd#22294", "watch")]);
+        assert_eq!(scenarios[0].known, [Known::forever("etcd#22294", "watch"), Known::forever(DIVERGES_ON_OLD_READS, "any")]);
+    }
+
+    #[test]
+    fn the_canary_of_an_open_bug_runs_if_the_bug_has_a_signature() {
+        let mut scenarios = ["canary-18667", "canary-13766"].map(|name| load(name, &[]).unwrap()).to_vec();
+        let open_bugs = [DIVERGES_ON_OLD_READS, "etcd#13766"].map(|name| KnownDefect::named(name).unwrap());
+        adapt(&mut scenarios, &Target { capabilities: local::CAPABILITIES, etcd: &EtcdInfo::default(), open_bugs: &open_bugs });
+        assert_eq!(scenarios.iter().map(short_name).collect_vec(), ["canary-18667"]);
     }
 
     #[test]

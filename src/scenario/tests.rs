@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use ticketcd_judge::known_defects::KNOWN_DEFECTS;
 
 use super::units::{Rate, Span};
-use super::{CANARIES, LESSONS, LOCAL_SUITE, OPENING_SUITE, STORE_SUITE, SUITE, Scenario, library, load, parse};
+use super::{CANARIES, LESSONS, LOCAL_SUITE, RUSH_SUITE, STORE_SUITE, SUITE, Scenario, library, load, parse};
 use crate::testbed::PerMember;
 
 /// The error of a scenario that cannot be used.
@@ -60,8 +60,7 @@ fn every_known_defect_has_one_canary_or_a_reason() {
 #[test]
 fn what_is_written_out_is_read_back_the_same_and_fits_the_schema() {
     let validator = jsonschema::validator_for(&super::schema()).unwrap();
-    for embedded in library().iter().chain(LESSONS).chain(CANARIES).chain(SUITE).chain(OPENING_SUITE).chain(LOCAL_SUITE).chain(STORE_SUITE)
-    {
+    for embedded in library().iter().chain(LESSONS).chain(CANARIES).chain(SUITE).chain(RUSH_SUITE).chain(LOCAL_SUITE).chain(STORE_SUITE) {
         let scenario = parse(embedded.name, embedded.text).unwrap();
         let text = scenario.to_toml();
         assert_eq!(parse("resolved", &text).unwrap(), scenario);

@@ -33,23 +33,23 @@ fn an_etcd_that_never_syncs_fails_in_the_first_run_and_every_file_says_so() {
     let directory = tempfile::tempdir().unwrap();
     let at = directory.path();
     let etcd = etcd_binary();
-    let output = ticketcd(at, &["verify", "--etcd", etcd.to_str().unwrap(), "--etcd-flag=--unsafe-no-fsync", "--out", "out"]);
+    let output = ticketcd(at, &["verify", "--etcd", etcd.to_str().unwrap(), "--etcd-flag=--unsafe-no-fsync", "-j", "1", "--out", "out"]);
     let table = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(1), "{table}{}", String::from_utf8_lossy(&output.stderr));
-    for part in ["VIOLATION", "rush: ", "Not run: sale, api, api-faults,", "Tested", "Untested", "etcd#22294"] {
+    for part in ["VIOLATION", "sale: ", "Not run: api, api-faults, rush,", "Tested", "Untested", "etcd#22294"] {
         assert!(table.contains(part), "{part} is not in {table}");
     }
     let matrix = matrix(at);
-    assert_eq!((&matrix["rows"][0]["variant"], &matrix["verification"]["exit_code"]), (&"rush".into(), &1.into()));
+    assert_eq!((&matrix["rows"][0]["variant"], &matrix["verification"]["exit_code"]), (&"sale".into(), &1.into()));
     for (file, part) in [
-        ("out/junit.xml", "<testsuite name=\"rush\""),
+        ("out/junit.xml", "<testsuite name=\"sale\""),
         ("out/junit.xml", "<failure type=\"violation\""),
         ("out/junit.xml", "<error type=\"not_run\""),
-        ("out/report.html", "rush/report.html"),
+        ("out/report.html", "sale/report.html"),
         ("out/summary.md", ": violation"),
         ("step.md", ": violation"),
-        ("out/rush/scenario.toml", "assertions = true"),
-        ("out/rush/result.json", "ack_before_sync"),
+        ("out/sale/scenario.toml", "assertions = true"),
+        ("out/sale/result.json", "ack_before_sync"),
     ] {
         assert!(fs::read_to_string(at.join(file)).unwrap().contains(part), "{part} is not in {file}");
     }
@@ -88,6 +88,22 @@ fn a_release_with_published_bypasses_fails_the_authorization_check_and_they_are_
     for part in ["nested_txn_unchecked", "CVE-2026-33343", "rpc_unchecked"] {
         assert!(result.contains(part), "{part} is not in the result");
     }
+}
+
+#[test]
+fn a_waiver_by_signature_covers_the_aftermath_of_its_bug_and_of_no_other() {
+    let directory = tempfile::tempdir().unwrap();
+    let default = etcd_binary();
+    let default = default.to_str().unwrap();
+    let judged = |canary: &str, etcd: &str, issue: &str| {
+        let known = format!(r#"known=[{{issue="{issue}",check="any",until="9999-12-31"}}]"#);
+        let output = ticketcd(directory.path(), &["run", canary, "--etcd", etcd, "--fail-fast", "--set", &known, "--json"]);
+        let result: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {output:?}"));
+        (output.status.code(), result["known"][0]["state"].clone())
+    };
+    assert_eq!(judged("canary-18667", "3.5.1", "etcd#18667"), (Some(0), "waived".into()));
+    assert_eq!(judged("canary-22376", default, "etcd#22376"), (Some(0), "waived".into()));
+    assert_eq!(judged("canary-22376", default, "etcd#20426"), (Some(1), "unused".into()));
 }
 
 /// `make releases` runs only the first half of the suite.

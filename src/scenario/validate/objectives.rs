@@ -85,7 +85,13 @@ pub(super) fn known(known: &[Known]) -> Checked {
         if entry.issue.trim().is_empty() {
             return Err(Problem::new(format!("{path}.issue"), "names no issue").help("say where the bug is known: \"etcd#18667\""));
         }
-        check_name(&format!("{path}.check"), &entry.check)?;
+        if entry.check != Known::ANY_CHECK {
+            check_name(&format!("{path}.check"), &entry.check)?;
+        } else if !KnownDefect::named(&entry.issue).is_some_and(KnownDefect::has_signature) {
+            let recognised = KNOWN_DEFECTS.iter().filter(|defect| defect.has_signature()).map(|defect| defect.name).join(", ");
+            let message = format!("\"any\" waives what has the signature of a bug, and {:?} has none", entry.issue);
+            return Err(Problem::new(format!("{path}.check"), message).help(format!("name a check, or one of these bugs: {recognised}")));
+        }
         if !entry.until.parse::<NaiveDate>().is_ok_and(|date| date.to_string() == entry.until) {
             return Err(Problem::new(format!("{path}.until"), format!("{:?} is no date such as \"2026-12-31\"", entry.until)));
         }

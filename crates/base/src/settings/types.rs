@@ -175,13 +175,16 @@ fn steady() -> String {
 pub struct Known {
     /// The issue of the bug: `etcd#18667`.
     pub issue: String,
-    /// The check whose findings are waived.
+    /// The check whose findings are waived; or `"any"` for the findings of all checks that have the signature of this bug, and no others.
     pub check: String,
     /// The last day on which it is waived, `YYYY-MM-DD`.
     pub until: String,
 }
 
 impl Known {
+    /// In the place of a check: whatever has the signature of the bug.
+    pub const ANY_CHECK: &str = "any";
+
     /// A waiver that does not expire, for a generated scenario: rerunning it years later must end the same.
     pub fn forever(issue: &str, check: &str) -> Self {
         Self { issue: issue.to_owned(), check: check.to_owned(), until: "9999-12-31".to_owned() }

@@ -167,6 +167,7 @@ impl ApiWorker {
             newest: progress.newest(),
             compacted: progress.compacted(),
             old_reads_in_writes: self.shared.settings.old_reads_in_writes,
+            negative_revisions: self.shared.settings.negative_revisions,
         }
     }
 

@@ -30,6 +30,7 @@ pub(super) struct Requests<'worker> {
     pub(super) newest: Revision,
     pub(super) compacted: Revision,
     pub(super) old_reads_in_writes: bool,
+    pub(super) negative_revisions: bool,
 }
 
 /// What the operations of a transaction may be.
@@ -200,12 +201,13 @@ impl Requests<'_> {
         filter
     }
 
-    /// The newest revision, an old one, one at the edge of the compaction, or one that does not exist yet.
+    /// The newest revision, an old one, one at the edge of the compaction, one that does not exist yet, or a negative one.
     fn revision(&mut self) -> Revision {
         match self.draws.number(0..100_u32) {
             0..18 => (self.newest - Revision::from(self.draws.magnitude(1, 500)) + 1).max(1),
             18..27 if self.compacted > 1 => self.compacted + self.draws.number(-1..=1),
             27..30 => self.newest + self.draws.one_of(&[1, 3, 10, FAR_AHEAD], 1),
+            30..50 if self.negative_revisions => -self.draws.number(1..=3),
             _ => 0,
         }
     }

@@ -47,6 +47,8 @@ pub struct ApiSettings {
     pub large_value_size: u32,
     /// Whether transactions that write also read old revisions. Before 3.7 that makes members diverge (etcd#18667).
     pub old_reads_in_writes: bool,
+    /// Whether some reads name a negative revision, which means the newest. Within a transaction etcd rejects that (etcd#13871).
+    pub negative_revisions: bool,
     /// Whether each deletion is open-ended, puts its key again in the same transaction, and is followed by a compaction at that revision.
     /// That ends a member (etcd#22376). Ignored on an existing cluster, and without `load.housekeeping.compact_every`.
     pub compact_recreated_keys: bool,
@@ -67,6 +69,7 @@ impl Default for ApiSettings {
             invalid: 3,
             large_value_size: 64 * 1_024,
             old_reads_in_writes: false,
+            negative_revisions: false,
             compact_recreated_keys: false,
         }
     }

@@ -7,7 +7,7 @@ use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, Verdict};
 use crate::deciding::objectives::ObjectiveOutcome;
 use crate::deciding::program::ProgramResult;
 use crate::deciding::result::{RunResult, RunVerdict, causes};
-use crate::deciding::waivers::{WaiverResult, WaiverState, is_waived};
+use crate::deciding::waivers::{WaiverResult, WaiverState, cut_short_by, is_waived};
 use crate::measuring::in_flight::InFlight;
 use crate::measuring::statistics::{self, LoadResult, Statistics};
 use crate::measuring::windows::FaultResult;
@@ -41,6 +41,9 @@ pub fn decide(result: &mut RunResult, statistics: &Statistics, is_to_sell: bool,
     open.extend(not_reached(statistics));
     open.extend(is_to_sell.then(|| nothing_sold(&statistics.load())).flatten());
     open.extend(most_failed(statistics));
+    if cut_short_by(known).is_some() && record_lacks.is_none() {
+        open.clear();
+    }
     let by_precedence = [
         (RunVerdict::Violation, broken),
         (RunVerdict::ProgramFailed, result.program.iter().flat_map(ProgramResult::failures).collect()),
@@ -54,7 +57,7 @@ pub fn decide(result: &mut RunResult, statistics: &Statistics, is_to_sell: bool,
 }
 
 fn describe_violation(finding: &Finding, known: &[WaiverResult]) -> String {
-    let expired = known.iter().find(|waiver| waiver.check == finding.name && waiver.state == WaiverState::Expired);
+    let expired = known.iter().find(|waiver| waiver.state == WaiverState::Expired && waiver.applies_to(finding));
     let expired = expired.map(|waiver| format!(" (known as {}, but its waiver expired after {})", waiver.issue, waiver.until));
     format!("{}{}", describe(finding), expired.unwrap_or_default())
 }
@@ -321,12 +324,16 @@ mod tests {
     #[test]
     fn what_is_waived_does_not_fail_and_what_was_waived_does() {
         let decided = |state, verdict| {
-            let findings = [finding("a", verdict), finding("b", Verdict::Pass)];
+            let found = Finding { name: "a".to_owned(), verdict, ..crate::testing::found_by_ledger("lost_order", "It is lost.") };
+            let findings = [found, finding("b", Verdict::Pass)];
             let statistics = Statistics::default();
             decide(&result(&findings, &[], &[waiver(state)]), &statistics, false, None, None)
         };
         assert_eq!(decided(WaiverState::Waived, Verdict::Violation).exit_code, 0);
         assert_eq!(decided(WaiverState::Waived, Verdict::Unknown).exit_code, 2, "a lack of evidence is not what is known");
+        let with_aftermath = WaiverResult { check: "any".to_owned(), ..waiver(WaiverState::Waived) };
+        let cut_short = result(&[finding("a", Verdict::Unknown)], &[], &[with_aftermath]);
+        assert_eq!(decide(&cut_short, &Statistics::default(), false, None, None).exit_code, 0, "unless the bug has caused it");
         let expired = decided(WaiverState::Expired, Verdict::Violation);
         assert_eq!(expired.exit_code, 1);
         assert!(expired.reasons[0].contains("known as etcd#18667, but its waiver expired after 2026-01-31"), "{expired:?}");

@@ -6,7 +6,7 @@
 //!
 //! A waiver of a defect that findings are recognised as ([`KnownDefect::kind`]) covers what was recognised as it, and nothing else
 //! that its check finds. A waiver of any other issue covers everything that its check finds and that was not recognised. What only follows from
-//! members that differ is waived with that.
+//! members that differ is waived with that. A waiver for any check covers what has the signature of its defect, its aftermath included.
 
 use chrono::{DateTime, NaiveDate, Utc};
 use schemars::JsonSchema;
@@ -22,7 +22,7 @@ use crate::table::{BAD, DOUBTFUL, GOOD, Outcome, WAIVED};
 pub struct WaiverResult {
     /// Where the defect is known.
     pub issue: String,
-    /// The check whose findings it explains.
+    /// The check whose findings it explains, or `any`.
     pub check: String,
     /// The last day on which it is waived.
     pub until: String,
@@ -46,20 +46,40 @@ impl WaiverResult {
     /// Holds the known bugs against what was found in a run that began at `started` (RFC 3339).
     pub fn all(known: &[Known], findings: &[Finding], started: &str) -> Vec<Self> {
         let judge = |entry: &Known| {
-            let violated = findings.iter().filter(|finding| finding.name == entry.check && finding.verdict == Verdict::Violation);
-            let found = violated.flat_map(violations).any(|group| covers(&entry.issue, group));
-            let state = match found {
-                false => WaiverState::Unused,
-                true if is_in_force(&entry.until, started) => WaiverState::Waived,
-                true => WaiverState::Expired,
-            };
-            Self { issue: entry.issue.clone(), check: entry.check.clone(), until: entry.until.clone(), state }
+            let Known { issue, check, until } = entry.clone();
+            let mut waiver = Self { issue, check, until, state: WaiverState::Unused };
+            if findings.iter().any(|finding| waiver.applies_to(finding)) {
+                waiver.state = if is_in_force(&waiver.until, started) { WaiverState::Waived } else { WaiverState::Expired };
+            }
+            waiver
         };
         known.iter().map(judge).collect()
     }
 
+    /// Whether it covers any violation of a finding.
+    pub(crate) fn applies_to(&self, finding: &Finding) -> bool {
+        finding.verdict == Verdict::Violation && violations(finding).any(|group| self.covers(finding, group))
+    }
+
+    fn covers(&self, finding: &Finding, group: &AnomalyGroup) -> bool {
+        let defect = KnownDefect::named(&self.issue);
+        let has_signature = defect.is_some_and(|defect| group.known_defect.as_deref() == Some(defect.name));
+        if self.check == Known::ANY_CHECK {
+            return has_signature;
+        }
+        let is_recognised = defect.is_some_and(|defect| defect.kind.is_some()) || KnownDefect::of(&finding.name, &group.kind).is_some();
+        self.check == finding.name && (has_signature || !is_recognised)
+    }
+
     pub fn sentence(&self) -> String {
         let Self { issue, check, until, state } = self;
+        if check == Known::ANY_CHECK {
+            return match state {
+                WaiverState::Waived => format!("The findings with the signature of {issue} are waived until {until}."),
+                WaiverState::Expired => format!("Findings have the signature of {issue}, but its waiver expired after {until}."),
+                WaiverState::Unused => format!("No finding has the signature of {issue}, which is waived until {until}."),
+            };
+        }
         match state {
             WaiverState::Waived => format!("The violation that {check} reports is known as {issue} and waived until {until}."),
             WaiverState::Expired => {
@@ -87,24 +107,25 @@ pub fn is_waived(waivers: &[WaiverResult], finding: &Finding) -> bool {
     if finding.is_consequence() && waivers.iter().any(|waiver| waiver.check == "divergence" && waiver.state == WaiverState::Waived) {
         return true;
     }
-    let of_check = |waiver: &&WaiverResult| waiver.check == finding.name && waiver.state == WaiverState::Waived;
-    let is_covered = |group| waivers.iter().filter(of_check).any(|waiver| covers(&waiver.issue, group));
-    waivers.iter().any(|waiver| of_check(&waiver)) && violations(finding).all(is_covered)
+    let mut waivers = violations(finding).map(|group| waiver_of(waivers, finding, group)).peekable();
+    waivers.peek().is_some() && waivers.all(|waiver| waiver.is_some())
+}
+
+/// The waiver in force that covers these anomalies of a finding.
+pub fn waiver_of<'run>(waivers: &'run [WaiverResult], finding: &Finding, group: &AnomalyGroup) -> Option<&'run WaiverResult> {
+    waivers.iter().find(|waiver| waiver.state == WaiverState::Waived && waiver.covers(finding, group))
+}
+
+/// The bug that was waived together with its aftermath. Checks lack evidence from then on, which is part of what is known.
+pub fn cut_short_by(waivers: &[WaiverResult]) -> Option<&'static KnownDefect> {
+    let waived = waivers.iter().filter(|waiver| waiver.check == Known::ANY_CHECK && waiver.state == WaiverState::Waived);
+    waived.filter_map(|waiver| KnownDefect::named(&waiver.issue)).find(|defect| defect.aftermath.is_some())
 }
 
 /// The anomalies that count in their own right; all of them where each is a consequence of another finding.
 fn violations(finding: &Finding) -> impl Iterator<Item = &AnomalyGroup> {
     let only_consequences = finding.is_consequence();
     finding.anomalies.iter().filter(move |group| only_consequences || group.consequence_of.is_none())
-}
-
-/// Whether a waiver of an issue covers anomalies of its check.
-pub fn covers(issue: &str, group: &AnomalyGroup) -> bool {
-    let is_recognised = KnownDefect::named(issue).is_some_and(|defect| defect.kind.is_some());
-    match &group.known_defect {
-        Some(defect) => defect == issue,
-        None => !is_recognised,
-    }
 }
 
 /// Whether a waiver until (and on) this day covers a run that began then, by UTC. Of a date that cannot be read it does not.
@@ -124,8 +145,9 @@ mod tests {
     fn group(known_defect: Option<&str>) -> AnomalyGroup {
         let anomaly = Anomaly::default();
         let (first, worst, last) = (anomaly.clone(), anomaly.clone(), anomaly);
+        let kind = known_defect.and_then(KnownDefect::named).and_then(|defect| defect.kind).unwrap_or("kind").to_owned();
         let known_defect = known_defect.map(str::to_owned);
-        AnomalyGroup { kind: "kind".to_owned(), count: 1, consequence_of: None, known_defect, first, worst, last }
+        AnomalyGroup { kind, count: 1, consequence_of: None, known_defect, first, worst, last }
     }
 
     fn finding(name: &str, anomalies: Vec<AnomalyGroup>) -> Finding {
@@ -171,6 +193,22 @@ mod tests {
         assert!(is_waived(&waived(WaiverState::Waived), &ledger));
         assert!(!is_waived(&waived(WaiverState::Waived), &oversell));
         assert!(!is_waived(&waived(WaiverState::Expired), &ledger));
+    }
+
+    #[test]
+    fn a_waiver_for_any_check_needs_the_signature_and_one_for_a_check_does_not() {
+        let judged = |issue: &str, check: &str, defects: &[Option<&str>]| {
+            let finding = finding("ledger", defects.iter().copied().map(group).collect());
+            let waivers = WaiverResult::all(&[Known::forever(issue, check)], std::slice::from_ref(&finding), "2026-11-22T23:30:00Z");
+            (is_waived(&waivers, &finding), cut_short_by(&waivers).is_some())
+        };
+        let bug = "etcd#18667";
+        assert_eq!(judged(bug, "any", &[Some(bug)]), (true, true));
+        assert_eq!(judged(bug, "any", &[None]), (false, false));
+        assert!(!judged(bug, "any", &[Some(bug), None]).0);
+        assert_eq!(judged(bug, "ledger", &[Some(bug), None]), (true, false));
+        assert_eq!(judged("our tracker, 7", "ledger", &[Some(bug)]), (true, false));
+        assert!(judged("etcd/snapshot-assertion", "any", &[Some("etcd#20426")]).0, "its former name");
     }
 
     #[test]

@@ -8,7 +8,7 @@ use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
-use ticketcd_history::event::{Event, FaultEvent, FaultStage};
+use ticketcd_history::event::{Event, FaultEvent, FaultStage, MemberChange, MemberEvent};
 use ticketcd_history::fault::FaultEffect;
 use ticketcd_history::maintenance::{AlarmAction, MaintenanceRequest};
 use ticketcd_history::protocol::{LogPosition, Message, MessageBody, ProtocolEvent, Step, WalRecord};
@@ -32,6 +32,8 @@ pub enum Situation {
     FiveMembers,
     /// Two members requested votes in the same term.
     CompetingCandidates,
+    /// A member voted, restarted, and then received the request of another candidate in the same term.
+    VoterRestarted,
     /// A leader received a request and sent a heartbeat after another had been elected.
     DeposedLeader,
     /// A member replaced entries in its WAL by those of a later term.
@@ -79,10 +81,11 @@ pub enum Situation {
 }
 
 /// Each situation, and its name for people.
-const SITUATIONS: [(Situation, &str); 25] = [
+const SITUATIONS: [(Situation, &str); 26] = [
     (Situation::OneMember, "one member"),
     (Situation::FiveMembers, "five members"),
     (Situation::CompetingCandidates, "two candidates in a term"),
+    (Situation::VoterRestarted, "restart between two candidates"),
     (Situation::DeposedLeader, "deposed leader with clients"),
     (Situation::LogOverwritten, "log overwritten"),
     (Situation::InheritedBacklog, "backlog of an earlier term"),
@@ -158,6 +161,9 @@ struct Member {
     last_acknowledgement: Nanos,
     last_synced: LogPosition,
     was_sent_snapshot: bool,
+    /// The term and the candidate of its latest vote, and of the latest one before it last started.
+    vote: Option<(u64, MemberIndex)>,
+    vote_before_start: Option<(u64, MemberIndex)>,
 }
 
 struct Watch {
@@ -215,6 +221,10 @@ impl Situations {
                 self.watches
                     .insert(opened.subscription, Watch { member: opened.member, start: opened.start_revision, is_far_behind: false });
             }
+            Event::Member(MemberEvent { member, change: MemberChange::Started { .. }, .. }) => {
+                let member = self.members.entry(*member).or_default();
+                member.vote_before_start = member.vote;
+            }
             Event::WatchBatch(batch) => self.delivered(batch),
             Event::WatchClosed(closed) => drop(self.watches.remove(&closed.subscription)),
             Event::Fault(FaultEvent { stage: FaultStage::Effect(FaultEffect::MemberReplaced { .. }), .. }) => {
@@ -256,10 +266,11 @@ impl Situations {
             sender.last_acknowledgement = at;
         }
         match body {
-            MessageBody::VoteRequest { .. } => match self.candidate {
-                Some((latest, first)) if latest >= *term => self.note(Situation::CompetingCandidates, latest == *term && first != from),
-                _ => self.candidate = Some((*term, from)),
-            },
+            MessageBody::VoteRequest { .. } => {
+                sender.vote = sender.vote.max(Some((*term, from)));
+                self.vote_requested(from, *term, (!dropped).then_some(*to));
+            }
+            MessageBody::VoteGranted => sender.vote = sender.vote.max(Some((*term, *to))),
             MessageBody::Heartbeat { .. } if *term > self.led.0 => self.led = (*term, at),
             MessageBody::Heartbeat { .. } if *term < self.led.0 => {
                 let has_clients = self.members.entry(from).or_default().last_request > self.led.1;
@@ -279,6 +290,16 @@ impl Situations {
             }
             _ => {}
         }
+    }
+
+    fn vote_requested(&mut self, candidate: MemberIndex, term: u64, receiver: Option<MemberIndex>) {
+        match self.candidate {
+            Some((latest, first)) if latest >= term => self.note(Situation::CompetingCandidates, latest == term && first != candidate),
+            _ => self.candidate = Some((term, candidate)),
+        }
+        let voter = receiver.and_then(|receiver| self.members.get(&receiver)).filter(|voter| voter.vote == voter.vote_before_start);
+        let has_voted = voter.and_then(|voter| voter.vote).is_some_and(|(voted_in, chosen)| voted_in == term && chosen != candidate);
+        self.note(Situation::VoterRestarted, has_voted);
     }
 
     fn synced(&mut self, member: MemberIndex, at: Nanos, records: &[WalRecord]) {
@@ -347,6 +368,25 @@ mod tests {
     fn a_defragmentation_is_interrupted_only_if_the_member_starts_before_its_end() {
         assert_eq!(logged(&["defragmenting", "starting an etcd server"]), [Situation::DefragmentationInterrupted]);
         assert_eq!(logged(&["defragmenting", "finished defragmenting directory", "starting an etcd server"]), []);
+    }
+
+    #[test]
+    fn a_voter_counts_as_restarted_only_between_two_candidates_of_one_term() {
+        let request = |from, to, term| {
+            let body = MessageBody::VoteRequest { last: LogPosition::default() };
+            let message = Message { to: MemberIndex(to), term, body, dropped: false, sender_id: 0, delayed: false };
+            Event::Protocol(ProtocolEvent { member: MemberIndex(from), at: 0, step: Step::Sent(message) })
+        };
+        let start =
+            || Event::Member(MemberEvent { member: MemberIndex(0), at: 0, change: MemberChange::Started { incarnation: 2, pid: 7 } });
+        let is_reached = |events: [Event; 3]| {
+            let mut situations = Situations::default();
+            events.iter().for_each(|event| situations.observe(event));
+            situations.into_reached().contains(&Situation::VoterRestarted)
+        };
+        assert!(is_reached([request(0, 1, 3), start(), request(1, 0, 3)]));
+        assert!(!is_reached([start(), request(0, 1, 3), request(1, 0, 3)]));
+        assert!(!is_reached([request(0, 1, 3), start(), request(1, 0, 4)]));
     }
 
     #[test]

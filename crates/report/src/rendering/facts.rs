@@ -1,6 +1,9 @@
 //! What came of a run, in the words of every output: what its verdict claims, and what was found.
 
+use std::collections::BTreeSet;
+
 use itertools::Itertools as _;
+use ticketcd_base::settings::types::Known;
 use ticketcd_base::terminal::Screen;
 use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
 use ticketcd_judge::known_defects::KnownDefect;
@@ -141,20 +144,28 @@ pub(crate) fn explanations(findings: &[Finding], verbosity: Verbosity, screen: S
     let is_verbose = verbosity == Verbosity::Verbose;
     let has_cause = groups(findings).any(|(_, group)| group.consequence_of.is_none());
     let mut text = String::new();
+    let mut explained = BTreeSet::new();
     for (finding, group) in groups(findings).filter(|(_, group)| is_verbose || !has_cause || group.consequence_of.is_none()) {
         let title = format!("{} · {}", finding.name, group_title(group));
         text.push_str(&format!("\n{}{}", screen.wrapped("  ", &title), explanation(&group.first, screen)));
-        if let Some(KnownDefect { name, title, .. }) = group.known_defect.as_deref().and_then(KnownDefect::named) {
-            text.push_str(&screen.wrapped("    ", &format!("This is a known bug of etcd, {name}: {title}.")));
-            text.push_str(&format!(
-                "    To waive it, and nothing else, add this to the scenario:\n      [[known]]\n      issue = \"{name}\"\n      \
-                 check = \"{}\"\n      until = \"YYYY-MM-DD\"\n",
-                finding.name
-            ));
+        match group.known_defect.as_deref().and_then(KnownDefect::named) {
+            Some(defect) if explained.insert(defect.name) => text.push_str(&known_bug(defect, finding, screen)),
+            Some(defect) => text.push_str(&screen.wrapped("    ", &format!("This is {} too.", defect.name))),
+            None => {}
         }
         text.extend(worst_case(group).filter(|_| is_verbose).map(|worst| format!("    Worst case:\n{}", explanation(worst, screen))));
     }
     text
+}
+
+/// What a known bug is, and how to waive it.
+fn known_bug(KnownDefect { name, title, aftermath, .. }: &KnownDefect, finding: &Finding, screen: Screen) -> String {
+    let check = if aftermath.is_some() { Known::ANY_CHECK } else { &finding.name };
+    let what = screen.wrapped("    ", &format!("This is a known bug of etcd, {name}: {title}."));
+    format!(
+        "{what}    To waive it, and nothing else, add this to the scenario:\n      [[known]]\n      issue = \"{name}\"\n      \
+         check = \"{check}\"\n      until = \"YYYY-MM-DD\"\n"
+    )
 }
 
 /// The worst anomaly of a kind, unless that is the first.

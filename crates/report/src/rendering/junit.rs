@@ -97,7 +97,7 @@ fn check(finding: &Finding, result: &RunResult) -> Case {
         Verdict::Pass => None,
         Verdict::Unknown => Some(Problem::new(ERROR, "unknown", finding.reason.as_deref().unwrap_or_default())),
         Verdict::Violation if is_waived(&result.known, finding) => {
-            let waivers = result.known.iter().filter(|waiver| waiver.check == finding.name);
+            let waivers = result.known.iter().filter(|waiver| waiver.applies_to(finding));
             let names: Vec<&str> = waivers.map(|waiver| waiver.issue.as_str()).collect();
             Some(Problem { element: SKIPPED, kind: String::new(), message: format!("waived as {}", names.join(", ")), text: String::new() })
         }

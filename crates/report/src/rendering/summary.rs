@@ -521,7 +521,8 @@ mod tests {
         let waiver =
             |state| WaiverResult { issue: "etcd#1".to_owned(), check: "oversell".to_owned(), until: "2026-12-31".to_owned(), state };
         let shown = |state| {
-            let checks = vec![finding("oversell", Verdict::Violation)];
+            let anomalies = crate::testing::found_by_ledger("oversold", "It is oversold.").anomalies;
+            let checks = vec![Finding { anomalies, ..finding("oversell", Verdict::Violation) }];
             let result = RunResult { verdict: RunVerdict::Pass, checks, known: vec![waiver(state)], ..describe(RunInfo::default()) };
             verbose(&result, Screen::none())
         };

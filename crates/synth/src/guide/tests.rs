@@ -5,7 +5,7 @@ use super::*;
 /// Kinds that no synthetic run shows, because it would take a race inside a member, a new member, a cluster that stands still, or a
 /// request that no shop sends. `tests/it/seeded_bugs.rs` shows the latter on a real etcd. The simulated cluster has neither Raft
 /// nor a WAL, users or elections: those kinds have their mutations in the tests of their checks.
-const WITHOUT_EXAMPLE: [(&str, &str); 54] = [
+const WITHOUT_EXAMPLE: [(&str, &str); 56] = [
     ("exclusion", "two_holders"),
     ("exclusion", "holder_without_key"),
     ("exclusion", "not_released"),
@@ -56,6 +56,8 @@ const WITHOUT_EXAMPLE: [(&str, &str); 54] = [
     ("leases", "revoked_after_pause"),
     ("recovery", "vote_without_promotion"),
     ("logs", "panic_while_removed"),
+    ("logs", "panic_while_stopping"),
+    ("logs", "snapshot_index_behind"),
     ("logs", "commit_index_behind"),
     ("logs", "recreated_key_compacted"),
     ("recovery", "not_recovered"),

@@ -9,6 +9,7 @@ use crate::core::audits::{MemberSet, set_of};
 use crate::core::check::{FaultWindow, View};
 use crate::core::revision_log::{Offer, RevisionLog};
 use crate::explain::fault_name;
+use crate::known_defects::Onsets;
 use ticketcd_history::Revision;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Event, FaultEvent, FaultStage};
@@ -32,6 +33,7 @@ pub(super) struct Follower {
     planned: FxHashMap<u32, (String, bool)>,
     /// The faults so far, in the order they were injected.
     pub(super) faults: Vec<FaultWindow>,
+    pub(super) onsets: Onsets,
     /// Whether the record has its last event.
     pub(super) complete: bool,
     /// The highest revision of an acknowledged write.
@@ -57,6 +59,7 @@ impl Follower {
             let is_traffic = matches!(event, Event::Invoke(_) | Event::Return(_));
             if !is_traffic || matches!(event, Event::Invoke(Invoke { request: Request::Compact(_), .. })) {
                 imply(Fact::Event);
+                self.onsets.observe(event);
             }
             match event {
                 Event::Invoke(invoke) => {
@@ -66,6 +69,11 @@ impl Follower {
                 Event::Return(returned) => match self.open_calls.remove(&returned.id) {
                     Some(request) => {
                         self.note_revision(returned);
+                        if let Some(error) = returned.outcome.api_error()
+                            && let Some(invoke) = request.invoke(events.as_slice())
+                        {
+                            self.onsets.rejected(invoke, error);
+                        }
                         imply(Fact::Call(request));
                     }
                     None => self.call_ids.unmatched(returned.id),

@@ -129,7 +129,7 @@ impl Judge {
             Dispatch::Apart(groups) => groups.take(&no_events, |implied| self.follower.end(implied)),
         }
 
-        let Follower { log, faults, complete, audited, audited_members, was_used_after_audit, events, .. } = self.follower;
+        let Follower { log, faults, onsets, complete, audited, audited_members, was_used_after_audit, events, .. } = self.follower;
         let is_history_whole = flaws.iter().all(|flaw| matches!(flaw, RecordFlaw::FileChanged { .. } | RecordFlaw::FileMissing { .. }));
         let everyone = audited_members.count_ones() as usize == self.info.members.len();
         let log = log.summary();
@@ -154,6 +154,7 @@ impl Judge {
         if self.info.program.is_some() {
             consequences.allow_for_bypass(&mut findings);
         }
+        onsets.attribute(&mut findings, &self.checks, &self.info);
         consequences.mark(&mut findings);
         let verdict = findings.iter().map(|finding| finding.verdict).max().unwrap_or(Verdict::Unknown);
         Judgement {

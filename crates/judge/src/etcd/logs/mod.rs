@@ -37,7 +37,16 @@ pub static CHECK: CheckInfo = CheckInfo {
     name: "logs",
     promise: "No member logs a panic, a fatal error or corruption.",
     source: "etcd's own log messages",
-    kinds: &[&PANIC, &PANIC_WHILE_REMOVED, &FATAL, &COMMIT_INDEX_BEHIND, &CORRUPTION, &RECREATED_KEY_COMPACTED],
+    kinds: &[
+        &PANIC,
+        &PANIC_WHILE_REMOVED,
+        &PANIC_WHILE_STOPPING,
+        &SNAPSHOT_INDEX_BEHIND,
+        &FATAL,
+        &COMMIT_INDEX_BEHIND,
+        &CORRUPTION,
+        &RECREATED_KEY_COMPACTED,
+    ],
     basis: Basis::MemberLogs,
     view: None,
     online: false,
@@ -50,6 +59,16 @@ static PANIC: AnomalyKind = AnomalyKind::new("panic", "A member's log contains a
 static PANIC_WHILE_REMOVED: AnomalyKind = AnomalyKind::new(
     "panic_while_removed",
     "A member panicked because it was asked for its status while it was removed from the cluster. This is etcd issue 21966, which affects every release. A scenario can waive it by that name.",
+)
+.undetectable_if_shared(NO_LOGS);
+static PANIC_WHILE_STOPPING: AnomalyKind = AnomalyKind::new(
+    "panic_while_stopping",
+    "A member dereferenced a nil pointer while it shut down, as it does when a read meets its closed backend. This is etcd#17223. A scenario can waive it by that name.",
+)
+.undetectable_if_shared(NO_LOGS);
+static SNAPSHOT_INDEX_BEHIND: AnomalyKind = AnomalyKind::new(
+    "snapshot_index_behind",
+    "After a member had been killed, an assertion of etcd (`ETCD_VERIFY`) failed, because a snapshot's index is below the consistent index of its database. This is etcd#20426. A scenario can waive it by that name.",
 )
 .undetectable_if_shared(NO_LOGS);
 static FATAL: AnomalyKind = AnomalyKind::new("fatal", "A member's log contains a fatal error.").undetectable_if_shared(NO_LOGS);
@@ -251,6 +270,7 @@ impl<'run> Scan<'run> {
             // etcd flattens nested quotes; only fields at the top of a line are needed, so borrowed text does.
             let parsed: Line<'_> = serde_json::from_str(&text).unwrap_or_default();
             at = self.moment(parsed.ts).or(at);
+            self.precursors.logged(member, &text);
             let Some(kind) = judge(&parsed, &text).filter(|_| !self.is_torn_snapshot(member, at, &parsed, &text)) else {
                 trace &= parsed.level.is_empty();
                 continue;
@@ -288,7 +308,7 @@ impl<'run> Scan<'run> {
             self.not_started.push(format!("Member {name} did not start (line {line} of its log): {shown}."));
         } else {
             let what = match kind {
-                kind if *kind == PANIC || *kind == PANIC_WHILE_REMOVED => "panicked",
+                kind if [&PANIC, &PANIC_WHILE_REMOVED, &PANIC_WHILE_STOPPING, &SNAPSHOT_INDEX_BEHIND].contains(&kind) => "panicked",
                 kind if *kind == FATAL || *kind == COMMIT_INDEX_BEHIND => "exited with a fatal error",
                 _ => "reported corrupt data",
             };

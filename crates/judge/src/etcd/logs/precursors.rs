@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{COMMIT_INDEX_BEHIND, Line, RECREATED_KEY_COMPACTED};
+use super::{COMMIT_INDEX_BEHIND, Line, PANIC_WHILE_STOPPING, RECREATED_KEY_COMPACTED, SNAPSHOT_INDEX_BEHIND};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::key_space::KeyRange;
 use ticketcd_history::event::{MemberChange, MemberEvent};
@@ -16,6 +16,15 @@ const VALUE_MISSING: &str = "range failed to find revision pair";
 /// The error of `validateConsistentIndex` in etcd's `verify/verify.go`, which a member with `ETCD_VERIFY` runs when it shuts down.
 const AHEAD_OF_COMMIT: &str = "must be <= WAL.HardState.commit";
 
+/// The assertion `verifySnapshotIndex` in etcd's `etcdserver/server.go`.
+const SNAPSHOT_ASSERTION: &str = "isn't equal to snapshot index";
+
+const NIL_POINTER: &str = "panic: runtime error: invalid memory address or nil pointer dereference";
+
+/// A member shuts down because it was removed, or for a signal.
+const STOPPING: [&str; 2] = [r#""msg":"server error""#, r#""msg":"received signal; shutting down""#];
+const STARTING: &str = r#""msg":"starting an etcd server""#;
+
 const SIGKILL: i32 = 9;
 /// A container reports 128 and the signal.
 const KILLED_CONTAINER: i32 = 128 + SIGKILL;
@@ -26,6 +35,8 @@ pub(super) struct Precursors {
     recreations: BTreeSet<Revision>,
     /// When each member was first killed.
     kills: BTreeMap<MemberIndex, Nanos>,
+    /// The members that are shutting down, at the line of their log that was read last.
+    stopping: BTreeSet<MemberIndex>,
 }
 
 impl Precursors {
@@ -49,8 +60,23 @@ impl Precursors {
         }
     }
 
+    pub(super) fn logged(&mut self, member: MemberIndex, text: &str) {
+        if STOPPING.iter().any(|message| text.contains(message)) {
+            self.stopping.insert(member);
+        } else if self.stopping.contains(&member) && text.contains(STARTING) {
+            self.stopping.remove(&member);
+        }
+    }
+
     /// The kind of anomaly of a line that shows a known bug.
     pub(super) fn recognise(&self, member: MemberIndex, at: Option<Nanos>, line: &Line<'_>, text: &str) -> Option<&'static AnomalyKind> {
+        if text.starts_with(NIL_POINTER) && self.stopping.contains(&member) {
+            return Some(&PANIC_WHILE_STOPPING);
+        }
+        // The receiver of a snapshot asserts the same as its sender, so the kill may have hit another member.
+        if is_snapshot_behind(text) && self.kills.values().any(|killed| at.is_some_and(|at| *killed < at)) {
+            return Some(&SNAPSHOT_INDEX_BEHIND);
+        }
         if line.level != "fatal" {
             return None;
         }
@@ -60,4 +86,12 @@ impl Precursors {
         let was_killed = self.kills.get(&member).zip(at).is_some_and(|(killed, at)| *killed < at);
         (was_killed && text.contains(AHEAD_OF_COMMIT)).then_some(&COMMIT_INDEX_BEHIND)
     }
+}
+
+/// Whether the assertion failed with a database that is ahead of its snapshot. One that is behind lacks entries, which is a new bug.
+fn is_snapshot_behind(text: &str) -> bool {
+    // The message ends with a number in 3.6, and with a map of both in 3.7. The consistent index comes first.
+    let Some(start) = text.find("consistent_index").filter(|_| text.contains(SNAPSHOT_ASSERTION)) else { return false };
+    let mut numbers = text[start..].split(|letter: char| !letter.is_ascii_digit()).filter_map(|digits| digits.parse::<u64>().ok());
+    numbers.next().zip(numbers.next()).is_some_and(|(consistent, snapshot)| consistent > snapshot)
 }

@@ -140,6 +140,31 @@ fn a_commit_index_that_lags_is_a_known_bug_only_after_a_kill_of_that_member() {
     assert_eq!(after_signal(&line.replace("<= WAL.HardState.commit", ">= last snapshot index"), 0, 9), ["fatal"]);
 }
 
+#[test]
+fn a_failed_snapshot_assertion_is_a_known_bug_only_after_a_kill_and_with_a_database_that_is_ahead() {
+    let of_3_6 = |index| format!("panic: consistent_index({index}) isn't equal to snapshot index (337)");
+    let of_3_7 = r#"{"level":"panic","ts":"2026-05-01T20:00:05Z","msg":"execute job failed","panic":"consistent_index isn't equal to snapshot index. details: map[consistent_index:527 snapshot_index:526]."}"#;
+    let kill = |etcd: &mut Etcd| {
+        let change = MemberChange::Exited { exit: ProcessExit::Signal(9), expected: true };
+        etcd.record(|at| Event::Member(MemberEvent { member: MemberIndex(1), at, change }))
+    };
+    assert_eq!(kinds_after(&of_3_6(338), kill), ["snapshot_index_behind"]);
+    assert_eq!(kinds_after(of_3_7, kill), ["snapshot_index_behind"]);
+    assert_eq!(kinds_after(&of_3_6(336), kill), ["panic"]);
+    assert_eq!(kinds_after(of_3_7, |_| {}), ["panic"]);
+}
+
+#[test]
+fn a_nil_pointer_is_a_known_bug_only_while_the_member_shuts_down() {
+    let panic = "panic: runtime error: invalid memory address or nil pointer dereference";
+    let started = r#"{"level":"info","ts":"2026-05-01T20:00:10Z","msg":"starting an etcd server"}"#;
+    let removed = r#"{"level":"warn","ts":"2026-05-01T20:00:11Z","msg":"server error","error":"the member has been permanently removed"}"#;
+    let kinds = |lines: &[&str]| kinds_after(&lines.join("\n"), |_| {});
+    assert_eq!(kinds(&[started, removed, panic]), ["panic_while_stopping"]);
+    assert_eq!(kinds(&[removed, started, panic]), ["panic"]);
+    assert_eq!(kinds(&[started, removed, "panic: close of closed channel"]), ["panic"]);
+}
+
 /// 3.6 and 3.7 log nothing when an alarm is raised; every member shows it.
 #[test]
 fn an_alarm_of_corrupt_data_is_reported_once() {

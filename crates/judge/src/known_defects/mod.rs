@@ -4,6 +4,11 @@
 //! say of their release, and waivers. The releases are those of etcd's changelogs and sources. A finding that a defect explains is a violation like any
 //! other: it names the defect, so that a scenario can waive exactly that defect.
 
+mod aftermath;
+
+pub use aftermath::Aftermath;
+pub(crate) use aftermath::Onsets;
+
 use Condition::{Compaction, Defragmentation, EarlierReads, OneMember, Pause, PowerCut, SeveralMembers, UnorderedNames};
 
 /// When the table was last compared with etcd's releases.
@@ -23,6 +28,8 @@ pub struct KnownDefect {
     pub checks: &'static [&'static str],
     /// The kind of anomaly that indicates this defect and no other one; none where a new defect would look the same.
     pub kind: Option<&'static str>,
+    /// The state in which it leaves the cluster, if findings of that state are attributed to it.
+    pub aftermath: Option<Aftermath>,
     /// Why no scenario of `ticketcd canary` shows it, if none does.
     pub no_canary: Option<&'static str>,
     /// What a run must have to meet it.
@@ -87,6 +94,7 @@ const fn defect(name: &'static str, title: &'static str, checks: &'static [&'sta
         severity: Severity::Other,
         checks,
         kind: None,
+        aftermath: None,
         no_canary: None,
         needs: &[],
         panic: None,
@@ -124,7 +132,15 @@ impl KnownDefect {
     const fn recognised_by(self, kind: &'static str) -> Self {
         Self { kind: Some(kind), ..self }
     }
+
+    const fn leaving(self, aftermath: Aftermath) -> Self {
+        Self { aftermath: Some(aftermath), ..self }
+    }
 }
+
+/// Members diverge when a transaction that writes also reads an old revision.
+pub const DIVERGES_ON_OLD_READS: &str = "etcd#18667";
+const SNAPSHOT_INSTALL: &str = "etcd/snapshot-install";
 
 const REPLICAS: &[&str] = &["divergence", "replicas"];
 /// What shows that a member carried out a request again after a crash. A single member has none to differ from.
@@ -139,7 +155,7 @@ const EXITS: &[&str] = &["logs", "recovery"];
 /// A member starts with a database that is older than the last snapshot in its log.
 const DATABASE_TOO_OLD: &str = "failed to recover v3 backend from snapshot";
 
-pub const KNOWN_DEFECTS: [KnownDefect; 45] = [
+pub const KNOWN_DEFECTS: [KnownDefect; 46] = [
     defect("etcd#13766", "members differ after a crash under load", REAPPLIED, &[(5, 3), (6, 0)])
         .since(&[(5, 0)])
         .serious(Severity::LosesData),
@@ -178,12 +194,13 @@ pub const KNOWN_DEFECTS: [KnownDefect; 45] = [
     // Members differ for good, but only where a client reads an explicit revision inside a transaction. No release before 3.7 is without it.
     // A member that starts again applies what it had refused, too: then writes that it acknowledged after that may be gone.
     defect(
-        "etcd#18667",
+        DIVERGES_ON_OLD_READS,
         "a transaction that reads a compacted or future revision is rejected, and other members apply it",
         &["authorship", "branch", "conservation", "divergence", "ledger", "reads", "replicas", "revenue", "watch"],
         &[(7, 0)],
     )
-    .needing(&[EarlierReads]),
+    .needing(&[EarlierReads])
+    .leaving(Aftermath::MembersDiffer),
     defect("etcd#14110", "a member panics when a client gives up a transaction that only reads", EXITS, &[(5, 5), (6, 0)])
         .panicking_with(r#""unexpected error during txn","error":"context "#)
         .since(&[(5, 0)]),
@@ -239,16 +256,16 @@ pub const KNOWN_DEFECTS: [KnownDefect; 45] = [
         .needing(&[Defragmentation, UnorderedNames])
         .panicking_with(DATABASE_TOO_OLD),
     // `OpenSnapshotBackend` of storage/backend.go; see docs/findings/power-cut-after-snapshot-loses-data.md. It loses data, on ext4 too.
-    // But no release is without it, and it needs a power cut within seconds of a snapshot. Its findings look like any other loss of data:
-    // to waive it is to waive what a power cut tests.
+    // But no release is without it, and it needs a power cut within seconds of a snapshot.
     defect(
-        "etcd/snapshot-install",
+        SNAPSHOT_INSTALL,
         "a member that loses power just after it installed a snapshot goes back to its old data",
         &["authorship", "divergence", "ledger", "logs", "reads", "real_time", "recovery", "replicas", "sessions"],
         &[],
     )
     .since(&[(5, 0)])
     .needing(&[SeveralMembers, PowerCut])
+    .leaving(Aftermath::MembersDiffer)
     .panicking_with(DATABASE_TOO_OLD),
     // `mkGteRange` of etcdserver/txn/delete.go.
     defect(
@@ -300,11 +317,12 @@ pub const KNOWN_DEFECTS: [KnownDefect; 45] = [
         .recognised_by("revoked_after_pause")
         .without_canary("it shows in few runs"),
     // `verifySnapshotIndex` of etcdserver/server.go; see docs/findings/assertion-fails-after-restart.md.
-    defect("etcd#20426", "with ETCD_VERIFY, a member that sends a snapshot right after a crash panics", EXITS, &[])
+    defect("etcd#20426", "with ETCD_VERIFY, a member that sends a snapshot right after a crash panics", &["logs"], &[])
         .formerly("etcd/snapshot-assertion")
         .since(&[(6, 0)])
         .needing(&[SeveralMembers])
-        .panicking_with("isn't equal to snapshot index")
+        .recognised_by("snapshot_index_behind")
+        .leaving(Aftermath::MemberDown)
         .without_canary("it shows in few runs"),
     // `validateConsistentIndex` of verify/verify.go. As in etcd#20426, a crash has lost the last commit index.
     defect("etcd#22028", "with ETCD_VERIFY, a member that stops soon after a crash fails the verification of its files", &["logs"], &[])
@@ -316,15 +334,19 @@ pub const KNOWN_DEFECTS: [KnownDefect; 45] = [
     defect("etcd#22376", "a compaction drops a key that one transaction deleted and put again, and the member exits", &["logs"], &[])
         .since(&[(4, 34), (5, 16)])
         .needing(&[Compaction])
-        .recognised_by("recreated_key_compacted"),
+        .recognised_by("recreated_key_compacted")
+        .leaving(Aftermath::MemberDown),
     // `checkRange` of etcdserver/txn/range.go.
     defect("etcd#13871", "a transaction that reads a negative revision fails as compacted", &["errors"], &[])
-        .recognised_by("negative_revision_rejected")
-        .without_canary("no load reads a negative revision"),
+        .recognised_by("negative_revision_rejected"),
     defect("etcd#18055", "a member panics after two snapshots in short order", EXITS, &[]).without_canary("no scenario has shown it yet"),
     // `IsLocalMemberLearner` of etcd's membership/cluster.go, which a request for the member's status reaches while it is being removed.
     defect("etcd#21966", "a member panics when it is asked for its status while it is removed", &["logs"], &[])
         .recognised_by("panic_while_removed")
+        .without_canary("it shows in few runs"),
+    // `Cleanup` of etcdserver/server.go closes the backend while requests are served; see docs/findings/removed-member-panics.md.
+    defect("etcd#17223", "a member panics when it serves a read while it shuts down", &["logs"], &[])
+        .recognised_by("panic_while_stopping")
         .without_canary("it shows in few runs"),
     // `rangeKeys` of etcd's storage/mvcc/kvstore_txn.go. The check `reads` accepts such an answer.
     defect("etcd#22209", "a read of keys only returns no leases", &["reads"], &[])
@@ -359,6 +381,11 @@ impl KnownDefect {
 
     pub fn named(name: &str) -> Option<&'static Self> {
         KNOWN_DEFECTS.iter().find(|defect| defect.name == name || defect.former_name == Some(name))
+    }
+
+    /// Whether its findings can be told from those of a new bug.
+    pub fn has_signature(&self) -> bool {
+        self.kind.is_some() || self.aftermath.is_some()
     }
 
     /// Whether a release has it. A version that cannot be read has every defect, and a pre-release those that its release fixed.
