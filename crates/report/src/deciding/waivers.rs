@@ -13,7 +13,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::types::Known;
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, Verdict};
-use ticketcd_judge::known_defects::KnownDefect;
+use ticketcd_judge::known_defects::{Aftermath, KnownDefect};
 
 use crate::table::{BAD, DOUBTFUL, GOOD, Outcome, WAIVED};
 
@@ -104,7 +104,10 @@ pub(crate) fn outcome(finding: &Finding, waivers: &[WaiverResult]) -> Outcome {
 
 /// Whether all violations of a finding are waived, or only follow from members that differ, which is.
 pub fn is_waived(waivers: &[WaiverResult], finding: &Finding) -> bool {
-    if finding.is_consequence() && waivers.iter().any(|waiver| waiver.check == "divergence" && waiver.state == WaiverState::Waived) {
+    // A consequence may be dated by the revision that it contradicts, and so before the onset of its bug.
+    let is_divergence_waived = waivers.iter().any(|waiver| waiver.check == "divergence" && waiver.state == WaiverState::Waived)
+        || cut_short_by(waivers).is_some_and(|defect| defect.aftermath == Some(Aftermath::MembersDiffer));
+    if finding.is_consequence() && is_divergence_waived {
         return true;
     }
     let mut waivers = violations(finding).map(|group| waiver_of(waivers, finding, group)).peekable();
@@ -209,6 +212,18 @@ mod tests {
         assert_eq!(judged(bug, "ledger", &[Some(bug), None]), (true, false));
         assert_eq!(judged("our tracker, 7", "ledger", &[Some(bug)]), (true, false));
         assert!(judged("etcd/snapshot-assertion", "any", &[Some("etcd#20426")]).0, "its former name");
+    }
+
+    #[test]
+    fn a_consequence_of_a_waived_divergence_needs_no_signature_of_its_own() {
+        let after = |bug: &str, consequence_of: Option<&str>| {
+            let altered = AnomalyGroup { consequence_of: consequence_of.map(str::to_owned), ..group(None) };
+            let findings = [finding("divergence", vec![group(Some(bug))]), finding("authorship", vec![altered])];
+            is_waived(&WaiverResult::all(&[Known::forever(bug, "any")], &findings, "2026-11-22T23:30:00Z"), &findings[1])
+        };
+        assert!(after("etcd/snapshot-install", Some("divergence at revision 36")));
+        assert!(!after("etcd/snapshot-install", None));
+        assert!(!after("etcd#22376", Some("divergence at revision 36")), "that bug makes no members differ");
     }
 
     #[test]
