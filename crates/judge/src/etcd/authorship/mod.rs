@@ -233,7 +233,8 @@ impl Authorship {
             let author = Call::new(invoke);
             let (at, who) = (seconds(returned.done), author.describe(&self.run_tag));
             let explanation = format!("At {at:.3} s call {who} was acknowledged with this revision, but {difference}.");
-            self.anomalies.add(&ALTERED, delivered.at, self.anomaly(&delivered, Some(author), explanation));
+            // It takes both to see it. A member that went back acknowledges a revision long after its delivery.
+            self.anomalies.add(&ALTERED, delivered.at.max(returned.done), self.anomaly(&delivered, Some(author), explanation));
         }
     }
 
