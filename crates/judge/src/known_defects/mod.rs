@@ -383,7 +383,7 @@ impl KnownDefect {
         KNOWN_DEFECTS.iter().find(|defect| defect.name == name || defect.former_name == Some(name))
     }
 
-    /// Whether its findings can be told from those of a new bug.
+    /// Whether its findings can be distinguished from those of a new bug.
     pub fn has_signature(&self) -> bool {
         self.kind.is_some() || self.aftermath.is_some()
     }
