@@ -156,16 +156,16 @@ impl Record {
 }
 
 fn outcome(result: &RunResult) -> Outcome {
-    let waived: Vec<&WaiverResult> = result.known.iter().filter(|waiver| waiver.state == WaiverState::Waived).collect();
+    let has_waived = result.known.iter().any(|waiver| waiver.state == WaiverState::Waived);
     match result.verdict {
         RunVerdict::Violation => Outcome::Violation,
         _ if result.interrupted => Outcome::Interrupted,
         RunVerdict::Invalid | RunVerdict::ProgramFailed => Outcome::Invalid,
         // Where members differ, other checks lack evidence: that follows from what is known.
-        RunVerdict::Unknown if waived.iter().any(|waiver| waiver.check == "divergence") => Outcome::Waived,
+        RunVerdict::Unknown if waivers::is_divergence_waived(&result.known) => Outcome::Waived,
         RunVerdict::Unknown => Outcome::Unknown,
         // No objective is drawn, so that none can be missed.
-        RunVerdict::Pass | RunVerdict::ObjectiveMissed if !waived.is_empty() => Outcome::Waived,
+        RunVerdict::Pass | RunVerdict::ObjectiveMissed if has_waived => Outcome::Waived,
         RunVerdict::Pass | RunVerdict::ObjectiveMissed => Outcome::Pass,
     }
 }

@@ -104,14 +104,17 @@ pub(crate) fn outcome(finding: &Finding, waivers: &[WaiverResult]) -> Outcome {
 
 /// Whether all violations of a finding are waived, or only follow from members that differ, which is.
 pub fn is_waived(waivers: &[WaiverResult], finding: &Finding) -> bool {
-    // A consequence may be dated by the revision that it contradicts, and so before the onset of its bug.
-    let is_divergence_waived = waivers.iter().any(|waiver| waiver.check == "divergence" && waiver.state == WaiverState::Waived)
-        || cut_short_by(waivers).is_some_and(|defect| defect.aftermath == Some(Aftermath::MembersDiffer));
-    if finding.is_consequence() && is_divergence_waived {
+    if finding.is_consequence() && is_divergence_waived(waivers) {
         return true;
     }
     let mut waivers = violations(finding).map(|group| waiver_of(waivers, finding, group)).peekable();
     waivers.peek().is_some() && waivers.all(|waiver| waiver.is_some())
+}
+
+/// Whether members differed, and that is waived: by the name of the check, or as the aftermath of a known bug.
+pub fn is_divergence_waived(waivers: &[WaiverResult]) -> bool {
+    waivers.iter().any(|waiver| waiver.check == "divergence" && waiver.state == WaiverState::Waived)
+        || cut_short_by(waivers).is_some_and(|defect| defect.aftermath == Some(Aftermath::MembersDiffer))
 }
 
 /// The waiver in force that covers these anomalies of a finding.

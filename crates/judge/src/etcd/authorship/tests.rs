@@ -458,3 +458,19 @@ fn compares_with_forgotten_revisions() {
         assert_eq!(judged(&[Guard { range_end: "m".into(), ..gone("l") }], ends), Verdict::Pass);
     }
 }
+
+#[test]
+fn an_altered_revision_is_dated_by_a_response_that_follows_its_delivery() {
+    let mut etcd = Etcd::default();
+    etcd.call(1, txn(&[("k", "1")]));
+    for event in &mut etcd.events {
+        match event {
+            Event::WatchBatch(WatchBatch { body: WatchBody::Events(events), .. }) => events[0].kv.value = "9".into(),
+            Event::Return(returned) => returned.done = 7_000_000_000,
+            _ => {}
+        }
+    }
+    let finding = judge(&etcd.finish());
+    assert_eq!(kinds(&finding), (Verdict::Violation, vec![("altered", 1)]));
+    assert_eq!(finding.anomalies[0].first.at_seconds, Some(7.0));
+}
