@@ -1,7 +1,7 @@
 //! Durability: a member syncs its WAL before it votes or acknowledges entries, and a quorum does before a write succeeds.
 //!
-//! A leader may send entries before it has synced them, and a new commit index alone is never synced. What a member reads back from its WAL
-//! after a restart counts as synced: etcd acknowledges it without another sync.
+//! A leader may send entries before it has synced them, and a new commit index needs a sync only with a snapshot. What a member reads back
+//! from its WAL after a restart counts as synced: etcd acknowledges it without another sync.
 
 use std::collections::BTreeMap;
 
@@ -72,6 +72,10 @@ struct Wal {
     hard_state: (u64, bool),
     /// The end of its most up-to-date log.
     last: LogPosition,
+    commit: u64,
+    /// A snapshot from the leader that ends its log and is above its commit index. A restart would ignore it (`ValidSnapshotEntries` in
+    /// etcd's `wal.go`).
+    uncommitted_snapshot: Option<u64>,
     writes: SyncedWrites,
     snapshots: Snapshots,
 }
@@ -81,14 +85,22 @@ impl Wal {
         for record in records {
             match *record {
                 WalRecord::Entry(entry) => {
+                    self.uncommitted_snapshot = None;
                     self.writes.add(&entry, at);
                     self.last = self.last.max(entry.position);
                     if entry.position.index.checked_sub(1) == Some(self.index) {
                         self.index = entry.position.index;
                     }
                 }
-                WalRecord::HardState { term, vote, .. } => self.hard_state = self.hard_state.max((term, vote != 0)),
+                WalRecord::HardState { term, vote, commit } => {
+                    self.hard_state = self.hard_state.max((term, vote != 0));
+                    self.commit = self.commit.max(commit);
+                    self.uncommitted_snapshot.take_if(|snapshot| *snapshot <= commit);
+                }
                 WalRecord::Snapshot(last) => {
+                    if last.index > self.index.max(self.commit) {
+                        self.uncommitted_snapshot = Some(last.index);
+                    }
                     self.index = self.index.max(last.index);
                     self.last = self.last.max(last);
                 }
@@ -210,8 +222,10 @@ impl Durability {
             MessageBody::AppendAccepted { index } => {
                 self.acknowledgements += 1;
                 let is_of_this_term = self.first_indexes.get(&term).is_some_and(|first| *first <= index);
-                if index > wal.index || is_of_this_term && wal.last < (LogPosition { term, index }) {
+                let lacks_commit = wal.uncommitted_snapshot == Some(index);
+                if lacks_commit || index > wal.index || is_of_this_term && wal.last < (LogPosition { term, index }) {
                     let synced = match wal.index {
+                        _ if lacks_commit => "a snapshot there, but not the commit index without which a restart ignores it".to_owned(),
                         0 => "no synced entry".to_owned(),
                         last if last < index => format!("no synced entry {}", last + 1),
                         _ => format!("only the entry {index} of an earlier term"),

@@ -44,6 +44,10 @@ fn vote(term: u64) -> WalRecord {
     WalRecord::HardState { term, vote: 7, commit: 0 }
 }
 
+fn committed(commit: u64) -> WalRecord {
+    WalRecord::HardState { term: 2, vote: 0, commit }
+}
+
 fn put() -> Request {
     Request::Put(Put { key: "a".into(), value: "1".into(), ..Put::default() })
 }
@@ -131,7 +135,8 @@ impl Script {
     fn replace_m3(&mut self) -> &mut Self {
         self.replicate(M1, M2, at(2, 2), change(3, Command::RemoveMember(self.ids[2])));
         self.ids[2] = NEW_ID;
-        self.replicate(M1, M2, at(2, 3), change(4, Command::AddLearner(NEW_ID))).commit(4).sync(M3, WalRecord::Snapshot(at(2, 4)))
+        self.replicate(M1, M2, at(2, 3), change(4, Command::AddLearner(NEW_ID))).commit(4);
+        self.sync(M3, WalRecord::Snapshot(at(2, 4))).sync(M3, committed(4))
     }
 
     /// A call that succeeds, with what happens while it is in flight.
@@ -279,7 +284,10 @@ fn an_acknowledgement_needs_every_entry_or_a_snapshot() {
     assert_eq!(accepted_after(Step::Synced(vec![entries[0]])), ["ack_before_sync"]);
     assert_eq!(accepted_after(Step::Synced(vec![entries[1]])), ["ack_before_sync"]);
     assert!(accepted_after(Step::Recovered(entries.to_vec())).is_empty());
-    assert!(accepted_after(Step::Synced(vec![WalRecord::Snapshot(at(2, 3))])).is_empty());
+    let snapshot = WalRecord::Snapshot(at(2, 3));
+    assert_eq!(accepted_after(Step::Synced(vec![snapshot, committed(2)])), ["ack_before_sync"]);
+    assert!(accepted_after(Step::Synced(vec![snapshot, committed(3)])).is_empty());
+    assert!(accepted_after(Step::Synced(vec![committed(3), snapshot])).is_empty());
 }
 
 #[test]
