@@ -237,6 +237,7 @@ impl Replicas {
     /// Compares each member with itself before the restart.
     fn compare_restarts(&self, end: &End<'_>, Comparisons { count, anomalies, reasons }: &mut Comparisons) {
         let both = self.audits.complete(AuditStage::Healed) & self.audits.complete(AuditStage::Restarted);
+        let up_to_date = self.audits.up_to_date(AuditStage::Healed);
         let versions = self.differing(|[healed, restarted]| (healed ^ restarted) & both != 0);
         for before in self.readings(AuditStage::Healed) {
             let Some(after) = self.readings(AuditStage::Restarted).find(|after| after.member == before.member) else { continue };
@@ -246,6 +247,14 @@ impl Replicas {
                 let what = format!("{name} was at revision {from} before all members were restarted, and at revision {to} afterwards.");
                 let anomaly = Anomaly { severity: from.abs_diff(to), revision: Some(to), ..Anomaly::of_member(before.member, vec![what]) };
                 anomalies.add(&LOST_AFTER_RESTART, self.now, anomaly);
+            }
+            // A member that was behind may have applied a change of membership since.
+            if let (Some(old), Some(new)) = (&before.facts.members, &after.facts.members)
+                && old != new
+                && up_to_date & set_of(before.member) != 0
+            {
+                let what = format!("{name} listed {} before all members were restarted, and {} afterwards.", describe(old), describe(new));
+                anomalies.add(&LOST_AFTER_RESTART, self.now, Anomaly::of_member(before.member, vec![what]));
             }
             let mut unexplained = 0u64;
             for (key, replicas) in &versions {

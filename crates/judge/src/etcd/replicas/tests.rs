@@ -150,6 +150,18 @@ fn a_member_that_missed_a_promotion_has_another_member_list() {
 }
 
 #[test]
+fn a_promotion_that_all_members_forget_is_lost_after_the_restart() {
+    let mut audited = record(3);
+    for member in 0..3 {
+        facts(&mut audited, &[Healed], member, |facts| facts.members = Some(MemberList { voters: vec![7], learners: vec![] }));
+        facts(&mut audited, &[Restarted], member, |facts| facts.members = Some(MemberList { voters: vec![], learners: vec![7] }));
+    }
+    assert_eq!(verdict(&judge(&audited)), (Verdict::Violation, vec!["lost_after_restart"]));
+    fall_back(&mut audited, &[Healed], 0, 0, 1);
+    assert_eq!(group(&judge(&audited), "lost_after_restart").count, 2, "a member that was behind is not judged");
+}
+
+#[test]
 fn a_member_that_is_behind_is_not_at_rest_but_what_is_older_must_agree() {
     // It lacks the last write, because it has not applied it.
     let mut behind = record(3);
