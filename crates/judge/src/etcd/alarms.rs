@@ -14,7 +14,7 @@ use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::Finding;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceAnswer, MaintenanceRequest};
-use ticketcd_history::request::{Answer, AnswerBody, Request};
+use ticketcd_history::request::{Answer, AnswerBody, Request, TxnOp};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Nanos, seconds};
 
@@ -57,7 +57,7 @@ impl Check for Alarms {
         let Observation::Call(invoke, returned) = *observation else { return };
         match (&invoke.request, returned) {
             (Request::Maintenance(MaintenanceRequest::Alarm(request)), _) => self.alarm_call(request, invoke, returned),
-            (Request::Put(_), Some(Return { done, outcome: CallOutcome::Ok(_), .. })) if self.raised > 0 => {
+            (request, Some(Return { done, outcome: CallOutcome::Ok(answer), .. })) if self.raised > 0 && has_put(request, answer) => {
                 self.puts.push((Call::new(invoke), invoke.sent..*done));
             }
             _ => {}
@@ -120,11 +120,22 @@ impl Alarms {
     }
 }
 
+/// A put in a nested transaction does not count: not every release charges it to the quota.
+fn has_put(request: &Request, answer: &Answer) -> bool {
+    match (request, &answer.body) {
+        (Request::Txn(txn), AnswerBody::Txn { succeeded, .. }) => {
+            let branch = if *succeeded { &txn.success } else { &txn.failure };
+            branch.iter().any(|operation| matches!(operation, TxnOp::Put(_)))
+        }
+        _ => matches!(request, Request::Put(_)),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::testing::{Etcd, anomalies_of};
-    use ticketcd_history::request::Put;
+    use ticketcd_history::request::{Put, Txn};
 
     const ALARM: Alarm = Alarm { member_id: 1, kind: AlarmKind::NoSpace };
 
@@ -151,5 +162,18 @@ mod tests {
         assert_eq!(found(true, &[ALARM]), ["wrong_alarms"]);
         assert_eq!(found(false, &[ALARM]), ["put_despite_alarm"]);
         assert_eq!(found(false, &[]), ["wrong_alarms", "put_despite_alarm"]);
+    }
+
+    #[test]
+    fn an_alarm_also_stops_the_put_of_a_transaction() {
+        let found_in = |txn: Txn| {
+            let mut etcd = Etcd::default();
+            call(&mut etcd, AlarmAction::Raise, &[ALARM]);
+            etcd.call(2, Request::Txn(txn));
+            anomalies_of(&etcd.finish(), "alarms")
+        };
+        let put = || vec![TxnOp::Put(Put { key: "a".into(), ..Put::default() })];
+        assert_eq!(found_in(Txn { success: put(), ..Txn::default() }), ["put_despite_alarm"]);
+        assert_eq!(found_in(Txn { failure: put(), ..Txn::default() }), [""; 0]);
     }
 }
