@@ -45,6 +45,7 @@ pub const CANARIES: &[Embedded] = embed!(
         "snapshot-install",
         "14110",
         "15220",
+        "15247",
         "15271",
         "17529",
         "17780",

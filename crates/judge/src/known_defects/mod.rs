@@ -212,8 +212,7 @@ pub const KNOWN_DEFECTS: [KnownDefect; 46] = [
         &[(4, 25), (5, 8), (6, 0)],
     )
     .needing(&[SeveralMembers]),
-    defect("etcd#15247", "an old leader revokes leases that are alive", LEASES, &[(4, 31), (5, 13), (6, 0)])
-        .without_canary("its open rest after a pause looks the same"),
+    defect("etcd#15247", "an old leader revokes leases that are alive", LEASES, &[(4, 31), (5, 13), (6, 0)]).needing(&[SeveralMembers]),
     defect("etcd/idle-watch-progress", "an idle watch receives no progress notification", WATCH, &[(4, 31), (5, 13), (6, 0)])
         .without_canary("no check expects that notification"),
     defect("etcd#17529", "a watch from a compacted revision goes on without the lost events", WATCH, &[(4, 31), (5, 13), (6, 0)])
