@@ -46,13 +46,15 @@ pub enum AuthRequest {
     RoleGrantPermission { role: String, permission: Permission },
     /// A permission is taken from a role.
     RoleRevokePermission { role: String, key: Blob, range_end: Blob },
+    /// A token is requested with a password that the user never had.
+    WrongPassword { user: String },
 }
 
 recorded!(enum AuthRequest {
     0 => Enable, 1 => Disable, 2 => Status, 3 => Authenticate { user }, 4 => UserAdd { user, no_password }, 5 => UserGet { user },
     6 => UserList, 7 => UserDelete { user }, 8 => UserChangePassword { user }, 9 => UserGrantRole { user, role },
     10 => UserRevokeRole { user, role }, 11 => RoleAdd { role }, 12 => RoleGet { role }, 13 => RoleList, 14 => RoleDelete { role },
-    15 => RoleGrantPermission { role, permission }, 16 => RoleRevokePermission { role, key, range_end },
+    15 => RoleGrantPermission { role, permission }, 16 => RoleRevokePermission { role, key, range_end }, 17 => WrongPassword { user },
 });
 
 impl AuthRequest {
@@ -71,7 +73,7 @@ impl AuthRequest {
 
     /// Whether only a user with the role `root` may send it. Any user may inspect itself and its own roles.
     pub fn needs_root(&self) -> bool {
-        !matches!(self, Self::Status | Self::Authenticate { .. } | Self::UserGet { .. } | Self::RoleGet { .. })
+        !matches!(self, Self::Status | Self::Authenticate { .. } | Self::WrongPassword { .. } | Self::UserGet { .. } | Self::RoleGet { .. })
     }
 }
 

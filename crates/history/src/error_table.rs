@@ -35,6 +35,8 @@ pub enum Cause {
     NoSpace,
     /// The lease does not exist.
     LeaseNotFound,
+    /// The member that a change of membership names does not exist.
+    MemberNotFound,
     /// The member is a learner, which serves next to nothing.
     Learner,
     /// The token of the client is missing, has expired or was revoked, or users or roles have changed since it was issued.
@@ -205,7 +207,7 @@ static TABLE: &[Row] = &[
     api(Code::OutOfRange, ApiError::Compacted).of(Scope::NotWritingTxn).because(Cause::Compacted),
     api(Code::OutOfRange, ApiError::FutureRevision).of(Scope::NotWritingTxn),
     // A change of the membership, the leadership or the version is validated before it is made. From 3.6 on, one has another code.
-    etcd(Code::NotFound, "etcdserver: member not found"),
+    etcd(Code::NotFound, "etcdserver: member not found").because(Cause::MemberNotFound),
     etcd(Code::FailedPrecondition, "etcdserver: member ID already exist"),
     etcd(Code::FailedPrecondition, "etcdserver: Peer URLs already exists"),
     etcd(Code::FailedPrecondition, "etcdserver: re-configuration failed due to not enough started members"),
@@ -408,7 +410,7 @@ mod tests {
             assert_eq!(cause(code, "etcdserver: rpc not supported for learner"), Some(Cause::Learner), "{code:?}");
         }
         assert_eq!(cause(Code::Unavailable, "etcdserver: request is too large"), None);
-        assert_eq!(cause(Code::NotFound, "etcdserver: member not found"), None);
+        assert_eq!(cause(Code::FailedPrecondition, "etcdserver: can only promote a learner member"), None);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The requests that only the workloads `auth` and `coordination` send: users and roles, elections, alarms, and trial watches.
+//! The requests that only the workloads `auth` and `coordination` send: users and roles, elections, maintenance, and trial watches.
 
 use etcd_client::{
     AlarmOptions, AlarmType, Client, Error, PermissionType, ProclaimOptions, ResignOptions, ResponseHeader, RoleRevokePermissionOptions,
@@ -8,6 +8,7 @@ use ticketcd_history::auth::{Access, AuthAnswer, AuthRequest};
 use ticketcd_history::election::{ElectionAnswer, ElectionRequest, LeaderKey};
 use ticketcd_history::error_table::etcd_texts;
 use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceAnswer, MaintenanceRequest};
+use ticketcd_history::membership::{MembershipAnswer, MembershipRequest};
 use ticketcd_history::request::{AnswerBody, Request};
 use ticketcd_history::watch::WatchBody;
 use ticketcd_wire::decode::key_value_of;
@@ -25,11 +26,8 @@ pub(super) async fn send(channel: &Channel, request: &Request, password: &str) -
     match request {
         Request::Auth(request) => auth(channel, request, password).await,
         Request::Election(request) => election(etcd, request).await.map(Some),
-        Request::Maintenance(MaintenanceRequest::Alarm(request)) => alarm(etcd, request).await.map(Some),
-        Request::Maintenance(MaintenanceRequest::Hash) => {
-            let mut response = etcd.maintenance_client().hash().await?;
-            Ok(Some((response.take_header(), AnswerBody::Maintenance(MaintenanceAnswer::Hash { hash: response.hash() }))))
-        }
+        Request::Maintenance(request) => maintenance(etcd, request).await,
+        Request::Membership(request) => membership(etcd, request).await,
         Request::TrialWatch { key, range_end } => trial_watch(channel, key, range_end).await.map(Some),
         _ => Ok(None),
     }
@@ -39,6 +37,7 @@ async fn auth(channel: &Channel, request: &AuthRequest, password: &str) -> Resul
     let mut auth = channel.etcd.auth_client();
     let header = match request {
         AuthRequest::Authenticate { user } => channel.authenticate_as(user, password).await?,
+        AuthRequest::WrongPassword { user } => auth.authenticate(user.clone(), format!("not {password}")).await?.take_header(),
         AuthRequest::UserAdd { user, no_password: false } => auth.user_add(user, password, None).await?.take_header(),
         AuthRequest::UserDelete { user } => auth.user_delete(user).await?.take_header(),
         AuthRequest::UserChangePassword { user } => auth.user_change_password(user, password).await?.take_header(),
@@ -104,6 +103,42 @@ async fn election(etcd: &Client, request: &ElectionRequest) -> Result<Response, 
 
 fn leader_key(LeaderKey { name, key, created, lease }: &LeaderKey) -> etcd_client::LeaderKey {
     etcd_client::LeaderKey::new().with_name(name.as_bytes()).with_key(key.as_bytes()).with_rev(*created).with_lease(*lease)
+}
+
+async fn maintenance(etcd: &Client, request: &MaintenanceRequest) -> Result<Option<Response>, Error> {
+    let mut maintenance = etcd.maintenance_client();
+    let (header, answer) = match request {
+        MaintenanceRequest::Alarm(request) => return alarm(etcd, request).await.map(Some),
+        MaintenanceRequest::Hash => {
+            let mut response = maintenance.hash().await?;
+            (response.take_header(), MaintenanceAnswer::Hash { hash: response.hash() })
+        }
+        MaintenanceRequest::HashKv { revision } => {
+            let mut response = maintenance.hash_kv(*revision).await?;
+            let answer = MaintenanceAnswer::HashKv { hash: response.hash(), compact_revision: response.compact_version(), revision: 0 };
+            (response.take_header(), answer)
+        }
+        MaintenanceRequest::Snapshot => {
+            let mut parts = maintenance.snapshot().await?;
+            let mut bytes = 0;
+            while let Some(part) = parts.message().await? {
+                bytes += part.blob().len() as u64;
+            }
+            (None, MaintenanceAnswer::Snapshot { bytes })
+        }
+        _ => return Ok(None),
+    };
+    Ok(Some((header, AnswerBody::Maintenance(answer))))
+}
+
+/// The members of the response are not recorded: the workload names only one that does not exist.
+async fn membership(etcd: &Client, request: &MembershipRequest) -> Result<Option<Response>, Error> {
+    let header = match request {
+        MembershipRequest::Remove { id } => etcd.cluster_client().member_remove(*id).await?.take_header(),
+        MembershipRequest::Promote { id } => etcd.cluster_client().member_promote(*id).await?.take_header(),
+        _ => return Ok(None),
+    };
+    Ok(Some((header, AnswerBody::Membership(MembershipAnswer::default()))))
 }
 
 async fn alarm(etcd: &Client, request: &AlarmRequest) -> Result<Response, Error> {

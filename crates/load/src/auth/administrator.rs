@@ -3,6 +3,7 @@
 //! Each role is used once and then deleted. So a change without a response leaves a permission in doubt only until that deletion.
 
 use std::collections::VecDeque;
+use std::collections::btree_map::{BTreeMap, Entry};
 use std::ops;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -17,7 +18,7 @@ use ticketcd_history::call::CallOutcome;
 use ticketcd_history::error_table::Cause;
 use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceRequest};
 use ticketcd_history::request::{Range, Request};
-use ticketcd_shop::shop::put;
+use ticketcd_shop::shop::{delete, get, put};
 
 use super::{AuthWorkload, PUBLIC_ROLE, TRANSIENT_USER, USERS, add_user, auth};
 use crate::worker::{Pending, Values, Worker, close_operation};
@@ -25,7 +26,7 @@ use crate::worker::{Pending, Values, Worker, close_operation};
 /// Roles that exist at the same time.
 const ROLES: usize = 8;
 /// The time between two changes. Each makes the requests in flight fail with an old auth revision, and their clients authenticate again.
-const PAUSE: Duration = Duration::from_millis(60);
+const PAUSE: Duration = Duration::from_millis(30);
 /// It makes changes for the first part of each cycle. Every change rebuilds a member's cache of permissions, so one that is wrong after a
 /// snapshot or a restart shows only in the rest.
 const CYCLE: Duration = Duration::from_millis(4_500);
@@ -35,6 +36,8 @@ const CHANGING: Duration = Duration::from_secs(2);
 const ALARMED_MS: [ops::Range<u128>; 2] = [1_200..3_500, 4_500..5_500];
 /// A user is deleted once in this many changes, and added again by the next.
 const DELETION_EVERY: u64 = 19;
+/// A user's password is set once in this many changes. It stays the same, but the user's tokens end.
+const PASSWORD_EVERY: u64 = 11;
 /// No member has this id, which distinguishes the alarm from a real one.
 const ALARM_ID: u64 = 1;
 /// How long it tries to disarm the alarm at the end: until every fault is healed.
@@ -47,18 +50,28 @@ pub(super) struct Administrator {
     values: Values,
     /// The oldest first.
     roles: VecDeque<Role>,
+    /// A client of each user, which tries a permission right after the user has lost it.
+    probes: BTreeMap<String, RecordingClient>,
     began: Instant,
     changes: u64,
+    revocations: u64,
     may_be_alarmed: bool,
     may_lack_user: bool,
 }
 
+#[derive(Clone)]
 struct Role {
     name: String,
     user: String,
     permission: Permission,
     /// Whether its permission or its user was taken from it. It stays for a while then, so that a stale cache can show.
     is_revoked: bool,
+}
+
+impl Role {
+    fn deletion(&self) -> AuthRequest {
+        AuthRequest::RoleDelete { role: self.name.clone() }
+    }
 }
 
 pub(super) fn alarm(action: AlarmAction, member_id: u64) -> Request {
@@ -73,8 +86,10 @@ impl Administrator {
             random,
             values,
             roles: VecDeque::new(),
+            probes: BTreeMap::new(),
             began: Instant::now(),
             changes: 0,
+            revocations: 0,
             may_be_alarmed: false,
             may_lack_user: false,
         }
@@ -104,27 +119,64 @@ impl Administrator {
             self.may_lack_user = true;
             return self.send(auth(AuthRequest::UserDelete { user: TRANSIENT_USER.to_owned() })).await;
         }
+        let mut draws = Draws::new(&mut self.random);
+        if self.changes.is_multiple_of(PASSWORD_EVERY) {
+            let user = draws.one_of(&USERS, "").to_owned();
+            return self.send(auth(AuthRequest::UserChangePassword { user })).await;
+        }
         if self.roles.len() < ROLES {
             return self.add_role().await;
         }
-        let mut draws = Draws::new(&mut self.random);
         let index = draws.number(0..ROLES);
-        let Role { name, user, permission, is_revoked } = &mut self.roles[index];
-        let role = name.clone();
-        if *is_revoked || draws.percent(25) {
-            let is_answered = self.send(auth(AuthRequest::RoleDelete { role })).await;
-            if is_answered {
-                self.roles.remove(index);
-            }
-            return is_answered;
+        let role = self.roles[index].clone();
+        let request = if role.is_revoked { role.deletion() } else { self.revocation(&role) };
+        let is_deletion = request == role.deletion();
+        self.roles[index].is_revoked = true;
+        if !self.send(auth(request)).await {
+            return false;
         }
-        *is_revoked = true;
-        let request = if draws.percent(60) {
-            AuthRequest::RoleRevokePermission { role, key: permission.key.clone(), range_end: permission.range_end.clone() }
-        } else {
-            AuthRequest::UserRevokeRole { user: user.clone(), role }
+        if is_deletion {
+            self.roles.remove(index);
+        }
+        if !role.is_revoked {
+            self.probe(role).await;
+        }
+        true
+    }
+
+    /// The ways in which a user can lose a permission take turns: a run has too few revocations to leave them to chance.
+    fn revocation(&mut self, revoked: &Role) -> AuthRequest {
+        let Role { name: role, user, permission, .. } = revoked.clone();
+        self.revocations += 1;
+        match self.revocations % 4 {
+            1 => AuthRequest::RoleRevokePermission { role, key: permission.key, range_end: permission.range_end },
+            2 => AuthRequest::UserRevokeRole { user, role },
+            // A grant on the same range replaces the access.
+            3 => {
+                let access = if permission.access == Access::Write { Access::Read } else { Access::Write };
+                AuthRequest::RoleGrantPermission { role, permission: Permission { access, ..permission } }
+            }
+            _ => revoked.deletion(),
+        }
+    }
+
+    /// Reads and deletes as the user of a role, before the next change rebuilds a stale cache. An alarm would stop a put.
+    async fn probe(&mut self, Role { user, permission, .. }: Role) {
+        let client = match self.probes.entry(user) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => {
+                let mut client = self.client.fork();
+                if !client.authenticate_as(new.key()).await {
+                    return client.close().await;
+                }
+                new.insert(client)
+            }
         };
-        self.send(auth(request)).await
+        let read = Request::Range(Range { range_end: permission.range_end, ..get(permission.key.clone()) });
+        if let CallOutcome::Unknown { .. } = client.call(Purpose::Admin, &[], read).await {
+            return client.rotate();
+        }
+        client.call(Purpose::Admin, &[], Request::Delete(delete(get(permission.key)))).await;
     }
 
     async fn add_role(&mut self) -> bool {
@@ -208,7 +260,9 @@ impl Worker for Administrator {
             while self.shared.raises_alarms && !self.send(alarm(AlarmAction::Disarm, ALARM_ID)).await && began.elapsed() < DISARMING_MAX {
                 tokio::time::sleep(PAUSE).await;
             }
-            self.client.close().await;
+            for client in self.probes.into_values().chain([self.client]) {
+                client.close().await;
+            }
         })
     }
 }

@@ -1,7 +1,7 @@
 //! Requests of users whose permissions change all the time. The workload expects nothing of a response: the check `authorization` does.
 //!
 //! The keys are in areas, for which the administrator grants and revokes roles. Two keys have a lease: every user may read the one, and no
-//! user may access the other.
+//! user may access the other. A third one every user may write and not read.
 
 mod administrator;
 mod settings;
@@ -70,6 +70,8 @@ impl AuthWorkload {
             requests.push(auth(AuthRequest::RoleAdd { role: role.clone() }));
             requests.push(auth(AuthRequest::RoleGrantPermission { role, permission: self.public_permission() }));
         }
+        let permission = Permission { access: Access::Write, key: self.write_only_key(), range_end: Blob::default() };
+        requests.push(auth(AuthRequest::RoleGrantPermission { role: PUBLIC_ROLE.to_owned(), permission }));
         requests.extend(USERS.into_iter().flat_map(|user| add_user(user, PUBLIC_ROLE)));
         requests.extend(add_user(SPARE, SPARE));
         let mut values = Values::new(client.worker(), VALUE_BYTES);
@@ -87,6 +89,10 @@ impl AuthWorkload {
     /// It precedes the areas, so that no open-ended permission includes it.
     fn public_key(&self) -> Blob {
         self.keys.key("auth/0/public")
+    }
+
+    fn write_only_key(&self) -> Blob {
+        self.keys.key("auth/0/inbox")
     }
 
     fn public_permission(&self) -> Permission {

@@ -11,6 +11,7 @@ use ticketcd_history::annotation::Purpose;
 use ticketcd_history::auth::{ANONYMOUS, AuthRequest};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::maintenance::{AlarmAction, MaintenanceRequest};
+use ticketcd_history::membership::MembershipRequest;
 use ticketcd_history::request::{Compact, Delete, Guard, GuardTarget, Put, Range, Relation, Request, Txn, TxnOp};
 use ticketcd_shop::shop::{delete, get, put};
 
@@ -18,8 +19,8 @@ use super::administrator::alarm;
 use super::{AuthWorkload, LEASES, SPARE, TRANSIENT_USER, auth};
 use crate::worker::{Pending, Values, Worker, close_operation};
 
-/// No alarm has this member id: to disarm it changes nothing.
-const NO_ALARM: u64 = 2;
+/// No member and no alarm has this id: to remove, promote or disarm it changes nothing.
+const NO_MEMBER: u64 = 2;
 
 pub(super) struct User {
     pub(super) shared: Arc<AuthWorkload>,
@@ -45,11 +46,12 @@ impl User {
     }
 
     async fn send(&mut self, purpose: Purpose, request: Request) -> bool {
+        let is_guess = matches!(&request, Request::Auth(request) if matches!(**request, AuthRequest::WrongPassword { .. }));
         let outcome = self.client.call(purpose, &[], request).await;
         match outcome.cause() {
             Some(Cause::NotPermitted | Cause::NoSpace) => true,
             Some(Cause::TokenNotAccepted) => self.name == ANONYMOUS,
-            Some(Cause::WrongPassword) => self.name == TRANSIENT_USER,
+            Some(Cause::WrongPassword) => is_guess || self.name == TRANSIENT_USER,
             _ => matches!(outcome, CallOutcome::Ok(_)),
         }
     }
@@ -82,15 +84,17 @@ impl User {
     fn put(&mut self) -> Put {
         let mut draws = Draws::new(&mut self.random);
         let lease = if draws.percent(15) { draws.one_of(&LEASES, 0) } else { 0 };
-        Put { lease, prev_kv: draws.percent(35), ..put(self.shared.key(&mut draws), self.values.fresh()) }
+        let key = if draws.percent(20) { self.shared.write_only_key() } else { self.shared.key(&mut draws) };
+        Put { lease, prev_kv: draws.percent(35), ..put(key, self.values.fresh()) }
     }
 
     fn delete(&mut self) -> Delete {
         let mut draws = Draws::new(&mut self.random);
-        Delete { prev_kv: draws.percent(40), ..delete(self.shared.range(&mut draws)) }
+        let range = if draws.percent(30) { get(self.shared.write_only_key()) } else { self.shared.range(&mut draws) };
+        Delete { prev_kv: draws.percent(40), ..delete(range) }
     }
 
-    /// A transaction with one operation, so that a single missing permission decides. Either branch may have it.
+    /// A transaction in which a single missing permission decides: that of its compare, or of its operation in either branch.
     fn txn(&mut self, levels: u8) -> Txn {
         let operation = match self.draws().number(0..10_u8) {
             0..3 if levels > 0 => TxnOp::Txn(Box::new(self.txn(levels - 1))),
@@ -101,7 +105,9 @@ impl User {
         if self.draws().percent(60) {
             return Txn { success: vec![operation], ..Txn::default() };
         }
-        let Range { key, range_end, .. } = if self.draws().percent(50) { get(self.shared.public_key()) } else { self.read() };
+        let public = get(self.shared.public_key());
+        let (compared, operation) = if self.draws().percent(50) { (public, operation) } else { (self.read(), TxnOp::Range(public)) };
+        let Range { key, range_end, .. } = compared;
         let guards = vec![Guard { key, range_end, target: GuardTarget::Version(0), relation: Relation::Equal }];
         if self.draws().percent(50) {
             Txn { guards, success: vec![operation], failure: Vec::new() }
@@ -122,11 +128,16 @@ impl User {
 
     /// None of them does harm if it is allowed.
     fn admin_request(&mut self) -> Request {
-        match self.draws().number(0..14_u8) {
+        match self.draws().number(0..19_u8) {
             0 => Request::Maintenance(MaintenanceRequest::Hash),
             1 => Request::Maintenance(MaintenanceRequest::Defragment),
-            2 => alarm(AlarmAction::Disarm, NO_ALARM),
+            2 => alarm(AlarmAction::Disarm, NO_MEMBER),
             3 => Request::Compact(Compact { revision: 1, physical: false }),
+            4 => Request::Maintenance(MaintenanceRequest::HashKv { revision: 0 }),
+            5 => Request::Maintenance(MaintenanceRequest::Snapshot),
+            6 => Request::Membership(MembershipRequest::Remove { id: NO_MEMBER }),
+            7 => Request::Membership(MembershipRequest::Promote { id: NO_MEMBER }),
+            8 => auth(AuthRequest::WrongPassword { user: SPARE.to_owned() }),
             _ => auth(self.auth_request()),
         }
     }

@@ -5,7 +5,7 @@ use super::*;
 /// Kinds that no synthetic run shows, because it would take a race inside a member, a new member, a cluster that stands still, or a
 /// request that no shop sends. `tests/it/seeded_bugs.rs` shows the latter on a real etcd. The simulated cluster has neither Raft
 /// nor a WAL, users or elections: those kinds have their mutations in the tests of their checks.
-const WITHOUT_EXAMPLE: [(&str, &str); 56] = [
+const WITHOUT_EXAMPLE: [(&str, &str); 57] = [
     ("exclusion", "two_holders"),
     ("exclusion", "holder_without_key"),
     ("exclusion", "not_released"),
@@ -16,6 +16,7 @@ const WITHOUT_EXAMPLE: [(&str, &str); 56] = [
     ("authorization", "open_watch_unchecked"),
     ("authorization", "rpc_unchecked"),
     ("authorization", "wrongly_denied"),
+    ("authorization", "revoked_token_accepted"),
     ("alarms", "put_despite_alarm"),
     ("alarms", "wrong_alarms"),
     ("recovery", "promoted_unstarted"),

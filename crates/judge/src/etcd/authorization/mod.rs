@@ -10,6 +10,7 @@ mod grants;
 mod needs;
 #[cfg(test)]
 mod tests;
+mod tokens;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -19,6 +20,7 @@ use rustc_hash::FxHashMap;
 
 use self::grants::{Grant, Keys, Right, Roles};
 use self::needs::{Need, Subject, needs};
+use self::tokens::{REVOKED_TOKEN_ACCEPTED, Tokens};
 use super::calls::Call;
 use super::switch::{Change, Period};
 use crate::core::anomalies::{Anomalies, evidence};
@@ -30,6 +32,7 @@ use crate::known_defects::KnownDefect;
 use ticketcd_history::auth::{ANONYMOUS, AuthRequest};
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::error_table::Cause;
+use ticketcd_history::event::Event;
 use ticketcd_history::request::Request;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, MemberIndex, Nanos, Revision, seconds};
@@ -38,7 +41,15 @@ pub static CHECK: CheckInfo = CheckInfo {
     name: "authorization",
     promise: "A user's request is allowed or denied as the permissions were at some moment between its call and its response.",
     source: "etcd's role-based access control",
-    kinds: &[&UNAUTHORIZED, &NESTED_TXN_UNCHECKED, &TXN_PUT_UNCHECKED, &OPEN_WATCH_UNCHECKED, &RPC_UNCHECKED, &WRONGLY_DENIED],
+    kinds: &[
+        &UNAUTHORIZED,
+        &NESTED_TXN_UNCHECKED,
+        &TXN_PUT_UNCHECKED,
+        &OPEN_WATCH_UNCHECKED,
+        &RPC_UNCHECKED,
+        &WRONGLY_DENIED,
+        &REVOKED_TOKEN_ACCEPTED,
+    ],
     basis: Basis::Audits,
     view: None,
     online: false,
@@ -68,6 +79,9 @@ pub struct Authorization {
     roles: Roles,
     changes: u64,
     sessions: FxHashMap<u32, Session>,
+    tokens: Tokens,
+    /// Those of tokens. The decisions are judged at the end.
+    anomalies: Anomalies,
     decisions: BTreeMap<String, Vec<Decision>>,
     /// The keys that were attached to leases and never changed afterwards, each with its lease and when that was received.
     attached: BTreeMap<Blob, (i64, Nanos)>,
@@ -98,7 +112,7 @@ impl Check for Authorization {
     }
 
     fn observes(&self, kind: ObservationKind) -> bool {
-        matches!(kind, ObservationKind::Read | ObservationKind::Call | ObservationKind::Revision)
+        matches!(kind, ObservationKind::Event | ObservationKind::Read | ObservationKind::Call | ObservationKind::Revision)
     }
 
     fn observe(&mut self, observation: &Observation<'_>) {
@@ -108,9 +122,11 @@ impl Check for Authorization {
                     self.auth_call(request, invoke, returned);
                 }
                 if let Some(returned) = returned.filter(|_| self.changes > 0) {
+                    self.check_token(invoke, returned);
                     self.decided(invoke, returned);
                 }
             }
+            Observation::Event(Event::TokensRenewed(renewal)) if self.changes > 0 => self.tokens.renewed(renewal),
             Observation::Revision(revision) if self.changes > 0 => self.revision(revision),
             _ => {}
         }
@@ -122,7 +138,7 @@ impl Check for Authorization {
 
     fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
         let mut grants = std::mem::take(&mut self.roles).into_grants();
-        let mut anomalies = Anomalies::new();
+        let mut anomalies = std::mem::take(&mut self.anomalies);
         for (user, decisions) in &self.decisions {
             let mut ahead = grants.remove(user).unwrap_or_default();
             let mut current: Vec<Grant> = Vec::new();
@@ -170,10 +186,24 @@ impl Authorization {
         }
     }
 
+    /// Only of ranges: a member serves some other requests without looking at the token.
+    fn check_token(&mut self, invoke: &Invoke, returned: &Return) {
+        self.tokens.call(invoke, returned);
+        if let (Request::Range(_), CallOutcome::Ok(_)) = (&invoke.request, &returned.outcome)
+            && let Some(Session { user, .. }) = self.sessions.get(&invoke.id.worker)
+            && let Some(however) = self.tokens.why_revoked(user, invoke)
+        {
+            let anomaly = Call::new(invoke).contradicted(&self.run_tag, returned.done, &format!("was allowed for {user}"), however);
+            self.anomalies.add(&REVOKED_TOKEN_ACCEPTED, returned.done, anomaly);
+        }
+    }
+
     fn decided(&mut self, invoke: &Invoke, returned: &Return) {
         let Some(session) = self.sessions.get_mut(&invoke.id.worker) else { return };
         let allowed_at = match &returned.outcome {
             CallOutcome::Ok(answer) => Some(answer.revision),
+            // etcd looks for the member only after it has checked the permission.
+            outcome if outcome.cause() == Some(Cause::MemberNotFound) => Some(0),
             outcome if outcome.cause() == Some(Cause::NotPermitted) => None,
             outcome if outcome.cause() == Some(Cause::TokenNotAccepted) && session.user == ANONYMOUS => None,
             _ => return,
@@ -236,12 +266,13 @@ impl Authorization {
                     keys.find_map(|key| lacked(*right, &Keys::new(key, &Blob::default())))? + ", which was attached to the lease"
                 }
                 Subject::RootRole => "no role root".to_owned(),
+                Subject::Password => "only a wrong password".to_owned(),
             };
             Some((need.kind, lack))
         });
         if let Some((kind, lack)) = unmet {
             let however = format!("{since}, the user had {lack}.");
-            anomalies.add(kind, during.end, call.contradicted(&self.run_tag, during.end, &format!("succeeded for {user}"), however));
+            anomalies.add(kind, during.end, call.contradicted(&self.run_tag, during.end, &format!("was allowed for {user}"), however));
         }
     }
 

@@ -4,7 +4,9 @@ use super::grants::{Keys, Right};
 use super::{NESTED_TXN_UNCHECKED, OPEN_WATCH_UNCHECKED, RPC_UNCHECKED, TXN_PUT_UNCHECKED, UNAUTHORIZED};
 use crate::core::anomaly_kind::AnomalyKind;
 use ticketcd_history::Blob;
+use ticketcd_history::auth::AuthRequest;
 use ticketcd_history::maintenance::{AlarmAction, MaintenanceRequest};
+use ticketcd_history::membership::MembershipRequest;
 use ticketcd_history::request::{Delete, Put, Request, Txn, TxnOp};
 
 pub(super) struct Need {
@@ -18,6 +20,8 @@ pub(super) enum Subject {
     /// The keys that are attached to a lease, or to any.
     Lease(Right, Option<i64>),
     RootRole,
+    /// That of the user who is named, which a request with a wrong one lacks.
+    Password,
 }
 
 /// All that a request needs, in every branch: etcd checks before it compares.
@@ -39,8 +43,14 @@ pub(super) fn needs(request: &Request) -> Vec<Need> {
         Request::Maintenance(MaintenanceRequest::Alarm(alarm)) if alarm.action != AlarmAction::List => {
             needs.add(Subject::RootRole, &RPC_UNCHECKED)
         }
-        Request::Maintenance(MaintenanceRequest::Defragment | MaintenanceRequest::Hash) => needs.add(Subject::RootRole, &UNAUTHORIZED),
+        Request::Maintenance(
+            MaintenanceRequest::Defragment | MaintenanceRequest::Hash | MaintenanceRequest::HashKv { .. } | MaintenanceRequest::Snapshot,
+        )
+        | Request::Membership(MembershipRequest::Remove { .. } | MembershipRequest::Promote { .. }) => {
+            needs.add(Subject::RootRole, &UNAUTHORIZED)
+        }
         Request::Compact(_) => needs.add(Subject::RootRole, &RPC_UNCHECKED),
+        Request::Auth(request) if matches!(**request, AuthRequest::WrongPassword { .. }) => needs.add(Subject::Password, &UNAUTHORIZED),
         Request::Auth(request) if request.needs_root() => needs.add(Subject::RootRole, &UNAUTHORIZED),
         _ => {}
     }

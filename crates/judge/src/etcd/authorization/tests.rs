@@ -1,14 +1,17 @@
 use super::Authorization;
 use crate::core::engine::Judge;
 use crate::testing::{Etcd, anomalies_of};
-use ticketcd_history::Blob;
 use ticketcd_history::auth::{ANONYMOUS, Access, AuthAnswer, AuthRequest, Permission};
 use ticketcd_history::call::CallOutcome;
+use ticketcd_history::event::{Event, TokensRenewed};
+use ticketcd_history::membership::MembershipRequest;
 use ticketcd_history::request::{AnswerBody, Put, Range, Request, Txn, TxnOp};
+use ticketcd_history::{Blob, MemberIndex};
 
 const ADMIN: u32 = 1;
 const USER: u32 = 2;
 const GUEST: u32 = 3;
+const ADMIN_AT_MEMBER_OF_USER: u32 = USER + 3;
 
 fn auth(request: AuthRequest) -> Request {
     Request::Auth(Box::new(request))
@@ -134,6 +137,7 @@ fn a_deleted_user_has_no_role_until_it_is_granted_again() {
     let after = |changes: &[AuthRequest]| {
         let mut etcd = granted();
         changes.iter().for_each(|request| change(&mut etcd, ADMIN, request.clone()));
+        change(&mut etcd, USER, AuthRequest::Authenticate { user: "user".into() });
         etcd.call(USER, read());
         found(etcd)
     };
@@ -175,4 +179,39 @@ fn a_serializable_read_may_be_decided_by_roles_that_its_member_has_not_been_show
     };
     assert_eq!(stale(false), [""; 0]);
     assert_eq!(stale(true), ["unauthorized"]);
+}
+
+#[test]
+fn a_wrong_password_gets_no_token() {
+    let mut etcd = granted();
+    change(&mut etcd, USER, AuthRequest::WrongPassword { user: "other".into() });
+    assert_eq!(found(etcd), ["unauthorized"]);
+}
+
+#[test]
+fn only_root_learns_that_a_member_to_be_removed_does_not_exist() {
+    let not_found = CallOutcome::Refused { code: "NotFound".to_owned(), message: "etcdserver: member not found".to_owned() };
+    for (outcome, kinds) in [(not_found, &["unauthorized"][..]), (denied(), &[])] {
+        let mut etcd = granted();
+        etcd.ended(USER, Request::Membership(MembershipRequest::Remove { id: 2 }), outcome);
+        assert_eq!(found(etcd), kinds);
+    }
+}
+
+#[test]
+fn a_token_ends_with_the_password_of_its_user() {
+    let read_after_change_of = |user: &str, is_renewed: bool| {
+        let mut etcd = granted();
+        change(&mut etcd, ADMIN_AT_MEMBER_OF_USER, AuthRequest::UserChangePassword { user: user.into() });
+        etcd.call(USER, read());
+        let position = etcd.events.iter().rposition(|event| matches!(event, Event::Return(_))).unwrap();
+        if is_renewed && let Event::Return(returned) = &etcd.events[position] {
+            etcd.events.insert(position, Event::TokensRenewed(TokensRenewed { at: returned.done, member: MemberIndex(2), tokens: 1 }));
+        }
+        etcd.call(USER, read());
+        found(etcd)
+    };
+    assert_eq!(read_after_change_of("user", false), ["revoked_token_accepted"]);
+    assert_eq!(read_after_change_of("user", true), [""; 0]);
+    assert_eq!(read_after_change_of("other", false), [""; 0]);
 }
