@@ -99,6 +99,7 @@ fn allows(scenario: &Scenario, plan: &Plan, situation: Situation) -> bool {
         Situation::LogOverwritten => injects(|inject| matches!(inject, Inject::Partition(cut) if cut.isolate == Some(Target::Leader))),
         Situation::InheritedBacklog => cluster.members > 1 && writes_much && injects(|_| true),
         Situation::WalCut => writes_much,
+        Situation::WalRepaired => injects(|inject| matches!(inject, Inject::PowerLoss(_))),
         // The audit restarts every member.
         Situation::RestartFromSnapshot => is_low("--snapshot-count"),
         Situation::SnapshotInstalled => sends_snapshot(),

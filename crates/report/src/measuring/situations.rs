@@ -42,6 +42,8 @@ pub enum Situation {
     InheritedBacklog,
     /// A member began a new segment of its WAL.
     WalCut,
+    /// A member found a torn record at the end of its WAL, and cut it off.
+    WalRepaired,
     /// A member started from a snapshot and the WAL after it.
     RestartFromSnapshot,
     /// A member replaced its database by that of the leader.
@@ -81,7 +83,7 @@ pub enum Situation {
 }
 
 /// Each situation, and its name for people.
-const SITUATIONS: [(Situation, &str); 26] = [
+const SITUATIONS: [(Situation, &str); 27] = [
     (Situation::OneMember, "one member"),
     (Situation::FiveMembers, "five members"),
     (Situation::CompetingCandidates, "two candidates in a term"),
@@ -90,6 +92,7 @@ const SITUATIONS: [(Situation, &str); 26] = [
     (Situation::LogOverwritten, "log overwritten"),
     (Situation::InheritedBacklog, "backlog of an earlier term"),
     (Situation::WalCut, "WAL cut"),
+    (Situation::WalRepaired, "torn WAL repaired"),
     (Situation::RestartFromSnapshot, "restart from a snapshot"),
     (Situation::SnapshotInstalled, "snapshot installed"),
     (Situation::SnapshotWithWatches, "snapshot with open watches"),
@@ -111,8 +114,9 @@ const SITUATIONS: [(Situation, &str); 26] = [
 ];
 
 /// The messages with which members log that they are in a situation.
-const LOGGED: [(&str, Situation); 7] = [
+const LOGGED: [(&str, Situation); 8] = [
     ("created a new WAL segment", Situation::WalCut),
+    ("repaired WAL", Situation::WalRepaired),
     ("recovered v2 store from snapshot", Situation::RestartFromSnapshot),
     ("Recovered v3 backend from snapshot", Situation::RestartFromSnapshot),
     ("constructed a snapshot from WAL record", Situation::RestartFromSnapshot),
