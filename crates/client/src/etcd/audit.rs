@@ -21,6 +21,8 @@ use crate::record::Sink;
 const PAGE_KEYS: i64 = 1000;
 /// Attempts to find a member at rest.
 const ATTEMPTS: u32 = 20;
+/// Attempts to find all members at the same applied index.
+const ROUNDS: u32 = 3;
 /// No further attempt begins after this time: each may take as long as an answer.
 const ATTEMPTING_MAX: Duration = Duration::from_secs(20);
 /// The pause between attempts. A member is not at rest while others still send it entries, which cannot be awaited.
@@ -40,11 +42,29 @@ type Reading = (MemberIndex, (Nanos, Result<(AuditFacts, Pages), AuditFailure>))
 /// be audited is recorded with the reason.
 pub async fn audit(stage: AuditStage, clients: &[Client], sink: &Sink) {
     let clock = sink.clock();
-    let readings = ask_all(clients, |_, client| async move {
-        let outcome = facts(&client).await;
-        (clock.now(), outcome)
-    });
-    record(stage, readings.await, sink).await;
+    let read_all = || {
+        ask_all(clients, |_, client| async move {
+            let outcome = facts(&client).await;
+            (clock.now(), outcome)
+        })
+    };
+    record(stage, at_one_index(read_all).await, sink).await;
+}
+
+/// Reads all members again while they are at different applied indexes. The audit itself can cause that: each token that it needs is an
+/// entry in the log.
+async fn at_one_index<Readings: Future<Output = Vec<Reading>>>(read_all: impl Fn() -> Readings) -> Vec<Reading> {
+    let mut readings = read_all().await;
+    for _ in 1..ROUNDS {
+        let indexes: Option<Vec<u64>> = readings.iter().map(|(_, (_, read))| Some(read.as_ref().ok()?.0.after.applied_index)).collect();
+        // A member that could not be read has used up its attempts.
+        if indexes.is_none_or(|indexes| indexes.iter().all_equal()) {
+            break;
+        }
+        drop(readings);
+        readings = read_all().await;
+    }
+    readings
 }
 
 /// Reads what is under a prefix from every member, at one revision that all of them have reached, and records the results: on a cluster that
@@ -234,4 +254,30 @@ impl<'client> PageReader<'client> {
 /// The first key behind a key.
 pub fn successor(key: &Blob) -> Blob {
     [key.as_bytes(), &[0]].concat().into()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    fn reading(member: u8, applied_index: u64) -> Reading {
+        let status = AuditStatus { applied_index, revision: 1, hash: 0, compact_revision: 0 };
+        let facts = AuditFacts { before: status.clone(), after: status, leases: Vec::new(), read_at: None, members: None };
+        (MemberIndex(member), (0, Ok((facts, Vec::new()))))
+    }
+
+    #[tokio::test]
+    async fn members_are_read_again_while_one_is_behind_but_not_for_ever() {
+        for (behind_for, expected) in [(0, 1), (1, 2), (u32::MAX, ROUNDS)] {
+            let rounds = Cell::new(0);
+            let read_all = || async {
+                let is_behind = rounds.replace(rounds.get() + 1) < behind_for;
+                vec![reading(0, 8), reading(1, if is_behind { 7 } else { 8 })]
+            };
+            at_one_index(read_all).await;
+            assert_eq!(rounds.get(), expected);
+        }
+    }
 }
