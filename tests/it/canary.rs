@@ -27,6 +27,12 @@ fn a_defect_is_shown_on_a_release_that_has_it() {
 }
 
 #[test]
+fn a_leader_with_a_stalled_fsync_revokes_live_leases_on_an_old_release() {
+    let (code, defect) = canary("etcd#15247", &["--etcd", "3.5.1"]);
+    assert_eq!((code, &defect["outcome"]), (Some(1), &"shown".into()), "{defect:#}");
+}
+
+#[test]
 fn a_defect_is_not_shown_on_the_default_release_and_the_run_leaves_the_files_of_a_suite() {
     let out = tempfile::tempdir().unwrap();
     let (code, defect) = canary("etcd#18089", &["--out", out.path().to_str().unwrap()]);
