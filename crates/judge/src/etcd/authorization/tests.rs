@@ -137,7 +137,6 @@ fn a_deleted_user_has_no_role_until_it_is_granted_again() {
     let after = |changes: &[AuthRequest]| {
         let mut etcd = granted();
         changes.iter().for_each(|request| change(&mut etcd, ADMIN, request.clone()));
-        change(&mut etcd, USER, AuthRequest::Authenticate { user: "user".into() });
         etcd.call(USER, read());
         found(etcd)
     };
