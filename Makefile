@@ -78,7 +78,7 @@ etcd: build-tests
 	$(TICKETCD) etcd install $(ETCD_GOOD)
 	$(TICKETCD) etcd install $(ETCD_BAD)
 
-# Coverage-guided tests of the parsers that docs/security.md lists, one after the other; FUZZ_TARGETS="events endpoint" for some of them. They are
+# Coverage-guided tests of the parsers that docs/reference/security.md lists, one after the other; FUZZ_TARGETS="events endpoint" for some of them. They are
 # built apart, with a C++ compiler and the same Rust, into fuzz/target.
 FUZZ_SECONDS ?= 60
 fuzz:
@@ -119,7 +119,7 @@ format:
 # The published schemas and the reference of scenario files; a test compares them with the types.
 schemas: build
 	$(TICKETCD) schema scenario > docs/scenario.schema.json
-	$(TICKETCD) schema reference > docs/scenario-reference.md
+	$(TICKETCD) schema reference > docs/reference/scenario-reference.md
 	$(TICKETCD) schema result > docs/result.schema.json
 	$(TICKETCD) schema capacity > docs/capacity.schema.json
 	$(TICKETCD) schema matrix > docs/matrix.schema.json
@@ -129,21 +129,21 @@ schemas: build
 
 # The reference of anomalies, from synthetic runs; a test compares it with the program's output.
 anomalies: build
-	$(TICKETCD) history anomalies > docs/checks.md
+	$(TICKETCD) history anomalies > docs/reference/checks.md
 
-# The figure of docs/performance.md and its table, measured on this machine: some minutes and 2 GB in /tmp.
+# The figure of docs/reference/performance.md and its table, measured on this machine: some minutes and 2 GB in /tmp.
 figures:
 	$(CARGO) run --locked --profile dist -p ticketcd-synth --example growth -- 7 docs/performance.svg
 
 # What a purchase costs the client against a plain loop of etcd-client, what whole runs take, and how puts, failover and checks compare with
-# programs in Go: the tables of docs/performance.md, in an hour.
+# programs in Go: the tables of docs/reference/performance.md, in an hour.
 bench-compare: build
 	$(TICKETCD) etcd install $(ETCD_GOOD)
-	$(CARGO) bench --locked --bench driver -- $(CURDIR)/docs/performance.md
-	$(CARGO) bench --locked --bench peers -- $(CURDIR)/docs/performance.md
-	$(CARGO) bench --locked --bench failover -- $(CURDIR)/docs/performance.md
-	$(CARGO) bench --locked --bench drivers -- $(CURDIR)/docs/performance.md
-	$(CARGO) bench --locked --bench proxy -- $(CURDIR)/docs/performance.md
+	$(CARGO) bench --locked --bench driver -- $(CURDIR)/docs/reference/performance.md
+	$(CARGO) bench --locked --bench peers -- $(CURDIR)/docs/reference/performance.md
+	$(CARGO) bench --locked --bench failover -- $(CURDIR)/docs/reference/performance.md
+	$(CARGO) bench --locked --bench drivers -- $(CURDIR)/docs/reference/performance.md
+	$(CARGO) bench --locked --bench proxy -- $(CURDIR)/docs/reference/performance.md
 
 # The samples of output in the documentation, in ten minutes; SAMPLES="rush verify" for some of them.
 samples: target/dist/ticketcd

@@ -1,4 +1,4 @@
-//! What benchmarks that compare programs have in common: their command line, and their tables in `docs/performance.md`.
+//! What benchmarks that compare programs have in common: their command line, and their tables in `docs/reference/performance.md`.
 
 use std::path::{Path, PathBuf};
 

@@ -170,7 +170,7 @@ pub(super) struct Access {
     /// Output format: text and tables for people, or JSON
     #[arg(short = 'w', long, value_name = "FORMAT", value_parser = ["table", "json"], default_value = "table")]
     write_out: String,
-    /// Print as JSON (format: docs/shop.md); the same as -w json
+    /// Print as JSON (format: docs/reference/shop.md); the same as -w json
     #[arg(long, conflicts_with = "write_out")]
     json: bool,
     #[command(flatten)]

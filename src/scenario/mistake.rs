@@ -101,7 +101,7 @@ impl Mistake {
             }),
             _ if path == "load.strategy.command" => Some(
                 "give it a command: `strategy.command = { run = [\"python3\", \"buy.py\"] }` in [load], or on the command line \
-                 --set 'load.strategy.command.run=[\"python3\", \"buy.py\"]'; see docs/strategies.md"
+                 --set 'load.strategy.command.run=[\"python3\", \"buy.py\"]'; see docs/reference/strategies.md"
                     .to_owned(),
             ),
             _ => None,

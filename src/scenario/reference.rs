@@ -1,4 +1,4 @@
-//! The reference of all keys as a page of Markdown: `docs/scenario-reference.md`.
+//! The reference of all keys as a page of Markdown: `docs/reference/scenario-reference.md`.
 
 use itertools::Itertools;
 use toml::Value;
@@ -12,7 +12,7 @@ const COMMON_MIN: usize = 3;
 const HEAD: &str = "\
 # Scenario reference
 
-Every key of a scenario file. `ticketcd schema reference` prints this page from the types; the [guide](scenario-guide.md)
+Every key of a scenario file. `ticketcd schema reference` prints this page from the types; the [guide](../guides/writing-scenarios.md)
 explains how the keys work together, and [scenario.schema.json](scenario.schema.json) serves editors.
 
 A time is written `\"250ms\"`, `\"8s\"`, `\"1.5s\"` or `\"2m\"`. For a choice, set exactly one variant, as a dotted key

@@ -51,7 +51,7 @@ fn the_archive_holds_what_people_need_and_matches_its_checksum() {
         "completions/ticketcd.fish",
         "man/man1/ticketcd.1",
         "man/man1/ticketcd-run.1",
-        "docs/results.md",
+        "docs/reference/results.md",
         "docs/report.png",
         "reports/README.md",
         "reports/example/pass/report.html",

@@ -12,7 +12,8 @@ use ticketcd_model::Keyspace;
 /// Every page, by its path.
 pub fn pages() -> Vec<(String, String)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let docs = std::fs::read_dir(root.join("docs")).unwrap().map(|entry| entry.unwrap().path());
+    let folders = ["docs", "docs/guides", "docs/reference"];
+    let docs = folders.into_iter().flat_map(|folder| std::fs::read_dir(root.join(folder)).unwrap()).map(|entry| entry.unwrap().path());
     let pages = docs.filter(|path| path.extension().is_some_and(|extension| extension == "md")).chain([root.join("README.md")]);
     let page = |path: std::path::PathBuf| {
         let name = path.strip_prefix(root).unwrap().display().to_string();
@@ -133,7 +134,7 @@ fn every_override_inside_a_sentence_is_accepted() {
 
 #[test]
 fn documented_queries_find_something_in_the_documented_dataset() {
-    for (name, page) in pages().into_iter().filter(|(name, _)| name == "docs/shop.md") {
+    for (name, page) in pages().into_iter().filter(|(name, _)| name == "docs/reference/shop.md") {
         let commands = commands(&page);
         let verbs = |command: &[String]| command.iter().skip(1).take(2).cloned().collect::<Vec<_>>().join(" ");
         let load = commands.iter().find(|command| verbs(command) == "dataset load").unwrap();

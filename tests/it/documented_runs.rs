@@ -237,7 +237,7 @@ fn shortened(command: &str) -> String {
     format!("{command} {SHORTER} {more} {scarce}")
 }
 
-/// Six run directories with the names of `docs/ci.md`: what a pipeline has kept. They are copies of one run that began at different
+/// Six run directories with the names of `docs/guides/ci.md`: what a pipeline has kept. They are copies of one run that began at different
 /// times, because runs of one plan differ in no more for a comparison.
 fn copy_for_comparison(directory: &Path, names: &[String]) {
     for (index, name) in names.iter().enumerate() {

@@ -67,7 +67,10 @@ fn the_summary_in_the_manual_is_that_of_the_example() {
     command.args(["check", "reports/example/pass"]).current_dir(env!("CARGO_MANIFEST_DIR"));
     let output = command.env_remove("GITHUB_STEP_SUMMARY").env_remove("COLUMNS").output().unwrap();
     let block = format!("```text\n{}```", String::from_utf8(output.stdout).unwrap());
-    assert!(include_str!("../../docs/results.md").contains(&block), "docs/results.md is out of date; its summary is now:\n{block}");
+    assert!(
+        include_str!("../../docs/reference/results.md").contains(&block),
+        "docs/reference/results.md is out of date; its summary is now:\n{block}"
+    );
 }
 
 #[test]

@@ -28,19 +28,23 @@ fn the_published_schemas_are_those_of_the_types() {
 
 #[test]
 fn the_guide_to_anomalies_is_what_the_program_says() {
-    assert_eq!(printed(&["history", "anomalies"]), page("checks.md"), "docs/checks.md is out of date: make anomalies");
+    assert_eq!(printed(&["history", "anomalies"]), page("reference/checks.md"), "docs/reference/checks.md is out of date: make anomalies");
 }
 
 #[test]
 fn the_reference_of_scenarios_is_the_one_of_the_types() {
-    assert_eq!(printed(&["schema", "reference"]), page("scenario-reference.md"), "docs/scenario-reference.md is out of date: make schemas");
+    assert_eq!(
+        printed(&["schema", "reference"]),
+        page("reference/scenario-reference.md"),
+        "docs/reference/scenario-reference.md is out of date: make schemas"
+    );
 }
 
 /// Not by the code that writes the reference: every property of every type in the schema has a row of its own.
 #[test]
 fn every_key_of_the_schema_is_documented() {
     let schema: Value = serde_json::from_str(&page("scenario.schema.json")).unwrap();
-    let page = page("scenario-reference.md");
+    let page = page("reference/scenario-reference.md");
     let mut count = 0;
     let mut nodes = vec![&schema];
     while let Some(node) = nodes.pop() {
@@ -51,12 +55,15 @@ fn every_key_of_the_schema_is_documented() {
             let Some(_) = property.as_object() else { continue };
             count += 1;
             let row = page.lines().find(|line| line.starts_with(&format!("| `{name}` |")));
-            let Some(row) = row else { panic!("docs/scenario-reference.md has no row for `{name}`") };
+            let Some(row) = row else { panic!("docs/reference/scenario-reference.md has no row for `{name}`") };
             let meaning = row.trim_end_matches(" |").rsplit(" | ").next().unwrap_or_default();
-            assert!(meaning.len() > 5, "docs/scenario-reference.md does not say what `{name}` means: {row}");
+            assert!(meaning.len() > 5, "docs/reference/scenario-reference.md does not say what `{name}` means: {row}");
             if let Some(description) = property.get("description").and_then(Value::as_str) {
                 let description = description.replace('\n', " ").replace('|', "\\|");
-                assert!(page.contains(&description), "docs/scenario-reference.md lacks the description of `{name}`: {description}");
+                assert!(
+                    page.contains(&description),
+                    "docs/reference/scenario-reference.md lacks the description of `{name}`: {description}"
+                );
             }
         }
     }
@@ -65,9 +72,9 @@ fn every_key_of_the_schema_is_documented() {
 
 #[test]
 fn every_fault_is_documented_with_an_example() {
-    let page = page("faults.md");
+    let page = page("reference/faults.md");
     for name in ticketcd::fault::Inject::NAMES {
-        assert!(page.contains(&format!("`inject.{name} = {{")), "docs/faults.md has no example of {name}");
+        assert!(page.contains(&format!("`inject.{name} = {{")), "docs/reference/faults.md has no example of {name}");
     }
 }
 
@@ -123,7 +130,7 @@ fn an_initial_value_can_be_stated_and_is_asked_for() {
 #[test]
 fn the_examples_of_the_formats_are_histories_that_pass() {
     let directory = tempfile::tempdir().unwrap();
-    let page = page("import.md");
+    let page = page("reference/import.md");
     for (format, fence, begin) in [("jepsen-etcd", "```\n", "INFO"), ("jsonl", "```json\n", "")] {
         let (_, rest) = page.split_once(&format!("{fence}{begin}")).unwrap();
         let (example, _) = rest.split_once("```").unwrap();
@@ -147,7 +154,10 @@ fn every_scenario_that_comes_along_fits_the_published_schema() {
 
 #[test]
 fn every_example_of_the_documentation_is_a_valid_scenario() {
-    let page = ["scenario-guide.md", "load.md", "faults.md", "strategies.md", "your-cluster.md"].map(page).concat();
+    let page =
+        ["guides/writing-scenarios.md", "reference/load.md", "reference/faults.md", "reference/strategies.md", "guides/your-cluster.md"]
+            .map(page)
+            .concat();
     let blocks = page.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next());
     let named = blocks.map(|block| {
         if block.lines().any(|line| line.starts_with("name =")) { block.to_owned() } else { format!("name = \"example\"\n{block}") }

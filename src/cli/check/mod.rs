@@ -47,7 +47,7 @@ enum Format {
     Run,
     /// History of Jepsen's etcd test (jepsen.log, history.txt, history.edn): registers with read, write and compare-and-set
     JepsenEtcd,
-    /// Register operations as JSON lines (docs/import.md)
+    /// Register operations as JSON lines (docs/reference/import.md)
     Jsonl,
 }
 

@@ -37,7 +37,7 @@ use super::{Exit, Failure, interruptible, offered, print_as};
 const SUBMISSIONS: &str = "submissions";
 
 /// Runs every purchase script of a class in the same shop, each under the same seeds, and ranks them: those that are always correct come first,
-/// the fastest of them at the top. A shop that sells nothing is better than one that sells a ticket twice. docs/lesson.md has the exercise.
+/// the fastest of them at the top. A shop that sells nothing is better than one that sells a ticket twice. docs/guides/teaching.md has the exercise.
 #[derive(clap::Args)]
 pub(super) struct Args {
     /// Folder or zip with a script, a folder or a zip for each student. A script is a program, begins with #!, or ends in .py, .js, .rb, .pl or .sh

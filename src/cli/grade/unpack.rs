@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use super::listing::{self, Content, DEPTH_MAX, Entry};
 use super::obstacle::Obstacle;
 
-// docs/grade.md states these limits.
+// docs/reference/grade.md states these limits.
 const SUBMISSION_BYTES_MAX: u64 = 100 << 20;
 const SUBMISSION_FILES_MAX: usize = 10_000;
 /// Of what is taken out of zips.

@@ -1,5 +1,5 @@
 //! What a check verifies on a cluster that others use too, and which anomalies are evidence there: declared once, beside the check
-//! and beside the kind of anomaly. `docs/shared-clusters.md` has both in a table.
+//! and beside the kind of anomaly. `docs/reference/shared-clusters.md` has both in a table.
 //!
 //! Other clients write between the revisions of a run, and nothing that they do is recorded. A finding that they may have caused
 //! is reported and makes the verdict unknown; it is never a violation.

@@ -1,6 +1,6 @@
 //! The page of anomalies: every kind that the checks report, from a synthetic run that contains it, and how it is explained.
 //!
-//! The page is `docs/checks.md`, printed by `ticketcd history anomalies`. A test generates it and compares it to the committed
+//! The page is `docs/reference/checks.md`, printed by `ticketcd history anomalies`. A test generates it and compares it to the committed
 //! one, so that every sentence on it is one that the program prints.
 
 mod shared_clusters;

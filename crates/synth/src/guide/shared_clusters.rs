@@ -1,4 +1,4 @@
-//! The table of `docs/shared-clusters.md`: which checks cover less on a cluster that others use too, and which anomalies are no
+//! The table of `docs/reference/shared-clusters.md`: which checks cover less on a cluster that others use too, and which anomalies are no
 //! violations there. It is made from what the checks declare; a test compares the page with it.
 
 use crate::mutation::Mutation;
@@ -41,8 +41,8 @@ mod tests {
 
     #[test]
     fn the_page_has_the_table_of_the_checks() {
-        let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/shared-clusters.md")).unwrap();
+        let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/shared-clusters.md")).unwrap();
         let table = shared_cluster_differences();
-        assert!(page.contains(&table), "docs/shared-clusters.md must have this table:\n\n{table}");
+        assert!(page.contains(&table), "docs/reference/shared-clusters.md must have this table:\n\n{table}");
     }
 }

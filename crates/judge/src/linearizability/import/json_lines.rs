@@ -1,4 +1,4 @@
-//! Reads histories of registers as lines of JSON, see `docs/import.md`.
+//! Reads histories of registers as lines of JSON, see `docs/reference/import.md`.
 
 use std::io::BufRead;
 

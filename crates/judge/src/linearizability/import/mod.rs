@@ -1,4 +1,4 @@
-//! Readers of histories that other tools wrote, see `docs/import.md`. Each returns the histories of registers, or an error with
+//! Readers of histories that other tools wrote, see `docs/reference/import.md`. Each returns the histories of registers, or an error with
 //! the position in the file.
 
 mod builder;

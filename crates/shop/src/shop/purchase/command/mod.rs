@@ -2,7 +2,7 @@
 //!
 //! **Idea.** The script receives an order and answers, in lines of JSON, what to read and which transactions to try. The harness
 //! sends these as recorded calls, so that every check judges a script like any other strategy. At the end the script reports the
-//! outcome of the order. `docs/strategies.md` describes the lines, and `docs/examples/buy.py` is a script that is safe.
+//! outcome of the order. `docs/reference/strategies.md` describes the lines, and `docs/examples/buy.py` is a script that is safe.
 //!
 //! **Guard.** The guards that the script requests.
 //!

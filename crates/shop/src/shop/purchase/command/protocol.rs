@@ -1,4 +1,4 @@
-//! The messages between the harness and a script, one JSON object in a line: see `docs/strategies.md`.
+//! The messages between the harness and a script, one JSON object in a line: see `docs/reference/strategies.md`.
 
 use serde::Deserialize;
 use serde_json::{Value, json};
