@@ -1,6 +1,7 @@
 //! What people and programs see: the terminal, pages, Markdown, JUnit and exports, of one run and of several.
 
 pub mod canary;
+pub(crate) mod claims;
 pub mod comparison;
 pub mod drawing;
 pub(crate) mod evidence_phrases;
