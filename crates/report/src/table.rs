@@ -51,7 +51,7 @@ pub(super) struct Table {
 }
 
 struct Column {
-    heading: &'static str,
+    heading: String,
     class: &'static str,
 }
 
@@ -65,10 +65,10 @@ struct Row {
 
 impl Table {
     /// A table with these headings: `#` stands before those of numbers, `!` before those of outcomes.
-    pub(super) fn new(headings: &[&'static str]) -> Self {
-        let column = |heading: &&'static str| match heading.strip_prefix('!') {
-            Some(heading) => Column { heading, class: "mark" },
-            None => Column { heading, class: if heading.starts_with('#') { "number" } else { "" } },
+    pub(super) fn new(headings: &[&str]) -> Self {
+        let column = |heading: &&str| match heading.strip_prefix('!') {
+            Some(heading) => Column { heading: heading.to_owned(), class: "mark" },
+            None => Column { heading: (*heading).to_owned(), class: if heading.starts_with('#') { "number" } else { "" } },
         };
         Self { class: "", columns: headings.iter().map(column).collect(), rows: Vec::new() }
     }
@@ -95,7 +95,7 @@ impl Table {
 
     /// The table on a terminal, indented by so many blanks; nothing without rows.
     pub(super) fn on(&self, screen: Screen, indent: usize) -> String {
-        let headings: Vec<&'static str> = self.columns.iter().map(|column| column.heading).collect();
+        let headings: Vec<&str> = self.columns.iter().map(|column| column.heading.as_str()).collect();
         let mut table = terminal::Table::new(&headings).indented(indent);
         self.rows.iter().for_each(|row| table.row(row.cells.iter().map(|(_, cell)| cell.clone())));
         table.render(screen)
@@ -107,7 +107,7 @@ impl Table {
             return String::new();
         }
         let line = |cells: Vec<String>| format!("| {} |\n", cells.join(" | "));
-        let headings = line(self.columns.iter().map(|column| column.name().to_owned()).collect());
+        let headings = line(self.columns.iter().map(|column| plain(column.name())).collect());
         let rule = |column: &Column| if column.class == "number" { "---:" } else { "---" }.to_owned();
         let rows = self.rows.iter().map(|row| line(row.cells.iter().map(|(_, cell)| plain(cell)).collect()));
         format!("{headings}{}{}\n", line(self.columns.iter().map(rule).collect()), rows.collect::<String>())
@@ -115,7 +115,7 @@ impl Table {
 }
 
 impl Column {
-    fn name(&self) -> &'static str {
+    fn name(&self) -> &str {
         self.heading.trim_start_matches('#')
     }
 

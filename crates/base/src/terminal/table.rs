@@ -18,7 +18,7 @@ pub struct Table {
 
 #[derive(Clone, Debug)]
 struct Column {
-    heading: &'static str,
+    heading: String,
     is_number: bool,
 }
 
@@ -27,10 +27,10 @@ const GAP: usize = 2;
 
 impl Table {
     /// A table with these headings; those that begin with `#` are of numbers, which are aligned at the right.
-    pub fn new(headings: &[&'static str]) -> Self {
-        let column = |heading: &&'static str| match heading.strip_prefix('#') {
-            Some(heading) => Column { heading, is_number: true },
-            None => Column { heading, is_number: false },
+    pub fn new(headings: &[&str]) -> Self {
+        let column = |heading: &&str| match heading.strip_prefix('#') {
+            Some(heading) => Column { heading: printable::cell(heading), is_number: true },
+            None => Column { heading: printable::cell(heading), is_number: false },
         };
         Self { columns: headings.iter().map(column).collect(), rows: Vec::new(), indent: 0 }
     }
@@ -63,7 +63,7 @@ impl Table {
             table.set_content_arrangement(ContentArrangement::Dynamic).set_width(u16::try_from(space).unwrap_or(u16::MAX));
         }
         if self.columns.iter().any(|column| !column.heading.is_empty()) {
-            table.set_header(self.columns.iter().map(|column| column.heading));
+            table.set_header(self.columns.iter().map(|column| column.heading.as_str()));
         }
         table.add_rows(&self.rows);
         for (position, (column, laid_out)) in self.columns.iter().zip(table.column_iter_mut()).enumerate() {
@@ -83,7 +83,7 @@ impl Table {
 
     /// A block of lines for each row, with the headings as labels.
     fn blocks(&self, screen: Screen) -> String {
-        let label = self.columns.iter().map(|column| display_width(column.heading)).max().unwrap_or(0);
+        let label = self.columns.iter().map(|column| display_width(&column.heading)).max().unwrap_or(0);
         let block = |row: &Vec<String>| {
             let cells = self.columns.iter().zip(row).filter(|(_, cell)| !cell.is_empty());
             let line = |(column, cell): (&Column, &String)| {
@@ -97,7 +97,7 @@ impl Table {
 
     /// The cells of a column, its heading included.
     fn cells(&self, position: usize) -> impl Iterator<Item = &str> {
-        let heading = self.columns.get(position).map(|column| column.heading);
+        let heading = self.columns.get(position).map(|column| column.heading.as_str());
         heading.into_iter().chain(self.rows.iter().filter_map(move |row| row.get(position)).map(String::as_str))
     }
 

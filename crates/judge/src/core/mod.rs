@@ -2,6 +2,7 @@
 
 pub mod anomalies;
 pub mod anomaly_kind;
+pub mod anomaly_table;
 pub mod audits;
 pub mod check;
 pub(crate) mod compare;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::core::anomaly_table::AnomalyTable;
 use ticketcd_history::{MemberIndex, Nanos};
 
 /// A verdict. A check that crashes or lacks evidence is unknown; a violation dominates everything.
@@ -158,6 +159,9 @@ pub struct Anomaly {
     /// The messages and syncs that lead to it, in order: only from the checks `raft` and `durability`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sequence: Vec<SequenceStep>,
+    /// Who read and wrote what, where a few steps show how it came about.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub table: Option<AnomalyTable>,
 }
 
 /// A line of a sequence diagram.

@@ -141,6 +141,7 @@ pub(crate) fn group_title(group: &AnomalyGroup) -> String {
 
 pub(crate) fn explanation(anomaly: &Anomaly, screen: Screen) -> String {
     let mut text: String = sentences(anomaly, EXPLANATION_LINES_MAX).iter().map(|sentence| screen.wrapped("    ", sentence)).collect();
+    text.extend(anomaly.table.iter().map(|table| super::anomaly_table::on_terminal(table, screen, 4)));
     text.extend(super::sequence::diagram(&anomaly.sequence).iter().map(|line| format!("    {line}\n")));
     text
 }

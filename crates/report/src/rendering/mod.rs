@@ -1,5 +1,6 @@
 //! What people and programs see: the terminal, pages, Markdown, JUnit and exports, of one run and of several.
 
+pub(crate) mod anomaly_table;
 pub mod canary;
 pub(crate) mod claims;
 pub mod comparison;
