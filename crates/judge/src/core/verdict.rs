@@ -162,6 +162,18 @@ pub struct Anomaly {
     /// Who read and wrote what, where a few steps show how it came about.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub table: Option<AnomalyTable>,
+    /// The line of the first member's log that shows it: only from the check `logs`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log_line: Option<LogLine>,
+}
+
+/// A line of a member's log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct LogLine {
+    /// Its number, from 1.
+    pub number: u64,
+    /// Its message, without the time, the stack trace and other fields.
+    pub message: String,
 }
 
 /// A line of a sequence diagram.

@@ -25,7 +25,7 @@ use crate::core::anomalies::{Anomalies, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, FaultWindow, Observation, ObservationKind};
 use crate::core::shared_cluster::SharedScope;
-use crate::core::verdict::{Anomaly, Finding};
+use crate::core::verdict::{Anomaly, Finding, LogLine};
 use ticketcd_history::call::{CallOutcome, Return};
 use ticketcd_history::event::{Event, FaultEvent, FaultStage};
 use ticketcd_history::fault::FaultEffect;
@@ -313,7 +313,8 @@ impl<'run> Scan<'run> {
                 _ => "reported corrupt data",
             };
             let explanation = vec![format!("{name} {what} (line {line} of its log): {shown}")];
-            self.anomalies.add(kind, at.unwrap_or(0), Anomaly::of_member(member, explanation));
+            let log_line = Some(LogLine { number: line, message: message(text) });
+            self.anomalies.add(kind, at.unwrap_or(0), Anomaly { log_line, ..Anomaly::of_member(member, explanation) });
         }
     }
 
@@ -347,6 +348,13 @@ fn read_line(log: &mut impl BufRead, line: &mut Vec<u8>) -> io::Result<u64> {
     let skipped = if is_whole { 0 } else { log.skip_until(b'\n')? };
     line.pop_if(|last| *last == b'\n');
     Ok((read + skipped) as u64)
+}
+
+/// What a line says: the message and the error of a zap line, or else the whole line.
+fn message(text: &str) -> String {
+    let fields: serde_json::Value = serde_json::from_str(text).unwrap_or_default();
+    let parts: Vec<&str> = ["msg", "error", "panic"].iter().filter_map(|name| fields.get(name)?.as_str()).collect();
+    if parts.is_empty() { shown(text) } else { shown(&parts.join(": ")) }
 }
 
 /// The part of a line that is shown.
