@@ -224,6 +224,7 @@ fn a_run_on_a_release_gets_a_second_attempt_only_if_it_was_unknown_or_invalid() 
 
 /// A test program whose tests behave as their names say.
 const TEST_PROGRAM: &str = r#"#!/bin/sh
+[ -z "$LISTS_NOTHING" ] || exit 0
 [ "$1" != --list ] || exec printf '%s: test\n' passes skips fails hangs
 case $2 in
 skips) echo 'SKIPPED skips: it needs Go.' ;;
@@ -239,6 +240,11 @@ printf '%s\t%s\n' "$PWD" "$PWD/fake-0123"
 
 /// The exit code and the output of `tools/run-tests` on some stages of that program.
 fn run_stages(stages: &str) -> (Option<i32>, String) {
+    let output = run_tool(stages, "");
+    (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+fn run_tool(stages: &str, lists_nothing: &str) -> std::process::Output {
     let directory = tempfile::tempdir().unwrap();
     let at = |name: &str| directory.path().join(name);
     // Another process writes them: a child of this one could inherit an open file, which then cannot be executed.
@@ -247,8 +253,14 @@ fn run_stages(stages: &str) -> (Option<i32>, String) {
     fs::write(at("stages"), "fake::fails bad 60\nfake::hangs stuck 1 alone\n* good 60\n").unwrap();
     let mut tool = Command::new(root().join("tools/run-tests"));
     tool.arg(stages).env("CARGO", at("cargo")).env("TEST_STAGES", at("stages")).env_remove("TEST_FILTER");
-    let output = tool.current_dir(&directory).output().unwrap();
-    (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
+    tool.env("LISTS_NOTHING", lists_nothing).current_dir(&directory).output().unwrap()
+}
+
+#[test]
+fn a_test_program_that_lists_no_tests_is_an_error() {
+    let output = run_tool("good", "yes");
+    let printed = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && printed.contains("fake-0123 lists no tests"), "{printed}");
 }
 
 #[test]

@@ -2,11 +2,9 @@
 //!
 //! A mutation counts as detected only when its check reports its kind of anomaly; a false alarm
 //! is any anomaly in a valid run. The valid runs are of every strategy in turn, so that every layout of the stock is among
-//! them. It has no test harness, so that the table is printed by every test run.
+//! them. `cargo test --test mutation_score -- --nocapture` shows the table.
 
 #![allow(clippy::print_stdout, reason = "it prints for developers")]
-
-use std::process::ExitCode;
 
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_judge::checks::check_run;
@@ -20,12 +18,8 @@ const RUNS_PER_KIND: u64 = 10;
 /// Valid runs.
 const VALID_RUNS: u64 = 1_000;
 
-fn main() -> ExitCode {
-    // Like the test harness: without a match for the filter nothing runs.
-    let asked = std::env::args().skip(1).filter(|argument| !argument.starts_with('-')).collect::<Vec<_>>();
-    if !asked.is_empty() && !asked.iter().any(|name| "mutation_score".contains(name.as_str())) {
-        return ExitCode::SUCCESS;
-    }
+#[test]
+fn every_mutation_is_detected() {
     println!("\n{:<24} {:<13} {:<14} {:>5} {:>7} {:>6}", "mutation", "check", "strategy", "runs", "caught", "score");
     let (mut runs, mut caught) = (0, 0);
     for mutation in Mutation::all() {
@@ -42,14 +36,19 @@ fn main() -> ExitCode {
         );
         (runs, caught) = (runs + RUNS_PER_KIND, caught + rejected);
     }
+    println!("SCORE {caught} of {runs} mutated runs were detected");
+    assert!(runs > 0 && caught == runs);
+}
+
+#[test]
+fn no_valid_run_raises_an_alarm() {
     let mut alarms: Vec<String> = Vec::new();
     for (seed, strategy) in (1..=VALID_RUNS).zip(Strategy::ALL.into_iter().cycle()) {
         let judgement = judged(&run_info_of(&size(seed), strategy), &size(seed), None).expect("a run that can be written");
         alarms.extend(alarmed(&judgement).map(|check| format!("{strategy} with seed {seed}: {check}")));
     }
-    println!("mutation score: {caught} of {runs}; false alarms: {} of {VALID_RUNS} valid runs\n", alarms.len());
-    alarms.iter().for_each(|alarm| println!("false alarm: {alarm}"));
-    if caught == runs && alarms.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    println!("SCORE {} of {VALID_RUNS} valid runs raised a false alarm", alarms.len());
+    assert!(alarms.is_empty(), "{alarms:#?}");
 }
 
 /// Small runs of all sizes.
