@@ -23,7 +23,11 @@ pub use unanswered::Unanswered;
 /// Events that may wait for the recorder before producers have to.
 const QUEUE_LENGTH: usize = 65_536;
 
-/// Pause between two attempts of a producer that cannot await room in the queue.
+/// Further room in the queue for producers that cannot await. They run on the thread that carries the members' heartbeats, so if the
+/// load could fill their room, a slow recorder would cause elections.
+const QUEUE_RESERVE: usize = 65_536;
+
+/// Pause between two attempts to find room in the queue.
 const RETRY_PAUSE: Duration = Duration::from_millis(1);
 
 /// What every producer of a run needs: the clock, ids and the queue of events. Cloning shares all of it.
@@ -40,9 +44,33 @@ struct Shared {
     workers: AtomicU32,
     subscriptions: AtomicU32,
     waited: AtomicU64,
+    /// How many producers wait for room in the queue.
+    waiting: AtomicU32,
+    /// They line up here, and only the first one looks for room.
+    line: tokio::sync::Mutex<()>,
     unanswered: Unanswered,
     /// Whether the events are merged with those of other processes.
     is_merged: bool,
+}
+
+/// A producer's wait for room in the queue. It is counted when it ends, even if the producer is cancelled.
+struct Waiting<'sink> {
+    shared: &'sink Shared,
+    since: Instant,
+}
+
+impl<'sink> Waiting<'sink> {
+    fn begin(shared: &'sink Shared) -> Self {
+        shared.waiting.fetch_add(1, Ordering::Relaxed);
+        Self { shared, since: Instant::now() }
+    }
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.shared.waiting.fetch_sub(1, Ordering::Relaxed);
+        self.shared.waited.fetch_add(nanos(self.since.elapsed()), Ordering::Relaxed);
+    }
 }
 
 impl Sink {
@@ -53,7 +81,7 @@ impl Sink {
 
     /// The sink of a driver, and the other end of its queue, from which the coordinator's polls are served.
     pub fn of_driver(driver: DriverIndex, clock: Clock) -> (Self, mpsc::Receiver<Event>) {
-        let (queue, events) = mpsc::channel(QUEUE_LENGTH);
+        let (queue, events) = mpsc::channel(QUEUE_LENGTH + QUEUE_RESERVE);
         let first = driver.first_id();
         let shared = Shared { workers: first.into(), subscriptions: first.into(), is_merged: true, ..Shared::default() };
         (Self { clock, queue: Some(queue), shared: Arc::new(shared) }, events)
@@ -82,14 +110,18 @@ impl Sink {
     /// ends the run.
     pub async fn record(&self, event: Event) {
         let Some(queue) = &self.queue else { return };
-        let Err(mpsc::error::TrySendError::Full(event)) = queue.try_send(event) else { return };
-        let since = Instant::now();
-        // A closed queue means that the recorder failed, which `Recorder::finish` reports.
-        let _ = queue.send(event).await;
-        self.shared.waited.fetch_add(nanos(since.elapsed()), Ordering::Relaxed);
+        let has_room = || queue.capacity() > QUEUE_RESERVE || queue.is_closed();
+        if self.shared.waiting.load(Ordering::Relaxed) > 0 || !has_room() {
+            let _waiting = Waiting::begin(&self.shared);
+            let _first = self.shared.line.lock().await;
+            while !has_room() {
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+        }
+        self.record_blocking(event);
     }
 
-    /// Records an event from code that cannot await. While the queue is full it blocks the thread; the recorder has another one.
+    /// Records an event from code that cannot await. It blocks the thread only once the reserve of the queue is full too.
     pub fn record_blocking(&self, mut event: Event) {
         let Some(queue) = &self.queue else { return };
         while let Err(mpsc::error::TrySendError::Full(rejected)) = queue.try_send(event) {
@@ -147,6 +179,22 @@ mod tests {
             sink.record(Event::Ended(Ended { at, interrupted: false, stopped: None })).await;
         }
         assert_eq!(sink.waited(), 0);
+    }
+
+    #[tokio::test]
+    async fn a_queue_that_the_load_has_filled_still_takes_the_events_of_links() {
+        let (sink, mut events) = Sink::of_driver(DriverIndex(0), Clock::start());
+        let event = || Event::Ended(Ended { at: 0, interrupted: false, stopped: None });
+        for _ in 0..QUEUE_LENGTH {
+            sink.record(event()).await;
+        }
+        let mut of_load = Box::pin(sink.record(event()));
+        tokio::time::timeout(Duration::ZERO, &mut of_load).await.expect_err("the load waits");
+        sink.record_blocking(event());
+        assert_eq!((sink.backlog(), sink.waited()), (QUEUE_LENGTH + 1, 0));
+        events.recv_many(&mut Vec::new(), 2).await;
+        of_load.await;
+        assert_eq!(sink.backlog(), QUEUE_LENGTH);
     }
 
     #[test]

@@ -11,7 +11,7 @@ use ticketcd_history::{Nanos, io_reason};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use super::{Clock, QUEUE_LENGTH, Sink};
+use super::{Clock, QUEUE_LENGTH, QUEUE_RESERVE, Sink};
 
 /// Batches of all drivers that may wait for the recorder before their polls have to.
 const DELIVERIES_MAX: usize = 256;
@@ -68,7 +68,7 @@ impl Recorder {
     /// The same for a run with so many drivers, whose events are merged with those of the sink. Each has a lane; the thread ends when
     /// these are gone too.
     pub fn with_drivers(readers: Vec<Box<dyn Reader>>, drivers: usize) -> std::io::Result<(Sink, Vec<Lane>, Self)> {
-        let (sender, own) = mpsc::channel(QUEUE_LENGTH);
+        let (sender, own) = mpsc::channel(QUEUE_LENGTH + QUEUE_RESERVE);
         let sink = Sink::new(Some(sender), drivers > 0);
         let (deliver, deliveries) = sync_channel(DELIVERIES_MAX);
         let lanes = (1..=drivers).map(|number| Lane { index: OWN_LANE + number, deliver: deliver.clone() }).collect();
@@ -269,7 +269,7 @@ mod tests {
     async fn a_reader_that_fails_ends_the_recorder_and_blocks_no_producer() {
         let (calls, _received) = channel();
         let (sink, recorder) = Recorder::start(vec![Box::new(Spy { calls, fails: true })]).unwrap();
-        for _ in 0..QUEUE_LENGTH + 2 * BATCH_LENGTH {
+        for _ in 0..QUEUE_LENGTH + QUEUE_RESERVE + 2 * BATCH_LENGTH {
             sink.record(event()).await;
         }
         recorder.ended().cancelled().await;
