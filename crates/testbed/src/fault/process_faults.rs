@@ -244,14 +244,12 @@ pub(super) async fn take_down(executor: FaultExecutor, members: Vec<MemberIndex>
     Ok(Injection::new(members, actions, effects, heal))
 }
 
-/// Heals members by an operation, one after the other, and gives up the claim on each.
+/// Heals members by an operation, and gives up the claim on each. They are healed at the same time, because a member of an existing
+/// cluster counts as started when it responds, which it does not before a majority runs.
 pub(super) async fn undo(executor: FaultExecutor, members: Vec<MemberIndex>, operation: ProcessOperation) -> Healing {
-    let mut healing = Healing::default();
-    for member in members {
-        healing.actions.push(FaultAction::Process(executor.clone().apply(member, operation).await));
-        executor.release(member);
-    }
-    healing
+    let actions = executor.all(&members, operation).await;
+    members.iter().for_each(|member| executor.release(*member));
+    Healing { actions: actions.into_iter().map(FaultAction::Process).collect(), ..Healing::default() }
 }
 
 /// A fault of these actions, without healing. It hits the members on which they did not fail; the claim on the others is released.
@@ -281,7 +279,7 @@ async fn crash(executor: FaultExecutor, members: Vec<MemberIndex>, every: Durati
     let mut crashes: BTreeMap<_, _> = members.iter().map(|member| (*member, 1)).collect();
     loop {
         // One that cannot be started is reported when the fault is healed.
-        executor.each(&members, ProcessOperation::Start).await;
+        executor.all(&members, ProcessOperation::Start).await;
         if stop.run_until_cancelled(sleep(every)).await.is_none() {
             let effects = crashes.into_iter().map(|(member, times)| FaultEffect::ProcessEnded { member, times }).collect();
             return Healing { effects, ..undo(executor, members, ProcessOperation::Start).await };
@@ -311,7 +309,7 @@ async fn pause(executor: FaultExecutor, members: Vec<MemberIndex>, paused: Durat
                     *total += nanos(since.elapsed());
                 }
             }
-            let resumed = executor.each(&members, ProcessOperation::Resume).await;
+            let resumed = executor.all(&members, ProcessOperation::Resume).await;
             if is_over || stop.run_until_cancelled(sleep(running)).await.is_none() {
                 members.iter().for_each(|member| executor.release(*member));
                 let effects = shown.into_iter().map(|(member, (times, total))| FaultEffect::Paused { member, times, total }).collect();

@@ -37,12 +37,14 @@ pub(super) struct PendingHeals {
     /// `None` for a testbed without a run directory.
     file: Option<PathBuf>,
     due: Mutex<Vec<Heal>>,
+    /// Held while a healing command runs.
+    pub(super) turn: tokio::sync::Mutex<()>,
 }
 
 impl PendingHeals {
     /// None yet; they are written to `directory`, if there is one.
     pub(super) fn new(directory: Option<&Path>) -> Self {
-        Self { file: directory.map(|directory| directory.join(FILE)), due: Mutex::default() }
+        Self { file: directory.map(|directory| directory.join(FILE)), due: Mutex::default(), turn: tokio::sync::Mutex::default() }
     }
 
     /// Writes down what heals a member that is about to be broken, or that nothing does any more.

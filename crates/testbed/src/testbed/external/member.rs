@@ -53,7 +53,11 @@ impl ExternalMember {
             // What heals it is written down first, so that it is known even if this program ends during the command.
             self.heals.set(index, Some(Heal { member: index.name(), kind: healer, command: command(healer)?, timeout }))?;
         }
+        // Members are healed one command after the other, because the owner's commands may not expect each other. But a command
+        // such as `systemctl start etcd` returns only once there is a quorum, so the others don't wait for it to the end.
+        let turn = if is_healing { tokio::time::timeout(timeout.0 / 4, self.heals.turn.lock()).await.ok() } else { None };
         hooks::run(kind, &command(kind)?, timeout).await.map_err(of_member)?;
+        drop(turn);
         let deadline = Instant::now() + timeout.0;
         while self.answers().await != is_healing {
             if Instant::now() >= deadline {
