@@ -7,6 +7,7 @@ use rustc_hash::FxHashMap;
 use serde::Serialize;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::event::{Event, FaultStage, MemberChange, Phase};
+use ticketcd_history::leadership::LeaderTracker;
 use ticketcd_history::program::{ProgramChange, ProgramEvent};
 use ticketcd_history::{MemberIndex, Nanos, OrderKey};
 use ticketcd_judge::explain::{self, Explain};
@@ -37,7 +38,6 @@ impl Orders {
 /// What is known of a member.
 #[derive(Clone, Copy, Debug, Default)]
 struct Member {
-    id: u64,
     responds: bool,
     /// Its process has ended, and no later one has responded.
     has_exited: bool,
@@ -81,7 +81,7 @@ pub(super) struct State {
     /// Open orders, and whether they belong to the counted load. Cancellations close like them, but are not sales: they have none.
     open: FxHashMap<OrderKey, Option<bool>>,
     responses: u64,
-    leader_id: u64,
+    leaders: LeaderTracker,
     members: Vec<Member>,
     audit: AuditStep,
     /// Whether the members begin with a snapshot.
@@ -148,10 +148,7 @@ impl State {
                 let member = self.member(sample.member);
                 member.responds = sample.status.is_some();
                 member.has_exited &= !(member.responds && member.has_restarted);
-                if let Some(status) = &sample.status {
-                    member.id = status.member_id;
-                    self.leader_id = status.leader_id;
-                }
+                self.leaders.observe(sample.member, sample.status.as_ref());
             }
             Event::Program(ProgramEvent { at, change: ProgramChange::Started { process } }) => {
                 return Some((*at, format!("started the program as process {process}")));
@@ -234,12 +231,13 @@ impl State {
 
     /// How every member is doing that was heard of.
     pub(super) fn members(&self) -> impl Iterator<Item = MemberState> {
-        self.members.iter().map(|member| match member {
+        let leader = self.leaders.current().map(|leadership| leadership.member.index());
+        self.members.iter().enumerate().map(move |(index, member)| match member {
             Member { has_exited: true, .. } if self.audit == AuditStep::Restarted => MemberState::Starting,
             Member { has_exited: true, .. } if self.phase == Some(Phase::Audit) => MemberState::Stopped,
             Member { has_exited: true, .. } => MemberState::Down,
             Member { responds: false, .. } => MemberState::Unresponsive,
-            Member { id, .. } if *id == self.leader_id => MemberState::Leads,
+            Member { .. } if leader == Some(index) => MemberState::Leads,
             Member { .. } => MemberState::Follows,
         })
     }

@@ -249,6 +249,11 @@ async fn judge(Recorded { directory: path, conducted }: Recorded, page: Option<P
     // The record is worth judging even when it could not be completed.
     let judge = move || {
         let report = report::build(&directory, scenario::terms)?;
+        // Every test on a cluster passes through here. A cluster that broke no rule had one leader in each term.
+        debug_assert!(
+            report.result.verdict != report::RunVerdict::Pass || report.term_with_two_leaders().is_none(),
+            "the run passed, but it reported two leaders in one term"
+        );
         report::write(&report, &directory).map(|()| report.result)
     };
     let judged = blocking(judge).await?;

@@ -126,6 +126,13 @@ fn a_sale_with_a_killed_leader_passes_and_is_judged_alike_afterwards() {
     assert_eq!(result["faults"][0]["kind"], "kill");
     assert!(result["faults"][0]["end_seconds"].as_f64().unwrap() > result["faults"][0]["start_seconds"].as_f64().unwrap());
     assert!(!result["faults"][0]["effects"].as_array().unwrap().is_empty(), "the kill had an effect");
+    let periods = result["leadership"].as_array().unwrap();
+    assert!(periods.len() >= 2, "the killed leader has a successor: {periods:?}");
+    for period in periods {
+        let log = fs::read_to_string(runs.path(&format!("sale/members/{}.log", period["member"].as_str().unwrap()))).unwrap();
+        assert!(log.contains(&format!("became leader at term {}\"", period["term"])), "the member's log does not have {period}");
+    }
+    assert!(result["faults"][0]["availability"]["leader_outage"]["seconds"].as_f64().unwrap() >= 0.5, "the leader was down that long");
 
     let rerun = String::from_utf8(runs.ticketcd(&["scenario", "show", "sale/scenario.toml", "--resolved"]).stdout).unwrap();
     assert!(rerun.contains("buyers = 40") && rerun.contains("target = \"leader\""), "what ran can be run again: {rerun}");

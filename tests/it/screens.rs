@@ -142,7 +142,8 @@ fn whole_run() -> RunResult {
         ..LoadResult::default()
     };
     let outage = |seconds| Some(Outage { start_seconds: 3.0, seconds });
-    let cost = AvailabilityResult { write_outage: outage(1.16), read_outage: outage(1.14), failed_requests: 63 };
+    let cost =
+        AvailabilityResult { write_outage: outage(1.16), read_outage: outage(1.14), leader_outage: outage(1.1), failed_requests: 63 };
     let fault = FaultResult {
         instances: Vec::new(),
         availability: Some(cost.clone()),

@@ -180,6 +180,7 @@ pub struct MemberStatus {
     pub member_id: u64,
     /// The id of the leader it follows; 0 for none.
     pub leader_id: u64,
+    /// The term of the last entry that it applied. Just after an election, that is still the term of the previous leader.
     pub raft_term: u64,
     /// The last raft entry it applied.
     pub applied_index: u64,
@@ -192,9 +193,13 @@ pub struct MemberStatus {
     /// Its versions. Records of earlier builds of the tool lack them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub versions: Option<Box<MemberVersions>>,
+    /// The term in which `leader_id` leads, read together with it from the member's Raft state. None where the member does not
+    /// publish that state, and in records of earlier builds of the tool.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub leader_term: Option<u64>,
 }
 
-recorded!(MemberStatus { member_id, leader_id, raft_term, applied_index, revision, database_bytes, errors; versions });
+recorded!(MemberStatus { member_id, leader_id, raft_term, applied_index, revision, database_bytes, errors; versions, leader_term });
 
 impl MemberStatus {
     /// Whether it is of a store without Raft: every member of etcd has an id, also while it has no leader.

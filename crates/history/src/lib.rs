@@ -32,6 +32,7 @@ pub mod integrity;
 pub mod invalid;
 mod key_range;
 mod known;
+pub mod leadership;
 pub mod maintenance;
 pub mod member;
 pub mod membership;

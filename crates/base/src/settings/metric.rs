@@ -101,6 +101,8 @@ pub enum Metric {
     ConflictShare,
     /// The longest time without a successful request of a kind.
     Outage(Access),
+    /// The longest time without a leader.
+    LeaderOutage,
     /// Requests of the load that failed.
     FailedRequests,
     /// What a member needed, by the one that needed most.
@@ -194,7 +196,7 @@ impl Metric {
     const STATISTICS: [Statistic; 7] =
         [Statistic::P50, Statistic::P90, Statistic::P95, Statistic::P99, Statistic::P999, Statistic::Max, Statistic::Mean];
 
-    const OTHERS: [(Self, &str, &str); 13] = [
+    const OTHERS: [(Self, &str, &str); 14] = [
         (Self::PurchasesPerSecond, "purchases_per_second", "Orders sold per second."),
         (Self::OperationsPerSecond, "operations_per_second", "Operations per second that succeeded, of all kinds; of the whole load only."),
         (
@@ -226,6 +228,7 @@ impl Metric {
         ),
         (Self::Outage(Access::Write), "outage.write.max", "The longest time without a successful write."),
         (Self::Outage(Access::Read), "outage.read.max", "The longest time without a successful linearizable read."),
+        (Self::LeaderOutage, "outage.leader.max", "The longest time without a leader."),
         (
             Self::FailedRequests,
             "failed_requests",
@@ -276,7 +279,7 @@ impl Metric {
 
     pub fn unit(self) -> Unit {
         match self {
-            Self::Latency { .. } | Self::Outage(_) => Unit::Milliseconds,
+            Self::Latency { .. } | Self::Outage(_) | Self::LeaderOutage => Unit::Milliseconds,
             Self::FailedRequests => Unit::Count,
             Self::PurchasesPerSecond | Self::OperationsPerSecond | Self::Capacity => Unit::PerSecond,
             Self::ShedShare | Self::FailedShare | Self::UnknownShare | Self::ConflictShare => Unit::Share,
@@ -287,7 +290,15 @@ impl Metric {
 
     /// Whether it exists for parts of the load too, rather than for the whole only.
     pub fn has_parts(self) -> bool {
-        matches!(self, Self::Latency { .. } | Self::PurchasesPerSecond | Self::Outage(_) | Self::FailedRequests | Self::Members(_))
+        matches!(
+            self,
+            Self::Latency { .. }
+                | Self::PurchasesPerSecond
+                | Self::Outage(_)
+                | Self::LeaderOutage
+                | Self::FailedRequests
+                | Self::Members(_)
+        )
     }
 }
 

@@ -303,6 +303,7 @@ impl Client {
             member_id: header.member_id(),
             leader_id: response.leader(),
             raft_term: response.raft_term(),
+            leader_term: None,
             applied_index: response.raft_applied_index(),
             revision: header.revision(),
             database_bytes: response.db_size(),

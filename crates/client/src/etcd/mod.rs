@@ -18,6 +18,7 @@ mod lock_queue;
 pub mod metrics;
 pub mod page;
 mod public_status;
+mod raft_state;
 mod readiness;
 pub mod recording_client;
 pub mod sampler;

@@ -6,16 +6,13 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use serde::Deserialize;
 use ticketcd_history::event::MemberStatus;
 use ticketcd_history::request::Range;
 use tokio::time::timeout;
 
 use super::client::Client;
-use super::{metrics, page};
-
-/// The page has a few kilobytes, more after many collections of garbage.
-const PAGE_BYTES_MAX: u64 = 256 * 1024;
+use super::metrics;
+use super::raft_state::RaftState;
 
 /// How long the size of a database counts as known: its page is large.
 const SIZE_AGE_MAX: Duration = Duration::from_secs(1);
@@ -28,41 +25,23 @@ pub(super) struct PublicStatus {
     size: Mutex<Option<(Instant, i64)>>,
 }
 
-/// `/debug/vars`.
-#[derive(Debug, Deserialize)]
-struct Variables {
-    #[serde(rename = "raft.status")]
-    raft: Raft,
-}
-
-#[derive(Debug, Deserialize, PartialEq, Eq)]
-struct Raft {
-    /// In hexadecimal.
-    lead: String,
-    term: u64,
-    applied: u64,
-}
-
 impl PublicStatus {
     /// The status, as far as everybody sees it; `None` when the member does not answer in time, or serves these pages elsewhere.
     pub(super) async fn read(&self, client: &Client, limit: Duration) -> Option<MemberStatus> {
-        let variables = async {
-            let page = page::get(client.endpoint(), client.security(), "/debug/vars", PAGE_BYTES_MAX).await.ok()?;
-            serde_json::from_str::<Variables>(&page).ok()
-        };
         // The key need not exist: its header is what counts.
         let readable = client.security().readable.as_str();
         // etcd refuses an empty key; this is the first one that there can be.
         let key = if readable.is_empty() { "\0" } else { readable }.into();
         let range = Range { key, serializable: true, count_only: true, ..Range::default() };
-        let both = async { tokio::join!(variables, client.range(&range, limit), self.database_bytes(client)) };
-        let (variables, answer, database_bytes) = timeout(limit, both).await.ok()?;
-        let (Variables { raft }, answer) = (variables?, answer.ok()?);
+        let both = async { tokio::join!(RaftState::read(client), client.range(&range, limit), self.database_bytes(client)) };
+        let (raft, answer, database_bytes) = timeout(limit, both).await.ok()?;
+        let (raft, answer) = (raft?, answer.ok()?);
         Some(MemberStatus {
             member_id: answer.member_id,
-            leader_id: u64::from_str_radix(&raft.lead, 16).ok()?,
+            leader_id: raft.leader_id,
             raft_term: raft.term,
-            applied_index: raft.applied,
+            leader_term: Some(raft.term),
+            applied_index: raft.applied_index,
             revision: answer.revision,
             database_bytes,
             // Alarms are in the status alone; a write reports that of a full database.
@@ -81,18 +60,5 @@ impl PublicStatus {
         let bytes = metrics.and_then(|metrics| i64::try_from(metrics.database_bytes).ok()).unwrap_or_default();
         *known() = Some((Instant::now(), bytes));
         bytes
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_page_of_variables_has_the_state_of_raft() {
-        let page = r#"{"cmdline": ["etcd"], "raft.status": {"id":"b5179d13d0285315","term":2,"vote":"b5179d13d0285315","commit":4,
-            "lead":"b5179d13d0285315","raftState":"StateLeader","applied":4,"progress":{},"leadtransferee":"0"}}"#;
-        let Variables { raft } = serde_json::from_str(page).unwrap();
-        assert_eq!(raft, Raft { lead: "b5179d13d0285315".to_owned(), term: 2, applied: 4 });
     }
 }

@@ -9,12 +9,14 @@ use std::time::Duration;
 use ticketcd_history::event::{Event, MemberSample, MemberStatus};
 pub use ticketcd_history::fault::Leadership;
 use ticketcd_history::fault::{HealthGap, ReportedLeader};
+use ticketcd_history::leadership::LeaderTracker;
 use ticketcd_history::{MemberIndex, Nanos};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use super::client::Client;
+use super::raft_state::RaftState;
 use crate::record::Sink;
 
 /// The sampling interval.
@@ -82,6 +84,7 @@ async fn poll(
 ) {
     let mut ticks = interval(PERIOD);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut terms = LeaderTerms::default();
     loop {
         tokio::select! {
             _ = ticks.tick() => {}
@@ -90,10 +93,37 @@ async fn poll(
         }
         let asked = sink.now();
         let is_leaving = *leaving.borrow() == Some(member);
-        let status = if is_leaving { None } else { client.status(TIMEOUT).await.ok() };
+        let mut status = if is_leaving { None } else { client.status(TIMEOUT).await.ok() };
         let at = sink.now();
+        if let Some(status) = &mut status {
+            terms.add_leader_term(status, &client).await;
+        }
         publisher.send_modify(|view| view.note(member, asked, status.clone()));
         sink.record(Event::Sample(MemberSample { member, at, status, took: at - asked })).await;
+    }
+}
+
+/// Finds out in which term a member's leader leads. The page that says so is costly for the member, so it is read only when the
+/// status has changed.
+#[derive(Default)]
+struct LeaderTerms {
+    /// The leader and the applied term of the last status.
+    reported: (u64, u64),
+    leader_term: Option<u64>,
+}
+
+impl LeaderTerms {
+    async fn add_leader_term(&mut self, status: &mut MemberStatus, client: &Client) {
+        if status.leader_term.is_some() {
+            return;
+        }
+        if self.reported != (status.leader_id, status.raft_term) {
+            let state = if status.leader_id == 0 { None } else { timeout(TIMEOUT, RaftState::read(client)).await.ok().flatten() };
+            // The leader may have changed again between the two requests.
+            status.leader_id = state.map_or(status.leader_id, |state| state.leader_id);
+            *self = Self { reported: (status.leader_id, status.raft_term), leader_term: state.map(|state| state.term) };
+        }
+        status.leader_term = self.leader_term;
     }
 }
 
@@ -122,17 +152,19 @@ impl MemberView {
 #[derive(Clone, Debug)]
 pub struct View {
     members: Vec<MemberView>,
+    leaders: LeaderTracker,
 }
 
 impl View {
     /// The view before anyone has answered.
     pub fn new(size: usize) -> Self {
-        Self { members: vec![MemberView::default(); size] }
+        Self { members: vec![MemberView::default(); size], leaders: LeaderTracker::with_members(size) }
     }
 
     /// Takes in the outcome of one request.
     pub fn note(&mut self, member: MemberIndex, asked: Nanos, status: Option<MemberStatus>) {
         let Some(entry) = self.members.get_mut(member.index()) else { return };
+        self.leaders.observe(member, status.as_ref());
         *entry = MemberView { asked_at: Some(asked), answering: status.is_some(), status: status.or(entry.status.take()) };
     }
 
@@ -152,25 +184,9 @@ impl View {
         self.leadership().map(|leadership| leadership.member)
     }
 
-    /// The leader and its term: a member that reports itself as leader, and that a majority of all members reports to follow in
-    /// the same term. A deposed leader that was paused or partitioned still reports its old term, and an isolated member may
-    /// raise its own term for ever (3.4 has no pre-vote): neither a report alone nor the highest term determines the leader.
-    ///
-    /// In a store without Raft every server takes writes itself: one of those that respond counts as the leader.
+    /// The leader and its term: see [`LeaderTracker::current`].
     pub fn leadership(&self) -> Option<Leadership> {
-        let claims = self.each().filter_map(|(member, entry)| {
-            let status = entry.current()?;
-            let leads = status.leader_id == status.member_id && status.leader_id != 0;
-            (status.lacks_raft() || (leads && self.is_followed(status))).then_some(Leadership { member, term: status.raft_term })
-        });
-        claims.max_by_key(|leadership| leadership.term)
-    }
-
-    /// Whether a majority of all members follows this leader in its term, itself included.
-    fn is_followed(&self, leader: &MemberStatus) -> bool {
-        let follows = |status: &MemberStatus| status.leader_id == leader.member_id && status.raft_term == leader.raft_term;
-        let followers = self.members.iter().filter_map(MemberView::current).filter(|status| follows(status)).count();
-        followers * 2 > self.members.len()
+        self.leaders.current()
     }
 
     /// Whether all members follow one leader, by answers to requests sent since that moment.
@@ -214,10 +230,13 @@ impl View {
     pub fn no_leader(&self) -> HealthGap {
         let reported = |member: &MemberView| match (member.current(), &member.status) {
             (Some(status), _) if status.leader_id == 0 => ReportedLeader::None { term: status.raft_term },
-            (Some(status), _) => match self.index_of(status.leader_id) {
-                Some(leader) => ReportedLeader::Member(Leadership { member: leader, term: status.raft_term }),
-                None => ReportedLeader::Unknown { member_id: status.leader_id, term: status.raft_term },
-            },
+            (Some(status), _) => {
+                let term = status.leader_term.unwrap_or(status.raft_term);
+                match self.index_of(status.leader_id) {
+                    Some(leader) => ReportedLeader::Member(Leadership { member: leader, term }),
+                    None => ReportedLeader::Unknown { member_id: status.leader_id, term },
+                }
+            }
             (None, Some(_)) => ReportedLeader::Silent,
             (None, None) => ReportedLeader::NoResponseYet,
         };

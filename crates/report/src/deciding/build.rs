@@ -62,6 +62,13 @@ pub struct Report {
     pub(crate) directory: PathBuf,
 }
 
+impl Report {
+    /// A term for which the run has reported two leaders.
+    pub fn term_with_two_leaders(&self) -> Option<u64> {
+        self.statistics.timeline.leadership.term_with_two_leaders()
+    }
+}
+
 /// Judges a run directory and gathers its statistics.
 ///
 /// # Errors
@@ -172,8 +179,8 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
         result.limited_by = bottleneck::decide(&result.resources, &pressure(&result, &statistics, terms, members_on_this_host));
     }
     result.upgrade = upgrade::steps(&statistics, &result.latency, &result.etcd.version);
-    let name = |id: u64| result.members.iter().find(|member| member.id == format!("{id:x}")).map(|member| member.name.clone());
-    result.series = series::seconds(&statistics, name);
+    result.series = series::seconds(&statistics);
+    result.leadership = statistics.outages.leader_periods(&statistics.timeline);
     result.capacity.clone_from(&statistics.capacity);
     if result.capacity.is_some() && result.tool_profile == Some(Profile::Dev) {
         notes.push(format!("{}.", capitalized(DEVELOPMENT_BUILD)));
@@ -300,11 +307,13 @@ fn faults(statistics: &Statistics) -> Vec<FaultResult> {
     // Why a fault was not injected, where the record has no reason.
     let never_due = format!("the run {} before the fault was due", if statistics.interrupted { "was interrupted" } else { "ended" });
     let end = |history: &FaultHistory| history.until.unwrap_or(Nanos::MAX);
+    let failed_operations = statistics.failed_operations.by_fault(&statistics.timeline);
     let describe = |(index, history): (usize, &FaultHistory)| FaultResult {
         in_flight: history.from.map(|from| statistics.in_flight.at(from)),
         requests_met: history.from.map(|from| statistics.in_flight.requests_between(from, end(history))),
         types_sold_out: history.from.map_or(0, |from| statistics.types_sold_out(from, end(history))),
         availability: statistics.outages.of_fault(index, &statistics.timeline),
+        failed_operations: history.from.map(|_| failed_operations[index]),
         start_seconds: history.from.map(since),
         end_seconds: history.until.map(since),
         without_sales_seconds: history.from.and_then(|from| series::without_sales(&sales, from, history.until)),

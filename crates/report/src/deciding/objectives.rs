@@ -141,6 +141,8 @@ pub(crate) enum NotMeasured {
     NoRequestOf(Access),
     #[error("the load sent no write and no linearizable read in that phase")]
     NoRequest,
+    #[error("none of the members that were sampled reported itself as the leader")]
+    NoLeaderReported,
     #[error("the metrics of no member could be read twice in that phase")]
     NoMemberMetrics,
     #[error("no operation was due")]
@@ -179,6 +181,10 @@ pub(crate) fn measure(metric: Metric, phase: &str, statistics: &Statistics, late
             let outage = statistics.outages.of(window, &statistics.timeline).outage(access);
             let outage = outage.ok_or(NotMeasured::NoRequestOf(access))?;
             Ok(Measured::of(outage.seconds * 1e3, statistics.outages.requests(Some(access), window)))
+        }
+        Metric::LeaderOutage => {
+            let outage = statistics.outages.of(window, &statistics.timeline).leader_outage.ok_or(NotMeasured::NoLeaderReported)?;
+            Ok(Measured::of(outage.seconds * 1e3, statistics.outages.requests(None, window)))
         }
         Metric::FailedRequests => {
             let failed = statistics.outages.of(window, &statistics.timeline).failed_requests;

@@ -20,6 +20,7 @@ use crate::measuring::bottleneck::LimitResult;
 use crate::measuring::coverage::Coverage;
 use crate::measuring::drivers::DriverResult;
 use crate::measuring::latency::{Clock, LatencyLine, Spectrum, main_line};
+use crate::measuring::leadership::LeaderPeriod;
 use crate::measuring::rate_search::CapacityResult;
 use crate::measuring::resources::ResourcesResult;
 use crate::measuring::series::SecondResult;
@@ -106,6 +107,9 @@ pub struct RunResult {
     /// The stock of the events that sold most, over time.
     #[serde(default)]
     pub stock: Vec<EventStock>,
+    /// Who led the cluster, in order of time. Between two periods it had no leader.
+    #[serde(default)]
+    pub leadership: Vec<LeaderPeriod>,
     /// What broke.
     pub faults: Vec<FaultResult>,
     /// The steps of an upgrade under load: members whose etcd was replaced, and changes of the cluster version. Each is a fault, too.

@@ -44,6 +44,7 @@ fn figure(metric: Metric, result: &RunResult) -> Option<f64> {
         Metric::PurchasesPerSecond => (load.orders() > 0 && load.seconds > 0.0).then_some(load.purchases_per_second),
         Metric::OperationsPerSecond => (load.seconds > 0.0).then_some(load.operations_per_second),
         Metric::Capacity => result.capacity.as_ref()?.per_second,
+        Metric::LeaderOutage => Some(result.availability.as_ref()?.whole.leader_outage?.seconds * 1e3),
         Metric::Outage(access) => Some(result.availability.as_ref()?.whole.outage(access)?.seconds * 1e3),
         Metric::FailedRequests => Some(result.availability.as_ref()?.whole.failed_requests as f64),
         Metric::Members(resource) => resources.most(resource),

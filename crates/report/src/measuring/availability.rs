@@ -14,12 +14,15 @@ pub struct AvailabilityResult {
     pub write_outage: Option<Outage>,
     /// The same for linearizable reads.
     pub read_outage: Option<Outage>,
+    /// The longest time without a leader: 0 seconds if there always was one, and none if the members never reported one.
+    #[serde(default)]
+    pub leader_outage: Option<Outage>,
     /// Requests of the load that ended with an error or timed out. An attempt that a client with failover retried is not counted, nor is an
     /// error that etcd returns for the content of a request, such as a compacted revision.
     pub failed_requests: u64,
 }
 
-/// A time without a successful request of one kind.
+/// A time without a leader, or without a successful request of one kind.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Outage {
     /// When it began, seconds since the counted load began (`load.began_seconds`).
@@ -60,6 +63,11 @@ impl AvailabilityResult {
         }
     }
 
+    /// The longest time without a leader, if there was any.
+    pub fn without_leader(&self) -> Option<Outage> {
+        self.leader_outage.filter(|outage| outage.seconds > 0.0)
+    }
+
     /// The outages of writes and of reads as cells of a table.
     pub(crate) fn outage_cells(&self) -> [String; 2] {
         Access::ALL.map(|access| self.outage(access).map_or_else(|| "–".to_owned(), Outage::length))
@@ -72,7 +80,8 @@ impl AvailabilityResult {
 
     fn sentence_after(&self, lead: &str) -> String {
         let outage = |access: Access| Some(format!("{}s {}", access.request(), self.outage(access)?.length()));
-        let outages = Access::ALL.into_iter().filter_map(outage).join(", ");
+        let leaderless = self.without_leader().map(|outage| format!("no leader for {}", outage.length()));
+        let outages = Access::ALL.into_iter().filter_map(outage).chain(leaderless).join(", ");
         let longest = if outages.is_empty() { outages } else { format!("{lead}: {outages}; ") };
         match self.failed_requests {
             0 => format!("{longest}no request failed"),

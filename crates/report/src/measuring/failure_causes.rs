@@ -5,9 +5,10 @@ use std::cmp::Reverse;
 use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_history::call::CallOutcome;
 use ticketcd_history::code::Code;
 use ticketcd_history::error_table::{self, Cause};
-use ticketcd_history::fault::{FaultAction, ProcessAction, ProcessOperation};
+use ticketcd_history::fault::{FaultAction, Link, ProcessAction, ProcessOperation};
 use ticketcd_history::{MemberIndex, Nanos};
 
 use crate::measuring::windows::{FaultHistory, FaultResult, Timeline};
@@ -27,8 +28,11 @@ pub struct FailureGroup {
     pub cause: FailureCause,
     /// The text of the first such error.
     pub example: String,
-    /// The fault that explains it, by its position in the list of faults, from 1.
+    /// The fault that is the likeliest cause, by its position in the list of faults, from 1.
     pub fault: Option<usize>,
+    /// Every fault that can explain the failures, the likeliest first.
+    #[serde(default)]
+    pub faults: Vec<usize>,
     /// How many operations.
     pub operations: u64,
 }
@@ -61,6 +65,14 @@ impl FailureCause {
         }
     }
 
+    /// The cause of a request that did not succeed.
+    pub(crate) fn of_outcome(outcome: &CallOutcome) -> Self {
+        match outcome {
+            CallOutcome::Refused { code, message } | CallOutcome::Unknown { code, message } => Self::of(code, message),
+            CallOutcome::Ok(_) => Self::Other,
+        }
+    }
+
     /// The cause of an error that is quoted without its code.
     pub(crate) fn of_text(text: &str) -> Self {
         let known = error_table::causes_in(text).find_map(|cause| match cause {
@@ -89,8 +101,9 @@ impl FailureGroup {
             FailureCause::Other if self.member.is_some() => format!("{member}: {example}"),
             FailureCause::Other => example.clone(),
         };
-        let named = |number: usize| Some(format!(" (fault {number}: {})", faults.get(number.checked_sub(1)?)?.kind.replace('_', " ")));
-        format!("{} × {what}{}", count(self.operations), self.fault.and_then(named).unwrap_or_default())
+        let named = |number: &usize| Some(format!("fault {number}: {}", faults.get(number.checked_sub(1)?)?.kind.replace('_', " ")));
+        let causes = self.fault.iter().chain(&self.faults).unique().filter_map(named).join(", or ");
+        format!("{} × {what}{}", count(self.operations), if causes.is_empty() { causes } else { format!(" ({causes})") })
     }
 }
 
@@ -101,6 +114,42 @@ pub struct FailedAttempt {
     pub cause: FailureCause,
     pub sent: Nanos,
     pub done: Nanos,
+}
+
+impl FailedAttempt {
+    /// The positions of the faults that can explain this failure, the likeliest first. The aftermath of a fault counts only if no
+    /// active fault can explain it.
+    pub(crate) fn faults(&self, timeline: &Timeline) -> Vec<usize> {
+        let near = timeline.faults.iter().enumerate().filter(|(_, fault)| fault.is_near(self.sent, self.done) && self.can_be_due_to(fault));
+        let (active, healed): (Vec<_>, Vec<_>) = near.partition(|(_, fault)| fault.is_active(self.sent, self.done));
+        let likelihood = |fault: &FaultHistory| {
+            let has_ended_member = self.member.is_some_and(|member| has_ended_process(fault, member));
+            let explains_connection = self.cause == FailureCause::Connection && has_ended_member;
+            (explains_connection, !fault.only_slows(), self.is_at_member_hit_by(fault), fault.is_active(self.sent, self.sent), fault.from)
+        };
+        let candidates = if active.is_empty() { healed } else { active };
+        candidates.into_iter().sorted_by_key(|(_, fault)| Reverse(likelihood(fault))).map(|(index, _)| index).collect()
+    }
+
+    /// A fault on a program's instance hits no member, and a failure without a member may have been at any.
+    fn is_at_member_hit_by(&self, fault: &FaultHistory) -> bool {
+        fault.members.is_empty() || self.member.is_none_or(|member| fault.members.contains(&member))
+    }
+
+    fn can_be_due_to(&self, fault: &FaultHistory) -> bool {
+        let is_hit = self.is_at_member_hit_by(fault);
+        let is_peer_link = |link: &Link| matches!(link, Link::Peer { .. });
+        let only_hits_peer_links =
+            fault.has_only(|action| matches!(action, FaultAction::Links { links, .. } if links.iter().all(is_peer_link)));
+        match self.cause {
+            FailureCause::Timeout => is_hit || fault.can_stop_quorum,
+            FailureCause::Election => (is_hit && !fault.only_hits_clients()) || fault.can_stop_quorum,
+            FailureCause::Down | FailureCause::Connection => is_hit && !only_hits_peer_links && !fault.only_slows(),
+            FailureCause::NoMember => !only_hits_peer_links && !fault.only_slows(),
+            // A member that stops, has no disk space or is a learner has errors of its own. The network causes none of these.
+            FailureCause::Other => is_hit && !fault.has_only(|action| matches!(action, FaultAction::Links { .. })),
+        }
+    }
 }
 
 /// The operations that failed. They are grouped at the end, because a fault is recorded only once it is injected.
@@ -116,39 +165,43 @@ impl FailedOperations {
         let known = self.errors.iter().position(|known| known == error);
         if known.is_none() && self.errors.len() < ERRORS_MAX {
             self.errors.push(error.to_owned());
-        } else if known.is_none() {
-            return;
+        } else if known.is_none() && self.errors.len() == ERRORS_MAX {
+            self.errors.push("another error".to_owned());
         }
         self.attempts.push((attempt, known.unwrap_or(self.errors.len() - 1)));
+    }
+
+    /// For each fault, the operations of which it is the likeliest cause.
+    pub(crate) fn by_fault(&self, timeline: &Timeline) -> Vec<u64> {
+        let mut operations = vec![0; timeline.faults.len()];
+        for (attempt, _) in &self.attempts {
+            if let Some(fault) = attempt.faults(timeline).first() {
+                operations[*fault] += 1;
+            }
+        }
+        operations
     }
 
     /// The most frequent first.
     pub(crate) fn groups(&self, timeline: &Timeline) -> Vec<FailureGroup> {
         let keyed = self.attempts.iter().map(|(attempt, error)| {
-            let (cause, fault) = explain(attempt, timeline);
+            let faults = attempt.faults(timeline);
+            let was_down =
+                faults.first().zip(attempt.member).is_some_and(|(fault, member)| has_ended_process(&timeline.faults[*fault], member));
+            let cause = if was_down && attempt.cause == FailureCause::Connection { FailureCause::Down } else { attempt.cause };
             let own_error = (cause == FailureCause::Other).then_some(*error);
-            ((fault, attempt.member, cause, own_error), *error)
+            ((faults, attempt.member, cause, own_error), *error)
         });
-        let groups = keyed.into_group_map().into_iter().sorted_by_key(|(key, errors)| (Reverse(errors.len()), *key));
-        let groups = groups.take(REPORTED_MAX).map(|((fault, member, cause, _), errors)| FailureGroup {
+        let groups = keyed.into_group_map().into_iter().sorted_by_key(|(key, errors)| (Reverse(errors.len()), key.clone()));
+        let groups = groups.take(REPORTED_MAX).map(|((faults, member, cause, _), errors)| FailureGroup {
             member: member.map(MemberIndex::name),
             cause,
             example: self.errors[errors[0]].clone(),
-            fault: fault.map(|index| index + 1),
+            fault: faults.first().map(|index| index + 1),
+            faults: faults.iter().map(|index| index + 1).collect(),
             operations: errors.len() as u64,
         });
         groups.collect()
-    }
-}
-
-/// The cause of a failure, and the position of its fault. Of several faults, one that hit the request's member explains it best.
-fn explain(attempt: &FailedAttempt, timeline: &Timeline) -> (FailureCause, Option<usize>) {
-    let faults = timeline.faults_of_request(attempt.sent, attempt.done);
-    let has_ended = |index: &&usize| attempt.member.is_some_and(|member| has_ended_process(&timeline.faults[**index], member));
-    let has_hit = |index: &&usize| attempt.member.is_some_and(|member| timeline.faults[**index].described.members.contains(&member.name()));
-    match faults.iter().find(has_ended) {
-        Some(fault) if attempt.cause == FailureCause::Connection => (FailureCause::Down, Some(*fault)),
-        _ => (attempt.cause, faults.iter().find(has_hit).or(faults.first()).copied()),
     }
 }
 
@@ -160,7 +213,7 @@ fn has_ended_process(fault: &FaultHistory, member: MemberIndex) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_history::fault::{ActionOutcome, ActionResult};
+    use ticketcd_history::fault::{ActionOutcome, ActionResult, LinkChange};
 
     use super::*;
     use crate::measuring::windows::SECOND;
@@ -168,6 +221,7 @@ mod tests {
     fn fault(kind: &str, operation: ProcessOperation, member: MemberIndex, from: Nanos, until: Nanos) -> FaultHistory {
         FaultHistory {
             described: FaultResult { kind: kind.to_owned(), members: vec![member.name()], ..FaultResult::default() },
+            members: vec![member],
             from: Some(from * SECOND),
             until: Some(until * SECOND),
             actions: vec![FaultAction::Process(ProcessAction {
@@ -210,5 +264,27 @@ mod tests {
             "1 × m3: etcdserver: too many requests",
         ];
         assert_eq!(phrases, expected);
+    }
+
+    #[test]
+    fn a_failure_is_attributed_to_every_fault_that_can_explain_it_and_to_no_other() {
+        let links = vec![Link::Peer { from: MemberIndex(0), to: MemberIndex(1) }];
+        let latency = FaultHistory {
+            members: [0, 1, 2].map(MemberIndex).to_vec(),
+            can_stop_quorum: true,
+            actions: vec![FaultAction::Links { links, change: LinkChange::Delaying { delay: 1, jitter: 0 } }],
+            ..fault("latency", ProcessOperation::Pause, MemberIndex(0), 0, 10)
+        };
+        let leader_killed = FaultHistory { can_stop_quorum: true, ..fault("kill", ProcessOperation::Kill, MemberIndex(0), 2, 5) };
+        let follower_paused = fault("pause", ProcessOperation::Pause, MemberIndex(1), 20, 25);
+        let timeline = Timeline { faults: vec![latency, leader_killed, follower_paused], ..Timeline::default() };
+        let faults = |member, cause, sent: u64| {
+            FailedAttempt { member: Some(MemberIndex(member)), cause, sent: sent * SECOND, done: (sent + 2) * SECOND }.faults(&timeline)
+        };
+        assert_eq!(faults(2, FailureCause::Timeout, 1), [1, 0]);
+        assert_eq!(faults(0, FailureCause::Connection, 3), [1]);
+        assert_eq!(faults(2, FailureCause::Connection, 3), [0; 0]);
+        assert_eq!(faults(1, FailureCause::Timeout, 21), [2]);
+        assert_eq!(faults(2, FailureCause::Timeout, 21), [0; 0]);
     }
 }

@@ -11,6 +11,7 @@ pub mod failure_causes;
 pub mod failures;
 pub mod in_flight;
 pub mod latency;
+pub mod leadership;
 pub mod obstacles;
 pub(crate) mod outages;
 pub mod rate_search;

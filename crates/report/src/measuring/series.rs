@@ -49,8 +49,8 @@ pub struct SecondResult {
     pub leader: Option<String>,
 }
 
-/// The counted load in seconds. The last one may be shorter. `name` names a member by its id.
-pub fn seconds(statistics: &Statistics, name: impl Fn(u64) -> Option<String>) -> Vec<SecondResult> {
+/// The counted load in seconds. The last one may be shorter.
+pub fn seconds(statistics: &Statistics) -> Vec<SecondResult> {
     let Some(load) = statistics.timeline.load() else { return Vec::new() };
     let count = (load.until - load.from).div_ceil(SECOND);
     let mut seconds: Vec<SecondResult> =
@@ -90,8 +90,7 @@ pub fn seconds(statistics: &Statistics, name: impl Fn(u64) -> Option<String>) ->
         second.orders_in_flight = in_flight.orders;
         second.transactions_in_flight = in_flight.transactions;
         second.types_sold_out = statistics.types_sold_out(0, end);
-        let leader = statistics.leaders.iter().take_while(|leader| leader.at < end).last();
-        second.leader = leader.and_then(|leader| name(leader.member_id));
+        second.leader = statistics.timeline.leadership.leader_at(end.min(load.until)).map(|leader| leader.name());
     }
     seconds
 }
@@ -122,13 +121,11 @@ pub fn longest_without_sales(seconds: &[SecondResult]) -> Option<(u64, u64)> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
+    use ticketcd_history::MemberIndex;
     use ticketcd_history::annotation::Purpose;
-    use ticketcd_history::event::{LoadSample, Phase};
+    use ticketcd_history::event::{Event, LoadSample, MemberSample, MemberStatus, Phase};
 
     use super::*;
-    use crate::measuring::statistics::Leader;
 
     #[test]
     fn each_second_has_what_was_due_in_it_and_what_ended_in_it() {
@@ -136,12 +133,16 @@ mod tests {
         statistics.timeline.phases = vec![(Phase::Steady, 10 * SECOND), (Phase::Drain, 12 * SECOND + SECOND / 2)];
         let purchase = |due: Nanos, milliseconds: Nanos| Sample::new(Purpose::Purchase, due, due, due + milliseconds * 1_000_000, true);
         statistics.samples = vec![purchase(10 * SECOND, 4), purchase(10 * SECOND + 1, 1_500), purchase(12 * SECOND, 8)];
-        statistics.leaders = vec![Leader { at: 0, term: 2, member_id: 0xa }, Leader { at: 11 * SECOND + 5, term: 3, member_id: 0xb }];
+        for (at, leader_id, raft_term) in [(0, 1, 2), (11 * SECOND + 5, 2, 3)] {
+            for member in 0..3 {
+                let status = Some(MemberStatus { member_id: u64::from(member) + 1, leader_id, raft_term, ..MemberStatus::default() });
+                statistics.observe(&Event::Sample(MemberSample { member: MemberIndex(member), at, status, took: 0 }));
+            }
+        }
         for (at, offered) in [(11 * SECOND + 3_000_000, 2), (12 * SECOND + 2_000_000, 0), (12 * SECOND + SECOND / 2, 1)] {
             statistics.load.push(LoadSample { at, offered, ..LoadSample::default() });
         }
-        let names = BTreeMap::from([(0xa, "m1".to_owned()), (0xb, "m2".to_owned())]);
-        let seconds = seconds(&statistics, |id| names.get(&id).cloned());
+        let seconds = seconds(&statistics);
         let counts: Vec<_> = seconds.iter().map(|second| (second.offered, second.achieved, second.sold)).collect();
         assert_eq!(counts, [(2, 1, 1), (0, 1, 1), (1, 1, 1)]);
         let leaders: Vec<_> = seconds.iter().map(|second| second.leader.as_deref()).collect();

@@ -231,14 +231,6 @@ impl StartLateness {
     }
 }
 
-/// A leader that a member named.
-pub struct Leader {
-    /// When it was first named.
-    pub at: Nanos,
-    pub term: u64,
-    pub member_id: u64,
-}
-
 /// How many operations ended, and how many of them failed.
 #[derive(Default)]
 pub struct Ended {
@@ -261,7 +253,7 @@ pub struct Statistics {
     ended_late: (u64, u64),
     failures: Failures,
     errors: RequestErrors,
-    failed_operations: FailedOperations,
+    pub(crate) failed_operations: FailedOperations,
     pub(crate) outages: Outages,
     concurrency: Concurrency,
     /// What was in flight over time, once all events are observed.
@@ -283,8 +275,6 @@ pub struct Statistics {
     attempts: (u64, u64),
     /// How the load went, as it was recorded about once a second.
     pub(crate) load: Vec<LoadSample>,
-    /// The leaders that members named, in the order of their terms.
-    pub leaders: Vec<Leader>,
     pub releases: MemberReleases,
     /// What members and machine were busy with.
     pub resources: Samples,
@@ -340,14 +330,7 @@ impl Statistics {
                 self.time(Sample::new(query.purpose, query.due, query.sent, query.done, false), failure);
             }
             Event::Load(sample) if self.timeline.began(Phase::Steady).is_some() => self.load.push(sample.clone()),
-            Event::Sample(sample) => {
-                self.releases.observe(sample);
-                if let Some(status) = sample.status.as_ref().filter(|status| status.leader_id != 0)
-                    && self.leaders.last().is_none_or(|last| status.raft_term > last.term)
-                {
-                    self.leaders.push(Leader { at: sample.at, term: status.raft_term, member_id: status.leader_id });
-                }
-            }
+            Event::Sample(sample) => self.releases.observe(sample),
             Event::Calibrated(calibrated) => self.outcomes.calibrated_per_second = Some(calibrated.millihertz as f64 / 1000.0),
             Event::Invalid(invalid) => self.invalid.push(invalid.reason.in_words().to_string()),
             Event::TokensRenewed(renewed) => self.tokens_renewed += u64::from(renewed.tokens),

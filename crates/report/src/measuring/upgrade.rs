@@ -120,7 +120,7 @@ pub(crate) fn steps(statistics: &Statistics, latency: &[LatencyLine], first: &st
             lasted_seconds: history.from.map(|from| until.saturating_sub(from) as f64 / 1e9),
             down_seconds: down.map(|down| down as f64 / 1e9),
             availability: statistics.outages.of_fault(fault - 1, &statistics.timeline).unwrap_or_default(),
-            leader_changes: statistics.leaders.iter().filter(|leader| within(leader.at)).count() as u64,
+            leader_changes: statistics.timeline.leadership.elections().filter(|at| within(*at)).count() as u64,
             p99_before_ms: p99("before"),
             p99_during_ms: p99("during"),
             p99_after_ms: p99("after"),

@@ -1,15 +1,17 @@
 //! The parts of a run that statistics are split by: the whole load, and before, during and after each fault.
 
+use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_history::Nanos;
-use ticketcd_history::event::{Event, FaultStage, Phase, RateStep};
-use ticketcd_history::fault::{FaultAction, NotInjected};
+use ticketcd_history::event::{Event, FaultStage, MemberChange, MemberEvent, Phase, RateStep};
+use ticketcd_history::fault::{DiskChange, FaultAction, FaultEffect, Leadership, Link, LinkChange, NotInjected};
 use ticketcd_history::program::Instance;
+use ticketcd_history::{MemberIndex, Nanos};
 use ticketcd_judge::explain::{self, Explain};
 
-use crate::measuring::availability::AvailabilityResult;
+use crate::measuring::availability::{AvailabilityResult, Outage};
 use crate::measuring::in_flight::InFlight;
+use crate::measuring::leadership::LeadershipLog;
 
 pub(crate) const SECOND: Nanos = 1_000_000_000;
 
@@ -50,12 +52,34 @@ pub struct FaultResult {
     /// What it cost the clients; none if it was not injected.
     #[serde(default)]
     pub availability: Option<AvailabilityResult>,
+    /// Failed operations for which this fault is the likeliest cause. No operation is counted under two faults.
+    #[serde(default)]
+    pub failed_operations: Option<u64>,
+    /// What was done and what it visibly caused, in order of time.
+    #[serde(default)]
+    pub events: Vec<FaultEventResult>,
     /// What was done, in words.
     pub what_happened: String,
     /// What it visibly caused, in words.
     pub effects: Vec<String>,
     /// Why it was not injected, or what did not recover.
     pub trouble: Option<String>,
+}
+
+impl FaultResult {
+    /// The longest time without a leader that this fault caused, if it caused any.
+    pub fn without_leader(&self) -> Option<Outage> {
+        self.availability.as_ref()?.without_leader()
+    }
+}
+
+/// Something that was done for a fault, or that it visibly caused.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct FaultEventResult {
+    /// When it was recorded, in seconds since the measurement window began.
+    pub at_seconds: f64,
+    /// What happened, in words.
+    pub text: String,
 }
 
 #[derive(Default)]
@@ -68,6 +92,12 @@ pub struct FaultHistory {
     pub until: Option<Nanos>,
     /// When it ended, whether it was recovered from or not.
     pub ended: Option<Nanos>,
+    /// The members that it hit.
+    pub members: Vec<MemberIndex>,
+    /// Whether it can keep the whole cluster from committing: it hit the leader, or it and other active faults hit half of the members.
+    pub can_stop_quorum: bool,
+    /// The latest leader that its events mention.
+    pub leader: Option<Leadership>,
     /// Everything that was done, in order.
     pub actions: Vec<FaultAction>,
     /// Whether it could not be injected at all.
@@ -85,6 +115,10 @@ pub struct Timeline {
     pub faults: Vec<FaultHistory>,
     /// The steps of the search for the highest rate.
     pub steps: Vec<RateStep>,
+    /// Who led the cluster.
+    pub leadership: LeadershipLog,
+    /// When the process of a leader ended.
+    pub leader_exits: Vec<Nanos>,
     /// When the last event was.
     pub last: Nanos,
 }
@@ -113,6 +147,7 @@ impl Window {
 
 impl Timeline {
     pub fn observe(&mut self, event: &Event) {
+        self.leadership.observe(event);
         match event {
             Event::Phase(began) => self.phases.push((began.phase, began.at)),
             Event::Fault(fault) => {
@@ -120,13 +155,40 @@ impl Timeline {
                 if self.faults.len() <= index {
                     self.faults.resize_with(index + 1, FaultHistory::default);
                 }
-                self.faults[index].observe(fault.at, &fault.stage);
+                let at_seconds = self.seconds(fault.at);
+                self.faults[index].observe(fault.at, at_seconds, &fault.stage);
+                if matches!(fault.stage, FaultStage::Injected { .. } | FaultStage::Effect(FaultEffect::LeaderElected(_))) {
+                    self.mark_faults_that_can_stop_quorum();
+                }
+            }
+            Event::Member(MemberEvent { member, at, change: MemberChange::Exited { .. } })
+                if self.leadership.reigns().last().is_some_and(|reign| reign.leader.member == *member) =>
+            {
+                self.leader_exits.push(*at);
             }
             Event::RateStep(step) => self.steps.push(step.clone()),
             Event::Ended(ended) => self.last = self.last.max(ended.at),
             Event::Load(sample) => self.last = self.last.max(sample.at),
             _ => {}
         }
+    }
+
+    /// Looks at the active faults together, after one was injected or the leader has changed.
+    fn mark_faults_that_can_stop_quorum(&mut self) {
+        let is_on_cluster = |fault: &FaultHistory| fault.from.is_some() && fault.ended.is_none() && !fault.only_hits_clients();
+        let hit = self.faults.iter().filter(|fault| is_on_cluster(fault) && !fault.only_slows()).flat_map(|fault| &fault.members);
+        let hit: Vec<MemberIndex> = hit.copied().collect();
+        let members = self.leadership.members();
+        for fault in self.faults.iter_mut().filter(|fault| is_on_cluster(fault)) {
+            let hits_leader = fault.leader.is_none_or(|leader| fault.members.contains(&leader.member));
+            fault.can_stop_quorum |= hits_leader || 2 * hit.iter().chain(&fault.members).unique().count() >= members;
+        }
+    }
+
+    /// When the fault began that best explains why the members stopped reporting this leader at that moment.
+    pub(crate) fn fault_that_cost(&self, leader: MemberIndex, noticed: Nanos) -> Option<Nanos> {
+        let candidates = self.faults.iter().filter(|fault| fault.can_stop_quorum && fault.is_active(noticed, noticed));
+        candidates.max_by_key(|fault| (!fault.only_slows(), fault.members.contains(&leader), fault.from))?.from
     }
 
     pub fn began(&self, phase: Phase) -> Option<Nanos> {
@@ -155,22 +217,6 @@ impl Timeline {
         self.faults.iter().any(|fault| {
             fault.from.is_some_and(|began| began < until && fault.until.is_none_or(|healed| from < healed.saturating_add(aftermath)))
         })
-    }
-
-    /// The positions of the faults that may have made a request fail: those that were active when it was sent. If none was: the next one that
-    /// began before it ended, or else the last one, if the request was sent in its aftermath.
-    pub(crate) fn faults_of_request(&self, sent: Nanos, done: Nanos) -> Vec<usize> {
-        let spans =
-            self.faults.iter().enumerate().filter_map(|(index, fault)| Some((index, fault.from?, fault.until.unwrap_or(Nanos::MAX))));
-        let active: Vec<usize> =
-            spans.clone().filter(|(_, from, until)| (*from..=*until).contains(&sent)).map(|(index, ..)| index).collect();
-        if !active.is_empty() {
-            return active;
-        }
-        let next = spans.clone().filter(|(_, from, _)| (sent..=done).contains(from)).min_by_key(|(_, from, _)| *from);
-        let last =
-            || spans.filter(|(.., until)| (*until..until.saturating_add(AFTERMATH)).contains(&sent)).max_by_key(|(.., until)| *until);
-        next.or_else(last).map(|(index, ..)| index).into_iter().collect()
     }
 
     /// The part of the load in which the fault at this position was active; none if it was not injected.
@@ -212,8 +258,38 @@ impl FaultHistory {
         self.from.is_some_and(|from| from <= done) && self.until.is_none_or(|until| sent < until.saturating_add(AFTERMATH))
     }
 
-    fn observe(&mut self, at: Nanos, stage: &FaultStage) {
+    /// Whether it was in force at any time between two moments.
+    pub(crate) fn is_active(&self, from: Nanos, until: Nanos) -> bool {
+        self.from.is_some_and(|began| began <= until) && self.until.is_none_or(|healed| from <= healed)
+    }
+
+    /// Whether it touches only a program or the links of clients, which leaves the cluster itself alone.
+    pub(crate) fn only_hits_clients(&self) -> bool {
+        self.has_only(|action| match action {
+            FaultAction::Links { links, .. } => !links.iter().any(|link| matches!(link, Link::Peer { .. })),
+            action => action.instance().is_some(),
+        })
+    }
+
+    /// Whether it delays traffic or syncs without stopping anything.
+    pub(crate) fn only_slows(&self) -> bool {
+        self.has_only(|action| {
+            matches!(
+                action,
+                FaultAction::Links { change: LinkChange::Delaying { .. } | LinkChange::Congested { .. } | LinkChange::Restored, .. }
+                    | FaultAction::Disk { change: DiskChange::Slow { .. } | DiskChange::Restored, .. }
+            )
+        })
+    }
+
+    /// Whether it has actions, and all of them are of one sort.
+    pub(crate) fn has_only(&self, is_of_sort: impl Fn(&FaultAction) -> bool) -> bool {
+        !self.actions.is_empty() && self.actions.iter().all(is_of_sort)
+    }
+
+    fn observe(&mut self, at: Nanos, at_seconds: f64, stage: &FaultStage) {
         let described = &mut self.described;
+        let mut add_event = |text: &str| described.events.push(FaultEventResult { at_seconds, text: text.to_owned() });
         match stage {
             FaultStage::Planned { kind, target, .. } => {
                 described.kind.clone_from(kind);
@@ -225,24 +301,37 @@ impl FaultHistory {
                 described.trouble = Some(reason.in_words().to_string());
             }
             FaultStage::Injected { members, actions, leader } => {
-                self.from = Some(at);
+                (self.from, self.leader) = (Some(at), *leader);
+                self.members.clone_from(members);
                 self.actions.extend_from_slice(actions);
                 described.members = members.iter().map(|member| member.name()).collect();
                 described.instances = actions.iter().filter_map(FaultAction::instance).map(Instance::name).collect();
                 described.what_happened = explain::applied(actions, members, *leader);
+                add_event(&described.what_happened);
             }
-            FaultStage::Effect(effect) => described.effects.push(effect.in_words().to_string()),
+            // Earlier builds of the tool recorded a new leader with the term of its predecessor. The right term follows.
+            FaultStage::Effect(FaultEffect::LeaderReturned(returned)) if self.leader.is_some_and(|leader| leader != *returned) => {}
+            FaultStage::Effect(effect) => {
+                if let FaultEffect::LeaderElected(elected) = effect {
+                    self.leader = Some(*elected);
+                }
+                let text = effect.in_words().to_string();
+                add_event(&text);
+                described.effects.push(text);
+            }
             FaultStage::Healed { actions, recovered_after } => {
                 (self.until, self.ended) = (Some(at), Some(at));
                 self.actions.extend_from_slice(actions);
                 described.recovered_after_seconds = Some(*recovered_after as f64 / 1e9);
                 let then = if described.what_happened.is_empty() { "" } else { "; then " };
-                described.what_happened.push_str(&format!("{then}{}", explain::healed(actions, *recovered_after)));
+                let healed = explain::healed(actions, *recovered_after);
+                add_event(&healed);
+                described.what_happened.push_str(&format!("{then}{healed}"));
             }
             FaultStage::NotRecovered { actions, reason } => {
                 self.ended = Some(at);
                 self.actions.extend_from_slice(actions);
-                described.trouble = Some(explain::not_recovered(actions, reason));
+                add_event(described.trouble.insert(explain::not_recovered(actions, reason)));
             }
         }
     }

@@ -45,11 +45,10 @@ impl Effects {
             }
             Some(now) => {
                 let returned = std::mem::take(&mut self.is_leaderless);
-                let is_newer = self.leadership.is_none_or(|known| now.term > known.term);
-                if is_newer {
+                if self.leadership.is_none_or(|known| now.term > known.term) {
                     self.leadership = Some(now);
                     new.push(FaultEffect::LeaderElected(now));
-                } else if returned {
+                } else if returned && self.leadership == Some(now) {
                     new.push(FaultEffect::LeaderReturned(now));
                 }
             }
@@ -97,6 +96,21 @@ mod tests {
         assert_eq!(effects.note(&replaced), [FaultEffect::LeaderElected(Leadership { member: MemberIndex(1), term: 3 })]);
         let back = view(50, &[Some((2, 3)), Some((2, 3)), Some((2, 3))]);
         assert_eq!(effects.note(&back), [FaultEffect::RespondsAgain { member: M1 }]);
+    }
+
+    #[test]
+    fn a_new_leader_is_not_reported_in_the_term_of_the_old_one() {
+        let mut cluster = view(10, &[Some((1, 2)), Some((1, 2)), Some((1, 2))]);
+        let mut effects = Effects::new(&cluster, &[], 20);
+        let mut report_m2 = |applied_term| {
+            for index in 0..3 {
+                let status = MemberStatus { member_id: u64::from(index) + 1, leader_id: 2, raft_term: applied_term, ..Default::default() };
+                cluster.note(MemberIndex(index), 30, Some(status));
+            }
+            effects.note(&cluster)
+        };
+        assert_eq!(report_m2(2), [FaultEffect::LeaderLost]);
+        assert_eq!(report_m2(3), [FaultEffect::LeaderElected(Leadership { member: MemberIndex(1), term: 3 })]);
     }
 
     #[test]

@@ -186,7 +186,7 @@ fn an_alarm_of_corrupt_data_is_reported_once() {
                 revision: 9,
                 database_bytes: 9,
                 errors,
-                versions: None,
+                ..MemberStatus::default()
             };
             judge.observe(&Event::Sample(MemberSample { member: MemberIndex(member), at, status: Some(status), took: 0 }));
         }

@@ -4,25 +4,29 @@
 //! success of the other kind ends it too: a shop that is sold out writes nothing, and is not down. No outage can be measured that is shorter
 //! than the time between two requests of the load.
 //!
+//! Once a fault has begun that can stop the quorum, only a request that was sent after that moment ends an outage.
+//!
 //! A user's program may be idle. Its outage begins with the first request that it sends after a success, unless a fault has silenced one
 //! that otherwise never pauses for a second: a client that cannot connect sends nothing.
 
+mod leaderless;
+mod service;
+
 use std::collections::BTreeMap;
 
-use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 use ticketcd_base::settings::metric::Access;
-use ticketcd_history::Nanos;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Event, Phase};
 use ticketcd_history::request::Request;
+use ticketcd_history::{MemberIndex, Nanos};
 
+use self::service::{Gap, Onsets, Service, Success};
 use crate::measuring::availability::{AvailabilityResult, LoadAvailability, Outage, RequestCounts};
+use crate::measuring::failure_causes::{FailedAttempt, FailureCause};
 use crate::measuring::windows::{SECOND, Timeline, Window};
 
-/// Successes that follow each other faster are not all kept, so that memory grows with the length of a run and not with its rate.
-const RESOLUTION: Nanos = SECOND / 1_000;
 /// Requests are counted in steps of this length: short enough for an election to show.
 const TICK: Nanos = SECOND / 10;
 /// Intervals of a result, at most: those of a long run have several ticks.
@@ -32,69 +36,9 @@ const INTERVALS_MAX: u64 = 600;
 #[derive(Debug)]
 struct OpenRequest {
     sent: Nanos,
+    member: MemberIndex,
     /// None for what needs no consensus, such as a serializable read.
     access: Option<Access>,
-}
-
-/// When requests of one kind were served.
-#[derive(Debug, Default)]
-struct Service {
-    /// Ascending.
-    served: Vec<Nanos>,
-    /// From when a request was waiting, after each success. Ascending, and kept only for a program.
-    wanted: Vec<Nanos>,
-    /// How many ended, with any outcome, by tick.
-    ended: BTreeMap<u64, u64>,
-    in_flight: u64,
-    /// Whether one has failed since the last success.
-    is_failing: bool,
-}
-
-impl Service {
-    fn serve(&mut self, at: Nanos) {
-        if self.served.last().is_none_or(|last| at >= last.saturating_add(RESOLUTION)) {
-            self.served.push(at);
-        }
-    }
-
-    /// From the last success before a window to the first after it, or to the ends of the load.
-    fn widen(&self, window: &Window, load: &Window) -> (Nanos, Nanos) {
-        let before = self.served[..self.served.partition_point(|at| *at <= window.from)].last();
-        let after = self.served.get(self.served.partition_point(|at| *at < window.until));
-        (before.copied().unwrap_or(load.from), after.copied().unwrap_or(load.until))
-    }
-
-    /// How many requests ended between two moments, to a tick.
-    fn requests(&self, from: Nanos, until: Nanos) -> u64 {
-        self.ended.range(from / TICK..=until.max(from) / TICK).map(|(_, requests)| requests).sum()
-    }
-
-    fn want(&mut self, at: Nanos) {
-        if self.wanted.last().is_none_or(|last| self.served.last().is_some_and(|served| last < served) && at > *last) {
-            self.wanted.push(at);
-        }
-    }
-
-    /// The times between two moments in which nothing was served.
-    fn gaps(&self, from: Nanos, until: Nanos) -> impl Iterator<Item = (Nanos, Nanos)> {
-        let later = &self.served[self.served.partition_point(|at| *at <= from)..];
-        [from].into_iter().chain(later.iter().copied().take_while(move |at| *at < until)).chain([until.max(from)]).tuple_windows()
-    }
-
-    /// The part of each gap in which a program was waiting.
-    fn gaps_of_program(&self, from: Nanos, until: Nanos, load: &Window, timeline: &Timeline) -> Vec<(Nanos, Nanos)> {
-        let is_disturbed = |(began, ended): &(Nanos, Nanos)| timeline.disturbed(*began, *ended, 0);
-        let usual = self.gaps(load.from, load.until).filter(|gap| !is_disturbed(gap)).map(|(began, ended)| ended - began).max();
-        let waited = |(began, ended): (Nanos, Nanos)| {
-            let was_silenced = is_disturbed(&(began, ended))
-                && ended < load.until
-                && usual.is_some_and(|usual| usual < SECOND && ended - began > 2 * usual);
-            let last_served = self.served[..self.served.partition_point(|at| *at <= began)].last().copied().unwrap_or(0);
-            let wanted = self.wanted.get(self.wanted.partition_point(|at| *at < last_served)).copied().unwrap_or(ended);
-            (if was_silenced { began } else { wanted.clamp(began, ended) }, ended)
-        };
-        self.gaps(from, until).map(waited).collect()
-    }
 }
 
 /// Gathers the availability of the counted load from the event stream.
@@ -104,10 +48,11 @@ pub(crate) struct Outages {
     open: FxHashMap<u32, OpenRequest>,
     /// By [`Access`].
     services: [Service; 2],
+    /// Writes and linearizable reads together: either needs a leader.
+    with_quorum: Service,
     /// By tick since the counted load began.
     counts: BTreeMap<u64, RequestCounts>,
-    /// When each request that failed was sent, and when it ended.
-    failed: Vec<(Nanos, Nanos)>,
+    failed: Vec<FailedAttempt>,
     retried: u64,
     is_of_program: bool,
 }
@@ -136,11 +81,11 @@ impl Outages {
             let service = &mut self.services[access as usize];
             service.in_flight += 1;
             if self.is_of_program {
-                service.want(invoke.sent);
+                service.record_waiting(invoke.sent);
             }
         }
         // A call that was dropped has no return.
-        if let Some(dropped) = self.open.insert(invoke.id.worker, OpenRequest { sent: invoke.sent, access }) {
+        if let Some(dropped) = self.open.insert(invoke.id.worker, OpenRequest { sent: invoke.sent, member: invoke.member, access }) {
             self.leave(&dropped);
         }
     }
@@ -165,19 +110,25 @@ impl Outages {
             (false, _) if returned.retried => self.retried += 1,
             (false, _) => {
                 counts.failed += 1;
-                self.failed.push((request.sent, done));
+                let cause = FailureCause::of_outcome(&returned.outcome);
+                self.failed.push(FailedAttempt { member: Some(request.member), cause, sent: request.sent, done });
             }
         }
         let Some(access) = request.access else { return };
         let own = &mut self.services[access as usize];
-        *own.ended.entry(done / TICK).or_default() += 1;
+        own.record_end(done);
         own.is_failing = !is_ok;
         if is_ok {
-            own.serve(done);
+            let success = Success { sent: request.sent, done };
+            own.record_success(success);
+            self.with_quorum.record_success(success);
             if self.is_of_program && own.in_flight > 0 {
-                own.want(done);
+                own.record_waiting(done);
             }
-            self.services.iter_mut().filter(|other| other.in_flight == 0 && !other.is_failing).for_each(|other| other.serve(done));
+            self.services
+                .iter_mut()
+                .filter(|other| other.in_flight == 0 && !other.is_failing)
+                .for_each(|other| other.record_success(success));
         }
     }
 
@@ -191,27 +142,35 @@ impl Outages {
     /// and a request that times out afterwards counts too. In other windows, outages are cut at their ends.
     pub(crate) fn of(&self, window: &Window, timeline: &Timeline) -> AvailabilityResult {
         let load = timeline.load().unwrap_or_else(|| window.clone());
+        let onsets = Onsets::new(timeline);
+        let longest = |gaps: Vec<Gap>| {
+            let charged = gaps.into_iter().filter_map(|gap| window.fault.map_or(Some(gap), |fault| share_of_fault(gap, fault, timeline)));
+            let gap = charged.max_by_key(Gap::length).unwrap_or(Gap { began: window.from, ended: window.from });
+            Outage { start_seconds: timeline.seconds(gap.began), seconds: gap.length() as f64 / 1e9 }
+        };
         let outage = |access: Access| {
             let service = &self.services[access as usize];
-            let (from, until) = if window.fault.is_some() { service.widen(window, &load) } else { (window.from, window.until) };
+            let (from, until) = if window.fault.is_some() { service.widen(window, &load, &onsets) } else { (window.from, window.until) };
             let until = until.min(load.until);
             let gaps = if self.is_of_program {
-                service.gaps_of_program(from, until, &load, timeline)
+                service.gaps_of_program(from, until, &load, timeline, &onsets)
             } else {
-                service.gaps(from, until).collect()
+                service.gaps(from, until, &onsets).collect()
             };
-            let (began, ended) =
-                gaps.into_iter().max_by_key(|(began, ended)| ended - began).filter(|_| service.requests(from, until) > 0)?;
-            Some(Outage { start_seconds: timeline.seconds(began), seconds: (ended - began) as f64 / 1e9 })
+            (service.requests(from, until) > 0).then(|| longest(gaps))
         };
-        let belongs = |(sent, done): &&(Nanos, Nanos)| match window.fault {
-            Some(fault) => timeline.faults[fault].is_near(*sent, *done) && timeline.faults_of_request(*sent, *done).contains(&fault),
+        let bounds = if window.fault.is_some() { &load } else { window };
+        let cut = |gap: Gap| Gap { began: gap.began.max(bounds.from), ended: gap.ended.min(bounds.until) };
+        let leaderless = self.leaderless_times(window, timeline, &onsets);
+        let belongs = |failed: &&FailedAttempt| match window.fault {
+            Some(fault) => timeline.faults[fault].is_near(failed.sent, failed.done) && failed.faults(timeline).first() == Some(&fault),
             // The last operations of the load send their requests after its end.
-            None => *sent >= window.from && (*sent < window.until || window.until == load.until),
+            None => failed.sent >= window.from && (failed.sent < window.until || window.until == load.until),
         };
         AvailabilityResult {
             write_outage: outage(Access::Write),
             read_outage: outage(Access::Read),
+            leader_outage: leaderless.map(|gaps| longest(gaps.into_iter().map(cut).collect())),
             failed_requests: self.failed.iter().filter(belongs).count() as u64,
         }
     }
@@ -242,6 +201,24 @@ impl Outages {
             intervals: (0..ticks / ticks_each).map(interval).collect(),
         })
     }
+}
+
+/// The part of a gap that a fault is charged with, where faults overlap. A fault that cannot stop the quorum leaves the gap to one
+/// that can. A fault that the cluster was surviving is charged only until the next one began.
+fn share_of_fault(gap: Gap, fault: usize, timeline: &Timeline) -> Option<Gap> {
+    // Most gaps are the ordinary pauses between two requests.
+    if gap.length() < TICK {
+        return Some(gap);
+    }
+    let own = &timeline.faults[fault];
+    let others = timeline.faults.iter().enumerate().filter(|(other, _)| *other != fault).map(|(_, other)| other);
+    let mut rivals = others.filter(|other| other.can_stop_quorum && other.is_active(gap.began, gap.ended));
+    if !own.can_stop_quorum {
+        return rivals.all(|rival| rival.only_slows() && rival.from < Some(gap.began)).then_some(gap);
+    }
+    let was_survived = own.from < Some(gap.began);
+    let next = rivals.filter_map(|rival| rival.from).filter(|from| was_survived && *from >= gap.began).min();
+    Some(Gap { ended: next.unwrap_or(gap.ended), ..gap })
 }
 
 /// Whether an application would send the request: the harness sends others for itself.

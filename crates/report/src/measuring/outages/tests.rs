@@ -1,6 +1,7 @@
 use ticketcd_history::MemberIndex;
 use ticketcd_history::call::CallId;
-use ticketcd_history::event::{FaultEvent, FaultStage, PhaseBegan};
+use ticketcd_history::event::{Ended, FaultEvent, FaultStage, MemberSample, MemberStatus, PhaseBegan};
+use ticketcd_history::fault::Leadership;
 use ticketcd_history::program::{ProgramChange, ProgramEvent};
 use ticketcd_history::request::{Answer, AnswerBody, Put, Range};
 
@@ -46,7 +47,13 @@ impl Load {
     }
 
     fn fault(&mut self, from: u64, until: u64) {
-        let injected = FaultStage::Injected { members: Vec::new(), actions: Vec::new(), leader: None };
+        self.fault_on(&[0], from, until);
+    }
+
+    /// A fault on these members, injected while m1 leads.
+    fn fault_on(&mut self, members: &[u8], from: u64, until: u64) {
+        let leader = Some(Leadership { member: MemberIndex(0), term: 2 });
+        let injected = FaultStage::Injected { members: members.iter().copied().map(MemberIndex).collect(), actions: Vec::new(), leader };
         let healed = FaultStage::Healed { actions: Vec::new(), recovered_after: 0 };
         for (at, stage) in [(from, injected), (until, healed)] {
             self.events.push((at, Event::Fault(FaultEvent { fault: self.faults, at: at * MILLISECOND, stage })));
@@ -54,7 +61,22 @@ impl Load {
         self.faults += 1;
     }
 
+    /// Every 200 ms, three members report a leader (1 to 3) and their applied term, or do not respond.
+    fn report(&mut self, first: u64, last: u64, leader: Option<(u64, u64)>) {
+        for (at, member) in (first..=last).step_by(200).flat_map(|at| (0..3).map(move |member| (at, member))) {
+            let member_id = u64::from(member) + 1;
+            let status = leader.map(|(leader_id, raft_term)| MemberStatus { member_id, leader_id, raft_term, ..MemberStatus::default() });
+            self.events.push((at, Event::Sample(MemberSample { member: MemberIndex(member), at: at * MILLISECOND, status, took: 0 })));
+        }
+    }
+
+    /// A write that takes a second ends every 10 ms, from the first moment to the last.
+    fn serve_from_queue(&mut self, first: u64, last: u64) {
+        (first..=last).step_by(10).for_each(|done| self.call(put(), (done.saturating_sub(1_000), done), ok(), false));
+    }
+
     fn statistics(mut self) -> Statistics {
+        self.events.push((10_000, Event::Ended(Ended { at: 10_000 * MILLISECOND, interrupted: false, stopped: None })));
         for (at, phase) in [(0, Phase::Steady), (10_000, Phase::LoadOver)] {
             self.events.push((at, Event::Phase(PhaseBegan { phase, at: at * MILLISECOND })));
         }
@@ -157,4 +179,69 @@ fn a_busy_program_that_a_fault_silences_has_an_outage() {
     load.fault(3_000, 4_000);
     load.serve(put, 5_000, 10_000);
     assert_eq!(figures(&load.statistics(), "steady").0, Some(2_000));
+}
+
+/// The longest time without a leader, in milliseconds.
+fn without_leader(statistics: &Statistics, window: &str) -> Option<u64> {
+    let window = statistics.timeline.windows().into_iter().find(|candidate| candidate.name == window).unwrap();
+    statistics.outages.of(&window, &statistics.timeline).leader_outage.map(|outage| (outage.seconds * 1e3).round() as u64)
+}
+
+fn leaders(statistics: &Statistics) -> Vec<String> {
+    let periods = statistics.outages.leader_periods(&statistics.timeline).into_iter();
+    periods
+        .map(|period| format!("{} in term {}: {} to {}", period.member, period.term, period.from_seconds, period.until_seconds))
+        .collect()
+}
+
+#[test]
+fn responses_from_the_queue_hide_neither_a_write_outage_nor_a_partitioned_leader() {
+    let mut load = Load::default();
+    load.serve_from_queue(10, 3_990);
+    load.fault(3_005, 6_000);
+    load.serve(put, 4_500, 10_000);
+    load.report(0, 4_000, Some((1, 2)));
+    load.report(4_200, 4_200, Some((2, 2)));
+    load.report(4_400, 10_000, Some((2, 3)));
+    let statistics = load.statistics();
+    for window in ["steady", "during fault 1"] {
+        assert_eq!((figures(&statistics, window).0, without_leader(&statistics, window)), (Some(1_500), Some(1_395)), "{window}");
+    }
+    assert_eq!(without_leader(&statistics, "before fault 1"), Some(0));
+    assert_eq!(leaders(&statistics), ["m1 in term 2: 0 to 3.005", "m2 in term 3: 4.4 to 10"]);
+}
+
+#[test]
+fn a_queue_is_no_outage_under_a_fault_that_leaves_the_quorum_alone() {
+    let mut load = Load::default();
+    load.serve_from_queue(10, 10_000);
+    load.report(0, 10_000, Some((1, 2)));
+    load.fault_on(&[2], 3_005, 6_000);
+    let statistics = load.statistics();
+    assert_eq!((figures(&statistics, "during fault 1").0, without_leader(&statistics, "during fault 1")), (Some(10), Some(0)));
+}
+
+#[test]
+fn members_that_are_slow_to_report_have_a_leader_while_new_requests_succeed() {
+    for (is_serving, expected, periods) in [(true, 0, 1), (false, 2_000, 2)] {
+        let mut load = Load::default();
+        load.report(0, 2_800, Some((1, 2)));
+        load.report(3_000, 4_800, None);
+        load.report(5_000, 10_000, Some((1, 2)));
+        load.serve(put, 10, if is_serving { 10_000 } else { 2_990 });
+        let statistics = load.statistics();
+        assert_eq!((without_leader(&statistics, "steady"), leaders(&statistics).len()), (Some(expected), periods));
+    }
+}
+
+#[test]
+fn an_outage_is_not_charged_to_a_lasting_fault_that_the_cluster_was_surviving() {
+    let mut load = Load::default();
+    load.fault_on(&[0, 1, 2], 1, 9_000);
+    load.serve(put, 10, 2_990);
+    load.fault(3_000, 5_000);
+    load.serve(put, 4_500, 10_000);
+    let statistics = load.statistics();
+    assert_eq!(["during fault 1", "during fault 2"].map(|window| figures(&statistics, window).0), [Some(10), Some(1_510)]);
+    assert_eq!(without_leader(&statistics, "steady"), None, "no member was sampled");
 }

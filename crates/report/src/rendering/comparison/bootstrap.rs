@@ -106,7 +106,7 @@ pub(super) fn measures(baseline: &Side, candidate: &Side) -> Vec<Measure> {
         }
     }
     for fault in disturbed_parts(&runs().collect::<Vec<_>>()) {
-        for metric in [Metric::Outage(Access::Write), Metric::Outage(Access::Read), Metric::FailedRequests] {
+        for metric in [Metric::Outage(Access::Write), Metric::Outage(Access::Read), Metric::LeaderOutage, Metric::FailedRequests] {
             measures.extend(once(metric, &|run| cost(metric, availability(run, fault)?)).map(|measure| Measure { fault, ..measure }));
         }
     }
@@ -134,6 +134,7 @@ fn availability(run: &Run, fault: Option<usize>) -> Option<&AvailabilityResult> 
 /// An outage in microseconds, as all times here, or the failed requests.
 fn cost(metric: Metric, availability: &AvailabilityResult) -> Option<f64> {
     match metric {
+        Metric::LeaderOutage => availability.leader_outage.map(|outage| outage.seconds * 1e6),
         Metric::Outage(access) => availability.outage(access).map(|outage| outage.seconds * 1e6),
         _ => Some(availability.failed_requests as f64),
     }

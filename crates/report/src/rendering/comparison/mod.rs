@@ -167,7 +167,7 @@ pub fn compare(baseline: &Side, candidate: &Side, is_forced: bool) -> Result<Com
 /// Runs that each side needs for a change of a metric to be conclusive. One figure of each run shows nothing about the spread by itself.
 fn repetitions_min(metric: Metric) -> usize {
     match metric {
-        Metric::Outage(_) | Metric::FailedRequests => OUTAGE_REPETITIONS_MIN,
+        Metric::Outage(_) | Metric::LeaderOutage | Metric::FailedRequests => OUTAGE_REPETITIONS_MIN,
         Metric::Members(_) => REPETITIONS_MIN,
         _ => 1,
     }

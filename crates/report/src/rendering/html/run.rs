@@ -368,8 +368,11 @@ mod tests {
                 ..SecondResult::default()
             })
             .collect();
-        let cost =
-            AvailabilityResult { write_outage: Some(Outage { start_seconds: 4.6, seconds: 1.3 }), read_outage: None, failed_requests: 364 };
+        let cost = AvailabilityResult {
+            write_outage: Some(Outage { start_seconds: 4.6, seconds: 1.3 }),
+            failed_requests: 364,
+            ..Default::default()
+        };
         let intervals =
             (0..120).map(|tick| RequestCounts { writes: if (46..59).contains(&tick) { 0 } else { 90 }, reads: 0, failed: 0 }).collect();
         let availability = Some(LoadAvailability { whole: cost.clone(), retried_requests: 0, interval_seconds: 0.1, intervals });

@@ -1,0 +1,118 @@
+//! Who led the cluster when, as the members' status reports and the terms in their responses show it.
+
+use itertools::Itertools as _;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use ticketcd_history::call::{CallOutcome, Return};
+use ticketcd_history::event::{Event, FaultEvent, FaultStage, MemberChange, MemberEvent};
+use ticketcd_history::fault::{FaultEffect, Leadership};
+use ticketcd_history::leadership::LeaderTracker;
+use ticketcd_history::{MemberIndex, Nanos};
+
+/// A time in which one member led the cluster. Between two periods the cluster had no leader.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct LeaderPeriod {
+    /// The leader: `m1`.
+    pub member: String,
+    /// Its Raft term.
+    pub term: u64,
+    /// When the period began, in seconds since the measurement window began; negative before that.
+    pub from_seconds: f64,
+    /// When it ended, on the same clock.
+    pub until_seconds: f64,
+}
+
+/// A time in which the members reported one leader. It can outlast the leader's ability to lead: the followers of a partitioned
+/// leader report it until their election timeout.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Reign {
+    pub leader: Leadership,
+    pub from: Nanos,
+    /// None while it lasts.
+    pub until: Option<Nanos>,
+}
+
+/// Gathers the reigns from the event stream.
+#[derive(Debug, Default)]
+pub struct LeadershipLog {
+    tracker: LeaderTracker,
+    reigns: Vec<Reign>,
+    /// The leaders that the live output has named.
+    named_by_faults: Vec<Leadership>,
+    /// The highest term of any response, and when the first response in that term arrived. Responses date an election more
+    /// precisely than the status, which is sampled.
+    newest_term: (u64, Nanos),
+}
+
+impl LeadershipLog {
+    pub(crate) fn observe(&mut self, event: &Event) {
+        match event {
+            Event::Sample(sample) => {
+                self.tracker.observe(sample.member, sample.status.as_ref());
+                // A member that lets the request time out has been silent since it was asked.
+                self.update(if sample.status.is_some() { sample.at } else { sample.at.saturating_sub(sample.took) });
+            }
+            Event::Member(MemberEvent { member, at, change: MemberChange::Exited { .. } }) => {
+                self.tracker.observe(*member, None);
+                self.update(*at);
+            }
+            Event::Return(Return { outcome: CallOutcome::Ok(response), done, .. }) if response.raft_term > self.newest_term.0 => {
+                self.newest_term = (response.raft_term, *done);
+            }
+            Event::Fault(FaultEvent {
+                stage:
+                    FaultStage::Injected { leader: Some(leader), .. }
+                    | FaultStage::Effect(FaultEffect::LeaderElected(leader) | FaultEffect::LeaderReturned(leader)),
+                ..
+            }) => self.named_by_faults.push(*leader),
+            _ => {}
+        }
+    }
+
+    fn update(&mut self, at: Nanos) {
+        let current = self.tracker.current();
+        if current == self.current() {
+            return;
+        }
+        let is_new = |leader: Leadership| self.reigns.last().is_none_or(|last| last.leader.term < leader.term);
+        let (term, first_response) = self.newest_term;
+        let at = if current.is_some_and(|leader| leader.term == term && is_new(leader)) { at.min(first_response) } else { at };
+        let at = self.reigns.last().map_or(at, |last| at.max(last.from));
+        if let Some(last) = self.reigns.last_mut() {
+            last.until = Some(last.until.map_or(at, |until| until.min(at)));
+        }
+        self.reigns.extend(current.map(|leader| Reign { leader, from: at, until: None }));
+    }
+
+    /// In order of time.
+    pub fn reigns(&self) -> &[Reign] {
+        &self.reigns
+    }
+
+    /// The leader as of the last event.
+    pub(crate) fn current(&self) -> Option<Leadership> {
+        self.reigns.last().filter(|reign| reign.until.is_none()).map(|reign| reign.leader)
+    }
+
+    /// The member that was reported as the leader at a moment.
+    pub(crate) fn leader_at(&self, at: Nanos) -> Option<MemberIndex> {
+        let reign = self.reigns[..self.reigns.partition_point(|reign| reign.from <= at)].last()?;
+        reign.until.is_none_or(|until| at < until).then_some(reign.leader.member)
+    }
+
+    /// When each election ended, apart from the first.
+    pub(crate) fn elections(&self) -> impl Iterator<Item = Nanos> {
+        self.reigns.windows(2).filter(|pair| pair[0].leader.term != pair[1].leader.term).map(|pair| pair[1].from)
+    }
+
+    /// A term for which the run has reported two leaders. Raft rules that out; a store without Raft reports term 0.
+    pub(crate) fn term_with_two_leaders(&self) -> Option<u64> {
+        let leaders = self.reigns.iter().map(|reign| &reign.leader).chain(&self.named_by_faults).filter(|leader| leader.term > 0);
+        leaders.unique_by(|leader| (leader.term, leader.member)).map(|leader| leader.term).duplicates().next()
+    }
+
+    /// How many members were sampled.
+    pub(crate) fn members(&self) -> usize {
+        self.tracker.members()
+    }
+}
