@@ -33,12 +33,12 @@ const ATTEMPTS_MAX: u32 = 40;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// Event id, as printed by `ticketcd query search`
+    /// Event ID, as printed by `ticketcd query search`
     event: String,
     /// Ticket types and quantities, such as pink=2 yellow=1
     #[arg(value_name = "TYPE=QUANTITY", required = true, value_parser = item)]
     items: Vec<(String, i64)>,
-    /// User who buys
+    /// The user who buys the tickets
     #[arg(long = "buyer", value_name = "USER")]
     user: String,
     #[command(flatten)]

@@ -31,17 +31,16 @@ const NAME: &str = "canary";
 /// How often a canary runs, each time with another seed, while it shows nothing although the release is known to have the bug.
 const TRIES: u64 = 3;
 
-/// Runs a canary, a short reproducer scenario, for each known etcd bug. The exit code is 1 when it reproduces a bug that
-/// a later release of the same line has fixed.
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// etcd to run: a version or the path of a binary
+    /// etcd version, or the path of an etcd binary
     #[arg(long, value_name = "VERSION|PATH", value_hint = ValueHint::FilePath)]
     etcd: Option<String>,
-    /// Look for this bug only, such as etcd#18667; repeatable
-    #[arg(long, value_name = "DEFECT", value_delimiter = ',', value_parser = offered::canary(known_defect), hide_possible_values = true)]
+    /// Test only for this bug, such as etcd#18667. You can repeat this flag
+    #[arg(long, value_name = "BUG", value_delimiter = ',', value_parser = offered::canary(known_defect), hide_possible_values = true)]
     only: Vec<KnownDefect>,
-    /// Output directory for all runs, with one page and one JUnit file; must be new or empty [default: reports/canary-BUG-TIME for each run]
+    /// Output directory for all runs. It must be new or empty, and gets a combined report and JUnit file [default: reports/canary-BUG-TIME
+    /// for each run]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     out: Option<PathBuf>,
     /// Print the result as JSON instead of the table

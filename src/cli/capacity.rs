@@ -6,6 +6,7 @@ use ticketcd_history::run_info::Profile;
 use crate::report::result::DEVELOPMENT_BUILD;
 use crate::scenario::{self, Override};
 
+use super::load_flags::not_applicable;
 use super::output::Judged;
 use super::run_flags::{LiveFlags, RunFlags};
 use super::{Exit, Failure, offered, run};
@@ -17,27 +18,29 @@ const BUYERS_MIN: u32 = 512;
 const BOUND: &str = "below 50ms";
 
 const OBJECTIVE_HELP: &str =
-    "An SLO to meet, such as 'purchase.response.p99 below 50ms'; repeatable [default: the p99 of the main operation below 50ms]";
+    "An SLO to meet, such as 'put.response.p99 below 20ms'. You can repeat this flag [default: the main operation's p99 below 50ms]";
 
 /// The load of a search that may take two minutes with everything around it.
 const DURATION: &str = "80s";
 
-/// Searches for the highest rate at which every SLO is met, in steps of some seconds, and confirms it with a longer one. All requests
-/// are recorded and checked, as in any other run. The result comes with what was missed just above it, and what limited the cluster there.
 #[derive(clap::Args)]
 #[command(mut_arg("objective", |objective| objective.help(OBJECTIVE_HELP)))]
+#[command(mut_arg("rate", not_applicable("it searches for the rate itself. To test a fixed rate, use `ticketcd run --rate`")))]
 pub(super) struct Args {
-    /// Scenario whose cluster and load to use: a name or a file; its arrivals and faults are ignored [default: the shop of quickstart]
+    /// Built-in scenario or scenario file. Its arrivals and scheduled faults are ignored [default: the quickstart shop]
     #[arg(value_parser = offered::scenario(), hide_possible_values = true, value_hint = ValueHint::FilePath)]
     scenario: Option<String>,
     #[command(flatten)]
     flags: RunFlags,
     #[command(flatten, next_help_heading = clap::builder::Resettable::<clap::builder::Str>::Reset)]
     judged: Judged,
+    /// Validate the scenario and print the plan, without running it
+    #[arg(long)]
+    dry_run: bool,
 }
 
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
-    let Args { scenario, mut flags, judged } = args;
+    let Args { scenario, mut flags, judged, dry_run } = args;
     let name = scenario.as_deref().unwrap_or(SHOP);
     let load = scenario::load(name, &[])?.load;
     let objectives = &mut flags.changes.objective;
@@ -57,6 +60,9 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     flags.presets = shop.chain(search).collect();
     // There are no faults; this leaves out the maintenance that an existing cluster does not allow.
     flags.skip_unavailable_faults = true;
+    if dry_run {
+        return run::dry_run(name, &flags, &judged).await;
+    }
     if Profile::CURRENT == Profile::Dev {
         super::note_wrapped(&format!("warning: {DEVELOPMENT_BUILD}"));
     }

@@ -23,7 +23,7 @@ use crate::shop::queries::names::{is_empty, names_of, nearest_name};
 use crate::shop::queries::{Named, QueryError};
 use crate::testbed::external::{leftovers, password};
 
-/// Longest time for a member's first response.
+/// Time limit for the whole command [default: 2m, or 1h for `dataset`]
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Connections to each member.
 const CHANNELS: u8 = 1;
@@ -40,22 +40,22 @@ pub(super) struct TlsFlags {
     /// CA certificate that signed the members' certificates (PEM)
     #[arg(long, env = "ETCDCTL_CACERT", value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub(super) cacert: Option<PathBuf>,
-    /// Client certificate (PEM); needs `--key`
+    /// Client certificate (PEM). Requires --key
     #[arg(long, env = "ETCDCTL_CERT", value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub(super) cert: Option<PathBuf>,
-    /// Key of the client certificate (PEM)
+    /// Private key of the client certificate (PEM)
     #[arg(long, env = "ETCDCTL_KEY", value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub(super) key: Option<PathBuf>,
-    /// Name that the members' certificates are checked against [default: the host of the endpoint]
+    /// Host name to expect in the members' certificates [default: the endpoint's host]
     #[arg(long, value_name = "NAME")]
     pub(super) server_name: Option<String>,
-    /// Accept any certificate of the members without verifying it: for tests only
+    /// Do not verify the members' certificates. Use this only for testing
     #[arg(
         long = "insecure-skip-tls-verify", env = "ETCDCTL_INSECURE_SKIP_TLS_VERIFY", value_parser = BoolishValueParser::new(),
         num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL"
     )]
     pub(super) skip_tls_verify: Option<bool>,
-    /// Reach endpoints without a scheme without TLS, unless there are certificates [default: true]
+    /// Use plain HTTP for endpoints without a scheme, unless you pass certificates [default: true]
     #[arg(
         long = "insecure-transport", env = "ETCDCTL_INSECURE_TRANSPORT", value_parser = BoolishValueParser::new(),
         num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL"
@@ -66,26 +66,26 @@ pub(super) struct TlsFlags {
 #[derive(clap::Args)]
 #[command(next_help_heading = "Connection")]
 pub(super) struct Connection {
-    /// Client URLs of the members: `host:port`, `https://host:port` or `unix:PATH`, separated by commas
+    /// Client URLs, separated by commas. Each is host:port, https://host:port or unix:PATH
     #[arg(long, env = "ETCDCTL_ENDPOINTS", value_delimiter = ',', default_value = "127.0.0.1:2379")]
     endpoints: Vec<String>,
 
-    /// Prefix of every key of the shop; nothing outside it is written. Empty for a shop without one
+    /// Key prefix of the shop. Nothing outside it is written. Pass an empty prefix for a shop that has none
     #[arg(long, default_value = "ticketcd/")]
     prefix: String,
 
     #[command(flatten)]
     tls: TlsFlags,
 
-    /// etcd user, as `name` or `name:password`; the password is otherwise read from ETCDCTL_PASSWORD or `--password-file`
+    /// etcd user, as NAME or NAME:PASSWORD. If you leave out the password, it is read from ETCDCTL_PASSWORD or --password-file
     #[arg(long, id = "etcd_user", env = "ETCDCTL_USER", hide_env_values = true, value_name = "USER")]
     user: Option<String>,
 
-    /// File whose first line is the password of the user
+    /// File that contains the user's password on its first line
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     password_file: Option<PathBuf>,
 
-    /// Longest time for the whole command [default: 2m, and 1h for `dataset`]
+    /// Time limit for the whole command [default: 2m, or 1h for `dataset`]
     #[arg(long, value_name = "TIME")]
     command_timeout: Option<Span>,
 }
@@ -167,10 +167,10 @@ impl Connection {
 /// Flags of commands that do something on an existing cluster, and print it.
 #[derive(clap::Args)]
 pub(super) struct Access {
-    /// Output format: text and tables for people, or JSON
+    /// Output format
     #[arg(short = 'w', long, value_name = "FORMAT", value_parser = ["table", "json"], default_value = "table")]
     write_out: String,
-    /// Print as JSON (format: docs/reference/shop.md); the same as -w json
+    /// Print as JSON. This is the same as -w json. See docs/reference/shop.md for the format
     #[arg(long, conflicts_with = "write_out")]
     json: bool,
     #[command(flatten)]

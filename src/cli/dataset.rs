@@ -25,17 +25,20 @@ const COMMAND_TIMEOUT: Span = Span::seconds(3_600);
 
 #[derive(clap::Subcommand)]
 pub(super) enum Command {
-    /// Write the dataset; resumes an interrupted load, and never overwrites other data unless forced
+    /// Write the shop's data, or resume an interrupted load
+    ///
+    /// Other data under the prefix is never overwritten, unless you pass --force.
     Load {
         #[command(flatten)]
         shop: Shop,
-        /// First remove everything under the prefix; with an empty prefix, write beside what is there
+        /// Remove everything under the prefix first. With an empty prefix, nothing is removed and the shop is written next to the existing
+        /// keys
         #[arg(long)]
         force: bool,
         #[command(flatten)]
         access: Access,
     },
-    /// Read the dataset back and compare every key with the expected value
+    /// Read the data back and compare every key with its expected value
     Verify {
         #[command(flatten)]
         shop: Shop,
@@ -64,11 +67,11 @@ pub struct Shop {
     #[arg(long, default_value_t = types::Dataset::default().ticket_types)]
     ticket_types: u8,
 
-    /// Tickets per type, sampled uniformly from this range
+    /// Range for the random number of tickets per type
     #[arg(long, value_name = "MIN..MAX", default_value = "50..500", value_parser = stock)]
     stock: types::Stock,
 
-    /// Seed; the same seed writes identical data
+    /// Seed for the generated data. The same seed always gives the same data
     #[arg(long, default_value_t = 1)]
     seed: u64,
 }

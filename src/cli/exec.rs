@@ -1,54 +1,66 @@
 //! `ticketcd exec`: run a user's program as the load of a scenario.
 
-use std::ffi::OsString;
-use std::path::PathBuf;
+use std::ffi::{OsStr, OsString};
+use std::path::{Path, PathBuf};
 
 use clap::ValueHint;
+use ticketcd_history::io_reason;
 
+use crate::printable::{self, shell};
 use crate::run::RunOptions;
 use crate::scenario::{self, Override};
+use crate::testbed::program;
 
+use super::load_flags::not_applicable;
 use super::output::Judged;
 use super::run::{new_seed, run_once};
 use super::run_flags::{ClusterFlags, LiveFlags};
 use super::scenario_flags::ScenarioFlags;
-use super::{Exit, Failure, offered};
+use super::{Exit, Failure, dry_run, offered};
+
+const OWN_LOAD: &str = "your program generates the load. To run several copies of it, use --instances";
 
 #[derive(clap::Args)]
+#[command(mut_arg("clients", not_applicable(OWN_LOAD)), mut_arg("buyers", not_applicable(OWN_LOAD)))]
+#[command(mut_arg("rate", not_applicable(OWN_LOAD)))]
 pub(super) struct Args {
-    /// Cluster, faults and dataset: a built-in scenario, such as exec-shop, or the path of a scenario file [default: exec; with
-    /// --instances, exec-instances]
+    /// Built-in scenario or scenario file. It defines the cluster, the faults and the dataset [default: exec, or exec-instances with
+    /// --instances]
     #[arg(value_parser = offered::scenario(), hide_possible_values = true, value_hint = ValueHint::FilePath)]
     scenario: Option<String>,
-    /// The program and its arguments; {endpoints} is replaced by the value of ETCDCTL_ENDPOINTS
-    #[arg(last = true, required = true, value_hint = ValueHint::CommandWithArguments)]
+    /// Your program and its arguments. {endpoints} is replaced with the cluster's endpoints
+    #[arg(last = true, required_unless_present = "dry_run", value_hint = ValueHint::CommandWithArguments)]
     command: Vec<OsString>,
-    /// Start N copies, each with its own {instance} (from 1), free {port}, {port2} and {port3}, and log
+    /// Start N copies of the program. Each has its own log. In the arguments, {instance} is replaced with the copy's number, counted from
+    /// 1, and {port}, {port2} and {port3} with free ports
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=16))]
     instances: Option<u8>,
-    /// Seed of the plan [default: random]
+    /// Seed for the random choices of the run [default: random]
     #[arg(long)]
     seed: Option<u64>,
-    /// Output directory, must be new or empty [default: reports/NAME-TIME]
+    /// Output directory. It must be new or empty [default: reports/NAME-TIME]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     out: Option<PathBuf>,
     #[command(flatten)]
     cluster: ClusterFlags,
     #[command(flatten)]
     changes: ScenarioFlags,
-    /// Fail the run for a warning, such as a lost update, a stale lock holder or a watch that never came back
+    /// Fail the run if the program uses etcd unsafely. Examples are a lost update, a stale lock holder, and a watch that was never reopened
     #[arg(long)]
     fail_on_warnings: bool,
-    /// Record all values as they are, instead of hashing those that are not the shop's
+    /// Record values in plain text. By default, all values except the shop's are hashed
     #[arg(long)]
     record_values: bool,
-    /// Stop the program as soon as an online check reports a violation
+    /// Stop the program as soon as a violation is found
     #[arg(long)]
     fail_fast: bool,
     #[command(flatten)]
     live: LiveFlags,
     #[command(flatten)]
     judged: Judged,
+    /// Validate the scenario and print the plan, without running it. You can leave out the program
+    #[arg(long)]
+    dry_run: bool,
 }
 
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
@@ -64,9 +76,34 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
         scenario.load.ends_with_faults &= !scenario.faults.is_empty();
         serve_gateway(&mut scenario.cluster.flags);
     })?;
+    args.command.first().map_or(Ok(()), |file| check_program(file))?;
     let options = RunOptions::new(scenario, args.seed.unwrap_or_else(new_seed), args.out);
     let options = RunOptions { program: Some(args.command), fail_fast: args.fail_fast, ..options };
+    if args.dry_run {
+        return dry_run::execute(vec![options], 1, args.judged.json).await;
+    }
     run_once(options, args.live, &args.judged).await
+}
+
+/// Fails with advice if the program cannot be started.
+fn check_program(file: &OsStr) -> Result<(), Failure> {
+    let Err(error) = program::find(file) else { return Ok(()) };
+    let (path, name) = (Path::new(file), printable::cell(&file.to_string_lossy()));
+    let is_path = name.contains('/');
+    let advice = if is_path && path.is_file() {
+        format!("make it executable with `chmod +x {}`, or put its interpreter in front of it", shell::word(&name))
+    } else if path.is_file() {
+        format!("to run the file in this directory, write ./{name}")
+    } else if name.contains(' ') && !path.parent().is_some_and(|parent| is_path && parent.is_dir()) {
+        "pass the program and its arguments as separate words, without quotes around all of them".to_owned()
+    } else if !is_path {
+        "there is no executable program of that name on the PATH".to_owned()
+    } else if let Some(similar) = scenario::similar_file(path) {
+        format!("did you mean {}?", similar.display())
+    } else {
+        "check the path, and build the program first if necessary".to_owned()
+    };
+    Err(Failure::Usage(format!("cannot run {name}: {}; {advice}", io_reason(&error))))
 }
 
 /// Switches the JSON gateway on, as etcd has it by default, unless the user has decided.

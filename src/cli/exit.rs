@@ -40,17 +40,21 @@ pub(super) type CodeMeaning = (u8, &'static str, &'static str);
 
 /// The exit code of each verdict. A violation dominates everything.
 const VERDICTS: [CodeMeaning; 11] = [
-    (0, "pass", "every guarantee held, with enough evidence"),
+    (0, "pass", "every guarantee held, and there was enough evidence to tell"),
     (1, "violation", "a guarantee was violated"),
-    (2, "unknown", "no violation found, but not enough evidence"),
-    (3, "objective", "correct, but an objective was missed"),
-    (4, "invalid", "the run is invalid: never healthy, load not offered or fault not applied"),
-    (5, "unexpected", "the run did not end as --expect requires; the line before the last names the difference"),
-    (6, "unavailable", "the command could not be carried out: etcd is not available, or the record or the output cannot be written"),
-    (7, "program", "the program of `exec` failed, or was unsafe under --fail-on-warnings"),
+    (2, "unknown", "no violation was found, but there was not enough evidence for a pass"),
+    (3, "objective", "no violation was found, but an objective was missed"),
+    (
+        4,
+        "invalid",
+        "the test did not run as planned: the cluster never became healthy, the load was not generated, or a fault was not injected",
+    ),
+    (5, "unexpected", "the verdict is not the one given with --expect"),
+    (6, "unavailable", "the command could not run: etcd is not available, or a file cannot be written"),
+    (7, "program", "the program under `exec` failed, or caused a warning with --fail-on-warnings"),
     (64, "usage", "invalid command line or scenario; nothing was changed"),
     (70, "internal", "internal error (please report it)"),
-    (130, "interrupted", "interrupted; what was recorded was checked"),
+    (130, "interrupted", "the run was interrupted; everything recorded until then was checked"),
 ];
 
 /// The commands that exit with the code of a verdict.

@@ -15,7 +15,7 @@ pub(super) struct Args {
     /// Run directory, such as reports/NAME-TIME
     #[arg(value_hint = ValueHint::DirPath)]
     run_dir: PathBuf,
-    /// Run the commands without asking
+    /// Run the heal commands without asking for confirmation
     #[arg(long)]
     yes: bool,
 }

@@ -34,40 +34,40 @@ const RUNS_SHRUNK_MAX: usize = 3;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// Seed of all scenarios [default: random]
+    /// Seed from which all scenarios are generated [default: random]
     #[arg(long)]
     seed: Option<u64>,
-    /// Start no further run after this total time [default: 20m]
+    /// Stop starting new runs after this time [default: 20m]
     #[arg(long = "budget", visible_alias = "for", value_name = "TIME", conflicts_with_all = ["runs", "only"])]
     time: Option<Span>,
-    /// Run the first so many scenarios, without steering
+    /// Run the first COUNT scenarios, in order
     #[arg(long, value_name = "COUNT", conflicts_with = "only", value_parser = clap::value_parser!(u32).range(1..))]
     runs: Option<u32>,
-    /// Run the scenarios in their order, instead of preferring those that promise new pairs of situations
+    /// Run the scenarios in order. By default, the hunt prefers scenarios that are likely to cover new combinations of states
     #[arg(long, conflicts_with = "only")]
     no_steering: bool,
-    /// Number of scenarios to run at the same time [default: one per CPU core, at most 4]
+    /// Number of parallel runs [default: one per CPU core, at most 4]
     #[arg(long, value_name = "COUNT", conflicts_with = "only", value_parser = clap::value_parser!(u8).range(1..=JOBS_MAX))]
     jobs: Option<u8>,
-    /// Run only this scenario of the hunt, and keep its run directory
+    /// Run only the scenario with this number, and keep its run directory
     #[arg(long, value_name = "RUN", value_parser = clap::value_parser!(u32).range(1..), requires = "seed")]
     only: Option<u32>,
-    /// etcd to run: a version or the path of a binary
+    /// etcd version, or the path of an etcd binary
     #[arg(long, value_name = "VERSION|PATH", value_hint = ValueHint::FilePath)]
     etcd: Option<String>,
-    /// Output directory; an existing hunt is resumed [default: reports/hunt-SEED-VERSION]
+    /// Output directory. If it contains an earlier hunt, that hunt is resumed [default: reports/hunt-SEED-VERSION]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     out: Option<PathBuf>,
-    /// Do not fail on this known etcd bug, such as etcd#22294; bugs that `canary` lists are accepted beside the values below
+    /// Do not fail on a known etcd bug, such as etcd#22294. You can pass any of the values below, or any bug that `canary` lists
     #[arg(long, value_name = "ISSUE", value_delimiter = ',', value_parser = offered::known_issue(known_defect))]
     waive: Vec<KnownDefect>,
     /// Keep all invalid and unknown runs, not only the first three
     #[arg(long)]
     keep_inconclusive: bool,
-    /// Repeat a run of each finding afterwards, and shorten its scenario as `ticketcd shrink` does
+    /// Afterwards, reduce each finding as `ticketcd shrink` does
     #[arg(long, conflicts_with = "json")]
     shrink: bool,
-    /// Print the summary as JSON on standard output, and the line of each run on standard error
+    /// Print the summary as JSON. Progress then goes to standard error
     #[arg(long)]
     json: bool,
 }

@@ -9,11 +9,11 @@ use clap_complete::Shell;
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, bold, roman};
 
-use super::{Cli, Exit, Failure, cannot, exit, print};
+use super::{Cli, Exit, Failure, cannot, exit, help, print};
 
 #[derive(clap::Args)]
 pub(super) struct Schema {
-    /// File format
+    /// The file format to describe
     of: Of,
 }
 
@@ -21,7 +21,7 @@ pub(super) struct Schema {
 enum Of {
     /// Scenario files
     Scenario,
-    /// Scenario files, as the Markdown page of the documentation
+    /// The reference of all scenario keys, in Markdown
     Reference,
     /// `result.json`
     Result,
@@ -29,7 +29,7 @@ enum Of {
     Capacity,
     /// `matrix.json`
     Matrix,
-    /// A comparison, as `ticketcd compare --json` prints it
+    /// The output of `ticketcd compare --json`
     Comparison,
     /// The summary of a hunt
     Hunt,
@@ -53,7 +53,7 @@ pub(super) fn schema(args: Schema) -> Result<Exit, Failure> {
 
 #[derive(clap::Args)]
 pub(super) struct Completions {
-    /// Shell
+    /// The shell to print the script for
     shell: Shell,
 }
 
@@ -65,7 +65,7 @@ pub(super) fn completions(args: Completions) -> Result<Exit, Failure> {
 
 #[derive(clap::Args)]
 pub(super) struct Pages {
-    /// Write a page for each command into this directory, such as ~/.local/share/man/man1 [default: print the main page]
+    /// Write one page per command into this directory [default: print the main page]
     #[arg(value_name = "DIR", value_hint = ValueHint::DirPath)]
     directory: Option<PathBuf>,
 }
@@ -95,6 +95,17 @@ fn write(command: &Command, directory: &Path) -> io::Result<usize> {
 fn page(command: &Command) -> io::Result<Vec<u8>> {
     let mut page = Vec::new();
     Man::new(command.clone()).render(&mut page)?;
+    let examples = help::examples(command.get_bin_name().unwrap_or(command.get_name()));
+    if !examples.is_empty() {
+        let mut section = Roff::default();
+        section.control("SH", ["EXAMPLES"]);
+        for (purpose, line) in examples {
+            section.control("TP", []);
+            section.text([roman(*purpose)]);
+            section.text([bold(line.replace("\\\n", ""))]);
+        }
+        section.to_writer(&mut page)?;
+    }
     if let Some(codes) = exit::of_command(command.get_name()) {
         let mut section = Roff::default();
         section.control("SH", ["EXIT STATUS"]);

@@ -64,7 +64,7 @@ pub(super) fn replan(matrix: &Path) -> Result<(MatrixResult, Vec<PlannedRun>), F
 }
 
 /// The scenario with every strategy on every version, each with the name of its directory: what it varies.
-fn variants(name: &str, flags: &RunFlags) -> Result<Vec<(String, Scenario)>, Failure> {
+pub(super) fn variants(name: &str, flags: &RunFlags) -> Result<Vec<(String, Scenario)>, Failure> {
     let mut variants: Vec<(String, Scenario)> = Vec::new();
     let mut noted = Vec::new();
     let runs = flags.strategy.len().max(1) * flags.etcd.len().max(1) * flags.runs.unwrap_or(1) as usize;

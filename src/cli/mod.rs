@@ -9,15 +9,18 @@ mod compare;
 mod connection;
 mod dataset;
 mod demo;
+mod dry_run;
 mod etcd;
 mod exec;
 mod exit;
 mod grade;
 mod heal;
+mod help;
 mod history;
 mod hunt;
 mod kubernetes_flags;
 mod lesson;
+mod load_flags;
 mod manuals;
 mod matrix;
 mod memory;
@@ -36,9 +39,10 @@ mod series;
 mod serve;
 mod shrink;
 mod supervisor;
+mod tips;
 mod verify;
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::os::fd::{BorrowedFd, RawFd};
 
@@ -58,10 +62,11 @@ use crate::terminal::Screen;
 
 /// Load testing and consistency verification for etcd
 ///
-/// Sells tickets to thousands of concurrent buyers on a real etcd cluster, injects faults into members and links, records every
-/// request, and verifies the history: no ticket oversold, no write lost, reads linearizable, all members identical.
+/// ticketcd sells tickets to thousands of concurrent buyers on a real etcd cluster while it injects faults into members and network links.
+/// It records every request and then checks the history: no ticket may be oversold, no write may be lost, reads must be linearizable, and
+/// all members must hold the same data.
 ///
-/// Start with `ticketcd demo`. `ticketcd COMMAND --help` describes a command.
+/// Start with `ticketcd demo`. For a summary of any command, run `ticketcd COMMAND -h`.
 #[derive(Parser)]
 #[command(version = version(), arg_required_else_help = true)]
 pub struct Cli {
@@ -76,61 +81,94 @@ fn version() -> String {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Sell tickets in three short runs: unsafely, safely, and to thousands of buyers while members fail
-    Demo(demo::Args),
-    /// Teach with a cluster: a question, a run that answers it, and an explanation
-    Lesson(lesson::Args),
-    /// Rank the purchase scripts of a class
-    Grade(grade::Args),
-    /// Verify a build of etcd or an existing cluster: a ticket sale and every kind of request, under faults
-    Verify(Box<verify::Args>),
-    /// Sell tickets, or run another workload, under faults, and check the recorded history
-    Run(Box<run::Args>),
-    /// Run your own program on a cluster under faults, record its requests, and check both
+    /// See an oversell, its fix, and a large sale while members fail
     ///
-    /// The program gets its endpoints in ETCDCTL_ENDPOINTS and in the place of {endpoints}. They lead through a recording proxy. The
-    /// verdict states whether etcd kept its guarantees, how the program exited, and which of its requests were unsafe.
+    /// The demo makes three short runs on a local cluster. The first uses unsafe purchase code and oversells, the second repeats the sale
+    /// with a transaction, and the third sells to thousands of buyers while members fail.
+    Demo(demo::Args),
+    /// Teach a concept with a question, a live run and an explanation
+    ///
+    /// A lesson asks a question and waits for your guess. It then runs a scenario that shows the answer, and explains what happened using
+    /// the history of that run. Without a name, this command lists the lessons.
+    Lesson(lesson::Args),
+    /// Test and rank the purchase scripts that a class has submitted
+    ///
+    /// Every script runs against the same shop with the same seeds. Scripts that are always correct rank first, ordered by speed, so a
+    /// script that sells nothing beats one that sells a ticket twice. See docs/guides/teaching.md for the exercise.
+    Grade(grade::Args),
+    /// Run the correctness test suite on an etcd build or an existing cluster
+    ///
+    /// The suite covers a large ticket sale under faults, every kind of request, permissions, locks, the election API, snapshots, crashes,
+    /// power loss, and reproducers of known bugs. It enables etcd's own assertions and also checks Raft and the WAL. It stops at the first
+    /// violation, and reports what it did and did not test. Known bugs that are still open in the release line are listed and waived.
+    ///
+    /// With --endpoints, it runs only what is safe on an existing cluster: it injects no faults and writes only under a prefix. On an
+    /// etcd-compatible store such as kine, it runs the requests of a Kubernetes API server and whatever else the store supports.
+    Verify(Box<verify::Args>),
+    /// Run a scenario: generate load, inject faults and check the history
+    ///
+    /// A scenario describes the cluster, the load, the faults and the objectives. ticketcd starts a cluster for the run, unless you pass
+    /// --endpoints. It prints a summary, and writes the history and report.html to the output directory.
+    Run(Box<run::Args>),
+    /// Test your own program against a cluster under faults
+    ///
+    /// Your program finds the cluster's endpoints in ETCDCTL_ENDPOINTS, and {endpoints} in its arguments is replaced with them. They lead
+    /// to a proxy that records every request. The verdict tells you whether etcd kept its guarantees, how your program exited, and which of
+    /// its requests were unsafe.
     Exec(exec::Args),
-    /// Find the highest rate that a cluster holds, and what limits it there
+    /// Find the highest rate that a cluster sustains, and its bottleneck
+    ///
+    /// The search tries each rate for a few seconds to find the highest one that meets every objective, and then confirms that rate for
+    /// longer. All requests are recorded and checked, as in any other run. The result also shows which objective was missed at the next
+    /// higher rate.
     Capacity(Box<capacity::Args>),
-    /// Rehearse an etcd upgrade under load, member by member, and the way back
+    /// Rehearse a rolling upgrade of etcd under load
+    ///
+    /// While a shop sells tickets, ticketcd upgrades one member at a time and waits for it to become healthy. Then it checks the whole
+    /// history. etcd cannot skip a minor version, so any releases in between are installed and used too.
     Rehearse(rehearse::Args),
-    /// Repeat a recorded run with the same seed, or every run of a matrix
+    /// Repeat a recorded run or matrix with the same seeds
     Rerun(rerun::Args),
-    /// Heal the members that an interrupted run left faulted
+    /// Undo the faults that an interrupted run left on an existing cluster
     Heal(heal::Args),
-    /// Run random scenarios from one seed, to find bugs in an etcd build
+    /// Fuzz an etcd build with random scenarios
     Hunt(hunt::Args),
-    /// Find the shortest scenario that still shows the violation of a run
+    /// Reduce a failing run to the smallest scenario that still fails
+    ///
+    /// The run is first repeated to measure how often the violation occurs. Then everything that the violation does not need is removed:
+    /// faults, time, members, clients and settings. The result is written to RUN_DIR/shrunk-KIND.toml.
     Shrink(shrink::Args),
-    /// Run reproducers of known etcd bugs against a release
+    /// Test an etcd release for known bugs
+    ///
+    /// Each known bug has a canary, which is a short scenario that reproduces it. The exit code is 1 if the release has a bug that a later
+    /// release of the same line has fixed.
     Canary(canary::Args),
-    /// Check a recorded run again, or the history of another tool, without a cluster
+    /// Check a recorded run or another tool's history, without a cluster
     Check(check::Args),
-    /// Compare runs: what changed, and how certain that is
+    /// Compare the performance of two sets of runs
     Compare(compare::Args),
-    /// Write report.html and the other result files of a recorded run again
+    /// Regenerate or open the HTML report of a recorded run
     Report(report::Args),
-    /// Show the reports of all runs in a browser, on this machine only
+    /// Serve the reports of all runs on localhost
     Serve(serve::Args),
-    /// List or show the built-in scenarios, and list the metrics for SLOs
+    /// List and print the built-in scenarios, and list the metrics
     #[command(subcommand)]
     Scenario(scenario::Command),
-    /// Write, verify or remove the data of the ticket shop
+    /// Write, verify or remove the ticket shop's data
     #[command(subcommand)]
     Dataset(dataset::Command),
-    /// Query the shop: a user's purchases, revenue by event type, events
+    /// Query the shop for events, purchases and revenue
     #[command(subcommand)]
     Query(query::Command),
-    /// Buy tickets for an event in one guarded transaction
+    /// Buy tickets for an event in a single transaction
     Buy(buy::Args),
-    /// Start a local cluster in the foreground, or inject and heal faults from another terminal
+    /// Start a local cluster and inject faults by hand
     #[command(subcommand)]
     Cluster(cluster::Command),
     /// Install, list or verify etcd binaries
     #[command(subcommand)]
     Etcd(etcd::Command),
-    /// Print or import recorded events, generate synthetic runs, list all anomalies
+    /// Print, import or generate histories
     #[command(subcommand)]
     History(history::Command),
     /// Print the JSON Schema of a file format, or the reference of scenario files
@@ -171,20 +209,17 @@ impl Cli {
     /// # Errors
     /// What is wrong with it; or the help or the version, which are to be printed instead.
     pub fn of_arguments() -> Result<Self, clap::Error> {
-        let mut command = with_tidy_variables(Self::laid_out_for(Screen::of_stdout()));
-        let matches = command.try_get_matches_from_mut(std::env::args_os())?;
-        Self::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
-    }
-
-    /// The definition of the command line, with the help of the program laid out: commands in groups, and the exit codes.
-    fn laid_out_for(screen: Screen) -> clap::Command {
-        let command = Self::command();
-        let template = template(&command, screen);
-        let with_codes = |command: clap::Command| match exit::after_help(command.get_name(), screen) {
-            Some(codes) => command.after_help(codes),
-            None => command,
+        let arguments: Vec<OsString> = std::env::args_os().collect();
+        let typed = arguments.get(1..).unwrap_or_default();
+        let mut command = with_tidy_variables(help::lay_out(Self::command(), help::Length::requested_by(typed), Screen::of_stdout()));
+        let matches = match command.try_get_matches_from_mut(&arguments) {
+            Err(help) if !help.use_stderr() => return Err(help),
+            parsed => parsed,
         };
-        with_codes(command.mut_subcommands(with_codes)).help_template(template)
+        if let Some(advice) = tips::CommandLine::new(&Self::command(), typed).advice(matches.as_ref().err()) {
+            return Err(advice);
+        }
+        Self::from_arg_matches(&matches?).map_err(|error| error.format(&mut command))
     }
 
     /// Runs the command.
@@ -267,44 +302,5 @@ fn set_cloexec() {
         // SAFETY: it is borrowed for this call alone, which fails when it has been closed since, as that of the listing has.
         let descriptor = unsafe { BorrowedFd::borrow_raw(number) };
         let _ = fcntl(descriptor, FcntlArg::F_SETFD(FdFlag::FD_CLOEXEC));
-    }
-}
-
-/// Headings and the commands below them, in order.
-const GROUPS: [(&str, &[&str]); 6] = [
-    ("Run", &["demo", "run", "verify", "capacity", "exec", "rehearse", "rerun", "scenario"]),
-    ("Results", &["check", "report", "serve", "compare", "history"]),
-    ("Shop", &["dataset", "query", "buy"]),
-    ("Find etcd bugs", &["hunt", "canary", "shrink"]),
-    ("Teach", &["lesson", "grade"]),
-    ("Tools", &["etcd", "cluster", "heal", "schema", "completions", "man"]),
-];
-
-/// The template of the program's own help: its commands in groups, because a list of all of them has no beginning.
-fn template(program: &clap::Command, screen: Screen) -> String {
-    let mut commands = String::new();
-    for (heading, names) in GROUPS {
-        commands.push_str(&format!("{heading}:\n"));
-        for command in names.iter().filter_map(|name| program.find_subcommand(name)) {
-            let about = command.get_about().map(ToString::to_string).unwrap_or_default();
-            commands.push_str(&screen.wrapped(&format!("  {:<11}  ", command.get_name()), &about));
-        }
-        commands.push('\n');
-    }
-    format!("{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{commands}Options:\n{{options}}{{after-help}}")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_visible_command_is_listed_once() {
-        let program = Cli::command();
-        let template = template(&program, Screen::plain(80));
-        for command in program.get_subcommands() {
-            let listed = template.matches(&format!("\n  {:<11}  ", command.get_name())).count();
-            assert_eq!(listed, usize::from(!command.is_hide_set()), "{}: {template}", command.get_name());
-        }
     }
 }

@@ -5,6 +5,7 @@ use std::str::FromStr;
 
 use clap::builder::{PossibleValue, StringValueParser, TypedValueParser};
 use clap::{Arg, Command, Error};
+use itertools::Itertools;
 use ticketcd_judge::checks::check_names;
 use ticketcd_judge::known_defects::KNOWN_DEFECTS;
 use ticketcd_synth::Mutation;
@@ -41,8 +42,15 @@ pub(super) fn scenario() -> Offered<StringValueParser> {
 }
 
 /// The name of a lesson, or the path of another.
-pub(super) fn lesson() -> Offered<StringValueParser> {
-    text(|| scenario::LESSONS.iter().map(|lesson| lesson.name.trim_start_matches(scenario::LESSON_PREFIX).to_owned()).collect())
+pub(super) fn lesson() -> Offered<impl TypedValueParser<Value = String>> {
+    let parser = |name: &str| {
+        if scenario::lesson_names().any(|lesson| lesson == name) || scenario::Source::is_name_or_path(name) {
+            return Ok(name.to_owned());
+        }
+        let hint = scenario::nearest(name, scenario::lesson_names()).map(|near| format!("Did you mean `{near}`? ")).unwrap_or_default();
+        Err(format!("there is no such lesson. {hint}The lessons are {}", scenario::lesson_names().join(", ")))
+    };
+    Offered { parser, values: || scenario::lesson_names().map(str::to_owned).collect() }
 }
 
 /// The name of a purchase strategy.

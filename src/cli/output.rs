@@ -65,14 +65,14 @@ const STEP_SUMMARY: &str = "GITHUB_STEP_SUMMARY";
 /// Flags of every command that ends with a verdict.
 #[derive(Default, clap::Args)]
 pub(super) struct Judged {
-    /// Exit with 0 for this verdict and with 5 otherwise: pass, violation, violation:CHECK, unknown, objective_missed, invalid,
-    /// program_failed
+    /// Exit with 0 if the run has this verdict, and with 5 if not. The verdicts are pass, violation, violation:CHECK, unknown,
+    /// objective_missed, invalid and program_failed
     #[arg(long, value_name = "VERDICT", value_parser = offered::verdict(), hide_possible_values = true)]
     pub expect: Option<Expectation>,
     /// Print the result as JSON instead of the summary
     #[arg(long)]
     pub json: bool,
-    /// Print the whole summary: every check, all latencies, and the effects of each fault
+    /// Print the full summary. It includes every check, all latencies and the effects of each fault
     #[arg(long, short)]
     pub verbose: bool,
 }

@@ -19,14 +19,14 @@ use crate::terminal::{Screen, Table};
 
 #[derive(Subcommand)]
 pub(super) enum Command {
-    /// List all purchases of a user, including cancelled ones
+    /// List a user's purchases, including cancelled ones
     Purchases {
         /// User name
         user: String,
         #[command(flatten)]
         access: Access,
     },
-    /// Sum up revenue by event type, all at one revision
+    /// Show the revenue by event type, read at a single revision
     Revenue {
         /// Event types [default: all]
         #[arg(value_name = "TYPE")]
@@ -34,7 +34,7 @@ pub(super) enum Command {
         #[command(flatten)]
         access: Access,
     },
-    /// Find events by type, location and text, of which an event must match all; without any, list every event
+    /// List the events that match all of the given filters
     Search {
         /// Event type
         #[arg(long = "type", value_name = "TYPE")]
@@ -42,7 +42,7 @@ pub(super) enum Command {
         /// Location
         #[arg(long)]
         location: Option<String>,
-        /// Prefix of a word of the name or description; several words in quotes
+        /// Start of a word in the name or description. Put several words in quotes
         #[arg(long, value_name = "PREFIX")]
         text: Option<String>,
         #[command(flatten)]

@@ -11,6 +11,7 @@ use crate::scenario::types::Pinning;
 use crate::scenario::{self, Override, Scenario};
 
 use super::capacity::{SHOP, lasting_shop};
+use super::load_flags::not_applicable;
 use super::output::Judged;
 use super::run::{new_seed, run_once};
 use super::run_flags::{LiveFlags, RunFlags};
@@ -20,40 +21,40 @@ use super::{Exit, Failure, note_wrapped, offered};
 const NO_FAILOVER: &str = "warning: the clients of this scenario keep sending to a member that is down; to see what an application would, \
                            add --set load.members=failover";
 
-/// Replaces the etcd of one member after the other while a shop sells tickets, waits for each to be healthy and for the cluster to have the
-/// new version, and verifies everything that was recorded. etcd skips no release line: the releases between are found, or installed.
 #[derive(clap::Args)]
 // clap does not wrap its own, which is wider than 80 columns.
 #[command(override_usage = "ticketcd rehearse [OPTIONS] --from <ETCD> --to <ETCD> [SCENARIO]")]
+#[command(mut_arg("duration", not_applicable("the load lasts until the upgrade is complete")))]
+#[command(mut_arg("no_faults", not_applicable("it only injects faults if you pass --faults")))]
 pub(super) struct Args {
-    /// Scenario whose cluster and load to use: a name or a file; its own faults are ignored [default: the shop of quickstart]
+    /// Built-in scenario or scenario file. Its faults are ignored [default: the quickstart shop]
     #[arg(value_parser = offered::scenario(), hide_possible_values = true, value_hint = ValueHint::FilePath)]
     scenario: Option<String>,
-    /// The etcd that the cluster runs at first: a version, a release line such as 3.5, or the path of a binary
+    /// Version, release line or binary to upgrade from
     #[arg(long, value_name = "VERSION|PATH", value_hint = ValueHint::FilePath)]
     from: String,
-    /// The etcd that it runs in the end
+    /// Version, release line or binary to upgrade to
     #[arg(long, value_name = "VERSION|PATH", value_hint = ValueHint::FilePath)]
     to: String,
-    /// Return to the first release afterwards, with etcd's downgrade API
+    /// Downgrade again afterwards, using etcd's downgrade API
     #[arg(long)]
     back: bool,
-    /// Begin with your own data, and verify that every key is unchanged in the end: a snapshot or a copy of a data directory, plain or as
-    /// gzip, zstd, zip or tar. Only a data directory shows the blockers of 3.5 → 3.6
+    /// Start from your own data, and verify that it is unchanged. Pass a snapshot or a copy of a data directory, either as it is or packed
+    /// with gzip, zstd, zip or tar. Problems that block an upgrade from 3.5 to 3.6 can only be found in a data directory
     #[arg(long, value_name = "FILE|DIR", value_hint = ValueHint::AnyPath)]
     snapshot: Option<PathBuf>,
     /// Kill and partition members during the rehearsal
     #[arg(long)]
     faults: bool,
-    /// Seed of the plan [default: random]
+    /// Seed for the random choices of the run [default: random]
     #[arg(long)]
     seed: Option<u64>,
-    /// Output directory, must be new or empty [default: reports/NAME-TIME]
+    /// Output directory. It must be new or empty [default: reports/NAME-TIME]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     out: Option<PathBuf>,
     #[command(flatten)]
     changes: ScenarioFlags,
-    /// Stop the load as soon as an online check reports a violation
+    /// Stop the load as soon as a violation is found
     #[arg(long)]
     fail_fast: bool,
     #[command(flatten)]

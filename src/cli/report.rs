@@ -17,17 +17,17 @@ const OPENER: &str = if cfg!(target_os = "macos") { "open" } else { "xdg-open" }
 
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// Run directory, such as reports/NAME-TIME, a matrix, or a directory of run directories
+    /// A run directory, a matrix, or a directory that contains runs
     #[arg(value_name = "RUN_DIR", value_hint = ValueHint::DirPath)]
     path: PathBuf,
-    /// Also write the operations of the load as comma-separated values: kind, times and latencies of each
+    /// Also export every operation as CSV, with its kind, times and latencies
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     csv: Option<PathBuf>,
-    /// Also write them as a Parquet file
+    /// Also export every operation as a Parquet file
     #[cfg(feature = "parquet")]
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     parquet: Option<PathBuf>,
-    /// Open the page in a browser
+    /// Open the report in a browser
     #[arg(long)]
     open: bool,
 }

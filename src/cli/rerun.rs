@@ -16,13 +16,13 @@ use super::{Exit, Failure, matrix, verify};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// Run directory, such as reports/NAME-TIME, or a matrix, of which every run is repeated
+    /// A run directory, or a matrix to repeat all of its runs
     #[arg(value_hint = ValueHint::DirPath)]
     run_dir: PathBuf,
-    /// Output directory, must be new or empty [default: reports/NAME-TIME]
+    /// Output directory. It must be new or empty [default: reports/NAME-TIME]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     out: Option<PathBuf>,
-    /// Stop the load as soon as an online check reports a violation
+    /// Stop the load as soon as a violation is found
     #[arg(long)]
     fail_fast: bool,
     #[command(flatten)]

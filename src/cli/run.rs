@@ -5,18 +5,18 @@ use std::hash::{BuildHasher, RandomState};
 use clap::ValueHint;
 use clap::builder::{Resettable, Str};
 
-use crate::run::{self, DryRun, RunOptions};
-use crate::terminal::Screen;
+use crate::run::{self, RunOptions};
+use crate::scenario::Scenario;
 
 use super::matrix;
 use super::output::{Judged, conclude};
 use super::report::refresh_index;
 use super::run_flags::{LiveFlags, RunFlags};
-use super::{Exit, Failure, note_wrapped, offered, print, print_json};
+use super::{Exit, Failure, note_wrapped, offered};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// Name of a built-in scenario (`ticketcd scenario list`) or path of a scenario file
+    /// Name of a built-in scenario, or path of a scenario file. `ticketcd scenario list` shows the built-in ones
     #[arg(value_parser = offered::scenario(), hide_possible_values = true, value_hint = ValueHint::FilePath)]
     scenario: String,
     #[command(flatten)]
@@ -26,27 +26,29 @@ pub(super) struct Args {
     live: LiveFlags,
     #[command(flatten)]
     judged: Judged,
-    /// Print what the run would do, and stop: on an existing cluster what it finds and writes, on Kubernetes its manifests
+    /// Validate the scenario and print the plan, without running it. Nothing is started or downloaded. With --endpoints, it also shows the
+    /// members and what the run would write. On Kubernetes, it prints the manifests
     #[arg(long)]
     dry_run: bool,
 }
 
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     if args.dry_run {
-        return dry_run(&args.scenario, &args.flags).await;
+        return dry_run(&args.scenario, &args.flags, &args.judged).await;
     }
     run_and_conclude(&args.scenario, &args.flags, args.live, &args.judged).await
 }
 
-/// Shows what a run would find on an existing cluster and do there, or what it would create on Kubernetes.
-async fn dry_run(name: &str, flags: &RunFlags) -> Result<Exit, Failure> {
-    let scenario = flags.load(name, flags.strategy.first().map(String::as_str), None)?;
-    let options = flags.options(scenario, flags.seed.unwrap_or_else(new_seed));
-    match run::dry_run(options).await? {
-        Some(DryRun::Preflight(preflight)) => print(&preflight.render(Screen::of_stdout())),
-        Some(DryRun::Manifests(manifests)) => print_json(&manifests),
-        None => Err(Failure::usage("--dry-run needs --endpoints or --backend kubernetes")),
-    }
+/// Validates the scenario with every strategy and etcd that the flags ask for, and prints its plan.
+pub(super) async fn dry_run(name: &str, flags: &RunFlags, judged: &Judged) -> Result<Exit, Failure> {
+    let seed = flags.seed.unwrap_or_else(new_seed);
+    let options = |(_, scenario): (String, Scenario)| {
+        // Faults that target a program only make sense under `exec`, so that is what such a scenario is validated for.
+        let program = scenario.fault_plan(seed).of_instances().next().map(|_| Vec::new());
+        RunOptions { program, ..flags.options(scenario, seed) }
+    };
+    let variants = matrix::variants(name, flags)?.into_iter().map(options).collect();
+    super::dry_run::execute(variants, flags.runs.unwrap_or(1), judged.json).await
 }
 
 /// Runs a scenario and shows how it ended.
@@ -54,7 +56,7 @@ pub(super) async fn run_and_conclude(name: &str, flags: &RunFlags, live: LiveFla
     let seed = flags.seed.unwrap_or_else(new_seed);
     if flags.strategy.len() > 1 || flags.etcd.len() > 1 || flags.runs.is_some_and(|runs| runs > 1) {
         if live.live.is_some() {
-            return Err(Failure::usage("--live shows a single run, and these flags make several"));
+            return Err(Failure::usage("--live can only show a single run; remove --runs, and pass only one strategy and one etcd"));
         }
         return matrix::run(name, flags, seed, judged).await;
     }

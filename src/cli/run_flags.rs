@@ -27,10 +27,10 @@ pub(super) const STARTED: [&str; 2] = ["local", "docker"];
 /// Flags of every command that starts a cluster.
 #[derive(Default, clap::Args)]
 pub(super) struct BackendFlags {
-    /// What the members are: processes on this machine, or containers [default: local]
+    /// Run the members as processes or containers [default: local]
     #[arg(long, value_parser = PossibleValuesParser::new(STARTED))]
     backend: Option<String>,
-    /// Image that contains etcd, for containers [default: built from --etcd]
+    /// etcd image for containers [default: built from --etcd]
     #[arg(long, value_name = "IMAGE")]
     image: Option<String>,
 }
@@ -53,7 +53,7 @@ impl BackendFlags {
 /// Flags of commands that run a scenario of their own on one cluster.
 #[derive(Default, clap::Args)]
 pub(super) struct ClusterFlags {
-    /// etcd to run: a version or the path of a binary
+    /// etcd version, or the path of an etcd binary
     #[arg(long, value_name = "VERSION|PATH", value_hint = ValueHint::FilePath)]
     etcd: Option<String>,
     #[command(flatten)]
@@ -76,7 +76,7 @@ impl ClusterFlags {
 
 /// The override of `--etcd`.
 pub(super) fn etcd_override(version_or_path: &str) -> Override {
-    Override::new("cluster.etcd", version_or_path)
+    Override::new("cluster.etcd", version_or_path).typed_as(format!("--etcd {version_or_path}"))
 }
 
 /// A path as a scenario stores it: absolute, because a run may be repeated from another directory.
@@ -94,33 +94,33 @@ pub(super) const EXISTING: &str = "existing";
 #[command(next_help_heading = "Existing cluster", mut_arg("server_name", |name| name.requires(EXISTING)))]
 #[command(group = clap::ArgGroup::new(EXISTING).args(["endpoints", "selector"]))]
 pub(super) struct ExternalFlags {
-    /// Run on this cluster instead of starting one: client URLs, separated by commas; one is enough
+    /// Use an existing cluster instead of starting one. Separate its client URLs with commas; one URL is enough to find the other members
     #[arg(long, value_delimiter = ',', value_name = "URL")]
     endpoints: Vec<String>,
-    /// Run on the etcd pods with these labels, such as app=etcd, from inside Kubernetes
+    /// Use the existing etcd pods with these labels, such as app=etcd. The load runs inside Kubernetes
     #[arg(long, value_name = "LABELS")]
     selector: Option<String>,
-    /// Kubernetes Secret with the credentials for etcd: ca.crt, tls.crt, tls.key, password
+    /// Kubernetes Secret that holds the credentials for etcd: ca.crt, tls.crt, tls.key and password
     #[arg(long, value_name = "NAME", requires = EXISTING)]
     secret: Option<String>,
-    /// Prefix of every key of the run; nothing outside it is read or written [default: ticketcd/RUN/]
+    /// Key prefix for the run. Nothing outside it is read or written [default: ticketcd/RUN/]
     #[arg(long, requires = EXISTING)]
     prefix: Option<String>,
     #[command(flatten)]
     tls: TlsFlags,
-    /// etcd user; the password is read from ETCDCTL_PASSWORD or `--password-file`
+    /// etcd user name. The password is read from ETCDCTL_PASSWORD or --password-file
     #[arg(long, id = "run_user", env = variables::USER, hide_env_values = true, value_name = "USER")]
     user: Option<String>,
-    /// File whose first line is the password of the user
+    /// File that contains the user's password on its first line
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, requires = EXISTING)]
     password_file: Option<PathBuf>,
-    /// What the run may do to the whole cluster
+    /// Allow these operations, which affect the whole cluster
     #[arg(long, value_delimiter = ',', value_parser = PossibleValuesParser::new(Maintenance::ALL.map(|(name, _)| name)), requires = EXISTING)]
     allow: Vec<String>,
-    /// Quota of the members' databases, such as 8GiB; the load stops at 90% of it [default: as the members report, or 2GiB]
+    /// The members' database quota, such as 8GiB. The load stops at 90% of it [default: what the members report, or 2GiB]
     #[arg(long, value_name = "SIZE", requires = EXISTING)]
     quota: Option<String>,
-    /// Keep the keys of the run in the cluster
+    /// Leave the run's keys in the cluster afterwards
     #[arg(long, requires = EXISTING)]
     keep_data: bool,
 }
@@ -174,8 +174,8 @@ impl ExternalFlags {
             None => Ok(Some(user)),
             Some((name, _)) if variables::read(variables::USER).is_some_and(|variable| variable == user) => Ok(Some(name)),
             Some(_) => Err(Failure::usage(
-                "a password among the arguments can be read by every user of this machine: pass the user's name alone, and set \
-                 ETCDCTL_PASSWORD or pass --password-file",
+                "a password on the command line can be read by every user of this machine: pass only the user name, and put the password \
+                 in ETCDCTL_PASSWORD or in a file for --password-file",
             )),
         }
     }
@@ -184,21 +184,21 @@ impl ExternalFlags {
 /// Flags of every command that runs a scenario.
 #[derive(Default, clap::Args)]
 pub(super) struct RunFlags {
-    /// Seed of the plan [default: random]
+    /// Seed for the random choices of the run [default: random]
     #[arg(long)]
     pub seed: Option<u64>,
-    /// Run the plan so many times, each time with another seed, and print the median and an interval of each metric
+    /// Repeat the run N times with different seeds. Each metric is then reported as a median with an interval
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub runs: Option<u32>,
-    /// Output directory, must be new or empty [default: reports/NAME-TIME]
+    /// Output directory. It must be new or empty [default: reports/NAME-TIME]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub out: Option<PathBuf>,
-    /// etcd to run: a version or the path of a binary; several values run a matrix
+    /// etcd version, or the path of an etcd binary. With several values, separated by commas, the scenario runs once for each
     #[arg(long, value_name = "VERSION|PATH", value_delimiter = ',', value_hint = ValueHint::FilePath)]
     pub etcd: Vec<String>,
     #[command(flatten)]
     pub backend: BackendFlags,
-    /// Purchase strategy; several values run a matrix
+    /// Purchase strategy. With several values, separated by commas, the scenario runs once for each
     #[arg(long, value_delimiter = ',', value_parser = offered::strategy())]
     pub strategy: Vec<String>,
     #[command(flatten)]
@@ -206,16 +206,17 @@ pub(super) struct RunFlags {
     // What the command itself changes in the scenario. `--set` comes after it.
     #[arg(skip)]
     pub presets: Vec<Override>,
-    /// Time for everything, such as 5m: a load that does not fit is shortened, and faults after its end are skipped
+    /// Time limit for the whole command, such as 5m. If necessary, the load is shortened and the faults after its end are skipped
     #[arg(long, value_name = "TIME")]
     pub budget: Option<Span>,
-    /// Stop the load as soon as a metric exceeds a bound, such as purchase.response.p99>2s or unknown_share>5%; repeatable
+    /// Stop the load as soon as a metric exceeds a bound. Examples are 'purchase.response.p99>2s' and 'unknown_share>5%'. You can repeat
+    /// this flag
     #[arg(long, value_name = "CONDITION")]
     pub abort_if: Vec<String>,
-    /// Skip the faults and the maintenance that the cluster does not allow, instead of rejecting the run
+    /// Skip faults and maintenance that the cluster does not allow. Without this flag, such a run is rejected
     #[arg(long)]
     pub skip_unavailable_faults: bool,
-    /// Stop the load as soon as an online check reports a violation
+    /// Stop the load as soon as a violation is found
     #[arg(long)]
     pub fail_fast: bool,
     #[command(flatten)]
@@ -234,7 +235,7 @@ impl RunFlags {
         let set = self.changes.overrides()?;
         let mut overrides =
             [self.external.overrides()?, self.presets.clone(), set, self.backend.overrides(), self.kubernetes.overrides()].concat();
-        overrides.extend(strategy.map(|strategy| Override::new("load.strategy", strategy)));
+        overrides.extend(strategy.map(|strategy| Override::new("load.strategy", strategy).typed_as(format!("--strategy {strategy}"))));
         overrides.extend(etcd.map(etcd_override));
         let mut left_out = Vec::new();
         let mut scenario = scenario::load_adjusted(name, &overrides, |scenario| {
@@ -281,8 +282,8 @@ const TOKEN_LENGTH_MIN: usize = 8;
 
 #[derive(Clone, Copy, Default, clap::Args)]
 pub(super) struct LiveFlags {
-    /// Show the run in a browser while it happens, with buttons that inject and heal faults. ADDR is PORT, localhost:PORT or IP:PORT
-    /// [default: 8099]. Other machines may look when TICKETCD_LIVE_TOKEN is set
+    /// Watch the run in a browser, and inject faults from there. ADDR is PORT, localhost:PORT or IP:PORT. To let other machines watch, set
+    /// TICKETCD_LIVE_TOKEN [default: 8099]
     #[arg(long, value_name = "ADDR", num_args = 0..=1, require_equals = true, default_missing_value = "8099")]
     #[arg(value_parser = listen_address)]
     pub live: Option<SocketAddr>,
@@ -297,11 +298,11 @@ impl LiveFlags {
         let Some(listen) = self.live else { return Ok(work(None).await?.0) };
         let token = token()?;
         if token.is_none() && !listen.ip().is_loopback() {
-            let message = format!("{listen} is no address of this machine alone: set {TOKEN} to a word that viewers have to know");
+            let message = format!("other machines can reach {listen}, so the page needs a password: set {TOKEN}");
             return Err(Failure::Usage(message));
         }
         let unavailable = |error: std::io::Error| {
-            Failure::NotCarriedOut(format!("cannot listen on {listen}: {}. --live=0 takes a free port", io_reason(&error)))
+            Failure::NotCarriedOut(format!("cannot listen on {listen}: {}. --live=0 picks a free port", io_reason(&error)))
         };
         let (page, server) = open(Address { listen, token }).await.map_err(unavailable)?;
         note(format_args!("live: {}", page.url()));
@@ -324,7 +325,9 @@ fn token() -> Result<Option<String>, Failure> {
     let Some(token) = std::env::var(TOKEN).ok().filter(|token| !token.is_empty()) else { return Ok(None) };
     let is_plain = token.bytes().all(|letter| letter.is_ascii_alphanumeric() || b"-_".contains(&letter));
     if token.len() < TOKEN_LENGTH_MIN || !is_plain {
-        return Err(Failure::Usage(format!("{TOKEN} needs {TOKEN_LENGTH_MIN} letters and digits or more, and nothing else")));
+        return Err(Failure::Usage(format!(
+            "{TOKEN} must be at least {TOKEN_LENGTH_MIN} characters long, and contain only letters, digits, - and _"
+        )));
     }
     Ok(Some(token))
 }

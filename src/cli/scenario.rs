@@ -2,6 +2,7 @@
 
 use clap::{Subcommand, ValueHint};
 
+use super::load_flags::LoadFlags;
 use super::{Exit, Failure, offered, print};
 use crate::scenario::metric::Metric;
 use crate::scenario::{self, Embedded};
@@ -11,17 +12,16 @@ use crate::terminal::{Screen, Table};
 pub(super) enum Command {
     /// List the built-in scenarios
     List,
-    /// List the metrics that SLOs can use
+    /// List the metrics that objectives (SLOs) can use
     Metrics,
-    /// Print a scenario: its file, or with --resolved every key that is in effect
+    /// Validate a scenario and print it
     Show {
-        /// Name of a built-in scenario or path of a scenario file
+        /// Name of a built-in scenario, or path of a scenario file
         #[arg(value_parser = offered::scenario(), hide_possible_values = true, value_hint = ValueHint::FilePath)]
         scenario: String,
-        /// Override a key, such as load.buyers=500; implies --resolved
-        #[arg(long = "set", value_name = "KEY.PATH=VALUE")]
-        overrides: Vec<String>,
-        /// Include defaults and overrides
+        #[command(flatten)]
+        changes: LoadFlags,
+        /// Print every key, including the defaults. Any flag that changes the scenario implies this
         #[arg(long)]
         resolved: bool,
     },
@@ -31,10 +31,11 @@ pub(super) fn execute(command: Command) -> Result<Exit, Failure> {
     match command {
         Command::List => print(&list(scenario::library())?),
         Command::Metrics => print(&metrics()),
-        Command::Show { scenario, overrides, resolved } => {
+        Command::Show { scenario, changes, resolved } => {
             // The file is validated first: errors are reported instead of printing it.
-            let loaded = scenario::load(&scenario, &overrides)?;
-            if resolved || !overrides.is_empty() {
+            let overrides = changes.overrides()?;
+            let loaded = scenario::load_adjusted(&scenario, &overrides, |scenario| changes.adjust(scenario))?;
+            if resolved || changes.no_faults || !overrides.is_empty() {
                 print(&loaded.to_resolved_toml())
             } else {
                 print(&scenario::Source::find(&scenario)?.text)
@@ -53,12 +54,53 @@ pub(super) fn list(scenarios: &[Embedded]) -> Result<String, Failure> {
     Ok(table.render(Screen::of_stdout()))
 }
 
+/// The operations of each workload that have latency metrics.
+const OPERATIONS: [(&str, &str); 6] = [
+    ("shop", "purchase, purchase.sold, search, orders, revenue, cancel, board, range_guard"),
+    ("kv", "put, range, txn"),
+    ("kubernetes", "get, list, watch, create, update, delete, event"),
+    ("api", "put, range, txn, delete, watch, lease, invalid"),
+    ("coordination", "lock, election, lease"),
+    ("auth", "put, range, txn, delete, watch, lease, admin"),
+];
+
+const LATENCY_PARTS: [(&str, &str); 2] = [
+    ("CLOCK", "response (timed from when the operation was due) or service (from when it was sent)"),
+    ("STATISTIC", "p50, p90, p95, p99, p99.9, max or mean"),
+];
+
 fn metrics() -> String {
     let screen = Screen::of_stdout();
-    let described = Metric::descriptions().into_iter().map(|(name, sentence)| format!("{name}\n{}", screen.wrapped("    ", &sentence)));
-    let rule = "An objective is met when its metric is below a time (\"250ms\"), above a number (1000) or below a share (\"5%\"), for \
-                example:";
-    let example = "[[objective]]\nmetric = \"purchase.response.p99\"\n\
-                   phase = \"after fault 1\"   # \"steady\", the whole load, by default\nbelow = \"250ms\"\n";
-    format!("{}\n{}\n{example}", described.collect::<String>(), screen.wrapped("", rule))
+    let rows = |rows: &[(&str, &str)], indent: &str| -> String {
+        let width = rows.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
+        rows.iter().map(|(name, text)| screen.wrapped(&format!("{indent}{name:<width$}  "), text)).collect()
+    };
+    let described: Vec<_> = Metric::descriptions().into_iter().filter(|(name, _)| name.parse::<Metric>().is_ok()).collect();
+    let others: Vec<(&str, &str)> = described.iter().map(|(name, text)| (name.as_str(), text.as_str())).collect();
+    [
+        screen.wrapped("", "Latency: OPERATION.CLOCK.STATISTIC, such as purchase.response.p99"),
+        rows(&[("OPERATION", "depends on the workload:")], "  "),
+        rows(&OPERATIONS, "               "),
+        rows(&LATENCY_PARTS, "  "),
+        "\nWatch latency, from sending a write until a watch receives it:\n".to_owned(),
+        rows(&[("delivery.service.STATISTIC", "on all members"), ("delivery.m1.service.STATISTIC", "on one member: m1, m2, …")], "  "),
+        "\nOther metrics:\n".to_owned(),
+        rows(&others, "  "),
+        "\nUse a metric in an [[objective]] table, or on the command line:\n".to_owned(),
+        "  --objective 'purchase.response.p99 below 250ms'\n  --objective 'outage.write.max during fault 1 below 3s'\n".to_owned(),
+    ]
+    .concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn the_list_of_metrics_has_exactly_the_operations_that_are_timed() {
+        let listed: BTreeSet<String> = OPERATIONS.iter().flat_map(|(_, names)| names.split(", ")).map(str::to_owned).collect();
+        assert_eq!(listed, Metric::OPERATIONS.map(|operation| operation.name()).into());
+    }
 }

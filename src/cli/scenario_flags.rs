@@ -4,22 +4,22 @@ use ticketcd_judge::known_defects::KnownDefect;
 use toml::{Table, Value};
 
 use super::hunt::known_defect;
+use super::load_flags::LoadFlags;
 use super::{Failure, offered};
 use crate::scenario::{Override, Scenario, waivers};
 
 #[derive(Default, clap::Args)]
 pub(super) struct ScenarioFlags {
-    /// Override a key of the scenario, such as load.buyers=500
-    #[arg(long, value_name = "KEY.PATH=VALUE")]
-    pub set: Vec<String>,
-    /// An SLO, in place of those of the scenario: 'purchase.response.p99 below 50ms', or 'failed_requests during fault 2 below 10';
-    /// repeatable
-    #[arg(long, value_name = "METRIC below BOUND")]
+    #[command(flatten)]
+    pub load: LoadFlags,
+    /// An SLO to meet, such as 'put.response.p99 below 50ms'. You can limit it to a phase, as in 'failed_requests during fault 2 below 10',
+    /// and you can repeat this flag. It replaces the scenario's own objectives. `ticketcd scenario metrics` lists the metrics
+    #[arg(long, value_name = "SLO")]
     pub objective: Vec<String>,
-    /// Further flag for every member, such as --etcd-flag=--snapshot-count=1000; repeatable
+    /// Pass an extra flag to every etcd member. For example, --etcd-flag=--snapshot-count=1000. You can repeat this flag
     #[arg(long, value_name = "FLAG", allow_hyphen_values = true)]
     pub etcd_flag: Vec<String>,
-    /// Do not fail on this known etcd bug, such as etcd#22294; repeatable
+    /// Do not fail on a known etcd bug, such as etcd#22294. You can repeat this flag
     #[arg(long, value_name = "ISSUE", value_delimiter = ',', value_parser = offered::known_issue(known_defect), hide_possible_values = true)]
     pub waive: Vec<KnownDefect>,
 }
@@ -27,13 +27,20 @@ pub(super) struct ScenarioFlags {
 impl ScenarioFlags {
     /// The keys that these flags set.
     pub(super) fn overrides(&self) -> Result<Vec<Override>, Failure> {
-        let objectives = self.objective.iter().map(|text| objective(text)).collect::<Result<Vec<_>, _>>()?;
-        let objectives = (!objectives.is_empty()).then(|| Override::new("objective", objectives));
-        Ok(objectives.into_iter().chain(Override::parse_all(&self.set)?).collect())
+        let tables = self.objective.iter().map(|text| objective(text)).collect::<Result<Vec<_>, _>>()?;
+        let typed = |index: usize| format!("--objective '{}'", self.objective[index]);
+        let mut overrides = Vec::from_iter((!tables.is_empty()).then(|| Override::new("objective", tables.clone()).typed_as(typed(0))));
+        // Each is set once more by itself, so that an error quotes the objective that is wrong.
+        overrides.extend(
+            tables.into_iter().enumerate().map(|(index, table)| Override::new(format!("objective.{index}"), table).typed_as(typed(index))),
+        );
+        overrides.extend(self.load.overrides()?);
+        Ok(overrides)
     }
 
-    /// Adds to the lists of a scenario: the flags of its members, and its waivers.
+    /// Makes the changes that are not plain overrides: it adds etcd flags and waivers, and adjusts the load.
     pub(super) fn extend(&self, scenario: &mut Scenario) {
+        self.load.adjust(scenario);
         scenario.cluster.flags.extend_from_slice(&self.etcd_flag);
         scenario.known.extend(self.waive.iter().flat_map(waivers::of_checks));
     }
@@ -45,7 +52,7 @@ fn objective(text: &str) -> Result<Table, Failure> {
     let words: Vec<&str> = spelled_out.split_whitespace().collect();
     let [metric, phase @ .., side @ ("below" | "above"), bound] = words.as_slice() else {
         return Err(Failure::Usage(format!(
-            "{text:?} is no objective: write METRIC below BOUND, such as 'purchase.response.p99 below 50ms'"
+            "{text:?} is not a valid objective: write METRIC below BOUND or METRIC above BOUND, such as 'purchase.response.p99 below 50ms'"
         )));
     };
     let mut table = Table::from_iter([("metric".to_owned(), Value::from(*metric)), ((*side).to_owned(), Value::from(*bound))]);
@@ -77,12 +84,12 @@ mod tests {
 
     #[test]
     fn flags_and_waivers_are_added_to_those_of_the_scenario() {
-        let flags = ScenarioFlags {
-            set: vec![r#"cluster.flags=["--max-txn-ops=256"]"#.to_owned()],
+        let mut flags = ScenarioFlags {
             etcd_flag: vec!["--snapshot-count=1000".to_owned()],
             waive: vec![known_defect("etcd#22294").unwrap()],
             ..ScenarioFlags::default()
         };
+        flags.load.set = vec![r#"cluster.flags=["--max-txn-ops=256"]"#.to_owned()];
         let scenario = load("quickstart", &flags);
         assert_eq!(scenario.cluster.flags, ["--max-txn-ops=256", "--snapshot-count=1000"]);
         assert_eq!(scenario.known, [Known::forever("etcd#22294", "watch")]);

@@ -20,10 +20,10 @@ use super::{Exit, Failure, cannot};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// Directory of run directories
+    /// Directory that contains the runs
     #[arg(default_value = "reports", value_name = "DIR", value_hint = ValueHint::DirPath)]
     directory: PathBuf,
-    /// PORT, localhost:PORT or a loopback IP:PORT; port 0 lets the system choose
+    /// PORT, localhost:PORT or a loopback IP:PORT. Port 0 picks a free port
     #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:8098", value_parser = listen_address)]
     listen: SocketAddr,
 }

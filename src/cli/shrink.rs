@@ -24,20 +24,18 @@ use super::{Exit, Failure, cannot_write, interruptible, print};
 /// The default total time.
 pub(super) const FOR_DEFAULT: Span = Span::seconds(10 * 60);
 
-/// Repeats a run to learn how often it shows its violation, then removes whatever the violation does not need: faults, time, members,
-/// buyers, settings. The shortest scenario is written to RUN_DIR/shrunk-KIND.toml.
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// Run directory with a violation
+    /// Directory of a run that found a violation
     #[arg(value_hint = ValueHint::DirPath)]
     run_dir: PathBuf,
-    /// Kind of anomaly that the scenario is to show, such as stale_read [default: the most frequent]
+    /// The anomaly to preserve, such as stale_read [default: the most frequent one]
     #[arg(long, value_name = "KIND")]
     anomaly: Option<String>,
-    /// Try nothing further after this total time
+    /// Stop trying smaller scenarios after this time
     #[arg(long = "budget", visible_alias = "for", value_name = "TIME", default_value_t = FOR_DEFAULT)]
     time: Span,
-    /// Number of runs at the same time; as many as in the hunt work best [default: one per CPU core, at most 4]
+    /// Number of parallel runs. The number that the hunt used works best [default: one per CPU core, at most 4]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=JOBS_MAX))]
     jobs: Option<u8>,
 }

@@ -5,18 +5,9 @@
 use tokio_util::sync::CancellationToken;
 
 use super::setup::blocking;
-use super::{Preflight, Recorded, RunError, RunOptions, kubernetes, preflight, prepare, record};
+use super::{Recorded, RunError, RunOptions, kubernetes, prepare, record};
 use crate::scenario::Scenario;
 use crate::testbed::{CoordinatorSite, Prepared};
-
-/// What a run would do.
-#[derive(Clone, Debug)]
-pub enum DryRun {
-    /// What it finds on an existing cluster, and writes there.
-    Preflight(Preflight),
-    /// The objects that it creates on Kubernetes, as one list.
-    Manifests(serde_json::Value),
-}
 
 /// Starts the coordinator of a run, and leaves the record in a directory of this machine.
 #[derive(Clone, Copy)]
@@ -51,15 +42,6 @@ impl Launcher {
                 Ok(blocking(move || Prepared::new(&cluster)).await??)
             }
             CoordinatorSite::Pod => kubernetes::describe(scenario).await,
-        }
-    }
-
-    /// `None` for members that the run starts on this machine.
-    pub(super) async fn dry_run(self, options: RunOptions) -> Result<Option<DryRun>, RunError> {
-        match self.0 {
-            CoordinatorSite::ThisMachine if options.scenario.cluster.exists() => Ok(preflight(options).await?.map(DryRun::Preflight)),
-            CoordinatorSite::ThisMachine => Ok(None),
-            CoordinatorSite::Pod => Ok(Some(DryRun::Manifests(kubernetes::manifests(options)?))),
         }
     }
 }

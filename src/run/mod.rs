@@ -10,6 +10,7 @@ mod context;
 mod control_plane;
 pub mod directory;
 mod drain_and_audit;
+mod dry_run;
 mod exec;
 mod host;
 pub mod interrupt;
@@ -44,8 +45,8 @@ use crate::terminal::{Screen, note};
 use crate::testbed::kubernetes::RunPods;
 use crate::testbed::{Backend, Capabilities, Prepared, Provided};
 
+pub use dry_run::{DryRun, DryRunDetails, dry_run};
 use kubernetes::InPod;
-pub use launcher::DryRun;
 use launcher::Launcher;
 pub use preflight::Preflight;
 pub use setup::RunError;
@@ -127,8 +128,13 @@ async fn run_until(options: RunOptions, stopped: CancellationToken) -> Result<Fi
 pub async fn preflight(mut options: RunOptions) -> Result<Option<Preflight>, RunError> {
     let prepared = prepare(&mut options.scenario, options.seed, None).await?;
     options.leave_out(&prepared.capabilities());
+    inspect(&options, &prepared).await
+}
+
+/// Checks that a prepared cluster allows the run, and looks at it if it already exists.
+async fn inspect(options: &RunOptions, prepared: &Prepared) -> Result<Option<Preflight>, RunError> {
     check_capabilities(&options.scenario, options.seed, &prepared.capabilities())?;
-    Preflight::of(&options.scenario, options.seed, &prepared, &Keyspace::new(prepared.prefix(&new_run_tag()))).await
+    Preflight::of(&options.scenario, options.seed, prepared, &Keyspace::new(prepared.prefix(&new_run_tag()))).await
 }
 
 /// Finds out which etcd the cluster of a scenario has, and what may be done to it. On Kubernetes that takes a start of its pods.
@@ -137,14 +143,6 @@ pub async fn preflight(mut options: RunOptions) -> Result<Option<Preflight>, Run
 /// What a run on it would be refused for.
 pub async fn describe(scenario: &Scenario) -> Result<Prepared, RunError> {
     Launcher::of(scenario).describe(scenario).await
-}
-
-/// What a run would do; `None` for members that it starts on this machine. Nothing is changed.
-///
-/// # Errors
-/// What the run would be refused for.
-pub async fn dry_run(options: RunOptions) -> Result<Option<DryRun>, RunError> {
-    Launcher::of(&options.scenario).dry_run(options).await
 }
 
 /// Names the faults that were left out.
@@ -201,15 +199,20 @@ struct Recorded {
     conducted: Result<(), RunError>,
 }
 
-async fn run_in(options: RunOptions, interrupted: Option<CancellationToken>) -> Result<Finished, RunError> {
-    let launcher = Launcher::of(&options.scenario);
-    if options.program.is_some() && (!launcher.is_local() || options.scenario.load.drivers.is_some()) {
+/// Checks that a user's program can run where the scenario says, and that the faults which target a program have one.
+fn check_program_settings(options: &RunOptions) -> Result<(), RunError> {
+    if options.program.is_some() && (!Launcher::of(&options.scenario).is_local() || options.scenario.load.drivers.is_some()) {
         return Err(RunError::Refused(
             "exec runs one program on this machine; remove load.drivers and the backend \"kubernetes\"".to_owned(),
         ));
     }
     let instances = options.program.as_ref().map(|_| options.scenario.program.instances.unwrap_or(1));
-    exec::check_targets(&options.scenario.fault_plan(options.seed), instances)?;
+    exec::check_targets(&options.scenario.fault_plan(options.seed), instances)
+}
+
+async fn run_in(options: RunOptions, interrupted: Option<CancellationToken>) -> Result<Finished, RunError> {
+    let launcher = Launcher::of(&options.scenario);
+    check_program_settings(&options)?;
     let page = options.page.clone();
     let recorded = launcher.launch(options, interrupted).await?;
     judge(recorded, page).await

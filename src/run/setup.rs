@@ -15,8 +15,8 @@ use super::{RunOptions, host};
 use crate::fault::{Plan, UnavailableFault};
 use crate::platform;
 use crate::record::clock::wall_time;
-use crate::scenario::fingerprint;
 use crate::scenario::types::{Housekeeping, Scenario};
+use crate::scenario::{describe_problem, fingerprint};
 use crate::testbed::{Capabilities, Capability, MissingCapability, Prepared, TestbedError};
 
 /// A run that could not be made.
@@ -140,7 +140,7 @@ impl Setup {
 /// Whether a testbed can carry out the faults and the maintenance of a scenario.
 pub(super) fn check_capabilities(scenario: &Scenario, seed: u64, capabilities: &Capabilities) -> Result<(), RunError> {
     scenario.fault_plan(seed).check(capabilities)?;
-    scenario.check_faults().map_err(|problem| RunError::Refused(problem.sentence()))?;
+    scenario.check_faults().map_err(|problem| RunError::Refused(describe_problem(&problem)))?;
     let Housekeeping { compact_every, defragment_every, .. } = scenario.load.housekeeping;
     let maintenance = [(compact_every, Capability::Compact), (defragment_every, Capability::Defragment)];
     let needed: Vec<Capability> = maintenance.into_iter().filter(|(every, _)| !every.0.is_zero()).map(|(_, needed)| needed).collect();

@@ -10,7 +10,7 @@ use crate::settings::problem::Problem;
 /// A condition of `--abort-if` that cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum ConditionError {
-    #[error("{0:?} is no condition: write METRIC>BOUND, such as \"purchase.response.p99>2s\" or \"unknown_share>5%\"")]
+    #[error("{0:?} is not a valid condition: write METRIC>BOUND, such as \"purchase.response.p99>2s\" or \"unknown_share>5%\"")]
     Malformed(String),
     #[error("--abort-if {condition:?}: {}", [&problem.message].into_iter().chain(&problem.help).join("; "))]
     Invalid { condition: String, problem: Problem },
@@ -44,7 +44,7 @@ mod tests {
         let texts: Vec<_> = scenario.objectives.iter().map(|objective| objective.below.unwrap().to_string()).collect();
         assert!(scenario.objectives.iter().all(|objective| objective.abort) && texts == ["2s", "5%"], "{texts:?}");
         for condition in ["p99", "purchase.response.p99>soon"] {
-            assert!(scenario.clone().abort_if(condition).unwrap_err().to_string().contains("is no condition"), "{condition}");
+            assert!(scenario.clone().abort_if(condition).unwrap_err().to_string().contains("is not a valid condition"), "{condition}");
         }
         for condition in ["purchases_per_second>5", "purchase.response.p99>5%", "nothing>1s"] {
             assert!(scenario.clone().abort_if(condition).unwrap_err().to_string().starts_with("--abort-if"), "{condition}");

@@ -10,27 +10,43 @@ impl Scenario {
         let load = &self.load;
         if load.timeout < self.cluster.election_timeout {
             advice.push(format!(
-                "Buyers give up after {}, before a lost leader is even noticed ({}); set load.timeout to more than cluster.election_timeout.",
+                "Requests time out after {}, before the cluster can notice that it has lost its leader ({}). Set load.timeout higher than cluster.election_timeout.",
                 load.timeout, self.cluster.election_timeout
             ));
         }
+        if let Some(too_short) = self.too_short() {
+            advice.push(format!(
+                "The load ends after {}, but {}. Set load.duration to {} or longer.",
+                load.duration, too_short.reason, too_short.enough
+            ));
+        }
         if load.workload != Workload::Shop {
+            if let Some(objective) = self.objectives.iter().find(|objective| objective.metric.starts_with("purchase")) {
+                advice.push(format!(
+                    "The {} workload makes no purchases, so {} cannot be measured. Use a metric such as {}.response.p99.",
+                    load.subject(),
+                    objective.metric,
+                    load.workload.main_operation()
+                ));
+            }
             return advice;
         }
         if load.strategy.retry() == Retry::Blind {
             advice.push(
-                "strategy.optimistic.retry = \"blind\" sells an order twice when its response is lost, although optimistic is safe otherwise; \
-                 set it to \"same-guard\" to retry safely."
+                "strategy.optimistic.retry = \"blind\" sells an order twice if the response is lost. \
+                 Set it to \"same-guard\" to retry safely."
                     .to_owned(),
             );
         }
         if load.mix.purchase == 0 {
-            advice.push("The mix has no purchases, so the checks of the shop lack evidence; set load.mix.purchase.".to_owned());
+            advice.push(
+                "The mix contains no purchases, so the shop's checks have nothing to check. Set load.mix.purchase above 0.".to_owned(),
+            );
         }
         let users = self.dataset.users;
         if load.buyers > users {
             advice.push(format!(
-                "{} buyers share {users} users, and two buyers of one user conflict; set dataset.users to at least {}.",
+                "{} buyers share {users} users, so buyers with the same user will conflict. To avoid that, set dataset.users to at least {}.",
                 load.buyers, load.buyers
             ));
         }
@@ -46,6 +62,10 @@ mod tests {
 
     fn optimistic(retry: Retry) -> Strategy {
         Strategy::Optimistic(OptimisticSettings { retry, ..OptimisticSettings::default() })
+    }
+
+    fn loaded(name: &str, set: &str) -> Scenario {
+        super::super::load(name, &[set.to_owned()]).unwrap()
     }
 
     fn advice(change: impl FnOnce(&mut Scenario)) -> Vec<String> {
@@ -71,6 +91,8 @@ mod tests {
             (advice(|scenario| scenario.cluster.members = 4), "4 members", "cluster.members"),
             (advice(|scenario| scenario.dataset.users = 99), "100 buyers share 99 users", "dataset.users"),
             (advice(|scenario| scenario.load.timeout = Span::milliseconds(900)), "900ms", "load.timeout"),
+            (loaded("demo-faults", "load.duration=7s").advice(), "fault 2 (partition) starts at 8s", "load.duration"),
+            (loaded("kv", "objective=[{ metric = 'purchases_per_second', above = 1 }]").advice(), "no purchases", "put.response.p99"),
         ];
         for (advice, what, instead) in given {
             let [sentence] = advice.as_slice() else { panic!("{what}: {advice:?}") };

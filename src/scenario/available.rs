@@ -48,10 +48,17 @@ impl Scenario {
         for (name, every, needed) in maintenance {
             if !every.0.is_zero() && !testbed.has(needed) {
                 *every = Span::default();
-                left_out.push((name, "--allow does not name it".to_owned()));
+                left_out.push((name, "--allow does not include it".to_owned()));
             }
         }
         left_out
+    }
+
+    /// Removes all faults, and the objectives about them. Returns how many objectives were removed.
+    pub fn remove_faults(&mut self) -> usize {
+        let objectives = self.objectives.len();
+        self.leave_out(Scope::All, |_, _| Err(Unavailable::new()));
+        objectives - self.objectives.len()
     }
 
     fn leave_out(

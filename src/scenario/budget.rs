@@ -28,14 +28,17 @@ const END: Duration = Duration::from_secs(22);
 const LOAD_MIN: Duration = Duration::from_secs(5);
 
 /// What a fault needs after it is healed for its recovery to show.
-const RECOVERY: Duration = Duration::from_secs(2);
+pub(super) const RECOVERY: Duration = Duration::from_secs(2);
 
 /// Why a scenario does not fit a budget.
 #[derive(Debug, thiserror::Error)]
 pub enum BudgetError {
     #[error("a budget of {budget} is too short: the run takes at least {needed}")]
     TooShort { budget: Span, needed: Span },
-    #[error("the load would have to be shortened to {load} to fit a budget of {budget}, and then {}", problem.sentence())]
+    #[error(
+        "the load would have to be shortened to {load} to fit a budget of {budget}, which makes the scenario invalid: {}",
+        super::describe_problem(problem)
+    )]
     Invalid { budget: Span, load: Span, problem: Problem },
 }
 

@@ -109,12 +109,12 @@ impl<'de> Deserializer<'de> for Node<'_> {
     }
 
     /// A choice is a table with one key, or a name: then its settings have their defaults.
-    fn deserialize_enum<V: Visitor<'de>>(self, _: &'static str, _: &'static [&'static str], visitor: V) -> Result<V::Value, Mistake> {
+    fn deserialize_enum<V: Visitor<'de>>(self, _: &'static str, names: &'static [&'static str], visitor: V) -> Result<V::Value, Mistake> {
         let choice = match self.0 {
             Some(DeValue::String(name)) => Entries::new(once((name.to_string(), None))),
             Some(DeValue::Table(table)) if table.len() == 1 => Entries::of_table(table),
-            Some(DeValue::Table(_)) => return Err(Mistake::custom("exactly one choice is expected here")),
-            _ => return Err(Mistake::expected(&"one of the choices")),
+            Some(DeValue::Table(_)) => return Err(Mistake::custom(format!("set exactly one of {}", names.join(", ")))),
+            _ => return Err(Mistake::expected(&format!("one of {}", names.join(", ")).as_str())),
         };
         visitor.visit_enum(MapAccessDeserializer::new(choice))
     }

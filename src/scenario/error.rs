@@ -5,6 +5,7 @@ use std::ops::Range;
 use annotate_snippets::{AnnotationKind, Group, Level, Origin, Renderer, Snippet};
 
 use crate::printable;
+use crate::settings::problem::Problem;
 
 /// A longer line is not shown: its place is named.
 const SHOWN_LINE_BYTES_MAX: usize = 400;
@@ -73,6 +74,22 @@ impl ScenarioError {
         }
         let help = self.help.iter().map(|help| Level::HELP.message(help));
         renderer.render(&[group.elements(help)]).trim_end().to_owned()
+    }
+}
+
+/// A problem as a sentence that begins with its key.
+pub fn describe_problem(problem: &Problem) -> String {
+    format!("{}: {}", describe_key(&problem.path), problem.message)
+}
+
+/// The key at a dotted path, for people. Paths count list entries from 0, but summaries count faults from 1, and so does this.
+pub(super) fn describe_key(path: &str) -> String {
+    let mut steps = path.splitn(3, '.');
+    match (steps.next(), steps.next().and_then(|index| index.parse::<u32>().ok()), steps.next()) {
+        (Some(list @ ("fault" | "objective")), Some(index), key) => {
+            format!("{}{list} {}", key.map(|key| format!("`{key}` of ")).unwrap_or_default(), u64::from(index) + 1)
+        }
+        _ => format!("`{path}`"),
     }
 }
 

@@ -7,12 +7,9 @@ use itertools::Itertools;
 use serde::de::{Error, Expected, Unexpected};
 use toml::de::DeValue;
 
-use super::keys::paths;
-use super::nearest;
+use super::error::describe_key;
 use super::read::span_of;
-
-/// Places that are named, at most: a key such as `for` is in too many to be of help.
-const NAMED_MAX: usize = 4;
+use super::suggestions;
 
 /// A document that does not fit the types.
 #[derive(Debug, thiserror::Error)]
@@ -58,7 +55,7 @@ impl Mistake {
     pub(super) fn below(mut self, step: String, value: Option<&DeValue<'_>>) -> Self {
         if let MistakeKind::Unexpected(expected) = &self.kind {
             self.kind = MistakeKind::Refused(match value {
-                Some(value) => format!("{} is not {expected}", in_words(value)),
+                Some(value) => format!("expected {expected}, but found {}", in_words(value)),
                 None => format!("{expected} is missing"),
             });
         }
@@ -83,10 +80,11 @@ impl Mistake {
 
     /// What is wrong, as a sentence.
     pub(super) fn message(&self) -> String {
-        let place = if self.steps.is_empty() { "a scenario".to_owned() } else { format!("`{}`", self.steps.join(".")) };
+        let place = if self.steps.is_empty() { "the scenario".to_owned() } else { describe_key(&self.steps.join(".")) };
         match &self.kind {
+            MistakeKind::Unknown { what, name, .. } if self.steps.is_empty() => format!("unknown {what} `{name}` at the top level"),
             MistakeKind::Unknown { what, name, .. } => format!("unknown {what} `{name}` in {place}"),
-            MistakeKind::MissingKey(key) => format!("the key `{key}` is missing in {place}"),
+            MistakeKind::MissingKey(key) => format!("{place} is missing the key `{key}`"),
             MistakeKind::Unexpected(message) | MistakeKind::Refused(message) => format!("{place}: {message}"),
         }
     }
@@ -95,10 +93,15 @@ impl Mistake {
     pub(super) fn help(&self) -> Option<String> {
         let path = self.steps.join(".");
         match &self.kind {
-            MistakeKind::Unknown { what, name, names } => belongs_to(&path, name).or_else(|| match nearest(name, names.iter().copied()) {
-                Some(near) => Some(format!("did you mean `{near}`?")),
-                None => Some(format!("the {what}s here are {}", names.join(", "))),
-            }),
+            MistakeKind::Unknown { what: "key", name, names } => Some(suggestions::for_key(&path, name, names)),
+            MistakeKind::Unknown { name, names, .. } => Some(suggestions::for_choice(&path, name, names)),
+            MistakeKind::MissingKey("name") if path.is_empty() => Some("add a line such as `name = \"mine\"` at the top".to_owned()),
+            _ if path == "load.members" => Some(
+                "`load.members` chooses how clients pick a member; to change the size of the cluster, set `cluster.members`".to_owned(),
+            ),
+            _ if ["fault", "objective", "known"].contains(&path.as_str()) => {
+                Some(format!("begin each entry with `[[{path}]]`, in double brackets"))
+            }
             _ if path == "load.strategy.command" => Some(
                 "give it a command: `strategy.command = { run = [\"python3\", \"buy.py\"] }` in [load], or on the command line \
                  --set 'load.strategy.command.run=[\"python3\", \"buy.py\"]'; see docs/reference/strategies.md"
@@ -107,20 +110,6 @@ impl Mistake {
             _ => None,
         }
     }
-}
-
-/// Where the unknown key `key` of the table `table` belongs, as a sentence; none when nothing in the same part of a scenario has a key of
-/// that name. Settings of a strategy belong under that strategy.
-fn belongs_to(table: &str, key: &str) -> Option<String> {
-    let part = table.split('.').next().filter(|part| !part.is_empty())?;
-    let is_it = |path: &String| path.starts_with(part) && path.ends_with(&format!(".{key}")) && !path.starts_with("load.alternatives");
-    let (mut places, others): (Vec<_>, Vec<_>) = paths().into_iter().filter(is_it).partition(|path| path.starts_with("load.strategy."));
-    if others.len() <= NAMED_MAX {
-        places.extend(others);
-    }
-    let (last, leading) = places.split_last()?;
-    let leading = leading.iter().map(|path| format!("`{path}`")).join(", ");
-    Some(if leading.is_empty() { format!("it belongs to `{last}`") } else { format!("it belongs to {leading} or `{last}`") })
 }
 
 fn in_words(value: &DeValue<'_>) -> String {
@@ -157,29 +146,11 @@ impl Error for Mistake {
         Self::new(MistakeKind::Unknown { what: "choice", name: name.to_owned(), names })
     }
 
+    fn duplicate_field(key: &'static str) -> Self {
+        Self::custom(format!("`{key}` is set twice, once under its alias; remove one of the two"))
+    }
+
     fn missing_field(key: &'static str) -> Self {
         Self::new(MistakeKind::MissingKey(key))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::belongs_to;
-
-    #[test]
-    fn a_setting_in_the_wrong_place_names_the_right_one() {
-        let place = |table, key| belongs_to(table, key).unwrap_or_default();
-        assert_eq!(place("load", "shards"), "it belongs to `load.strategy.sharded.shards`");
-        assert_eq!(place("load", "hold"), "it belongs to `load.strategy.hold`");
-        assert_eq!(place("load", "lock"), "it belongs to `load.strategy.lock` or `load.workload.coordination.lock`");
-        assert_eq!(
-            place("load.strategy.naive", "ttl"),
-            "it belongs to `load.strategy.fenced-lock.ttl`, `load.strategy.hold.ttl` or `load.strategy.lock.ttl`"
-        );
-        let attempts = place("load", "attempts");
-        assert!(attempts.contains("`load.strategy.sharded.attempts`") && attempts.ends_with(" or `load.cancellations.attempts`"));
-        assert!(place("load", "read").contains("`load.queries.read`"));
-        assert_eq!(belongs_to("load", "zebra"), None);
-        assert_eq!(belongs_to("", "buyers"), None);
     }
 }

@@ -1,8 +1,8 @@
 //! The scenario file: its types, reading it, checking it, describing it. Plain data; nothing here runs anything.
 //!
-//! A scenario goes through three gates, and each names the place in the file: it is TOML (`read`), it fits the
-//! types (`read`), and its values make sense together (`validate`). Overrides of the command line go through the
-//! same gates and are named as such.
+//! A scenario is checked in three steps, and each reports the position of a mistake in the file: it must be TOML (`read`), it must fit
+//! the types (`read`), and its values must make sense together (`validate`). Overrides from the command line go through the same steps,
+//! and their errors quote the flag.
 
 pub mod keys;
 pub mod library;
@@ -18,11 +18,14 @@ mod error;
 mod mistake;
 mod needs;
 mod overrides;
+mod plan;
 mod read;
 mod reference;
 mod resolved;
 mod source;
+mod suggestions;
 pub mod suite;
+mod too_short;
 mod validate;
 pub mod waivers;
 
@@ -36,11 +39,13 @@ use crate::report::terms::{ProgramTerms, Terms};
 pub use abort_if::ConditionError;
 pub use available::Unavailable;
 pub use budget::BudgetError;
-pub use error::ScenarioError;
+pub use error::{ScenarioError, describe_problem};
 pub use library::{CANARIES, Embedded, LESSON_PREFIX, LESSONS, LOCAL_SUITE, RUSH_SUITE, STORE_SUITE, SUITE, library};
 pub use overrides::Override;
+pub use plan::LoadSource;
 pub use reference::reference;
-pub use source::Source;
+pub use source::{Source, lesson_names, similar_file};
+pub use suggestions::key_called;
 pub use types::Scenario;
 
 pub use crate::report::expectation::Expectation;
@@ -89,7 +94,11 @@ pub fn canaries() -> &'static [Scenario] {
 pub fn schema() -> serde_json::Value {
     let mut schema = schemars::schema_for!(Scenario);
     schema.insert("title".to_owned(), "A scenario of ticketcd".into());
-    schema.to_value()
+    let mut schema = schema.to_value();
+    // schemars leaves out serde's aliases, and editors would then reject the key.
+    let description = "An alias of `buyers`. Set only one of the two.";
+    schema["$defs"]["Load"]["properties"]["clients"] = serde_json::json!({ "description": description, "type": "integer", "minimum": 0 });
+    schema
 }
 
 /// SHA-256 of a scenario's text, in hexadecimal: what a record names its scenario by.

@@ -9,7 +9,8 @@ use toml::{Table, Value};
 
 use super::deserializer::deserialize;
 use super::validate::validate;
-use super::{Scenario, ScenarioError, Source};
+use super::{Scenario, ScenarioError, Source, describe_problem};
+use crate::settings::problem::Problem;
 
 /// Keys whose value is one choice of several: setting another choice replaces the one that is there.
 const CHOICES: [&str; 5] = ["arrivals", "strategy", "popularity", "inject", "on"];
@@ -19,7 +20,7 @@ const CHOICES: [&str; 5] = ["arrivals", "strategy", "popularity", "inject", "on"
 pub struct Override {
     path: String,
     value: Value,
-    /// The argument of `--set`, if it came from one. Errors quote it as it was typed.
+    /// The flag and its value as the user typed them, for errors to quote.
     typed: Option<String>,
 }
 
@@ -27,7 +28,7 @@ pub struct Override {
 impl fmt::Display for Override {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.typed {
-            Some(text) => write!(formatter, "--set {text}"),
+            Some(text) => formatter.write_str(text),
             None => write!(formatter, "--set {}={}", self.path, self.value),
         }
     }
@@ -37,6 +38,17 @@ impl Override {
     /// Sets the key at a dotted `path`. A string stays that string, whatever it contains.
     pub fn new(path: impl Into<String>, value: impl Into<Value>) -> Self {
         Self { path: path.into(), value: value.into(), typed: None }
+    }
+
+    /// Sets a key for a flag that is a shorthand for it. The text is read as `--set` would read it.
+    pub fn from_flag(flag: &str, path: &str, text: &str) -> Self {
+        Self::new(path, value_of(text.trim())).typed_as(format!("{flag} {text}"))
+    }
+
+    /// Makes errors quote this flag instead of the equivalent `--set`.
+    #[must_use]
+    pub fn typed_as(self, flag: String) -> Self {
+        Self { typed: Some(flag), ..self }
     }
 
     /// Parses the arguments of `--set`.
@@ -50,12 +62,13 @@ impl Override {
     fn parse(text: &str) -> Result<Self, ScenarioError> {
         let help = "write --set key.path=value, such as --set load.buyers=500";
         let wrong = |reason: &str| ScenarioError::new(format!("--set {text}: {reason}")).help(Some(help.to_owned()));
-        let (path, value) = text.split_once('=').ok_or_else(|| wrong("there is no `=`"))?;
+        let (path, value) = text.split_once('=').ok_or_else(|| wrong("the `=` is missing"))?;
         let path = path.trim();
         if path.split('.').any(|step| step.is_empty() || step.contains(char::is_whitespace)) {
-            return Err(wrong("what is before the `=` is not a key path"));
+            return Err(wrong("the text before the `=` is not a key"));
         }
-        Ok(Self { path: path.to_owned(), value: value_of(value.trim()), typed: Some(text.to_owned()) })
+        let path = if path == "load.clients" { "load.buyers" } else { path };
+        Ok(Self::new(path, value_of(value.trim())).typed_as(format!("--set {text}")))
     }
 
     /// Sets the value in a document. Tables that are not there yet are added.
@@ -75,13 +88,15 @@ impl Override {
             here = match here {
                 Value::Table(table) => table.entry(*step).or_insert_with(empty),
                 Value::Array(list) => {
-                    let length = list.len();
-                    let position: usize =
-                        step.parse().map_err(|_| unplaced(format!("`{path}` is in a list, whose entries are numbered from 0")))?;
-                    list.get_mut(position)
-                        .ok_or_else(|| unplaced(format!("there is no `{path}`: the list has {length} entries, numbered from 0")))?
+                    let entries = match list.len() {
+                        0 => "it is empty".to_owned(),
+                        1 => format!("its only entry is `{above}.0`"),
+                        length => format!("its entries are `{above}.0` to `{above}.{}`", length - 1),
+                    };
+                    let entry = step.parse::<usize>().ok().and_then(|position| list.get_mut(position));
+                    entry.ok_or_else(|| unplaced(format!("there is no `{path}`: `{above}` is a list, and {entries}")))?
                 }
-                _ => return Err(unplaced(format!("`{above}` is a value and has no keys"))),
+                _ => return Err(unplaced(format!("`{above}` is a single value, not a table"))),
             };
             let is_replaced = |next: &&str| match &*here {
                 Value::Table(table) => !table.contains_key(*next),
@@ -133,24 +148,47 @@ pub(super) fn load(source: &Source, overrides: &[Override], adjust: impl FnOnce(
     let original = source.scenario()?;
     let mut scenario = if overrides.is_empty() { original } else { overridden(source, overrides)? };
     adjust(&mut scenario);
-    let Err(problem) = validate(&scenario) else { return Ok(scenario) };
-    Err(match cause(overrides, &problem.path) {
-        Some(flag) => ScenarioError::new(format!("{flag}: {}", problem.sentence())).help(problem.help),
+    match validate(&scenario) {
+        Ok(()) => Ok(scenario),
+        Err(problem) => Err(explain(problem, &scenario, source, overrides)),
+    }
+}
+
+/// Turns a problem into an error that points at its cause, which is either a flag or a line of the file.
+fn explain(mut problem: Problem, scenario: &Scenario, source: &Source, overrides: &[Override]) -> ScenarioError {
+    if let Some(too_short) = scenario.too_short() {
+        let enough = too_short.enough;
+        if let Some(flag) = cause(overrides, "load.duration") {
+            let alternative = if too_short.fits_without_faults { ", or add --no-faults to run without the faults" } else { "" };
+            let error = ScenarioError::new(format!("{flag} is too short for this scenario: {}", too_short.reason));
+            return error.help(Some(format!("use --duration {enough} or longer{alternative}")));
+        }
+        problem.help.get_or_insert_with(|| format!("choose an earlier time, or set load.duration to \"{enough}\" or longer"));
+    }
+    match cause(overrides, &problem.path) {
+        Some(flag) => ScenarioError::new(format!("{flag}: {}", describe_problem(&problem))).help(problem.help),
         None if overrides.is_empty() => source.locate(problem),
-        // It stands in the file, and may be right without the overrides.
+        // The value is in the file, but it may be valid without the overrides.
         None => {
-            let with = format!("this is with {}", all(overrides));
-            let help = if let Some(help) = &problem.help { format!("{help}; {with}") } else { with };
+            let changed = format!("the scenario was changed by {}", all(overrides));
+            let help = if let Some(help) = &problem.help { format!("{help} ({changed})") } else { changed };
             source.locate(problem.help(help))
         }
-    })
+    }
 }
 
 /// The scenario with the overrides, when their types are right.
 fn overridden(source: &Source, overrides: &[Override]) -> Result<Scenario, ScenarioError> {
     let mut document = Value::Table(toml::from_str(&source.text).map_err(|error| ScenarioError::new(error.message()))?);
+    // Overrides use the name `buyers`, which must replace the file's value under either name.
+    if let Some(load) = document.get_mut("load").and_then(Value::as_table_mut)
+        && let Some(clients) = load.remove("clients")
+    {
+        load.insert("buyers".to_owned(), clients);
+    }
     overrides.iter().try_for_each(|change| change.apply(&mut document))?;
-    let text = toml::to_string(&document).map_err(|error| ScenarioError::new(format!("with the overrides this is not TOML: {error}")))?;
+    let text =
+        toml::to_string(&document).map_err(|error| ScenarioError::new(format!("the overrides do not produce valid TOML: {error}")))?;
     let changed = DeTable::parse(&text).map_err(|error| ScenarioError::new(error.message()))?;
     deserialize(changed.get_ref()).map_err(|mistake| {
         let flags = cause(overrides, &mistake.key()).unwrap_or_else(|| all(overrides));
@@ -164,7 +202,7 @@ fn cause(overrides: &[Override], path: &str) -> Option<String> {
 }
 
 fn all(overrides: &[Override]) -> String {
-    overrides.iter().join(" ")
+    overrides.iter().map(ToString::to_string).unique().join(" ")
 }
 
 /// Whether one path is the other or leads to it.

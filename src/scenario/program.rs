@@ -79,11 +79,11 @@ impl Program {
 fn check_acceptance(path: &str, acceptance: &Acceptance) -> Checked {
     let kinds = WARNINGS.map(|kind| kind.name);
     if !kinds.contains(&acceptance.warning.as_str()) {
-        let problem = Problem::new(format!("{path}.warning"), format!("{:?} is no kind of warning", acceptance.warning));
-        return Err(problem.help(format!("there are {}", kinds.join(", "))));
+        let problem = Problem::new(format!("{path}.warning"), format!("{:?} is not a known warning", acceptance.warning));
+        return Err(problem.help(format!("the warnings are {}", kinds.join(", "))));
     }
     if acceptance.reason.trim().is_empty() {
-        return Err(Problem::new(format!("{path}.reason"), "is empty").help("say why the warning is harmless"));
+        return Err(Problem::new(format!("{path}.reason"), "the reason is empty").help("explain why the warning is harmless"));
     }
     Ok(())
 }

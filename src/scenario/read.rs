@@ -6,8 +6,10 @@ use serde_spanned::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::deserializer::deserialize;
-use super::{Scenario, ScenarioError, Source};
+use super::{Scenario, ScenarioError, Source, describe_problem};
 use crate::settings::problem::Problem;
+
+const QUOTE_TEXT: &str = "put text, times and percentages in quotation marks, such as \"10s\"";
 
 impl Source {
     /// The scenario in the text, when its types are right.
@@ -15,7 +17,8 @@ impl Source {
         let document = DeTable::parse(&self.text).map_err(|error| {
             let span = error.span().unwrap_or_default();
             let (span, help) = typed(&self.text, &span).map_or((span, None), |(place, help)| (place, Some(help.to_owned())));
-            self.point(format!("this is not TOML: {}", error.message()), help, &span)
+            let help = help.or_else(|| error.message().contains("must be quoted").then(|| QUOTE_TEXT.to_owned()));
+            self.point(format!("invalid TOML: {}", error.message()), help, &span)
         })?;
         deserialize(document.get_ref()).map_err(|mistake| self.point(mistake.message(), mistake.help(), &mistake.span_in(&self.text)))
     }
@@ -23,7 +26,7 @@ impl Source {
     /// Adds its place to a problem with the values of a scenario.
     pub(super) fn locate(&self, problem: Problem) -> ScenarioError {
         let span = span_of(&self.text, problem.path.split('.'), None);
-        self.point(problem.sentence(), problem.help, &span)
+        self.point(describe_problem(&problem), problem.help, &span)
     }
 
     fn point(&self, message: String, help: Option<String>, span: &Range<usize>) -> ScenarioError {
@@ -39,6 +42,7 @@ pub(super) fn span_of<'path>(text: &str, path: impl Iterator<Item = &'path str>,
     let mut here = &document;
     for step in path {
         let next = here.get_ref().get(step).or_else(|| here.get_ref().get(step.parse::<usize>().ok()?));
+        let next = next.or_else(|| here.get_ref().get("clients").filter(|_| step == "buyers"));
         let Some(next) = next else { return here.span() };
         here = next;
     }
@@ -55,10 +59,10 @@ fn typed(text: &str, span: &Range<usize>) -> Option<(Range<usize>, &'static str)
         let help = match letter {
             '“' | '”' | '„' | '‟' | '‘' | '’' | '‚' | '«' | '»' | '″' => "write plain quotation marks: \"",
             ',' if from + at == span.start && is_digit(line[..at].chars().last()) && is_digit(line[at + 1..].chars().next()) => {
-                "a number has no comma: write 1.5 for one and a half, and 1000 for a thousand"
+                "numbers cannot contain commas: write 1.5 for one and a half, and 1000 for a thousand"
             }
             letter if letter != ' ' && letter.is_whitespace() && !letter.is_ascii() => {
-                "this is not a plain space, though it looks like one: replace it, or delete it"
+                "this character looks like a space but is not a plain space; replace it or delete it"
             }
             _ => return None,
         };

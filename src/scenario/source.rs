@@ -1,17 +1,20 @@
 //! Finding a scenario's text: by name in the library, or in a file.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::Read;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use itertools::Itertools;
 use ticketcd_history::{io_reason, text};
 
 use super::limits::FILE_BYTES_MAX;
-use super::{CANARIES, LESSONS, LOCAL_SUITE, RUSH_SUITE, STORE_SUITE, SUITE, ScenarioError, library, nearest};
+use super::{CANARIES, Embedded, LESSON_PREFIX, LESSONS, LOCAL_SUITE, RUSH_SUITE, STORE_SUITE, SUITE, ScenarioError, library, nearest};
 
 /// The file in which a run keeps its scenario.
 const RUN_SCENARIO: &str = "scenario.toml";
+
+/// How many entries of a directory are searched for a similar name.
+const SIBLINGS_MAX: usize = 10_000;
 
 /// A scenario's text and its name.
 pub struct Source {
@@ -30,31 +33,72 @@ impl Source {
     /// # Errors
     /// When there is none, or the file is too large, empty, not text, or cannot be read.
     pub fn find(name_or_path: &str) -> Result<Self, ScenarioError> {
-        if let Some(embedded) = library()
-            .iter()
-            .chain(LESSONS)
-            .chain(CANARIES)
-            .chain(SUITE)
-            .chain(RUSH_SUITE)
-            .chain(LOCAL_SUITE)
-            .chain(STORE_SUITE)
-            .find(|embedded| embedded.name == name_or_path)
-        {
+        if let Some(embedded) = built_in().find(|embedded| embedded.name == name_or_path) {
             return Ok(Self::new(embedded.path, embedded.text));
         }
-        let looks_like_path = name_or_path.contains('/') || name_or_path.ends_with(".toml");
-        if !looks_like_path && !Path::new(name_or_path).is_file() && !is_run(name_or_path) {
+        if !Self::is_name_or_path(name_or_path) {
             return Err(unknown_name(name_or_path));
         }
         Ok(Self::new(name_or_path, &read(name_or_path)?))
     }
+
+    /// Whether a word is the name of a built-in scenario or looks like a path. The file need not exist.
+    pub fn is_name_or_path(word: &str) -> bool {
+        Self::is_built_in(word) || word.contains('/') || word.ends_with(".toml") || Path::new(word).is_file() || is_run(word)
+    }
+
+    pub fn is_built_in(name: &str) -> bool {
+        built_in().any(|embedded| embedded.name == name)
+    }
+}
+
+fn built_in() -> impl Iterator<Item = &'static Embedded> {
+    [library(), LESSONS, CANARIES, SUITE, RUSH_SUITE, LOCAL_SUITE, STORE_SUITE].into_iter().flatten()
+}
+
+/// The names that `ticketcd lesson` accepts.
+pub fn lesson_names() -> impl Iterator<Item = &'static str> {
+    LESSONS.iter().map(|lesson| lesson.name.trim_start_matches(LESSON_PREFIX))
+}
+
+/// The file in the same directory as `path` whose name is most like it.
+pub fn similar_file(path: &Path) -> Option<PathBuf> {
+    let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let files = fs::read_dir(directory).ok()?.take(SIBLINGS_MAX).flatten().filter(|entry| entry.path().is_file());
+    let names: Vec<PathBuf> = files.map(|entry| entry.file_name().into()).collect();
+    // A shared extension alone would make any two short names look alike.
+    let stem = nearest(path.file_stem()?.to_str()?, names.iter().filter_map(|name| name.file_stem()?.to_str()))?;
+    let candidates = names.iter().filter(|name| name.file_stem().is_some_and(|other| other == stem));
+    candidates.max_by_key(|name| name.extension() == path.extension()).map(|name| path.with_file_name(name))
+}
+
+fn similar_scenario_file(path: &str) -> Option<String> {
+    let similar = similar_file(&Path::new(path).with_extension("toml"))?;
+    similar.extension().is_some_and(|extension| extension == "toml").then(|| similar.display().to_string())
 }
 
 fn unknown_name(name: &str) -> ScenarioError {
-    let names = || library().iter().map(|embedded| embedded.name);
-    let hint = nearest(name, names()).map(|near| format!("did you mean `{near}`? ")).unwrap_or_default();
-    let help = format!("{hint}there are {}; a scenario of your own is named by its path, such as ./mine.toml", names().join(", "));
+    let listed = || library().iter().map(|embedded| embedded.name);
+    let with_extension = format!("{name}.toml");
+    let hint = if Path::new(&with_extension).is_file() {
+        Some(format!("did you mean `{with_extension}`?"))
+    } else if lesson_names().any(|lesson| lesson == name) {
+        Some(format!("`{name}` is a lesson: run `ticketcd lesson {name}`."))
+    } else {
+        let near = nearest(name, listed()).or_else(|| nearest(name, built_in().map(|embedded| embedded.name)));
+        near.map(str::to_owned).or_else(|| similar_scenario_file(name)).map(|near| format!("did you mean `{near}`?"))
+    };
+    let help = match hint {
+        Some(hint) => format!("{hint} `ticketcd scenario list` shows the built-in scenarios"),
+        None => format!("pass the path of a scenario file, such as ./mine.toml, or one of these names: {}", listed().join(", ")),
+    };
     ScenarioError::new(format!("there is no scenario `{name}`")).help(Some(help))
+}
+
+/// What may have been meant by the path of a file that does not exist.
+fn missing_file_help(path: &str) -> Option<String> {
+    let name = Path::new(path).file_stem()?.to_str().filter(|stem| Source::is_built_in(stem));
+    name.map(str::to_owned).or_else(|| similar_scenario_file(path)).map(|near| format!("did you mean `{near}`?"))
 }
 
 /// Whether this is the directory of a run, by the scenario it keeps.
@@ -68,15 +112,15 @@ fn read(path: &str) -> Result<String, ScenarioError> {
     if Path::new(path).is_dir() {
         let help = is_run(path).then(|| {
             let path = path.trim_end_matches('/');
-            format!("it is a run's: `ticketcd rerun {path}` runs it again, and its scenario is {path}/{RUN_SCENARIO}")
+            format!("this is a run directory: repeat the run with `ticketcd rerun {path}`, or pass its scenario, {path}/{RUN_SCENARIO}")
         });
         return Err(failed("it is a directory".to_owned()).help(help));
     }
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
-    read.map_err(|error| failed(io_reason(&error)))?;
+    read.map_err(|error| failed(io_reason(&error)).help(missing_file_help(path).filter(|_| !Path::new(path).exists())))?;
     if bytes.len() as u64 > FILE_BYTES_MAX {
-        return Err(failed("it is larger than 1 MiB, which no scenario is".to_owned()));
+        return Err(failed("it is larger than 1 MiB, the limit for a scenario".to_owned()));
     }
     let text = String::from_utf8(text::decode(&bytes).map_err(|error| failed(error.to_string()))?).map_err(|error| {
         let valid = error.utf8_error().valid_up_to();
@@ -87,7 +131,7 @@ fn read(path: &str) -> Result<String, ScenarioError> {
     })?;
     if text.trim().is_empty() {
         return Err(ScenarioError::new(format!("{path} is empty"))
-            .help(Some("`ticketcd scenario show quickstart` prints one to begin with".to_owned())));
+            .help(Some("`ticketcd scenario show quickstart` prints a scenario that you can start from".to_owned())));
     }
     Ok(text)
 }

@@ -182,10 +182,35 @@ fn what_makes_no_sense_is_refused_at_its_key() {
         ("known = [{ issue = \"etcd#1\", check = \"ledger\", until = \"31.12.2026\" }]", "known.0.until"),
     ] {
         let error = with(text).unwrap_err().to_string();
-        assert!(error.starts_with(&format!("`{key}`: ")), "{text}\n{error}");
+        assert!(error.starts_with(&format!("{}: ", super::error::describe_key(key))), "{text}\n{error}");
         assert!(error.contains("--> mine.toml:2:") || error.contains("--> mine.toml:3:"), "{text}\n{error}");
     }
     assert!(mistake("name = \"../x\"").starts_with("`name`: "));
+}
+
+#[test]
+fn errors_count_faults_from_one_and_overrides_from_zero() {
+    let error = wrong_override("fault.1.at=30s");
+    assert!(error.starts_with("--set fault.1.at=30s: `at` of fault 2: "), "{error}");
+    assert!(wrong_override("fault.0.inject.kill.victim=1").contains("in `inject.kill` of fault 1"));
+    assert!(wrong_override("fault.2.at=1s").contains("its entries are `fault.0` to `fault.1`"));
+}
+
+#[test]
+fn a_value_outside_the_choices_lists_them() {
+    for text in ["load.members=5", "load.members=failovr", "load.members=zebra"] {
+        assert!(wrong_override(text).contains("pinned, balanced, failover"), "{}", wrong_override(text));
+    }
+    assert!(wrong_override("load.members=5").contains("`cluster.members`"));
+}
+
+#[test]
+fn clients_is_an_alias_of_buyers() {
+    assert_eq!(with("load.clients = 7").unwrap().load.buyers, 7);
+    assert_eq!(load("kv", &["load.clients=7".to_owned()]).unwrap().load.buyers, 7);
+    assert!(with("load.clients = 7\nload.buyers = 8").unwrap_err().to_string().contains("is set twice"));
+    let source = super::Source::new("mine.toml", "name = 'mine'\nload.clients = 7");
+    assert_eq!(super::overrides::load(&source, &[super::Override::new("load.buyers", 9)], |_| {}).unwrap().load.buyers, 9);
 }
 
 #[test]
@@ -242,7 +267,7 @@ fn a_strategy_is_a_name_or_a_table_with_its_settings() {
     }
     for text in ["load.strategy = {}", "load.strategy = { hold = {}, naive = {} }"] {
         let error = with(text).unwrap_err().to_string();
-        assert!(error.contains("exactly one choice is expected here") && error.contains("--> mine.toml:2:"), "{error}");
+        assert!(error.contains("set exactly one of ") && error.contains("--> mine.toml:2:"), "{error}");
     }
     let error = with("load.strategy = \"hodl\"").unwrap_err().to_string();
     assert!(error.contains("unknown choice `hodl` in `load.strategy`") && error.contains("did you mean `hold`?"), "{error}");
@@ -358,7 +383,11 @@ fn what_cannot_be_read_is_reported_once() {
     assert!(failure(directory.path().to_str().unwrap()).contains("it is a directory"));
     assert!(failure("/no/such/file.toml").ends_with("No such file or directory"));
     let unknown = failure("quickstat");
-    assert!(unknown.contains("did you mean `quickstart`?") && unknown.contains("flash-sale"), "{unknown}");
+    assert!(unknown.contains("did you mean `quickstart`?") && unknown.contains("scenario list"), "{unknown}");
+    assert!(failure("zzzzzz").contains("quickstart, rush, flash-sale"));
+    assert!(failure("quorum").contains("ticketcd lesson quorum"));
+    assert!(failure("quickstart.toml").contains("did you mean `quickstart`?"));
+    assert!(failure(directory.path().join("emty.toml").to_str().unwrap()).contains("empty.toml`?"));
 }
 
 #[test]

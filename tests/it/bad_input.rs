@@ -204,3 +204,96 @@ fn a_flag_that_one_of_several_releases_lacks_is_refused_before_the_first_run() {
     assert!(error.contains("etcd 3.7.4 rejects the flags of the cluster: it has no flag --enable-v2"), "{error}");
     assert!(!directory.path().join("runs").exists(), "nothing was run");
 }
+
+/// Runs a command line without etcd or a cache, so that it could not start a cluster. Returns the exit code and all output.
+fn without_etcd(directory: &Path, line: &str) -> (i32, String) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_ticketcd"));
+    command.env_clear().env("HOME", directory).env("PATH", "/nonexistent").env("COLUMNS", "1000").current_dir(directory);
+    let output = command.args(crate::documented_commands::words(line)).output().unwrap();
+    (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+}
+
+#[test]
+fn ordinary_mistakes_get_the_right_advice() {
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("my-service"), "").unwrap();
+    fs::write(directory.path().join("mine.toml"), "name = 'mine'").unwrap();
+    for (line, advice) in [
+        ("run kv --concurrency 5", "did you mean --clients?"),
+        ("run kv -c 5", "did you mean --clients?"),
+        ("run kv --time 5s", "did you mean --duration?"),
+        ("run kv --duraton 5s", "did you mean --duration?"),
+        ("run kv --qps=5", "did you mean --rate?"),
+        ("run kv --dry_run", "did you mean --dry-run?"),
+        ("run kv --nodes 5", "--set cluster.members=VALUE"),
+        ("run kv --warm-up 0s", "--set load.warm_up=VALUE"),
+        ("cluster up --nodes 5", "did you mean --members?"),
+        ("verify --duration 5m", "did you mean --budget?"),
+        ("demo --rate 5", "other commands, such as `run`"),
+        ("run kv --clients many", "--clients many: "),
+        ("run kv --buyers 0", "--buyers 0: "),
+        ("run kv --rate -5", "--rate -5: "),
+        ("run kv --duration 30", "--duration 30: "),
+        ("capacity --rate 5", "searches for the rate itself"),
+        ("capacity --qps 5", "does not apply to this command"),
+        ("exec --clients 5 -- true", "--instances"),
+        ("rehearse --from 3.5 --to 3.6 --no-faults", "only injects faults if you pass --faults"),
+        ("run kv load.buyers=5", "--set load.buyers=5"),
+        ("run kv --set load.buyers 5", "--set load.buyers=5"),
+        ("run kv --objective put.response.p99 below 5ms", "in quotes"),
+        ("run kv --objective 'failed_share below 1%' --objective 'p99 below 5ms'", "--objective 'p99 below 5ms': `metric` of objective 2"),
+        ("run kv --objective 'p99 below 5ms'", "did you mean `put.response.p99`?"),
+        ("run kv --live 8099", "--live=8099"),
+        ("exec --live 8099 -- true", "--live=8099"),
+        ("compare --gate 5% A -- B", "--gate=5%"),
+        ("compare A B", "ticketcd compare A -- B"),
+        ("exec python3 svc.py --port 1", "ticketcd exec -- python3 svc.py --port 1"),
+        ("exec exec-shop --seed 1 ./svc", "ticketcd exec exec-shop --seed 1 -- ./svc"),
+        ("exec -- ./my-servce", "did you mean ./my-service?"),
+        ("exec -- my-service", "write ./my-service"),
+        ("exec -- ./my-service", "chmod +x ./my-service"),
+        ("lesson oversel", "Did you mean `oversell`?"),
+        ("run mine", "did you mean `mine.toml`?"),
+        ("validate mine.toml", "--dry-run"),
+        ("quickstart", "ticketcd run quickstart"),
+        ("install 3.6", "ticketcd etcd install"),
+        ("run kv --dry-run --strategy optimistic,hodl", "did you mean `hold`?"),
+        ("run kv --dry-run --etcd ./nowhere", "no etcd at ./nowhere"),
+    ] {
+        let (code, error) = without_etcd(directory.path(), line);
+        assert!(code == 64 && error.contains(advice), "{line}: exit code {code}\n{error}");
+    }
+}
+
+#[test]
+fn the_shorthands_work_on_every_built_in_scenario_and_so_does_their_advice() {
+    let directory = tempfile::tempdir().unwrap();
+    for scenario in ticketcd::scenario::library().iter().filter(|scenario| !scenario.name.starts_with("exec")) {
+        let dry_run = |flags: &str| without_etcd(directory.path(), &format!("run {} --dry-run {flags}", scenario.name));
+        let (code, plan) = dry_run("--clients 7 --rate 500 --duration 11m");
+        assert!(code == 0 && plan.contains(" 7 ") && plan.contains("s for 660 s") && plan.contains("a constant 500/s"), "{plan}");
+        let (code, error) = dry_run("--duration 1s");
+        if code != 0 {
+            let enough = error.split_once("use --duration ").unwrap().1.split(' ').next().unwrap();
+            assert_eq!(dry_run(&format!("--duration {enough}")).0, 0, "{error}");
+            assert_eq!(dry_run("--duration 1s --no-faults").0 == 0, error.contains("--no-faults"), "{error}");
+        }
+    }
+}
+
+#[test]
+fn a_dry_run_prints_the_plan_and_leaves_nothing_behind() {
+    let directory = tempfile::tempdir().unwrap();
+    for (line, parts) in [
+        ("run quickstart --etcd 3.5.30", &["3 members on this machine, etcd 3.5.30", "500 users", "2. at 8 s: partition"][..]),
+        ("run kv --backend docker --objective 'put.response.p99 below 5ms'", &["in containers", "put.response.p99 below 5ms"]),
+        ("run soak --seed 7 --runs 3", &["--seed 7", "Runs        3"]),
+        ("run exec-instances", &["valid for `ticketcd exec`"]),
+        ("exec --instances 2 --no-faults --duration 5s", &["2 instances of your program, for 5 s", "Faults      none"]),
+        ("capacity kv", &["searching for the highest rate"]),
+    ] {
+        let (code, plan) = without_etcd(directory.path(), &format!("{line} --dry-run"));
+        assert!(code == 0 && parts.iter().all(|part| plan.contains(part)), "{line}: {plan}");
+    }
+    assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 0);
+}

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
 
-use clap::CommandFactory as _;
+use clap::{CommandFactory as _, Parser as _};
 use insta::assert_snapshot;
 use ticketcd::cli::Cli;
 use ticketcd::report::availability::{AvailabilityResult, LoadAvailability, Outage};
@@ -318,6 +318,30 @@ fn help_of_each_command() {
         for columns in WIDTHS {
             let help = printed(directory.path(), &[&command[..], &["--help"]].concat(), columns);
             assert_snapshot!(format!("help_{name}_at_{columns}"), help);
+        }
+    }
+}
+
+#[test]
+fn the_short_help_of_each_command_fits_one_screen_and_its_examples_are_accepted() {
+    let program = Cli::command();
+    let directory = tempfile::tempdir().unwrap();
+    for command in command_paths(&program) {
+        let help = printed(directory.path(), &[&command[..], &["-h"]].concat(), 100);
+        assert!(help.lines().count() <= 30, "{help}");
+        // At 80 columns, an example that is too wide would be wrapped and lose its end here.
+        let full = printed(directory.path(), &[&command[..], &["--help"]].concat(), 80);
+        let examples = |help: &str| help.split_once("Examples:\n").unwrap().1.split("\n\n").next().unwrap().trim_end().replace("\\\n", "");
+        assert_eq!(examples(&help), examples(&full));
+        for example in examples(&help).lines().map(str::trim).filter(|line| !line.starts_with('#')) {
+            let words = crate::documented_commands::words(example);
+            assert!(
+                words.starts_with(&[&["ticketcd"], &command[..]].concat().into_iter().map(str::to_owned).collect::<Vec<_>>()),
+                "{example}"
+            );
+            if let Err(error) = Cli::try_parse_from(words) {
+                panic!("{example}\n{error}");
+            }
         }
     }
 }

@@ -13,6 +13,7 @@ use super::table::Workload;
 #[serde(deny_unknown_fields, default)]
 pub struct Load {
     /// Number of buyers, or of clients of another workload. Each runs one operation at a time.
+    #[serde(alias = "clients")]
     pub buyers: u32,
     /// Purchase transactions, or requests of another workload, that must be in flight when each fault begins; without faults, at the peak.
     /// With fewer the run is invalid.

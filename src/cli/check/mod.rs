@@ -21,19 +21,19 @@ use super::{Exit, Failure};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// Run directory, such as reports/NAME-TIME, or a history file in another format
+    /// A run directory, or another tool's history file
     #[arg(value_name = "RUN_DIR|FILE", value_hint = ValueHint::AnyPath)]
     path: PathBuf,
-    /// Format of the path
+    /// Format of the input
     #[arg(long, value_enum, default_value_t = Format::Run)]
     format: Format,
-    /// Time limit of the linearizability search; not with --format run [default: 60s]
+    /// Time limit for checking an imported history [default: 60s]
     #[arg(long, value_name = "TIME")]
     timeout: Option<Span>,
-    /// Initial value of every register; not with --format run [default: nil]
+    /// Initial value of every register in an imported history [default: nil]
     #[arg(long, value_name = "VALUE")]
     initial: Option<String>,
-    /// Memory that checking may take, such as 2GiB; when it needs more, the exit code is 6 [default: 90% of what is available]
+    /// Memory limit, such as 2GiB. If the check needs more, the exit code is 6 [default: 90% of the available memory]
     #[arg(long, value_name = "SIZE")]
     memory: Option<Memory>,
     #[command(flatten)]
@@ -45,7 +45,7 @@ pub(super) struct Args {
 enum Format {
     /// A run directory
     Run,
-    /// History of Jepsen's etcd test (jepsen.log, history.txt, history.edn): registers with read, write and compare-and-set
+    /// A history from Jepsen's etcd test (jepsen.log, history.txt or history.edn), with reads, writes and compare-and-set on registers
     JepsenEtcd,
     /// Register operations as JSON lines (docs/reference/import.md)
     Jsonl,

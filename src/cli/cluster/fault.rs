@@ -37,7 +37,7 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
 pub struct Args {
     #[command(subcommand)]
     action: Action,
-    /// Process id of `ticketcd cluster up`, if several clusters are up
+    /// Process ID of `ticketcd cluster up`, if several clusters are running
     #[arg(long, value_name = "PID", global = true)]
     cluster: Option<u32>,
 }
@@ -45,23 +45,23 @@ pub struct Args {
 #[derive(Clone, Copy, Subcommand, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Action {
-    /// End a member's process at once
+    /// Kill a member (SIGKILL)
     Kill(Member),
-    /// Start a member again on the data it left
+    /// Restart a member with its existing data
     Start(Member),
     /// Pause a member (SIGSTOP)
     Pause(Member),
-    /// Let a paused member continue
+    /// Resume a paused member
     Resume(Member),
-    /// Cut a member off from all others; clients still reach it
+    /// Cut a member off from the other members, but not from clients
     Partition(Member),
-    /// Open every link, and resume and start every member
+    /// Undo all faults: restore the network, and resume or restart every member
     Heal,
 }
 
 #[derive(Clone, Copy, clap::Args, Serialize, Deserialize)]
 struct Member {
-    /// Which member: m1, m2, …
+    /// The member: m1, m2, …
     #[arg(value_parser = member)]
     member: MemberIndex,
 }

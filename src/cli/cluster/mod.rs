@@ -29,9 +29,9 @@ const HEALTH_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Subcommand)]
 pub(super) enum Command {
-    /// Start a cluster, print its endpoints, and run it until Ctrl-C; then its data is removed
+    /// Start a cluster and print its endpoints; Ctrl-C stops it and removes its data
     Up(Up),
-    /// Inject or heal a fault in a cluster that runs in another terminal
+    /// Inject or heal a fault in a cluster that is running in another terminal
     Fault(fault::Args),
 }
 
@@ -42,16 +42,16 @@ pub struct Up {
     members: u8,
     #[command(flatten)]
     cluster: ClusterFlags,
-    /// Serve clients with TLS only, and demand a certificate of them; the certificates are made at the start
+    /// Require TLS and client certificates. The certificates are generated at startup
     #[arg(long)]
     tls: bool,
-    /// Enable etcd authentication: user root, with a new password
+    /// Enable authentication, with a new password for the user root
     #[arg(long)]
     auth: bool,
-    /// Address of this machine at which others on the network reach the members [default: 127.0.0.1, for this machine alone]
+    /// Listen on this IP address, so that other machines can connect [default: 127.0.0.1]
     #[arg(long, value_name = "ADDRESS", value_parser = address)]
     listen: Option<IpAddr>,
-    /// Further flag for every member, such as --etcd-flag=--snapshot-count=1000; repeatable
+    /// Pass an extra flag to every etcd member. For example, --etcd-flag=--snapshot-count=1000. You can repeat this flag
     #[arg(long = "etcd-flag", visible_alias = "flag", value_name = "FLAG", allow_hyphen_values = true)]
     flags: Vec<String>,
 }

@@ -29,6 +29,7 @@ use crate::terminal::{Screen, Table, note};
 
 use self::class::{Class, Submission};
 use self::obstacle::Obstacle;
+use super::load_flags::LoadFlags;
 use super::output::create_directory;
 use super::series::{note_run, record_interruption, save};
 use super::{Exit, Failure, interruptible, offered, print_as};
@@ -36,23 +37,21 @@ use super::{Exit, Failure, interruptible, offered, print_as};
 /// The folder of the output directory with what was unpacked. It stays, for `rerun`.
 const SUBMISSIONS: &str = "submissions";
 
-/// Runs every purchase script of a class in the same shop, each under the same seeds, and ranks them: those that are always correct come first,
-/// the fastest of them at the top. A shop that sells nothing is better than one that sells a ticket twice. docs/guides/teaching.md has the exercise.
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// Folder or zip with a script, a folder or a zip for each student. A script is a program, begins with #!, or ends in .py, .js, .rb, .pl or .sh
+    /// Folder or zip file with one submission per student. A submission is a script, a folder or a zip file. A script must be executable,
+    /// begin with #!, or end in .py, .js, .rb, .pl or .sh
     #[arg(value_hint = ValueHint::AnyPath)]
     folder: PathBuf,
-    /// Scenario whose shop to use: a name or a file
+    /// Built-in scenario or scenario file
     #[arg(long, value_parser = offered::scenario(), hide_possible_values = true, default_value = "naive-oversell")]
     scenario: String,
-    /// Seeds that every script is run with
+    /// Run every script once with each of these seeds
     #[arg(long, value_name = "SEED", value_delimiter = ',', default_values_t = [1, 2, 3])]
     seeds: Vec<u64>,
-    /// Override a key of the scenario, such as load.buyers=100
-    #[arg(long, value_name = "KEY.PATH=VALUE")]
-    set: Vec<String>,
-    /// Output directory, must be new or empty [default: reports/matrix-TIME]
+    #[command(flatten)]
+    load: LoadFlags,
+    /// Output directory. It must be new or empty [default: reports/matrix-TIME]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     out: Option<PathBuf>,
     /// Print the runs as JSON instead of the table
@@ -70,8 +69,8 @@ impl Args {
             Override::new("load.buyers", 40),
             Override::new("load.strategy.command", BTreeMap::from(strategy)),
         ];
-        overrides.extend(Override::parse_all(&self.set)?);
-        Ok(scenario::load_with(&self.scenario, &overrides)?)
+        overrides.extend(self.load.overrides()?);
+        Ok(scenario::load_adjusted(&self.scenario, &overrides, |scenario| self.load.adjust(scenario))?)
     }
 }
 

@@ -23,22 +23,22 @@ pub struct Args {
     /// Number of requests
     #[arg(long, value_name = "N", default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..=1_000_000_000))]
     operations: u64,
-    /// Number of tickets; the first is the most contended
+    /// Number of tickets. The first one has the most contention
     #[arg(long, value_name = "K", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     tickets: u32,
     /// Number of concurrent buyers
     #[arg(long, value_name = "B", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     buyers: u32,
-    /// Seed; the same seed generates identical files
+    /// Seed. The same seed always gives the same files
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Violate one promise with this mutation; `list` prints all mutations
+    /// Plant this bug in the history. `--mutation list` prints the choices
     #[arg(long, alias = "plant", value_name = "NAME", value_parser = offered::mutation(), hide_possible_values = true)]
     mutation: Option<String>,
-    /// The purchase strategy: optimistic, sharded, hold, lock or fenced-lock; by default the one that the mutation needs
+    /// Purchase strategy: optimistic, sharded, hold, lock or fenced-lock [default: the one that the mutation needs]
     #[arg(long, value_name = "NAME", value_parser = offered::synthetic_strategy(), hide_possible_values = true)]
     strategy: Option<String>,
-    /// Write to this directory, which must be new or empty
+    /// Output directory. It must be new or empty
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath, required_unless_present_any = ["mutation"])]
     out: Option<PathBuf>,
 }

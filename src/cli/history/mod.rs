@@ -23,11 +23,11 @@ use crate::terminal::note;
 pub(super) enum Command {
     /// Print recorded events as JSON lines
     Cat(Cat),
-    /// Import JSON lines, as printed by cat, into a run directory
+    /// Build a run directory from JSON lines, as printed by `history cat`
     Pack(pack::Args),
-    /// Generate a synthetic run of any size to test the checks: valid, or with one mutation
+    /// Generate a synthetic run to test the checks, optionally with a planted bug
     Generate(generate::Args),
-    /// Print a reference of all anomalies: guarantee, example and impact (Markdown)
+    /// Print the reference of all anomalies, in Markdown
     Anomalies,
 }
 

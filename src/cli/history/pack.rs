@@ -19,13 +19,13 @@ use crate::run::directory;
 
 #[derive(clap::Args)]
 pub struct Args {
-    /// JSON lines, one event each; `-` for standard input
+    /// File with one JSON event per line, or `-` for standard input
     #[arg(value_hint = ValueHint::FilePath)]
     lines: PathBuf,
-    /// run.json of the run
+    /// The run's run.json file
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     run_info: PathBuf,
-    /// Output directory, must be new or empty
+    /// Output directory. It must be new or empty
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     out: PathBuf,
 }

@@ -37,8 +37,8 @@ impl From<KubernetesError> for RunError {
 ///
 /// # Errors
 /// What the run would be refused for.
-pub(in crate::run) fn manifests(mut options: RunOptions) -> Result<serde_json::Value, RunError> {
-    Ok(plan(&mut options, &Token::random())?.list())
+pub(in crate::run) fn manifests(options: &mut RunOptions) -> Result<serde_json::Value, RunError> {
+    Ok(plan(options, &Token::random())?.list())
 }
 
 /// Makes a run, and copies its record into a directory of this machine. Without `interrupted` it watches for Ctrl-C by itself.

@@ -24,7 +24,7 @@ pub(super) fn load(Scenario { load, dataset, cluster, .. }: &Scenario) -> Checke
     between("load.types_max", load.types_max, 1, limits::TICKET_TYPES_MAX.into())?;
     if load.types_max > dataset.ticket_types.into() {
         let types = dataset.ticket_types;
-        return Err(Problem::new("load.types_max", format!("{} is more than the ticket types an event has: {types}", load.types_max)));
+        return Err(Problem::new("load.types_max", format!("{} is more than dataset.ticket_types, which is {types}", load.types_max)));
     }
     span("load.timeout", load.timeout, limits::TIMEOUT_MAX)?;
     keep_alive(load)?;
@@ -38,8 +38,9 @@ pub(super) fn load(Scenario { load, dataset, cluster, .. }: &Scenario) -> Checke
 
 fn in_flight_min(load: &Load) -> Checked {
     let Some(minimum) = load.in_flight_min.filter(|minimum| *minimum > load.buyers) else { return Ok(()) };
-    let message = format!("{minimum} is more than load.buyers, which is {}: a buyer has one request in flight at a time", load.buyers);
-    Err(Problem::new("load.in_flight_min", message).help("lower it, such as with --set load.in_flight_min=0, or add buyers"))
+    let message =
+        format!("{minimum} requests can never be in flight, because each of the {} clients sends one request at a time", load.buyers);
+    Err(Problem::new("load.in_flight_min", message).help("raise load.buyers, or drop the requirement with --set load.in_flight_min=0"))
 }
 
 /// Whether the load can run in other processes than this one, if it is to.
@@ -47,15 +48,15 @@ fn placement(load: &Load, backend: Backend) -> Checked {
     if let Some(drivers) = load.drivers {
         between("load.drivers", drivers.into(), 1, DRIVERS_MAX.into())?;
         if u32::from(drivers) > load.buyers {
-            let problem = Problem::new("load.drivers", format!("{drivers} is more than the buyers that they share: {}", load.buyers));
+            let problem = Problem::new("load.drivers", format!("{drivers} drivers cannot share only {} clients", load.buyers));
             return Err(problem.help("use fewer drivers, or raise load.buyers"));
         }
     }
     if matches!(load.strategy, Strategy::Command(_))
         && (load.drivers.is_some() || backend.coordinator_site() != CoordinatorSite::ThisMachine)
     {
-        return Err(Problem::new("load.strategy", "runs a script of this machine, which drivers and pods do not have")
-            .help("use another strategy, or neither drivers nor Kubernetes"));
+        return Err(Problem::new("load.strategy", "this strategy runs a local script, which drivers and pods cannot access")
+            .help("use another strategy, or run without drivers and Kubernetes"));
     }
     Ok(())
 }
@@ -78,8 +79,9 @@ pub(super) fn workload(scenario: &Scenario) -> Checked {
     }
     load.workload.check(&format!("load.workload.{}", load.workload.name()), scenario.cluster.txn_operations_max())?;
     if load.workload.manages_users() && !scenario.cluster.auth {
-        let problem = Problem::new("load.workload", "adds users and roles, which needs a cluster that the run starts with authentication");
-        return Err(problem.help("set cluster.auth = true, on the backend \"local\""));
+        let problem =
+            Problem::new("load.workload", "this workload adds users and roles, so ticketcd must start the cluster with authentication");
+        return Err(problem.help("set cluster.auth = true and use the backend \"local\""));
     }
     let default = Load::default();
     let of_the_shop = [
@@ -90,8 +92,8 @@ pub(super) fn workload(scenario: &Scenario) -> Checked {
         ("load.types_max", load.types_max != default.types_max),
     ];
     let Some((path, _)) = of_the_shop.into_iter().find(|(_, is_set)| *is_set) else { return Ok(()) };
-    let message = format!("this has no effect, because the load does not sell tickets: its workload is {}", load.subject());
-    Err(Problem::new(path, message).help("remove it, or load.workload"))
+    let message = format!("this setting has no effect, because the {} workload does not sell tickets", load.subject());
+    Err(Problem::new(path, message).help("remove this setting, or remove load.workload to run the ticket shop"))
 }
 
 /// The settings of a strategy, which stand in the table with its name at `path`.
@@ -106,7 +108,7 @@ fn alternatives(load: &Load, txn_operations_max: u32) -> Checked {
     let txn_operations_max = txn_operations_max.max(limits::TXN_OPERATIONS_OF_ETCD);
     for alternative in load.alternatives.strategies() {
         if alternative.name() == own {
-            let message = format!("the scenario runs {own} itself, so its settings belong to `load.strategy.{own}`");
+            let message = format!("{own} is the scenario's own strategy, so its settings belong in `load.strategy.{own}`");
             return Err(Problem::new(format!("load.alternatives.{own}"), message)
                 .help(format!("write strategy.{own} = {{ ... }} in [load]; load.alternatives is for the other strategies")));
         }
@@ -178,7 +180,7 @@ fn rate(path: &str, rate: Rate) -> Checked {
 
 fn positive(path: &str, some: Rate) -> Checked {
     rate(path, some)?;
-    if number(some) > 0.0 { Ok(()) } else { Err(Problem::new(path, "with a rate of 0 nothing would ever be sold")) }
+    if number(some) > 0.0 { Ok(()) } else { Err(Problem::new(path, "the rate must be above 0, or no request would be sent")) }
 }
 
 /// Cancellations guard their writes but take no lock. With a strategy that relies on locks alone, the run would report violations
@@ -186,7 +188,8 @@ fn positive(path: &str, some: Rate) -> Checked {
 fn cancel(load: &Load) -> Checked {
     if load.strategy.relies_on_locks() && load.mix.cancel > 0 {
         let strategy = load.strategy.name();
-        return Err(Problem::new("load.mix.cancel", format!("orders are cancelled without a lock, on which {strategy} relies")));
+        let message = format!("cancellations do not take a lock, but the {strategy} strategy is only safe if every write does");
+        return Err(Problem::new("load.mix.cancel", message).help("set load.mix.cancel = 0, or use another strategy"));
     }
     Ok(())
 }

@@ -34,12 +34,13 @@ fn faults(scenario: &Scenario, members: u8) -> Checked {
     let load = scenario.load.duration;
     check_timetable(&scenario.faults, load, members)?;
     if let Some(index) = scenario.faults.iter().position(|fault| fault.when.is_some()).filter(|_| !scenario.cluster.record_protocol) {
-        let problem = Problem::new(format!("fault.{index}.when"), "waits for an event, and the protocol is not recorded");
+        let problem = Problem::new(format!("fault.{index}.when"), "a fault can only wait for an event if the Raft protocol is recorded");
         return Err(problem.help("set cluster.record_protocol = true"));
     }
     if scenario.load.ends_with_faults && scenario.faults.is_empty() {
-        let problem = Problem::new("load.ends_with_faults", "is set, and the scenario has no fault with a time");
-        return Err(problem.help("add a `[[fault]]`, or omit it"));
+        let problem =
+            Problem::new("load.ends_with_faults", "the load cannot end with the faults, because the scenario has no scheduled fault");
+        return Err(problem.help("add a `[[fault]]`, or set load.ends_with_faults = false"));
     }
     scenario.random_faults.as_ref().map_or(Ok(()), |random| check_random(random, load, members))
 }
@@ -56,7 +57,10 @@ fn name(name: &str) -> Checked {
     // It becomes the name of a directory and an argument of commands.
     if name.is_empty() || name.len() > limits::NAME_LENGTH_MAX || !letters || name.starts_with('-') {
         let most = limits::NAME_LENGTH_MAX;
-        return Err(Problem::new("name", format!("{name:?} is not a name: 1 to {most} letters, digits and hyphens, no hyphen first")));
+        return Err(Problem::new(
+            "name",
+            format!("{name:?} is not a valid name: use 1 to {most} letters, digits and hyphens, and do not start with a hyphen"),
+        ));
     }
     Ok(())
 }

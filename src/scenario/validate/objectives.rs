@@ -6,6 +6,7 @@ use ticketcd_judge::checks::{check_infos, check_names};
 use ticketcd_judge::known_defects::{KNOWN_DEFECTS, KnownDefect};
 
 use super::super::metric::{Metric, Unit};
+use super::super::suggestions::metric_like;
 use super::super::types::{Arrivals, Canary, Known, Objective, Scenario};
 use super::super::{limits, nearest};
 use super::{Checked, Problem, between};
@@ -16,20 +17,29 @@ pub(super) fn objectives(scenario: &Scenario) -> Checked {
 
 fn check(path: &str, objective: &Objective, scenario: &Scenario) -> Checked {
     let at = |key: &str| format!("{path}.{key}");
-    let metric = objective.metric.parse::<Metric>().map_err(|error| Problem::new(at("metric"), error.to_string()))?;
+    let metric = objective.metric.parse::<Metric>().map_err(|_| {
+        let near = metric_like(&objective.metric, scenario.load.workload.main_operation());
+        let hint = near.map(|near| format!("did you mean `{near}`? ")).unwrap_or_default();
+        let problem = Problem::new(at("metric"), format!("there is no metric {:?}", objective.metric));
+        problem.help(format!("{hint}`ticketcd scenario metrics` lists all metrics"))
+    })?;
     phase(&at("phase"), objective, metric, scenario)?;
     let is_of_a_step = objective.phase == "steady" && matches!(scenario.load.arrivals, Arrivals::Search(_));
     if is_of_a_step && matches!(metric, Metric::UnknownShare | Metric::ConflictShare) {
-        let message = format!("`{metric}` is not known for each rate that a search tries");
+        let message = format!("`{metric}` is not measured for the individual steps of a rate search");
         return Err(Problem::new(at("metric"), message).help("use `failed_share`"));
     }
     if let Some(operations) = objective.operations_min {
         between(&at("operations_min"), operations, 1, limits::OPERATIONS_MAX)?;
     }
     if objective.abort && !(metric.is_watched() && objective.phase == "steady" && objective.below.is_some()) {
-        return Err(Problem::new(at("abort"), format!("`{metric}` of this kind is known only after the load")).help(
-            "the load can end for the latency of operations, `failed_share`, `unknown_share` and `conflict_share`, of the whole load, \
-                 with `below`",
+        return Err(Problem::new(
+            at("abort"),
+            format!("this objective on `{metric}` cannot stop the load, because it is only evaluated afterwards"),
+        )
+        .help(
+            "only an upper bound on a latency, `failed_share`, `unknown_share` or `conflict_share` can stop the load, and it must \
+             not have a phase",
         ));
     }
     let (side, bound) = match (objective.below, objective.above) {
@@ -37,7 +47,7 @@ fn check(path: &str, objective: &Objective, scenario: &Scenario) -> Checked {
         (None, Some(bound)) => ("above", bound),
         _ => return Err(Problem::new(path, "exactly one of `below` and `above` is required")),
     };
-    let refused = |wanted: &str| Err(Problem::new(at(side), format!("the bound of `{metric}` is {wanted}, not {bound}")));
+    let refused = |wanted: &str| Err(Problem::new(at(side), format!("the bound of `{metric}` must be {wanted}, not {bound}")));
     match (metric.unit(), metric.unit().of(bound)) {
         (Unit::Milliseconds, None) => refused("a time such as \"250ms\""),
         (Unit::PerSecond | Unit::Count, None) => refused("a number such as 1000"),
@@ -61,20 +71,20 @@ fn phase(path: &str, objective: &Objective, metric: Metric, scenario: &Scenario)
         // Written as the windows are named: no zeros in front.
         .filter(|number| *number > 0 && name.ends_with(&format!(" {number}")));
     let Some(number) = number else {
-        let parts = r#""steady", or "before fault 1", "during fault 1", "after fault 1""#;
-        return Err(Problem::new(path, format!("{name:?} is no part of a run: {parts}")));
+        let parts = r#""steady", "before fault 1", "during fault 1" or "after fault 1""#;
+        return Err(Problem::new(path, format!("{name:?} is not a phase: use {parts}")));
     };
     if !metric.has_parts() {
-        return Err(Problem::new(path, format!("`{metric}` exists for the whole load only")).help("leave the phase out"));
+        return Err(Problem::new(path, format!("`{metric}` is only measured for the whole load")).help("remove the phase"));
     }
     // How many faults are drawn at random is not known before they are.
     if number > scenario.faults.len() && scenario.random_faults.is_none() {
         let there_are = match scenario.faults.len() {
-            0 => "no fault".to_owned(),
+            0 => "no faults".to_owned(),
             1 => "only 1 fault".to_owned(),
             count => format!("only {count} faults"),
         };
-        return Err(Problem::new(path, format!("there is {there_are} in this scenario, so no {name:?}")));
+        return Err(Problem::new(path, format!("there is no phase {name:?}, because the scenario has {there_are}")));
     }
     Ok(())
 }
@@ -83,17 +93,24 @@ pub(super) fn known(known: &[Known]) -> Checked {
     for (index, entry) in known.iter().enumerate() {
         let path = format!("known.{index}");
         if entry.issue.trim().is_empty() {
-            return Err(Problem::new(format!("{path}.issue"), "names no issue").help("say where the bug is known: \"etcd#18667\""));
+            return Err(
+                Problem::new(format!("{path}.issue"), "the issue is empty").help("give the bug's issue number, such as \"etcd#18667\"")
+            );
         }
         if entry.check != Known::ANY_CHECK {
             check_name(&format!("{path}.check"), &entry.check)?;
         } else if !KnownDefect::named(&entry.issue).is_some_and(KnownDefect::has_signature) {
             let recognised = KNOWN_DEFECTS.iter().filter(|defect| defect.has_signature()).map(|defect| defect.name).join(", ");
-            let message = format!("\"any\" waives what has the signature of a bug, and {:?} has none", entry.issue);
-            return Err(Problem::new(format!("{path}.check"), message).help(format!("name a check, or one of these bugs: {recognised}")));
+            let message = format!(
+                "\"any\" only works for bugs that ticketcd recognises by their signature, and {:?} is not one of them",
+                entry.issue
+            );
+            return Err(
+                Problem::new(format!("{path}.check"), message).help(format!("specify a check, or use one of these bugs: {recognised}"))
+            );
         }
         if !entry.until.parse::<NaiveDate>().is_ok_and(|date| date.to_string() == entry.until) {
-            return Err(Problem::new(format!("{path}.until"), format!("{:?} is no date such as \"2026-12-31\"", entry.until)));
+            return Err(Problem::new(format!("{path}.until"), format!("{:?} is not a date such as \"2026-12-31\"", entry.until)));
         }
     }
     Ok(())
@@ -102,17 +119,17 @@ pub(super) fn known(known: &[Known]) -> Checked {
 /// Whether there is such a defect, and whether the checks that may find it report such anomalies.
 pub(super) fn canary(canary: &Canary) -> Checked {
     let Some(defect) = KnownDefect::named(&canary.defect) else {
-        let help = format!("the known ones are {}", KNOWN_DEFECTS.iter().map(|defect| defect.name).join(", "));
-        return Err(Problem::new("canary.defect", format!("{:?} is no known bug of etcd", canary.defect)).help(help));
+        let help = format!("the known bugs are {}", KNOWN_DEFECTS.iter().map(|defect| defect.name).join(", "));
+        return Err(Problem::new("canary.defect", format!("{:?} is not a known etcd bug", canary.defect)).help(help));
     };
     let checks = check_infos().into_iter().filter(|info| defect.checks.contains(&info.name));
     let kinds: Vec<&str> = checks.flat_map(|info| info.kinds).map(|kind| kind.name).collect();
     if canary.anomalies.is_empty() {
-        return Err(Problem::new("canary.anomalies", "is empty, so that nothing would show the bug"));
+        return Err(Problem::new("canary.anomalies", "the list is empty, so the bug could never be detected"));
     }
     let Some((index, kind)) = canary.anomalies.iter().find_position(|kind| !kinds.contains(&kind.as_str())) else { return Ok(()) };
-    let message = format!("{kind:?} is no anomaly that {} is found by", defect.name);
-    Err(Problem::new(format!("canary.anomalies.{index}"), message).help(format!("it is found by {}", kinds.join(", "))))
+    let message = format!("{kind:?} is not an anomaly that reveals {}", defect.name);
+    Err(Problem::new(format!("canary.anomalies.{index}"), message).help(format!("use one of {}", kinds.join(", "))))
 }
 
 fn check_name(path: &str, name: &str) -> Checked {

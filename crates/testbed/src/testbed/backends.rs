@@ -1,7 +1,7 @@
 //! The table of backends: the only place that knows all of them.
 
 use super::kubernetes::RunPods;
-use super::{Backend, Cluster, Prepared, TestbedError, docker, external, kubernetes, local};
+use super::{Backend, Capabilities, Cluster, Prepared, TestbedError, docker, external, kubernetes, local};
 use crate::release::EtcdBinary;
 
 /// Where the process that conducts a run must be to reach the members of a backend.
@@ -42,6 +42,17 @@ impl Backend {
 
     pub fn coordinator_site(self) -> CoordinatorSite {
         self.entry().coordinator
+    }
+}
+
+impl Cluster {
+    /// What a run may do to this cluster, if that is known without starting or contacting anything.
+    pub fn known_capabilities(&self) -> Option<Capabilities> {
+        match self.backend {
+            Backend::Local => Some(local::capabilities(self)),
+            Backend::Docker => Some(docker::capabilities(self)),
+            Backend::External | Backend::Kubernetes => None,
+        }
     }
 }
 

@@ -67,7 +67,7 @@ fn failed<E: Display>(what: impl Display) -> impl FnOnce(E) -> EngineError {
 
 /// What may be done on a testbed of containers with these settings: as on a local one, but they keep their etcd, and
 /// their network is their own.
-fn capabilities(cluster: &Cluster) -> Capabilities {
+pub(super) fn capabilities(cluster: &Cluster) -> Capabilities {
     // A container keeps the image that it was made from, and its data is in a volume of the engine.
     cluster.own_capabilities().with(Capability::Replace, false).with(Capability::Rejoin, false).with(Capability::Disconnect, true)
 }

@@ -1,0 +1,107 @@
+//! The shorthands for the most common changes to a scenario: `--clients`, `--rate`, `--duration` and `--no-faults`.
+
+use std::ffi::OsStr;
+
+use clap::builder::TypedValueParser;
+use clap::error::ErrorKind;
+use clap::{Arg, Command, Error};
+
+use super::note_wrapped;
+use crate::report::numbers::{count, counted};
+use crate::scenario::{Override, Scenario, ScenarioError};
+
+#[derive(Default, clap::Args)]
+pub(super) struct LoadFlags {
+    /// Number of concurrent clients. Short for --set load.buyers=N [alias: --buyers]
+    #[arg(long, value_name = "N", allow_negative_numbers = true)]
+    clients: Option<String>,
+    // A flag of its own instead of an alias, so that errors can quote the name that was typed.
+    #[arg(long, value_name = "N", allow_negative_numbers = true, hide = true, conflicts_with = "clients")]
+    buyers: Option<String>,
+    /// Send this many operations per second, such as 500. The scenario's arrivals are replaced with a constant open-loop rate, which
+    /// covers all operations of the mix. A percentage, such as 60%, is relative to the rate that a short calibration reaches
+    #[arg(long, allow_negative_numbers = true)]
+    rate: Option<String>,
+    /// How long the load lasts, such as 30s or 5m. The warm-up is not included
+    #[arg(long, value_name = "TIME")]
+    duration: Option<String>,
+    /// Run the scenario without its faults. Objectives about those faults are dropped too
+    #[arg(long)]
+    pub no_faults: bool,
+    /// Override a scenario key, such as cluster.members=5. You can repeat this flag. List entries are counted from 0, so fault.0.at is
+    /// the time of the first fault. `ticketcd scenario show NAME --resolved` prints every key
+    #[arg(long, value_name = "KEY=VALUE")]
+    pub set: Vec<String>,
+}
+
+impl LoadFlags {
+    /// The keys that these flags set. A shorthand wins over `--set` for its own key.
+    pub(super) fn overrides(&self) -> Result<Vec<Override>, ScenarioError> {
+        let rate = self.rate.as_ref().map(|typed| {
+            let number = typed.strip_suffix("/s").unwrap_or(typed);
+            Override::from_flag("--rate", "load.arrivals.constant.rate", number).typed_as(format!("--rate {typed}"))
+        });
+        let plain = [
+            ("--clients", "load.buyers", &self.clients),
+            ("--buyers", "load.buyers", &self.buyers),
+            ("--duration", "load.duration", &self.duration),
+        ];
+        let plain = plain.into_iter().filter_map(|(flag, key, text)| Some(Override::from_flag(flag, key, text.as_deref()?)));
+        Ok(Override::parse_all(&self.set)?.into_iter().chain(plain).chain(rate).collect())
+    }
+
+    /// Removes the faults if asked to, and those settings of a scenario that would defeat a shorthand.
+    pub(super) fn adjust(&self, scenario: &mut Scenario) {
+        if self.duration.is_some() && !self.sets("load.ends_with_faults") {
+            scenario.load.ends_with_faults = false;
+        }
+        let changes_concurrency = self.clients.is_some() || self.buyers.is_some() || self.rate.is_some();
+        if changes_concurrency
+            && !self.sets("load.in_flight_min")
+            && let Some(minimum) = scenario.load.in_flight_min.take()
+        {
+            let minimum = count(minimum.into());
+            note_wrapped(&format!(
+                "note: you changed the load, so the run no longer requires {minimum} requests in flight (load.in_flight_min)"
+            ));
+        }
+        if self.no_faults {
+            let dropped = scenario.remove_faults();
+            if dropped > 0 {
+                note_wrapped(&format!("note: dropped {} about faults that will not be injected", counted(dropped as u64, "objective")));
+            }
+        }
+    }
+
+    fn sets(&self, key: &str) -> bool {
+        self.set.iter().any(|text| text.split_once('=').is_some_and(|(path, _)| path.trim() == key))
+    }
+}
+
+/// Hides a shared flag on a command where it makes no sense, and rejects it there with the reason.
+pub(super) fn not_applicable(reason: &'static str) -> impl FnOnce(Arg) -> Arg {
+    move |flag| {
+        let is_switch = !flag.get_action().takes_values();
+        if is_switch {
+            flag.hide(true).value_parser(Rejected(reason).map(|typed| typed == "true"))
+        } else {
+            flag.hide(true).value_parser(Rejected(reason))
+        }
+    }
+}
+
+#[derive(Clone)]
+struct Rejected(&'static str);
+
+impl TypedValueParser for Rejected {
+    type Value = String;
+
+    fn parse_ref(&self, command: &Command, flag: Option<&Arg>, value: &OsStr) -> Result<String, Error> {
+        // clap also parses the default of a switch that was not given.
+        if value == "false" && flag.is_some_and(|flag| !flag.get_action().takes_values()) {
+            return Ok("false".to_owned());
+        }
+        let name = flag.and_then(Arg::get_long).unwrap_or_default();
+        Err(Error::raw(ErrorKind::ArgumentConflict, format!("--{name} does not apply to `{}`: {}\n", command.get_name(), self.0)))
+    }
+}

@@ -1,0 +1,191 @@
+//! The plan of a run, as `--dry-run` prints it: cluster, dataset, load, faults and objectives.
+
+use std::time::Duration;
+
+use itertools::Itertools;
+use serde::Serialize;
+use serde_json::Value;
+use ticketcd_history::nanos;
+
+use super::types::{Arrivals, Objective, Scenario, Workload};
+use super::units::{Rate, Span};
+use crate::fault::PlannedFault;
+use crate::printable;
+use crate::report::numbers::{count, counted, duration};
+use crate::terminal::Screen;
+use crate::testbed::Backend;
+
+/// A long run can have thousands of random faults.
+const FAULTS_SHOWN_MAX: usize = 20;
+
+/// What generates the load of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LoadSource {
+    Workload,
+    /// The user's program, under `ticketcd exec`.
+    Program,
+}
+
+impl Scenario {
+    /// Describes what a run with this seed would do.
+    pub fn render_plan(&self, seed: u64, source: LoadSource, screen: Screen) -> String {
+        let title = if self.description.is_empty() { self.name.clone() } else { format!("{}: {}", self.name, self.description) };
+        let (has_shop, load) = match source {
+            LoadSource::Workload => (self.load.workload == Workload::Shop, self.load_lines()),
+            LoadSource::Program => (self.program_sells(), vec![self.program_line()]),
+        };
+        let sections = [
+            ("Scenario", vec![title]),
+            ("Cluster", self.cluster_lines()),
+            ("Dataset", if has_shop { vec![self.dataset_line()] } else { Vec::new() }),
+            ("Load", load),
+            ("Faults", self.fault_lines(seed)),
+            ("Objectives", self.objectives.iter().map(objective_line).collect()),
+        ];
+        let mut text = String::new();
+        for (heading, mut lines) in sections {
+            if lines.is_empty() {
+                lines.push("none".to_owned());
+            }
+            for (index, line) in lines.iter().enumerate() {
+                let lead = format!("{:<12}", if index == 0 { heading } else { "" });
+                text.push_str(&screen.wrapped(&lead, &printable::cell(line)));
+            }
+        }
+        text
+    }
+
+    fn cluster_lines(&self) -> Vec<String> {
+        let cluster = &self.cluster;
+        if cluster.exists() {
+            return vec!["an existing cluster".to_owned()];
+        }
+        let kind = match cluster.backend {
+            Backend::Docker => "in containers",
+            Backend::Kubernetes => "in Kubernetes pods",
+            Backend::Local | Backend::External => "on this machine",
+        };
+        let mut parts = vec![format!("{} {kind}", counted(cluster.members.into(), "member"))];
+        parts.extend(cluster.etcd.as_ref().map(|etcd| format!("etcd {}", etcd.named().join(" / "))));
+        parts.extend(cluster.image.as_ref().map(|image| format!("image {image}")));
+        parts.extend(cluster.tls.then(|| "with TLS".to_owned()));
+        parts.extend(cluster.auth.then(|| "with authentication".to_owned()));
+        let mut lines = vec![parts.join(", ")];
+        lines.extend(cluster.snapshot.as_ref().map(|snapshot| format!("restored from {}", snapshot.display())));
+        lines.extend((!cluster.flags.is_empty()).then(|| format!("etcd flags: {}", cluster.flags.join(" "))));
+        lines
+    }
+
+    fn dataset_line(&self) -> String {
+        let dataset = &self.dataset;
+        let (least, most) = (count(dataset.stock.min.into()), count(dataset.stock.max.into()));
+        format!(
+            "{}, {}, {} per event, {} tickets per type",
+            counted(dataset.users.into(), "user"),
+            counted(dataset.events.into(), "event"),
+            counted(dataset.ticket_types.into(), "ticket type"),
+            if least == most { most } else { format!("{least} to {most}") }
+        )
+    }
+
+    fn load_lines(&self) -> Vec<String> {
+        let load = &self.load;
+        let (client, work) = if load.workload == Workload::Shop {
+            let mix = load.weights().into_iter().filter(|(_, weight)| *weight > 0).map(|(name, weight)| format!("{name} {weight}"));
+            ("buyer", format!("strategy {}; mix by weight: {}", load.subject(), { mix }.join(", ")))
+        } else {
+            ("client", format!("workload {}", describe_choice(&load.workload)))
+        };
+        let warm_up = if load.warm_up.0.is_zero() { String::new() } else { format!(", after a warm-up of {}", time(load.warm_up.0)) };
+        vec![format!("{} {}{warm_up}", counted(load.buyers.into(), client), self.length()), arrivals_line(&load.arrivals), work]
+    }
+
+    fn program_line(&self) -> String {
+        format!("{} of your program, {}", counted(self.program.instances.unwrap_or(1).into(), "instance"), self.length())
+    }
+
+    fn length(&self) -> String {
+        let length = time(self.load.duration.0);
+        if self.load.ends_with_faults { format!("until the last fault is over (at most {length})") } else { format!("for {length}") }
+    }
+
+    fn fault_lines(&self, seed: u64) -> Vec<String> {
+        let faults = self.fault_plan(seed).faults;
+        let shown = (1..).zip(&faults).take(FAULTS_SHOWN_MAX);
+        let mut lines: Vec<String> =
+            shown.map(|(number, fault)| format!("{number}. {}: {}", start_time(fault), describe_choice(&fault.inject))).collect();
+        if faults.len() > FAULTS_SHOWN_MAX {
+            lines.push(format!("and {} more", count((faults.len() - FAULTS_SHOWN_MAX) as u64)));
+        }
+        lines.extend(self.random_faults.as_ref().map(|_| format!("Random faults depend on the seed. To get these, pass --seed {seed}.")));
+        lines
+    }
+}
+
+fn time(span: Duration) -> String {
+    duration(nanos(span))
+}
+
+fn start_time(fault: &PlannedFault) -> String {
+    let due = match fault.follows {
+        Some(follows) => format!("{} after recovery from fault {}", time(follows.after), follows.fault + 1),
+        None => format!("at {}", time(fault.due)),
+    };
+    match &fault.when {
+        Some(trigger) => format!("{due}, on the next event {}", describe_choice(&trigger.event)),
+        None => due,
+    }
+}
+
+fn arrivals_line(arrivals: &Arrivals) -> String {
+    let rate = |rate: Rate| match rate {
+        Rate::PerSecond(rate) if rate.fract() == 0.0 => format!("{}/s", count(rate as u64)),
+        Rate::PerSecond(rate) => format!("{rate}/s"),
+        Rate::Share(_) => format!("{rate} of the calibrated rate"),
+    };
+    match arrivals {
+        Arrivals::Closed(closed) if closed.think == Span::default() => "closed-loop, as fast as etcd responds".to_owned(),
+        Arrivals::Closed(closed) => format!("closed-loop, with a mean think time of {}", time(closed.think.0)),
+        Arrivals::Constant(constant) => format!("open-loop, at a constant {}", rate(constant.rate)),
+        Arrivals::Poisson(poisson) => format!("open-loop, Poisson arrivals at {}", rate(poisson.rate)),
+        Arrivals::Ramp(ramp) => format!("open-loop, a ramp from {} to {}", rate(ramp.from), rate(ramp.to)),
+        Arrivals::Spike(spike) => {
+            format!(
+                "open-loop at {}, with a spike to {} at {} for {}",
+                rate(spike.base),
+                rate(spike.peak),
+                time(spike.at.0),
+                time(spike.lasts.0)
+            )
+        }
+        Arrivals::Search(search) => format!("open-loop, searching for the highest rate in steps of {}", time(search.step.0)),
+    }
+}
+
+fn objective_line(objective: &Objective) -> String {
+    let mut words = vec![objective.metric.clone()];
+    words.extend((objective.phase != "steady").then(|| objective.phase.clone()));
+    words.extend(objective.below.map(|bound| format!("below {bound}")));
+    words.extend(objective.above.map(|bound| format!("above {bound}")));
+    words.extend(objective.abort.then(|| "(stops the load if missed)".to_owned()));
+    words.join(" ")
+}
+
+/// A choice with its settings, under the names that a scenario file uses: `kill (restart_after=2s, target=leader)`.
+fn describe_choice(choice: &impl Serialize) -> String {
+    match serde_json::to_value(choice).unwrap_or_default() {
+        Value::Object(table) => table.iter().map(|(name, settings)| format!("{name} ({})", flatten("", settings).join(", "))).join(", "),
+        name => flatten("", &name).concat(),
+    }
+}
+
+/// Every value below `path`, as `key=value`.
+fn flatten(path: &str, value: &Value) -> Vec<String> {
+    let text = match value {
+        Value::Null => return Vec::new(),
+        Value::Object(table) => return table.iter().flat_map(|(key, value)| flatten(&super::keys::join(path, key), value)).collect(),
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    };
+    vec![if path.is_empty() { text } else { format!("{path}={text}") }]
+}
