@@ -11,25 +11,28 @@ use super::{Exit, Failure, cannot_write, print_as, shown};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// Run directories to compare with; a matrix stands for all its runs, MATRIX/VARIANT for those of a variant
+    /// Run directories of the baseline. A matrix directory means all of its runs, and MATRIX/VARIANT means the runs of one variant
     #[arg(value_name = "BASELINE", required = true, value_hint = ValueHint::DirPath)]
     baseline: Vec<PathBuf>,
-    /// Run directories to compare, after `--`
+    /// Run directories to compare with the baseline. Put `--` between the two sides
     #[arg(value_name = "CANDIDATE", required = true, last = true, value_hint = ValueHint::DirPath)]
     candidate: Vec<PathBuf>,
-    /// Compare runs that differ in more than strategy and etcd build
+    /// Compare the runs even if they differ in more than the strategy and the etcd build, or were disturbed by other programs
     #[arg(long)]
     force: bool,
-    /// Exit with 3 when a metric certainly regressed by more than this, for example 5%
+    /// Exit with code 3 if a metric regressed. With a value, such as --gate=5%, it must have regressed by more than that
     #[arg(long, value_name = "PERCENT", num_args = 0..=1, require_equals = true, default_missing_value = "0%", value_parser = percentage)]
     gate: Option<f64>,
+    /// Also list the inconclusive metrics
+    #[arg(long, short)]
+    verbose: bool,
     /// Print the comparison as JSON
     #[arg(long, conflicts_with = "markdown")]
     json: bool,
     /// Print the comparison as Markdown
     #[arg(long)]
     markdown: bool,
-    /// Also write the comparison as a page with the curves of both sides
+    /// Also write the comparison as an HTML page with charts of both sides
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     html: Option<PathBuf>,
 }
@@ -49,7 +52,7 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
     let candidate = comparison::read(&args.candidate).map_err(Failure::usage)?;
     let comparison = comparison::compare(&baseline, &candidate, args.force).map_err(|obstacles| {
         let reasons: Vec<String> = obstacles.iter().map(|obstacle| format!("  {obstacle}")).collect();
-        Failure::Usage(format!("the runs are not comparable:\n{}\nPass --force to compare them all the same.", reasons.join("\n")))
+        Failure::Usage(format!("the runs are not comparable:\n{}\nPass --force to compare them anyway.", reasons.join("\n")))
     })?;
     // What others wrote into the runs is made safe to print; JSON stays exact.
     let shown = shown(&comparison)?;
@@ -57,7 +60,7 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
         let page = comparison::page(&shown, &baseline, &candidate).map_err(|error| Failure::Internal(error.to_string()))?;
         fs::write(path, page).map_err(cannot_write(path))?;
     }
-    let render = |screen| if args.markdown { comparison::markdown(&shown) } else { comparison::render(&shown, screen) };
+    let render = |screen| if args.markdown { comparison::markdown(&shown) } else { comparison::render(&shown, args.verbose, screen) };
     let exit = print_as(args.json, &comparison, |_, screen| render(screen))?;
     // Whether a metric certainly became worse by more than is accepted.
     let is_missed = |gate| comparison.metrics.iter().any(|metric| metric.regressed_by(gate));

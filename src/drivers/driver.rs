@@ -12,7 +12,7 @@ use ticketcd_model::Keyspace;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
-use super::protocol::{Assignment, Command, Connection, POLL_TIMEOUT, Poll, Status, Welcome};
+use super::protocol::{Assignment, Command, Connection, POLL_TIMEOUT, Poll, SHED_PER_STATUS_MAX, Status, Welcome};
 use crate::etcd::collector::MirroredProgress;
 use crate::etcd::{Client, Watches};
 use crate::load::workload::WorkloadContext;
@@ -119,6 +119,7 @@ impl Responder {
         let mut status = self.shared.status().clone();
         if let Some(load) = self.shared.load.get() {
             status.counts = load.workers.counts();
+            status.shed = load.workers.take_shed(SHED_PER_STATUS_MAX);
             status.compacted = load.collectors.progress.compacted();
         }
         Status { cpu_us: platform::own_cpu_us().unwrap_or(0), ..status }

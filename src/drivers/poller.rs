@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use ticketcd_history::call::{CallOutcome, Return};
 use ticketcd_history::driver::{DriverIndex, DriverLoss, DriverLost, DriverSample};
-use ticketcd_history::event::Event;
+use ticketcd_history::event::{Event, ShedOperation};
 use ticketcd_history::merging::clock::{DriverClock, Probe};
 use ticketcd_history::merging::merge::Placed;
 use ticketcd_history::merging::packet::PacketReader;
@@ -17,6 +17,7 @@ use tokio::sync::watch;
 
 use super::protocol::{Command, Connection, POLL_TIMEOUT, Poll, RESPONSE_TIMEOUT, Status, Welcome};
 use crate::etcd::CollectorProgress;
+use crate::load::ShedQueue;
 use crate::net::control;
 use crate::record::clock::{Skew, unix_nanos};
 use crate::record::{Lane, Sink};
@@ -36,6 +37,7 @@ pub(super) struct Poller {
     pub(super) status: watch::Sender<Status>,
     /// Set before the driver has anything to do.
     pub(super) progress: Arc<OnceLock<CollectorProgress>>,
+    pub(super) shed: Arc<ShedQueue>,
     pub(super) lane: Lane,
     pub(super) sink: Sink,
 }
@@ -100,6 +102,8 @@ impl Poller {
             if let Some(progress) = self.progress.get() {
                 progress.note_compaction(status.compacted);
             }
+            let on_our_clock = |due: Nanos| probe.received.saturating_sub(probe.shown.saturating_sub(due));
+            self.shed.extend(status.shed.iter().map(|shed| ShedOperation { due: on_our_clock(shed.due), ..*shed }));
             let is_finished = status.is_finished;
             self.status.send_replace(status);
             if is_finished {

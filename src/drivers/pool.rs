@@ -12,6 +12,7 @@ use std::sync::{Arc, OnceLock, mpsc};
 use std::time::Duration;
 
 use ticketcd_history::driver::DriverIndex;
+use ticketcd_history::event::ShedOperation;
 use ticketcd_history::{Revision, io_reason};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -20,7 +21,7 @@ use super::poller::Poller;
 use super::protocol::{Assignment, Command, Connection, Status};
 use crate::etcd::CollectorProgress;
 use crate::load::worker::Pending;
-use crate::load::{Counts, Generator, Interval};
+use crate::load::{Counts, Generator, Interval, ShedQueue};
 use crate::net::control::Token;
 use crate::record::clock::Skew;
 use crate::record::{Lane, Sink};
@@ -56,6 +57,7 @@ pub struct Drivers {
     /// Commands that each was sent.
     sent: AtomicU64,
     progress: Arc<OnceLock<CollectorProgress>>,
+    shed: Arc<ShedQueue>,
 }
 
 struct Driver {
@@ -72,7 +74,7 @@ impl Drivers {
     pub async fn start(placement: Placement, lanes: Vec<Lane>, sink: &Sink) -> Result<Self, DriverError> {
         let mut skews = skews(&std::env::var(SKEW_VARIABLE).unwrap_or_default())?.into_iter();
         let placement = Arc::new(placement);
-        let progress = Arc::default();
+        let (progress, shed) = (Arc::default(), Arc::default());
         let mut drivers = Vec::new();
         for (index, lane) in DriverIndex::all(u8::MAX).zip(lanes) {
             let not_started = |error| DriverError::NotStarted(index, error);
@@ -82,12 +84,13 @@ impl Drivers {
             let (commands, received) = mpsc::channel();
             let status = watch::Sender::default();
             drivers.push(Driver { index, commands, status: status.subscribe() });
-            let progress = Arc::clone(&progress);
-            let poller = Poller { driver: index, connection, process, commands: received, status, progress, lane, sink: sink.clone() };
+            let (progress, shed) = (Arc::clone(&progress), Arc::clone(&shed));
+            let poller =
+                Poller { driver: index, connection, process, commands: received, status, progress, shed, lane, sink: sink.clone() };
             let skew = skews.next().unwrap_or_default();
             std::thread::Builder::new().name(index.name()).spawn(move || poller.run(skew)).map_err(not_started)?;
         }
-        Ok(Self { drivers, sent: AtomicU64::new(0), progress })
+        Ok(Self { drivers, sent: AtomicU64::new(0), progress, shed })
     }
 
     /// Has every driver make its workers. They learn how far the collectors are from `progress`.
@@ -137,6 +140,10 @@ impl Generator for Drivers {
 
     fn counts(&self) -> Counts {
         self.drivers.iter().fold(Counts::default(), |all, driver| all + driver.status.borrow().counts)
+    }
+
+    fn take_shed(&self, limit: usize) -> Vec<ShedOperation> {
+        self.shed.take(limit)
     }
 
     fn close(&self) -> Pending<'_, ()> {

@@ -12,6 +12,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use ticketcd_history::Revision;
 use ticketcd_history::driver::DriverIndex;
+use ticketcd_history::event::ShedOperation;
 use ticketcd_history::run_info::EtcdInfo;
 
 use crate::load::{Counts, Interval};
@@ -23,6 +24,9 @@ pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A driver that is not polled for so long exits, so that it does not load a cluster for which nobody records.
 pub(super) const POLL_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Shed operations in one [`Status`], which limits its size. The rest follow with later polls.
+pub(super) const SHED_PER_STATUS_MAX: usize = 10_000;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Welcome {
@@ -94,6 +98,8 @@ pub(super) struct Status {
     /// Why it could not make its workers.
     pub(super) failure: Option<String>,
     pub(super) counts: Counts,
+    /// Shed operations whose waits have ended since the last poll, on the driver's clock.
+    pub(super) shed: Vec<ShedOperation>,
     /// The last compaction that it knows to be acknowledged.
     pub(super) compacted: Revision,
     pub(super) cpu_us: u64,

@@ -4,12 +4,13 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use ticketcd_history::event::Event;
-use ticketcd_history::{Nanos, seconds};
+use ticketcd_history::event::{Event, Phase};
+use ticketcd_history::{Nanos, nanos, seconds};
 
 use super::state::State;
 use crate::printable;
 use crate::record::Reader;
+use crate::report::operations::{Operations, OutcomeCounts};
 use crate::terminal::{Screen, note};
 
 /// How often the line is updated.
@@ -26,9 +27,15 @@ pub struct Progress {
     plain: bool,
     /// Whether only the updating line is shown: the run is one of many.
     terse: bool,
-    began: Instant,
     shown: Instant,
-    sold_shown: u64,
+    /// The time of the latest event.
+    latest: Nanos,
+    /// A time of the run's clock, and when this process saw it. The line shows that clock, as the notes about events do.
+    clock: (Nanos, Instant),
+    /// When the count of sales began: with the first load, and again with the measurement window.
+    counting_since: Option<Nanos>,
+    operations: Operations,
+    outcomes: OutcomeCounts,
     state: State,
 }
 
@@ -40,12 +47,24 @@ impl Default for Progress {
         }
         let plain = bar.is_hidden();
         let now = Instant::now();
-        Self { bar, plain, terse: false, began: now, shown: now, sold_shown: 0, state: State::default() }
+        Self {
+            bar,
+            plain,
+            terse: false,
+            shown: now,
+            latest: 0,
+            clock: (0, now),
+            counting_since: None,
+            operations: Operations::default(),
+            outcomes: OutcomeCounts::default(),
+            state: State::default(),
+        }
     }
 }
 
 impl Reader for Progress {
     fn observe(&mut self, event: &Event) -> io::Result<()> {
+        self.count(event);
         if let Some((at, text)) = self.state.observe(event) {
             self.note(at, &text);
         }
@@ -83,6 +102,43 @@ impl Progress {
         self
     }
 
+    fn count(&mut self, event: &Event) {
+        self.latest = self.latest.max(event.time().unwrap_or(0));
+        if let Some(ended) = self.operations.observe(event).filter(|ended| ended.is_counted && ended.sample.is_load()) {
+            self.outcomes.add(ended.sample.outcome);
+        }
+        match event {
+            Event::Phase(began) if began.phase == Phase::Steady => {
+                (self.counting_since, self.outcomes) = (Some(began.at), OutcomeCounts::default())
+            }
+            Event::Phase(began) if matches!(began.phase, Phase::Calibration | Phase::WarmUp) => {
+                self.counting_since = self.counting_since.or(Some(began.at));
+            }
+            Event::Load(sample) => {
+                // The count is known sooner than the waits, which the line does not show.
+                self.outcomes.shed += sample.shed;
+                self.operations.take_shed();
+            }
+            _ => {}
+        }
+    }
+
+    /// The time on the run's clock, which goes on while there are no events.
+    fn now(&mut self) -> Nanos {
+        if self.latest > self.clock.0 {
+            self.clock = (self.latest, Instant::now());
+        }
+        self.clock.0 + nanos(self.clock.1.elapsed())
+    }
+
+    /// What the state says, and the operations of the measurement window that did not succeed.
+    fn describe(&self, now: Nanos) -> Vec<String> {
+        let elapsed = seconds(now.saturating_sub(self.counting_since.unwrap_or(now)));
+        let mut parts = self.state.describe(if elapsed > 0.0 { self.state.orders().sold as f64 / elapsed } else { 0.0 });
+        parts.extend(OutcomeCounts { succeeded: 0, ..self.outcomes }.parts());
+        parts
+    }
+
     fn note(&self, at: Nanos, text: &str) {
         if self.terse {
             return;
@@ -98,17 +154,13 @@ impl Progress {
 
     fn update(&mut self) {
         let interval = if self.plain { PLAIN_INTERVAL } else { UPDATE_INTERVAL };
-        let since = self.shown.elapsed();
-        if since < interval {
+        if self.shown.elapsed() < interval {
             return;
         }
-        let sold = self.state.orders().sold;
-        // It begins at zero again when the counted load does.
-        let rate = sold.saturating_sub(self.sold_shown) as f64 / since.as_secs_f64();
         self.shown = Instant::now();
-        self.sold_shown = sold;
-        let lead = format!("{:>7.2} s  ", self.began.elapsed().as_secs_f64());
-        let parts = self.state.describe(rate);
+        let now = self.now();
+        let lead = format!("{:>7.2} s  ", seconds(now));
+        let parts = self.describe(now);
         if !self.plain {
             self.bar.set_message(fitting(lead, &parts, Screen::of_stderr().columns().saturating_sub(SPINNER_COLUMNS)));
             self.bar.tick();
@@ -126,7 +178,22 @@ fn fitting(lead: String, parts: &[String], columns: usize) -> String {
 
 #[cfg(test)]
 mod tests {
+    use ticketcd_history::annotation::{Purpose, QueryClosed};
+    use ticketcd_history::event::{LoadSample, PhaseBegan};
+
     use super::*;
+
+    #[test]
+    fn the_line_shows_what_timed_out_or_was_shed_but_no_housekeeping() {
+        let mut progress = Progress::of_one_of_many();
+        let unanswered = |purpose| Event::QueryClosed(QueryClosed { worker: 1, purpose, due: 5, sent: 5, done: 9, answered: false });
+        let shed = Event::Load(LoadSample { at: 10, shed: 3, ..LoadSample::default() });
+        let steady = Event::Phase(PhaseBegan { phase: Phase::Steady, at: 1 });
+        for event in [steady, unanswered(Purpose::Put), unanswered(Purpose::Defragment), shed] {
+            progress.observe(&event).unwrap();
+        }
+        assert!(progress.describe(10).ends_with(&["1 timed out".to_owned(), "3 shed".to_owned()]));
+    }
 
     #[test]
     fn a_line_has_the_parts_that_fit() {

@@ -1,18 +1,17 @@
 //! Objectives that end the load as soon as they are missed, so that a run does not press on against a cluster that suffers.
 
-use std::collections::HashMap;
 use std::io;
 
-use hdrhistogram::Histogram;
+use ticketcd_history::Nanos;
 use ticketcd_history::annotation::{OrderOutcome, Purpose};
-use ticketcd_history::event::{Event, Phase};
-use ticketcd_history::{Nanos, OrderKey};
+use ticketcd_history::event::Event;
 use tokio_util::sync::CancellationToken;
 
 use crate::record::Reader;
-use crate::report::failures::{Failure, Failures};
+use crate::report::distribution::Distribution;
 use crate::report::numbers::with_unit;
-use crate::scenario::metric::{Clock, Metric, Statistic, Timed};
+use crate::report::operations::{EndedOperation, Operations, Sample};
+use crate::scenario::metric::{Clock, Metric};
 use crate::scenario::types::Objective;
 use crate::terminal::{Screen, note};
 
@@ -22,20 +21,13 @@ const PERIOD_NANOS: Nanos = 1_000_000_000;
 /// Operations without which nothing is missed yet: the first few say little.
 const OPERATIONS_MIN: u64 = 100;
 
-/// Significant digits of the latencies.
-const DIGITS: u8 = 3;
-
 /// Compares the operations so far with the objectives that end the load. The final verdict is made from the whole record all the same.
 #[derive(Default)]
 pub(super) struct Abort {
     objectives: Vec<Watched>,
     stop: CancellationToken,
-    /// When the counted load began.
-    steady: Option<Nanos>,
     compared: Nanos,
-    /// When the orders and cancellations that are not closed were due and sent, and which of the two they are.
-    open: HashMap<OrderKey, (Purpose, Nanos, Nanos)>,
-    failures: Failures,
+    accounting: Operations,
     operations: Ended,
     orders: Ended,
 }
@@ -50,62 +42,65 @@ struct Ended {
 
 /// An objective, and the latencies that it is about.
 struct Watched {
-    objective: Objective,
     metric: Metric,
     /// The bound, in the unit of the metric.
     bound: f64,
-    /// Microseconds.
-    latencies: Histogram<u64>,
+    latencies: Distribution,
 }
 
 impl Abort {
     /// Watches those objectives that end the load; `None` when there is none.
-    pub(super) fn new(objectives: &[Objective], stop: CancellationToken) -> io::Result<Option<Self>> {
+    pub(super) fn new(objectives: &[Objective], stop: CancellationToken) -> Option<Self> {
         let mut watched = Vec::new();
         for objective in objectives.iter().filter(|objective| objective.abort) {
             // Both were checked with the scenario.
             let Ok(metric) = objective.metric.parse::<Metric>() else { continue };
             let Some(bound) = objective.below.and_then(|bound| metric.unit().of(bound)) else { continue };
-            let latencies = Histogram::new(DIGITS).map_err(io::Error::other)?;
-            watched.push(Watched { objective: objective.clone(), metric, bound, latencies });
+            let latencies = Distribution::new(if let Metric::Latency { clock, .. } = metric { clock } else { Clock::Response });
+            watched.push(Watched { metric, bound, latencies });
         }
         let is_any = !watched.is_empty();
-        Ok(is_any.then(|| Self { objectives: watched, stop, ..Self::default() }))
+        is_any.then(|| Self { objectives: watched, stop, ..Self::default() })
     }
 
-    /// Counts an operation that ended, with the outcome if it is an order, and compares the objectives once a second.
-    fn close(&mut self, purpose: Purpose, [due, sent, done]: [Nanos; 3], failure: Option<Failure>, outcome: Option<&OrderOutcome>) {
-        if self.steady.is_none_or(|steady| due < steady) {
+    /// Counts an operation that this event has ended.
+    fn count(&mut self, EndedOperation { sample, failed, .. }: &EndedOperation, event: &Event) {
+        self.add_latency(sample);
+        if !sample.is_load() {
             return;
         }
         self.operations.all += 1;
-        self.operations.failed += u64::from(failure.is_some());
-        self.operations.unknown += u64::from(failure.is_some_and(Failure::is_unknown));
-        if let Some(outcome) = outcome {
+        self.operations.failed += u64::from(failed.is_some());
+        self.operations.unknown += u64::from(failed.as_ref().is_some_and(|failed| failed.failure.is_unknown()));
+        if let Event::OrderClosed(closed) = event
+            && sample.purpose == Purpose::Purchase
+        {
             self.orders.all += 1;
-            self.orders.unknown += u64::from(matches!(outcome, OrderOutcome::Unknown));
-            self.orders.conflicts += u64::from(matches!(outcome, OrderOutcome::Conflict));
+            self.orders.unknown += u64::from(closed.outcome == OrderOutcome::Unknown);
+            self.orders.conflicts += u64::from(closed.outcome == OrderOutcome::Conflict);
         }
-        // As in the report: how soon a cluster refuses is no measure of its speed.
-        let is_refused =
-            matches!(failure, Some(Failure::Refused | Failure::Error)) || matches!(outcome, Some(OrderOutcome::Rejected { .. }));
-        let is_sold = matches!(outcome, Some(OrderOutcome::Sold { .. }));
-        for watched in self.objectives.iter_mut().filter(|_| !is_refused) {
-            let Metric::Latency { operation, clock, .. } = watched.metric else { continue };
-            if operation == Timed::All(purpose) || is_sold && operation == Timed::SoldPurchase {
-                let since = if clock == Clock::Response { due } else { sent };
-                // It grows with what it is given.
-                let _ = watched.latencies.record(done.saturating_sub(since) / 1_000);
+    }
+
+    fn add_latency(&mut self, sample: &Sample) {
+        for watched in &mut self.objectives {
+            if matches!(watched.metric, Metric::Latency { operation, .. } if sample.is_of(operation)) {
+                watched.latencies.add(sample);
             }
         }
-        if done >= self.compared + PERIOD_NANOS && !self.stop.is_cancelled() {
-            self.compared = done;
-            if let Some((Watched { objective, metric, .. }, value)) = self.missed() {
-                let below = objective.below.map(|bound| bound.to_string()).unwrap_or_default();
-                let text = format!("\n{metric} is {}, not below {below}. Stopping the load.", with_unit(value, metric.unit()));
-                note(Screen::of_stderr().message(&text));
-                self.stop.cancel();
-            }
+    }
+
+    /// Stops the load if an objective is missed. It looks once a second.
+    fn compare(&mut self, now: Nanos) {
+        if now < self.compared + PERIOD_NANOS || self.stop.is_cancelled() {
+            return;
+        }
+        self.compared = now;
+        if let Some((Watched { metric, bound, latencies }, value)) = self.missed() {
+            let is_lower_bound = matches!(metric, Metric::Latency { statistic, .. } if latencies.is_lower_bound(*statistic));
+            let at_least = if is_lower_bound { "at least " } else { "" };
+            let [value, bound] = [value, *bound].map(|figure| with_unit(figure, metric.unit()));
+            note(Screen::of_stderr().message(&format!("\n{metric} is {at_least}{value}, not below {bound}. Stopping the load.")));
+            self.stop.cancel();
         }
     }
 
@@ -119,7 +114,10 @@ impl Abort {
                 Metric::FailedShare => share(self.operations.failed, self.operations),
                 Metric::UnknownShare => share(asked.unknown, asked),
                 Metric::ConflictShare => share(self.orders.conflicts, self.orders),
-                Metric::Latency { statistic, .. } => statistic_of(&watched.latencies, statistic),
+                Metric::Latency { statistic, .. } => {
+                    let is_enough = watched.latencies.count() >= statistic.operations_min().max(OPERATIONS_MIN);
+                    is_enough.then(|| watched.latencies.at_least(statistic))
+                }
                 _ => None,
             };
             value.filter(|value| *value >= watched.bound).map(|value| (watched, value))
@@ -127,38 +125,14 @@ impl Abort {
     }
 }
 
-/// A statistic of latencies, milliseconds; none while there are too few.
-fn statistic_of(latencies: &Histogram<u64>, statistic: Statistic) -> Option<f64> {
-    if latencies.len() < statistic.operations_min().max(OPERATIONS_MIN) {
-        return None;
-    }
-    let microseconds = match (statistic, statistic.quantile()) {
-        (_, Some(quantile)) => latencies.value_at_quantile(quantile) as f64,
-        (Statistic::Max, None) => latencies.max() as f64,
-        (_, None) => latencies.mean(),
-    };
-    Some(microseconds / 1_000.0)
-}
-
 impl Reader for Abort {
     fn observe(&mut self, event: &Event) -> io::Result<()> {
-        self.failures.observe(event);
-        match event {
-            Event::Phase(phase) if phase.phase == Phase::Steady => self.steady = Some(phase.at),
-            Event::OrderPlaced(order) => drop(self.open.insert(order.order, (Purpose::Purchase, order.due, order.sent))),
-            Event::CancelPlaced(cancel) => drop(self.open.insert(cancel.order, (Purpose::Cancel, cancel.due, cancel.sent))),
-            Event::OrderClosed(order) => {
-                let failure = self.failures.of_order(order.order, &order.outcome).map(|failed| failed.failure);
-                if let Some((purpose, due, sent)) = self.open.remove(&order.order) {
-                    let outcome = Some(&order.outcome).filter(|_| purpose == Purpose::Purchase);
-                    self.close(purpose, [due, sent, order.done], failure, outcome);
-                }
-            }
-            Event::QueryClosed(query) => {
-                let failure = self.failures.of_query(query).map(|failed| failed.failure);
-                self.close(query.purpose, [query.due, query.sent, query.done], failure, None);
-            }
-            _ => {}
+        if let Some(ended) = self.accounting.observe(event).filter(|ended| ended.is_counted) {
+            self.count(&ended, event);
+            self.compare(ended.sample.done());
+        } else if let Event::Load(sample) = event {
+            self.accounting.take_shed().iter().for_each(|shed| self.add_latency(shed));
+            self.compare(sample.at);
         }
         Ok(())
     }
@@ -166,8 +140,9 @@ impl Reader for Abort {
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_history::annotation::{OrderClosed, OrderPlaced};
-    use ticketcd_history::event::PhaseBegan;
+    use ticketcd_history::OrderKey;
+    use ticketcd_history::annotation::{OrderClosed, OrderPlaced, QueryClosed};
+    use ticketcd_history::event::{LoadSample, Phase, PhaseBegan, ShedOperation};
 
     use super::*;
 
@@ -184,7 +159,7 @@ mod tests {
             abort: true,
         };
         let stop = CancellationToken::new();
-        let mut abort = Abort::new(&[objective], stop.clone()).unwrap().unwrap();
+        let mut abort = Abort::new(&[objective], stop.clone()).unwrap();
         abort.observe(&Event::Phase(PhaseBegan { phase: Phase::Steady, at: 0 })).unwrap();
         for sequence in 0..orders {
             let (order, due) = (OrderKey { buyer: 1, sequence }, Nanos::from(sequence) * 10 * MILLISECOND);
@@ -210,11 +185,9 @@ mod tests {
 
     /// Whether a load of plain writes is stopped of which one of ten fails.
     fn is_stopped_without_orders(objective: &str, below: &str) -> bool {
-        use ticketcd_history::annotation::QueryClosed;
-
         let objective = toml::from_str(&format!("metric = \"{objective}\"\nbelow = \"{below}\"\nabort = true")).unwrap();
         let stop = CancellationToken::new();
-        let mut abort = Abort::new(&[objective], stop.clone()).unwrap().unwrap();
+        let mut abort = Abort::new(&[objective], stop.clone()).unwrap();
         abort.observe(&Event::Phase(PhaseBegan { phase: Phase::Steady, at: 0 })).unwrap();
         for number in 0..1_000 {
             let (due, answered) = (number * 10 * MILLISECOND, number % 10 != 0);
@@ -222,6 +195,22 @@ mod tests {
             abort.observe(&Event::QueryClosed(QueryClosed { worker: 1, purpose: Purpose::Put, due, sent: due, done, answered })).unwrap();
         }
         stop.is_cancelled()
+    }
+
+    #[test]
+    fn shed_operations_stop_the_load_although_everything_that_was_sent_was_fast() {
+        let objective = toml::from_str("metric = \"put.response.p90\"\nbelow = \"500ms\"\nabort = true").unwrap();
+        let stop = CancellationToken::new();
+        let mut abort = Abort::new(&[objective], stop.clone()).unwrap();
+        abort.observe(&Event::Phase(PhaseBegan { phase: Phase::Steady, at: 0 })).unwrap();
+        for due in (0..200).map(|number| number * 10 * MILLISECOND) {
+            let closed = QueryClosed { worker: 1, purpose: Purpose::Put, due, sent: due, done: due + MILLISECOND, answered: true };
+            abort.observe(&Event::QueryClosed(closed)).unwrap();
+        }
+        assert!(!stop.is_cancelled());
+        let shed_operations = vec![ShedOperation { due: 2_000 * MILLISECOND, waited: 900 * MILLISECOND }; 50];
+        abort.observe(&Event::Load(LoadSample { at: 3_000 * MILLISECOND, shed: 50, shed_operations, ..LoadSample::default() })).unwrap();
+        assert!(stop.is_cancelled());
     }
 
     #[test]

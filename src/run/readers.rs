@@ -26,7 +26,7 @@ pub(super) fn readers(setup: &Setup, progress: Progress, stop: &CancellationToke
     let run = RunDir::new(&setup.directory);
     let files = Files { history: HistoryWriter::create(&run.history())?, faults: FaultLines::create(&run.faults())?, run };
     let mut readers = vec![boxed(files), boxed(progress), boxed(NoSpaceStop::new(stop.clone()))];
-    readers.extend(Abort::new(&setup.options.scenario.objectives, stop.clone())?.map(boxed));
+    readers.extend(Abort::new(&setup.options.scenario.objectives, stop.clone()).map(boxed));
     let is_shop = setup.info.workload == WorkloadKind::Shop;
     readers.extend(setup.options.page.as_ref().map(|page| boxed(page.begin(&setup.options.scenario, &setup.plan, is_shop))));
     readers.extend(OnlineJudge::new(setup, stop).map(boxed));

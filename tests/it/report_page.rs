@@ -79,7 +79,7 @@ fn the_operations_of_a_run_are_exported_and_a_directory_of_runs_has_an_index() {
     let lines = result["latency"].as_array().unwrap().iter().filter(|line| line["phase"] == "steady" && line["clock"] == "response");
     let timed: u64 = lines.filter(|line| line["operation"] != "purchase.sold").map(|line| line["count"].as_u64().unwrap()).sum();
     assert_eq!(table.lines().count() as u64, timed + 1);
-    assert!(table.lines().all(|line| line.split(',').count() == 6), "{}", table.lines().next().unwrap());
+    assert!(table.lines().all(|line| line.split(',').count() == 8), "{}", table.lines().next().unwrap());
 
     let output = ticketcd(directory.path(), &["report", "."]);
     assert_eq!(String::from_utf8(output.stdout).unwrap(), "./index.html\n");

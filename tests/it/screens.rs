@@ -112,6 +112,8 @@ fn latency(phase: &str, count: u64, p50_ms: f64, max_ms: f64) -> LatencyLine {
         max_ms,
         mean_ms,
         too_few_for: Vec::new(),
+        at_least: Vec::new(),
+        unmeasured: Default::default(),
     }
 }
 
@@ -168,10 +170,11 @@ fn whole_run() -> RunResult {
         above: None,
         operations_min: None,
         measured: Some(19.0),
+        is_lower_bound: false,
         operations: Some(4_718),
         unit: Unit::Milliseconds,
         outcome: ObjectiveOutcome::Met,
-        sentence: "purchase.response.p99 was 19.0 ms; required: below 250ms".to_owned(),
+        sentence: "purchase.response.p99 was 19 ms; required: below 250 ms".to_owned(),
     };
     RunResult {
         verdict: RunVerdict::Pass,

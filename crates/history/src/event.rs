@@ -243,9 +243,22 @@ pub struct LoadSample {
     /// Operations that were due while every buyer was busy, and were started later.
     #[serde(default)]
     pub waited_for_buyer: u64,
+    /// Shed operations whose waits have ended. An earlier sample may have counted them. Records of earlier builds have none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shed_operations: Vec<ShedOperation>,
 }
 
-recorded!(LoadSample { at, offered, started, shed, in_flight, recorder_wait + waited_for_buyer });
+recorded!(LoadSample { at, offered, started, shed, in_flight, recorder_wait; waited_for_buyer, shed_operations });
+
+/// An operation that was never started, because every client was busy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ShedOperation {
+    pub due: Nanos,
+    /// How long it took from then until a client was free again.
+    pub waited: Nanos,
+}
+
+recorded!(ShedOperation { due, waited });
 
 /// The closed-loop rate that shares of a rate refer to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

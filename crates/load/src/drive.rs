@@ -28,6 +28,9 @@ const ATTEMPTS: u32 = 4;
 /// How often a [`LoadSample`] is recorded.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Shed operations in one sample, which limits the size of the event. The rest follow in later samples.
+const SHED_PER_SAMPLE_MAX: usize = 200_000;
+
 /// The random streams of the arrivals before the steps of a search: those of the load itself.
 const STREAMS_BEFORE: u32 = 2;
 
@@ -139,7 +142,8 @@ impl Load {
             let counts = self.generator.counts();
             let Counts { offered, started, shed, recorder_wait, waited_for_buyer, .. } = counts - seen;
             let in_flight = counts.started.saturating_sub(counts.ended) as u32;
-            let sample = LoadSample { at: self.sink.now(), offered, started, shed, in_flight, recorder_wait, waited_for_buyer };
+            let (at, shed_operations) = (self.sink.now(), self.generator.take_shed(SHED_PER_SAMPLE_MAX));
+            let sample = LoadSample { at, offered, started, shed, in_flight, recorder_wait, waited_for_buyer, shed_operations };
             self.sink.record(Event::Load(sample)).await;
             seen = counts;
         }

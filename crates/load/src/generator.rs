@@ -1,11 +1,14 @@
 //! The seam between the phases of a load and what generates it: the workers of this process, or drivers.
 
+use std::collections::VecDeque;
 use std::ops::{Add, Sub};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::types::Arrivals;
 use ticketcd_history::Nanos;
+use ticketcd_history::event::ShedOperation;
 use tokio_util::sync::CancellationToken;
 
 use super::worker::Pending;
@@ -17,8 +20,28 @@ pub trait Generator: Send + Sync {
     /// What was counted so far, in all intervals.
     fn counts(&self) -> Counts;
 
+    /// The shed operations whose waits have ended since the last call, at most `limit` of them.
+    fn take_shed(&self, limit: usize) -> Vec<ShedOperation>;
+
     /// Closes every worker, and marks the record of every worker as complete.
     fn close(&self) -> Pending<'_, ()>;
+}
+
+/// Shed operations on their way into the record.
+#[derive(Default)]
+pub struct ShedQueue(Mutex<VecDeque<ShedOperation>>);
+
+impl ShedQueue {
+    pub fn extend(&self, shed: impl Iterator<Item = ShedOperation>) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).extend(shed);
+    }
+
+    /// Removes the oldest ones, at most `limit`.
+    pub fn take(&self, limit: usize) -> Vec<ShedOperation> {
+        let mut queue = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let taken = limit.min(queue.len());
+        queue.drain(..taken).collect()
+    }
 }
 
 /// A part of a load with one kind of arrivals.

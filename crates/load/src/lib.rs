@@ -25,7 +25,7 @@ mod kv;
 mod shop;
 
 pub use drive::Load;
-pub use generator::{Counts, Generator, Interval};
+pub use generator::{Counts, Generator, Interval, ShedQueue};
 pub use housekeeping::Housekeeping;
 pub use shop::{OrderGenerator, ShopWorkload, write_dataset};
 pub use workers::{Share, Workers, balancer};

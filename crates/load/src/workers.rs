@@ -17,12 +17,13 @@ use ticketcd_base::settings::types::{Arrivals as ArrivalSettings, Pinning};
 use ticketcd_client::etcd::{Balancer, Client, RecordingClient, member_of_worker};
 use ticketcd_client::record::{Clock, Sink};
 use ticketcd_history::Nanos;
+use ticketcd_history::event::ShedOperation;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::arrivals::Arrivals;
-use super::generator::{Counts, Generator, Interval};
+use super::generator::{Counts, Generator, Interval, ShedQueue};
 use super::settings::Load as LoadSettings;
 use super::worker::{Pending, Worker};
 use super::workload::ActiveWorkload;
@@ -61,6 +62,7 @@ pub struct Workers {
     /// None while they work.
     idle: Mutex<Vec<Running>>,
     counters: Arc<Counters>,
+    shed: ShedQueue,
     share: Share,
     seed: u64,
     sink: Sink,
@@ -83,6 +85,10 @@ impl Generator for Workers {
 
     fn counts(&self) -> Counts {
         Counts { recorder_wait: self.sink.waited(), ..*self.counters.lock() }
+    }
+
+    fn take_shed(&self, limit: usize) -> Vec<ShedOperation> {
+        self.shed.take(limit)
     }
 
     fn close(&self) -> Pending<'_, ()> {
@@ -114,7 +120,7 @@ impl Workers {
             Running { worker, thoughts, pinning: settings.members, counters: Arc::clone(&counters) }
         };
         let idle = Mutex::new(share.workers.clone().map(worker).collect());
-        Self { workload, idle, counters, share, seed, sink }
+        Self { workload, idle, counters, shed: ShedQueue::default(), share, seed, sink }
     }
 
     fn take(&self) -> Vec<Running> {
@@ -129,6 +135,11 @@ impl Workers {
         let own = arrivals.skip(self.share.position).step_by(self.share.of);
         let mut arrivals = own.map(|offset| began.saturating_add(offset)).peekable();
         let mut waiting: VecDeque<Nanos> = VecDeque::new();
+        // A shed operation would have waited at least until a worker is free again, so it is kept until then.
+        let mut shed: Vec<Nanos> = Vec::new();
+        let end_waits = |shed: &mut Vec<Nanos>, now: Nanos| {
+            self.shed.extend(shed.drain(..).map(|due| ShedOperation { due, waited: now.saturating_sub(due) }));
+        };
         let mut idle: VecDeque<Running> = workers.into();
         let mut busy: JoinSet<Running> = JoinSet::new();
         // Whatever was due then and still waits has found no free buyer.
@@ -139,8 +150,12 @@ impl Workers {
                 counters.lock().offered += 1;
                 waiting.push_back(due);
             }
-            while waiting.pop_front_if(|due| now - *due > QUEUE_WAIT_MAX).is_some() {
+            while let Some(due) = waiting.pop_front_if(|due| now - *due > QUEUE_WAIT_MAX) {
                 counters.lock().shed += 1;
+                shed.push(due);
+            }
+            if !shed.is_empty() && !idle.is_empty() {
+                end_waits(&mut shed, now);
             }
             while !waiting.is_empty()
                 && let Some(mut worker) = idle.pop_front()
@@ -164,6 +179,11 @@ impl Workers {
             }
         }
         counters.lock().shed += waiting.len() as u64;
+        shed.extend(waiting);
+        if let Some(done) = busy.join_next().await {
+            idle.push_back(done.unwrap_or_else(|error| resume_unwind(error.into_panic())));
+        }
+        end_waits(&mut shed, clock.now());
         idle.extend(busy.join_all().await);
         idle.into()
     }

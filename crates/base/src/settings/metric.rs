@@ -165,7 +165,7 @@ pub enum Unit {
 
 impl Metric {
     /// The operations that are timed, in the order they are listed.
-    pub const OPERATIONS: [Timed; 23] = [
+    pub const OPERATIONS: [Timed; 25] = [
         Timed::All(Purpose::Purchase),
         Timed::SoldPurchase,
         Timed::All(Purpose::Search),
@@ -189,6 +189,8 @@ impl Metric {
         Timed::All(Purpose::Lock),
         Timed::All(Purpose::Election),
         Timed::All(Purpose::Admin),
+        Timed::All(Purpose::Housekeeping),
+        Timed::All(Purpose::Defragment),
     ];
 
     const CLOCKS: [Clock; 2] = [Clock::Response, Clock::Service];
@@ -347,7 +349,7 @@ impl fmt::Display for Metric {
 
 /// The name of a kind of operation, as in results.
 pub fn operation_name(operation: Purpose) -> String {
-    name(operation)
+    if operation == Purpose::Housekeeping { "compact".to_owned() } else { name(operation) }
 }
 
 /// The name of one of several values, as in results.
@@ -364,6 +366,11 @@ impl Timed {
             Self::Delivery(None) => "delivery".to_owned(),
             Self::Delivery(Some(member)) => format!("delivery.{}", member.name()),
         }
+    }
+
+    /// Whether it is a compaction or a defragmentation, which are timed but are not part of the load.
+    pub fn is_housekeeping(self) -> bool {
+        matches!(self, Self::All(Purpose::Housekeeping | Purpose::Defragment))
     }
 
     /// Deliveries by any member, and by each that a cluster may have.
@@ -428,6 +435,8 @@ fn described(operation: Timed) -> &'static str {
         Purpose::Lock => "acquiring, holding and releasing a lock",
         Purpose::Election => "a campaign and the time as the leader",
         Purpose::Admin => "a change of users, roles or alarms",
+        Purpose::Housekeeping => "a compaction",
+        Purpose::Defragment => "a defragmentation",
         _ => "it",
     }
 }
@@ -443,7 +452,7 @@ mod tests {
             assert_eq!(name.parse::<Metric>(), Ok(metric), "{name}");
             count += 1;
         }
-        assert_eq!(count, 23 * 2 * 7 + 8 * 7 + 13);
+        assert_eq!(count, 25 * 2 * 7 + 8 * 7 + 13);
         let p999 = |operation| Metric::Latency { operation, clock: Clock::Response, statistic: Statistic::P999 };
         assert_eq!("purchase.response.p99.9".parse(), Ok(p999(Timed::All(Purpose::Purchase))));
         assert_eq!("purchase.sold.response.p99.9".parse(), Ok(p999(Timed::SoldPurchase)));

@@ -31,7 +31,7 @@ use crate::measuring::bottleneck::{self, Pressure};
 use crate::measuring::coverage::Reliance;
 use crate::measuring::latency::{self, Clock};
 use crate::measuring::situations::Situations;
-use crate::measuring::statistics::Statistics;
+use crate::measuring::statistics::{LoadModel, Statistics};
 use crate::measuring::windows::{FaultHistory, FaultResult, Timeline};
 use crate::measuring::{series, upgrade};
 use crate::numbers::{MIB, counted, mebibytes};
@@ -85,6 +85,8 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
     let terms = scenario.as_ref().ok();
     let owed = terms.map(|terms| terms.program.clone()).unwrap_or_default();
     let mut program = info.program.clone().map(|info| ProgramRecord::new(info, owed));
+    let model = terms.map(|terms| if terms.arrivals.is_closed() { LoadModel::ClosedLoop } else { LoadModel::OpenLoop });
+    statistics.model = if program.is_some() { Some(LoadModel::Program) } else { model };
     let members: Vec<u64> = info.members.iter().map(|member| member.member_id).collect();
     let (mut has_own_answers, mut has_foreign_answers) = (false, false);
     let mut reader = ReadAhead::new(HistoryReader::open(&run.history())?);

@@ -13,7 +13,8 @@ use crate::deciding::objectives::{self, Measured, ObjectiveOutcome};
 use crate::deciding::result::{RunResult, RunVerdict};
 use crate::deciding::terms::Terms;
 use crate::measuring::bottleneck::{self, LimitKind, Pressure};
-use crate::measuring::latency::{self, Clock, LatencyLine, main_line};
+use crate::measuring::latency::{self, Clock, LatencyLine, Statistic, due_in, main_line, per_second, succeeded_in};
+use crate::measuring::operations::OutcomeCounts;
 use crate::measuring::rate_search::{CapacityResult, CapacityStep, Search, StepOutcome};
 use crate::measuring::statistics::Statistics;
 use crate::measuring::windows::step_window;
@@ -76,13 +77,18 @@ pub fn judge_last(objectives: &[Objective], statistics: &Statistics) -> Option<S
 fn judge_step(index: usize, step: &RateStep, objectives: &[Objective], statistics: &Statistics, lines: &[LatencyLine]) -> CapacityStep {
     let window = step_window(index, step);
     let share = |part: u64, all: u64| part as f64 / all.max(1) as f64;
-    let failed_share = share(step.started.saturating_sub(step.answered), step.started);
-    let shed_share = share(step.shed, step.offered);
-    let succeeded_per_second = step.answered as f64 / window.seconds();
+    let mut outcomes = OutcomeCounts::default();
+    due_in(&statistics.samples, &window).filter(|sample| sample.is_load()).for_each(|sample| outcomes.add(sample.outcome));
+    // An older record has the shed operations of a step only in the step's own count.
+    outcomes.shed = outcomes.shed.max(step.shed);
+    let failed_share = share(outcomes.failed(), outcomes.ended());
+    let shed_share = share(outcomes.shed, outcomes.due());
+    let (succeeded, _) = succeeded_in(statistics.samples.iter().filter(|sample| sample.is_load()), &window);
+    let succeeded_per_second = per_second(succeeded, &window);
 
     let mut missed: Vec<String> = Vec::new();
     if shed_share > LOST_SHARE_MAX {
-        missed.push(format!("{} not made because every buyer was busy", percent(shed_share)));
+        missed.push(format!("{} shed because every client was busy", percent(shed_share)));
     }
     // An objective of the scenario takes the place of this bound.
     if failed_share > LOST_SHARE_MAX && !objectives.iter().any(|objective| objective.metric.parse() == Ok(Metric::FailedShare)) {
@@ -92,15 +98,15 @@ fn judge_step(index: usize, step: &RateStep, objectives: &[Objective], statistic
         let Ok(metric) = objective.metric.parse::<Metric>() else { continue };
         // These are counted for each step; elsewhere they exist for the whole load only.
         let measured = match metric {
-            Metric::FailedShare => Ok(Measured::of(failed_share, step.started)),
-            Metric::ShedShare => Ok(Measured::of(shed_share, step.offered)),
-            Metric::OperationsPerSecond => Ok(Measured::of(succeeded_per_second, step.answered)),
+            Metric::FailedShare => Ok(Measured::of(failed_share, outcomes.ended())),
+            Metric::ShedShare => Ok(Measured::of(shed_share, outcomes.due())),
+            Metric::OperationsPerSecond => Ok(Measured::of(succeeded_per_second, succeeded)),
             _ => objectives::measure(metric, &window.name, statistics, lines),
         };
         let judged = objectives::judge_one(&Objective { operations_min: None, ..objective.clone() }, measured);
         if judged.outcome != ObjectiveOutcome::Met {
             let value = judged.measured.map_or_else(|| "not measured".to_owned(), |value| with_unit(value, metric.unit()));
-            missed.push(format!("{metric} {value}"));
+            missed.push(format!("{metric} {}{value}", if judged.is_lower_bound { "at least " } else { "" }));
         }
     }
     let main = main_line(lines, &window.name, Clock::Response);
@@ -109,6 +115,7 @@ fn judge_step(index: usize, step: &RateStep, objectives: &[Objective], statistic
         succeeded_per_second,
         p50_ms: main.map(|line| line.p50_ms),
         p99_ms: main.map(|line| line.p99_ms),
+        at_least: main.map(|line| line.at_least.clone()).unwrap_or_default(),
         failed_share,
         shed_share,
         missed,
@@ -190,21 +197,27 @@ impl CapacityResult {
 
     /// The steps by their rates: latency and failures against what was offered.
     pub(crate) fn table(&self) -> Table {
-        let time = |ms: Option<f64>| ms.map(milliseconds).unwrap_or_default();
         let steps = self.steps.iter().sorted_by(|one, other| one.offered_per_second.total_cmp(&other.offered_per_second));
         let rows = steps.map(|step| {
             let [offered, succeeded] = [step.offered_per_second, step.succeeded_per_second].map(whole);
-            let [p50, p99] = [step.p50_ms, step.p99_ms].map(time);
+            let time = |(statistic, ms): (Statistic, Option<f64>)| {
+                let mark = if step.at_least.contains(&statistic) { "≥" } else { "" };
+                ms.map(|ms| format!("{mark}{}", milliseconds(ms))).unwrap_or_default()
+            };
+            let [p50, p99] = [(Statistic::P50, step.p50_ms), (Statistic::P99, step.p99_ms)].map(time);
             let [failed, shed] = [step.failed_share, step.shed_share].map(percent);
             [offered, succeeded, p50, p99, failed, shed, step.missed.join(", ")]
         });
-        Table::new(&["#offered/s", "#succeeded/s", "#p50", "#p99", "#failed", "#not made", "missed"]).with(rows)
+        Table::new(&["#offered/s", "#succeeded/s", "#p50", "#p99", "#failed", "#shed", "missed"]).with(rows)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use ticketcd_history::annotation::Purpose;
+
     use super::*;
+    use crate::measuring::operations::Sample;
     use crate::measuring::windows::SECOND;
 
     /// The result of a search of at most so many steps, on a cluster that sheds half of any load above its limit.
@@ -219,6 +232,7 @@ mod tests {
             let from = second * SECOND;
             let millihertz = (rate * 1e3) as u64;
             statistics.timeline.steps.push(RateStep { from, until: from + SECOND, millihertz, offered, shed, started, answered: started });
+            statistics.samples.extend((0..started).map(|_| Sample::new(Purpose::Put, from, from, from + 1_000, false)));
             search.observe(judge_last(&[], &statistics).unwrap());
         }
         result(&statistics, &[], &[], true).unwrap()

@@ -1,13 +1,16 @@
 //! Whether a run met the objectives of its scenario.
 
+use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::{Access, Metric, Timed, Unit, UnknownMetric};
 use ticketcd_base::settings::types::Objective;
+use ticketcd_base::settings::units::Bound;
 
-use crate::measuring::latency::{LatencyLine, line_of};
-use crate::measuring::statistics::Statistics;
-use crate::numbers::{count, counted, with_unit};
+use crate::measuring::distribution::{Distribution, Unmeasured};
+use crate::measuring::latency::{LatencyLine, due_in, line_of, per_second, succeeded_in};
+use crate::measuring::statistics::{LoadModel, Statistics};
+use crate::numbers::{MIB, count, counted, with_unit};
 use crate::table::{BAD, DOUBTFUL, GOOD, Outcome};
 
 /// An objective, with what was measured.
@@ -26,6 +29,9 @@ pub struct ObjectiveResult {
     pub operations_min: Option<u32>,
     /// What it was; none when it could not be measured.
     pub measured: Option<f64>,
+    /// Whether the true value may be any amount higher, because operations timed out, were shed or did not finish.
+    #[serde(default)]
+    pub is_lower_bound: bool,
     /// How many operations it was computed from; none when it could not be measured.
     #[serde(default)]
     pub operations: Option<u64>,
@@ -41,11 +47,11 @@ pub struct ObjectiveResult {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ObjectiveOutcome {
-    /// It was met.
+    /// It holds, however long the operations that timed out or were shed would have taken.
     Met,
-    /// It was not.
+    /// It fails, whatever those operations would have taken.
     Missed,
-    /// It could not be measured.
+    /// It could not be measured, or it depends on those operations.
     Unknown,
 }
 
@@ -70,10 +76,11 @@ pub fn judge(objectives: &[Objective], statistics: &Statistics, latency: &[Laten
 
 /// Compares an objective to what was measured, or says why nothing was.
 pub(crate) fn judge_one(objective: &Objective, measured: Result<Measured, NotMeasured>) -> ObjectiveResult {
-    let unit = objective.metric.parse().map_or(Unit::Share, |metric: Metric| metric.unit());
+    let metric = objective.metric.parse::<Metric>().ok();
+    let unit = metric.map_or(Unit::Share, Metric::unit);
     let bound = objective.below.or(objective.above);
     let side = if objective.below.is_some() { "below" } else { "above" };
-    let wanted = bound.map(|bound| format!("{side} {bound}")).unwrap_or_default();
+    let wanted = bound.map(|bound| format!("{side} {}", describe_bound(bound, unit))).unwrap_or_default();
     let name = match objective.phase.as_str() {
         "steady" => objective.metric.clone(),
         phase => format!("{} {phase}", objective.metric),
@@ -81,15 +88,27 @@ pub(crate) fn judge_one(objective: &Objective, measured: Result<Measured, NotMea
     // Validation guarantees a bound of the right kind.
     let (outcome, sentence) = match (&measured, bound.and_then(|bound| unit.of(bound))) {
         (Ok(measured), Some(limit)) => {
-            let was = format!("{name} was {}", in_words(measured.value, unit));
-            let few = format!("of {} only", counted(measured.operations, "operation"));
-            let met = if objective.below.is_some() { measured.value < limit } else { measured.value > limit };
-            let outcome = if met { ObjectiveOutcome::Met } else { ObjectiveOutcome::Missed };
-            match objective.operations_min.map(u64::from).filter(|least| measured.operations < *least) {
-                Some(least) => (ObjectiveOutcome::Unknown, format!("{was}, but {few}; required: {wanted}, of at least {}", count(least))),
-                None if measured.is_uncertain => (outcome, format!("{was}, {few}; required: {wanted}")),
-                None => (outcome, format!("{was}; required: {wanted}")),
+            let at_least = if measured.is_lower_bound { "at least " } else { "" };
+            let mut sentence = format!("{name} was {at_least}{}; required: {wanted}", describe_value(measured.value, limit, unit));
+            let mut outcome = measured.compare(limit, objective.below.is_some());
+            let operations = counted(measured.operations, "operation");
+            let mut remarks = Vec::new();
+            if let Some(least) = objective.operations_min.map(u64::from).filter(|least| measured.operations < *least) {
+                outcome = ObjectiveOutcome::Unknown;
+                remarks.push(format!("based on only {operations}, but operations_min is {}", count(least)));
+            } else if outcome == ObjectiveOutcome::Unknown {
+                remarks.push(measured.explain_unknown(metric));
+            } else if measured.is_lower_bound {
+                remarks.extend(measured.unmeasured.lower_bounds());
+            } else if measured.is_uncertain {
+                remarks.push(format!("based on only {operations}"));
             }
+            remarks.extend(measured.unmeasured.left_out());
+            remarks.extend(measured.stall_caveat.map(str::to_owned));
+            if !remarks.is_empty() {
+                sentence += &format!(" ({})", remarks.join("; "));
+            }
+            (outcome, sentence)
         }
         (Err(reason), _) => (ObjectiveOutcome::Unknown, format!("{name} (required: {wanted}) was not measured: {reason}")),
         (_, None) => (ObjectiveOutcome::Unknown, format!("{name} was not measured: the objective has no bound")),
@@ -101,6 +120,7 @@ pub(crate) fn judge_one(objective: &Objective, measured: Result<Measured, NotMea
         above: objective.above.map(|bound| bound.to_string()),
         operations_min: objective.operations_min,
         measured: measured.as_ref().ok().map(|measured| measured.value),
+        is_lower_bound: measured.as_ref().is_ok_and(|measured| measured.is_lower_bound),
         operations: measured.as_ref().ok().map(|measured| measured.operations),
         unit,
         outcome,
@@ -109,16 +129,50 @@ pub(crate) fn judge_one(objective: &Objective, measured: Result<Measured, NotMea
 }
 
 /// The value of a metric, and what it was computed from.
+#[derive(Default)]
 pub(crate) struct Measured {
     value: f64,
+    /// The most that the true value can be. It may be infinite.
+    at_most: f64,
+    is_lower_bound: bool,
     operations: u64,
     /// Whether these are too few for such a figure.
     is_uncertain: bool,
+    unmeasured: Unmeasured,
+    model: Option<LoadModel>,
+    stall_caveat: Option<&'static str>,
 }
 
 impl Measured {
     pub(crate) fn of(value: f64, operations: u64) -> Self {
-        Self { value, operations, is_uncertain: false }
+        Self { value, at_most: value, operations, ..Self::default() }
+    }
+
+    /// An objective is decided only if every value that the metric may have gives the same outcome.
+    fn compare(&self, limit: f64, must_be_below: bool) -> ObjectiveOutcome {
+        match [self.value, self.at_most].map(|value| if must_be_below { value < limit } else { value > limit }) {
+            [true, true] => ObjectiveOutcome::Met,
+            [false, false] => ObjectiveOutcome::Missed,
+            _ => ObjectiveOutcome::Unknown,
+        }
+    }
+
+    /// Why the lower bounds leave an objective open, and which settings would decide it.
+    fn explain_unknown(&self, metric: Option<Metric>) -> String {
+        let Unmeasured { timed_out, gave_up, shed, unfinished, .. } = self.unmeasured;
+        let timeout = match metric {
+            Some(Metric::Latency { operation, .. }) if operation.is_housekeeping() => "use a bound below the fixed timeout of housekeeping",
+            _ if self.model == Some(LoadModel::Program) => "raise the program's timeout above the bound",
+            _ => "raise load.timeout above the bound",
+        };
+        let remedies = [
+            (timed_out, timeout),
+            (gave_up, "let buyers wait longer (load.strategy)"),
+            (shed, "add clients (load.buyers)"),
+            (unfinished, "let the run finish"),
+        ];
+        let remedies = remedies.into_iter().filter(|(operations, _)| *operations > 0).map(|(_, remedy)| remedy).join(" and ");
+        format!("the true value is unknown because {}; to decide it, {remedies}", self.unmeasured.lower_bounds().unwrap_or_default())
     }
 }
 
@@ -133,6 +187,8 @@ pub(crate) enum NotMeasured {
     NoPhase(String),
     #[error("no such operation completed in that phase")]
     NoLatency,
+    #[error("every such operation in that phase was rejected or shed")]
+    NothingTimed,
     #[error("the load has no duration")]
     NoDuration,
     #[error("the load has not searched for it (load.arrivals.search)")]
@@ -163,16 +219,30 @@ pub(crate) fn measure(metric: Metric, phase: &str, statistics: &Statistics, late
     let load = statistics.load();
     match metric {
         Metric::Latency { operation, clock, statistic } => {
-            let line = line_of(latency, operation, phase, clock).ok_or(NotMeasured::NoLatency)?;
+            let samples = || due_in(&statistics.samples, window).filter(|sample| sample.is_of(operation));
+            let has_none = || operation == Timed::SoldPurchase || samples().next().is_none();
+            let missing = || if has_none() { NotMeasured::NoLatency } else { NotMeasured::NothingTimed };
+            let line = line_of(latency, operation, phase, clock).ok_or_else(missing)?;
             let figure = line.figure(statistic);
-            Ok(Measured { value: figure.ms, operations: line.count, is_uncertain: figure.is_uncertain })
+            let is_exact = line.unmeasured.lower_bounds().is_none();
+            let is_disturbed = !matches!(operation, Timed::Delivery(_)) && statistics.timeline.disturbed(window.from, window.until, 0);
+            Ok(Measured {
+                value: figure.ms,
+                at_most: if is_exact { figure.ms } else { Distribution::collect(samples(), clock).at_most(statistic) },
+                is_lower_bound: figure.is_lower_bound,
+                operations: line.count,
+                is_uncertain: figure.is_uncertain,
+                unmeasured: line.unmeasured,
+                model: statistics.model,
+                stall_caveat: load.stall_caveat().filter(|_| is_disturbed),
+            })
         }
         Metric::PurchasesPerSecond | Metric::OperationsPerSecond if window.until <= window.from => Err(NotMeasured::NoDuration),
         Metric::PurchasesPerSecond => {
-            let sold = statistics.samples.iter().filter(|sample| sample.is_of(Timed::SoldPurchase) && window.contains(sample.due)).count();
-            Ok(Measured::of(sold as f64 / window.seconds(), sold as u64))
+            let (_, sold) = succeeded_in(statistics.samples.iter(), window);
+            Ok(Measured::of(per_second(sold, window), sold))
         }
-        Metric::OperationsPerSecond => Ok(Measured::of(load.operations_per_second, load.succeeded())),
+        Metric::OperationsPerSecond => Ok(Measured::of(load.operations_per_second, load.succeeded_in_time())),
         Metric::Capacity => {
             let capacity = statistics.capacity.as_ref().ok_or(NotMeasured::NoSearch)?;
             Ok(Measured::of(capacity.per_second.unwrap_or(0.0), load.achieved))
@@ -206,11 +276,40 @@ pub(crate) fn measure(metric: Metric, phase: &str, statistics: &Statistics, late
     }
 }
 
-fn in_words(value: f64, unit: Unit) -> String {
+/// A measured value in the usual format, or with more digits if it would look like the limit that it is compared with.
+fn describe_value(value: f64, limit: f64, unit: Unit) -> String {
+    let usual = with_unit(value, unit);
     match unit {
-        Unit::Milliseconds => format!("{value:.1} ms"),
-        Unit::Share => format!("{:.2}%", value * 100.0),
-        Unit::PerSecond | Unit::Bytes | Unit::Processors | Unit::Count => with_unit(value, unit),
+        _ if value == limit || usual != with_unit(limit, unit) => usual,
+        Unit::Milliseconds => format!("{} ms", decimal(value, if value < 10.0 { 3 } else { 1 })),
+        Unit::PerSecond => format!("{}/s", decimal(value, 2)),
+        Unit::Share | Unit::Processors => format!("{}%", decimal(value * 100.0, 3)),
+        Unit::Bytes | Unit::Count => usual,
+    }
+}
+
+/// A bound in the format of measured values, but never rounded: `250 ms`, `1.5 s`, `1,250 ms`, `500/s`.
+fn describe_bound(bound: Bound, unit: Unit) -> String {
+    match (unit, unit.of(bound)) {
+        (Unit::Milliseconds, Some(ms)) if ms >= 1e3 && ms % 100.0 == 0.0 => format!("{} s", decimal(ms / 1e3, 1)),
+        (Unit::Milliseconds, Some(ms)) => format!("{} ms", decimal(ms, 6)),
+        (Unit::PerSecond, Some(rate)) => format!("{}/s", decimal(rate, 6)),
+        (Unit::Share | Unit::Processors, Some(share)) => format!("{}%", decimal(share * 100.0, 6)),
+        (Unit::Count, Some(number)) => decimal(number, 6),
+        // Sizes are measured in MiB, whatever the unit of the bound.
+        (Unit::Bytes, Some(bytes)) => format!("{} MiB", decimal(bytes / MIB, 2)),
+        (_, None) => bound.to_string(),
+    }
+}
+
+/// A number with separators and at most so many decimals: `1,250`, `0.75`.
+fn decimal(value: f64, decimals: usize) -> String {
+    let text = format!("{value:.decimals$}");
+    let parts = text.split_once('.').and_then(|(whole, fraction)| Some((count(whole.parse().ok()?), fraction.trim_end_matches('0'))));
+    match parts {
+        Some((whole, "")) => whole,
+        Some((whole, fraction)) => format!("{whole}.{fraction}"),
+        None => text.clone(),
     }
 }
 
@@ -278,12 +377,12 @@ mod tests {
         // Ten orders, of which eight were sold.
         let result = judged_by(objective("purchase.sold.response.p99", Some(9)));
         assert_eq!((result.outcome, result.operations), (ObjectiveOutcome::Unknown, Some(8)), "{result:?}");
-        assert!(result.sentence.contains("of 8 operations only") && result.sentence.ends_with("of at least 9"), "{}", result.sentence);
+        assert!(result.sentence.ends_with("(based on only 8 operations, but operations_min is 9)"), "{}", result.sentence);
         assert_eq!(judged_by(objective("purchase.sold.response.p99", Some(8))).outcome, ObjectiveOutcome::Met);
         assert_eq!(judged_by(objective("purchase.response.p99", Some(9))).outcome, ObjectiveOutcome::Met);
         // Without a least number the figure counts, and says what it is worth.
         let result = judged_by(objective("purchase.response.p99", None));
-        assert!(result.outcome == ObjectiveOutcome::Met && result.sentence.contains("of 10 operations only"), "{}", result.sentence);
+        assert!(result.outcome == ObjectiveOutcome::Met && result.sentence.contains("based on only 10 operations"), "{}", result.sentence);
         let result = judged_by(objective("purchase.response.p50", None));
         assert!(!result.sentence.contains("only"), "{}", result.sentence);
     }
@@ -292,15 +391,17 @@ mod tests {
     fn a_figure_is_compared_with_its_bound() {
         use ObjectiveOutcome::{Met, Missed};
         for (metric, phase, below, above, outcome, words) in [
-            ("purchase.response.p99", "steady", Some("101ms"), None, Met, "100.0 ms, of 10 operations only; required: below 101ms"),
-            ("purchase.service.max", "steady", Some("99ms"), None, Missed, "100.0 ms; required: below 99ms"),
-            ("purchase.response.mean", "after fault 1", Some("1s"), None, Met, "purchase.response.mean after fault 1 was 100.0 ms"),
-            ("purchases_per_second", "steady", None, Some("0.7"), Met, "was 0.8/s; required: above 0.7"),
-            ("purchases_per_second", "steady", None, Some("0.8"), Missed, "was 0.8/s; required: above 0.8"),
+            ("purchase.response.p99", "steady", Some("101ms"), None, Met, "100 ms; required: below 101 ms (based on only 10 operations)"),
+            ("purchase.service.max", "steady", Some("99ms"), None, Missed, "100 ms; required: below 99 ms"),
+            ("purchase.response.mean", "after fault 1", Some("1s"), None, Met, "purchase.response.mean after fault 1 was 100 ms"),
+            ("purchases_per_second", "steady", None, Some("0.7"), Met, "was 0.8/s; required: above 0.7/s"),
+            ("purchases_per_second", "steady", None, Some("0.8"), Missed, "was 0.8/s; required: above 0.8/s"),
             ("purchases_per_second", "after fault 1", None, Some("0.6"), Missed, "was 0.5/s; required"),
             ("operations_per_second", "steady", None, Some("0.9"), Met, "was 1.0/s"),
-            ("conflict_share", "steady", Some("10%"), None, Missed, "was 20.00%; required: below 10%"),
-            ("unknown_share", "steady", Some("0.1"), None, Met, "was 0.00%"),
+            ("conflict_share", "steady", Some("10%"), None, Missed, "was 20%; required: below 10%"),
+            ("unknown_share", "steady", Some("0.1"), None, Met, "was 0%; required: below 10%"),
+            ("purchase.service.max", "steady", Some("1250ms"), None, Met, "required: below 1,250 ms"),
+            ("purchase.service.max", "steady", Some("1700ms"), None, Met, "required: below 1.7 s"),
         ] {
             let result = judged(metric, phase, below, above);
             assert_eq!(result.outcome, outcome, "{result:?}");

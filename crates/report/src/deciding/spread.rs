@@ -1,13 +1,13 @@
 //! How much runs of one plan differ: of each metric the median, and an interval for it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::{Metric, Unit};
 
 use crate::deciding::result::RunResult;
-use crate::measuring::latency::line_of;
+use crate::measuring::latency::{LatencyLine, line_of};
 
 /// How sure an interval is, where there are enough runs.
 const CONFIDENCE: f64 = 0.95;
@@ -29,11 +29,21 @@ pub struct MetricSpread {
     pub high: f64,
     /// The probability with which such an interval holds that median, from 0 to 1: at least 0.95 from six runs on, 0 of one run.
     pub confidence: f64,
+    /// Whether the figure of any run is a lower bound, so that the true median and interval may be higher.
+    #[serde(default)]
+    pub is_lower_bound: bool,
 }
 
 /// Every metric of a run's whole counted load that has a value, by name: milliseconds, rates per second and shares from 0 to 1.
 pub fn figures(result: &RunResult) -> BTreeMap<String, f64> {
     Metric::all().filter_map(|(metric, name)| Some((name, figure(metric, result)?))).collect()
+}
+
+/// The names of those [`figures`] that are only lower bounds.
+pub fn lower_bounds(result: &RunResult) -> BTreeSet<String> {
+    let name = |line: &LatencyLine, statistic| Metric::Latency { operation: line.operation, clock: line.clock, statistic }.to_string();
+    let lines = result.latency.iter().filter(|line| line.phase == "steady");
+    lines.flat_map(|line| line.at_least.iter().map(move |statistic| name(line, *statistic))).collect()
 }
 
 /// A metric of the whole counted load. Without operations there is none.
@@ -55,12 +65,15 @@ fn figure(metric: Metric, result: &RunResult) -> Option<f64> {
 }
 
 /// The spread of every metric that any of these runs has, in the order in which metrics are listed.
-pub fn spreads<'run>(runs: impl Iterator<Item = &'run BTreeMap<String, f64>> + Clone) -> Vec<MetricSpread> {
+pub fn spreads<'run>(
+    runs: impl Iterator<Item = &'run BTreeMap<String, f64>> + Clone,
+    is_lower_bound: impl Fn(&str) -> bool,
+) -> Vec<MetricSpread> {
     let spread = |(metric, name): (Metric, String)| {
         let values: Vec<f64> = runs.clone().filter_map(|figures| figures.get(&name).copied()).collect();
         let runs = values.len() as u64;
         let Median { median, low, high, confidence } = Median::of(values)?;
-        Some(MetricSpread { metric: name, unit: metric.unit(), runs, median, low, high, confidence })
+        Some(MetricSpread { is_lower_bound: is_lower_bound(&name), metric: name, unit: metric.unit(), runs, median, low, high, confidence })
     };
     Metric::all().filter_map(spread).collect()
 }
@@ -115,7 +128,7 @@ mod tests {
     fn of(values: &[f64]) -> Option<MetricSpread> {
         let runs: Vec<BTreeMap<String, f64>> =
             values.iter().map(|value| BTreeMap::from([("operations_per_second".to_owned(), *value)])).collect();
-        spreads(runs.iter()).pop()
+        spreads(runs.iter(), |_| false).pop()
     }
 
     #[test]

@@ -6,12 +6,14 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 
 use itertools::Itertools as _;
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::metric::{Metric, Timed};
 use ticketcd_history::annotation::{OrderOutcome, Purpose, QueryClosed, RejectionCause};
-use ticketcd_history::call::CallOutcome;
+use ticketcd_history::call::{CallOutcome, Invoke};
 use ticketcd_history::code::Code;
+use ticketcd_history::error_table::{self, Cause};
 use ticketcd_history::event::Event;
 use ticketcd_history::watch::{WatchBatch, WatchClosed, WatchEnd};
 use ticketcd_history::{MemberIndex, Nanos, OrderKey};
@@ -28,12 +30,11 @@ const UNCLAIMED_MAX: usize = 1_024;
 /// How an operation failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Failure {
-    /// It was not carried out. How soon it was refused is no measure of the cluster's speed.
+    /// It was not carried out.
     Refused,
-    /// It ended with an error after which it is not known whether it was carried out. That is no measure of speed either.
+    /// It ended with an error after which it is not known whether it was carried out.
     Error,
-    /// There was no response in time. The operation counts with the time that its client waited, because a cluster that is too slow to
-    /// respond must not look fast.
+    /// There was no response in time.
     NoResponse,
 }
 
@@ -80,7 +81,10 @@ impl<'event> FailedRequest<'event> {
         let cause = FailureCause::of(self.code, self.message);
         let member = member.filter(|_| cause != FailureCause::NoMember);
         let attempt = FailedAttempt { member, cause, sent, done: self.at };
-        FailedOperation { failure: self.failure, error: Some(error.to_owned()), attempt: Some(attempt) }
+        // A member may give up before its client does, and a client with failover waits for a member until its time is over.
+        let has_waited = cause == FailureCause::NoMember || error_table::causes_in(self.message).any(|cause| cause == Cause::Timeout);
+        let timed_out = self.failure == Failure::NoResponse || has_waited;
+        FailedOperation { failure: self.failure, timed_out, error: Some(error.to_owned()), attempt: Some(attempt) }
     }
 }
 
@@ -88,6 +92,8 @@ impl<'event> FailedRequest<'event> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailedOperation {
     pub failure: Failure,
+    /// Whether any of its requests timed out, so that its latency is a lower bound.
+    pub timed_out: bool,
     /// The error of its last request that failed, where the record has one.
     pub error: Option<String>,
     /// That request.
@@ -100,12 +106,18 @@ struct LastCall {
     member: MemberIndex,
     sent: Nanos,
     orders: Vec<OrderKey>,
-    /// Whether it is for a purchase or a cancellation.
-    is_of_sale: bool,
+    purpose: Purpose,
+    has_returned: bool,
+}
+
+impl LastCall {
+    fn is_of_sale(&self) -> bool {
+        matches!(self.purpose, Purpose::Purchase | Purpose::Cancel)
+    }
 }
 
 impl FailedOperation {
-    const UNANSWERED: Self = Self { failure: Failure::NoResponse, error: None, attempt: None };
+    const UNANSWERED: Self = Self { failure: Failure::NoResponse, timed_out: true, error: None, attempt: None };
 }
 
 /// Relates requests that failed to the operations that they belong to.
@@ -114,8 +126,12 @@ pub struct Failures {
     calls: FxHashMap<u32, LastCall>,
     /// The last failures of requests that name no order, such as reads, and whether an order was attributed to each.
     unclaimed: VecDeque<(FailedOperation, bool)>,
-    /// Workers whose last request failed, and when.
+    /// The last failed request of each worker, and when it failed.
     workers: FxHashMap<u32, (Nanos, FailedOperation)>,
+    /// When a request of each worker last timed out.
+    timeouts: FxHashMap<u32, Nanos>,
+    /// Workers whose last failed request got an error that a working etcd responds with. If they go on, they have expected it.
+    may_go_on: FxHashSet<u32>,
     /// Open orders of which a request failed: the last such failure.
     orders: FxHashMap<OrderKey, FailedOperation>,
     /// The member of each watch that is open.
@@ -127,23 +143,23 @@ pub struct Failures {
 impl Failures {
     pub fn observe(&mut self, event: &Event) {
         match (event, FailedRequest::of(event)) {
-            (Event::Invoke(invoke), _) => {
-                let is_of_sale = matches!(invoke.purpose, Purpose::Purchase | Purpose::Cancel);
-                let call = LastCall { member: invoke.member, sent: invoke.sent, orders: invoke.orders.clone(), is_of_sale };
-                self.calls.insert(invoke.id.worker, call);
+            (Event::Invoke(Invoke { id, member, sent, purpose, orders, .. }), _) => {
+                let call = LastCall { member: *member, sent: *sent, orders: orders.clone(), purpose: *purpose, has_returned: false };
+                self.calls.insert(id.worker, call);
             }
-            (Event::Return(returned), Some(request)) => {
-                let call = self.calls.get(&returned.id.worker);
-                let failed = request.to_operation(call.map(|call| call.member), call.map_or(request.at, |call| call.sent));
-                let orders = call.map_or(&[][..], |call| &call.orders);
-                self.orders.extend(orders.iter().map(|order| (*order, failed.clone())));
-                if call.is_some_and(|call| call.is_of_sale && call.orders.is_empty()) {
-                    self.unclaimed.truncate(UNCLAIMED_MAX - 1);
-                    self.unclaimed.push_front((failed.clone(), false));
+            (Event::Return(returned), failed) => {
+                let worker = returned.id.worker;
+                if let Some(call) = self.calls.get_mut(&worker) {
+                    call.has_returned = true;
                 }
-                self.workers.insert(returned.id.worker, (request.at, failed));
+                if !self.may_go_on.is_empty() && self.may_go_on.remove(&worker) {
+                    self.workers.remove(&worker);
+                }
+                if let Some(request) = failed {
+                    self.may_go_on.extend(returned.outcome.api_error().map(|_| worker));
+                    self.remember_failure(worker, &request);
+                }
             }
-            (Event::Return(returned), None) if !self.workers.is_empty() => drop(self.workers.remove(&returned.id.worker)),
             (Event::WatchOpened(opened), _) => drop(self.watched.insert(opened.subscription, opened.member)),
             (Event::WatchClosed(WatchClosed { subscription, .. }), failed)
             | (Event::WatchBatch(WatchBatch { subscription, .. }), failed @ Some(_)) => {
@@ -156,6 +172,30 @@ impl Failures {
         }
     }
 
+    fn remember_failure(&mut self, worker: u32, request: &FailedRequest<'_>) {
+        let call = self.calls.get(&worker);
+        let failed = request.to_operation(call.map(|call| call.member), call.map_or(request.at, |call| call.sent));
+        for order in call.map_or(&[][..], |call| &call.orders) {
+            let timed_out = failed.timed_out || self.orders.get(order).is_some_and(|earlier| earlier.timed_out);
+            self.orders.insert(*order, FailedOperation { timed_out, ..failed.clone() });
+        }
+        if call.is_some_and(|call| call.is_of_sale() && call.orders.is_empty()) {
+            self.unclaimed.truncate(UNCLAIMED_MAX - 1);
+            self.unclaimed.push_front((failed.clone(), false));
+        }
+        if failed.timed_out {
+            self.timeouts.insert(worker, request.at);
+        }
+        self.workers.insert(worker, (request.at, failed));
+    }
+
+    /// The requests of operations other than orders that have not returned: what each is for, and when it was sent.
+    pub(crate) fn take_unanswered_queries(&mut self) -> Vec<(Purpose, Nanos)> {
+        let is_of_query = |call: &LastCall| !call.is_of_sale() && Metric::OPERATIONS.contains(&Timed::All(call.purpose));
+        let calls = std::mem::take(&mut self.calls).into_values();
+        calls.filter(|call| !call.has_returned && is_of_query(call)).map(|call| (call.purpose, call.sent)).collect()
+    }
+
     /// How an order or a cancellation that is closed now failed, if it did.
     pub fn of_order(&mut self, order: OrderKey, outcome: &OrderOutcome) -> Option<FailedOperation> {
         let request = if self.orders.is_empty() { None } else { self.orders.remove(&order) };
@@ -165,12 +205,14 @@ impl Failures {
                 let failed = request.unwrap_or(FailedOperation::UNANSWERED);
                 Some(FailedOperation { failure: if failed.failure.is_unknown() { failed.failure } else { Failure::NoResponse }, ..failed })
             }
-            OrderOutcome::Rejected { cause, reason } if is_of_cluster(*cause) => {
-                let unattributed = || FailedOperation { error: Some(reason.clone()), ..FailedOperation::UNANSWERED };
-                let failed = request.or_else(|| self.claim(reason)).unwrap_or_else(unattributed);
-                Some(FailedOperation { failure: Failure::Refused, ..failed })
+            OrderOutcome::Rejected { cause: RejectionCause::NotPaid | RejectionCause::Cancelled, .. } => None,
+            // Whatever cause the strategy gives, the order has failed if it was rejected after one of its requests did.
+            OrderOutcome::Rejected { cause, reason } => {
+                let timed_out = *cause == RejectionCause::TimedOut || error_table::causes_in(reason).any(|cause| cause == Cause::Timeout);
+                let unattributed = || FailedOperation { error: Some(reason.clone()), timed_out, ..FailedOperation::UNANSWERED };
+                let failed = request.or_else(|| self.claim(reason)).or_else(|| is_of_cluster(*cause).then(unattributed))?;
+                Some(FailedOperation { failure: Failure::Refused, timed_out: timed_out || failed.timed_out, ..failed })
             }
-            OrderOutcome::Rejected { .. } => None,
         }
     }
 
@@ -192,7 +234,9 @@ impl Failures {
         }
         let watch = self.watch.as_ref().filter(|_| matches!(query.purpose, Purpose::Board | Purpose::Watch));
         let request = self.workers.get(&query.worker).into_iter().chain(watch).find(|(at, _)| *at >= query.sent);
-        Some(request.map_or(FailedOperation::UNANSWERED, |(_, failed)| failed.clone()))
+        let failed = request.map_or(FailedOperation::UNANSWERED, |(_, failed)| failed.clone());
+        let timed_out = failed.timed_out || self.timeouts.get(&query.worker).is_some_and(|at| *at > query.sent);
+        Some(FailedOperation { timed_out, ..failed })
     }
 }
 
@@ -259,7 +303,7 @@ impl RequestErrors {
 #[cfg(test)]
 mod tests {
     use ticketcd_history::annotation::{OrderClosed, OrderPlaced};
-    use ticketcd_history::call::{CallId, Invoke, Return};
+    use ticketcd_history::call::{CallId, Return};
     use ticketcd_history::event::{Phase, PhaseBegan};
     use ticketcd_history::request::{Answer, AnswerBody, Put, Request};
     use ticketcd_history::watch::WatchOpened;

@@ -12,57 +12,21 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::Metric;
 use ticketcd_history::Nanos;
-use ticketcd_history::annotation::Purpose;
 
+use crate::measuring::distribution::{Distribution, Unmeasured, percentile_ms};
 use crate::measuring::windows::{SECOND, Window};
 use crate::numbers::{count, milliseconds, tenths};
 
 pub use ticketcd_base::settings::metric::{Clock, Statistic, Timed};
 
-/// The largest latency a histogram holds apart: an hour, in microseconds.
-const MICROSECONDS_MAX: u64 = 3_600_000_000;
+pub(crate) use crate::measuring::distribution::empty_histogram;
+pub use crate::measuring::operations::Sample;
 
-/// One finished operation. Kept small: there are millions.
-pub struct Sample {
-    /// When it was meant to start.
-    pub due: Nanos,
-    /// From sent to done, microseconds.
-    pub service_us: u32,
-    /// From due to done, microseconds.
-    pub response_us: u32,
-    pub purpose: Purpose,
-    /// Whether it was an order that was sold.
-    pub sold: bool,
-    /// Whether it got no response in time: it took at least as long as that.
-    pub no_response: bool,
-}
+const STATISTICS: [Statistic; 7] =
+    [Statistic::P50, Statistic::P90, Statistic::P95, Statistic::P99, Statistic::P999, Statistic::Max, Statistic::Mean];
 
-impl Sample {
-    /// When it ended.
-    pub fn done(&self) -> Nanos {
-        self.due.saturating_add(u64::from(self.response_us) * 1000)
-    }
-
-    pub fn is_of(&self, operation: Timed) -> bool {
-        match operation {
-            Timed::SoldPurchase => self.sold && self.purpose == Purpose::Purchase,
-            Timed::All(purpose) => self.purpose == purpose,
-            // No operation of a worker, and measured apart.
-            Timed::Delivery(_) => false,
-        }
-    }
-
-    /// A sample from an operation's three moments.
-    pub fn new(purpose: Purpose, due: Nanos, sent: Nanos, done: Nanos, sold: bool) -> Self {
-        // 71 minutes, which no operation takes: no run is longer.
-        let microseconds = |from: Nanos| u32::try_from(done.saturating_sub(from) / 1000).unwrap_or(u32::MAX);
-        Self { due, service_us: microseconds(sent), response_us: microseconds(due.min(sent)), purpose, sold, no_response: false }
-    }
-}
-
-/// Percentiles of one kind of operation in one window on one clock. Milliseconds. Operations that were refused or ended with an error
-/// are not timed: how soon a cluster refuses is no measure of its speed. One without a response counts with the time that its client
-/// waited for it.
+/// Percentiles of one kind of operation in one window on one clock, in milliseconds. Rejected operations are left out, because a quick
+/// refusal does not make a cluster fast. Operations that timed out, were shed or did not finish count with their lower bounds.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct LatencyLine {
     /// What was timed: `purchase`, `purchase.sold`, `search`, …
@@ -71,7 +35,7 @@ pub struct LatencyLine {
     pub phase: String,
     /// Which clock.
     pub clock: Clock,
-    /// Operations that were timed.
+    /// Operations that have a latency or a lower bound of it.
     pub count: u64,
     /// Operations per second that succeeded.
     #[serde(default)]
@@ -97,6 +61,12 @@ pub struct LatencyLine {
     /// The percentiles of this line that were computed from too few operations, and may be too low by any amount.
     #[serde(default)]
     pub too_few_for: Vec<Statistic>,
+    /// The statistics of this line that depend on a lower bound: their true values may be any amount higher.
+    #[serde(default)]
+    pub at_least: Vec<Statistic>,
+    /// The operations whose latency was not measured.
+    #[serde(default)]
+    pub unmeasured: Unmeasured,
 }
 
 /// A statistic of a latency line, with what a reader must know about it.
@@ -106,6 +76,8 @@ pub struct LatencyFigure {
     pub ms: f64,
     /// Whether it was computed from too few operations.
     pub is_uncertain: bool,
+    /// Whether the true value may be any amount higher.
+    pub is_lower_bound: bool,
 }
 
 impl LatencyLine {
@@ -119,23 +91,31 @@ impl LatencyLine {
             Statistic::Max => self.max_ms,
             Statistic::Mean => self.mean_ms,
         };
-        LatencyFigure { ms, is_uncertain: self.too_few_for.contains(&statistic) }
+        LatencyFigure { ms, is_uncertain: self.too_few_for.contains(&statistic), is_lower_bound: self.at_least.contains(&statistic) }
     }
 }
 
 impl LatencyFigure {
-    /// With its unit: `12 ms`, `~12 ms`.
+    /// What the mark of a lower bound means, for below a table.
+    pub const LOWER_BOUND_LEGEND: &str = "≥ at least: operations that timed out or were shed count with the time that they had waited";
+
+    /// With its unit: `12 ms`, `~12 ms`, `at least 2.0 s`.
     pub fn with_unit(self) -> String {
-        self.marked(milliseconds(self.ms))
+        format!("{}{}", self.mark("at least "), milliseconds(self.ms))
     }
 
-    /// For a table whose heading has the unit: `12.3`, `~12.3`.
+    /// For a table whose heading has the unit: `12.3`, `~12.3`, `≥2,004.0`.
     pub fn in_table(self) -> String {
-        self.marked(tenths(self.ms))
+        format!("{}{}", self.mark("≥"), tenths(self.ms))
     }
 
-    fn marked(self, figure: String) -> String {
-        if self.is_uncertain { format!("~{figure}") } else { figure }
+    /// Both marks say that the figure may be too low, so the stronger one is enough.
+    fn mark(self, at_least: &'static str) -> &'static str {
+        match (self.is_lower_bound, self.is_uncertain) {
+            (true, _) => at_least,
+            (false, true) => "~",
+            (false, false) => "",
+        }
     }
 
     /// What the mark means, for below a table.
@@ -154,7 +134,9 @@ pub fn measure(samples: &[Sample], windows: &[Window]) -> (Vec<LatencyLine>, Vec
 /// The same for a user's program: its most important operation is the one that it sent most often.
 pub(crate) fn measure_by_frequency(samples: &[Sample], windows: &[Window]) -> (Vec<LatencyLine>, Vec<Spectrum>) {
     let mut operations = operations(samples);
-    operations.sort_by_cached_key(|operation| std::cmp::Reverse(samples.iter().filter(|sample| sample.is_of(*operation)).count()));
+    operations.sort_by_cached_key(|operation| {
+        (operation.is_housekeeping(), std::cmp::Reverse(samples.iter().filter(|sample| sample.is_of(*operation)).count()))
+    });
     measure_in_order(samples, windows, &operations)
 }
 
@@ -162,18 +144,25 @@ fn measure_in_order(samples: &[Sample], windows: &[Window], operations: &[Timed]
     let (mut lines, mut spectra) = (Vec::new(), Vec::new());
     for (index, window) in windows.iter().enumerate() {
         for operation in operations.iter().copied() {
-            let within: Vec<&Sample> = samples.iter().filter(|sample| sample.is_of(operation) && window.contains(sample.due)).collect();
+            let within: Vec<&Sample> = due_in(samples, window).filter(|sample| sample.is_of(operation)).collect();
             if within.is_empty() {
                 continue;
             }
-            let (per_second, sold_per_second) = rates(samples, window, operation);
+            let (succeeded, sold) = succeeded_in(samples.iter().filter(|sample| sample.is_of(operation)), window);
+            // The other orders of this line were cut short, and are no sales.
+            let succeeded = if operation == Timed::SoldPurchase { sold } else { succeeded };
+            let [per_second, sold_per_second] = [succeeded, sold].map(|operations| per_second(operations, window));
             for clock in [Clock::Response, Clock::Service] {
-                let histogram = histogram(within.iter().copied(), clock);
-                lines.push(LatencyLine { per_second, sold_per_second, ..line(operation, &window.name, clock, &histogram) });
+                let distribution = Distribution::collect(within.iter().copied(), clock);
+                let histogram = &distribution.histogram;
+                if histogram.is_empty() {
+                    continue;
+                }
+                lines.push(LatencyLine { per_second, sold_per_second, ..summarize(operation, &window.name, clock, &distribution) });
                 let is_drawn = matches!(operation, Timed::All(_)) && (index == 0 || operations.first() == Some(&operation));
                 if is_drawn && (index == 0 || clock == Clock::Response) {
                     let (phase, count) = (window.name.clone(), histogram.len());
-                    spectra.push(Spectrum { operation, phase, clock, count, points: points(&histogram) });
+                    spectra.push(Spectrum { operation, phase, clock, count, points: points(histogram) });
                 }
             }
         }
@@ -187,14 +176,49 @@ pub(crate) fn line_of<'lines>(lines: &'lines [LatencyLine], operation: Timed, ph
 
 /// The latency of the most important operation of the load in one phase, on one clock: of purchases, where there are any.
 pub(crate) fn main_line<'lines>(lines: &'lines [LatencyLine], phase: &str, clock: Clock) -> Option<&'lines LatencyLine> {
-    lines.iter().find(|line| line.phase == phase && line.clock == clock && matches!(line.operation, Timed::All(_)))
+    let is_load = |operation: Timed| matches!(operation, Timed::All(_)) && !operation.is_housekeeping();
+    lines.iter().find(|line| line.phase == phase && line.clock == clock && is_load(line.operation))
 }
 
-/// What succeeded in a window, whenever it was due: operations a second, and orders sold a second.
-fn rates(samples: &[Sample], window: &Window, operation: Timed) -> (f64, f64) {
-    let ended = samples.iter().filter(|sample| sample.is_of(operation) && !sample.no_response && window.contains(sample.done()));
-    let (operations, sold) = ended.fold((0_u64, 0_u64), |(all, sold), sample| (all + 1, sold + u64::from(sample.sold)));
-    (operations as f64 / window.seconds(), sold as f64 / window.seconds())
+/// The operations that were due in a window. The whole load has all of them, even those that began while it was being stopped.
+pub(crate) fn due_in<'a>(samples: &'a [Sample], window: &'a Window) -> impl Iterator<Item = &'a Sample> {
+    let is_whole_load = window.name == "steady";
+    samples.iter().filter(move |sample| is_whole_load || window.contains(sample.due))
+}
+
+/// How many operations succeeded within a window, whenever they were due, and how many of them were sales. Every rate counts these.
+pub(crate) fn succeeded_in<'a>(samples: impl Iterator<Item = &'a Sample>, window: &Window) -> (u64, u64) {
+    let succeeded = samples.filter(|sample| sample.outcome.is_success() && window.contains(sample.done()));
+    succeeded.fold((0, 0), |(all, sold), sample| (all + 1, sold + u64::from(sample.sold)))
+}
+
+pub(crate) fn per_second(operations: u64, window: &Window) -> f64 {
+    if window.until > window.from { operations as f64 / window.seconds() } else { 0.0 }
+}
+
+/// The measurement window divided into seconds. A remainder of less than half a second joins the second before it: the few operations
+/// of such a sliver would look like a collapse.
+#[derive(Clone, Copy)]
+pub(crate) struct Seconds {
+    from: Nanos,
+    until: Nanos,
+    pub(crate) count: u64,
+}
+
+impl Seconds {
+    pub(crate) fn new(load: &Window) -> Self {
+        let length = load.until - load.from;
+        Self { from: load.from, until: load.until, count: (length.saturating_add(SECOND / 2) / SECOND).max(u64::from(length > 0)) }
+    }
+
+    /// The second of a moment. Whatever is later than the window belongs to its last second.
+    pub(crate) fn index(self, at: Nanos) -> u64 {
+        (at.saturating_sub(self.from) / SECOND).min(self.count.saturating_sub(1))
+    }
+
+    pub(crate) fn length(self, index: u64) -> Nanos {
+        if index + 1 < self.count { SECOND } else { self.until - self.from - index * SECOND }
+    }
 }
 
 /// The latencies of one kind of operation in one window on one clock, as far into the tail as there are operations.
@@ -245,7 +269,8 @@ pub(crate) fn tag(operation: Timed, clock: Clock) -> String {
 }
 
 /// Writes the histograms of each second of the counted load as an HDR interval log, tagged `operation.clock`, in microseconds. An
-/// operation belongs to the second in which it was due. Histograms are compressed, because HdrHistogram's own tools read no others.
+/// operation belongs to the second in which it was due, and lower bounds are included as in the latency lines.
+/// Histograms are compressed, because HdrHistogram's own tools read no others.
 pub fn write_log(mut output: impl Write, samples: &[Sample], load: Option<&Window>) -> std::io::Result<()> {
     let mut serializer = V2DeflateSerializer::new();
     let mut log = IntervalLogWriterBuilder::new()
@@ -254,14 +279,14 @@ pub fn write_log(mut output: impl Write, samples: &[Sample], load: Option<&Windo
         .begin_log_with(&mut output, &mut serializer)?;
     let Some(load) = load else { return Ok(()) };
     let operations = operations(samples);
-    let mut samples: Vec<&Sample> = samples.iter().filter(|sample| load.contains(sample.due)).collect();
+    let mut samples: Vec<&Sample> = samples.iter().collect();
     samples.sort_by_key(|sample| sample.due);
-    let second = |sample: &Sample| (sample.due - load.from) / SECOND;
-    for interval in samples.chunk_by(|one, next| second(one) == second(next)) {
-        let from = interval.first().map_or(0, |sample| second(sample)) * SECOND;
-        let length = Duration::from_nanos(SECOND.min(load.until - load.from - from));
+    let seconds = Seconds::new(load);
+    for interval in samples.chunk_by(|one, next| seconds.index(one.due) == seconds.index(next.due)) {
+        let index = interval.first().map_or(0, |sample| seconds.index(sample.due));
+        let (from, length) = (index * SECOND, Duration::from_nanos(seconds.length(index)));
         for (operation, clock) in operations.iter().copied().cartesian_product([Clock::Response, Clock::Service]) {
-            let histogram = histogram(interval.iter().copied().filter(|sample| sample.is_of(operation)), clock);
+            let histogram = Distribution::collect(interval.iter().copied().filter(|sample| sample.is_of(operation)), clock).histogram;
             if !histogram.is_empty() {
                 log.write_histogram(&histogram, Duration::from_nanos(from), length, Tag::new(&tag(operation, clock)))
                     .map_err(|error| std::io::Error::other(format!("{error:?}")))?;
@@ -271,54 +296,43 @@ pub fn write_log(mut output: impl Write, samples: &[Sample], load: Option<&Windo
     Ok(())
 }
 
-/// A percentile of a histogram of microseconds, in milliseconds.
-pub(crate) fn percentile_ms(histogram: &Histogram<u64>, share: f64) -> f64 {
-    histogram.value_at_quantile(share) as f64 / 1e3
-}
-
 fn operations(samples: &[Sample]) -> Vec<Timed> {
-    Metric::OPERATIONS.into_iter().filter(|operation| samples.iter().any(|sample| sample.is_of(*operation))).collect()
+    let shows = |sample: &Sample, operation: Timed| sample.is_of(operation) && (operation != Timed::SoldPurchase || sample.sold);
+    Metric::OPERATIONS.into_iter().filter(|operation| samples.iter().any(|sample| shows(sample, *operation))).collect()
 }
 
-/// A histogram of microseconds.
-pub(crate) fn empty_histogram() -> Histogram<u64> {
-    Histogram::new_with_bounds(1, MICROSECONDS_MAX, 3).unwrap_or_else(|_| unreachable!("constant bounds are valid"))
-}
-
-pub(crate) fn histogram<'a>(samples: impl Iterator<Item = &'a Sample>, clock: Clock) -> Histogram<u64> {
-    let mut histogram = empty_histogram();
-    for sample in samples {
-        histogram.saturating_record(u64::from(match clock {
-            Clock::Service => sample.service_us,
-            Clock::Response => sample.response_us,
-        }));
-    }
-    histogram
-}
-
-/// The line of a histogram, without its rates.
+/// The line of latencies that were all measured, without its rates.
 pub(crate) fn line(operation: Timed, phase: &str, clock: Clock, histogram: &Histogram<u64>) -> LatencyLine {
-    let too_few = |statistic: &Statistic| histogram.len() < statistic.operations_min();
+    summarize(operation, phase, clock, &Distribution::exact(clock, histogram.clone()))
+}
+
+fn summarize(operation: Timed, phase: &str, clock: Clock, distribution: &Distribution) -> LatencyLine {
+    let [p50_ms, p90_ms, p95_ms, p99_ms, p999_ms, max_ms, mean_ms] = STATISTICS.map(|statistic| distribution.at_least(statistic));
+    let count = distribution.count();
     LatencyLine {
         operation,
         phase: phase.to_owned(),
         clock,
-        count: histogram.len(),
+        count,
         per_second: 0.0,
         sold_per_second: 0.0,
-        p50_ms: percentile_ms(histogram, 0.5),
-        p90_ms: percentile_ms(histogram, 0.9),
-        p95_ms: percentile_ms(histogram, 0.95),
-        p99_ms: percentile_ms(histogram, 0.99),
-        p999_ms: percentile_ms(histogram, 0.999),
-        max_ms: histogram.max() as f64 / 1000.0,
-        mean_ms: histogram.mean() / 1000.0,
-        too_few_for: Statistic::PERCENTILES.into_iter().filter(too_few).collect(),
+        p50_ms,
+        p90_ms,
+        p95_ms,
+        p99_ms,
+        p999_ms,
+        max_ms,
+        mean_ms,
+        too_few_for: Statistic::PERCENTILES.into_iter().filter(|statistic| count < statistic.operations_min()).collect(),
+        at_least: STATISTICS.into_iter().filter(|statistic| distribution.is_lower_bound(*statistic)).collect(),
+        unmeasured: distribution.unmeasured,
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use ticketcd_history::annotation::Purpose;
+
     use super::*;
 
     fn steady() -> Window {
@@ -354,7 +368,7 @@ mod tests {
     #[test]
     fn operations_belong_to_the_window_they_were_due_in() {
         let samples = [Sample::new(Purpose::Search, 2_000_000_000, 2_000_000_000, 2_000_100_000, false)];
-        assert!(measure(&samples, &[steady()]).0.is_empty());
+        assert!(measure(&samples, &[Window { name: "before fault 1".to_owned(), ..steady() }]).0.is_empty());
     }
 
     #[test]

@@ -11,6 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::measuring::bottleneck::LimitResult;
+use crate::measuring::latency::Statistic;
 
 /// The first rate, as a share of what buyers reach who do not think.
 const FIRST_SHARE: f64 = 0.7;
@@ -73,6 +74,9 @@ pub struct CapacityStep {
     pub p50_ms: Option<f64>,
     /// Its 99th percentile.
     pub p99_ms: Option<f64>,
+    /// The statistics of that response time that depend on a lower bound.
+    #[serde(default)]
+    pub at_least: Vec<Statistic>,
     /// Operations that failed, from 0 to 1.
     pub failed_share: f64,
     /// Operations that were not made because every buyer was busy, from 0 to 1.

@@ -1,12 +1,13 @@
 //! The load second by second: what is drawn over time, and what other programs read to draw it themselves.
 
-use hdrhistogram::Histogram;
 use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_history::Nanos;
 
-use crate::measuring::latency::{Clock, Sample, histogram, percentile_ms};
+use crate::measuring::distribution::Distribution;
+use crate::measuring::latency::{Clock, Seconds, Statistic};
+use crate::measuring::operations::{Outcome, OutcomeCounts, Sample};
 use crate::measuring::statistics::Statistics;
 use crate::measuring::windows::SECOND;
 
@@ -15,14 +16,23 @@ use crate::measuring::windows::SECOND;
 pub struct SecondResult {
     /// Which second, from 0, counted from the start of the steady phase.
     pub second: u64,
+    /// Its length. Only the last one differs from 1: it is between half a second and one and a half.
+    #[serde(default)]
+    pub length_seconds: Option<f64>,
     /// Operations that were due.
     pub offered: u64,
-    /// Operations that succeeded, of all kinds.
+    /// What became of the operations that were due, whenever they ended.
+    #[serde(default)]
+    pub outcomes: Option<OutcomeCounts>,
+    /// Operations of all kinds that succeeded in this second.
     pub achieved: u64,
     /// Operations that ended and had failed: refused, without response in time, or with no member to send them to.
     #[serde(default)]
     pub failed: Option<u64>,
-    /// Of these, orders sold.
+    /// Of the failed operations, those that timed out.
+    #[serde(default)]
+    pub timed_out: u64,
+    /// Orders sold.
     pub sold: u64,
     /// Operations that were due but not made, because every buyer was busy.
     pub shed: u64,
@@ -45,52 +55,73 @@ pub struct SecondResult {
     pub service_p50_ms: Option<f64>,
     /// 99th percentile of the same.
     pub service_p99_ms: Option<f64>,
+    /// The response time percentiles of this second that depend on a lower bound.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub response_at_least: Vec<Statistic>,
+    /// The same for its service time percentiles.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub service_at_least: Vec<Statistic>,
     /// The leader with the highest term that was known by the end of the second: `m1`, …
     pub leader: Option<String>,
 }
 
-/// The counted load in seconds. The last one may be shorter.
+impl SecondResult {
+    /// One of its counts as a rate. The last second of a load is rarely exactly one second long.
+    pub fn per_second(&self, count: u64) -> f64 {
+        count as f64 / self.length_seconds.filter(|length| *length > 0.0).unwrap_or(1.0)
+    }
+
+    fn measure_latency(&mut self, due: &[&Sample]) {
+        let shown = [Statistic::P50, Statistic::P99];
+        let figures = |clock| {
+            let distribution = Distribution::collect(due.iter().copied(), clock);
+            let percentiles = shown.map(|statistic| (distribution.count() > 0).then(|| distribution.at_least(statistic)));
+            (percentiles, shown.into_iter().filter(|statistic| distribution.is_lower_bound(*statistic)).collect())
+        };
+        ([self.response_p50_ms, self.response_p99_ms], self.response_at_least) = figures(Clock::Response);
+        ([self.service_p50_ms, self.service_p99_ms], self.service_at_least) = figures(Clock::Service);
+    }
+}
+
+/// The counted load in seconds.
 pub fn seconds(statistics: &Statistics) -> Vec<SecondResult> {
     let Some(load) = statistics.timeline.load() else { return Vec::new() };
-    let count = (load.until - load.from).div_ceil(SECOND);
+    let division = Seconds::new(&load);
     let mut seconds: Vec<SecondResult> =
-        (0..count).map(|second| SecondResult { second, failed: Some(0), ..SecondResult::default() }).collect();
-    let place = |at: Nanos| usize::try_from(at.checked_sub(load.from)? / SECOND).ok();
-    for sample in &statistics.load {
+        (0..division.count).map(|second| SecondResult { second, failed: Some(0), ..SecondResult::default() }).collect();
+    let place = |at: Nanos| division.index(at) as usize;
+    // Samples from after the load show how it drains.
+    for sample in statistics.load.iter().filter(|sample| sample.at < load.until.saturating_add(SECOND / 2)) {
         // A sample is of the second that ends with it.
-        let middle = sample.at.saturating_sub(SECOND / 2).max(load.from);
-        if let Some(second) = place(middle).and_then(|place| seconds.get_mut(place)) {
-            second.offered += sample.offered;
-            second.shed += sample.shed;
+        if let Some(second) = seconds.get_mut(place(sample.at.saturating_sub(SECOND / 2))) {
             second.in_flight = sample.in_flight;
         }
     }
     let mut due: Vec<Vec<&Sample>> = vec![Vec::new(); seconds.len()];
-    for sample in &statistics.samples {
-        if let Some(second) = place(sample.due).and_then(|place| due.get_mut(place)) {
+    for sample in statistics.samples.iter().filter(|sample| sample.is_load()) {
+        if let Some(second) = due.get_mut(place(sample.due)) {
             second.push(sample);
         }
-        if let Some(second) = place(sample.done()).and_then(|place| seconds.get_mut(place)) {
-            second.achieved += u64::from(!sample.no_response);
+        if let Some(second) = seconds.get_mut(place(sample.done())).filter(|_| load.contains(sample.done())) {
+            second.achieved += u64::from(sample.outcome.is_success());
             second.sold += u64::from(sample.sold);
-        }
-    }
-    for ((_, ended_in), ended) in &statistics.ended_between {
-        if let Some(SecondResult { failed: Some(failed), .. }) = seconds.get_mut(*ended_in as usize) {
-            *failed += ended.failed;
+            second.timed_out += u64::from(sample.outcome == Outcome::TimedOut);
+            *second.failed.get_or_insert_default() += u64::from(sample.outcome.is_failure());
         }
     }
     for (second, due) in seconds.iter_mut().zip(due) {
-        let [response, service] = [Clock::Response, Clock::Service].map(|clock| histogram(due.iter().copied(), clock));
-        let percentile = |histogram: &Histogram<u64>, share: f64| (!histogram.is_empty()).then(|| percentile_ms(histogram, share));
-        (second.response_p50_ms, second.response_p99_ms) = (percentile(&response, 0.5), percentile(&response, 0.99));
-        (second.service_p50_ms, second.service_p99_ms) = (percentile(&service, 0.5), percentile(&service, 0.99));
-        let end = load.from + (second.second + 1) * SECOND;
-        let in_flight = statistics.in_flight.at(end.min(load.until));
+        let mut outcomes = OutcomeCounts::default();
+        due.iter().for_each(|sample| outcomes.add(sample.outcome));
+        (second.offered, second.shed, second.outcomes) = (outcomes.due(), outcomes.shed, Some(outcomes));
+        second.measure_latency(&due);
+        let length = division.length(second.second);
+        second.length_seconds = Some(length as f64 / 1e9);
+        let end = load.from + second.second * SECOND + length;
+        let in_flight = statistics.in_flight.at(end);
         second.orders_in_flight = in_flight.orders;
         second.transactions_in_flight = in_flight.transactions;
         second.types_sold_out = statistics.types_sold_out(0, end);
-        second.leader = statistics.timeline.leadership.leader_at(end.min(load.until)).map(|leader| leader.name());
+        second.leader = statistics.timeline.leadership.leader_at(end).map(|leader| leader.name());
     }
     seconds
 }

@@ -9,20 +9,21 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::metric::Metric;
 use ticketcd_base::settings::types::Pinning;
+use ticketcd_history::Nanos;
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose, RejectionCause};
 use ticketcd_history::event::{Event, LoadSample, LoadStopped, Phase};
 use ticketcd_history::releases::MemberReleases;
-use ticketcd_history::{Nanos, OrderKey};
 use ticketcd_judge::explain::Explain;
 
 use crate::measuring::concurrency::{Concurrency, ConcurrencyCurve};
 use crate::measuring::delivery::Deliveries;
 use crate::measuring::downtime::Downtime;
 use crate::measuring::failure_causes::{FailedAttempt, FailedOperations, FailureCause, FailureGroup};
-use crate::measuring::failures::{FailedOperation, FailedRequest, Failure, Failures, RequestError, RequestErrors};
+use crate::measuring::failures::{FailedOperation, FailedRequest, RequestError, RequestErrors};
 use crate::measuring::in_flight::InFlight;
-use crate::measuring::latency::Sample;
+use crate::measuring::latency::{per_second, succeeded_in};
 use crate::measuring::obstacles::Obstacles;
+use crate::measuring::operations::{EndedOperation, Operations, Outcome, OutcomeCounts, Sample};
 use crate::measuring::outages::Outages;
 use crate::measuring::rate_search::CapacityResult;
 use crate::measuring::resources::Samples;
@@ -32,14 +33,51 @@ use crate::numbers::{counted, milliseconds};
 /// From this share of operations on, what delayed them is what delays the 99th percentile.
 const IN_P99_SHARE: f64 = 0.01;
 
-/// How much load there was, warm-up and calibration not counted.
+/// What decides when an operation starts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum LoadModel {
+    /// Operations are due on a schedule, whether or not the cluster keeps up.
+    OpenLoop,
+    /// Each client starts its next operation when the previous one has ended.
+    ClosedLoop,
+    /// A user's program sends the requests. When it meant to send them is not known.
+    Program,
+}
+
+impl LoadModel {
+    /// Why latency under faults looks better than it is, if it does.
+    pub fn stall_caveat(self) -> Option<&'static str> {
+        match self {
+            Self::OpenLoop => None,
+            Self::ClosedLoop => Some("a closed-loop load cannot measure a stall, because a client that is stuck sends nothing; set --rate"),
+            Self::Program => {
+                Some("only the requests that the program sent are timed, so a stall that kept it from sending is not measured")
+            }
+        }
+    }
+}
+
+/// How much load there was in the measurement window. Warm-up, calibration and housekeeping are not counted.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct LoadResult {
     /// Which member each request was sent to (`load.members`); none when the scenario cannot be read.
     #[serde(default)]
     pub members: Option<Pinning>,
+    /// What decided when operations started; none when the scenario cannot be read.
+    #[serde(default)]
+    pub model: Option<LoadModel>,
     /// Operations that were due.
     pub offered: u64,
+    /// What became of them. These counts add up to `offered`. None in results of earlier versions.
+    #[serde(default)]
+    pub outcomes: Option<OutcomeCounts>,
+    /// Operations that succeeded only after the load had ended. They are in no rate.
+    #[serde(default)]
+    pub succeeded_late: u64,
+    /// Of these, orders sold.
+    #[serde(default)]
+    pub sold_late: u64,
     /// Operations that ended, with any outcome.
     pub achieved: u64,
     /// Orders sold.
@@ -85,9 +123,9 @@ pub struct LoadResult {
     /// The most that was in flight at a time.
     #[serde(default)]
     pub in_flight_peak: Option<InFlight>,
-    /// Orders sold per second, while the load lasted.
+    /// Orders sold per second: `sold` without `sold_late`, divided by `seconds`.
     pub purchases_per_second: f64,
-    /// Operations per second that succeeded, of all kinds, while the load lasted.
+    /// Operations of all kinds that succeeded per second: `outcomes.succeeded` without `succeeded_late`, divided by `seconds`.
     pub operations_per_second: f64,
     /// The closed-loop rate that shares of a rate refer to, operations a second, if it was measured.
     pub calibrated_per_second: Option<f64>,
@@ -119,6 +157,21 @@ impl LoadResult {
     pub(crate) fn sold_late(&self) -> Option<u64> {
         let in_time = (self.purchases_per_second * self.seconds).round() as u64;
         Some(self.sold.saturating_sub(in_time)).filter(|late| *late > self.sold / NEGLIGIBLE_ONE_IN)
+    }
+
+    /// The count behind `purchases_per_second`.
+    pub fn sold_in_time(&self) -> u64 {
+        self.sold.saturating_sub(self.sold_late)
+    }
+
+    /// The count behind `operations_per_second`.
+    pub fn succeeded_in_time(&self) -> u64 {
+        self.succeeded().saturating_sub(self.succeeded_late)
+    }
+
+    /// What to say wherever the latency of this load under faults is shown.
+    pub fn stall_caveat(&self) -> Option<&'static str> {
+        self.model?.stall_caveat()
     }
 
     /// How many operations succeeded, of all kinds. Results of earlier versions have no number of failed orders.
@@ -212,7 +265,8 @@ pub enum LatenessCause {
 impl StartLateness {
     /// Of the operations that began; `waited_for_buyer` of them were due while every buyer was busy. `None` when none began.
     pub fn of(samples: &[Sample], waited_for_buyer: u64) -> Option<Self> {
-        let mut late_us: Vec<u32> = samples.iter().map(|sample| sample.response_us - sample.service_us.min(sample.response_us)).collect();
+        let began = samples.iter().filter(|sample| sample.is_load() && sample.outcome != Outcome::Shed);
+        let mut late_us: Vec<u32> = began.map(|sample| sample.response_us - sample.service_us.min(sample.response_us)).collect();
         late_us.sort_unstable();
         let last = late_us.len().checked_sub(1)?;
         let at = |share: f64| late_us.get((share * last as f64).ceil() as usize).map_or(0.0, |microseconds| f64::from(*microseconds) / 1e3);
@@ -244,14 +298,14 @@ pub struct Ended {
 pub struct Statistics {
     /// When things happened.
     pub timeline: Timeline,
-    /// The operations of the counted load whose duration measures the cluster: those that succeeded or got no response in time.
+    /// Every operation that was due in the measurement window, housekeeping included.
     pub samples: Vec<Sample>,
-    /// Orders and cancellations placed and not closed yet: when due and sent.
-    open: FxHashMap<OrderKey, (Purpose, Nanos, Nanos)>,
+    /// What decides when operations start, if the scenario says.
+    pub model: Option<LoadModel>,
+    operations: Operations,
+    /// The outcomes of the samples that are load.
+    counts: OutcomeCounts,
     outcomes: LoadResult,
-    /// Operations that succeeded and orders that were sold when the load was over: they are counted, but in no rate.
-    ended_late: (u64, u64),
-    failures: Failures,
     errors: RequestErrors,
     pub(crate) failed_operations: FailedOperations,
     pub(crate) outages: Outages,
@@ -263,7 +317,7 @@ pub struct Statistics {
     /// What kept the load from happening.
     pub(crate) obstacles: Obstacles,
     /// Operations by the seconds in which they were due and ended: a fault may hit one that was due long before it.
-    pub(crate) ended_between: FxHashMap<(u64, u64), Ended>,
+    ended_between: FxHashMap<(u64, u64), Ended>,
     /// Of the failed operations, those that may have been carried out.
     unknown_operations: u64,
     rejected_by: BTreeMap<RejectionCause, u64>,
@@ -302,7 +356,6 @@ impl Statistics {
         self.outages.observe(event, &self.timeline);
         self.concurrency.observe(event);
         self.deliveries.observe(event);
-        self.failures.observe(event);
         self.obstacles.observe(event, &self.timeline);
         if let Some(request) = FailedRequest::of(event)
             && self.timeline.began(Phase::Steady).is_some()
@@ -310,26 +363,22 @@ impl Statistics {
         {
             self.errors.count_request(&request);
         }
+        if let Some(ended) = self.operations.observe(event) {
+            if let Event::OrderClosed(closed) = event {
+                self.count_closed(&ended, closed);
+            }
+            if ended.is_counted {
+                self.count_ended(ended);
+            }
+        }
         match event {
-            Event::OrderPlaced(placed) => {
-                if self.counts(placed.due) {
-                    self.orders_sold.entry(placed.order.buyer).or_default();
-                }
-                self.open.insert(placed.order, (Purpose::Purchase, placed.due, placed.sent));
+            Event::OrderPlaced(placed) if self.operations.counts(placed.due) => {
+                self.orders_sold.entry(placed.order.buyer).or_default();
             }
-            Event::CancelPlaced(placed) => {
-                self.open.insert(placed.order, (Purpose::Cancel, placed.due, placed.sent));
+            Event::Load(sample) if self.timeline.began(Phase::Steady).is_some() => {
+                self.load.push(LoadSample { shed_operations: Vec::new(), ..*sample });
+                self.operations.take_shed().into_iter().for_each(|shed| self.add_sample(shed));
             }
-            Event::OrderClosed(closed) => self.close(closed),
-            Event::QueryClosed(query) if self.counts(query.due) => {
-                let failed = self.failures.of_query(query);
-                let failure = failed.as_ref().map(|failed| failed.failure);
-                self.note_cause(query.purpose, query.due, query.done, failed);
-                self.achieved(query.due, query.done, failure, false);
-                self.outcomes.failed += u64::from(!query.answered);
-                self.time(Sample::new(query.purpose, query.due, query.sent, query.done, false), failure);
-            }
-            Event::Load(sample) if self.timeline.began(Phase::Steady).is_some() => self.load.push(sample.clone()),
             Event::Sample(sample) => self.releases.observe(sample),
             Event::Calibrated(calibrated) => self.outcomes.calibrated_per_second = Some(calibrated.millihertz as f64 / 1000.0),
             Event::Invalid(invalid) => self.invalid.push(invalid.reason.in_words().to_string()),
@@ -347,6 +396,11 @@ impl Statistics {
     pub(crate) fn finish(&mut self, sold_out_at: Vec<Nanos>) {
         self.in_flight = std::mem::take(&mut self.concurrency).curve();
         self.sold_out_at = sold_out_at;
+        for sample in self.operations.take_remaining(&self.samples, self.timeline.last) {
+            // An order that was placed but never closed is unknown.
+            self.outcomes.unknown += u64::from(sample.purpose == Purpose::Purchase && sample.outcome == Outcome::Unfinished);
+            self.add_sample(sample);
+        }
     }
 
     /// How many ticket types sold out between two moments.
@@ -355,28 +409,15 @@ impl Statistics {
         before(until).saturating_sub(before(from)) as u64
     }
 
-    /// The end of an order or a cancellation.
-    fn close(&mut self, closed: &OrderClosed) {
-        let failed = self.failures.of_order(closed.order, &closed.outcome);
-        let failure = failed.as_ref().map(|failed| failed.failure);
-        let Some((purpose, due, sent)) = self.open.remove(&closed.order) else { return };
-        let is_order = purpose == Purpose::Purchase;
-        let is_done = matches!(closed.outcome, OrderOutcome::Sold { .. });
-        if !self.counts(due) {
-            let WarmUpResult { sold, cancelled } = &mut self.outcomes.warm_up;
-            *if is_order { sold } else { cancelled } += u64::from(is_done);
-            return;
-        }
-        let is_sold = is_order && is_done;
-        self.note_cause(purpose, due, closed.done, failed);
-        self.achieved(due, closed.done, failure, is_sold);
-        if !matches!(closed.outcome, OrderOutcome::Rejected { .. }) {
-            self.time(Sample::new(purpose, due, sent, closed.done, is_sold), failure);
-        }
-        if is_order {
-            self.count_order(closed);
-        } else {
-            self.outcomes.cancelled += u64::from(is_done);
+    /// Counts an order or a cancellation by what the shop made of it.
+    fn count_closed(&mut self, ended: &EndedOperation, closed: &OrderClosed) {
+        let is_order = ended.sample.purpose == Purpose::Purchase;
+        let is_done = u64::from(matches!(closed.outcome, OrderOutcome::Sold { .. }));
+        match (ended.is_counted, is_order) {
+            (true, true) => self.count_order(closed),
+            (true, false) => self.outcomes.cancelled += is_done,
+            (false, true) => self.outcomes.warm_up.sold += is_done,
+            (false, false) => self.outcomes.warm_up.cancelled += is_done,
         }
     }
 
@@ -400,41 +441,40 @@ impl Statistics {
         } += 1;
     }
 
-    /// Notes why an operation of the counted load failed, or that it did not.
-    fn note_cause(&mut self, purpose: Purpose, due: Nanos, done: Nanos, failed: Option<FailedOperation>) {
-        if let Some(failed) = &failed {
-            let error = failed.error.as_deref();
-            let cause = error.map_or(FailureCause::Timeout, FailureCause::of_text);
-            let attempt = failed.attempt.unwrap_or(FailedAttempt { member: None, cause, sent: due, done });
-            self.failed_operations.add(attempt, error.unwrap_or_default());
+    /// Counts an operation of the measurement window that has ended.
+    fn count_ended(&mut self, EndedOperation { sample, failed, .. }: EndedOperation) {
+        let (purpose, due, done) = (sample.purpose, sample.due, sample.done());
+        self.add_sample(sample);
+        self.obstacles.note_operation(purpose, due, done, failed.as_ref().and_then(|failed| failed.error.as_deref()), &self.timeline);
+        if !sample.is_load() {
+            return;
         }
-        let error = failed.and_then(|failed| failed.error);
-        if let Some(error) = &error {
-            self.errors.count_operation(error);
-        }
-        self.obstacles.note_operation(purpose, due, done, error.as_deref(), &self.timeline);
-    }
-
-    /// An operation of the counted load ended.
-    fn achieved(&mut self, due: Nanos, done: Nanos, failure: Option<Failure>, sold: bool) {
-        self.outcomes.achieved += 1;
-        self.unknown_operations += u64::from(failure.is_some_and(Failure::is_unknown));
         let [due_in, ended_in] = [due, done].map(|at| at.saturating_sub(self.timeline.origin()) / SECOND);
         let ended = self.ended_between.entry((due_in, ended_in)).or_default();
         ended.all += 1;
-        ended.failed += u64::from(failure.is_some());
-        if self.timeline.began(Phase::LoadOver).is_some_and(|over| done >= over) {
-            self.ended_late.0 += u64::from(failure.is_none());
-            self.ended_late.1 += u64::from(sold);
+        ended.failed += u64::from(failed.is_some());
+        if let Some(failed) = failed {
+            self.count_failure(&sample, &failed);
         }
     }
 
-    /// Takes an operation into the latencies, unless it says nothing about the speed of the cluster.
-    fn time(&mut self, sample: Sample, failure: Option<Failure>) {
-        let no_response = failure == Some(Failure::NoResponse);
-        if no_response || failure.is_none() {
-            self.samples.push(Sample { no_response, ..sample });
+    fn count_failure(&mut self, sample: &Sample, failed: &FailedOperation) {
+        self.outcomes.failed += u64::from(!matches!(sample.purpose, Purpose::Purchase | Purpose::Cancel));
+        self.unknown_operations += u64::from(failed.failure.is_unknown());
+        let error = failed.error.as_deref();
+        let cause = error.map_or(FailureCause::Timeout, FailureCause::of_text);
+        let attempt = failed.attempt.unwrap_or(FailedAttempt { member: None, cause, sent: sample.due, done: sample.done() });
+        self.failed_operations.add(attempt, error.unwrap_or_default());
+        if let Some(error) = error {
+            self.errors.count_operation(error);
         }
+    }
+
+    fn add_sample(&mut self, sample: Sample) {
+        if sample.is_load() {
+            self.counts.add(sample.outcome);
+        }
+        self.samples.push(sample);
     }
 
     /// Operations during which no fault was in force or had just been healed.
@@ -450,34 +490,35 @@ impl Statistics {
         undisturbed
     }
 
-    /// Whether an operation due at this moment belongs to the counted load.
-    fn counts(&self, due: Nanos) -> bool {
-        self.timeline.began(Phase::Steady).is_some_and(|steady| due >= steady)
-    }
-
     pub fn load(&self) -> LoadResult {
-        let seconds = self.timeline.load().map_or(0.0, |load| load.seconds());
-        let rate = |count: u64| if seconds > 0.0 { count as f64 / seconds } else { 0.0 };
-        let failed = self.ended_between.values().map(|ended| ended.failed).sum::<u64>();
+        let window = self.timeline.load();
+        let load = self.samples.iter().filter(|sample| sample.is_load());
+        let (succeeded, sold) = window.as_ref().map_or((0, 0), |window| succeeded_in(load, window));
+        let rate = |operations: u64| window.as_ref().map_or(0.0, |window| per_second(operations, window));
+        // Only so many shed operations are reconstructed from an older record, but all are counted.
+        let shed = self.load.iter().fold(0_u64, |shed, sample| shed.saturating_add(sample.shed)).max(self.counts.shed);
+        let counts = OutcomeCounts { shed, ..self.counts };
         let rejected_by = self.rejected_by.iter().map(|(cause, orders)| RejectedOrders { cause: *cause, orders: *orders });
         LoadResult {
             rejected_by: rejected_by.sorted_by_key(|rejected| Reverse(rejected.orders)).collect(),
             began_seconds: self.timeline.origin() as f64 / 1e9,
-            offered: self.load.iter().map(|sample| sample.offered).sum(),
-            shed: self.load.iter().map(|sample| sample.shed).sum(),
-            purchases_per_second: rate(self.outcomes.sold - self.ended_late.1),
-            operations_per_second: rate((self.outcomes.achieved - failed).saturating_sub(self.ended_late.0)),
-            failed_operations: Some(failed),
-            failed_share: (self.outcomes.achieved > 0).then(|| failed as f64 / self.outcomes.achieved as f64),
+            model: self.model,
+            offered: counts.due(),
+            outcomes: Some(counts),
+            achieved: counts.ended(),
+            shed,
+            succeeded_late: counts.succeeded.saturating_sub(succeeded),
+            sold_late: self.outcomes.sold.saturating_sub(sold),
+            purchases_per_second: rate(sold),
+            operations_per_second: rate(succeeded),
+            failed_operations: Some(counts.failed()),
+            failed_share: (counts.ended() > 0).then(|| counts.failed() as f64 / counts.ended() as f64),
             unknown_operations: Some(self.unknown_operations),
             errors: self.errors.most_frequent(),
             failures: self.failed_operations.groups(&self.timeline),
             recorder_wait_seconds: self.load.iter().map(|sample| sample.recorder_wait).sum::<u64>() as f64 / 1e9,
-            seconds,
+            seconds: window.as_ref().map_or(0.0, |window| window.seconds()),
             fairness: FairnessResult::of(&self.orders_sold),
-            // An order that was placed but never closed is unknown.
-            unknown: self.outcomes.unknown
-                + self.open.values().filter(|(purpose, due, _)| *purpose == Purpose::Purchase && self.counts(*due)).count() as u64,
             ..self.outcomes.clone()
         }
     }

@@ -10,7 +10,7 @@ use ticketcd_base::terminal::Screen;
 use ticketcd_judge::explain::Explain;
 
 use crate::deciding::result::{RunResult, RunVerdict, causes};
-use crate::deciding::spread::{MetricSpread, figures, spreads};
+use crate::deciding::spread::{MetricSpread, figures, lower_bounds, spreads};
 use crate::deciding::verification::Verification;
 use crate::measuring::latency::{Clock, LatencyFigure, Statistic};
 use crate::numbers::{count, counted, percent, whole, with_unit};
@@ -128,6 +128,12 @@ pub struct MatrixRow {
     /// that is invalid or was interrupted.
     #[serde(default)]
     pub figures: BTreeMap<String, f64>,
+    /// The names of the figures that are only lower bounds, because operations timed out or were shed.
+    #[serde(default)]
+    pub lower_bounds: BTreeSet<String>,
+    /// The statistics of this row's response time that are only lower bounds.
+    #[serde(default)]
+    pub at_least: Vec<Statistic>,
     /// The run's directory, relative to the matrix's.
     pub directory: String,
 }
@@ -200,7 +206,8 @@ impl MatrixResult {
         let variant = row.variant.clone();
         self.rows.push(row);
         let figures = self.rows.iter().filter(|row| row.variant == variant).map(|row| &row.figures);
-        let summary = VariantResult { metrics: spreads(figures), variant };
+        let is_lower_bound = |metric: &str| self.rows.iter().any(|row| row.variant == variant && row.lower_bounds.contains(metric));
+        let summary = VariantResult { metrics: spreads(figures, is_lower_bound), variant };
         match self.variants.iter_mut().find(|known| known.variant == summary.variant) {
             Some(known) => *known = summary,
             None => self.variants.push(summary),
@@ -215,6 +222,8 @@ impl MatrixRow {
         Self {
             variant: String::new(),
             figures: if shows_something { figures(result) } else { BTreeMap::new() },
+            lower_bounds: if shows_something { lower_bounds(result) } else { BTreeSet::new() },
+            at_least: steady.map(|line| line.at_least.clone()).unwrap_or_default(),
             strategy: result.strategy.clone(),
             etcd_version: result.etcd_version.clone(),
             seed: result.seed,
@@ -242,7 +251,8 @@ impl MatrixRow {
 
     /// A percentile of the response time of purchases.
     fn latency(&self, statistic: Statistic, ms: Option<f64>) -> String {
-        let figure = ms.map(|ms| LatencyFigure { ms, is_uncertain: self.too_few_for.contains(&statistic) });
+        let is_lower_bound = self.at_least.contains(&statistic);
+        let figure = ms.map(|ms| LatencyFigure { ms, is_uncertain: self.too_few_for.contains(&statistic), is_lower_bound });
         figure.map_or_else(|| "-".to_owned(), LatencyFigure::in_table)
     }
 
@@ -343,7 +353,8 @@ pub(crate) fn medians(variants: &[VariantResult]) -> Table {
     let shown = variants.iter().flat_map(|variant| &variant.metrics).filter(|spread| is_shown(spread)).map(|spread| &spread.metric);
     let cells = |metric: &str, variant: &VariantResult| {
         let spread = variant.metrics.iter().find(|spread| spread.metric == metric)?;
-        let [median, low, high] = [spread.median, spread.low, spread.high].map(|value| with_unit(value, spread.unit));
+        let mark = if spread.is_lower_bound { "≥" } else { "" };
+        let [median, low, high] = [spread.median, spread.low, spread.high].map(|value| format!("{mark}{}", with_unit(value, spread.unit)));
         let interval = format!("{low} to {high}");
         Some([metric.to_owned(), variant.variant.clone(), count(spread.runs), median, interval, percent(spread.confidence)])
     };
@@ -373,6 +384,8 @@ mod tests {
         MatrixRow {
             variant: "optimistic".to_owned(),
             figures: BTreeMap::new(),
+            lower_bounds: BTreeSet::new(),
+            at_least: Vec::new(),
             strategy: "optimistic".to_owned(),
             etcd_version: "3.5.30".to_owned(),
             seed: 1,

@@ -15,7 +15,7 @@ use ticketcd_history::annotation::Purpose;
 use super::side::{Latencies, Run, Side, quantile};
 use super::{ChangeOutcome, MetricChange};
 use crate::measuring::availability::AvailabilityResult;
-use crate::measuring::latency::tag;
+use crate::measuring::latency::{line_of, tag};
 use crate::measuring::series::SecondResult;
 
 /// Draws. The outermost quantile of a comparison of ten figures is then that of the fifth draw from the end.
@@ -34,6 +34,8 @@ pub(super) struct Measure {
     fault: Option<usize>,
     baseline: Pool,
     candidate: Pool,
+    /// For each side, the latency in microseconds from which on its percentiles are only lower bounds.
+    bounds_from: [Option<f64>; 2],
 }
 
 /// What an interval of a run contributes to a figure, which is a quantile of all latencies together, or else the sum of the parts by
@@ -69,7 +71,8 @@ pub(super) fn measures(baseline: &Side, candidate: &Side) -> Vec<Measure> {
     let measure = |metric: Metric, quantile: f64, of: &dyn Fn(&Run) -> Option<Vec<Interval>>| {
         let intervals = |run: &Run| of(run).filter(|intervals| !intervals.is_empty()).map(|intervals| merged(&intervals));
         let side = |side: &Side| Some(Pool::new(side.iter().map(intervals).collect::<Option<_>>()?, quantile));
-        Some(Measure { metric, fault: None, baseline: side(baseline)?, candidate: side(candidate)? })
+        let bounds_from = [baseline, candidate].map(|side| side.iter().filter_map(|run| shortest_bound(run, metric)).reduce(f64::min));
+        Some(Measure { metric, fault: None, baseline: side(baseline)?, candidate: side(candidate)?, bounds_from })
     };
     // What the members needed, or how much they hold: one figure of each run, and the mean over runs.
     let once =
@@ -88,8 +91,10 @@ pub(super) fn measures(baseline: &Side, candidate: &Side) -> Vec<Measure> {
     // Runs that earlier versions recorded have none until `ticketcd report` writes their files again.
     if runs().all(|run| run.result.load.failed_share.is_some()) {
         parts.push((Metric::FailedShare, |second, _| {
-            let failed = second.failed.unwrap_or_default();
-            Interval::quotient(failed as f64, (second.achieved + failed) as f64)
+            // By when operations were due, so that those that failed after the load ended count, as they do in the run's own share.
+            let by_end = second.failed.unwrap_or_default();
+            let (failed, ended) = second.outcomes.map_or((by_end, second.achieved + by_end), |due| (due.failed(), due.ended()));
+            Interval::quotient(failed as f64, ended as f64)
         }));
     }
     let mut measures: Vec<Measure> =
@@ -112,6 +117,17 @@ pub(super) fn measures(baseline: &Side, candidate: &Side) -> Vec<Measure> {
     }
     measures.extend(members);
     measures
+}
+
+/// The shortest lower bound among the latencies of a run's metric, microseconds.
+fn shortest_bound(run: &Run, metric: Metric) -> Option<f64> {
+    let Metric::Latency { operation, clock, .. } = metric else { return None };
+    let load = &run.result.load;
+    // Earlier versions left shed operations out of their files and took timeouts for measurements.
+    if load.outcomes.is_none() && (load.shed > 0 || load.unknown_operations.is_some_and(|unknown| unknown > 0)) {
+        return Some(0.0);
+    }
+    Some((line_of(&run.result.latency, operation, "steady", clock)?.unmeasured.shortest_bound_ms? * 1e3).round())
 }
 
 /// The whole load of runs with faults, and each of their faults if there are several and all runs have the same.
@@ -141,7 +157,8 @@ fn cost(metric: Metric, availability: &AvailabilityResult) -> Option<f64> {
 }
 
 fn quotients(run: &Run, part: Part) -> Vec<Interval> {
-    run.result.series.iter().map(|second| part(second, (run.result.load.seconds - second.second as f64).clamp(0.0, 1.0))).collect()
+    let length = |second: &SecondResult| second.length_seconds.unwrap_or((run.result.load.seconds - second.second as f64).clamp(0.0, 1.0));
+    run.result.series.iter().map(|second| part(second, length(second))).collect()
 }
 
 /// The same in at most [`INTERVALS_MAX`] intervals, each of several that follow one another.
@@ -152,7 +169,7 @@ fn merged(seconds: &[Interval]) -> Vec<Interval> {
 
 /// The change of a figure with its interval. `None` when a side has no such figure.
 pub(super) fn change(measure: &Measure, level: f64) -> Option<MetricChange> {
-    let Measure { metric, fault, baseline, candidate } = measure;
+    let Measure { metric, fault, baseline, candidate, bounds_from } = measure;
     let unit = metric.unit();
     let change = |before: f64, after: f64| match unit {
         Unit::Share => Some(after - before),
@@ -176,6 +193,9 @@ pub(super) fn change(measure: &Measure, level: f64) -> Option<MetricChange> {
         change: change(before, after)?,
         low: quantile(tail)?,
         high: quantile(1.0 - tail)?,
+        baseline_is_lower_bound: bounds_from[0].is_some_and(|shortest| shortest <= before),
+        candidate_is_lower_bound: bounds_from[1].is_some_and(|shortest| shortest <= after),
+        runs_needed: None,
         outcome: ChangeOutcome::Inconclusive,
     })
 }
@@ -245,6 +265,7 @@ mod tests {
             fault: None,
             baseline: Pool::new(vec![baseline], 0.5),
             candidate: Pool::new(vec![candidate], 0.5),
+            bounds_from: [None; 2],
         }
     }
 

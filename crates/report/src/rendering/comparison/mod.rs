@@ -79,6 +79,15 @@ pub struct MetricChange {
     pub low: f64,
     /// The upper end of it.
     pub high: f64,
+    /// Whether the baseline's true figure may be higher, because operations timed out or were shed. An increase is then inconclusive.
+    #[serde(default)]
+    pub baseline_is_lower_bound: bool,
+    /// The same for the candidate's figure. A decrease is then inconclusive.
+    #[serde(default)]
+    pub candidate_is_lower_bound: bool,
+    /// The runs that each side needs before this metric can have an outcome, if it has fewer. Its interval means nothing until then.
+    #[serde(default)]
+    pub runs_needed: Option<usize>,
     /// What follows.
     pub outcome: ChangeOutcome,
 }
@@ -118,7 +127,9 @@ impl MetricChange {
 
     fn decide(&mut self, smallest_change: f64) {
         let certain = self.least_change();
-        self.outcome = if certain == 0.0 || certain.abs() < smallest_change {
+        // A figure that is only a lower bound cannot be shown to be the smaller one.
+        let is_open = if certain > 0.0 { self.baseline_is_lower_bound } else { self.candidate_is_lower_bound };
+        self.outcome = if is_open || certain == 0.0 || certain.abs() < smallest_change {
             ChangeOutcome::Inconclusive
         } else if (certain > 0.0) == self.more_is_better {
             ChangeOutcome::Improved
@@ -148,6 +159,8 @@ pub fn compare(baseline: &Side, candidate: &Side, is_forced: bool) -> Result<Com
         let Some(mut change) = bootstrap::change(measure, level) else { continue };
         if is_decided(measure.metric) {
             change.decide(smallest_change);
+        } else {
+            change.runs_needed = Some(repetitions_min(measure.metric));
         }
         metrics.push(change);
     }

@@ -43,7 +43,7 @@ pub fn page(comparison: &Comparison, baseline: &Side, candidate: &Side) -> askam
 type Curve = (&'static str, &'static str, &'static str, fn(&RunResult, &SecondLatencies) -> Vec<Option<f64>>);
 
 const OF_PURCHASES: [Curve; 3] = [
-    ("throughput", "Orders sold per second", "", |run, _| series(run, |second| Some(second.sold as f64))),
+    ("throughput", "Orders sold per second", "", |run, _| series(run, |second| Some(second.per_second(second.sold)))),
     ("purchase-median", "Response time of purchases, median of each second", " ms", |run, latency| purchases(run, latency, 0.5)),
     ("purchase-tail", "Response time of purchases, 99th percentile of each second", " ms", |run, latency| purchases(run, latency, 0.99)),
 ];

@@ -10,7 +10,8 @@ use crate::deciding::build::describe;
 use crate::deciding::result::{MemberResult, RunResult, RunVerdict};
 use crate::measuring::availability::{AvailabilityResult, LoadAvailability, Outage};
 use crate::measuring::bottleneck::LimitResult;
-use crate::measuring::latency::{Sample, write_log};
+use crate::measuring::latency::{Sample, measure, write_log};
+use crate::measuring::operations::Outcome;
 use crate::measuring::resources::{HostResources, MemberResources, ResourcesResult};
 use crate::measuring::series::SecondResult;
 use crate::measuring::windows::{FaultResult, Window};
@@ -85,8 +86,8 @@ fn runs_of_the_same_thing_differ_in_nothing() {
     let metrics: Vec<&str> = comparison.metrics.iter().map(|metric| metric.metric.as_str()).collect();
     let latencies = ["purchase.response.p50", "purchase.response.p95", "purchase.response.p99"];
     assert_eq!(metrics, [&["purchases_per_second", "operations_per_second", "shed_share"], &latencies[..]].concat());
-    assert!(page.contains("0 metrics regressed, 0 improved, 6 inconclusive") && page.matches("<svg").count() == 3, "{page}");
-    let text = render(&comparison, Screen::plain(100));
+    assert!(page.contains("No conclusive change in 6 metrics") && page.matches("<svg").count() == 3, "{page}");
+    let text = render(&comparison, true, Screen::plain(100));
     assert!(text.contains("purchase.response.p99") && text.contains("With fewer than 3 runs on a side"), "{text}");
 }
 
@@ -95,7 +96,7 @@ fn runs_of_a_development_build_are_compared_with_a_warning() {
     let warning = |profile| {
         let mut candidate = Made::new(2);
         candidate.result.tool_profile = Some(profile);
-        let text = render(&compared(&[Made::new(1)], &[candidate], false).unwrap().0, Screen::plain(300));
+        let text = render(&compared(&[Made::new(1)], &[candidate], false).unwrap().0, true, Screen::plain(300));
         text.contains("in 1 of 2 runs, the load comes from a development build")
     };
     assert_eq!([Profile::Dev, Profile::Release].map(warning), [true, false]);
@@ -178,7 +179,7 @@ fn strategies_and_builds_of_etcd_may_differ_and_are_named() {
     let (comparison, _) = compared(&[Made::new(1)], &[other], false).unwrap();
     let keys: Vec<&str> = comparison.differences.iter().map(|difference| difference.key.as_str()).collect();
     assert_eq!(keys, ["strategy", "version"]);
-    assert!(render(&comparison, Screen::plain(100)).contains("strategy: optimistic → lock"));
+    assert!(render(&comparison, true, Screen::plain(100)).contains("strategy: optimistic → lock"));
 }
 
 #[test]
@@ -230,4 +231,51 @@ fn a_run_without_its_files_is_named_with_what_to_do() {
     fs::write(path.join("latency.hlog"), "no log\n").unwrap();
     let error = read(&[path]).unwrap_err().to_string();
     assert!(error.contains("latency.hlog does not have the shape"), "{error}");
+}
+
+#[test]
+fn the_terminal_leads_with_what_changed_and_folds_the_rest_away() {
+    let (comparison, page) = compared(&[Made::new(1)], &[Made { milliseconds: 25, ..Made::new(2) }], false).unwrap();
+    let [short, verbose] = [false, true].map(|is_verbose| render(&comparison, is_verbose, Screen::plain(100)));
+    assert!(short.starts_with("3 of 6 metrics regressed\n") && short.contains("purchase.response.p50"), "{short}");
+    assert!(!short.contains("shed_share") && short.contains("Add --verbose to list the 3 inconclusive metrics."), "{short}");
+    assert!(verbose.contains("shed_share") && page.contains("shed_share") && markdown(&comparison).contains("shed_share"));
+}
+
+#[test]
+fn a_metric_with_one_figure_for_each_run_has_no_interval_but_needs_more_runs() {
+    let with_memory = |number, resident_mib| {
+        let mut made = Made::new(number);
+        made.result.resources.members = vec![MemberResources { resident_mib, ..MemberResources::default() }];
+        made
+    };
+    let (comparison, _) = compared(&[with_memory(1, 481.0)], &[with_memory(2, 164.0)], false).unwrap();
+    let text = render(&comparison, true, Screen::plain(120));
+    assert!(
+        text.lines().any(|line| line.contains("members.memory_max") && line.contains("-66%") && line.contains("needs 3 runs")),
+        "{text}"
+    );
+    assert!(text.contains("You need 3 runs on each side to compare members.memory_max"), "{text}");
+    let words: Vec<&str> = text.split_whitespace().collect();
+    assert!(!words.windows(3).any(|words| words[1] == "to" && words[0] == words[2]), "{text}");
+}
+
+#[test]
+fn a_lower_bound_is_never_the_better_figure() {
+    let timing_out = |number, milliseconds: u64| {
+        let mut made = Made { milliseconds, ..Made::new(number) };
+        let sample = Sample::new(Purpose::Purchase, 0, 0, milliseconds * 1_000_000, false).with_outcome(Outcome::TimedOut);
+        let load = Window { name: "steady".to_owned(), from: 0, until: SECOND, fault: None };
+        made.result.latency = measure(&[sample], &[load]).0;
+        made
+    };
+    let median = |baseline: Made, candidate: Made| {
+        let (comparison, _) = compared(&[baseline], &[candidate], false).unwrap();
+        comparison.metrics.iter().find(|metric| metric.metric == "purchase.response.p50").unwrap().outcome
+    };
+    let measured = |number| Made { milliseconds: 50, ..Made::new(number) };
+    assert_eq!(median(measured(1), timing_out(2, 5)), ChangeOutcome::Inconclusive);
+    assert_eq!(median(timing_out(1, 5), measured(2)), ChangeOutcome::Inconclusive);
+    assert_eq!(median(measured(1), timing_out(2, 500)), ChangeOutcome::Regressed);
+    assert_eq!(median(timing_out(1, 500), measured(2)), ChangeOutcome::Improved);
 }

@@ -1,29 +1,45 @@
-//! A comparison in English: as a table, and as Markdown.
+//! A comparison for people: what changed comes first, and what is inconclusive is folded away.
 
 use itertools::Itertools as _;
 use ticketcd_base::settings::metric::Unit;
 use ticketcd_base::terminal::Screen;
 use ticketcd_history::run_info::Profile;
 
-use super::{ChangeOutcome, ComparedRun, Comparison, OUTAGE_REPETITIONS_MIN, REPETITIONS_MIN};
+use super::{ChangeOutcome, ComparedRun, Comparison, MetricChange, REPETITIONS_MIN};
 use crate::deciding::result::{DEVELOPMENT_BUILD, RunVerdict};
-use crate::numbers::{count, counted, percent, with_unit};
+use crate::numbers::{count, counted, percent, tenths, with_unit};
 use crate::rendering::summary::verdict_word;
 use crate::table::{Outcome, Table, capitalized, plain};
 
-/// The comparison as a text for people.
-pub fn render(comparison: &Comparison, screen: Screen) -> String {
+/// The comparison for a terminal. Only a verbose one lists the inconclusive metrics and explains the method.
+pub fn render(comparison: &Comparison, is_verbose: bool, screen: Screen) -> String {
     let lines = lines(comparison).into_iter().map(|(label, text)| screen.wrapped(&format!("{:<11}", format!("{label}:")), &text));
-    let changes = changes(comparison).on(screen, 0);
-    let [headline, method] = [headline(comparison), method(comparison)].map(|text| screen.wrapped("", &text));
-    format!("{}\n{changes}\n{headline}{method}", lines.collect::<String>())
+    let hidden = inconclusive(comparison).count() as u64;
+    let mut notes = notes(comparison);
+    if is_verbose {
+        notes.push(method(comparison));
+    } else if hidden > 0 {
+        notes.insert(0, format!("Add --verbose to list the {}.", counted(hidden, "inconclusive metric")));
+    }
+    let shown = conclusive(comparison).chain(inconclusive(comparison).filter(|_| is_verbose));
+    let sections = [
+        screen.wrapped("", &headline(comparison)),
+        table(comparison, shown).on(screen, 2),
+        lines.collect(),
+        notes.iter().map(|note| screen.wrapped("", note)).collect(),
+    ];
+    sections.into_iter().filter(|section| !section.is_empty()).join("\n")
 }
 
 /// The comparison in Markdown, for the step summary of a CI system.
 pub fn markdown(comparison: &Comparison) -> String {
-    let lines = lines(comparison).into_iter().map(|(label, text)| format!("- {}: {}\n", capitalized(label), plain(&text)));
-    let [headline, method] = [headline(comparison), method(comparison)].map(|text| plain(&text));
-    format!("## Comparison: {headline}\n\n{}\n{}{method}\n", lines.collect::<String>(), changes(comparison).markdown())
+    let lines: String =
+        lines(comparison).into_iter().map(|(label, text)| format!("- {}: {}\n", capitalized(label), plain(&text))).collect();
+    let [changed, folded] = [changes(comparison), inconclusive_changes(comparison)].map(|table| table.markdown());
+    let folded =
+        if folded.is_empty() { folded } else { format!("<details><summary>Inconclusive metrics</summary>\n\n{folded}</details>\n\n") };
+    let notes = plain(&notes(comparison).into_iter().chain([method(comparison)]).join(" "));
+    format!("## Comparison: {}\n\n{changed}{lines}\n{folded}{notes}\n", plain(&headline(comparison)))
 }
 
 /// What is compared, what was varied, and what a reader must know before the figures: each with its label.
@@ -40,54 +56,122 @@ pub(super) fn lines(comparison: &Comparison) -> Vec<(&'static str, String)> {
     lines
 }
 
-/// The figures of both sides, and what changed.
+fn with_outcome(comparison: &Comparison, outcome: ChangeOutcome) -> impl Iterator<Item = &MetricChange> {
+    comparison.metrics.iter().filter(move |metric| metric.outcome == outcome)
+}
+
+/// What changed, regressions first.
+fn conclusive(comparison: &Comparison) -> impl Iterator<Item = &MetricChange> {
+    with_outcome(comparison, ChangeOutcome::Regressed).chain(with_outcome(comparison, ChangeOutcome::Improved))
+}
+
+fn inconclusive(comparison: &Comparison) -> impl Iterator<Item = &MetricChange> {
+    with_outcome(comparison, ChangeOutcome::Inconclusive)
+}
+
 pub(super) fn changes(comparison: &Comparison) -> Table {
+    table(comparison, conclusive(comparison))
+}
+
+pub(super) fn inconclusive_changes(comparison: &Comparison) -> Table {
+    table(comparison, inconclusive(comparison))
+}
+
+fn table<'a>(comparison: &Comparison, metrics: impl Iterator<Item = &'a MetricChange>) -> Table {
+    let runs = comparison.baseline.len().min(comparison.candidate.len());
     let mut table = Table::new(&["metric", "#baseline", "#candidate", "#change", "#interval", "!outcome"]);
-    for metric in &comparison.metrics {
+    for metric in metrics {
         let Outcome(outcome, tone) = metric.outcome.shown();
-        let [baseline, candidate] = [metric.baseline, metric.candidate].map(|value| with_unit(value, metric.unit));
-        let interval = format!("{} to {}", change(metric.low), change(metric.high));
-        let cells = [metric.metric.clone(), baseline, candidate, change(metric.change), interval, outcome.to_owned()];
+        let figure =
+            |value: f64, is_lower_bound: bool| format!("{}{}", if is_lower_bound { "≥" } else { "" }, with_unit(value, metric.unit));
+        let baseline = figure(metric.baseline, metric.baseline_is_lower_bound);
+        let candidate = figure(metric.candidate, metric.candidate_is_lower_bound);
+        let difference = format_change(metric.change, metric.unit, false);
+        let difference = match (metric.baseline_is_lower_bound, metric.candidate_is_lower_bound) {
+            (false, false) => difference,
+            (false, true) => format!("≥{difference}"),
+            (true, false) => format!("≤{difference}"),
+            (true, true) => "unknown".to_owned(),
+        };
+        let cells = [metric.metric.clone(), baseline, candidate, difference, interval(metric, runs), outcome.to_owned()];
         table.row(tone.class, String::new(), cells);
     }
     table
 }
 
-/// A change: `+3.4%`, `-12%`, `+1,730%`, `0%`.
-fn change(share: f64) -> String {
-    let percent = share * 100.0;
-    let size = percent.abs();
-    let sign = if percent < 0.0 { "-" } else { "+" };
+/// The confidence interval of a change. One without width would claim a certainty that the runs do not give.
+fn interval(metric: &MetricChange, runs: usize) -> String {
+    if let Some(needed) = metric.runs_needed {
+        return format!("needs {needed} runs");
+    }
+    if metric.baseline_is_lower_bound && metric.candidate_is_lower_bound {
+        return "-".to_owned();
+    }
+    let ends = |is_precise| [metric.low, metric.high].map(|end| format_change(end, metric.unit, is_precise));
+    match [false, true].map(ends).into_iter().find(|[low, high]| low != high) {
+        Some([low, _]) if metric.candidate_is_lower_bound => format!("{low} or more"),
+        Some([_, high]) if metric.baseline_is_lower_bound => format!("{high} or less"),
+        Some([low, high]) => format!("{low} to {high}"),
+        None if runs < REPETITIONS_MIN => format!("needs {REPETITIONS_MIN} runs"),
+        None => "no spread".to_owned(),
+    }
+}
+
+/// A change: `+3.4%`, `-12%`, `+1,730%`, `0%`. A share changes by percentage points: `+12 pp`.
+fn format_change(share: f64, unit: Unit, is_precise: bool) -> String {
+    let size = (share * 100.0).abs();
+    let sign = if share < 0.0 { "-" } else { "+" };
+    let unit = if unit == Unit::Share { " pp" } else { "%" };
     match size {
-        _ if size < 0.05 => "0%".to_owned(),
-        _ if size < 9.95 => format!("{sign}{size:.1}%"),
-        _ => format!("{sign}{}%", count(size.round() as u64)),
+        _ if size < 0.05 => format!("0{unit}"),
+        _ if size < 9.95 || is_precise => format!("{sign}{}{unit}", tenths(size)),
+        _ => format!("{sign}{}{unit}", count(size.round() as u64)),
     }
 }
 
-/// The outcome in a sentence: `2 metrics regressed, 1 improved, 8 inconclusive.`
+/// The outcome in a sentence: `2 of 11 metrics regressed and 1 improved`.
 pub(super) fn headline(comparison: &Comparison) -> String {
-    let of = |outcome| comparison.metrics.iter().filter(|metric| metric.outcome == outcome).count() as u64;
-    let (regressed, improved, inconclusive) = (of(ChangeOutcome::Regressed), of(ChangeOutcome::Improved), of(ChangeOutcome::Inconclusive));
-    format!("{} regressed, {} improved, {} inconclusive", counted(regressed, "metric"), count(improved), count(inconclusive))
+    let all = counted(comparison.metrics.len() as u64, "metric");
+    match [ChangeOutcome::Regressed, ChangeOutcome::Improved].map(|outcome| with_outcome(comparison, outcome).count()) {
+        [0, 0] => format!("No conclusive change in {all}"),
+        [0, improved] => format!("{improved} of {all} improved and none regressed"),
+        [regressed, 0] => format!("{regressed} of {all} regressed"),
+        [regressed, improved] => format!("{regressed} of {all} regressed and {improved} improved"),
+    }
 }
 
-/// How the intervals were computed, and what they do not contain.
-pub(super) fn method(comparison: &Comparison) -> String {
-    let mut text = format!(
-        "Intervals: bootstrap over runs and over blocks of seconds; all of them together hold the true changes with a confidence of {}.",
-        percent(comparison.confidence)
-    );
+/// Why metrics are inconclusive, and what would decide them.
+pub(super) fn notes(comparison: &Comparison) -> Vec<String> {
+    let mut notes = Vec::new();
     if comparison.smallest_change > 0.0 {
-        let smallest = percent(comparison.smallest_change);
-        text += &format!(" With fewer than {REPETITIONS_MIN} runs on a side their spread is not known:");
-        text += &format!(" only what certainly changed by more than {smallest} has an outcome.");
+        notes.push(format!(
+            "With fewer than {REPETITIONS_MIN} runs on a side, only a change of more than {} is conclusive.",
+            percent(comparison.smallest_change)
+        ));
     }
-    let has_outages = comparison.metrics.iter().any(|metric| metric.unit == Unit::Count);
-    if has_outages && comparison.baseline.len().min(comparison.candidate.len()) < OUTAGE_REPETITIONS_MIN {
-        text += &format!(" Outages and failed requests have an outcome from {OUTAGE_REPETITIONS_MIN} runs a side on.");
+    for needed in comparison.metrics.iter().filter_map(|metric| metric.runs_needed).sorted().dedup() {
+        let metrics = comparison.metrics.iter().filter(|metric| metric.runs_needed == Some(needed));
+        // The metrics of single faults go without saying.
+        let names = metrics.filter_map(|metric| metric.metric.split(' ').next()).unique().join(", ");
+        notes.push(format!("You need {needed} runs on each side to compare {names}."));
     }
-    text
+    if comparison.metrics.iter().any(|metric| metric.baseline_is_lower_bound || metric.candidate_is_lower_bound) {
+        notes.push(
+            "Some latencies are only lower bounds (≥), because operations timed out or were shed. To compare them exactly, raise \
+             load.timeout or add clients (load.buyers)."
+                .to_owned(),
+        );
+    }
+    notes
+}
+
+/// How the intervals were computed.
+pub(super) fn method(comparison: &Comparison) -> String {
+    format!(
+        "The intervals come from a bootstrap over runs and over blocks of seconds. With {} confidence, all of them contain the true change. \
+         Shares change by percentage points (pp). Rejected operations have no latency and count in failed_share.",
+        percent(comparison.confidence)
+    )
 }
 
 fn side(runs: &[ComparedRun]) -> String {
@@ -103,7 +187,7 @@ mod tests {
 
     #[test]
     fn changes_have_a_sign_and_as_many_digits_as_they_need() {
-        let shown = [0.0, 0.034, -0.12, 17.3, -0.0001].map(change);
+        let shown = [0.0, 0.034, -0.12, 17.3, -0.0001].map(|share| format_change(share, Unit::PerSecond, false));
         assert_eq!(shown, ["0%", "+3.4%", "-12%", "+1,730%", "0%"]);
     }
 }

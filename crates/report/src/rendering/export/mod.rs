@@ -5,43 +5,49 @@ pub mod parquet;
 
 use std::io::{self, Write};
 
-use ticketcd_base::settings::metric::operation_name;
+use ticketcd_base::settings::metric::{Clock, operation_name};
 
 use crate::deciding::build::Report;
 
 /// The columns. Times are in seconds since the start of the steady phase, latencies in milliseconds.
-const COLUMNS: &str = "operation,due_seconds,done_seconds,service_ms,response_ms,sold";
+const COLUMNS: &str = "operation,due_seconds,done_seconds,service_ms,response_ms,sold,outcome,is_lower_bound";
 
 /// An operation of the counted load.
 struct Row {
     operation: String,
     due_seconds: f64,
     done_seconds: f64,
-    service_ms: f64,
-    response_ms: f64,
+    service_ms: Option<f64>,
+    response_ms: Option<f64>,
     sold: bool,
+    outcome: &'static str,
+    is_lower_bound: bool,
 }
 
-/// The operations of the counted load, in the order in which they ended. Those that no member took on are not among them, as in the
-/// latencies of `result.json`.
+/// Every operation that was due in the measurement window, and the housekeeping. A latency is missing where `result.json` leaves it out,
+/// so percentiles of the latency columns agree with that file.
 fn rows(report: &Report) -> impl Iterator<Item = Row> {
     let seconds = |at| report.statistics.timeline.seconds(at);
+    let milliseconds = |microseconds: u32| f64::from(microseconds) / 1e3;
     report.statistics.samples.iter().map(move |sample| Row {
         operation: operation_name(sample.purpose),
         due_seconds: seconds(sample.due),
         done_seconds: seconds(sample.done()),
-        service_ms: f64::from(sample.service_us) / 1e3,
-        response_ms: f64::from(sample.response_us) / 1e3,
+        service_ms: sample.microseconds(Clock::Service).map(milliseconds),
+        response_ms: sample.microseconds(Clock::Response).map(milliseconds),
         sold: sample.sold,
+        outcome: sample.outcome.name(),
+        is_lower_bound: sample.outcome.is_lower_bound(),
     })
 }
 
 /// Writes a line for each operation of the counted load.
 pub fn write_operations(report: &Report, output: &mut dyn Write) -> io::Result<()> {
     writeln!(output, "{COLUMNS}")?;
-    for Row { operation, due_seconds, done_seconds, service_ms, response_ms, sold } in rows(report) {
+    for Row { operation, due_seconds, done_seconds, service_ms, response_ms, sold, outcome, is_lower_bound } in rows(report) {
+        let [service, response] = [service_ms, response_ms].map(|ms| ms.map(|ms| format!("{ms:.3}")).unwrap_or_default());
         // No value contains a comma or a quotation mark.
-        writeln!(output, "{operation},{due_seconds:.6},{done_seconds:.6},{service_ms:.3},{response_ms:.3},{sold}")?;
+        writeln!(output, "{operation},{due_seconds:.6},{done_seconds:.6},{service},{response},{sold},{outcome},{is_lower_bound}")?;
     }
     output.flush()
 }
@@ -71,6 +77,6 @@ pub(crate) mod tests {
         let report = report();
         let mut text = Vec::new();
         write_operations(&report, &mut text).unwrap();
-        assert_eq!(String::from_utf8(text).unwrap(), format!("{COLUMNS}\npurchase,0.500000,0.505000,4.000,5.000,true\n"));
+        assert_eq!(String::from_utf8(text).unwrap(), format!("{COLUMNS}\npurchase,0.500000,0.505000,4.000,5.000,true,succeeded,false\n"));
     }
 }

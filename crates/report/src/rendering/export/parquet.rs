@@ -16,9 +16,11 @@ const SCHEMA: &str = "message operations {
     REQUIRED BYTE_ARRAY operation (UTF8);
     REQUIRED DOUBLE due_seconds;
     REQUIRED DOUBLE done_seconds;
-    REQUIRED DOUBLE service_ms;
-    REQUIRED DOUBLE response_ms;
+    OPTIONAL DOUBLE service_ms;
+    OPTIONAL DOUBLE response_ms;
     REQUIRED BOOLEAN sold;
+    REQUIRED BYTE_ARRAY outcome (UTF8);
+    REQUIRED BOOLEAN is_lower_bound;
 }";
 
 /// Rows that are in memory, and in a row group, together.
@@ -35,22 +37,31 @@ pub fn write_operations(report: &Report, file: File) -> Result<()> {
             break;
         }
         let mut columns = writer.next_row_group()?;
-        write_column::<ByteArrayType>(&mut columns, group.iter().map(|row| ByteArray::from(row.operation.as_str())))?;
-        write_column::<DoubleType>(&mut columns, group.iter().map(|row| row.due_seconds))?;
-        write_column::<DoubleType>(&mut columns, group.iter().map(|row| row.done_seconds))?;
+        write_column::<ByteArrayType>(&mut columns, group.iter().map(|row| Some(ByteArray::from(row.operation.as_str()))))?;
+        write_column::<DoubleType>(&mut columns, group.iter().map(|row| Some(row.due_seconds)))?;
+        write_column::<DoubleType>(&mut columns, group.iter().map(|row| Some(row.done_seconds)))?;
         write_column::<DoubleType>(&mut columns, group.iter().map(|row| row.service_ms))?;
         write_column::<DoubleType>(&mut columns, group.iter().map(|row| row.response_ms))?;
-        write_column::<BoolType>(&mut columns, group.iter().map(|row| row.sold))?;
+        write_column::<BoolType>(&mut columns, group.iter().map(|row| Some(row.sold)))?;
+        write_column::<ByteArrayType>(&mut columns, group.iter().map(|row| Some(ByteArray::from(row.outcome))))?;
+        write_column::<BoolType>(&mut columns, group.iter().map(|row| Some(row.is_lower_bound)))?;
         columns.close()?;
     }
     writer.close().map(|_| ())
 }
 
-/// Writes the next column of the schema.
-fn write_column<Kind: DataType>(group: &mut SerializedRowGroupWriter<'_, File>, values: impl Iterator<Item = Kind::T>) -> Result<()> {
+/// Writes the next column of the schema. Only an optional column may lack values.
+fn write_column<Kind: DataType>(
+    group: &mut SerializedRowGroupWriter<'_, File>,
+    values: impl Iterator<Item = Option<Kind::T>>,
+) -> Result<()> {
     let more = || ParquetError::General("more columns than the schema has".to_owned());
     let mut column = group.next_column()?.ok_or_else(more)?;
-    column.typed::<Kind>().write_batch(&values.collect::<Vec<_>>(), None, None)?;
+    let values: Vec<Option<Kind::T>> = values.collect();
+    let levels: Vec<i16> = values.iter().map(|value| i16::from(value.is_some())).collect();
+    let writer = column.typed::<Kind>();
+    let is_optional = writer.get_descriptor().max_def_level() > 0;
+    writer.write_batch(&values.into_iter().flatten().collect::<Vec<_>>(), is_optional.then_some(levels.as_slice()), None)?;
     column.close()
 }
 
@@ -68,7 +79,8 @@ mod tests {
         write_operations(&report(), File::create(&path).unwrap()).unwrap();
         let reader = SerializedFileReader::new(File::open(&path).unwrap()).unwrap();
         let rows: Vec<String> = reader.get_row_iter(None).unwrap().map(|row| row.unwrap().to_string()).collect();
-        let expected = "{operation: \"purchase\", due_seconds: 0.5, done_seconds: 0.505, service_ms: 4.0, response_ms: 5.0, sold: true}";
+        let expected = "{operation: \"purchase\", due_seconds: 0.5, done_seconds: 0.505, service_ms: 4.0, response_ms: 5.0, sold: true, \
+                        outcome: \"succeeded\", is_lower_bound: false}";
         assert_eq!(rows, [expected]);
     }
 }

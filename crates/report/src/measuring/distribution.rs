@@ -1,0 +1,155 @@
+//! The distribution of latencies of which some are only lower bounds, and the range in which each of its statistics must lie.
+
+use hdrhistogram::Histogram;
+use itertools::Itertools as _;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::metric::{Clock, Statistic};
+
+use crate::measuring::operations::{Outcome, Sample};
+use crate::numbers::{count, counted};
+
+/// The largest latency that a histogram tells apart: an hour, in microseconds.
+const MICROSECONDS_MAX: u64 = 3_600_000_000;
+
+/// The operations of a latency line whose latency was not measured.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Unmeasured {
+    /// Operations that timed out. Each counts with the time that its client waited, as a lower bound.
+    pub timed_out: u64,
+    /// Orders whose buyers stopped waiting for a lock. Each counts with that wait, as a lower bound.
+    pub gave_up: u64,
+    /// Operations that were shed. Each counts with the time until a client was free again, as a lower bound of its response time.
+    /// They were never sent, so they have no service time.
+    pub shed: u64,
+    /// Operations that were in flight when the record ended. Each counts with the time until then, as a lower bound.
+    pub unfinished: u64,
+    /// Operations that were rejected or ended with an error. They have no latency and are left out.
+    pub rejected: u64,
+    /// The shortest of the lower bounds, milliseconds. Percentiles below it are exact.
+    pub shortest_bound_ms: Option<f64>,
+}
+
+impl Unmeasured {
+    /// `8 operations timed out and 600 were shed`; none if no latency is a lower bound.
+    pub fn lower_bounds(&self) -> Option<String> {
+        let causes = [
+            (self.timed_out, "timed out", "timed out"),
+            (self.gave_up, "gave up waiting for a lock", "gave up waiting for a lock"),
+            (self.shed, "was shed", "were shed"),
+            (self.unfinished, "did not finish", "did not finish"),
+        ];
+        let phrases = causes.into_iter().filter(|(number, ..)| *number > 0).enumerate().map(|(index, (number, one, many))| {
+            let subject = if index == 0 { counted(number, "operation") } else { count(number) };
+            format!("{subject} {}", if number == 1 { one } else { many })
+        });
+        Some(phrases.collect_vec().join(" and ")).filter(|text| !text.is_empty())
+    }
+
+    /// `12 rejected operations are left out`; none if there are none.
+    pub fn left_out(&self) -> Option<String> {
+        let verb = if self.rejected == 1 { "is" } else { "are" };
+        (self.rejected > 0).then(|| format!("{} {verb} left out", counted(self.rejected, "rejected operation")))
+    }
+
+    /// Both of the above, for a note below a table.
+    pub fn note(&self) -> Option<String> {
+        self.lower_bounds().into_iter().chain(self.left_out()).reduce(|first, second| format!("{first}; {second}"))
+    }
+}
+
+/// The latencies of some operations on one clock.
+pub struct Distribution {
+    clock: Clock,
+    /// Microseconds, with every lower bound as it is.
+    pub(crate) histogram: Histogram<u64>,
+    /// The same without the lower bounds, once there are any.
+    measured: Option<Histogram<u64>>,
+    pub unmeasured: Unmeasured,
+}
+
+impl Distribution {
+    pub fn new(clock: Clock) -> Self {
+        Self::exact(clock, empty_histogram())
+    }
+
+    /// Latencies that were all measured.
+    pub(crate) fn exact(clock: Clock, histogram: Histogram<u64>) -> Self {
+        Self { clock, histogram, measured: None, unmeasured: Unmeasured::default() }
+    }
+
+    pub(crate) fn collect<'a>(samples: impl IntoIterator<Item = &'a Sample>, clock: Clock) -> Self {
+        let mut distribution = Self::new(clock);
+        samples.into_iter().for_each(|sample| distribution.add(sample));
+        distribution
+    }
+
+    pub fn add(&mut self, sample: &Sample) {
+        match sample.outcome {
+            Outcome::Succeeded => {}
+            Outcome::Declined | Outcome::Error => self.unmeasured.rejected += 1,
+            Outcome::GaveUp => self.unmeasured.gave_up += 1,
+            Outcome::TimedOut => self.unmeasured.timed_out += 1,
+            Outcome::Shed => self.unmeasured.shed += 1,
+            Outcome::Unfinished => self.unmeasured.unfinished += 1,
+        }
+        let Some(microseconds) = sample.microseconds(self.clock) else { return };
+        if sample.outcome.is_lower_bound() {
+            self.measured.get_or_insert_with(|| self.histogram.clone());
+            let (ms, shortest) = (f64::from(microseconds) / 1e3, &mut self.unmeasured.shortest_bound_ms);
+            *shortest = Some(shortest.map_or(ms, |shortest| shortest.min(ms)));
+        } else if let Some(measured) = &mut self.measured {
+            measured.saturating_record(microseconds.into());
+        }
+        self.histogram.saturating_record(microseconds.into());
+    }
+
+    /// How many latencies it has, lower bounds included.
+    pub fn count(&self) -> u64 {
+        self.histogram.len()
+    }
+
+    /// The statistic if every lower bound is the true latency, milliseconds.
+    pub fn at_least(&self, statistic: Statistic) -> f64 {
+        match statistic.quantile() {
+            Some(quantile) => percentile_ms(&self.histogram, quantile),
+            None if statistic == Statistic::Max => self.histogram.max() as f64 / 1e3,
+            None => self.histogram.mean() / 1e3,
+        }
+    }
+
+    /// Whether the statistic would be larger if the operations with lower bounds had taken longer.
+    pub fn is_lower_bound(&self, statistic: Statistic) -> bool {
+        self.measured.is_some() && self.worst_case(statistic, self.count()) > self.at_least(statistic)
+    }
+
+    /// The statistic if the operations with lower bounds had never ended, milliseconds; it may be infinite. That includes shed
+    /// operations on the service clock too, so that an objective cannot be met by not sending what would have been slow.
+    pub fn at_most(&self, statistic: Statistic) -> f64 {
+        let unsent = if self.clock == Clock::Service { self.unmeasured.shed } else { 0 };
+        self.worst_case(statistic, self.count() + unsent)
+    }
+
+    /// The statistic of so many operations, if all that were not measured took for ever.
+    fn worst_case(&self, statistic: Statistic, operations: u64) -> f64 {
+        let measured = self.measured.as_ref().unwrap_or(&self.histogram);
+        if measured.len() == operations {
+            return self.at_least(statistic);
+        }
+        let rank = statistic.quantile().map(|quantile| (quantile * operations as f64).ceil());
+        let measured_count = measured.len() as f64;
+        // Half a rank less, because the histogram rounds ranks up.
+        rank.filter(|rank| *rank <= measured_count).map_or(f64::INFINITY, |rank| percentile_ms(measured, (rank - 0.5) / measured_count))
+    }
+}
+
+/// A percentile of a histogram of microseconds, in milliseconds.
+pub(crate) fn percentile_ms(histogram: &Histogram<u64>, share: f64) -> f64 {
+    histogram.value_at_quantile(share) as f64 / 1e3
+}
+
+/// A histogram of microseconds.
+pub(crate) fn empty_histogram() -> Histogram<u64> {
+    Histogram::new_with_bounds(1, MICROSECONDS_MAX, 3).unwrap_or_else(|_| unreachable!("constant bounds are valid"))
+}

@@ -1,0 +1,254 @@
+//! The one accounting of the load: every operation that was due gets exactly one outcome here, and every figure is computed from that.
+
+mod shedding;
+
+use rustc_hash::FxHashMap;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::metric::{Clock, Timed};
+use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose};
+use ticketcd_history::event::{Event, Phase};
+use ticketcd_history::{Nanos, OrderKey};
+
+use self::shedding::ShedOperations;
+use crate::measuring::failures::{FailedOperation, Failures};
+use crate::numbers::count;
+
+/// What became of an operation that was due.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// The cluster served it. That includes an order that found too few tickets or lost them to another buyer.
+    Succeeded,
+    /// The cluster served it, but the shop rejected the order, for example because the buyer never paid. It counts as succeeded, and
+    /// has no latency.
+    Declined,
+    /// The buyer stopped waiting for a lock that others held. Like any conflict it counts as succeeded, but its latency is a lower bound.
+    GaveUp,
+    /// It ended with an error. It has no latency, because a quick refusal does not make a cluster fast.
+    Error,
+    /// One of its requests got no response in time.
+    TimedOut,
+    /// It was never started, because every client was busy.
+    Shed,
+    /// The record ends before the operation does.
+    Unfinished,
+}
+
+impl Outcome {
+    pub fn is_success(self) -> bool {
+        matches!(self, Self::Succeeded | Self::Declined | Self::GaveUp)
+    }
+
+    pub fn is_failure(self) -> bool {
+        matches!(self, Self::Error | Self::TimedOut)
+    }
+
+    /// Whether the operation would have taken at least its recorded latency, and possibly any time longer.
+    pub fn is_lower_bound(self) -> bool {
+        matches!(self, Self::GaveUp | Self::TimedOut | Self::Shed | Self::Unfinished)
+    }
+
+    /// The name of the field of [`OutcomeCounts`] that counts it, in the singular.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Succeeded | Self::Declined | Self::GaveUp => "succeeded",
+            Self::Error => "error",
+            Self::TimedOut => "timed_out",
+            Self::Shed => "shed",
+            Self::Unfinished => "unfinished",
+        }
+    }
+}
+
+/// What became of the operations that were due. Each operation is in exactly one of these counts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct OutcomeCounts {
+    /// The cluster served them. That includes orders that found too few tickets or lost them to other buyers.
+    pub succeeded: u64,
+    /// They ended with an error other than a timeout.
+    pub errors: u64,
+    /// One of their requests got no response in time.
+    pub timed_out: u64,
+    /// They were never started, because every client was busy.
+    pub shed: u64,
+    /// They were still in flight when the record ended.
+    pub unfinished: u64,
+}
+
+impl OutcomeCounts {
+    pub fn add(&mut self, outcome: Outcome) {
+        *match outcome {
+            Outcome::Succeeded | Outcome::Declined | Outcome::GaveUp => &mut self.succeeded,
+            Outcome::Error => &mut self.errors,
+            Outcome::TimedOut => &mut self.timed_out,
+            Outcome::Shed => &mut self.shed,
+            Outcome::Unfinished => &mut self.unfinished,
+        } += 1;
+    }
+
+    pub fn failed(&self) -> u64 {
+        self.errors.saturating_add(self.timed_out)
+    }
+
+    pub fn ended(&self) -> u64 {
+        self.succeeded.saturating_add(self.failed())
+    }
+
+    pub fn due(&self) -> u64 {
+        self.ended().saturating_add(self.shed).saturating_add(self.unfinished)
+    }
+
+    /// The counts that are not zero, each with its name: `1,392 succeeded`, `8 timed out`.
+    pub fn parts(&self) -> Vec<String> {
+        let parts = [
+            (self.succeeded, "succeeded"),
+            (self.errors, "ended with an error"),
+            (self.timed_out, "timed out"),
+            (self.shed, "shed"),
+            (self.unfinished, "unfinished"),
+        ];
+        parts.into_iter().filter(|(number, _)| *number > 0).map(|(number, name)| format!("{} {name}", count(number))).collect()
+    }
+}
+
+/// One operation that was due. It is kept small, because there are millions.
+#[derive(Clone, Copy, Debug)]
+pub struct Sample {
+    /// When it was meant to start.
+    pub due: Nanos,
+    /// From sent to done, microseconds.
+    pub service_us: u32,
+    /// From due to done, microseconds.
+    pub response_us: u32,
+    pub purpose: Purpose,
+    /// Whether it was an order that was sold.
+    pub sold: bool,
+    pub outcome: Outcome,
+}
+
+impl Sample {
+    /// An operation that succeeded, from its three moments.
+    pub fn new(purpose: Purpose, due: Nanos, sent: Nanos, done: Nanos, sold: bool) -> Self {
+        // This saturates at 71 minutes, which is longer than any run.
+        let microseconds = |from: Nanos| u32::try_from(done.saturating_sub(from) / 1000).unwrap_or(u32::MAX);
+        let (service_us, response_us) = (microseconds(sent), microseconds(due.min(sent)));
+        Self { due, service_us, response_us, purpose, sold, outcome: Outcome::Succeeded }
+    }
+
+    #[must_use]
+    pub fn with_outcome(self, outcome: Outcome) -> Self {
+        Self { outcome, ..self }
+    }
+
+    /// When it ended. For a shed operation, this is when a client was free again.
+    pub fn done(&self) -> Nanos {
+        self.due.saturating_add(u64::from(self.response_us) * 1000)
+    }
+
+    /// Whether it is part of the load. Compactions and defragmentations are timed like the load, but are in none of its counts or rates.
+    pub fn is_load(&self) -> bool {
+        !Timed::All(self.purpose).is_housekeeping()
+    }
+
+    pub fn is_of(&self, operation: Timed) -> bool {
+        match operation {
+            // An order that was cut short might have been sold. Leaving it out would hide the slowest sales.
+            Timed::SoldPurchase => self.purpose == Purpose::Purchase && (self.sold || self.outcome.is_lower_bound()),
+            Timed::All(purpose) => self.purpose == purpose,
+            // Watch latency is measured separately.
+            Timed::Delivery(_) => false,
+        }
+    }
+
+    /// Its latency, or the lower bound of it. A rejected operation has none, and a shed one has no service time because it was never sent.
+    pub fn microseconds(&self, clock: Clock) -> Option<u32> {
+        match (self.outcome, clock) {
+            (Outcome::Declined | Outcome::Error, _) | (Outcome::Shed, Clock::Service) => None,
+            (_, Clock::Service) => Some(self.service_us),
+            (_, Clock::Response) => Some(self.response_us),
+        }
+    }
+}
+
+/// An operation that has just ended.
+pub struct EndedOperation {
+    pub sample: Sample,
+    /// Whether it was due in the measurement window, rather than in calibration or warm-up.
+    pub is_counted: bool,
+    pub failed: Option<FailedOperation>,
+}
+
+/// Turns the events of a run into operations with their outcomes, both while the run goes on and when its record is read.
+#[derive(Default)]
+pub struct Operations {
+    /// When the measurement window began.
+    steady: Option<Nanos>,
+    /// Orders and cancellations that are not closed yet, with when they were due and sent.
+    open: FxHashMap<OrderKey, (Purpose, Nanos, Nanos)>,
+    failures: Failures,
+    shed: ShedOperations,
+}
+
+impl Operations {
+    /// Returns the operation that this event ends, if there is one.
+    pub fn observe(&mut self, event: &Event) -> Option<EndedOperation> {
+        self.failures.observe(event);
+        match event {
+            Event::Phase(began) if began.phase == Phase::Steady => self.steady = self.steady.or(Some(began.at)),
+            Event::OrderPlaced(placed) => drop(self.open.insert(placed.order, (Purpose::Purchase, placed.due, placed.sent))),
+            Event::CancelPlaced(placed) => drop(self.open.insert(placed.order, (Purpose::Cancel, placed.due, placed.sent))),
+            Event::OrderClosed(closed) => return self.close_order(closed),
+            Event::QueryClosed(query) => {
+                let failed = self.failures.of_query(query);
+                return Some(self.end(Sample::new(query.purpose, query.due, query.sent, query.done, false), failed));
+            }
+            Event::Load(sample) => self.shed.observe(sample, self.steady?),
+            _ => {}
+        }
+        None
+    }
+
+    /// The shed operations of the measurement window whose waits were recorded since the last call.
+    pub fn take_shed(&mut self) -> Vec<Sample> {
+        self.shed.take_recorded()
+    }
+
+    /// Whether an operation that was due at this moment belongs to the measurement window.
+    pub(crate) fn counts(&self, due: Nanos) -> bool {
+        self.steady.is_some_and(|steady| due >= steady)
+    }
+
+    /// The operations of the measurement window that are left when the record ends at `last`: unfinished ones, and shed ones whose
+    /// waits were not recorded. `samples` are all others.
+    pub(crate) fn take_remaining(&mut self, samples: &[Sample], last: Nanos) -> Vec<Sample> {
+        let orders = std::mem::take(&mut self.open).into_values();
+        // Other operations are recorded only when they end, so a request without a response is all that shows them.
+        let others = self.failures.take_unanswered_queries().into_iter().map(|(purpose, sent)| (purpose, sent, sent));
+        let unfinished = orders.chain(others).filter(|(_, due, _)| self.counts(*due));
+        let mut remaining: Vec<Sample> =
+            unfinished.map(|(purpose, due, sent)| Sample::new(purpose, due, sent, last, false).with_outcome(Outcome::Unfinished)).collect();
+        remaining.sort_by_key(|sample| (sample.due, sample.purpose));
+        remaining.iter().for_each(|sample| self.shed.count_started(sample));
+        remaining.extend(self.shed.take_remaining(samples));
+        remaining
+    }
+
+    fn close_order(&mut self, closed: &OrderClosed) -> Option<EndedOperation> {
+        let failed = self.failures.of_order(closed.order, &closed.outcome);
+        let (purpose, due, sent) = self.open.remove(&closed.order)?;
+        let is_sold = purpose == Purpose::Purchase && matches!(closed.outcome, OrderOutcome::Sold { .. });
+        let outcome = match closed.outcome {
+            OrderOutcome::Rejected { .. } => Outcome::Declined,
+            // Without a transaction there was no conflict to lose: the wait for the lock ran out.
+            OrderOutcome::Conflict if closed.attempts == 0 => Outcome::GaveUp,
+            _ => Outcome::Succeeded,
+        };
+        Some(self.end(Sample::new(purpose, due, sent, closed.done, is_sold).with_outcome(outcome), failed))
+    }
+
+    fn end(&mut self, sample: Sample, failed: Option<FailedOperation>) -> EndedOperation {
+        self.shed.count_started(&sample);
+        let outcome = failed.as_ref().map_or(sample.outcome, |failed| if failed.timed_out { Outcome::TimedOut } else { Outcome::Error });
+        EndedOperation { sample: sample.with_outcome(outcome), is_counted: self.counts(sample.due), failed }
+    }
+}
