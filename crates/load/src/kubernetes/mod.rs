@@ -110,6 +110,15 @@ impl KubernetesWorkload {
         namespaces.map(|(namespace, number)| (namespace, self.object(namespace, format_args!("seeded-{number}"))))
     }
 
+    fn all_objects(&self) -> Blob {
+        self.keys.key("registry/pods/")
+    }
+
+    /// The prefix of the objects that a client of this namespace lists.
+    fn listed_prefix(&self, namespace: usize) -> Blob {
+        if self.settings.list_all_namespaces { self.all_objects() } else { self.object(namespace, "") }
+    }
+
     fn object(&self, namespace: usize, name: impl std::fmt::Display) -> Blob {
         self.keys.key(format_args!("registry/pods/namespace-{namespace}/{name}"))
     }
@@ -140,7 +149,7 @@ impl KubernetesWorker {
             (Purpose::Update | Purpose::Delete, Some((key, seen))) => self.write(drawn, objects, key, seen).await,
             (Purpose::Get, Some((key, _))) => self.call(drawn, Request::Range(get(key))).await.is_some(),
             (Purpose::Event, _) => self.create_event(&shared, namespace).await,
-            (Purpose::List, _) => self.list(drawn, shared.object(namespace, "")).await.is_some(),
+            (Purpose::List, _) => self.list(drawn, shared.listed_prefix(namespace)).await.is_some(),
             (Purpose::Watch, _) => self.watch(&shared, namespace).await,
             _ => {
                 purpose = Purpose::Create;
@@ -207,11 +216,11 @@ impl KubernetesWorker {
         }
     }
 
-    /// Lists the objects of a namespace, and watches all objects from there on, as an API server does for its cache.
+    /// Lists objects, and watches all objects from there on, as an API server does for its cache.
     async fn watch(&mut self, shared: &KubernetesWorkload, namespace: usize) -> bool {
-        let listed = self.list(Purpose::Watch, shared.object(namespace, "")).await;
+        let listed = self.list(Purpose::Watch, shared.listed_prefix(namespace)).await;
         let (Some(watches), Some(revision)) = (&shared.watches, listed) else { return false };
-        let Range { key, range_end, .. } = scan(shared.keys.key("registry/pods/"));
+        let Range { key, range_end, .. } = scan(shared.all_objects());
         let request = WatchRequest { key, range_end, start: Start::At(revision + 1), previous: true, progress: true };
         watches.open(request, self.client.member()).await
     }
@@ -343,5 +352,16 @@ mod tests {
         cache.forget(&keys[2]);
         cache.forget(&keys[1]);
         assert_eq!(cache.draw(&mut random), None);
+    }
+
+    #[test]
+    fn a_list_reads_one_namespace_or_all() {
+        let listed = |list_all_namespaces| {
+            let settings = KubernetesSettings { objects: 2_000, list_all_namespaces, ..KubernetesSettings::default() };
+            let workload = KubernetesWorkload::new(&settings, 40, 1, Keyspace::new("p/"), None);
+            let prefix = workload.listed_prefix(1);
+            workload.seeded().filter(|(_, key)| key.as_bytes().starts_with(prefix.as_bytes())).count()
+        };
+        assert_eq!([listed(false), listed(true)], [200, 2_000]);
     }
 }

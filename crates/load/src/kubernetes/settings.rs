@@ -23,7 +23,7 @@ use crate::workload::{
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct KubernetesSettings {
-    /// Objects that are written before the load.
+    /// Objects that are written before the load. They are spread evenly over the namespaces, of which there is one for every four clients.
     pub objects: u32,
     /// Bytes of an object.
     pub object_size: u32,
@@ -38,9 +38,12 @@ pub struct KubernetesSettings {
     pub event: u32,
     /// Weight of reads of one object.
     pub get: u32,
-    /// Weight of lists of all objects, in pages at one revision.
+    /// Weight of lists, in pages at one revision. A list reads the objects of the client's namespace, unless `list_all_namespaces` is set.
     pub list: u32,
-    /// Weight of watches: a list, and a watch from its revision on.
+    /// Whether a list reads the objects of all namespaces, as `kubectl get pods --all-namespaces` does.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub list_all_namespaces: bool,
+    /// Weight of watches: a list, and a watch of all namespaces from its revision on.
     pub watch: u32,
     /// Objects in a page of a list, at most.
     pub page_size: u32,
@@ -61,6 +64,7 @@ impl Default for KubernetesSettings {
             event: 12,
             get: 12,
             list: 3,
+            list_all_namespaces: false,
             watch: 1,
             page_size: 500,
             watches_max: 20,

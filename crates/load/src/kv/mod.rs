@@ -103,6 +103,11 @@ impl KvWorkload {
     }
 }
 
+/// Where a range begins: at the sampled key, or earlier if fewer than `limit` keys follow that key.
+fn range_start(sampled: u64, settings: &KvSettings) -> u64 {
+    sampled.min(settings.key_space_size.saturating_sub(settings.limit).into())
+}
+
 impl ActiveWorkload for KvWorkload {
     fn worker(self: Arc<Self>, number: u32, client: RecordingClient) -> Box<dyn Worker> {
         let choices = stream(self.seed, "choices", number);
@@ -117,7 +122,7 @@ impl KvWorker {
         let settings = &shared.settings;
         match purpose {
             Purpose::Range => {
-                let first = shared.draw(1, choices);
+                let first = range_start(shared.draw(1, choices), settings);
                 let range_end = shared.range_end(first + u64::from(settings.limit));
                 Request::Range(Range { key: shared.key(first), range_end, limit: settings.limit.into(), ..Range::default() })
             }
@@ -197,5 +202,11 @@ mod tests {
         drawn.sort_unstable();
         drawn.dedup();
         assert_eq!(drawn, [0, 1, 2, 3, 4]);
+    }
+
+    #[test]
+    fn a_range_begins_early_enough_to_read_its_limit() {
+        let start = |sampled, limit| range_start(sampled, &KvSettings { key_space_size: 100, limit, ..KvSettings::default() });
+        assert_eq!([start(99, 1), start(50, 10), start(95, 10), start(50, 100), start(50, 500)], [99, 50, 90, 0, 0]);
     }
 }

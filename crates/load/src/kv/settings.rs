@@ -40,7 +40,7 @@ pub struct KvSettings {
     pub popularity: Popularity,
     /// Writes in a transaction, each of another key.
     pub txn_ops: u32,
-    /// Keys that a range reads, at most.
+    /// Consecutive keys that a range reads, from a sampled key on. It reads all keys if there are no more than this.
     pub limit: u32,
     /// How ranges read.
     pub read: ReadMode,
