@@ -1,7 +1,8 @@
 //! Requests of users whose permissions change all the time. The workload expects nothing of a response: the check `authorization` does.
 //!
 //! The keys are in areas, for which the administrator grants and revokes roles. Two keys have a lease: every user may read the one, and no
-//! user may access the other. A third one every user may write and not read.
+//! user may access the other. A third one every user may write and not read. Every user may read and write the shared keys, and
+//! so may use the leases that only those keys are attached to.
 
 mod administrator;
 mod settings;
@@ -17,7 +18,7 @@ use ticketcd_history::annotation::Purpose;
 use ticketcd_history::auth::{ANONYMOUS, Access, AuthRequest, Permission};
 use ticketcd_history::request::{Put, Range, Request};
 use ticketcd_model::Keyspace;
-use ticketcd_shop::shop::{get, put};
+use ticketcd_shop::shop::{get, put, scan};
 
 use self::administrator::Administrator;
 pub use self::settings::AuthSettings;
@@ -39,6 +40,8 @@ const VALUE_BYTES: u32 = 8;
 
 /// The leases of the key that every user may read, and of the one that none may.
 const LEASES: [i64; 2] = [0x7001, 0x7002];
+/// The lease of a key that every user may read and write. No user revokes it.
+const SHARED_LEASE: i64 = 0x7003;
 /// Seconds: longer than a run.
 const LEASE_TTL: i64 = 30 * 24 * 3_600;
 
@@ -72,10 +75,14 @@ impl AuthWorkload {
         }
         let permission = Permission { access: Access::Write, key: self.write_only_key(), range_end: Blob::default() };
         requests.push(auth(AuthRequest::RoleGrantPermission { role: PUBLIC_ROLE.to_owned(), permission }));
+        let Range { key, range_end, .. } = scan(self.shared_key(""));
+        let permission = Permission { access: Access::ReadWrite, key, range_end };
+        requests.push(auth(AuthRequest::RoleGrantPermission { role: PUBLIC_ROLE.to_owned(), permission }));
         requests.extend(USERS.into_iter().flat_map(|user| add_user(user, PUBLIC_ROLE)));
         requests.extend(add_user(SPARE, SPARE));
         let mut values = Values::new(client.worker(), VALUE_BYTES);
-        for (lease, key) in LEASES.into_iter().zip([self.public_key(), self.keys.key("auth/0/secret")]) {
+        let restricted = LEASES.into_iter().zip([self.public_key(), self.keys.key("auth/0/secret")]);
+        for (lease, key) in restricted.chain([(SHARED_LEASE, self.shared_key("kept"))]) {
             requests.push(Request::LeaseGrant { id: lease, ttl: LEASE_TTL });
             requests.push(Request::Put(Put { lease, ..put(key, values.fresh()) }));
         }
@@ -93,6 +100,10 @@ impl AuthWorkload {
 
     fn write_only_key(&self) -> Blob {
         self.keys.key("auth/0/inbox")
+    }
+
+    fn shared_key(&self, name: &str) -> Blob {
+        self.keys.key(format_args!("auth/0/shared/{name}"))
     }
 
     fn public_permission(&self) -> Permission {

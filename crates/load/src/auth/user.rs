@@ -12,11 +12,11 @@ use ticketcd_history::auth::{ANONYMOUS, AuthRequest};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::maintenance::{AlarmAction, MaintenanceRequest};
 use ticketcd_history::membership::MembershipRequest;
-use ticketcd_history::request::{Compact, Delete, Guard, GuardTarget, Put, Range, Relation, Request, Txn, TxnOp};
+use ticketcd_history::request::{Answer, AnswerBody, Compact, Delete, Guard, GuardTarget, Put, Range, Relation, Request, Txn, TxnOp};
 use ticketcd_shop::shop::{delete, get, put};
 
 use super::administrator::alarm;
-use super::{AuthWorkload, LEASES, SPARE, TRANSIENT_USER, auth};
+use super::{AuthWorkload, LEASE_TTL, LEASES, SHARED_LEASE, SPARE, TRANSIENT_USER, auth};
 use crate::worker::{Pending, Values, Worker, close_operation};
 
 /// No member and no alarm has this id: to remove, promote or disarm it changes nothing.
@@ -37,6 +37,9 @@ impl User {
             self.is_authenticated = self.client.authenticate_as(self.name).await;
             return self.is_authenticated;
         }
+        if purpose == Purpose::Lease && self.name != ANONYMOUS && self.draws().percent(15) {
+            return self.revoke_own_lease().await;
+        }
         let request = self.request(purpose);
         // The member decides such a request alone. After a linearizable read it has every earlier change of the roles.
         if !request.is_linearizable() && !self.send(purpose, Request::Range(get(self.shared.public_key()))).await {
@@ -45,9 +48,22 @@ impl User {
         self.send(purpose, request).await
     }
 
+    /// Grants a lease, attaches a shared key to it, and revokes it: the only revocation that a user is permitted.
+    async fn revoke_own_lease(&mut self) -> bool {
+        let granted = self.client.call(Purpose::Lease, &[], Request::LeaseGrant { id: 0, ttl: LEASE_TTL }).await;
+        let CallOutcome::Ok(Answer { body: AnswerBody::Lease { id, .. }, .. }) = granted else { return self.is_response(&granted, false) };
+        let attach = Put { lease: id, ..put(self.shared.shared_key("revoked"), self.values.fresh()) };
+        self.send(Purpose::Lease, Request::Put(attach)).await && self.send(Purpose::Lease, Request::LeaseRevoke { id }).await
+    }
+
     async fn send(&mut self, purpose: Purpose, request: Request) -> bool {
         let is_guess = matches!(&request, Request::Auth(request) if matches!(**request, AuthRequest::WrongPassword { .. }));
         let outcome = self.client.call(purpose, &[], request).await;
+        self.is_response(&outcome, is_guess)
+    }
+
+    /// Whether etcd decided the request. A denial is a response like any other here.
+    fn is_response(&self, outcome: &CallOutcome, is_guess: bool) -> bool {
         match outcome.cause() {
             Some(Cause::NotPermitted | Cause::NoSpace) => true,
             Some(Cause::TokenNotAccepted) => self.name == ANONYMOUS,
@@ -83,6 +99,9 @@ impl User {
 
     fn put(&mut self) -> Put {
         let mut draws = Draws::new(&mut self.random);
+        if draws.percent(5) {
+            return Put { lease: SHARED_LEASE, ..put(self.shared.shared_key("kept"), self.values.fresh()) };
+        }
         let lease = if draws.percent(15) { draws.one_of(&LEASES, 0) } else { 0 };
         let key = if draws.percent(20) { self.shared.write_only_key() } else { self.shared.key(&mut draws) };
         Put { lease, prev_kv: draws.percent(35), ..put(key, self.values.fresh()) }
@@ -118,9 +137,10 @@ impl User {
 
     fn lease_request(&mut self) -> Request {
         let id = self.draws().one_of(&LEASES, 0);
+        let any_id = if self.draws().percent(35) { SHARED_LEASE } else { id };
         match self.draws().number(0..4_u8) {
-            0 => Request::LeaseKeepAlive { id },
-            1 => Request::LeaseTimeToLive { id, keys: true },
+            0 => Request::LeaseKeepAlive { id: any_id },
+            1 => Request::LeaseTimeToLive { id: any_id, keys: true },
             2 => Request::LeaseRevoke { id },
             _ => Request::Leases,
         }

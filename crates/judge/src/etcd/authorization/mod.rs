@@ -7,6 +7,7 @@
 //! For these the interval begins with the worker's last linearizable read at that member.
 
 mod grants;
+mod lease_keys;
 mod needs;
 #[cfg(test)]
 mod tests;
@@ -19,13 +20,14 @@ use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 
 use self::grants::{Grant, Keys, Right, Roles};
+use self::lease_keys::{LeaseKeys, Moment};
 use self::needs::{Need, Subject, needs};
 use self::tokens::{REVOKED_TOKEN_ACCEPTED, Tokens};
 use super::calls::Call;
 use super::switch::{Change, Period};
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
-use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
+use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::Finding;
 use crate::known_defects::KnownDefect;
@@ -35,7 +37,7 @@ use ticketcd_history::error_table::Cause;
 use ticketcd_history::event::Event;
 use ticketcd_history::request::Request;
 use ticketcd_history::run_info::RunInfo;
-use ticketcd_history::{Blob, MemberIndex, Nanos, Revision, seconds};
+use ticketcd_history::{Blob, MemberIndex, Nanos, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "authorization",
@@ -83,10 +85,7 @@ pub struct Authorization {
     /// Those of tokens. The decisions are judged at the end.
     anomalies: Anomalies,
     decisions: BTreeMap<String, Vec<Decision>>,
-    /// The keys that were attached to leases and never changed afterwards, each with its lease and when that was received.
-    attached: BTreeMap<Blob, (i64, Nanos)>,
-    /// The same for those that were, with the revision of that change.
-    detached: Vec<(Blob, i64, Nanos, Revision)>,
+    lease_keys: LeaseKeys,
 }
 
 /// A worker that has authenticated.
@@ -101,8 +100,8 @@ struct Decision {
     call: Call,
     /// The permissions of some moment in it count.
     during: Range<Nanos>,
-    /// The revision of its response; none if it was denied.
-    allowed_at: Option<Revision>,
+    /// None if it was denied.
+    allowed_at: Option<Moment>,
     needs: Vec<Need>,
 }
 
@@ -127,7 +126,8 @@ impl Check for Authorization {
                 }
             }
             Observation::Event(Event::TokensRenewed(renewal)) if self.changes > 0 => self.tokens.renewed(renewal),
-            Observation::Revision(revision) if self.changes > 0 => self.revision(revision),
+            Observation::Revision(revision) if self.changes > 0 => self.lease_keys.follow(revision),
+            Observation::Revision(revision) => self.lease_keys.is_incomplete |= revision.events.iter().any(|event| event.kv.lease != 0),
             _ => {}
         }
     }
@@ -137,6 +137,7 @@ impl Check for Authorization {
     }
 
     fn finish(mut self: Box<Self>, end: &End<'_>) -> Finding {
+        self.lease_keys.is_incomplete |= !end.complete || end.log.missing > 0 || !end.info.testbed.records_every_write();
         let mut grants = std::mem::take(&mut self.roles).into_grants();
         let mut anomalies = std::mem::take(&mut self.anomalies);
         for (user, decisions) in &self.decisions {
@@ -154,7 +155,14 @@ impl Check for Authorization {
             None => (allowed, denied + 1),
         });
         let lacking = (allowed == 0 || denied == 0).then(|| "It takes both a request that was allowed and one that was denied.".to_owned());
-        let counts = evidence([("allowed", allowed), ("denied", denied), ("role_changes", self.changes)]);
+        let names_lease = |decision: &&Decision| decision.needs.iter().any(|need| matches!(need.of, Subject::Lease(..)));
+        let with_lease = self.decisions.values().flatten().filter(names_lease).filter(|decision| decision.allowed_at.is_some());
+        let counts = evidence([
+            ("allowed", allowed),
+            ("allowed_with_lease", with_lease.count() as u64),
+            ("denied", denied),
+            ("role_changes", self.changes),
+        ]);
         let mut finding = anomalies.into_finding(&CHECK, counts, lacking);
         blame_general_bypass(&mut finding, end.info.etcd.release());
         finding
@@ -201,9 +209,9 @@ impl Authorization {
     fn decided(&mut self, invoke: &Invoke, returned: &Return) {
         let Some(session) = self.sessions.get_mut(&invoke.id.worker) else { return };
         let allowed_at = match &returned.outcome {
-            CallOutcome::Ok(answer) => Some(answer.revision),
+            CallOutcome::Ok(answer) => Some(Moment::of_decision(&invoke.request, answer)),
             // etcd looks for the member only after it has checked the permission.
-            outcome if outcome.cause() == Some(Cause::MemberNotFound) => Some(0),
+            outcome if outcome.cause() == Some(Cause::MemberNotFound) => Some(Moment::UNKNOWN),
             outcome if outcome.cause() == Some(Cause::NotPermitted) => None,
             outcome if outcome.cause() == Some(Cause::TokenNotAccepted) && session.user == ANONYMOUS => None,
             _ => return,
@@ -223,17 +231,6 @@ impl Authorization {
         }
     }
 
-    fn revision(&mut self, sequenced: &SequencedRevision<'_>) {
-        for event in sequenced.events {
-            if let Some((lease, since)) = self.attached.remove(&event.kv.key) {
-                self.detached.push((event.kv.key.clone(), lease, since, sequenced.revision));
-            }
-            if !event.deleted && event.kv.lease != 0 {
-                self.attached.insert(event.kv.key.clone(), (event.kv.lease, sequenced.at));
-            }
-        }
-    }
-
     fn judge(&self, user: &str, decision: &Decision, grants: &[Grant], anomalies: &mut Anomalies) {
         let Decision { call, during, needs, .. } = decision;
         let covers = |right: Right, keys: &Keys, holds: fn(&Period, &Range<Nanos>) -> bool| {
@@ -241,9 +238,16 @@ impl Authorization {
         };
         let user = if user == ANONYMOUS { "a client without a token" } else { user };
         let since = format!("From {:.3} s until then", seconds(during.start));
-        let Some(revision) = decision.allowed_at else {
-            // Which keys a lease has is known only in part.
-            let is_met = |need: &Need| matches!(&need.of, Subject::Keys(right, keys) if covers(*right, keys, Period::holds_throughout));
+        let Some(moment) = decision.allowed_at else {
+            let is_met = |need: &Need| match &need.of {
+                Subject::Keys(right, keys) => covers(*right, keys, Period::holds_throughout),
+                // A denial carries no revision, so any key that the lease ever had may explain it.
+                Subject::Lease(right, Some(lease)) => self
+                    .lease_keys
+                    .possible(*lease)
+                    .is_some_and(|keys| keys.iter().all(|key| covers(*right, &Keys::new(key, &Blob::default()), Period::holds_throughout))),
+                Subject::Lease(_, None) | Subject::RootRole | Subject::Password => false,
+            };
             if needs.iter().all(is_met) {
                 let however = format!("{since}, the user had every permission that it needs.");
                 anomalies.add(
@@ -262,7 +266,7 @@ impl Authorization {
             let lack = match &need.of {
                 Subject::Keys(right, keys) => lacked(*right, keys)?,
                 Subject::Lease(right, lease) => {
-                    let mut keys = self.keys_of(*lease, during.start, revision);
+                    let mut keys = self.lease_keys.certain(*lease, during.start, moment);
                     keys.find_map(|key| lacked(*right, &Keys::new(key, &Blob::default())))? + ", which was attached to the lease"
                 }
                 Subject::RootRole => "no role root".to_owned(),
@@ -274,13 +278,5 @@ impl Authorization {
             let however = format!("{since}, the user had {lack}.");
             anomalies.add(kind, during.end, call.contradicted(&self.run_tag, during.end, &format!("was allowed for {user}"), however));
         }
-    }
-
-    /// The keys that were attached to a lease, or to any, before a time and until a revision at least.
-    fn keys_of(&self, lease: Option<i64>, before: Nanos, until: Revision) -> impl Iterator<Item = &Blob> {
-        let for_good = self.attached.iter().map(|(key, (id, since))| (key, *id, *since));
-        let first = self.detached.partition_point(|(.., detached)| *detached < until);
-        let for_now = self.detached[first..].iter().map(|(key, id, since, _)| (key, *id, *since));
-        for_good.chain(for_now).filter(move |(_, id, since)| lease.is_none_or(|lease| lease == *id) && *since < before).map(|(key, ..)| key)
     }
 }

@@ -214,3 +214,35 @@ fn a_token_ends_with_the_password_of_its_user() {
     assert_eq!(read_after_change_of("user", true), [""; 0]);
     assert_eq!(read_after_change_of("other", false), [""; 0]);
 }
+
+/// The same user, and lease 7 with these keys.
+fn with_lease(keys: &[&str]) -> Etcd {
+    let mut etcd = granted();
+    etcd.call(ADMIN, Request::LeaseGrant { id: 7, ttl: 100 });
+    for key in keys {
+        etcd.call(ADMIN, Request::Put(Put { lease: 7, ..put(key) }));
+    }
+    etcd.call(USER, read());
+    etcd
+}
+
+#[test]
+fn a_user_who_may_write_all_keys_of_a_lease_may_use_it() {
+    for request in [Request::LeaseKeepAlive { id: 7 }, Request::LeaseRevoke { id: 7 }, Request::Put(Put { lease: 7, ..put("b") })] {
+        for (keys, kinds) in [(&["a", "b"], &["wrongly_denied"][..]), (&["a", "r"], &[])] {
+            let mut etcd = with_lease(keys);
+            etcd.ended(USER, request.clone(), denied());
+            assert_eq!(found(etcd), kinds, "{request:?} with {keys:?}");
+        }
+    }
+}
+
+#[test]
+fn a_key_that_another_call_has_just_detached_needs_no_permission() {
+    for request in [Request::LeaseKeepAlive { id: 7 }, Request::LeaseRevoke { id: 7 }] {
+        let mut etcd = with_lease(&["r"]);
+        etcd.call(ADMIN, Request::Put(put("r")));
+        etcd.call(USER, request.clone());
+        assert_eq!(found(etcd), [""; 0], "{request:?}");
+    }
+}
