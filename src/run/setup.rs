@@ -114,6 +114,7 @@ impl Setup {
                 restarts_for_audit: capabilities.restarts_for_audit,
                 members_on_this_host: capabilities.members_on_this_host,
                 records_every_compaction: capabilities.owns_key_space && !scenario.cluster.compacts_by_itself(),
+                records_protocol: scenario.cluster.record_protocol,
                 gateway: capabilities.gateway,
                 restored: prepared.snapshot().map(|snapshot| snapshot.restored),
             },

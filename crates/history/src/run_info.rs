@@ -203,6 +203,9 @@ pub struct TestbedInfo {
     /// earlier versions do not state it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub records_every_compaction: bool,
+    /// Whether the members' Raft messages were to be recorded (`cluster.record_protocol`). Runs of earlier versions do not state it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub records_protocol: bool,
     /// Set where several members answered at one address, so that a request could not be sent to a certain one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway: Option<Gateway>,
@@ -242,6 +245,7 @@ impl TestbedInfo {
         restarts_for_audit: true,
         members_on_this_host: true,
         records_every_compaction: false,
+        records_protocol: false,
         gateway: None,
         restored: None,
     };

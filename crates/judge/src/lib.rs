@@ -4,6 +4,7 @@
 //! recorded history and can be reproduced from the directory.
 //!
 //! * [`checks`]: the table of all checks, and the judgement of a run directory.
+//! * [`not_checked`]: the checks that could not have found anything in a run, and why.
 //! * [`core`]: what a check is, and what checks share: the engine, the log of revisions, the key space, the verdict. It is
 //!   independent of the shop.
 //! * [`etcd`]: the checks of etcd's guarantees, for any history of an etcd cluster.
@@ -19,6 +20,7 @@ pub mod etcd;
 pub mod explain;
 pub mod known_defects;
 pub mod linearizability;
+pub mod not_checked;
 pub mod program;
 pub mod shop;
 
@@ -31,12 +33,17 @@ pub(crate) mod testing {
 
     use crate::checks::standard_checks;
     use crate::core::engine::Judge;
+    use crate::core::verdict::Finding;
+
+    /// What a check finds in a record, if it applies.
+    pub fn finding_of(record: &Record, check: &str) -> Option<Finding> {
+        let mut judge = Judge::new(&record.info, standard_checks(&record.info));
+        record.events.iter().for_each(|event| judge.observe(event));
+        judge.finish(None).findings.into_iter().find(|finding| finding.name == check)
+    }
 
     /// The kinds of anomalies that a check reports in a record.
     pub fn anomalies_of(record: &Record, check: &str) -> Vec<String> {
-        let mut judge = Judge::new(&record.info, standard_checks(&record.info));
-        record.events.iter().for_each(|event| judge.observe(event));
-        let findings = judge.finish(None).findings.into_iter().filter(|finding| finding.name == check);
-        findings.flat_map(|finding| finding.anomalies).map(|group| group.kind).collect()
+        finding_of(record, check).into_iter().flat_map(|finding| finding.anomalies).map(|group| group.kind).collect()
     }
 }

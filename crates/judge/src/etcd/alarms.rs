@@ -13,6 +13,7 @@ use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationK
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::Finding;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
+use ticketcd_history::error_table::Cause;
 use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceAnswer, MaintenanceRequest};
 use ticketcd_history::request::{Answer, AnswerBody, Request, TxnOp};
 use ticketcd_history::run_info::RunInfo;
@@ -41,7 +42,10 @@ pub struct Alarms {
     /// Since the first request to raise an alarm.
     puts: Vec<(Call, Range<Nanos>)>,
     lists: Vec<(Call, Range<Nanos>, Vec<Alarm>)>,
+    /// Requests to raise an alarm, whether or not they took effect.
     raised: u64,
+    acknowledged: u64,
+    puts_rejected: u64,
 }
 
 impl Check for Alarms {
@@ -60,6 +64,7 @@ impl Check for Alarms {
             (request, Some(Return { done, outcome: CallOutcome::Ok(answer), .. })) if self.raised > 0 && has_put(request, answer) => {
                 self.puts.push((Call::new(invoke), invoke.sent..*done));
             }
+            (_, Some(returned)) if self.raised > 0 && returned.outcome.cause() == Some(Cause::NoSpace) => self.puts_rejected += 1,
             _ => {}
         }
     }
@@ -73,7 +78,15 @@ impl Check for Alarms {
         for (member_id, switch) in &self.switches {
             self.judge(*member_id, &switch.periods().collect::<Vec<_>>(), &mut anomalies);
         }
-        anomalies.into_finding(&CHECK, evidence([("alarms_raised", self.raised), ("lists_judged", self.lists.len() as u64)]), None)
+        let lists = self.lists.len() as u64;
+        let lacking = "An alarm was requested, but no list of alarms and no rejected put shows whether it took effect.";
+        let counts = evidence([
+            ("alarms_raised", self.raised),
+            ("alarms_acknowledged", self.acknowledged),
+            ("lists_judged", lists),
+            ("puts_rejected", self.puts_rejected),
+        ]);
+        anomalies.into_finding(&CHECK, counts, (lists + self.puts_rejected == 0).then(|| lacking.to_owned()))
     }
 }
 
@@ -92,6 +105,7 @@ impl Alarms {
         } else if let Some(change) = Change::of(invoke, returned).filter(|_| request.alarm.kind == AlarmKind::NoSpace) {
             let is_raised = request.action == AlarmAction::Raise;
             self.raised += u64::from(is_raised);
+            self.acknowledged += u64::from(is_raised && matches!(returned, Some(Return { outcome: CallOutcome::Ok(_), .. })));
             self.switches.entry(request.alarm.member_id).or_default().set(is_raised, change);
         }
     }
@@ -134,7 +148,8 @@ fn has_put(request: &Request, answer: &Answer) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Etcd, anomalies_of};
+    use crate::core::verdict::Verdict;
+    use crate::testing::{Etcd, anomalies_of, finding_of};
     use ticketcd_history::request::{Put, Txn};
 
     const ALARM: Alarm = Alarm { member_id: 1, kind: AlarmKind::NoSpace };
@@ -175,5 +190,18 @@ mod tests {
         let put = || vec![TxnOp::Put(Put { key: "a".into(), ..Put::default() })];
         assert_eq!(found_in(Txn { success: put(), ..Txn::default() }), ["put_despite_alarm"]);
         assert_eq!(found_in(Txn { failure: put(), ..Txn::default() }), [""; 0]);
+    }
+
+    #[test]
+    fn an_alarm_that_nothing_shows_is_unknown() {
+        let mut etcd = Etcd::default();
+        let raise = Request::Maintenance(MaintenanceRequest::Alarm(AlarmRequest { action: AlarmAction::Raise, alarm: ALARM }));
+        etcd.unanswered(1, raise, false);
+        assert_eq!(finding_of(&etcd.finish(), "alarms").unwrap().verdict, Verdict::Unknown);
+
+        let mut etcd = Etcd::default();
+        call(&mut etcd, AlarmAction::Raise, &[ALARM]);
+        call(&mut etcd, AlarmAction::List, &[ALARM]);
+        assert_eq!(finding_of(&etcd.finish(), "alarms").unwrap().verdict, Verdict::Pass);
     }
 }

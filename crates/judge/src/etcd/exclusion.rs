@@ -42,8 +42,11 @@ static WRONG_ELECTION_RESPONSE: AnomalyKind = AnomalyKind::new(
 #[derive(Default)]
 pub struct Exclusion {
     run_tag: String,
-    /// Whether any call of these services has ended. Most runs have none.
+    /// Whether these services were called. Most runs do not call them.
     is_used: bool,
+    is_of_program: bool,
+    /// Whether the run owes evidence about them. A user's program owes none for calls that failed.
+    owes_evidence: bool,
     bounds: RevisionBounds<Claim>,
     judged: u64,
     anomalies: Anomalies,
@@ -72,9 +75,12 @@ impl Check for Exclusion {
 
     fn observe(&mut self, observation: &Observation<'_>) {
         match observation {
-            Observation::Call(invoke, Some(returned)) => {
-                self.is_used |= matches!(invoke.request, Request::Lock { .. } | Request::Unlock { .. } | Request::Election(_));
-                if self.is_used {
+            Observation::Call(invoke, returned) => {
+                if matches!(invoke.request, Request::Lock { .. } | Request::Unlock { .. } | Request::Election(_)) {
+                    self.is_used = true;
+                    self.owes_evidence |= !self.is_of_program || matches!(returned, Some(Return { outcome: CallOutcome::Ok(_), .. }));
+                }
+                if let Some(returned) = returned.filter(|_| self.is_used) {
                     self.ended(invoke, returned);
                 }
             }
@@ -84,17 +90,18 @@ impl Check for Exclusion {
     }
 
     fn applies(&self) -> bool {
-        self.judged > 0
+        self.owes_evidence || self.judged > 0
     }
 
     fn finish(self: Box<Self>, _: &End<'_>) -> Finding {
-        self.anomalies.into_finding(&CHECK, evidence([("responses_judged", self.judged)]), None)
+        let lacking = (self.judged == 0).then(|| "The lock or election API was used, but no response could be checked.".to_owned());
+        self.anomalies.into_finding(&CHECK, evidence([("responses_judged", self.judged)]), lacking)
     }
 }
 
 impl Exclusion {
     pub fn new(info: &RunInfo) -> Self {
-        Self { run_tag: info.run_tag.clone(), ..Self::default() }
+        Self { run_tag: info.run_tag.clone(), is_of_program: info.program.is_some(), ..Self::default() }
     }
 
     fn ended(&mut self, invoke: &Invoke, returned: &Return) {
@@ -236,7 +243,8 @@ impl<'run> State<'run> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Etcd, anomalies_of};
+    use crate::core::verdict::Verdict;
+    use crate::testing::{Etcd, anomalies_of, finding_of};
     use ticketcd_history::request::Put;
 
     /// What is found in a response while `q/1` (revision 2) and `q/2` (revision 3) are queued.
@@ -279,5 +287,13 @@ mod tests {
         assert_eq!(of_election(proclaim, ElectionAnswer::Done), ["wrong_election_response"]);
         let second = KeyValue { key: "q/2".into(), create_revision: 3, mod_revision: 3, version: 1, ..KeyValue::default() };
         assert_eq!(of_election(ElectionRequest::Leader { name: "q".into() }, ElectionAnswer::Leader(second)), ["wrong_election_response"]);
+    }
+
+    #[test]
+    fn locks_without_any_response_are_unknown() {
+        let mut etcd = Etcd::default();
+        etcd.unanswered(1, Request::Lock { name: "q".into(), lease: 1 }, false);
+        assert_eq!(finding_of(&etcd.finish(), "exclusion").unwrap().verdict, Verdict::Unknown);
+        assert_eq!(finding_of(&Etcd::default().finish(), "exclusion"), None);
     }
 }

@@ -5,11 +5,11 @@
 
 use std::collections::BTreeMap;
 
-use super::IF_SHARED;
 use super::quorum::Quorum;
 use super::snapshots::{SNAPSHOT_BEFORE_COMMIT, Snapshots, WAL_RELEASED_EARLY};
 use super::synced_writes::SyncedWrites;
 use super::trace::{Trace, has_entry, is_vote};
+use super::{IF_SHARED, NO_MESSAGES, expects_messages};
 use crate::core::anomalies::evidence;
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
@@ -133,7 +133,7 @@ impl Check for Durability {
         !self.wals.is_empty()
     }
 
-    fn finish(self: Box<Self>, _end: &End<'_>) -> Finding {
+    fn finish(self: Box<Self>, end: &End<'_>) -> Finding {
         let snapshots = self.wals.values().map(|wal| wal.snapshots.checked).sum();
         let counts = evidence([
             ("syncs", self.syncs),
@@ -144,6 +144,9 @@ impl Check for Durability {
         ]);
         let is_idle = self.acknowledgements + self.writes == 0;
         let lacking = self.hole.or_else(|| is_idle.then(|| "No entry was acknowledged and no write succeeded.".to_owned()));
+        // Without messages, only the rule about responses to clients was checked.
+        let lacks_messages = expects_messages(end.info) && self.votes + self.acknowledgements == 0;
+        let lacking = lacking.or_else(|| lacks_messages.then(|| NO_MESSAGES.to_owned()));
         let mut finding = self.trace.anomalies.into_finding(&CHECK, counts, lacking);
         if let Some(group) = finding.anomalies.iter_mut().find(|group| self.responds_early && group.kind == RESPONSE_BEFORE_SYNC.name) {
             group.known_defect = Some(EARLY_RESPONSES.to_owned());

@@ -17,6 +17,15 @@ mod tests;
 mod trace;
 pub mod walkthrough;
 
+use ticketcd_history::run_info::RunInfo;
+
 use crate::core::shared_cluster::SharedScope;
 
 const IF_SHARED: SharedScope = SharedScope::NotPossible("the members' traffic and disks are not recorded");
+
+/// Whether the record must contain Raft messages. A single member sends none.
+fn expects_messages(info: &RunInfo) -> bool {
+    info.testbed.records_protocol && info.members.len() > 1
+}
+
+const NO_MESSAGES: &str = "The protocol was to be recorded, but no message between the members was seen.";

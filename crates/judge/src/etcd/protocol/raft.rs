@@ -1,11 +1,11 @@
 //! Raft: the messages between members follow the rules on which its safety rests.
 
-use super::IF_SHARED;
 use super::election::{DOUBLE_VOTE, Elections, TWO_LEADERS, UNELECTED_LEADER, VOTE_FOR_STALE_LOG};
 use super::quorum::{Peer, Quorum};
 use super::read_index::{READ_BEFORE_COMMIT, ReadIndex, UNCONFIRMED_READ};
 use super::replication::{COMMIT_WITHOUT_QUORUM, COMMITTED_ENTRY_REPLACED, ENTRY_MISMATCH, Replication};
 use super::trace::Trace;
+use super::{IF_SHARED, NO_MESSAGES, expects_messages};
 use crate::core::anomalies::evidence;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::verdict::Finding;
@@ -43,6 +43,7 @@ pub struct Raft {
     elections: Elections,
     replication: Replication,
     read_index: ReadIndex,
+    expects_messages: bool,
     messages: u64,
     /// Why nothing is checked any more, in a sentence.
     hole: Option<String>,
@@ -73,7 +74,7 @@ impl Check for Raft {
     }
 
     fn applies(&self) -> bool {
-        self.messages > 0 || self.hole.is_some()
+        self.expects_messages || self.messages > 0 || self.hole.is_some()
     }
 
     fn finish(self: Box<Self>, _end: &End<'_>) -> Finding {
@@ -84,7 +85,8 @@ impl Check for Raft {
             ("copies_compared", self.replication.copies_compared),
             ("linearizable_reads", self.read_index.reads),
         ]);
-        let lacking = self.hole.or_else(|| (self.elections.won() == 0).then(|| "No member became the leader.".to_owned()));
+        let lacking = self.hole.or_else(|| (self.messages == 0).then(|| NO_MESSAGES.to_owned()));
+        let lacking = lacking.or_else(|| (self.elections.won() == 0).then(|| "No member became the leader.".to_owned()));
         let finding = self.trace.anomalies.into_finding(&CHECK, counts, lacking);
         Finding { reason: finding.reason.or(self.quorum.remark()), ..finding }
     }
@@ -98,6 +100,7 @@ impl Raft {
             elections: Elections::default(),
             replication: Replication::default(),
             read_index: ReadIndex::default(),
+            expects_messages: expects_messages(info),
             messages: 0,
             hole: None,
             trace: Trace::default(),

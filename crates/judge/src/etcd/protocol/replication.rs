@@ -17,14 +17,14 @@ pub(super) static COMMITTED_ENTRY_REPLACED: AnomalyKind =
     AnomalyKind::new("committed_entry_replaced", "A leader put an entry of its own at an index that an earlier leader had committed.");
 
 /// How many of the newest entries are compared with their copies.
-const HASHES_MAX: usize = 100_000;
+const COPIES_MAX: usize = 100_000;
 
 #[derive(Default)]
 pub(super) struct Replication {
     /// The terms that had a leader.
     terms: BTreeMap<u64, Term>,
-    /// The hash of each entry, and the member at which it was first seen.
-    hashes: BTreeMap<LogPosition, (u64, MemberIndex)>,
+    /// The first copy of each entry, and the member at which it was seen.
+    copies: BTreeMap<LogPosition, (Entry, MemberIndex)>,
     /// The highest index that any leader was entitled to commit. It may announce that in a later term.
     committable: u64,
     /// The highest commit index that was announced.
@@ -85,15 +85,19 @@ impl Replication {
 
     /// Compares an entry that a member sent or synced with its earlier copies.
     pub(super) fn compare(&mut self, event: &ProtocolEvent, entry: &Entry, trace: &mut Trace) {
-        let Some(&(hash, first)) = self.hashes.get(&entry.position) else {
-            self.hashes.insert(entry.position, (entry.hash, event.member));
-            if self.hashes.len() > HASHES_MAX {
-                self.hashes.pop_first();
+        let Some(&(Entry { hash, command, .. }, first)) = self.copies.get(&entry.position) else {
+            self.copies.insert(entry.position, (*entry, event.member));
+            if self.copies.len() > COPIES_MAX {
+                self.copies.pop_first();
             }
             return;
         };
         self.copies_compared += 1;
-        if hash != entry.hash {
+        // Each member encodes the entries of a new cluster itself (`Bootstrap` in raft's `bootstrap.go`), and 3.6 writes a field that 3.7
+        // leaves out. So these entries must only ask for the same.
+        let is_bootstrap = entry.position.term <= BOOTSTRAP_TERM && entry.is_conf_change;
+        let is_same_command = command.zip(entry.command).is_none_or(|(first, copy)| first == copy);
+        if hash != entry.hash && !(is_bootstrap && is_same_command) {
             let LogPosition { term, index } = entry.position;
             let explanation = vec![
                 format!("Entry {index} of term {term} had the hash {hash:016x} at {}.", first.name()),

@@ -427,3 +427,24 @@ fn a_walkthrough_has_the_steps_of_its_own_entry_or_term() {
     ];
     assert_eq!(lines(1), election);
 }
+
+#[test]
+fn releases_may_encode_the_entries_of_a_new_cluster_differently() {
+    let kinds = |term: u64, added_by_m2: u64| {
+        let added = |hash, id| WalRecord::Entry(Entry { position: at(term, 9), hash, ..change(9, Command::AddVoter(id)) });
+        Script::new().sync(M1, added(36, 1)).sync(M2, added(37, added_by_m2)).kinds()
+    };
+    assert_eq!(kinds(1, 1), [""; 0]);
+    assert_eq!(kinds(1, 2), ["entry_mismatch"]);
+    assert_eq!(kinds(2, 1), ["entry_mismatch"]);
+}
+
+#[test]
+fn a_recorded_protocol_without_messages_is_unknown() {
+    let mut script = Script::new();
+    script.record.info.testbed.records_protocol = true;
+    assert_eq!(script.verdicts(), [Verdict::Pass; 2]);
+    script.call(put(), |script| script.replicate(M1, M2, at(2, 2), entry(2, 3)));
+    script.record.events.retain(|event| !matches!(event, Event::Protocol(ProtocolEvent { step: Step::Sent(_), .. })));
+    assert_eq!(script.verdicts(), [Verdict::Unknown; 2]);
+}
