@@ -72,9 +72,9 @@ fn every_kind_of_request_and_compactions_from_several_drivers_pass() {
     // `RangeStream` came with etcd 3.7.
     let has_range_stream = crate::support::etcd().version.minor >= 7;
     let not_exercised: &[&str] = if has_range_stream {
-        &["ticket_sale", "locks", "elections", "permissions", "alarms"]
+        &["ticket_sale", "locks", "elections", "permissions", "alarms", "raft", "wal"]
     } else {
-        &["ticket_sale", "range_stream", "locks", "elections", "permissions", "alarms"]
+        &["ticket_sale", "range_stream", "locks", "elections", "permissions", "alarms", "raft", "wal"]
     };
     assert_eq!(result["coverage"]["not_exercised"], serde_json::json!(not_exercised));
 }

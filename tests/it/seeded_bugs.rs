@@ -112,7 +112,10 @@ fn without_a_bug_nothing_is_reported_and_every_part_of_the_api_is_covered() {
     }
     let result = run("api", "", 8);
     assert_eq!(result["verdict"], "pass", "{}", result["reasons"]);
-    assert_eq!(result["coverage"]["not_exercised"], serde_json::json!(["ticket_sale", "locks", "elections", "permissions", "alarms"]));
+    assert_eq!(
+        result["coverage"]["not_exercised"],
+        serde_json::json!(["ticket_sale", "locks", "elections", "permissions", "alarms", "raft", "wal"])
+    );
 }
 
 #[test]

@@ -74,8 +74,10 @@ fn plain_keys_are_written_and_read_as_asked_for_and_judged_without_a_shop() {
         "workload.kv = { put = 2, range = 1, txn = 1, key_size = 6, val_size = 100, key_space_size = 50, txn_ops = 3, limit = 5 }";
     let result = run(directory.path(), &format!("buyers = 8\n{workload}\n"));
     let passed = passed(&result);
-    assert!(["divergence", "real_time", "authorship", "reads", "replicas"].iter().all(|name| passed.contains(name)), "{passed:?}");
+    assert!(["real_time", "authorship", "reads", "replicas"].iter().all(|name| passed.contains(name)), "{passed:?}");
     assert!(SHOP_CHECKS.iter().all(|name| !passed.contains(name)), "{passed:?}");
+    let not_checked = result["coverage"]["not_checked"].as_array().unwrap();
+    assert!(not_checked.iter().any(|check| check["name"] == "divergence"), "one member cannot disagree: {not_checked:?}");
     assert_eq!(timed(&result), ["put", "range", "txn", "delivery", "delivery.m1"]);
     let schema: Value = serde_json::from_str(include_str!("../../docs/result.schema.json")).unwrap();
     assert!(jsonschema::is_valid(&schema, &result));
@@ -121,7 +123,7 @@ fn the_storage_of_an_api_server_guards_its_writes_and_shares_leases() {
     let workload = "workload.kubernetes = { objects = 40, object_size = 200, page_size = 7, watch = 10, list = 10 }";
     let result = run(directory.path(), &format!("buyers = 8\n{workload}\n"));
     let passed = passed(&result);
-    let expected = ["divergence", "real_time", "authorship", "branch", "reads", "watch", "leases", "replicas"];
+    let expected = ["real_time", "authorship", "branch", "reads", "watch", "leases", "replicas"];
     assert!(expected.iter().all(|name| passed.contains(name)), "{passed:?}");
     assert!(SHOP_CHECKS.iter().all(|name| !passed.contains(name)), "{passed:?}");
 
@@ -145,6 +147,7 @@ fn the_storage_of_an_api_server_guards_its_writes_and_shares_leases() {
     }
     assert!(events > 1 && leases == 1, "{events} events share a lease, of {leases}");
     assert!(next_pages > 0, "lists have several pages");
+    assert!(result["notes"].to_string().contains("Each list read one namespace"), "{}", result["notes"]);
 }
 
 #[test]

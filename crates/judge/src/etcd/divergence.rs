@@ -29,7 +29,7 @@ static MEMBERS_DISAGREE: AnomalyKind =
     AnomalyKind::new("members_disagree", "Two members delivered different content for the same revision.");
 static REVISION_REWRITTEN: AnomalyKind = AnomalyKind::new(
     "revision_rewritten",
-    "A member delivered a revision again with different content, before any other member delivered it. If another member delivered it first, `members_disagree` is reported instead.",
+    "A member delivered a revision again with different content, before any other member delivered it. If another member delivered it first, `members_disagree` is reported instead, unless the whole cluster went back to an earlier revision in between and its members are equal in the end.",
 );
 
 /// Disagreements that other members may still join.
@@ -110,6 +110,21 @@ impl Check for Divergence {
             _ => None,
         };
         self.anomalies.into_finding(&CHECK, counts, lacking.map(str::to_owned))
+    }
+}
+
+/// Restates disagreements that `cause` explains: the whole cluster went back, and made the same revisions a second time. Its members
+/// delivered them at different times, and never held different data.
+pub fn restate_as_rewritten(finding: &mut Finding, cause: &str) {
+    let total = finding.anomalies.iter().map(|group| group.count).sum();
+    finding.anomalies.truncate(1);
+    for group in &mut finding.anomalies {
+        (group.kind, group.count) = (REVISION_REWRITTEN.name.to_owned(), total);
+        for anomaly in [&mut group.first, &mut group.worst, &mut group.last] {
+            let revision = anomaly.revision.unwrap_or_default();
+            let rewritten = format!("Revision {revision} was delivered with one content before that, and with another content afterwards.");
+            anomaly.explanation.splice(..anomaly.explanation.len().min(1), [cause.to_owned(), rewritten]);
+        }
     }
 }
 

@@ -17,6 +17,7 @@ use ticketcd_judge::checks::standard_checks;
 use ticketcd_judge::core::check::CheckInfo;
 use ticketcd_judge::core::engine::Judge;
 use ticketcd_judge::core::verdict::TicketSales;
+use ticketcd_judge::etcd::leases::lateness::LeaseExpiry;
 use ticketcd_judge::etcd::protocol::walkthrough::Walkthroughs;
 use ticketcd_judge::explain;
 
@@ -30,6 +31,8 @@ use crate::deciding::{capacity, flaws, objectives};
 use crate::measuring::bottleneck::{self, Pressure};
 use crate::measuring::coverage::Reliance;
 use crate::measuring::latency::{self, Clock};
+use crate::measuring::list_sizes::ListSizes;
+use crate::measuring::rollback::Revisions;
 use crate::measuring::situations::Situations;
 use crate::measuring::statistics::{LoadModel, Statistics};
 use crate::measuring::windows::{FaultHistory, FaultResult, Timeline};
@@ -80,6 +83,8 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
     let mut statistics = Statistics::default();
     let mut reliance = Reliance::default();
     let mut situations = Situations::new(&info, directory);
+    let mut revisions = Revisions::new(&info);
+    let mut list_sizes = ListSizes::new(&info);
     let mut walkthroughs = Walkthroughs::default();
     let scenario = read_terms(&run, terms);
     let terms = scenario.as_ref().ok();
@@ -96,6 +101,8 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
             statistics.observe(event);
             reliance.observe(event);
             situations.observe(event);
+            revisions.observe(event);
+            list_sizes.observe(event);
             walkthroughs.observe(event);
             if let Some(program) = &mut program {
                 program.observe(event);
@@ -116,6 +123,7 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
     let mut notes = explain::store(&info.etcd);
     notes.extend(judgement.left_out.iter().map(|check| left_out(check)));
     notes.extend(compared_less(&info));
+    notes.extend(list_sizes.note());
     notes.extend(statistics.stopped.as_ref().map(stopped_early));
     if statistics.tokens_renewed > 0 {
         let tokens = counted(statistics.tokens_renewed, "auth token");
@@ -126,14 +134,15 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
     let members_on_this_host = info.testbed.members_on_this_host;
     let restored = info.testbed.restored;
     let drivers = statistics.resources.drivers.results(&info.drivers, statistics.timeline.load().as_ref());
-    let mut result = RunResult { drivers, ..describe(info) };
+    let coverage = reliance.conclude(&info, &mut judgement.findings, &statistics.timeline.faults);
+    let mut result = RunResult { drivers, coverage, ..describe(info) };
     result.revenue = judgement.findings.iter_mut().flat_map(|finding| std::mem::take(&mut finding.revenue)).collect();
     result.stock = judgement.findings.iter_mut().flat_map(|finding| std::mem::take(&mut finding.stock)).collect();
     let sales = judgement.findings.iter_mut().find_map(|finding| finding.sales.take());
     result.tickets = sales.as_ref().map(|sales| tickets(sales, &statistics.timeline));
     statistics.finish(sales.map(|sales| sales.sold_out_at).unwrap_or_default());
     result.checks = judgement.findings;
-    result.coverage = reliance.coverage(&result.checks, &statistics.timeline.faults);
+    result.lease_expiry = LeaseExpiry::extract(&mut result.checks);
     result.coverage.situations = situations.into_reached();
     result.walkthroughs = walkthroughs.finish();
     result.load = statistics.load();
@@ -172,6 +181,7 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
         statistics.invalid.extend(too_few_in_flight(&result, minimum, is_to_sell));
     }
     decide(&mut result, &statistics, is_to_sell, record_lacks.as_deref(), scenario.as_ref().err().map(String::as_str));
+    revisions.explain(&mut result);
     // Reported once: as a note where it is not already a reason.
     notes.splice(0..0, record_lacks.filter(|lack| result.reasons.first() != Some(lack)));
     result.interrupted = statistics.interrupted;

@@ -9,6 +9,7 @@ use ticketcd_base::printable;
 use ticketcd_history::run_info::{EtcdInfo, HostInfo, PodInfo, Profile, StockLayout};
 use ticketcd_judge::checks::check_infos;
 use ticketcd_judge::core::verdict::{AnomalyGroup, EventStock, Finding, RevenueRow, Verdict};
+use ticketcd_judge::etcd::leases::lateness::LeaseExpiry;
 use ticketcd_judge::etcd::protocol::walkthrough::Walkthrough;
 use ticketcd_judge::program::WARNINGS;
 
@@ -23,6 +24,7 @@ use crate::measuring::latency::{Clock, LatencyLine, Spectrum, main_line};
 use crate::measuring::leadership::LeaderPeriod;
 use crate::measuring::rate_search::CapacityResult;
 use crate::measuring::resources::ResourcesResult;
+use crate::measuring::rollback::Rollback;
 use crate::measuring::series::SecondResult;
 use crate::measuring::statistics::LoadResult;
 use crate::measuring::upgrade::UpgradeStepResult;
@@ -132,6 +134,12 @@ pub struct RunResult {
     /// Which guarantees the run exercised under which faults, and which it did not.
     #[serde(default)]
     pub coverage: Coverage,
+    /// How late leases expired; none if no lease with a key expired or was overdue.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lease_expiry: Option<LeaseExpiry>,
+    /// Set where the whole cluster went back to an earlier revision, as after a restore from a backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollback: Option<Rollback>,
     /// Sequence diagrams of one write and one election, where the protocol was recorded.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub walkthroughs: Vec<Walkthrough>,

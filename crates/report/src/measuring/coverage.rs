@@ -16,8 +16,10 @@ use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
 use ticketcd_history::maintenance::MaintenanceRequest;
 use ticketcd_history::request::{Range, Request, TxnOp};
+use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchRole};
 use ticketcd_judge::core::verdict::{Finding, Verdict};
+use ticketcd_judge::not_checked::{self, NotChecked};
 
 use crate::measuring::situations::Situation;
 use crate::measuring::windows::{FaultHistory, SECOND};
@@ -67,11 +69,15 @@ pub enum Guarantee {
     Permissions,
     /// An alarm holds until it is disarmed.
     Alarms,
+    /// The messages between members follow the rules of Raft. This needs `cluster.record_protocol`.
+    Raft,
+    /// A member syncs its WAL before it acknowledges anything. This needs `cluster.record_protocol` and FUSE.
+    Wal,
 }
 
 /// Each guarantee, its name for people, and the check that judges it.
-const GUARANTEES: [(Guarantee, &str, &str); 17] = [
-    (Guarantee::TicketSale, "ticket sale", "oversell"),
+const GUARANTEES: [(Guarantee, &str, &str); 19] = [
+    (Guarantee::TicketSale, "ticket sales", "oversell"),
     (Guarantee::Writes, "writes", "authorship"),
     (Guarantee::Compares, "compares", "branch"),
     (Guarantee::LinearizableReads, "linearizable reads", "real_time"),
@@ -84,11 +90,17 @@ const GUARANTEES: [(Guarantee, &str, &str); 17] = [
     (Guarantee::Locks, "locks", "exclusion"),
     (Guarantee::Compaction, "compaction", "compaction"),
     (Guarantee::Errors, "API errors", "errors"),
-    (Guarantee::Replicas, "replicas", "replicas"),
-    (Guarantee::Elections, "elections", "exclusion"),
+    (Guarantee::Replicas, "member consistency", "replicas"),
+    (Guarantee::Elections, "the election API", "exclusion"),
     (Guarantee::Permissions, "permissions", "authorization"),
     (Guarantee::Alarms, "alarms", "alarms"),
+    (Guarantee::Raft, "the Raft protocol", "raft"),
+    (Guarantee::Wal, "WAL durability", "durability"),
 ];
+
+/// Those that a short summary mentions when they were not exercised.
+const MAIN_GUARANTEES: [Guarantee; 6] =
+    [Guarantee::Writes, Guarantee::LinearizableReads, Guarantee::Watches, Guarantee::Leases, Guarantee::Locks, Guarantee::Permissions];
 
 /// A set of guarantees, a bit for each.
 type Guarantees = u32;
@@ -117,6 +129,12 @@ pub struct Coverage {
     /// The situations that the history or the members' logs prove.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub situations: BTreeSet<Situation>,
+    /// The checks that could not have found anything, each with the reason. They have no entry in `checks`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub not_checked: Vec<NotChecked>,
+    /// On a cluster that others use too, the prefix of the only keys that were checked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_prefix: Option<String>,
 }
 
 /// A guarantee that was exercised.
@@ -136,11 +154,11 @@ impl Coverage {
             exercised: exercised.into_iter().map(|(guarantee, faults)| Exercised { guarantee, faults }).collect(),
             faults_not_injected: MAIN_FAULTS.into_iter().filter(|kind| !faults.contains(*kind)).map(str::to_owned).collect(),
             faults,
-            situations: BTreeSet::new(),
+            ..Self::default()
         }
     }
 
-    /// What two runs cover together.
+    /// What two runs cover together. Idle checks and the prefix belong to a single run, and are left out.
     #[must_use]
     pub fn union(&self, other: &Self) -> Self {
         let mut exercised: BTreeMap<Guarantee, BTreeSet<String>> = BTreeMap::new();
@@ -157,20 +175,36 @@ impl Coverage {
         }
         // Expiries are not related to faults: see `Reliance::coverage`.
         let related = || self.exercised.iter().filter(|one| one.guarantee != Guarantee::LeaseExpiry);
-        let expiry = self.has(Guarantee::LeaseExpiry).then(|| Guarantee::LeaseExpiry.name().to_owned());
+        let expiry = self.has(Guarantee::LeaseExpiry).then(|| "Lease expiry was exercised too.".to_owned());
         let group = |faults: &BTreeSet<String>| {
-            let names = related().filter(|one| one.faults == *faults).map(|one| one.guarantee.name()).join(", ");
-            if faults.is_empty() { format!("{names} without faults") } else { format!("{names} under {}", fault_names(faults)) }
+            let names = list(related().filter(|one| one.faults == *faults).map(|one| one.guarantee.name()), "and");
+            match faults.len() {
+                0 => format!("Without faults, the load exercised {names}."),
+                _ => format!("Under {}, the load exercised {names}.", list(faults.iter().map(|kind| fault_plural(kind)), "and")),
+            }
         };
         let by_faults = related().map(|one| &one.faults).unique().sorted_by_key(|faults| std::cmp::Reverse(faults.len()));
-        let guarantees = self.not_exercised.iter().map(|guarantee| guarantee.name()).join(", ");
-        let faults = (!self.faults_not_injected.is_empty()).then(|| format!("faults: {}", fault_names(&self.faults_not_injected)));
-        let untested = Some(guarantees).filter(|names| !names.is_empty()).into_iter().chain(faults).join("; ");
+        let guarantees = list(self.not_exercised.iter().map(|guarantee| guarantee.name()), "or");
+        let faults = list(self.faults_not_injected.iter().map(|kind| fault_plural(kind)), "or");
+        let untested = [
+            (!guarantees.is_empty()).then(|| format!("The verdict does not cover {guarantees}.")),
+            (!faults.is_empty()).then(|| format!("No {faults} were injected.")),
+        ];
         let or = |text: String, instead: &str| if text.is_empty() { instead.to_owned() } else { text };
         vec![
-            ("Tested", or(by_faults.map(group).chain(expiry).join("; "), "nothing")),
-            ("Untested", or(untested, "what no check judges, such as performance")),
+            ("Tested", or(by_faults.map(group).chain(expiry).join(" "), "The load exercised nothing that a check could decide.")),
+            (
+                "Untested",
+                or(untested.into_iter().flatten().join(" "), "The verdict does not cover what no check looks at, such as performance."),
+            ),
         ]
+    }
+
+    /// The main parts of etcd that were left out, in one sentence for a short summary.
+    pub fn summary(&self) -> Option<String> {
+        let missing = MAIN_GUARANTEES.into_iter().filter(|guarantee| self.not_exercised.contains(guarantee));
+        let names = list(missing.map(Guarantee::name), "or");
+        (!names.is_empty()).then(|| format!("This run did not exercise {names}."))
     }
 
     pub(crate) fn has(&self, guarantee: Guarantee) -> bool {
@@ -211,6 +245,40 @@ impl Coverage {
 pub(crate) fn fault_names<'kind>(kinds: impl IntoIterator<Item = &'kind String>) -> String {
     let name = |kind: &String| if kind == "disk" { "disk fault".to_owned() } else { kind.replace('_', " ") };
     kinds.into_iter().map(name).join(", ")
+}
+
+/// A kind of fault as a noun in the plural. Scenarios name most kinds by a verb.
+fn fault_plural(kind: &str) -> String {
+    match kind {
+        "kill" | "pause" | "partition" | "restart" | "black_hole" | "crash_loop" => format!("{}s", kind.replace('_', " ")),
+        "terminate" => "graceful shutdowns".to_owned(),
+        "latency" => "network delays".to_owned(),
+        "reset" => "connection resets".to_owned(),
+        "slow_cpu" => "slow CPUs".to_owned(),
+        "disconnect" => "disconnections".to_owned(),
+        "replace" => "binary replacements".to_owned(),
+        "cluster_version" => "cluster version changes".to_owned(),
+        "congestion" => "congested links".to_owned(),
+        "hold_messages" => "held messages".to_owned(),
+        "new_disk" => "disk replacements".to_owned(),
+        "power_loss" => "power losses".to_owned(),
+        "move_leader" => "leader transfers".to_owned(),
+        "pause_instance" => "paused instances".to_owned(),
+        "kill_instance" => "killed instances".to_owned(),
+        "cut_instance" => "disconnected instances".to_owned(),
+        "lose_responses" => "lost responses".to_owned(),
+        "break_watches" => "broken watches".to_owned(),
+        other => format!("{} faults", other.replace('_', " ")),
+    }
+}
+
+/// `a, b and c`.
+fn list(items: impl Iterator<Item = impl AsRef<str>>, conjunction: &str) -> String {
+    let items: Vec<String> = items.map(|item| item.as_ref().to_owned()).collect();
+    match items.split_last() {
+        Some((last, others)) if !others.is_empty() => format!("{} {conjunction} {last}", others.join(", ")),
+        _ => items.concat(),
+    }
 }
 
 /// When the load relied on each guarantee.
@@ -261,14 +329,22 @@ impl Reliance {
         self.slots.range(from / SLOT..=until.max(from) / SLOT).fold(0, |all, (_, guarantees)| all | guarantees)
     }
 
-    pub(crate) fn coverage(&self, findings: &[Finding], faults: &[FaultHistory]) -> Coverage {
+    /// What a run covers. The findings of checks that passed without evidence move into the coverage, as not checked.
+    pub(crate) fn conclude(&self, info: &RunInfo, findings: &mut Vec<Finding>, faults: &[FaultHistory]) -> Coverage {
+        let not_checked = not_checked::set_aside(info, findings);
+        let key_prefix = (info.is_shared() && !info.prefix.is_empty()).then(|| info.prefix.clone());
+        Coverage { not_checked, key_prefix, ..self.coverage(findings, faults) }
+    }
+
+    fn coverage(&self, findings: &[Finding], faults: &[FaultHistory]) -> Coverage {
+        // The audit follows every fault, and the protocol is recorded throughout.
+        let throughout = Guarantee::Replicas.bit() | Guarantee::Raft.bit() | Guarantee::Wal.bit();
         let around = |fault: &FaultHistory| {
             let until = fault.ended.map_or(Nanos::MAX, |ended| ended.saturating_add(SECOND));
-            // The audit follows every fault.
-            Some((fault.described.kind.clone(), self.between(fault.from?.saturating_sub(SECOND), until) | Guarantee::Replicas.bit()))
+            Some((fault.described.kind.clone(), self.between(fault.from?.saturating_sub(SECOND), until) | throughout))
         };
         let injected: Vec<(String, Guarantees)> = faults.iter().filter_map(around).collect();
-        let ever = self.between(0, Nanos::MAX) | Guarantee::Replicas.bit();
+        let ever = self.between(0, Nanos::MAX) | throughout;
         let mut exercised = BTreeMap::new();
         for (guarantee, _, check) in GUARANTEES {
             let Some(finding) = findings.iter().find(|finding| finding.name == check && finding.verdict != Verdict::Unknown) else {
@@ -353,9 +429,14 @@ mod tests {
     #[test]
     fn a_guarantee_counts_under_the_faults_that_its_responses_met() {
         let lines = covered(Verdict::Pass).lines();
-        assert_eq!(lines[0], ("Tested", "writes under kill; linearizable reads without faults".to_owned()));
-        assert!(lines[1].1.starts_with("ticket sale, compares, serializable reads, "), "{lines:?}");
-        assert!(lines[1].1.contains("watches") && lines[1].1.ends_with("; faults: pause, partition, power loss"), "{lines:?}");
+        assert_eq!(
+            lines[0],
+            ("Tested", "Under kills, the load exercised writes. Without faults, the load exercised linearizable reads.".to_owned())
+        );
+        assert!(lines[1].1.starts_with("The verdict does not cover ticket sales, compares, serializable reads, "), "{lines:?}");
+        let end = "the Raft protocol or WAL durability. No pauses, partitions or power losses were injected.";
+        assert!(lines[1].1.contains("the election API") && lines[1].1.ends_with(end), "{lines:?}");
+        assert_eq!(covered(Verdict::Pass).summary().unwrap(), "This run did not exercise watches, leases, locks or permissions.");
     }
 
     #[test]

@@ -6,6 +6,12 @@ use crate::numbers::{counted, counted_of};
 
 /// The check, the name of a count, and what it counts, in the plural. A name that reads well by itself has no line.
 const PHRASES: &[(&str, &str, &str)] = &[
+    ("alarms", "alarms_acknowledged", "alarms raised"),
+    ("alarms", "alarms_raised", "requests to raise an alarm"),
+    ("alarms", "lists_judged", "lists of alarms checked"),
+    ("authorization", "allowed", "requests allowed"),
+    ("authorization", "allowed_with_lease", "of them with a lease"),
+    ("authorization", "denied", "requests denied"),
     ("authorship", "acknowledged", "acknowledged writes"),
     ("authorship", "attempts_without_response", "writes without response"),
     ("authorship", "resolved_attempts", "revisions by writes without response"),
@@ -22,6 +28,7 @@ const PHRASES: &[(&str, &str, &str)] = &[
     ("durability", "syncs", "syncs of a WAL"),
     ("durability", "acknowledgements", "acknowledgements of entries"),
     ("errors", "errors_judged", "errors checked"),
+    ("exclusion", "responses_judged", "responses checked"),
     ("holds", "confirmed", "holds confirmed"),
     ("holds", "given_up", "holds given up"),
     ("holds", "released", "holds released"),
@@ -29,6 +36,9 @@ const PHRASES: &[(&str, &str, &str)] = &[
     ("indexes", "contents", "states of the database checked"),
     ("indexes", "entries", "index entries"),
     ("leases", "early_across_leader_change", "leases that ended early across a change of leader"),
+    ("leases", "expiries_judged", "keys deleted by an expiry"),
+    ("leases", "responses_judged", "responses checked"),
+    ("leases", "revocations_judged", "revocations checked"),
     ("ledger", "acknowledged", "acknowledged orders"),
     ("ledger", "acknowledged_beyond_log", "acknowledged orders beyond the end of the log"),
     ("ledger", "log_revisions", "revisions"),

@@ -47,8 +47,12 @@ impl Conditions {
 
     /// Whether the leader may have changed in an interval, as far as is known.
     pub(super) fn may_elect_within(&self, from: Nanos, until: Nanos) -> bool {
-        self.term_last_seen < until
-            || self.elections.iter().any(|(last_of_old, first_of_new)| *last_of_old <= until && *first_of_new >= from)
+        self.term_last_seen < until || self.has_election_within(from, until)
+    }
+
+    /// Whether an election that is known may have fallen into an interval.
+    pub(super) fn has_election_within(&self, from: Nanos, until: Nanos) -> bool {
+        self.elections.iter().any(|(last_of_old, first_of_new)| *last_of_old <= until && *first_of_new >= from)
     }
 
     /// Whether no deposed leader can have acted in an interval: each election follows a fault that ended the term at once, and no other

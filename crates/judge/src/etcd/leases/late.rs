@@ -18,15 +18,15 @@ const CONCURRENT_REVOCATIONS: Nanos = 8;
 /// Leases that were due longer before one are not in its queue any more, or are late themselves.
 const QUEUE_SPAN: Nanos = 30 * SECOND;
 /// From here on a lease was left to expire, and had the chance to.
-const OVERDUE: Nanos = SECOND;
+pub(super) const OVERDUE: Nanos = SECOND;
 
 /// A lease whose TTL passed after its last renewal, before any client revoked it.
 pub(super) struct Abandoned {
     id: i64,
     ttl: Nanos,
-    due: Nanos,
+    pub(super) due: Nanos,
     /// The last time at which it certainly existed.
-    alive_at: Nanos,
+    pub(super) alive_at: Nanos,
     /// Whether a response showed that it had expired.
     was_found_expired: bool,
 }

@@ -10,6 +10,7 @@ mod early;
 mod ended;
 mod fields;
 mod late;
+pub mod lateness;
 #[cfg(test)]
 mod tests;
 
@@ -17,6 +18,7 @@ use itertools::Itertools;
 
 use self::book::{Book, Use, UseResult};
 use self::conditions::Conditions;
+use self::lateness::Delays;
 use crate::core::anomalies::{Anomalies, evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
@@ -57,7 +59,7 @@ static REVOKED_AFTER_PAUSE: AnomalyKind = AnomalyKind::new(
 )
 .ambiguous_if_shared(BY_ANOTHER_CLIENT).needing_every_request();
 static LATE_EXPIRY: AnomalyKind =
-    AnomalyKind::new("late_expiry", "A lease outlived its time to live by more than 5 s, while one leader committed writes.")
+    AnomalyKind::new("late_expiry", "A lease outlived its time to live by more than 5 s plus the time that etcd needs for the leases queued before it, while one leader committed writes and no fault was active. Each lease that was due in the 30 s before it adds 2 ms, or an eighth of the slowest write if that is longer. After a fault or an election, the count starts two TTLs later. Shorter delays are reported as lease lateness.")
         .ambiguous_if_shared("a keep-alive, or the expiry of many leases, of another client")
         .needing_every_request();
 static PARTIAL_END: AnomalyKind =
@@ -114,6 +116,7 @@ struct Review<'run> {
     /// Whether leases were left to expire and were overdue, and not one expired.
     never_expired: bool,
     early_across_leader_change: u64,
+    lateness: Delays,
     anomalies: Anomalies,
 }
 
@@ -167,7 +170,7 @@ impl Check for Leases {
         ];
         let reasons: Vec<String> = reasons.into_iter().filter(|(is_so, _)| *is_so).map(|(_, reason)| reason.to_owned()).collect();
         let granted = self.book.leases.values().filter(|lease| lease.renewal_by(Nanos::MAX).is_some());
-        let counts = evidence([
+        let mut counts = evidence([
             ("leases", granted.count() as u64),
             ("responses_judged", self.responses()),
             ("keys_attached", self.keys_attached()),
@@ -175,6 +178,7 @@ impl Check for Leases {
             ("revocations_judged", review.revocations),
             ("early_across_leader_change", review.early_across_leader_change),
         ]);
+        counts.extend(review.lateness.evidence());
         let early = review.early_across_leader_change;
         let remark = format!("{} ended early, but the leader may have changed in between.", counted(early, "lease"));
         // A log that starts late lacks the attachments before it.
@@ -212,6 +216,7 @@ impl Leases {
             revocations: 0,
             never_expired: false,
             early_across_leader_change: 0,
+            lateness: Delays::default(),
             anomalies: Anomalies::new(),
         };
         let granted_ttl = |used: &Use| if let UseResult::Granted { ttl, .. } = used.result { Some(ttl) } else { None };
@@ -229,7 +234,9 @@ impl Leases {
             review.ttls(id, lease, ttl);
             review.key_lists(id, lease);
             review.listed(id, lease, grant);
-            abandoned.extend(review.abandoned(id, lease, ttl));
+            let left = review.abandoned(id, lease, ttl);
+            review.measure_lateness(lease, ttl, left.as_ref());
+            abandoned.extend(left);
         }
         review.phantoms_in_lists();
         review.late_ends(abandoned);

@@ -1,4 +1,5 @@
 use super::CHECK;
+use super::lateness::LeaseExpiry;
 use crate::checks::standard_checks;
 use crate::core::engine::Judge;
 use crate::core::verdict::{Finding, Verdict};
@@ -340,4 +341,65 @@ fn the_ttl_of_a_grant_may_begin_as_late_as_the_first_response_of_the_leader() {
     };
     assert_eq!(inspected(1), [""; 0]);
     assert_eq!(inspected(2), ["wrong_lease_response"]);
+}
+
+/// So many leases of two seconds, each with a key.
+fn many_leases(count: usize) -> (Etcd, Vec<i64>) {
+    let mut etcd = Etcd::default();
+    let mut grant = |number: usize| {
+        let AnswerBody::Lease { id: lease, .. } = etcd.call(1, Request::LeaseGrant { id: 0, ttl: 2 }).body else { panic!("no lease") };
+        etcd.call(1, Request::Put(Put { key: format!("k{number}").as_str().into(), lease, ..Put::default() }));
+        lease
+    };
+    let leases = (0..count).map(&mut grant).collect();
+    (etcd, leases)
+}
+
+#[test]
+fn lateness_is_measured_also_where_it_is_no_violation() {
+    let (mut etcd, leases) = many_leases(5);
+    etcd.call(1, Request::LeaseRevoke { id: leases[4] });
+    keep_writing(&mut etcd, 2);
+    // 1 s, 2 s and 4 s late, plus the milliseconds that the calls take. The fourth lease stays.
+    for (lease, seconds) in leases.iter().zip([1, 1, 2]) {
+        keep_writing(&mut etcd, seconds);
+        etcd.expire(*lease);
+    }
+    let mut findings = [judge(&etcd.finish()).unwrap()];
+    let expiry = LeaseExpiry::extract(&mut findings).unwrap();
+    assert_eq!(findings[0].verdict, Verdict::Pass);
+    let (expired, overdue) = (expiry.expired.unwrap(), expiry.overdue.unwrap());
+    assert_eq!((expired.count, expired.median_ms / 100, expired.max_ms / 100, overdue.count), (3, 20, 40, 1), "{expiry:?}");
+    assert!(expiry.sentence().starts_with("3 leases expired, a median of 2."), "{}", expiry.sentence());
+    assert_eq!(LeaseExpiry::extract(&mut findings), None);
+}
+
+#[test]
+fn a_lease_that_a_new_leader_extended_is_counted_apart() {
+    let mut shop = Simulation::new(&Shape::default());
+    let lease = locked(&mut shop);
+    shop.wait(8 * SECOND);
+    shop.change_leader();
+    shop.sample();
+    shop.wait(10 * SECOND);
+    shop.expire_at_once(lease);
+    let expiry = LeaseExpiry::extract(&mut [judge(&shop.finish()).unwrap()]).unwrap();
+    assert_eq!((expiry.expired, expiry.expired_after_leader_change.map(|group| group.max_ms / 1_000)), (None, Some(8)));
+}
+
+#[test]
+fn a_queue_of_leases_excuses_two_milliseconds_for_each() {
+    let kinds_after = |others: usize| {
+        let (mut etcd, leases) = many_leases(others + 1);
+        keep_writing(&mut etcd, 2);
+        for lease in &leases[..others] {
+            etcd.expire(*lease);
+        }
+        // The last lease is 7 s late, however long the other expiries took.
+        keep_writing(&mut etcd, 7 - others as u64 / 1_000);
+        etcd.expire(leases[others]);
+        anomalies_of(&etcd.finish(), CHECK.name)
+    };
+    assert_eq!(kinds_after(0), ["late_expiry"]);
+    assert_eq!(kinds_after(1_000), [""; 0]);
 }
