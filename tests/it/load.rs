@@ -220,6 +220,17 @@ async fn what_is_offered_is_started_or_shed_and_sampled() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_wait_of_every_shed_operation_is_recorded() {
+    let fixture = Fixture::new(1_000_000).await;
+    let arrivals = Arrivals::Constant(Constant { rate: Rate::PerSecond(50_000.0) });
+    let load = types::Load { buyers: 1, arrivals, ..types::Load::default() };
+    let (recorded, counts) = fixture.drive(load, Duration::from_millis(300), |_| true).await;
+    let waits = recorded.events.iter().map(|event| if let Event::Load(sample) = event { sample.shed_operations.len() as u64 } else { 0 });
+    assert!(counts.shed > 0, "one buyer cannot keep up");
+    assert_eq!(waits.sum::<u64>(), counts.shed);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn queries_see_what_was_bought() {
     let fixture = Fixture::new(1_000_000).await;
     let load = types::Load { buyers: 2, ..types::Load::default() };

@@ -150,7 +150,8 @@ impl Workers {
                 counters.lock().offered += 1;
                 waiting.push_back(due);
             }
-            while let Some(due) = waiting.pop_front_if(|due| now - *due > QUEUE_WAIT_MAX) {
+            // If this process was late, an operation may be overdue without having looked for a worker. It gets that chance first.
+            while let Some(due) = waiting.pop_front_if(|due| *due <= looked_at && now - *due > QUEUE_WAIT_MAX) {
                 counters.lock().shed += 1;
                 shed.push(due);
             }
