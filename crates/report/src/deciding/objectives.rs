@@ -411,13 +411,19 @@ mod tests {
     }
 
     #[test]
+    fn without_operations_there_is_no_share() {
+        let mut idle = Statistics::default();
+        idle.observe(&Event::Phase(PhaseBegan { at: 0, phase: Phase::Steady }));
+        assert!(matches!(measure(Metric::ShedShare, "steady", &idle, &[]), Err(NotMeasured::NothingDue)));
+    }
+
+    #[test]
     fn an_unmeasured_objective_is_unknown_and_never_met() {
         for (metric, phase, words) in [
             ("search.response.p50", "steady", "no such operation completed"),
             ("purchase.response.p50", "during fault 2", "no phase `during fault 2`"),
-            ("shed_share", "steady", "no operation was due"),
         ] {
-            let result = judged(metric, phase, Some(if metric.ends_with("share") { "5%" } else { "1h" }), None);
+            let result = judged(metric, phase, Some("1h"), None);
             assert_eq!((result.outcome, result.measured), (ObjectiveOutcome::Unknown, None), "{result:?}");
             assert!(result.sentence.contains(words), "{}", result.sentence);
         }

@@ -235,7 +235,7 @@ impl Failures {
         let watch = self.watch.as_ref().filter(|_| matches!(query.purpose, Purpose::Board | Purpose::Watch));
         let request = self.workers.get(&query.worker).into_iter().chain(watch).find(|(at, _)| *at >= query.sent);
         let failed = request.map_or(FailedOperation::UNANSWERED, |(_, failed)| failed.clone());
-        let timed_out = failed.timed_out || self.timeouts.get(&query.worker).is_some_and(|at| *at > query.sent);
+        let timed_out = failed.timed_out || self.timeouts.get(&query.worker).is_some_and(|at| query.sent < *at && *at <= query.done);
         Some(FailedOperation { timed_out, ..failed })
     }
 }

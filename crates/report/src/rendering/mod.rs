@@ -12,6 +12,8 @@ pub(crate) mod files;
 pub(crate) mod html;
 pub mod index;
 pub(crate) mod junit;
+#[cfg(test)]
+mod known_answers;
 pub(crate) mod load_lines;
 pub(crate) mod markdown;
 pub mod matrix;

@@ -9,6 +9,7 @@ use hdrhistogram::serialization::Deserializer;
 use hdrhistogram::serialization::interval_log::{IntervalLogIterator, LogEntry};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::metric::Clock;
 use ticketcd_history::io_reason;
 use ticketcd_history::run_file::{self, RunFileError};
 use ticketcd_history::run_info::Profile;
@@ -36,6 +37,12 @@ pub struct ComparedRun {
     /// How the ticketcd that made it was built, if that was recorded.
     #[serde(default)]
     pub tool_profile: Option<Profile>,
+    /// Operations that were rejected, and so are in none of its latencies.
+    #[serde(default)]
+    pub rejected_operations: u64,
+    /// Why its latency under faults looks better than it is, if it had faults and its load cannot measure a stall.
+    #[serde(default)]
+    pub stall_caveat: Option<String>,
 }
 
 #[derive(Debug)]
@@ -122,6 +129,7 @@ impl Run {
         let scenario: toml::Table = scenario.parse().map_err(|_| shape("scenario.toml"))?;
         let settings = flatten("", &toml::Value::Table(scenario));
         let latency = latency(&bytes("latency.hlog")?).ok_or_else(|| shape("latency.hlog"))?;
+        let lines = result.latency.iter().filter(|line| line.phase == "steady" && line.clock == Clock::Response);
         let described = ComparedRun {
             directory: directory.display().to_string(),
             scenario: result.scenario.clone(),
@@ -130,6 +138,8 @@ impl Run {
             seed: result.seed,
             verdict: result.verdict,
             tool_profile: result.tool_profile,
+            rejected_operations: lines.map(|line| line.unmeasured.rejected).fold(0, u64::saturating_add),
+            stall_caveat: result.load.stall_caveat().filter(|_| !result.faults.is_empty()).map(str::to_owned),
         };
         Ok(Self { described, result, settings, latency })
     }

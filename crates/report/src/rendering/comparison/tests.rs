@@ -239,7 +239,9 @@ fn the_terminal_leads_with_what_changed_and_folds_the_rest_away() {
     let [short, verbose] = [false, true].map(|is_verbose| render(&comparison, is_verbose, Screen::plain(100)));
     assert!(short.starts_with("3 of 6 metrics regressed\n") && short.contains("purchase.response.p50"), "{short}");
     assert!(!short.contains("shed_share") && short.contains("Add --verbose to list the 3 inconclusive metrics."), "{short}");
-    assert!(verbose.contains("shed_share") && page.contains("shed_share") && markdown(&comparison).contains("shed_share"));
+    assert!(
+        verbose.contains("shed_share") && page.contains("shed_share") && markdown(&comparison).contains(&crate::table::plain("shed_share"))
+    );
 }
 
 #[test]
@@ -278,4 +280,19 @@ fn a_lower_bound_is_never_the_better_figure() {
     assert_eq!(median(timing_out(1, 5), measured(2)), ChangeOutcome::Inconclusive);
     assert_eq!(median(measured(1), timing_out(2, 500)), ChangeOutcome::Regressed);
     assert_eq!(median(timing_out(1, 500), measured(2)), ChangeOutcome::Improved);
+}
+
+#[test]
+fn the_notes_say_what_the_latencies_leave_out() {
+    let mut candidate = Made::new(2);
+    let succeeded = Sample::new(Purpose::Purchase, 0, 0, 1_000, true);
+    let load = Window { name: "steady".to_owned(), from: 0, until: SECOND, fault: None };
+    candidate.result.latency = measure(&[succeeded, Sample { sold: false, ..succeeded }.with_outcome(Outcome::Error)], &[load]).0;
+    candidate.result.load.model = Some(crate::measuring::statistics::LoadModel::ClosedLoop);
+    candidate.result.faults = vec![FaultResult::default()];
+    let text = render(&compared(&[Made::new(1)], &[candidate], false).unwrap().0, false, Screen::plain(200));
+    assert!(
+        text.contains("0 in the baseline and 1 in the candidate") && text.contains("closed-loop load cannot measure a stall"),
+        "{text}"
+    );
 }

@@ -145,7 +145,7 @@ pub(super) fn notes(comparison: &Comparison) -> Vec<String> {
     let mut notes = Vec::new();
     if comparison.smallest_change > 0.0 {
         notes.push(format!(
-            "With fewer than {REPETITIONS_MIN} runs on a side, only a change of more than {} is conclusive.",
+            "With fewer than {REPETITIONS_MIN} runs on a side, a change is conclusive only if its whole interval is beyond {}.",
             percent(comparison.smallest_change)
         ));
     }
@@ -162,6 +162,14 @@ pub(super) fn notes(comparison: &Comparison) -> Vec<String> {
                 .to_owned(),
         );
     }
+    let rejected = |side: &[ComparedRun]| side.iter().map(|run| run.rejected_operations).fold(0, u64::saturating_add);
+    let (baseline, candidate) = (rejected(&comparison.baseline), rejected(&comparison.candidate));
+    if baseline > 0 || candidate > 0 {
+        let [baseline, candidate] = [baseline, candidate].map(count);
+        notes.push(format!("The latencies leave out rejected operations: {baseline} in the baseline and {candidate} in the candidate."));
+    }
+    let caveats = comparison.baseline.iter().chain(&comparison.candidate).filter_map(|run| run.stall_caveat.as_deref());
+    notes.extend(caveats.unique().map(|caveat| format!("{}.", capitalized(caveat))));
     notes
 }
 
@@ -169,7 +177,7 @@ pub(super) fn notes(comparison: &Comparison) -> Vec<String> {
 pub(super) fn method(comparison: &Comparison) -> String {
     format!(
         "The intervals come from a bootstrap over runs and over blocks of seconds. With {} confidence, all of them contain the true change. \
-         Shares change by percentage points (pp). Rejected operations have no latency and count in failed_share.",
+         Shares change by percentage points (pp).",
         percent(comparison.confidence)
     )
 }

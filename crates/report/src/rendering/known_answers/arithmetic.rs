@@ -1,0 +1,218 @@
+//! Histories whose true percentiles and rates follow from arithmetic.
+
+use ticketcd_history::Nanos;
+use ticketcd_history::annotation::{OrderOutcome, Purpose, RejectionCause};
+use ticketcd_history::call::CallOutcome;
+use ticketcd_history::event::ShedOperation;
+
+use super::history::{History, MS, Run, failure, refusal, timeout};
+use crate::deciding::objectives::ObjectiveOutcome::{self, Met, Missed, Unknown};
+use crate::deciding::spread::lower_bounds;
+use crate::measuring::latency::{Clock, Statistic};
+use crate::measuring::operations::OutcomeCounts;
+use crate::measuring::statistics::LoadModel;
+
+const THAW: Nanos = 6_000 * MS;
+
+/// 200 writes a second for 10 s, of 1 ms each. The cluster is frozen from 3 s to 6 s, so 600 of the 2,000 writes would wait between 0 and
+/// 3 s, and the true p90 is 2 s. `frozen` records what became of such a write.
+fn freeze(mut frozen: impl FnMut(&mut History, Nanos)) -> History {
+    let mut history = History::lasting(10_000 * MS);
+    history.fault(3_000 * MS, THAW);
+    for due in (0..2_000).map(|number| number * 5 * MS) {
+        if (3_000 * MS..THAW).contains(&due) {
+            frozen(&mut history, due);
+        } else {
+            history.query(Purpose::Put, due, due + MS, &[]);
+        }
+    }
+    history
+}
+
+/// The same freeze with 8 clients, so that all later writes are shed.
+fn freeze_with_few_clients(mut shed: impl FnMut(&mut History, Nanos)) -> History {
+    freeze(|history, due| if due < 3_040 * MS { history.query(Purpose::Put, due, THAW, &[]) } else { shed(history, due) })
+}
+
+#[track_caller]
+fn assert_near(measured: f64, expected: f64) {
+    assert!((measured - expected).abs() <= 0.002 * expected, "{measured} is not {expected}");
+}
+
+#[track_caller]
+fn assert_outcomes(run: &Run, expected: &[(&str, ObjectiveOutcome)]) {
+    for (objective, outcome) in expected {
+        let result = run.decide(objective);
+        assert_eq!(result.outcome, *outcome, "{}", result.sentence);
+    }
+}
+
+#[test]
+fn a_freeze_with_enough_clients_is_measured_exactly() {
+    let run = freeze(|history, due| history.query(Purpose::Put, due, THAW, &[])).into_run();
+    let line = run.line(Purpose::Put, Clock::Response);
+    for (measured, expected) in [(line.p50_ms, 1.0), (line.p90_ms, 2_000.0), (line.p99_ms, 2_900.0), (line.max_ms, 3_000.0)] {
+        assert_near(measured, expected);
+    }
+    assert_near(line.mean_ms, (1_400.0 + 600.0 * 1_502.5) / 2_000.0);
+    assert_eq!((line.at_least.len(), run.report.result.load.operations_per_second), (0, 200.0));
+    assert_outcomes(&run, &[("put.response.p90 below 2100ms", Met), ("put.response.p90 above 2100ms", Missed)]);
+}
+
+#[test]
+fn shed_operations_wait_until_a_client_is_free() {
+    let run = freeze_with_few_clients(|history, due| history.shed(THAW, 1, vec![ShedOperation { due, waited: THAW - due }])).into_run();
+    let load = &run.report.result.load;
+    assert_eq!(load.outcomes, Some(OutcomeCounts { succeeded: 1_408, shed: 592, ..OutcomeCounts::default() }));
+    assert_eq!(load.operations_per_second, 140.8);
+    let line = run.line(Purpose::Put, Clock::Response);
+    assert_eq!([Statistic::P50, Statistic::P90].map(|statistic| line.figure(statistic).with_unit()), ["1.0 ms", "at least 2.0 s"]);
+    assert!(lower_bounds(&run.report.result).contains("put.response.p90"));
+    assert_outcomes(
+        &run,
+        &[
+            ("put.response.p50 below 2ms", Met),
+            ("put.response.p50 above 2ms", Missed),
+            ("put.response.p90 below 500ms", Missed),
+            ("put.response.p90 above 1700ms", Met),
+            ("put.response.p90 below 1h", Unknown),
+            ("put.response.p90 above 1h", Unknown),
+            ("put.response.mean below 1h", Unknown),
+            ("put.service.p90 below 500ms", Unknown),
+            ("put.service.p50 below 500ms", Met),
+            ("put.response.p50 below 1s during fault 1", Missed),
+            ("put.response.max below 2ms after fault 1", Met),
+        ],
+    );
+    let expected = "put.response.p90 was at least 2.0 s; required: below 3.5 s (the true value is unknown because 592 operations were shed; \
+                    to decide it, add clients (load.buyers))";
+    assert_eq!(run.decide("put.response.p90 below 3500ms").sentence, expected);
+}
+
+#[test]
+fn an_older_record_proves_shorter_waits_but_never_longer_ones() {
+    let mut history = freeze_with_few_clients(|_, _| {});
+    for (second, shed) in [(3, 0), (4, 192), (5, 200), (6, 200), (10, 0)] {
+        history.shed(second * 1_000 * MS, shed, Vec::new());
+    }
+    let run = history.into_run();
+    // No operation ended between 3 s and 6 s, so those that were shed by 5 s had waited 100 ms and were to wait another second.
+    assert_near(run.line(Purpose::Put, Clock::Response).p90_ms, 1_100.0);
+    assert_eq!(run.report.result.load.offered, 2_000);
+    assert_outcomes(&run, &[("put.response.p90 below 500ms", Missed), ("put.response.p90 below 3s", Unknown)]);
+}
+
+#[test]
+fn shed_operations_are_divided_among_the_kinds_of_the_mix() {
+    let mut history = History::lasting(1_000 * MS);
+    for number in 0..100 {
+        history.query(if number % 4 == 0 { Purpose::Range } else { Purpose::Put }, number * MS, (number + 1) * MS, &[]);
+    }
+    history.shed(1_000 * MS, 40, vec![ShedOperation { due: 500 * MS, waited: 300 * MS }; 40]);
+    let run = history.into_run();
+    assert_eq!([Purpose::Put, Purpose::Range].map(|purpose| run.line(purpose, Clock::Response).unmeasured.shed), [30, 10]);
+}
+
+#[test]
+fn a_timeout_is_a_lower_bound_on_both_clocks() {
+    let timing_out = |history: &mut History, due: Nanos| match due + 500 * MS {
+        given_up if given_up < THAW => history.query(Purpose::Put, due, given_up, &[timeout()]),
+        _ => history.query(Purpose::Put, due, THAW, &[]),
+    };
+    let run = freeze(timing_out).into_run();
+    assert_eq!(run.report.result.load.failed_share, Some(0.25));
+    for clock in ["response", "service"] {
+        for (objective, outcome) in
+            [("p90 below 1s", Unknown), ("max below 3s", Unknown), ("p90 below 400ms", Missed), ("p50 below 1s", Met)]
+        {
+            assert_outcomes(&run, &[(&format!("put.{clock}.{objective}"), outcome)]);
+        }
+    }
+    assert!(run.decide("put.response.max below 3s").sentence.contains("500 operations timed out; to decide it, raise load.timeout"));
+}
+
+#[test]
+fn a_percentile_is_exact_as_long_as_enough_operations_were_measured() {
+    for (timeouts, outcome) in [(10, Met), (11, Unknown)] {
+        let mut history = History::lasting(1_000 * MS);
+        (timeouts..100).for_each(|number| history.query(Purpose::Put, number * MS, (number + 1) * MS, &[]));
+        (0..timeouts).for_each(|number| history.query(Purpose::Put, number * MS, (number + 500) * MS, &[timeout()]));
+        assert_outcomes(&history.into_run(), &[("put.response.p90 below 1s", outcome)]);
+    }
+}
+
+#[test]
+fn an_operation_has_timed_out_whichever_of_its_requests_did() {
+    let rejected = |cause, reason: &str| OrderOutcome::Rejected { reason: reason.to_owned(), cause };
+    let no_member = CallOutcome::Refused { code: CallOutcome::NO_MEMBER.to_owned(), message: "no member was ready".to_owned() };
+    let mut history = History::lasting(1_000 * MS);
+    for failures in [vec![timeout(), refusal()], vec![no_member], vec![failure("Unavailable", "etcdserver: request timed out")]] {
+        history.query(Purpose::Lock, 0, 500 * MS, &failures);
+    }
+    for (outcome, failures, has_written) in [
+        (rejected(RejectionCause::TimedOut, "a read failed"), vec![], false),
+        (rejected(RejectionCause::NoLock, "no lease was granted: no response within 500 ms"), vec![timeout()], false),
+        (rejected(RejectionCause::ReservationLost, "it is unknown whether the tickets are reserved"), vec![timeout()], true),
+        (OrderOutcome::Unknown, vec![timeout(), failure("Unavailable", "http2 error")], true),
+        // The wait for a lock ran out.
+        (OrderOutcome::Conflict, vec![timeout()], false),
+        (OrderOutcome::Sold { revision: 2 }, vec![], true),
+    ] {
+        history.order(0, 500 * MS, outcome, &failures, has_written);
+    }
+    let run = history.into_run();
+    assert_eq!(run.report.result.load.outcomes, Some(OutcomeCounts { succeeded: 2, timed_out: 7, ..OutcomeCounts::default() }));
+    let purchases = run.line(Purpose::Purchase, Clock::Response);
+    assert_eq!((purchases.count, purchases.unmeasured.timed_out, purchases.unmeasured.gave_up), (6, 4, 1));
+    assert_outcomes(&run, &[("purchase.sold.response.max below 1s", Unknown), ("lock.service.p50 below 1s", Unknown)]);
+}
+
+#[test]
+fn rejected_operations_are_left_out_and_the_objective_says_so() {
+    let run = freeze(|history, due| history.query(Purpose::Put, due, due + 1_000, &[refusal()])).into_run();
+    let result = run.decide("put.response.max below 250ms");
+    assert_eq!(result.sentence, "put.response.max was 1.0 ms; required: below 250 ms (600 rejected operations are left out)");
+    assert_outcomes(&run, &[("put.response.max below 250ms", Met), ("put.response.max below 250ms during fault 1", Unknown)]);
+}
+
+#[test]
+fn an_objective_under_faults_says_that_a_closed_loop_cannot_measure_a_stall() {
+    let mut run = freeze(|_, _| {}).into_run();
+    run.report.statistics.model = Some(LoadModel::ClosedLoop);
+    let has_caveat = |objective| run.decide(objective).sentence.contains("a closed-loop load cannot measure a stall");
+    assert_eq!(["put.response.p99 below 1s", "put.response.p99 below 1s after fault 1"].map(has_caveat), [true, false]);
+}
+
+#[test]
+fn what_is_in_flight_when_the_record_ends_is_unfinished() {
+    let mut history = History::lasting(1_000 * MS);
+    history.unfinished_put(500 * MS);
+    history.place_order(800 * MS);
+    let run = history.into_run();
+    assert_eq!(run.report.result.load.outcomes, Some(OutcomeCounts { unfinished: 2, ..OutcomeCounts::default() }));
+    let longest = |purpose| run.line(purpose, Clock::Response).figure(Statistic::Max).with_unit();
+    assert_eq!([Purpose::Put, Purpose::Purchase].map(longest), ["at least 1.5 s", "at least 1.2 s"]);
+}
+
+#[test]
+fn housekeeping_is_timed_but_is_not_load() {
+    let mut history = History::lasting(1_000 * MS);
+    history.query(Purpose::Put, 0, MS, &[]);
+    history.query(Purpose::Housekeeping, 0, 20 * MS, &[]);
+    history.query(Purpose::Defragment, 0, 500 * MS, &[timeout()]);
+    let result = history.into_run().report.result;
+    assert_eq!((result.load.offered, result.load.failed_share, result.load.operations_per_second), (1, Some(0.0), 1.0));
+    let names: Vec<String> = result.latency.iter().filter(|line| line.clock == Clock::Response).map(|line| line.operation.name()).collect();
+    assert_eq!(names, ["put", "compact", "defragment"]);
+}
+
+#[test]
+fn a_steady_rate_is_steady_in_the_last_second_too() {
+    for (milliseconds, seconds) in [(3_010, 3), (3_490, 3), (3_600, 4), (200, 1)] {
+        let mut history = History::lasting(milliseconds * MS);
+        (0..milliseconds / 10).for_each(|number| history.query(Purpose::Put, number * 10 * MS, number * 10 * MS + MS, &[]));
+        let series = history.into_run().report.result.series;
+        assert_eq!(series.len(), seconds);
+        series.iter().for_each(|second| assert_near(second.per_second(second.achieved), 100.0));
+    }
+}

@@ -1,0 +1,130 @@
+//! Synthetic histories of a load, and the run directories that are made of them.
+
+use ticketcd_history::annotation::{OrderClosed, OrderOutcome, OrderPlaced, Purpose, QueryClosed};
+use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
+use ticketcd_history::event::{Ended, Event, FaultEvent, FaultStage, LoadSample, Phase, PhaseBegan, ShedOperation};
+use ticketcd_history::request::{Put, Request};
+use ticketcd_history::run_dir::RunDir;
+use ticketcd_history::run_info::{FORMAT_VERSION, RunInfo};
+use ticketcd_history::writer::HistoryWriter;
+use ticketcd_history::{MemberIndex, Nanos, OrderKey};
+
+use crate::deciding::build::{Report, build};
+use crate::deciding::objectives::{ObjectiveResult, judge};
+use crate::deciding::terms::Terms;
+use crate::measuring::latency::{Clock, LatencyLine, Timed, line_of};
+use crate::rendering::files::write;
+
+pub(super) const MS: Nanos = 1_000_000;
+
+/// A load that begins at 0. Every operation has a worker of its own.
+pub(super) struct History {
+    events: Vec<Event>,
+    length: Nanos,
+    workers: u32,
+}
+
+pub(super) fn failure(code: &str, message: &str) -> CallOutcome {
+    CallOutcome::Unknown { code: code.to_owned(), message: message.to_owned() }
+}
+
+pub(super) fn timeout() -> CallOutcome {
+    failure(CallOutcome::TIMEOUT, "no response within 500 ms")
+}
+
+pub(super) fn refusal() -> CallOutcome {
+    CallOutcome::Refused { code: "Unavailable".to_owned(), message: "connection refused".to_owned() }
+}
+
+impl History {
+    pub(super) fn lasting(length: Nanos) -> Self {
+        let phases = [(Phase::Steady, 0), (Phase::LoadOver, length)];
+        Self { events: phases.map(|(phase, at)| Event::Phase(PhaseBegan { phase, at })).into(), length, workers: 0 }
+    }
+
+    /// An operation that is no order. It succeeds unless it has requests that fail.
+    pub(super) fn query(&mut self, purpose: Purpose, due: Nanos, done: Nanos, failures: &[CallOutcome]) {
+        self.requests(purpose, &[], due, done, failures);
+        let answered = failures.is_empty();
+        self.events.push(Event::QueryClosed(QueryClosed { worker: self.workers, purpose, due, sent: due, done, answered }));
+    }
+
+    /// An order, with those of its requests that fail. Reads do not name their order.
+    pub(super) fn order(&mut self, due: Nanos, done: Nanos, outcome: OrderOutcome, failures: &[CallOutcome], has_written: bool) {
+        let order = self.place_order(due);
+        self.requests(Purpose::Purchase, &Vec::from_iter(has_written.then_some(order)), due, done, failures);
+        self.events.push(Event::OrderClosed(OrderClosed { order, done, outcome, paid_cents: 0, attempts: has_written.into() }));
+    }
+
+    pub(super) fn place_order(&mut self, due: Nanos) -> OrderKey {
+        self.workers += 1;
+        let order = OrderKey { buyer: self.workers, sequence: 1 };
+        self.events.push(Event::OrderPlaced(OrderPlaced { order, user: "u".into(), event: "e".into(), items: Vec::new(), due, sent: due }));
+        order
+    }
+
+    /// A write that is still in flight when the record ends.
+    pub(super) fn unfinished_put(&mut self, sent: Nanos) {
+        self.workers += 1;
+        self.invoke(1, Purpose::Put, &[], sent);
+    }
+
+    /// A load sample that counts so many shed operations. Older records have none of their waits.
+    pub(super) fn shed(&mut self, at: Nanos, shed: u64, shed_operations: Vec<ShedOperation>) {
+        self.events.push(Event::Load(LoadSample { at, shed, shed_operations, ..LoadSample::default() }));
+    }
+
+    pub(super) fn fault(&mut self, from: Nanos, until: Nanos) {
+        let injected = FaultStage::Injected { members: Vec::new(), actions: Vec::new(), leader: None };
+        let healed = FaultStage::Healed { actions: Vec::new(), recovered_after: 0 };
+        self.events.extend([(from, injected), (until, healed)].map(|(at, stage)| Event::Fault(FaultEvent { fault: 0, at, stage })));
+    }
+
+    fn requests(&mut self, purpose: Purpose, orders: &[OrderKey], sent: Nanos, done: Nanos, outcomes: &[CallOutcome]) {
+        self.workers += 1;
+        for (outcome, sequence) in outcomes.iter().zip(1..) {
+            let id = self.invoke(sequence, purpose, orders, sent);
+            self.events.push(Event::Return(Return { id, done, outcome: outcome.clone(), retried: false }));
+        }
+    }
+
+    fn invoke(&mut self, sequence: u32, purpose: Purpose, orders: &[OrderKey], sent: Nanos) -> CallId {
+        let (id, request) = (CallId { worker: self.workers, sequence }, Request::Put(Put::default()));
+        self.events.push(Event::Invoke(Invoke { id, member: MemberIndex(0), sent, purpose, orders: orders.to_vec(), request }));
+        id
+    }
+
+    /// Writes the history, which ends a second after its load, and then all result files.
+    pub(super) fn into_run(mut self) -> Run {
+        let directory = tempfile::tempdir().unwrap();
+        let run = RunDir::new(directory.path());
+        run.write_info(&RunInfo { format_version: FORMAT_VERSION, ..RunInfo::default() }).unwrap();
+        std::fs::write(run.scenario(), "").unwrap();
+        self.events.push(Event::Ended(Ended { at: self.length + 1_000 * MS, interrupted: false, stopped: None }));
+        let mut history = HistoryWriter::create(&run.history()).unwrap();
+        self.events.iter().for_each(|event| history.append(event).unwrap());
+        history.finish(run.bound_files().unwrap()).unwrap();
+        let report = build(directory.path(), |_, _| Err::<Terms, _>("these runs have no scenario")).unwrap();
+        write(&report, directory.path()).unwrap();
+        Run { report, directory }
+    }
+}
+
+pub(super) struct Run {
+    pub(super) report: Report,
+    pub(super) directory: tempfile::TempDir,
+}
+
+impl Run {
+    pub(super) fn line(&self, purpose: Purpose, clock: Clock) -> &LatencyLine {
+        line_of(&self.report.result.latency, Timed::All(purpose), "steady", clock).unwrap()
+    }
+
+    /// Decides an objective such as `put.response.p90 below 1s`, which may be followed by a phase.
+    pub(super) fn decide(&self, objective: &str) -> ObjectiveResult {
+        let words: Vec<&str> = objective.splitn(4, ' ').collect();
+        let phase = words.get(3).unwrap_or(&"steady");
+        let objective = toml::from_str(&format!("metric = {:?}\n{} = {:?}\nphase = {phase:?}", words[0], words[1], words[2])).unwrap();
+        judge(&[objective], &self.report.statistics, &self.report.result.latency).remove(0)
+    }
+}

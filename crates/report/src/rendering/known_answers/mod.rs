@@ -1,0 +1,5 @@
+//! Known-answer tests of the measurements: histories whose true figures follow from arithmetic, and the agreement of all outputs.
+
+mod agreement;
+mod arithmetic;
+mod history;
