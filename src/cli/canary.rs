@@ -22,7 +22,7 @@ use crate::testbed::local;
 use super::hunt::{known_defect, resolve};
 use super::output::create_directory;
 use super::report::refresh_index;
-use super::series::save;
+use super::series::{keep_violation, save};
 use super::{Exit, Failure, interruptible, note_wrapped, offered, print_as};
 
 /// The name of the suite in `matrix.json`.
@@ -57,12 +57,13 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let trials = wanted.map(|defect| Trial { defect, canary: runnable_canary(defect), result: DefectResult::new(defect, &version) });
     let matrix = MatrixResult::new(NAME.to_owned(), 1, 1, Vec::new());
     let mut suite = Canaries { etcd: &etcd, trials: trials.collect(), matrix, out };
-    run_suite(&mut suite, 1, &interrupted).await?;
+    let ended = run_suite(&mut suite, 1, &interrupted).await;
     if suite.out.is_none() && suite.trials.iter().any(|trial| !trial.result.runs.is_empty()) {
         refresh_index(DEFAULT_PARENT.as_ref());
     }
     let defects = suite.trials.into_iter().map(|trial| trial.result).collect();
     let result = CanaryResult::new(version, etcd.path.display().to_string(), interrupted.is_cancelled(), defects);
+    keep_violation(Exit(result.exit_code), ended)?;
     print_as(args.json, &result, render)?;
     Ok(Exit(result.exit_code))
 }

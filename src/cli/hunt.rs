@@ -21,6 +21,7 @@ use crate::testbed::{Capability, local};
 
 use super::output::{Judged, conclude};
 use super::run::new_seed;
+use super::series::keep_violation;
 use super::{Exit, Failure, interruptible, note_wrapped, offered, print, print_json, shown, shrink};
 
 /// The default total time of a hunt.
@@ -154,15 +155,15 @@ async fn hunt(options: HuntOptions, is_json: bool, shrinks: bool) -> Result<Exit
         if printed.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     };
     let ended = hunt.run(&interrupted, on_record).await;
-    printed?;
     let summary = hunt.summary();
+    keep_violation(Exit(summary.exit_code), printed)?;
     if is_json {
         print_json(&summary)?;
     } else {
         print(&format!("\n{}", render::summary(&shown(&summary)?, screen)))?;
     }
     if shrinks {
-        shrink_findings(&summary, jobs, &interrupted).await?;
+        keep_violation(Exit(summary.exit_code), shrink_findings(&summary, jobs, &interrupted).await)?;
     }
     exit(&summary, ended, interrupted.is_cancelled())
 }

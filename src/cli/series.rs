@@ -10,10 +10,11 @@ use itertools::Itertools as _;
 use ticketcd_judge::known_defects::KnownDefect;
 use tokio_util::sync::CancellationToken;
 
-use crate::hunt::record::{Found, findings};
+use crate::hunt::record::findings;
 use crate::printable::shell;
 use crate::report::decide::unmet;
 use crate::report::matrix::{MATRIX, MatrixResult};
+use crate::report::verification::RepeatedRun;
 use crate::report::waivers::cut_short_by;
 use crate::report::{PAGE, RunResult, RunVerdict, for_people, summary};
 use crate::run::suite::{Ended, Suite, run_suite};
@@ -47,9 +48,9 @@ pub(super) struct Policy {
     pub(super) jobs: u8,
     /// Whether no further run begins after one with this result.
     pub(super) stops_after: fn(&RunResult) -> bool,
-    /// Whether each run is announced with a line, and only one that does not pass gets a summary.
+    /// Whether each run is only announced with a line, and gets no summary.
     pub(super) is_quiet: bool,
-    /// Whether a run without a verdict is repeated once, alone and after the others: they may have starved it.
+    /// Whether a run without a verdict, or one that a waived bug has cut short, is repeated once, alone and after the others.
     pub(super) repeats: bool,
     /// No run begins that would end later than this after the first began.
     pub(super) budget: Option<Duration>,
@@ -58,7 +59,7 @@ pub(super) struct Policy {
 /// A series that is over.
 pub(super) struct Completed {
     pub(super) matrix: MatrixResult,
-    directory: PathBuf,
+    pub(super) directory: PathBuf,
     /// A sentence for each run that did not end as expected; `None` if nothing was expected.
     surprises: Option<Vec<String>>,
 }
@@ -69,6 +70,8 @@ struct Series<'a> {
     /// Those that are to be repeated, and the directories of all that ever were.
     to_repeat: VecDeque<(PlannedRun, String)>,
     repeated: Vec<String>,
+    /// Whether a result has ended the series. The runs in progress go on.
+    is_stopped: bool,
     /// Whether the run that began last needs the machine for itself.
     is_saturated: bool,
     began: Instant,
@@ -100,6 +103,7 @@ pub(super) async fn run_series(
         pending: runs.into_iter().zip(matrix.not_run.clone()).collect(),
         to_repeat: VecDeque::new(),
         repeated: Vec::new(),
+        is_stopped: false,
         is_saturated: false,
         began: Instant::now(),
         policy,
@@ -107,10 +111,26 @@ pub(super) async fn run_series(
         expected,
         completed: Completed { matrix, directory, surprises: expected.map(|_| Vec::new()) },
     };
-    run_suite(&mut series, jobs, &interrupted).await?;
+    let ended = run_suite(&mut series, jobs, &interrupted).await;
     let mut completed = series.completed;
-    record_interruption(&mut completed.matrix, &interrupted, &completed.directory)?;
+    let ended = ended.and_then(|()| record_interruption(&mut completed.matrix, &interrupted, &completed.directory));
+    if let (Err(_), Some(surprises)) = (&ended, &mut completed.surprises) {
+        surprises.push("an error ended the series, so not every run has the expected verdict".to_owned());
+    }
+    keep_violation(Exit(completed.matrix.exit_code()), ended)?;
     Ok(completed)
+}
+
+/// Passes on the error that ended a suite, unless the suite has found a violation. Then the error is only printed, because the caller
+/// must still show the violation and exit with its code.
+pub(super) fn keep_violation(exit: Exit, ended: Result<(), Failure>) -> Result<(), Failure> {
+    match ended {
+        Err(failure) if exit == Exit::VIOLATION => {
+            note(format_args!("error: {}\nThis ended the command early. The violation that was found still counts.", failure.for_stderr()));
+            Ok(())
+        }
+        ended => ended,
+    }
 }
 
 impl Suite for Series<'_> {
@@ -131,7 +151,9 @@ impl Suite for Series<'_> {
         self.is_saturated = run.saturates();
         let is_quiet = self.policy.is_quiet;
         if is_quiet {
-            note_wrapped(&format!("{}: {}", run.directory, run.scenario.description));
+            let position = self.order.iter().take_while(|directory| **directory != run.directory).count() + 1;
+            let again = if self.repeated.contains(&run.directory) { ", second try" } else { "" };
+            note_wrapped(&format!("[{position}/{}] {}{again}: {}", self.order.len(), run.directory, run.scenario.description));
         }
         let directory = Some(self.completed.directory.join(&run.directory));
         let options = RunOptions { directory, is_quiet, ..self.flags.options(run.scenario.clone(), run.seed) };
@@ -141,23 +163,28 @@ impl Suite for Series<'_> {
     fn observe(&mut self, (run, label): Self::Key, ended: Ended) -> Result<ControlFlow<()>, Failure> {
         let finished = ended.outcome?;
         let result = &finished.result;
-        note_run(&finished, !self.policy.is_quiet || result.verdict != RunVerdict::Pass);
-        let may_repeat = self.policy.repeats && !result.interrupted && !self.repeated.contains(&run.directory) && self.has_time_for(&run);
+        let is_first_try = !self.repeated.contains(&run.directory);
+        let may_repeat = self.policy.repeats && is_first_try && !self.is_stopped && !result.interrupted && self.has_time_for(&run);
         if let Some(why) = run.lack_of_evidence(result).filter(|_| may_repeat) {
-            return self.repeat(run, label, &finished.directory, &why).map(ControlFlow::Continue);
+            return self.repeat(run, label, &finished, why).map(ControlFlow::Continue);
         }
         let Completed { matrix, directory, surprises } = &mut self.completed;
         if let Some(surprise) = self.expected.and_then(|expected| unmet(expected, result.verdict, &result.checks)) {
             surprises.get_or_insert_default().push(format!("{}: {surprise}", run.directory));
         }
+        // First of all, so that the result survives whatever fails below.
+        matrix.finish(&label, result, run.variant.clone(), run.directory.clone());
         if let Some(verification) = &mut matrix.verification {
-            verification.notes.extend(run.known_bugs_in(result));
+            verification.add_resemblances(&run.directory, &run.resembled_bugs(result));
         }
-        matrix.finish(&label, result, run.variant, run.directory);
         // Runs that are side by side end in any order.
         matrix.rows.sort_by_cached_key(|row| self.order.iter().position(|directory| *directory == row.directory));
         save(matrix, directory)?;
+        if !self.policy.is_quiet || result.verdict != RunVerdict::Pass {
+            note_run(&finished, !self.policy.is_quiet);
+        }
         if (self.policy.stops_after)(result) {
+            self.is_stopped = true;
             self.pending.clear();
             self.to_repeat.clear();
         }
@@ -181,12 +208,13 @@ impl Series<'_> {
     }
 
     /// Keeps the directory of a run under another name, and plans the run again.
-    fn repeat(&mut self, run: PlannedRun, label: String, directory: &Path, why: &str) -> Result<(), Failure> {
+    fn repeat(&mut self, run: PlannedRun, label: String, first_try: &Finished, reason: String) -> Result<(), Failure> {
         let name = format!("{}-first-try", run.directory);
         let kept = self.completed.directory.join(&name);
-        fs::rename(directory, &kept).map_err(cannot_write(&kept))?;
+        fs::rename(&first_try.directory, &kept).map_err(cannot_write(&kept))?;
+        note_wrapped(&format!("{} will be repeated. {reason}", run.directory));
         if let Some(verification) = &mut self.completed.matrix.verification {
-            verification.notes.push(format!("{} had no verdict at first ({name}): {why}", run.directory));
+            verification.add_first_try(RepeatedRun { run: run.directory.clone(), first_try: name, reason }, &first_try.result);
         }
         self.repeated.push(run.directory.clone());
         self.to_repeat.push_back((run, label));
@@ -203,10 +231,10 @@ impl PlannedRun {
     /// Why its result shows less than it was meant to, if it does.
     fn lack_of_evidence(&self, result: &RunResult) -> Option<String> {
         match result.verdict {
-            RunVerdict::Invalid | RunVerdict::Unknown => Some(result.reasons.join("; ")),
+            RunVerdict::Invalid | RunVerdict::Unknown => Some(result.reasons.join(" ")),
             RunVerdict::Pass => {
                 let bug = cut_short_by(&result.known).filter(|bug| !self.is_canary_of(bug))?;
-                Some(format!("it met {}, which is waived", bug.name))
+                Some(format!("The known bug {}, which is waived, cut it short.", bug.name))
             }
             _ => None,
         }
@@ -216,16 +244,10 @@ impl PlannedRun {
         self.scenario.canary.as_ref().is_some_and(|canary| canary.defect == bug.name)
     }
 
-    /// A sentence for each known bug of the release that a violation matches or resembles.
-    fn known_bugs_in(&self, result: &RunResult) -> Vec<String> {
+    /// The known bugs of the release whose canaries fail in the same way as this run.
+    fn resembled_bugs(&self, result: &RunResult) -> Vec<&'static KnownDefect> {
         let findings = findings(result, &self.scenario);
-        findings.iter().filter(|found| !found.is_waived).filter_map(|found| self.known_bug(found)).unique().collect()
-    }
-
-    fn known_bug(&self, found: &Found) -> Option<String> {
-        let bug = KnownDefect::named(found.defect()?)?;
-        let relation = if found.issue.is_some() || self.is_canary_of(bug) { "has the signature of" } else { "resembles" };
-        Some(format!("{} {relation} {}: {}.", self.directory, bug.name, bug.title))
+        findings.iter().filter(|found| !found.is_waived).filter_map(|found| KnownDefect::named(found.resembles.as_deref()?)).collect()
     }
 
     /// How long it takes at most, as a rule.

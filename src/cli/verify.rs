@@ -7,6 +7,7 @@ use clap::ValueHint;
 use ticketcd_judge::known_defects::{defects_of, outdated_table_remark};
 
 use crate::report::matrix::MatrixResult;
+use crate::report::summary::Verbosity;
 use crate::report::verification::Verification;
 use crate::report::{RunResult, RunVerdict, verification_text};
 use crate::run;
@@ -29,7 +30,7 @@ const NAME: &str = "verify";
 /// What one seed of the suite takes on two cores.
 const ROUND: Duration = Duration::from_secs(300);
 
-/// The shortest budget that is accepted. It buys the first half of the suite.
+/// The shortest budget that is accepted. It is enough for the first half of the suite.
 const BUDGET_MIN: Duration = Duration::from_secs(150);
 
 /// The runs before the rush. They find most bugs within seconds, and take equally long, so that the rush soon has the machine for itself.
@@ -41,43 +42,53 @@ const ROUNDS_MAX: u32 = 288;
 /// Runs at a time by default, at most: more would compete for the disk.
 const JOBS_MAX: u8 = 8;
 
-const BEYOND_THE_SUITE: &str = "The suite has no upgrade: `rehearse` tests that.";
+const BEYOND_THE_SUITE: &str = "The suite does not test upgrades; `ticketcd rehearse` does.";
 
 const ONLY_LOCAL: &str =
-    "The rush, permissions, elections, membership changes and the canaries were not run, because they need the backend local.";
+    "The rush, permissions, the election API, membership changes and the canaries were not tested, because they need the local backend.";
 
-/// Runs a fixed suite of scenarios, with etcd's own assertions on and with Raft and the WAL checked: a sale to thousands of buyers under faults, every
-/// kind of request, permissions, locks and elections, snapshots, crashes, power loss, and the reproducers of known bugs.
-/// It stops at the first violation, and states what it tested and what it did not. Known bugs that are open in the release line are
-/// listed, and waived by their signature.
+/// Check whether a build of etcd keeps its guarantees.
 ///
-/// With `--endpoints` it runs what is safe on an existing cluster: no faults, and only keys under a prefix. On an etcd-compatible
-/// store, such as kine, it runs the requests of a Kubernetes API server and whatever else the store supports.
+/// `verify` runs a fixed suite of scenarios against the build: a ticket sale, every kind of request, permissions and locks, under crashes,
+/// partitions and power loss, followed by the reproducers of known bugs. It turns on etcd's own assertions and also checks Raft and the
+/// WAL. The suite takes about five minutes on two cores and stops at the first violation.
+///
+/// A run that ends without a verdict is repeated once. A known bug does not fail the suite if no patch release of the same minor version
+/// fixes it, but only the findings that this bug has caused are waived.
+///
+/// With --endpoints, `verify` tests an existing cluster instead. It then injects no faults and writes only under a prefix. On an
+/// etcd-compatible store, such as kine, it sends the requests of a Kubernetes API server and skips what the store does not support.
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// etcd to verify: a version or the path of a binary
+    /// The etcd to test: a version or the path of a binary
     #[arg(long, value_name = "VERSION|PATH", value_hint = ValueHint::FilePath, conflicts_with = EXISTING)]
     etcd: Option<String>,
     #[command(flatten)]
     backend: BackendFlags,
-    /// Time limit; the most telling runs come first, and the suite is repeated with another seed per 5 minutes [default: the suite once]
+    /// Time limit, at least 2m30s [default: run the suite once]
+    ///
+    /// The runs that find the most bugs come first, and runs that don't fit are skipped. Each extra five minutes repeats the suite with a
+    /// new seed.
     #[arg(long, value_name = "TIME")]
     budget: Option<Span>,
-    /// Runs at the same time, on clusters that the suite starts [default: one more than the CPUs, at most 8; 1 unless the backend is local]
+    /// How many runs to make at the same time [default: the number of CPUs plus one, at most 8; 1 on Docker and Kubernetes]
     #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(u8).range(1..), conflicts_with = EXISTING)]
     jobs: Option<u8>,
-    /// First seed [default: random]
+    /// Seed of the first pass through the suite [default: random]
     #[arg(long)]
     seed: Option<u64>,
-    /// Output directory, must be new or empty [default: reports/verify-TIME]
+    /// Where to write the results; must be new or empty [default: reports/verify-TIME]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     out: Option<PathBuf>,
-    /// Further flag for every member, such as --etcd-flag=--snapshot-count=1000; repeatable
+    /// Pass a flag to every member, such as --etcd-flag=--snapshot-count=1000; can be repeated
     #[arg(long, value_name = "FLAG", allow_hyphen_values = true, conflicts_with = EXISTING)]
     etcd_flag: Vec<String>,
-    /// Print the result as JSON instead of the table
+    /// Print the result as JSON instead of the summary
     #[arg(long)]
     json: bool,
+    /// Also list every run, everything that was and was not tested, and the known bugs of the release
+    #[arg(long, short)]
+    verbose: bool,
     #[command(flatten)]
     external: ExternalFlags,
     #[command(flatten)]
@@ -123,7 +134,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     });
     // Members that differ would keep the end of a run waiting until they agree.
     let flags = RunFlags { out: args.out, fail_fast: true, ..RunFlags::default() };
-    let judged = Judged { json: args.json, ..Judged::default() };
+    let judged = Judged { json: args.json, verbose: args.verbose, ..Judged::default() };
     let policy = policy(args.jobs.or_else(|| is_local.then(default_jobs)), args.budget);
     run_plan(runs.collect(), rounds, Verification::new(&open_bugs, notes), policy, &flags, &judged).await
 }
@@ -138,7 +149,7 @@ fn default_jobs() -> u8 {
 pub(super) fn policy(jobs: Option<u8>, budget: Option<Span>) -> Policy {
     let jobs = jobs.unwrap_or(1);
     let stops_after = |result: &RunResult| result.verdict == RunVerdict::Violation;
-    Policy { name: NAME, jobs, stops_after, is_quiet: true, repeats: jobs > 1, budget: budget.map(|budget| budget.0) }
+    Policy { name: NAME, jobs, stops_after, is_quiet: true, repeats: true, budget: budget.map(|budget| budget.0) }
 }
 
 /// Makes the runs of the suite up to the first violation, and shows their common verdict.
@@ -151,15 +162,17 @@ pub(super) async fn run_plan(
     judged: &Judged,
 ) -> Result<Exit, Failure> {
     let seed = runs.first().map_or(0, |run| run.seed);
-    let labels = runs.iter().map(|run| run.directory.clone()).collect();
+    let labels: Vec<String> = runs.iter().map(|run| run.directory.clone()).collect();
     let planned = runs.iter().flat_map(|run| &run.scenario.reaches).copied().collect();
-    let verification = Verification { planned, ..verification };
+    let verification = Verification { planned, runs: labels.clone(), ..verification };
     let matrix = MatrixResult { verification: Some(verification), ..MatrixResult::new(NAME.to_owned(), seed, rounds, labels) };
     let completed = run_series(runs, matrix, policy, flags, judged.expect.as_ref()).await?;
     // Reasons quote what an etcd wrote.
     let escaped = shown(&completed.matrix)?;
     let verification = escaped.verification.clone().unwrap_or_default();
-    print_as(judged.json, &completed.matrix, |_, screen| verification_text::render(&escaped, &verification, screen))?;
+    let verbosity = if judged.verbose { Verbosity::Verbose } else { Verbosity::Normal };
+    let render = |screen| verification_text::render(&escaped, &verification, &completed.directory, verbosity, screen);
+    print_as(judged.json, &completed.matrix, |_, screen| render(screen))?;
     append_step_summary(&verification_text::markdown(&escaped, &verification));
     Ok(completed.conclude())
 }
@@ -179,7 +192,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_longer_budget_buys_more_seeds() {
+    fn a_longer_budget_runs_more_seeds() {
         assert_eq!([150, 180, 600, 3_600].map(|seconds| rounds(Span::seconds(seconds)).unwrap()), [1, 1, 2, 12]);
         assert!(rounds(Span::seconds(149)).unwrap_err().to_string().contains("too short"));
     }

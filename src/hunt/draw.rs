@@ -13,6 +13,7 @@ use super::features::can_meet;
 use super::focus::{break_in_turn, break_often, concentrate};
 use crate::fault::{Aim, Draws as FaultDraws};
 use crate::release::{EtcdBinary, Version};
+use crate::report::waivers::BY_DESIGN;
 use crate::run::RunError;
 use crate::scenario::streams::stream;
 use crate::scenario::suite::CATCH_UP;
@@ -37,9 +38,6 @@ pub fn faults() -> Vec<&'static str> {
 
 /// Sizes of clusters that are drawn.
 pub const MEMBERS: [u8; 3] = [1, 3, 5];
-
-/// Where the waivers of what a strategy breaks by design say that it is known.
-pub const BY_DESIGN: &str = "unsafe by design";
 
 /// Tickets of a type that sell out, at most.
 const SCARCE: u32 = 100;

@@ -203,7 +203,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use ticketcd_history::run_info::RunInfo;
-    use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup};
+    use ticketcd_judge::core::verdict::AnomalyGroup;
 
     use super::super::draw::draw;
     use super::*;
@@ -215,9 +215,7 @@ mod tests {
             count: 2,
             consequence_of: cause.map(str::to_owned),
             known_defect: (*kind == "starved").then(|| "etcd#22294".to_owned()),
-            first: Anomaly::default(),
-            worst: Anomaly::default(),
-            last: Anomaly::default(),
+            ..AnomalyGroup::default()
         };
         Finding {
             name: check.to_owned(),

@@ -3,6 +3,7 @@
 //! A [`Suite`] plans the runs and observes their results. [`run_suite`] starts them, several at a time if asked to, and ends them.
 
 use std::ops::ControlFlow;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -13,6 +14,7 @@ use tracing::{Instrument as _, Span};
 
 use super::setup::RunError;
 use super::{Finished, RunOptions, run_until};
+use crate::report::RunVerdict;
 
 pub trait Suite {
     /// What the suite needs to know of a run when it has ended.
@@ -22,7 +24,8 @@ pub trait Suite {
     /// Plans the next run, while `running` others are in progress. The suite is over when there is none and none is in progress.
     fn plan(&mut self, running: usize) -> Result<Option<(Self::Key, RunOptions)>, Self::Error>;
 
-    /// Observes a run that has ended, also an interrupted one. After a break or an error, the runs in progress are stopped and not observed.
+    /// Observes a run that has ended, also an interrupted one. After a break or an error, the runs in progress are stopped and not
+    /// observed, except that an error must not hide a violation that one of them has found.
     fn observe(&mut self, key: Self::Key, ended: Ended) -> Result<ControlFlow<()>, Self::Error>;
 }
 
@@ -37,14 +40,27 @@ pub struct Ended {
 /// No run is in progress when this returns.
 ///
 /// # Errors
-/// The first error of the suite.
+/// The first error of the suite. A panic in the suite is an internal error.
 pub async fn run_suite<S: Suite>(suite: &mut S, jobs: u8, interrupted: &CancellationToken) -> Result<(), S::Error> {
     let stopped = interrupted.child_token();
     let mut running = JoinSet::new();
     let outcome = schedule(suite, jobs, &mut running, &stopped).await;
     stopped.cancel();
-    while running.join_next().await.is_some() {}
+    while let Some(joined) = running.join_next().await {
+        let has_violation = |ended: &Ended| ended.outcome.as_ref().is_ok_and(|run| run.result.verdict == RunVerdict::Violation);
+        if let Some((key, ended)) = joined.ok().filter(|(_, ended)| outcome.is_err() && has_violation(ended)) {
+            // The first error is the one that is returned.
+            let _ = without_panic(|| suite.observe(key, ended));
+        }
+    }
     outcome
+}
+
+/// Turns a panic into an error, so that the caller can still report the runs that have ended.
+fn without_panic<T, E: From<RunError>>(step: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
+    // The panic hook has printed the message.
+    catch_unwind(AssertUnwindSafe(step))
+        .unwrap_or_else(|_| Err(RunError::Internal("the suite panicked between two runs".to_owned()).into()))
 }
 
 async fn schedule<S: Suite>(
@@ -56,7 +72,7 @@ async fn schedule<S: Suite>(
     loop {
         while running.len() < usize::from(jobs)
             && !stopped.is_cancelled()
-            && let Some((key, options)) = suite.plan(running.len())?
+            && let Some((key, options)) = without_panic(|| suite.plan(running.len()))?
         {
             let span = if jobs > 1 { named_span(options.directory.as_deref()) } else { Span::none() };
             let run = timed_run(options, stopped.clone(), span);
@@ -64,7 +80,7 @@ async fn schedule<S: Suite>(
         }
         let Some(joined) = running.join_next().await else { return Ok(()) };
         let (key, ended) = joined.map_err(panicked)?;
-        if suite.observe(key, ended)?.is_break() {
+        if without_panic(|| suite.observe(key, ended))?.is_break() {
             return Ok(());
         }
     }
@@ -85,4 +101,29 @@ async fn timed_run(options: RunOptions, stopped: CancellationToken, span: Span) 
 
 fn panicked(error: JoinError) -> RunError {
     RunError::Internal(format!("the run panicked: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    struct Panicking;
+
+    impl Suite for Panicking {
+        type Key = ();
+        type Error = RunError;
+
+        fn plan(&mut self, _: usize) -> Result<Option<((), RunOptions)>, RunError> {
+            panic!("a bug of the suite")
+        }
+
+        fn observe(&mut self, (): (), _: Ended) -> Result<ControlFlow<()>, RunError> {
+            Ok(ControlFlow::Continue(()))
+        }
+    }
+
+    #[tokio::test]
+    async fn a_panic_of_the_suite_returns_to_its_caller() {
+        assert!(matches!(run_suite(&mut Panicking, 1, &CancellationToken::new()).await, Err(RunError::Internal(_))));
+    }
 }

@@ -85,6 +85,7 @@ mod testbed;
 mod tokens;
 mod unusual_names;
 mod verify;
+mod waivers;
 mod watches;
 mod workloads;
 mod wrapped_members;

@@ -7,6 +7,8 @@ use std::process::{Command, Output};
 
 use serde_json::Value;
 use ticketcd::record::Sink;
+use ticketcd::report::matrix::MatrixResult;
+use ticketcd::report::verification::Verification;
 use ticketcd::testbed::Route;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::request::{AnswerBody, Range};
@@ -36,9 +38,10 @@ fn an_etcd_that_never_syncs_fails_in_the_first_run_and_every_file_says_so() {
     let output = ticketcd(at, &["verify", "--etcd", etcd.to_str().unwrap(), "--etcd-flag=--unsafe-no-fsync", "-j", "1", "--out", "out"]);
     let table = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(1), "{table}{}", String::from_utf8_lossy(&output.stderr));
-    for part in ["VIOLATION", "sale: ", "Not run: api, api-faults, rush,", "Tested", "Untested", "etcd#22294"] {
+    for part in ["VIOLATION", "in the run `sale` (1 of ", "others were not run", "This matches no known bug.", "ticketcd rerun out/sale"] {
         assert!(table.contains(part), "{part} is not in {table}");
     }
+    assert!(!table.contains("api-faults") && !table.contains("etcd#22294"), "{table}");
     let matrix = matrix(at);
     assert_eq!((&matrix["rows"][0]["variant"], &matrix["verification"]["exit_code"]), (&"sale".into(), &1.into()));
     for (file, part) in [
@@ -46,6 +49,9 @@ fn an_etcd_that_never_syncs_fails_in_the_first_run_and_every_file_says_so() {
         ("out/junit.xml", "<failure type=\"violation\""),
         ("out/junit.xml", "<error type=\"not_run\""),
         ("out/report.html", "sale/report.html"),
+        ("out/report.html", "Not run: api, api-faults, rush,"),
+        ("out/report.html", "etcd#22294"),
+        ("out/summary.md", "Tested"),
         ("out/summary.md", ": violation"),
         ("step.md", ": violation"),
         ("out/sale/scenario.toml", "assertions = true"),
@@ -104,6 +110,49 @@ fn a_waiver_by_signature_covers_the_aftermath_of_its_bug_and_of_no_other() {
     assert_eq!(judged("canary-18667", "3.5.1", "etcd#18667"), (Some(0), "waived".into()));
     assert_eq!(judged("canary-22376", default, "etcd#22376"), (Some(0), "waived".into()));
     assert_eq!(judged("canary-22376", default, "etcd#20426"), (Some(1), "unused".into()));
+}
+
+#[test]
+fn a_violation_survives_the_error_of_a_later_run() {
+    let directory = tempfile::tempdir().unwrap();
+    let at = directory.path();
+    // Once the first run has begun, the directory of the second is no longer empty.
+    let out = at.join("out");
+    let script =
+        format!("#!/bin/sh\n[ -d {0}/naive ] && mkdir -p {0}/optimistic/taken\nexec {1} \"$@\"\n", out.display(), etcd_binary().display());
+    fs::write(at.join("etcd"), script).unwrap();
+    fs::set_permissions(at.join("etcd"), fs::Permissions::from_mode(0o755)).unwrap();
+    let settings = ["cluster.members=1", "load.duration=2s", "load.warm_up=0s", "fault=[]"].map(|setting| ["--set", setting]).concat();
+    let output = ticketcd(
+        at,
+        &[&["run", "hot-ticket", "--strategy", "naive,optimistic", "--etcd", "./etcd", "--out", "out"][..], &settings].concat(),
+    );
+    let (table, errors) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    assert_eq!(output.status.code(), Some(1), "{table}{errors}");
+    assert!(table.contains("violation") && table.contains("not run: optimistic") && errors.contains("still counts"), "{table}{errors}");
+    assert_eq!(matrix(at)["rows"][0]["verdict"], "violation");
+    assert!(fs::read_to_string(out.join("junit.xml")).unwrap().contains("<failure"));
+}
+
+/// `rerun` repeats a suite with one job, as `verify` runs it on Docker and Kubernetes.
+#[test]
+fn a_run_without_a_verdict_gets_a_second_try_even_with_one_job() {
+    let directory = tempfile::tempdir().unwrap();
+    let at = directory.path();
+    // Its clients think too long for all of them to be busy at once, which makes the run invalid.
+    let load = ["load.duration=1s", "load.warm_up=0s", "load.buyers=500", "load.in_flight_min=500", "load.arrivals={closed={think='5s'}}"];
+    let settings: Vec<&str> = load.into_iter().chain(["cluster.members=1"]).flat_map(|setting| ["--set", setting]).collect();
+    let output = ticketcd(at, &[&["run", "kv", "--json", "--out", "first/kv"][..], &settings].concat());
+    assert_eq!(output.status.code(), Some(4), "{output:?}");
+    let mut suite =
+        MatrixResult { verification: Some(Verification::default()), ..MatrixResult::new("verify".to_owned(), 1, 1, Vec::new()) };
+    suite.finish("kv", &serde_json::from_slice(&output.stdout).unwrap(), "kv".to_owned(), "kv".to_owned());
+    fs::write(at.join("first/matrix.json"), serde_json::to_vec(&suite).unwrap()).unwrap();
+
+    let output = ticketcd(at, &["rerun", "first", "--out", "out"]);
+    assert_eq!(output.status.code(), Some(4), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stdout).contains("Repeated    kv"), "{output:?}");
+    assert!(at.join("out/kv-first-try/result.json").exists() && at.join("out/kv/result.json").exists());
 }
 
 /// `make releases` runs only the first half of the suite.

@@ -10,11 +10,10 @@ pub(super) fn found_by_ledger(kind: &str, sentence: &str) -> Finding {
     let group = AnomalyGroup {
         kind: kind.to_owned(),
         count: 1,
-        consequence_of: None,
-        known_defect: None,
         first: anomaly.clone(),
         worst: anomaly.clone(),
         last: anomaly,
+        ..AnomalyGroup::default()
     };
     Finding {
         name: "ledger".to_owned(),

@@ -95,9 +95,10 @@ pub(super) async fn execute(mut args: Args) -> Result<Exit, Failure> {
     let interrupted = interruptible("healing faults, checking the current run and printing the table")?;
     let pending = (0..submissions.len()).cartesian_product(args.seeds.clone()).collect();
     let mut grading = Grading { args: &args, pending, submissions: &mut submissions, matrix: &mut matrix, directory: &directory };
-    run_suite(&mut grading, 1, &interrupted).await?;
-    record_interruption(&mut matrix, &interrupted, &directory)?;
+    let ended = run_suite(&mut grading, 1, &interrupted).await.and_then(|()| record_interruption(&mut matrix, &interrupted, &directory));
     print_as(args.json, &matrix, |matrix, screen| render(matrix, &submissions, screen))?;
+    // The grades so far are shown in any case.
+    ended?;
     note(format_args!("{}/{PAGE}", directory.display()));
     if matrix.interrupted {
         return Ok(Exit::INTERRUPTED);

@@ -34,7 +34,7 @@ impl Anomalies {
         let Some((_, AnomalyGroup { count, first, worst, last, .. })) = self.groups.iter_mut().find(|(of, _)| *of == kind) else {
             let (first, worst) = (anomaly.clone(), anomaly.clone());
             let (name, last) = (kind.name.to_owned(), anomaly);
-            self.groups.push((kind, AnomalyGroup { kind: name, count: 1, consequence_of: None, known_defect: None, first, worst, last }));
+            self.groups.push((kind, AnomalyGroup { kind: name, count: 1, first, worst, last, ..AnomalyGroup::default() }));
             return;
         };
         *count += 1;

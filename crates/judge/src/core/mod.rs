@@ -4,6 +4,7 @@ pub mod anomalies;
 pub mod anomaly_kind;
 pub mod anomaly_table;
 pub mod audits;
+pub mod cause;
 pub mod check;
 pub(crate) mod compare;
 pub mod engine;

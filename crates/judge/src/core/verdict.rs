@@ -6,6 +6,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::core::anomaly_table::AnomalyTable;
+use crate::core::cause::{Cause, Standing};
+use crate::core::panic_guard::INTERNAL_ERRORS;
 use ticketcd_history::{MemberIndex, Nanos};
 
 /// A verdict. A check that crashes or lacks evidence is unknown; a violation dominates everything.
@@ -58,6 +60,11 @@ pub struct TicketSales {
 }
 
 impl Finding {
+    /// Whether the check itself failed with an internal error.
+    pub fn has_internal_error(&self) -> bool {
+        self.evidence.contains_key(INTERNAL_ERRORS)
+    }
+
     /// Whether everything that it found follows from something else.
     pub fn is_consequence(&self) -> bool {
         self.anomalies.iter().all(|group| group.consequence_of.is_some())
@@ -107,14 +114,21 @@ pub struct RevenueRow {
 }
 
 /// All anomalies of one kind.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct AnomalyGroup {
     /// `oversold`, `lost_order`, …
     pub kind: String,
     /// How many there are.
     pub count: u64,
-    /// Whether they count as violations. Consequences of another finding, or of a fault that etcd does not promise to survive, do not.
+    /// What they follow from, in words: another finding, or a fault that etcd does not promise to survive. None if they are violations
+    /// in their own right.
     pub consequence_of: Option<String>,
+    /// The same for programs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<Cause>,
+    /// Whether they count against the run, and why. Warnings about a program and results of earlier versions have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standing: Option<Standing>,
     /// The defect of etcd that they match, on a release that has it: `etcd#22294`. They still count as violations; a
     /// `[[known]]` entry of that name waives them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -128,6 +142,12 @@ pub struct AnomalyGroup {
 }
 
 impl AnomalyGroup {
+    /// Records what they follow from, both for people and for programs.
+    pub fn set_cause(&mut self, cause: Option<Cause>) {
+        self.consequence_of = cause.as_ref().map(Cause::to_string);
+        self.cause = cause;
+    }
+
     /// The anomalies that are reported.
     pub(super) fn shown_mut(&mut self) -> [&mut Anomaly; 3] {
         [&mut self.first, &mut self.worst, &mut self.last]

@@ -1,13 +1,17 @@
-//! What a known defect leaves behind. After a member has exited, or members differ, other checks report that too.
+//! What a known bug leaves behind. After a member has exited, or members differ, other checks report that too.
 //!
-//! Their findings look like those of any other bug. They are attributed to the defect only if they come after its *onset*: an anomaly of
-//! its own kind, or events of the run that cause it on a release that has it.
+//! Their findings look like those of any other bug, so they are attributed to the known one only if all of this holds:
+//!
+//! * The bug has occurred. Either a member logged its fatal error, or the run has both its *onset* (the events that trigger it, on a
+//!   release that has it) and, afterwards, its effect. An onset alone is usually harmless.
+//! * They come after the onset.
+//! * The bug can cause them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{DIVERGES_ON_OLD_READS, KnownDefect, SNAPSHOT_INSTALL};
-use crate::core::check::{Basis, CheckInfo};
-use crate::core::verdict::Finding;
+use crate::core::cause::Cause;
+use crate::core::verdict::{Anomaly, AnomalyGroup, Finding};
 use ticketcd_history::api_error::ApiError;
 use ticketcd_history::call::Invoke;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage};
@@ -27,12 +31,14 @@ pub enum Aftermath {
     MembersDiffer,
 }
 
-impl Aftermath {
-    fn explains(self, check: &CheckInfo) -> bool {
-        match self {
-            Self::MemberDown => check.name == "recovery",
-            // Raft and the WAL do not depend on what the members have applied.
-            Self::MembersDiffer => check.basis != Basis::Protocol,
+impl KnownDefect {
+    /// Whether its aftermath can leave this check without the evidence that it needs. That is true of more checks than it can make
+    /// fail: without a member, or without one log that all members agree on, there is little to replay.
+    pub fn can_starve(&self, check: &str) -> bool {
+        match self.aftermath {
+            None => false,
+            Some(Aftermath::MemberDown) => check != "logs",
+            Some(Aftermath::MembersDiffer) => !["logs", "raft", "durability", "authorization", "alarms"].contains(&check),
         }
     }
 }
@@ -44,6 +50,8 @@ pub(crate) struct Onsets {
     snapshots: BTreeMap<MemberIndex, Snapshot>,
     /// The first onset of each defect.
     found: BTreeMap<&'static str, Nanos>,
+    /// The members that lost a rename soon after they had installed a snapshot.
+    reverted: BTreeSet<String>,
 }
 
 struct Snapshot {
@@ -67,6 +75,7 @@ impl Onsets {
                 let installed = self.snapshots.remove(member).and_then(|snapshot| snapshot.installed);
                 if installed.is_some_and(|installed| at.saturating_sub(installed) <= JOURNAL_INTERVAL) {
                     self.begin(SNAPSHOT_INSTALL, *at);
+                    self.reverted.insert(member.name());
                 }
             }
             _ => {}
@@ -87,35 +96,99 @@ impl Onsets {
         *first = at.min(*first);
     }
 
-    /// Names the defect in each group of anomalies that belongs to its aftermath. Of two defects, the earlier one is named.
-    pub(crate) fn attribute(&self, findings: &mut [Finding], checks: &[&CheckInfo], info: &RunInfo) {
-        let mut onsets = self.of_events(info);
-        onsets.extend(of_anomalies(findings));
-        onsets.sort_by(|(_, one), (_, other)| one.total_cmp(other));
-        for finding in findings {
-            let Some(check) = checks.iter().find(|check| check.name == finding.name) else { continue };
-            let explaining = onsets.iter().find(|(defect, _)| defect.aftermath.is_some_and(|aftermath| aftermath.explains(check)));
-            let Some((defect, since)) = explaining else { continue };
-            for group in finding.anomalies.iter_mut().filter(|group| group.first.at_seconds.is_some_and(|at| at >= *since)) {
-                group.known_defect.get_or_insert_with(|| defect.name.to_owned());
+    /// Names the bug in each group of anomalies that belongs to its aftermath. Of two bugs, the earlier one is named.
+    pub(crate) fn attribute(&self, findings: &mut [Finding], info: &RunInfo) {
+        let triggered = self.triggered(info).filter(|onset| self.has_effect(onset, findings));
+        let mut occurred: Vec<Onset> = triggered.chain(logged_exits(findings)).collect();
+        occurred.sort_by(|one, other| one.at_seconds.total_cmp(&other.at_seconds));
+        for onset in occurred {
+            let exits = groups(findings).filter(|(check, group)| *check == "logs" && onset.is_logged_in(group));
+            let exits = exits.map(|(_, group)| group.count).sum();
+            let can_diverge = onset.defect.aftermath == Some(Aftermath::MembersDiffer);
+            let diverged_before = groups(findings).any(|(check, group)| check == "divergence" && !onset.precedes(group));
+            for Finding { name, anomalies, .. } in findings.iter_mut() {
+                for group in anomalies.iter_mut().filter(|group| onset.can_cause(name, group, exits)) {
+                    // A request that was in flight at the onset is dated before it, but its revision is after the divergence.
+                    let follows = can_diverge && !diverged_before && matches!(group.cause, Some(Cause::Divergence { .. }));
+                    if onset.precedes(group) || follows {
+                        group.known_defect.get_or_insert_with(|| onset.defect.name.to_owned());
+                    }
+                }
             }
         }
     }
 
-    /// These events are harmless on a release without the defect, and on a single member.
-    fn of_events(&self, info: &RunInfo) -> Vec<Onset> {
-        let Some(release) = info.etcd.release().filter(|_| info.members.len() > 1) else { return Vec::new() };
-        let onsets = self.found.iter().filter_map(|(name, at)| Some((KnownDefect::named(name)?, seconds(*at))));
-        onsets.filter(|(defect, _)| defect.is_in(release)).collect()
+    /// The onsets among the events. They are harmless on a release without the bug, and on a single member.
+    fn triggered(&self, info: &RunInfo) -> impl Iterator<Item = Onset> {
+        let release = info.etcd.release().filter(|_| info.members.len() > 1);
+        let onsets = self.found.iter().filter_map(|(name, at)| Some(Onset { defect: KnownDefect::named(name)?, at_seconds: seconds(*at) }));
+        onsets.filter(move |onset| release.is_some_and(|release| onset.defect.is_in(release)))
+    }
+
+    /// Whether an anomaly after the onset shows what the bug does.
+    fn has_effect(&self, onset: &Onset, findings: &[Finding]) -> bool {
+        let is_on_reverted = |anomaly: &Anomaly| anomaly.members.iter().any(|member| self.reverted.contains(member));
+        groups(findings).filter(|(_, group)| onset.precedes(group)).any(|(_, group)| {
+            let kind = group.kind.as_str();
+            if onset.defect.name == SNAPSHOT_INSTALL {
+                let has_old_data = MEMBERS_DIFFER.contains(&kind) || onset.is_logged_in(group);
+                has_old_data && [&group.first, &group.worst, &group.last].into_iter().any(is_on_reverted)
+            } else {
+                MEMBERS_DIFFER.contains(&kind) || REJECTED_BUT_APPLIED.contains(&kind)
+            }
+        })
     }
 }
 
-/// A defect, and the second of the run at which it occurred.
-type Onset = (&'static KnownDefect, f64);
+/// The kinds of anomalies that show members with different data.
+const MEMBERS_DIFFER: [&str; 5] = ["members_disagree", "revision_rewritten", "different_hash", "different_content", "different_revision"];
 
-fn of_anomalies(findings: &[Finding]) -> impl Iterator<Item = Onset> {
-    let groups = findings.iter().flat_map(|finding| finding.anomalies.iter().map(move |group| (finding, group)));
-    groups.filter_map(|(finding, group)| Some((KnownDefect::of(&finding.name, &group.kind)?, group.first.at_seconds?)))
+/// Those that show a rejected transaction that was applied.
+const REJECTED_BUT_APPLIED: [&str; 2] = ["refused_but_written", "refused_but_applied"];
+
+/// A bug with an aftermath, and when it began.
+struct Onset {
+    defect: &'static KnownDefect,
+    at_seconds: f64,
+}
+
+impl Onset {
+    fn precedes(&self, group: &AnomalyGroup) -> bool {
+        group.first.at_seconds.is_some_and(|at| at >= self.at_seconds)
+    }
+
+    /// Whether these lines of the members' logs are the bug's own fatal error.
+    fn is_logged_in(&self, group: &AnomalyGroup) -> bool {
+        self.defect.kind == Some(group.kind.as_str()) || self.defect.is_panic_in(&group.first) && self.defect.is_panic_in(&group.last)
+    }
+
+    /// Whether the bug can cause these anomalies, in a run in which members logged its fatal error `exits` times.
+    fn can_cause(&self, check: &str, group: &AnomalyGroup, exits: u64) -> bool {
+        let is_listed = self.defect.checks.contains(&check);
+        match (check, group.kind.as_str()) {
+            // An exit beyond those has another cause.
+            ("recovery", "crashed") => group.count <= exits,
+            ("recovery", "not_recovered") => is_listed || exits > 0,
+            ("recovery", _) => false,
+            // Members that compare their hashes notice that they differ.
+            ("logs", "corruption") => is_listed && self.defect.aftermath == Some(Aftermath::MembersDiffer),
+            ("logs", _) => self.is_logged_in(group),
+            _ => is_listed,
+        }
+    }
+}
+
+/// Each group of anomalies with the name of its check.
+fn groups(findings: &[Finding]) -> impl Iterator<Item = (&str, &AnomalyGroup)> {
+    findings.iter().flat_map(|finding| finding.anomalies.iter().map(|group| (finding.name.as_str(), group)))
+}
+
+/// The onsets that are a bug's own fatal error in a member's log.
+fn logged_exits(findings: &[Finding]) -> impl Iterator<Item = Onset> {
+    let recognised = groups(findings).filter(|(_, group)| group.known_defect.is_some());
+    let onsets = recognised
+        .filter_map(|(check, group)| Some(Onset { defect: KnownDefect::of(check, &group.kind)?, at_seconds: group.first.at_seconds? }));
+    onsets.filter(|onset| onset.defect.aftermath.is_some())
 }
 
 #[cfg(test)]
@@ -123,7 +196,6 @@ mod tests {
     use super::*;
     use crate::checks::check_infos;
     use crate::core::anomalies::Anomalies;
-    use crate::core::verdict::Anomaly;
     use crate::testing::{Etcd, Shape, run_info};
     use ticketcd_history::request::{Put, Range, Txn};
 
@@ -133,7 +205,11 @@ mod tests {
     fn finding(check: &str, kind: &str, second: u64) -> Finding {
         let check = check_infos().into_iter().find(|info| info.name == check).unwrap();
         let mut anomalies = Anomalies::new();
-        anomalies.add(check.kinds.iter().find(|declared| declared.name == kind).unwrap(), second * SECOND, Anomaly::default());
+        anomalies.add(
+            check.kinds.iter().find(|declared| declared.name == kind).unwrap(),
+            second * SECOND,
+            Anomaly::of_member(M3, Vec::new()),
+        );
         anomalies.into_finding(check, BTreeMap::new(), None)
     }
 
@@ -141,7 +217,7 @@ mod tests {
     fn attributed<const N: usize>(onsets: &Onsets, version: &str, mut findings: [Finding; N]) -> [String; N] {
         let mut info = run_info(&Shape { members: 3, ..Shape::default() });
         info.etcd.version = version.to_owned();
-        onsets.attribute(&mut findings, &check_infos(), &info);
+        onsets.attribute(&mut findings, &info);
         findings.map(|finding| finding.anomalies[0].known_defect.clone().unwrap_or_default())
     }
 
@@ -186,11 +262,64 @@ mod tests {
             onsets.observe(&step(Step::SnapshotReceived { index: 240 }));
             onsets.observe(&step(Step::BackendCommitted { index: Some(committed) }));
             onsets.observe(&Event::Fault(FaultEvent { fault: 0, at: second * SECOND, stage }));
-            attributed(&onsets, "3.7.5", [finding("real_time", "stale_read", 60)])
+            let [stale_read, _] =
+                attributed(&onsets, "3.7.5", [finding("real_time", "stale_read", 60), finding("replicas", "different_revision", 70)]);
+            [stale_read]
         };
         assert_eq!(after_power_loss(240, M3, 2), ["etcd/snapshot-install"]);
         assert_eq!(after_power_loss(239, M3, 2), [""]);
         assert_eq!(after_power_loss(240, MemberIndex(0), 2), [""]);
         assert_eq!(after_power_loss(240, M3, 7), [""]);
+    }
+
+    /// A bug that had its onset on m3, in second 1.
+    fn triggered(defect: &'static str) -> Onsets {
+        Onsets { found: [(defect, SECOND)].into(), reverted: [M3.name()].into(), ..Onsets::default() }
+    }
+
+    #[test]
+    fn an_onset_without_its_effect_explains_nothing() {
+        for defect in [DIVERGES_ON_OLD_READS, SNAPSHOT_INSTALL] {
+            let findings = [finding("ledger", "lost_order", 5), finding("real_time", "stale_read", 5)];
+            assert_eq!(attributed(&triggered(defect), "3.6.18", findings), ["", ""], "{defect}");
+            let differed_before = [finding("divergence", "members_disagree", 0), finding("ledger", "lost_order", 5)];
+            assert_eq!(attributed(&triggered(defect), "3.6.18", differed_before), ["", ""], "{defect}");
+        }
+        let on_another_member = Onsets { reverted: ["m1".to_owned()].into(), ..triggered(SNAPSHOT_INSTALL) };
+        assert_eq!(attributed(&on_another_member, "3.6.18", [finding("replicas", "different_hash", 5)]), [""]);
+    }
+
+    #[test]
+    fn a_bug_that_occurred_explains_only_what_it_can_cause() {
+        for defect in [DIVERGES_ON_OLD_READS, SNAPSHOT_INSTALL] {
+            let findings = [
+                finding("replicas", "different_content", 9),
+                finding("ledger", "lost_order", 5),
+                finding("reads", "wrong_value", 0),
+                finding("oversell", "oversold", 5),
+                finding("authorization", "unauthorized", 5),
+                finding("exclusion", "two_holders", 5),
+                finding("logs", "panic", 5),
+                finding("recovery", "crashed", 5),
+            ];
+            assert_eq!(attributed(&triggered(defect), "3.6.18", findings), [defect, defect, "", "", "", "", "", ""]);
+        }
+    }
+
+    #[test]
+    fn a_known_exit_explains_one_crash_and_nothing_else_of_recovery() {
+        let logged = || finding("logs", "snapshot_index_behind", 2);
+        let mut twice = finding("recovery", "crashed", 3);
+        twice.anomalies[0].count = 2;
+        assert_eq!(attributed(&Onsets::default(), "3.7.5", [logged(), twice]), ["etcd#20426", ""]);
+        assert_eq!(attributed(&Onsets::default(), "3.7.5", [logged(), finding("recovery", "promoted_unstarted", 3)]), ["etcd#20426", ""]);
+    }
+
+    #[test]
+    fn the_effects_are_kinds_that_exist() {
+        let kinds: Vec<&str> = check_infos().iter().flat_map(|info| info.kinds).map(|kind| kind.name).collect();
+        for kind in MEMBERS_DIFFER.iter().chain(&REJECTED_BUT_APPLIED) {
+            assert!(kinds.contains(kind), "{kind}");
+        }
     }
 }

@@ -9,6 +9,7 @@ mod aftermath;
 pub use aftermath::Aftermath;
 pub(crate) use aftermath::Onsets;
 
+use crate::core::verdict::{Anomaly, Finding};
 use Condition::{Compaction, Defragmentation, EarlierReads, OneMember, Pause, PowerCut, SeveralMembers, UnorderedNames};
 
 /// When the table was last compared with etcd's releases.
@@ -24,7 +25,7 @@ pub struct KnownDefect {
     /// What is wrong, as a clause without a full stop.
     pub title: &'static str,
     pub severity: Severity,
-    /// The checks that may find it.
+    /// The checks that may find it. A waiver of this defect covers no finding of another check, except the exit of its member.
     pub checks: &'static [&'static str],
     /// The kind of anomaly that indicates this defect and no other one; none where a new defect would look the same.
     pub kind: Option<&'static str>,
@@ -155,7 +156,7 @@ const EXITS: &[&str] = &["logs", "recovery"];
 /// A member starts with a database that is older than the last snapshot in its log.
 const DATABASE_TOO_OLD: &str = "failed to recover v3 backend from snapshot";
 
-pub const KNOWN_DEFECTS: [KnownDefect; 46] = [
+pub const KNOWN_DEFECTS: [KnownDefect; 47] = [
     defect("etcd#13766", "members differ after a crash under load", REAPPLIED, &[(5, 3), (6, 0)])
         .since(&[(5, 0)])
         .serious(Severity::LosesData),
@@ -196,11 +197,32 @@ pub const KNOWN_DEFECTS: [KnownDefect; 46] = [
     defect(
         DIVERGES_ON_OLD_READS,
         "a transaction that reads a compacted or future revision is rejected, and other members apply it",
-        &["authorship", "branch", "conservation", "divergence", "ledger", "reads", "replicas", "revenue", "watch"],
+        &[
+            "authorship",
+            "branch",
+            "conservation",
+            "divergence",
+            "errors",
+            "indexes",
+            "ledger",
+            "reads",
+            "real_time",
+            "refusal",
+            "replicas",
+            "responses",
+            "revenue",
+            "serializable",
+            "sessions",
+            "watch",
+        ],
         &[(7, 0)],
     )
     .needing(&[EarlierReads])
     .leaving(Aftermath::MembersDiffer),
+    // `Mutex.Lock` of clientv3/concurrency/mutex.go, which the lock service runs, checks its own key after the wait only from 3.5 on.
+    defect("etcd#11408", "`Lock` succeeds although the waiter's lease has expired", &["exclusion"], &[(5, 0)])
+        .recognised_by("holder_without_key")
+        .without_canary("the run `coordination` of `verify` shows it"),
     defect("etcd#14110", "a member panics when a client gives up a transaction that only reads", EXITS, &[(5, 5), (6, 0)])
         .panicking_with(r#""unexpected error during txn","error":"context "#)
         .since(&[(5, 0)]),
@@ -259,7 +281,28 @@ pub const KNOWN_DEFECTS: [KnownDefect; 46] = [
     defect(
         SNAPSHOT_INSTALL,
         "a member that loses power just after it installed a snapshot goes back to its old data",
-        &["authorship", "divergence", "ledger", "logs", "reads", "real_time", "recovery", "replicas", "sessions"],
+        &[
+            "authorship",
+            "branch",
+            "compaction",
+            "conservation",
+            "divergence",
+            "errors",
+            "indexes",
+            "leases",
+            "ledger",
+            "logs",
+            "reads",
+            "real_time",
+            "recovery",
+            "refusal",
+            "replicas",
+            "responses",
+            "revenue",
+            "serializable",
+            "sessions",
+            "watch",
+        ],
         &[],
     )
     .since(&[(5, 0)])
@@ -387,6 +430,16 @@ impl KnownDefect {
         self.kind.is_some() || self.aftermath.is_some()
     }
 
+    /// Whether a member has logged the message with which this defect makes it panic.
+    pub fn has_panicked(&self, findings: &[Finding]) -> bool {
+        let logged = findings.iter().filter(|finding| finding.name == "logs").flat_map(|finding| &finding.anomalies);
+        logged.flat_map(|group| [&group.first, &group.last]).any(|anomaly| self.is_panic_in(anomaly))
+    }
+
+    fn is_panic_in(&self, anomaly: &Anomaly) -> bool {
+        self.panic.is_some_and(|message| anomaly.explanation.iter().any(|line| line.contains(message)))
+    }
+
     /// Whether a release has it. A version that cannot be read has every defect, and a pre-release those that its release fixed.
     pub fn is_in(&self, version: &str) -> bool {
         let Some((minor, patch)) = minor_and_patch(version) else { return true };
@@ -472,6 +525,13 @@ mod tests {
         let defect = KnownDefect::named("etcd#22376").unwrap();
         let has = ["3.3.27", "3.4.33", "3.4.34", "3.5.15", "3.5.16", "3.6.0", "3.7.5"].map(|version| defect.is_in(version));
         assert_eq!(has, [false, false, true, false, true, true, true]);
+    }
+
+    #[test]
+    fn every_release_of_3_4_grants_a_lock_without_its_key() {
+        let defect = KnownDefect::of("exclusion", "holder_without_key").unwrap();
+        assert_eq!((defect.name, defect.fixed_by("3.4.45")), ("etcd#11408", Some((5, 0))));
+        assert_eq!(["3.4.16", "3.4.45", "3.5.0", "3.7.5"].map(|version| defect.is_open_in_line(version)), [true, true, false, false]);
     }
 
     #[test]

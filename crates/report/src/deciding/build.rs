@@ -169,7 +169,7 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
             notes.extend(terms.advice.iter().cloned());
         }
         result.objectives = objectives::judge(&capacity::of_the_run(terms), &statistics, &result.latency);
-        result.known = WaiverResult::all(&terms.known, &result.checks, &result.started);
+        result.known = WaiverResult::all(&terms.known, &result.checks, result.etcd.release(), &result.started);
     }
     notes.extend(result.known.iter().filter(|waiver| waiver.state == WaiverState::Unused).map(WaiverResult::sentence));
     let flaws = itertools::join(judgement.flaws.iter().map(|flaw| flaws::describe(flaw, statistics.ended)), "; ");

@@ -2,12 +2,15 @@
 
 use super::expectation::Expectation;
 use itertools::Itertools as _;
+use ticketcd_judge::checks::check_infos;
+use ticketcd_judge::core::cause::{Cause, Standing};
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, Verdict};
+use ticketcd_judge::known_defects::{Aftermath, KnownDefect};
 
 use crate::deciding::objectives::ObjectiveOutcome;
 use crate::deciding::program::ProgramResult;
-use crate::deciding::result::{RunResult, RunVerdict, causes};
-use crate::deciding::waivers::{WaiverResult, WaiverState, cut_short_by, is_waived};
+use crate::deciding::result::{RunResult, RunVerdict};
+use crate::deciding::waivers::{WaiverResult, WaiverState, cut_short_by, is_waived, standing};
 use crate::measuring::in_flight::InFlight;
 use crate::measuring::statistics::{self, LoadResult, Statistics};
 use crate::measuring::windows::FaultResult;
@@ -26,26 +29,24 @@ const EXIT_INTERRUPTED: u8 = 130;
 /// purchases: without sales it has shown nothing then. What the record lacks explains why checks lack evidence, and a missing scenario
 /// why objectives are not known.
 pub fn decide(result: &mut RunResult, statistics: &Statistics, is_to_sell: bool, record_lacks: Option<&str>, no_scenario: Option<&str>) {
+    record_standings(result);
     let RunResult { checks: findings, objectives, known, .. } = &*result;
-    let counts = |finding: &&Finding| finding.verdict == Verdict::Violation && !is_waived(known, finding);
-    let broken: Vec<String> = findings.iter().filter(counts).map(|finding| describe_violation(finding, known)).collect();
+    // A waived bug that ended a member or made members differ explains some lack of evidence, and no other reason for doubt.
+    let waived_bug = cut_short_by(known);
     let sentences =
         |outcome| objectives.iter().filter(move |objective| objective.outcome == outcome).map(|objective| objective.sentence.clone());
     // The cause before what follows from it.
     let mut open = Vec::from_iter(record_lacks.map(str::to_owned));
-    open.extend(findings.iter().filter(|finding| finding.verdict == Verdict::Unknown).map(describe));
+    open.extend(findings.iter().filter(|finding| is_inconclusive(finding, known, waived_bug)).map(describe_inconclusive));
     open.extend(result.program.as_ref().and_then(ProgramResult::missing_evidence));
     open.extend(sentences(ObjectiveOutcome::Unknown));
-    open.extend(no_scenario.map(|reason| format!("objectives are not known because the scenario cannot be read: {reason}")));
-    open.extend(findings.is_empty().then(|| "no check ran".to_owned()));
-    open.extend(not_reached(statistics));
+    open.extend(no_scenario.map(|reason| format!("The objectives were not checked, because the scenario cannot be read: {reason}")));
+    open.extend(findings.is_empty().then(|| "No check ran.".to_owned()));
+    open.extend(not_reached(statistics).filter(|_| waived_bug.is_none()));
     open.extend(is_to_sell.then(|| nothing_sold(&statistics.load())).flatten());
-    open.extend(most_failed(statistics));
-    if cut_short_by(known).is_some() && record_lacks.is_none() {
-        open.clear();
-    }
+    open.extend(most_failed(statistics).filter(|_| waived_bug.is_none_or(|bug| bug.aftermath != Some(Aftermath::MemberDown))));
     let by_precedence = [
-        (RunVerdict::Violation, broken),
+        (RunVerdict::Violation, violations(findings, known)),
         (RunVerdict::ProgramFailed, result.program.iter().flat_map(ProgramResult::failures).collect()),
         (RunVerdict::Invalid, reasons_invalid(statistics)),
         (RunVerdict::Unknown, open),
@@ -56,10 +57,75 @@ pub fn decide(result: &mut RunResult, statistics: &Statistics, is_to_sell: bool,
     result.exit_code = if is_interrupted { EXIT_INTERRUPTED } else { result.verdict.exit_code() };
 }
 
-fn describe_violation(finding: &Finding, known: &[WaiverResult]) -> String {
-    let expired = known.iter().find(|waiver| waiver.state == WaiverState::Expired && waiver.applies_to(finding));
-    let expired = expired.map(|waiver| format!(" (known as {}, but its waiver expired after {})", waiver.issue, waiver.until));
-    format!("{}{}", describe(finding), expired.unwrap_or_default())
+/// Writes into each group of anomalies whether it counts.
+fn record_standings(RunResult { checks, known, .. }: &mut RunResult) {
+    for finding in checks {
+        let standings: Vec<Standing> = finding.anomalies.iter().map(|group| standing(known, finding, group)).collect();
+        for (group, standing) in finding.anomalies.iter_mut().zip(standings) {
+            // Its cause is waived and it is not, so readers must see it as a violation of its own.
+            if standing == Standing::Violation {
+                group.set_cause(None);
+            }
+            group.standing = Some(standing);
+        }
+    }
+}
+
+/// A reason for each kind of violation, and one for all checks that failed only as a consequence.
+fn violations(findings: &[Finding], known: &[WaiverResult]) -> Vec<String> {
+    let (mut reasons, mut consequences) = (Vec::new(), Vec::new());
+    for finding in findings.iter().filter(|finding| finding.verdict == Verdict::Violation && !is_waived(known, finding)) {
+        let with_standing = |standing| finding.anomalies.iter().filter(move |group| group.standing.as_ref() == Some(standing));
+        let own: Vec<String> = with_standing(&Standing::Violation).map(|group| describe_violation(finding, group, known)).collect();
+        match with_standing(&Standing::Consequence).find_map(|group| group.consequence_of.as_deref()) {
+            _ if !own.is_empty() => reasons.extend(own),
+            Some(cause) => consequences.push((cause, finding.name.as_str())),
+            None => reasons.push(format!("The check `{}` found a violation.", finding.name)),
+        }
+    }
+    for cause in consequences.iter().map(|(cause, _)| cause).unique() {
+        let checks = consequences.iter().filter(|(other, _)| other == cause).map(|(_, check)| check).join(", ");
+        reasons.push(format!("More checks failed as a consequence of {cause} ({checks})."));
+    }
+    reasons
+}
+
+/// What went wrong, how often, and which check says so.
+pub(crate) fn describe_violation(finding: &Finding, group: &AnomalyGroup, known: &[WaiverResult]) -> String {
+    let kinds = check_infos().into_iter().filter(|check| check.name == finding.name).flat_map(|check| check.kinds);
+    let meaning = kinds.into_iter().find(|kind| kind.name == group.kind).map_or("A guarantee was violated.", |kind| kind.meaning);
+    let times = if group.count == 1 { "once".to_owned() } else { format!("{} times", count(group.count)) };
+    let expired = known.iter().find(|waiver| waiver.state == WaiverState::Expired && waiver.covers(finding, group));
+    let remark = match (expired, &group.known_defect) {
+        (Some(WaiverResult { issue, until, .. }), _) => {
+            format!(" It is known as {issue}, but its waiver expired after {until}: upgrade etcd, or extend the date in [[known]].")
+        }
+        (None, Some(bug)) if !meaning.contains(bug.as_str()) => format!(" It has the signature of the known bug {bug}."),
+        _ => String::new(),
+    };
+    format!("{meaning} This happened {times} ({}: {}).{remark}", finding.name, group.kind)
+}
+
+/// Whether a check leaves the run without a verdict. A lack of evidence that the `waived_bug` explains does not.
+fn is_inconclusive(finding: &Finding, known: &[WaiverResult], waived_bug: Option<&KnownDefect>) -> bool {
+    let mut doubtful = finding.anomalies.iter().filter(|group| group.standing == Some(Standing::Inconclusive)).peekable();
+    let is_open = finding.verdict == Verdict::Unknown || is_waived(known, finding) && doubtful.peek().is_some();
+    let is_explained = waived_bug.is_some_and(|bug| {
+        let is_its_doing =
+            |group: &AnomalyGroup| group.cause.as_ref().is_none_or(Cause::is_violation) && group.known_defect.as_deref() == Some(bug.name);
+        bug.can_starve(&finding.name) && !finding.has_internal_error() && doubtful.all(is_its_doing)
+    });
+    is_open && !is_explained
+}
+
+fn describe_inconclusive(finding: &Finding) -> String {
+    let cause = finding.anomalies.iter().find_map(|group| group.consequence_of.as_ref());
+    let why = match (cause, &finding.reason) {
+        (Some(cause), _) => format!(" What it found may be a consequence of {cause}."),
+        (None, Some(reason)) => format!(" {reason}"),
+        (None, None) => String::new(),
+    };
+    format!("The check `{}` is inconclusive.{why}", finding.name)
 }
 
 /// Why the run is invalid. A truncated record is not judged here: the checks report the missing evidence.
@@ -73,17 +139,21 @@ fn reasons_invalid(statistics: &Statistics) -> Vec<String> {
     for (number, fault) in (1..).zip(&statistics.timeline.faults).filter(|(_, fault)| fault.not_injected) {
         let FaultResult { kind, target, trouble, .. } = &fault.described;
         let why = trouble.as_deref().unwrap_or("no reason recorded");
-        reasons.push(format!("fault {number}, {kind} ({target}), was not injected: {why}"));
+        reasons.push(format!(
+            "Fault {number}, {kind} ({target}), was not injected: {why}. Change the fault's target or time, or remove it from the scenario."
+        ));
     }
     if reasons.is_empty() && statistics.load().achieved == 0 {
-        reasons.push("no operation of the measurement window was completed".to_owned());
+        reasons.push(
+            "No operation was completed in the measurement window. Check the members' logs, or use a longer load.duration.".to_owned(),
+        );
     }
     let (offered, shed) = statistics.undisturbed_offer();
     if offered > 0 && shed as f64 > SHED_SHARE_MAX * offered as f64 {
         let [shed, offered] = [shed, offered].map(count);
         reasons.push(format!(
-            "outside faults, {shed} of {offered} due operations were shed because every buyer was busy; offer less load (load.arrivals) or \
-             add buyers (load.buyers)"
+            "While no fault was active, {shed} of {offered} operations were shed because every client was busy. Lower the rate \
+             (load.arrivals) or add clients (load.buyers)."
         ));
     }
     reasons
@@ -95,12 +165,12 @@ pub(crate) fn too_few_in_flight(result: &RunResult, minimum: u32, is_sale: bool)
     let number = |in_flight: InFlight| if is_sale { in_flight.transactions } else { in_flight.requests };
     let at_faults = (1..).zip(&result.faults).filter_map(|(position, fault)| Some((position, number(fault.in_flight?))));
     let (when, lowest) = match at_faults.min_by_key(|(_, in_flight)| *in_flight) {
-        Some((position, lowest)) => (format!("when fault {position} began"), lowest),
-        None => ("at the peak".to_owned(), number(result.load.in_flight_peak?)),
+        Some((position, lowest)) => (format!("When fault {position} began"), lowest),
+        None => ("At the peak".to_owned(), number(result.load.in_flight_peak?)),
     };
     (lowest < minimum.into()).then(|| {
         format!(
-            "{when}, the load had {} in flight, but load.in_flight_min demands {}; add buyers (load.buyers), or lower the minimum",
+            "{when}, the load had {} in flight, but load.in_flight_min demands {}. Add clients (load.buyers) or lower the minimum.",
             counted(lowest, what),
             count(minimum.into())
         )
@@ -112,7 +182,7 @@ fn not_reached(statistics: &Statistics) -> Option<String> {
     let (number, fault) = (1..).zip(&statistics.timeline.faults).find(|(_, fault)| fault.not_reached)?;
     let FaultResult { kind, target, trouble, .. } = &fault.described;
     let (kind, why) = (kind.replace('_', " "), trouble.as_deref().unwrap_or("no reason recorded"));
-    Some(format!("fault {number}, {kind} ({target}), and what follows it were not injected: {why}"))
+    Some(format!("Fault {number}, {kind} ({target}), and the faults after it were not injected: {why}. Try a longer load.duration."))
 }
 
 /// A counted load without a sale shows nothing about selling: sales in the warm-up happen without faults.
@@ -120,9 +190,9 @@ fn nothing_sold(load: &LoadResult) -> Option<String> {
     (load.sold == 0).then(|| {
         let [sold_out, conflict, rejected, unknown] = [load.sold_out, load.conflict, load.rejected, load.unknown].map(count);
         format!(
-            "no order of the measurement window was sold ({sold_out} sold out, {conflict} abandoned after conflicts or in a queue, \
-             {rejected} rejected, {unknown} unknown), so the run does not show how this load sells: use a longer load.duration, more \
-             stock (dataset.stock) or fewer buyers (load.buyers)"
+            "Nothing was sold in the measurement window ({sold_out} sold out, {conflict} abandoned after conflicts or in a queue, \
+             {rejected} rejected, {unknown} unknown), so the run did not test selling. Use a longer load.duration, more stock \
+             (dataset.stock) or fewer buyers (load.buyers)."
         )
     })
 }
@@ -134,23 +204,11 @@ fn most_failed(statistics: &Statistics) -> Option<String> {
         let errors = statistics.load().errors;
         let error = errors.first().map(|error| format!(" (most often with \"{}\")", error.in_words())).unwrap_or_default();
         let [failed, all] = [failed, all].map(count);
-        format!("outside faults, {failed} of {all} operations failed{error}, so the run does not show how the cluster handles this load")
+        format!(
+            "While no fault was active, {failed} of {all} operations failed{error}, so the checks cover only the few that succeeded. \
+             Fix the cause of these errors, or lower the load."
+        )
     })
-}
-
-fn describe(finding: &Finding) -> String {
-    let kind = |group: &AnomalyGroup| match &group.known_defect {
-        Some(defect) => format!("{} × {} ({defect})", count(group.count), group.kind),
-        None => format!("{} × {}", count(group.count), group.kind),
-    };
-    let kinds = causes(finding).map(kind).join(", ");
-    let consequence = finding.anomalies.iter().find_map(|group| group.consequence_of.as_ref());
-    match (&finding.reason, consequence) {
-        _ if !kinds.is_empty() => format!("{}: {kinds}", finding.name),
-        (_, Some(cause)) => format!("{}: a consequence of {cause}", finding.name),
-        (Some(reason), None) => format!("{}: {reason}", finding.name),
-        (None, None) => finding.name.clone(),
-    }
 }
 
 /// The difference between the expected and the actual verdict, if there is one.
@@ -208,7 +266,7 @@ mod tests {
     }
 
     fn waiver(state: WaiverState) -> WaiverResult {
-        WaiverResult { issue: "etcd#18667".to_owned(), check: "a".to_owned(), until: "2026-01-31".to_owned(), state }
+        WaiverResult { issue: "ours".to_owned(), check: "a".to_owned(), until: "2026-01-31".to_owned(), state }
     }
 
     fn result(checks: &[Finding], objectives: &[ObjectiveResult], known: &[WaiverResult]) -> RunResult {
@@ -231,9 +289,9 @@ mod tests {
         let mut result = RunResult::default();
         result.load.in_flight_peak = in_flight(700);
         assert_eq!(too_few_in_flight(&result, 700, true), None);
-        assert!(too_few_in_flight(&result, 701, true).unwrap().starts_with("at the peak, the load had 700 purchase transactions"));
+        assert!(too_few_in_flight(&result, 701, true).unwrap().starts_with("At the peak, the load had 700 purchase transactions"));
         result.faults = [None, in_flight(600), in_flight(1)].map(|in_flight| FaultResult { in_flight, ..FaultResult::default() }).into();
-        assert!(too_few_in_flight(&result, 700, true).unwrap().starts_with("when fault 3 began, the load had 1 purchase transaction in"));
+        assert!(too_few_in_flight(&result, 700, true).unwrap().starts_with("When fault 3 began, the load had 1 purchase transaction in"));
         assert_eq!(too_few_in_flight(&result, 800, false), None);
     }
 
@@ -280,8 +338,8 @@ mod tests {
             let record_lacks = Some("7 bytes are gone");
             decide(&result(&findings, &[], &[]), &statistics, false, record_lacks, None)
         };
-        assert_eq!(decided(Verdict::Unknown).reasons, ["7 bytes are gone", "a"]);
-        assert_eq!(decided(Verdict::Violation).reasons, ["a"]);
+        assert_eq!(decided(Verdict::Unknown).reasons, ["7 bytes are gone", "The check `a` is inconclusive."]);
+        assert_eq!(decided(Verdict::Violation).reasons, ["The check `a` found a violation."]);
         let pass = decided(Verdict::Pass);
         assert_eq!((pass.exit_code, pass.reasons), (2, vec!["7 bytes are gone".to_owned()]), "what is missing may speak against it");
     }
@@ -316,7 +374,7 @@ mod tests {
         };
         let nothing = decided(OrderOutcome::Conflict, true);
         assert_eq!((nothing.verdict, nothing.exit_code), (RunVerdict::Unknown, 2));
-        assert!(nothing.reasons[0].contains("no order of the measurement window was sold") && nothing.reasons[0].contains("1 abandoned"));
+        assert!(nothing.reasons[0].contains("Nothing was sold in the measurement window") && nothing.reasons[0].contains("1 abandoned"));
         assert_eq!(decided(OrderOutcome::Sold { revision: 3 }, true).exit_code, 0);
         assert_eq!(decided(OrderOutcome::Conflict, false).exit_code, 0, "buyers that only look around sell nothing");
     }
@@ -331,12 +389,29 @@ mod tests {
         };
         assert_eq!(decided(WaiverState::Waived, Verdict::Violation).exit_code, 0);
         assert_eq!(decided(WaiverState::Waived, Verdict::Unknown).exit_code, 2, "a lack of evidence is not what is known");
-        let with_aftermath = WaiverResult { check: "any".to_owned(), ..waiver(WaiverState::Waived) };
-        let cut_short = result(&[finding("a", Verdict::Unknown)], &[], &[with_aftermath]);
-        assert_eq!(decide(&cut_short, &Statistics::default(), false, None, None).exit_code, 0, "unless the bug has caused it");
         let expired = decided(WaiverState::Expired, Verdict::Violation);
         assert_eq!(expired.exit_code, 1);
-        assert!(expired.reasons[0].contains("known as etcd#18667, but its waiver expired after 2026-01-31"), "{expired:?}");
+        assert!(expired.reasons[0].contains("known as ours, but its waiver expired after 2026-01-31"), "{expired:?}");
+    }
+
+    #[test]
+    fn a_waived_bug_explains_only_the_lack_of_evidence_that_it_can_cause() {
+        let known = [WaiverResult { issue: "etcd#18667".to_owned(), check: "any".to_owned(), ..waiver(WaiverState::Waived) }];
+        let exit_code = |finding: Finding, objectives: &[ObjectiveResult]| {
+            decide(&result(&[finding], objectives, &known), &Statistics::default(), false, None, None).exit_code
+        };
+        assert_eq!(exit_code(finding("ledger", Verdict::Unknown), &[]), 0);
+        assert_eq!(exit_code(finding("raft", Verdict::Unknown), &[]), 2);
+        assert_eq!(exit_code(finding("ledger", Verdict::Pass), &[objective(ObjectiveOutcome::Unknown)]), 2);
+        let mut after_fault = Finding { verdict: Verdict::Unknown, ..crate::testing::found_by_ledger("lost_order", "It is lost.") };
+        after_fault.anomalies[0].set_cause(Some(Cause::UnsurvivableFault { fault: "bit flip".to_owned() }));
+        assert_eq!(exit_code(after_fault, &[]), 2);
+    }
+
+    #[test]
+    fn a_reason_says_what_happened_before_it_names_the_check() {
+        let reasons = decided(&[crate::testing::found_by_ledger("lost_order", "It is lost.")], &Statistics::default()).reasons;
+        assert!(reasons[0].ends_with(". This happened once (ledger: lost_order).") && reasons[0].contains("acknowledged"), "{reasons:?}");
     }
 
     #[test]
@@ -358,7 +433,7 @@ mod tests {
         let pass = [finding("authorship", Verdict::Pass)];
         let most_failed = decided(&pass, &load_of(OrderOutcome::Unknown));
         assert_eq!((most_failed.verdict, most_failed.exit_code), (RunVerdict::Unknown, 2));
-        assert!(most_failed.reasons[0].starts_with("outside faults, 1 of 1 operations failed"), "{:?}", most_failed.reasons);
+        assert!(most_failed.reasons[0].starts_with("While no fault was active, 1 of 1 operations failed"), "{:?}", most_failed.reasons);
         let mut during_a_fault = load_of(OrderOutcome::Unknown);
         during_a_fault.timeline.faults.push(FaultHistory { from: Some(5), ..FaultHistory::default() });
         assert_eq!(decided(&pass, &during_a_fault).verdict, RunVerdict::Pass, "the fault explains it");

@@ -15,7 +15,7 @@ use ticketcd_judge::program::WARNINGS;
 
 use crate::deciding::objectives::ObjectiveResult;
 use crate::deciding::program::ProgramResult;
-use crate::deciding::waivers::WaiverResult;
+use crate::deciding::waivers::{WaiverResult, standing};
 use crate::measuring::availability::LoadAvailability;
 use crate::measuring::bottleneck::LimitResult;
 use crate::measuring::coverage::Coverage;
@@ -150,11 +150,13 @@ pub struct RunResult {
 }
 
 impl RunResult {
-    /// The first violation that counts in its own right, of this check or of any. Checks are in the order of their importance to a shop.
+    /// The first violation that counts in its own right, of this check or of any. Checks are in the order of their importance to a shop,
+    /// and a waived violation comes last.
     pub fn first_violation(&self, check: Option<&str>) -> Option<&AnomalyGroup> {
         let violated = self.checks.iter().filter(|finding| finding.verdict == Verdict::Violation);
+        let is_excused = |(finding, group): &(&Finding, &AnomalyGroup)| !standing(&self.known, finding, group).fails_run();
         let meant = violated.filter(|finding| check.is_none_or(|check| finding.name == check));
-        meant.flat_map(causes).next()
+        meant.flat_map(|finding| causes(finding).map(move |group| (finding, group))).min_by_key(is_excused).map(|(_, group)| group)
     }
 
     /// When the run began, by UTC: `2026-11-22 18:00:00`.

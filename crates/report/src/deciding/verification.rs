@@ -2,15 +2,20 @@
 
 use std::collections::BTreeSet;
 
+use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_judge::core::cause::Standing;
+use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, LogLine};
 use ticketcd_judge::explain;
-use ticketcd_judge::known_defects::KnownDefect;
+use ticketcd_judge::known_defects::{KnownDefect, defects_of};
 
-use crate::deciding::result::{RunResult, RunVerdict};
-use crate::deciding::waivers::WaiverState;
+use crate::deciding::decide::describe_violation;
+use crate::deciding::result::{RunResult, RunVerdict, groups};
+use crate::deciding::waivers::{WaiverState, standing};
 use crate::measuring::coverage::Coverage;
 use crate::measuring::situations::Situation;
+use crate::numbers::seconds;
 
 /// What the runs of a suite show together.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -30,6 +35,108 @@ pub struct Verification {
     /// The situations that its runs were to reach. Those that `coverage` lacks were missed.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub planned: BTreeSet<Situation>,
+    /// The names of all runs that were planned, in their order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub runs: Vec<String>,
+    /// The runs that were skipped because the budget left no time for them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub left_out: Vec<String>,
+    /// The runs that were given a second try.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub repeated: Vec<RepeatedRun>,
+    /// The runs that did not pass, in the order in which they ended.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failures: Vec<FailedRun>,
+}
+
+/// A run whose first try showed too little.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RepeatedRun {
+    /// Its name, which is also the directory of its second try.
+    pub run: String,
+    /// The directory of its first try.
+    pub first_try: String,
+    /// Why it was repeated.
+    pub reason: String,
+}
+
+/// A run of the suite that did not pass.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct FailedRun {
+    /// Its name, which is also its directory.
+    pub run: String,
+    /// Its verdict.
+    pub verdict: RunVerdict,
+    /// What happened, in sentences: its main violation with the first instance of it, or else its reasons.
+    pub explanation: Vec<String>,
+    /// The other checks that found violations.
+    pub also_failed: Vec<String>,
+    /// The panic or fatal error that a member logged.
+    pub crash: Option<Crash>,
+    /// The known bugs that its violations match. None where that has no meaning: without a violation, or on a store that is not etcd.
+    pub known_bugs: Option<Vec<MatchedBug>>,
+}
+
+/// A panic, a fatal error or a report of corruption in a member's log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Crash {
+    /// What happened to which member, and when, in a clause.
+    pub summary: String,
+    /// The member's log, relative to the run's directory.
+    pub log: String,
+    /// The line of that log.
+    pub line: LogLine,
+}
+
+/// A known bug that a violation matches.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct MatchedBug {
+    /// `etcd#20418`
+    pub name: String,
+    /// Whether the violation has the bug's signature. Otherwise it only looks like it.
+    pub has_signature: bool,
+}
+
+impl FailedRun {
+    fn new(run: &str, result: &RunResult) -> Self {
+        let failed = Self { run: run.to_owned(), verdict: result.verdict, explanation: result.reasons.clone(), ..Self::default() };
+        let standing = |(finding, group): &(&Finding, &AnomalyGroup)| standing(&result.known, finding, group);
+        let violations = groups(&result.checks).filter(|found| standing(found).fails_run()).collect_vec();
+        // A member's own last words say more than what the checks saw of its end.
+        let crash = violations.iter().find_map(|(finding, group)| Some((*finding, Crash::new(group, result)?)));
+        let main = violations.iter().min_by_key(|found| standing(found) != Standing::Violation);
+        let (shown, explanation) = match (&crash, main) {
+            (Some((finding, _)), _) => (*finding, Vec::new()),
+            (None, Some((finding, group))) => {
+                let sentences = [describe_violation(finding, group, &result.known), group.first.explanation.join(" ")];
+                (*finding, sentences.into())
+            }
+            (None, None) => return failed,
+        };
+        let also_failed = violations.iter().map(|(finding, _)| finding.name.clone()).filter(|name| *name != shown.name).unique().collect();
+        let known_bugs = result.etcd.release().map(|release| {
+            let signed = violations.iter().filter_map(|(_, group)| Some((group.known_defect.as_deref()?, true)));
+            let same_panic = defects_of(release).into_iter().filter(|bug| crash.is_some() && bug.has_panicked(&result.checks));
+            let matches = signed.chain(same_panic.map(|bug| (bug.name, false))).unique_by(|(name, _)| *name);
+            matches.map(|(name, has_signature)| MatchedBug { name: name.to_owned(), has_signature }).collect()
+        });
+        Self { explanation, also_failed, crash: crash.map(|(_, crash)| crash), known_bugs, ..failed }
+    }
+}
+
+impl Crash {
+    fn new(group: &AnomalyGroup, result: &RunResult) -> Option<Self> {
+        let (line, member) = (group.first.log_line.clone()?, group.first.members.first()?);
+        let log = result.members.iter().find(|known| known.name == *member)?.log.clone()?;
+        let what = match group.kind.as_str() {
+            "corruption" => "reported corrupt data",
+            "fatal" | "commit_index_behind" | "recreated_key_compacted" => "exited with a fatal error",
+            _ => "panicked",
+        };
+        let when = group.first.at_seconds.filter(|at| *at > 0.0).map(|at| format!(" {} into the run", seconds(at)));
+        let faults = (!group.first.faults.is_empty()).then(|| format!(", during the {}", group.first.faults.join(" and the ")));
+        Some(Self { summary: format!("{member} {what}{}{}", when.unwrap_or_default(), faults.unwrap_or_default()), log, line })
+    }
 }
 
 /// A known bug that its release line does not fix.
@@ -60,16 +167,35 @@ impl Verification {
     /// Adds a run.
     pub(crate) fn add(&mut self, name: &str, result: &RunResult) {
         if result.verdict != RunVerdict::Pass && !result.reasons.is_empty() {
-            self.reasons.push(format!("{name}: {}", result.reasons.join("; ")));
+            self.reasons.push(format!("{name}: {}", result.reasons.join(" ")));
             self.reasons.extend(result.first_violation(None).map(|group| group.first.explanation.join(" ")));
-            let groups = result.checks.iter().flat_map(|finding| &finding.anomalies);
-            let recognised = groups.filter_map(|group| KnownDefect::named(group.known_defect.as_deref()?));
-            let fitting = recognised.filter(|bug| bug.is_in(&result.etcd.version) && !bug.is_open_in_line(&result.etcd.version));
-            self.reasons.extend(fitting.map(|bug| format!("This is the known bug {}: {}.", bug.name, bug.title)));
+            self.failures.push(FailedRun::new(name, result));
         }
         let of_store: Vec<String> = explain::store(&result.etcd).into_iter().filter(|note| !self.notes.contains(note)).collect();
         self.notes.splice(0..0, of_store);
         self.coverage = self.coverage.union(&result.coverage);
+        self.mark_seen_bugs(result);
+    }
+
+    /// Adds the first try of a run that will be repeated. It counts for nothing else.
+    pub fn add_first_try(&mut self, repeated: RepeatedRun, result: &RunResult) {
+        self.repeated.push(repeated);
+        self.mark_seen_bugs(result);
+    }
+
+    /// Adds the known bugs that the violations of a run look like.
+    pub fn add_resemblances(&mut self, run: &str, bugs: &[&KnownDefect]) {
+        let Some(matched) = self.failures.iter_mut().find(|failed| failed.run == run).and_then(|failed| failed.known_bugs.as_mut()) else {
+            return;
+        };
+        for bug in bugs {
+            if matched.iter().all(|other| other.name != bug.name) {
+                matched.push(MatchedBug { name: bug.name.to_owned(), has_signature: false });
+            }
+        }
+    }
+
+    fn mark_seen_bugs(&mut self, result: &RunResult) {
         for bug in &mut self.open_bugs {
             bug.was_seen |= result.known.iter().any(|waiver| waiver.issue == bug.name && waiver.state == WaiverState::Waived);
         }

@@ -1,21 +1,34 @@
-//! Findings that are known and waived until a date: shown, but not failing.
+//! Whether an anomaly counts ([`standing`]), and the waivers that this depends on: findings that are shown, but do not fail a run until a date.
 //!
 //! The date that counts is the one on which the run began, not the one on which it is judged again: the verdict of a run
 //! follows from its directory alone, wherever and whenever it is judged. CI loses nothing by that, because a run is judged
 //! when it is over there: the first one after the date fails.
 //!
-//! A waiver of a defect that findings are recognised as ([`KnownDefect::kind`]) covers what was recognised as it, and nothing else
-//! that its check finds. A waiver of any other issue covers everything that its check finds and that was not recognised. What only follows from
-//! members that differ is waived with that. A waiver for any check covers what has the signature of its defect, its aftermath included.
+//! What a waiver covers depends on its `issue`:
+//!
+//! * A known bug with a signature: the anomalies that the judge has attributed to that bug.
+//! * Another known bug: the findings of the named check, if the bug can cause them, the release has the bug, and, for the exit of a
+//!   member, the bug's panic was logged.
+//! * Anything else: the findings of the named check that are not those of a known bug.
+//!
+//! No waiver covers an oversell or a permission bypass, unless the bypass is the waived bug itself.
 
 use chrono::{DateTime, NaiveDate, Utc};
+use itertools::Itertools as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::types::Known;
+use ticketcd_judge::core::cause::{Cause, Standing};
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, Verdict};
 use ticketcd_judge::known_defects::{Aftermath, KnownDefect};
 
 use crate::table::{BAD, DOUBTFUL, GOOD, Outcome, WAIVED};
+
+/// The `issue` under which `hunt` waives what an unsafe strategy is meant to break, so that it can look for bugs of etcd beside that.
+pub const BY_DESIGN: &str = "unsafe by design";
+
+/// The checks whose findings do not depend on the data that members hold, so that members that differ explain none of them.
+const INDEPENDENT_OF_DATA: [&str; 4] = ["raft", "durability", "logs", "recovery"];
 
 /// An entry of `[[known]]` and its state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -38,17 +51,49 @@ pub enum WaiverState {
     Waived,
     /// The check found something, but the date is over: it fails the run.
     Expired,
-    /// The check found nothing.
+    /// The check found nothing that the waiver covers.
     Unused,
 }
 
+/// Decides whether a group of anomalies counts against its run. The verdict, and everything that shows a finding as waived, follow from this.
+pub fn standing(waivers: &[WaiverResult], finding: &Finding, group: &AnomalyGroup) -> Standing {
+    if !is_proven(finding, group) {
+        return Standing::Inconclusive;
+    }
+    if let Some(waiver) = waiver_of(waivers, finding, group) {
+        return Standing::Waived { issue: waiver.issue.clone() };
+    }
+    match &group.cause {
+        // etcd promises no deadline for a recovery.
+        _ if group.kind == "not_recovered" => Standing::Inconclusive,
+        Some(Cause::Divergence { .. }) => match divergence_waiver(waivers) {
+            None => Standing::Consequence,
+            Some(waiver) if waiver.covers_consequence(finding, group) => Standing::Waived { issue: waiver.issue.clone() },
+            // The divergence does not fail the run, so this must.
+            Some(_) => Standing::Violation,
+        },
+        _ if group.consequence_of.is_some() => Standing::Consequence,
+        _ => Standing::Violation,
+    }
+}
+
+/// Whether the record proves that a guarantee was broken, whatever broke it.
+fn is_proven(finding: &Finding, group: &AnomalyGroup) -> bool {
+    finding.verdict == Verdict::Violation && group.cause.as_ref().is_none_or(Cause::is_violation)
+}
+
+/// Whether it is an oversell or a permission bypass.
+fn is_never_excused(finding: &Finding, group: &AnomalyGroup) -> bool {
+    finding.name == "oversell" || finding.name == "authorization" && group.kind != "wrongly_denied"
+}
+
 impl WaiverResult {
-    /// Holds the known bugs against what was found in a run that began at `started` (RFC 3339).
-    pub fn all(known: &[Known], findings: &[Finding], started: &str) -> Vec<Self> {
+    /// Holds the known bugs against what was found on a `release` of etcd, in a run that began at `started` (RFC 3339).
+    pub fn all(known: &[Known], findings: &[Finding], release: Option<&str>, started: &str) -> Vec<Self> {
         let judge = |entry: &Known| {
             let Known { issue, check, until } = entry.clone();
             let mut waiver = Self { issue, check, until, state: WaiverState::Unused };
-            if findings.iter().any(|finding| waiver.applies_to(finding)) {
+            if waiver.may_have_occurred(findings, release) && findings.iter().any(|finding| waiver.applies_to(finding)) {
                 waiver.state = if is_in_force(&waiver.until, started) { WaiverState::Waived } else { WaiverState::Expired };
             }
             waiver
@@ -56,28 +101,48 @@ impl WaiverResult {
         known.iter().map(judge).collect()
     }
 
-    /// Whether it covers any violation of a finding.
-    pub(crate) fn applies_to(&self, finding: &Finding) -> bool {
-        finding.verdict == Verdict::Violation && violations(finding).any(|group| self.covers(finding, group))
+    /// What can be verified of a known bug that has no signature.
+    fn may_have_occurred(&self, findings: &[Finding], release: Option<&str>) -> bool {
+        let Some(bug) = KnownDefect::named(&self.issue).filter(|bug| !bug.has_signature()) else { return true };
+        let needs_panic = bug.panic.is_some() && ["logs", "recovery"].contains(&self.check.as_str());
+        release.is_some_and(|release| bug.is_in(release)) && (!needs_panic || bug.has_panicked(findings))
     }
 
-    fn covers(&self, finding: &Finding, group: &AnomalyGroup) -> bool {
-        let defect = KnownDefect::named(&self.issue);
-        let has_signature = defect.is_some_and(|defect| group.known_defect.as_deref() == Some(defect.name));
-        if self.check == Known::ANY_CHECK {
-            return has_signature;
+    /// Whether it covers any violation of a finding.
+    fn applies_to(&self, finding: &Finding) -> bool {
+        finding.anomalies.iter().any(|group| is_proven(finding, group) && self.covers(finding, group))
+    }
+
+    pub(crate) fn covers(&self, finding: &Finding, group: &AnomalyGroup) -> bool {
+        let is_named = self.check == finding.name;
+        let recognised = KnownDefect::of(&finding.name, &group.kind);
+        let bug = KnownDefect::named(&self.issue);
+        if let Some(bug) = bug.filter(|bug| group.known_defect.as_deref() == Some(bug.name)) {
+            return (is_named || self.check == Known::ANY_CHECK) && (recognised == Some(bug) || !is_never_excused(finding, group));
         }
-        let is_recognised = defect.is_some_and(|defect| defect.kind.is_some()) || KnownDefect::of(&finding.name, &group.kind).is_some();
-        self.check == finding.name && (has_signature || !is_recognised)
+        let can_cause = bug.is_none_or(|bug| !bug.has_signature() && bug.checks.contains(&finding.name.as_str()));
+        is_named && can_cause && recognised.is_none() && (self.issue == BY_DESIGN || !is_never_excused(finding, group))
+    }
+
+    /// Whether this waiver of a divergence also covers a consequence of it. Of a bug with a signature, the judge has said that.
+    fn covers_consequence(&self, finding: &Finding, group: &AnomalyGroup) -> bool {
+        let can_cause = match KnownDefect::named(&self.issue).filter(|bug| bug.has_signature()) {
+            Some(bug) => group.known_defect.as_deref() == Some(bug.name),
+            None => !INDEPENDENT_OF_DATA.contains(&finding.name.as_str()),
+        };
+        can_cause && !is_never_excused(finding, group)
     }
 
     pub fn sentence(&self) -> String {
         let Self { issue, check, until, state } = self;
         if check == Known::ANY_CHECK {
             return match state {
-                WaiverState::Waived => format!("The findings with the signature of {issue} are waived until {until}."),
-                WaiverState::Expired => format!("Findings have the signature of {issue}, but its waiver expired after {until}."),
-                WaiverState::Unused => format!("No finding has the signature of {issue}, which is waived until {until}."),
+                WaiverState::Waived if cut_short_by(std::slice::from_ref(self)).is_some() => format!(
+                    "The known bug {issue} occurred and is waived until {until}. Checks that it left without evidence do not count."
+                ),
+                WaiverState::Waived => format!("The known bug {issue} occurred and is waived until {until}."),
+                WaiverState::Expired => format!("The known bug {issue} occurred, and its waiver expired after {until}."),
+                WaiverState::Unused => format!("This run showed no sign of {issue}, which is waived until {until}."),
             };
         }
         match state {
@@ -85,9 +150,14 @@ impl WaiverResult {
             WaiverState::Expired => {
                 format!("The violation that {check} reports is known as {issue}, but its waiver expired after {until}.")
             }
-            WaiverState::Unused => {
-                format!("{check} reports nothing, but {issue} is waived until {until}: if it is fixed, remove it from [[known]].")
+            WaiverState::Unused if check == "oversell" && issue != BY_DESIGN => {
+                format!(
+                    "The waiver of {issue} has no effect, because an oversell cannot be waived. To expect one, use --expect violation:oversell."
+                )
             }
+            WaiverState::Unused => format!(
+                "The waiver of {issue} (until {until}) matched no finding of {check}. If the bug is fixed, remove it from [[known]]."
+            ),
         }
     }
 }
@@ -102,19 +172,27 @@ pub(crate) fn outcome(finding: &Finding, waivers: &[WaiverResult]) -> Outcome {
     }
 }
 
-/// Whether all violations of a finding are waived, or only follow from members that differ, which is.
+/// Whether a finding has violations, and all of them are waived.
 pub fn is_waived(waivers: &[WaiverResult], finding: &Finding) -> bool {
-    if finding.is_consequence() && is_divergence_waived(waivers) {
-        return true;
-    }
-    let mut waivers = violations(finding).map(|group| waiver_of(waivers, finding, group)).peekable();
-    waivers.peek().is_some() && waivers.all(|waiver| waiver.is_some())
+    !waived_issues(waivers, finding).is_empty() && !finding.anomalies.iter().any(|group| standing(waivers, finding, group).fails_run())
 }
 
-/// Whether members differed, and that is waived: by the name of the check, or as the aftermath of a known bug.
+/// The issues under which anomalies of a finding are waived.
+pub(crate) fn waived_issues(waivers: &[WaiverResult], finding: &Finding) -> Vec<String> {
+    let standings = finding.anomalies.iter().map(|group| standing(waivers, finding, group));
+    standings.filter_map(|standing| if let Standing::Waived { issue } = standing { Some(issue) } else { None }).unique().collect()
+}
+
+/// Whether members differed, and that is waived.
 pub fn is_divergence_waived(waivers: &[WaiverResult]) -> bool {
-    waivers.iter().any(|waiver| waiver.check == "divergence" && waiver.state == WaiverState::Waived)
-        || cut_short_by(waivers).is_some_and(|defect| defect.aftermath == Some(Aftermath::MembersDiffer))
+    divergence_waiver(waivers).is_some()
+}
+
+/// The waiver under which members differed: it names the check, or covers the aftermath of a known bug.
+fn divergence_waiver(waivers: &[WaiverResult]) -> Option<&WaiverResult> {
+    let makes_members_differ =
+        |waiver| cut_short_by(std::slice::from_ref(waiver)).is_some_and(|bug| bug.aftermath == Some(Aftermath::MembersDiffer));
+    waivers.iter().find(|waiver| waiver.check == "divergence" && waiver.state == WaiverState::Waived || makes_members_differ(*waiver))
 }
 
 /// The waiver in force that covers these anomalies of a finding.
@@ -122,16 +200,10 @@ pub fn waiver_of<'run>(waivers: &'run [WaiverResult], finding: &Finding, group: 
     waivers.iter().find(|waiver| waiver.state == WaiverState::Waived && waiver.covers(finding, group))
 }
 
-/// The bug that was waived together with its aftermath. Checks lack evidence from then on, which is part of what is known.
+/// The bug that was waived together with its aftermath. Some checks lack evidence from then on: see [`KnownDefect::can_starve`].
 pub fn cut_short_by(waivers: &[WaiverResult]) -> Option<&'static KnownDefect> {
     let waived = waivers.iter().filter(|waiver| waiver.check == Known::ANY_CHECK && waiver.state == WaiverState::Waived);
     waived.filter_map(|waiver| KnownDefect::named(&waiver.issue)).find(|defect| defect.aftermath.is_some())
-}
-
-/// The anomalies that count in their own right; all of them where each is a consequence of another finding.
-fn violations(finding: &Finding) -> impl Iterator<Item = &AnomalyGroup> {
-    let only_consequences = finding.is_consequence();
-    finding.anomalies.iter().filter(move |group| only_consequences || group.consequence_of.is_none())
 }
 
 /// Whether a waiver until (and on) this day covers a run that began then, by UTC. Of a date that cannot be read it does not.
@@ -142,115 +214,127 @@ pub fn is_in_force(until: &str, started: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
-    use ticketcd_judge::core::verdict::Anomaly;
-
     use super::*;
+    use crate::testing::found_by_ledger;
 
-    fn group(known_defect: Option<&str>) -> AnomalyGroup {
-        let anomaly = Anomaly::default();
-        let (first, worst, last) = (anomaly.clone(), anomaly.clone(), anomaly);
-        let kind = known_defect.and_then(KnownDefect::named).and_then(|defect| defect.kind).unwrap_or("kind").to_owned();
-        let known_defect = known_defect.map(str::to_owned);
-        AnomalyGroup { kind, count: 1, consequence_of: None, known_defect, first, worst, last }
+    const STARTED: &str = "2026-11-22T23:30:00Z";
+    const DIVERGES: &str = "etcd#18667";
+
+    fn group(kind: &str, known_defect: Option<&str>) -> AnomalyGroup {
+        AnomalyGroup { kind: kind.to_owned(), count: 1, known_defect: known_defect.map(str::to_owned), ..AnomalyGroup::default() }
+    }
+
+    fn caused(cause: Cause, mut group: AnomalyGroup) -> AnomalyGroup {
+        group.set_cause(Some(cause));
+        group
     }
 
     fn finding(name: &str, anomalies: Vec<AnomalyGroup>) -> Finding {
-        let (name, verdict) = (name.to_owned(), Verdict::Violation);
-        Finding { name, verdict, reason: None, evidence: BTreeMap::new(), anomalies, revenue: Vec::new(), stock: Vec::new(), sales: None }
+        Finding { name: name.to_owned(), anomalies, ..found_by_ledger("", "") }
     }
 
-    fn states(until: &str, verdict: Verdict) -> WaiverState {
-        let name = "ledger".to_owned();
-        let anomalies = if verdict == Verdict::Violation { vec![group(None)] } else { Vec::new() };
-        let finding = Finding {
-            name,
-            verdict,
-            reason: None,
-            evidence: BTreeMap::new(),
-            anomalies,
-            revenue: Vec::new(),
-            stock: Vec::new(),
-            sales: None,
-        };
-        let known = Known { issue: "etcd#18667".to_owned(), check: "ledger".to_owned(), until: until.to_owned() };
-        WaiverResult::all(&[known], &[finding], "2026-11-22T23:30:00Z").remove(0).state
+    fn waived(issue: &str) -> Standing {
+        Standing::Waived { issue: issue.to_owned() }
+    }
+
+    /// The standing of the last group of the last finding, on etcd 3.5.1 and with one waiver.
+    fn last_standing(issue: &str, check: &str, findings: &[Finding]) -> Standing {
+        let waivers = WaiverResult::all(&[Known::forever(issue, check)], findings, Some("3.5.1"), STARTED);
+        let last = findings.last().unwrap();
+        standing(&waivers, last, last.anomalies.last().unwrap())
+    }
+
+    fn alone(issue: &str, waived_check: &str, check: &str, group: AnomalyGroup) -> Standing {
+        last_standing(issue, waived_check, &[finding(check, vec![group])])
+    }
+
+    fn state(until: &str, verdict: Verdict) -> WaiverState {
+        let finding = Finding { verdict, ..found_by_ledger("lost_order", "It is lost.") };
+        let known = Known { issue: "ours".to_owned(), check: "ledger".to_owned(), until: until.to_owned() };
+        WaiverResult::all(&[known], &[finding], None, STARTED).remove(0).state
     }
 
     #[test]
     fn a_waiver_holds_up_to_and_on_its_day() {
-        assert_eq!(states("2026-11-22", Verdict::Violation), WaiverState::Waived);
-        assert_eq!(states("2026-11-21", Verdict::Violation), WaiverState::Expired);
-        assert_eq!(states("2027-01-01", Verdict::Violation), WaiverState::Waived);
-        assert_eq!(states("soon", Verdict::Violation), WaiverState::Expired);
+        assert_eq!(state("2026-11-22", Verdict::Violation), WaiverState::Waived);
+        assert_eq!(state("2026-11-21", Verdict::Violation), WaiverState::Expired);
+        assert_eq!(state("2027-01-01", Verdict::Violation), WaiverState::Waived);
+        assert_eq!(state("soon", Verdict::Violation), WaiverState::Expired);
     }
 
     #[test]
     fn only_violations_are_waived_and_an_unused_waiver_is_reported() {
-        assert_eq!(states("2026-11-22", Verdict::Pass), WaiverState::Unused);
-        assert_eq!(states("2026-11-22", Verdict::Unknown), WaiverState::Unused);
+        assert_eq!(state("2026-11-22", Verdict::Pass), WaiverState::Unused);
+        assert_eq!(state("2026-11-22", Verdict::Unknown), WaiverState::Unused);
     }
 
     #[test]
-    fn a_waiver_is_for_one_check() {
-        let waived = |state| [WaiverResult { issue: "x".to_owned(), check: "ledger".to_owned(), until: "2026-11-22".to_owned(), state }];
-        let [ledger, oversell] = ["ledger", "oversell"].map(|name| finding(name, vec![group(None)]));
-        assert!(is_waived(&waived(WaiverState::Waived), &ledger));
-        assert!(!is_waived(&waived(WaiverState::Waived), &oversell));
-        assert!(!is_waived(&waived(WaiverState::Expired), &ledger));
+    fn a_waiver_of_the_users_own_issue_covers_one_check() {
+        assert_eq!(alone("ours", "ledger", "ledger", group("lost_order", None)), waived("ours"));
+        assert_eq!(alone("ours", "ledger", "ledger", group("lost_order", Some(DIVERGES))), waived("ours"));
+        assert_eq!(alone("ours", "ledger", "reads", group("wrong_value", None)), Standing::Violation);
     }
 
     #[test]
-    fn a_waiver_for_any_check_needs_the_signature_and_one_for_a_check_does_not() {
-        let judged = |issue: &str, check: &str, defects: &[Option<&str>]| {
-            let finding = finding("ledger", defects.iter().copied().map(group).collect());
-            let waivers = WaiverResult::all(&[Known::forever(issue, check)], std::slice::from_ref(&finding), "2026-11-22T23:30:00Z");
-            (is_waived(&waivers, &finding), cut_short_by(&waivers).is_some())
+    fn a_bug_with_a_signature_is_waived_only_where_it_has_occurred() {
+        for check in ["any", "ledger"] {
+            assert_eq!(alone(DIVERGES, check, "ledger", group("lost_order", Some(DIVERGES))), waived(DIVERGES));
+            assert_eq!(alone(DIVERGES, check, "ledger", group("lost_order", None)), Standing::Violation);
+        }
+        let former_name = "etcd/snapshot-assertion";
+        assert_eq!(alone(former_name, "any", "recovery", group("crashed", Some("etcd#20426"))), waived(former_name));
+    }
+
+    #[test]
+    fn a_recognised_bug_is_waived_by_its_own_name_and_with_nothing_else() {
+        let starved = || group("starved", Some("etcd#22294"));
+        assert_eq!(alone("etcd#22294", "watch", "watch", starved()), waived("etcd#22294"));
+        assert_eq!(alone("ours", "watch", "watch", starved()), Standing::Violation);
+        let both = [finding("watch", vec![starved(), group("missed_event", None)])];
+        assert!(!is_waived(&WaiverResult::all(&[Known::forever("etcd#22294", "watch")], &both, None, STARTED), &both[0]));
+    }
+
+    #[test]
+    fn a_bug_without_a_signature_needs_its_release_its_check_and_its_panic() {
+        let differs = || group("different_hash", None);
+        assert_eq!(alone("etcd#13766", "replicas", "replicas", differs()), waived("etcd#13766"));
+        assert_eq!(alone("etcd#13766", "leases", "leases", group("early_expiry", None)), Standing::Violation);
+        assert_eq!(alone("etcd#22209", "reads", "reads", group("wrong_value", None)), Standing::Violation, "3.5.1 does not have it");
+        let panic = |line: &str| found_by_ledger("panic", line).anomalies.remove(0);
+        assert_eq!(alone("etcd#22340", "logs", "logs", panic("failed to recover v3 backend from snapshot")), waived("etcd#22340"));
+        assert_eq!(alone("etcd#22340", "logs", "logs", panic("index out of range")), Standing::Violation);
+    }
+
+    #[test]
+    fn nothing_excuses_an_oversell_or_a_permission_bypass() {
+        for (check, kind) in [("oversell", "oversold"), ("authorization", "unauthorized")] {
+            assert_eq!(alone("ours", check, check, group(kind, None)), Standing::Violation);
+            assert_eq!(alone(DIVERGES, "any", check, group(kind, Some(DIVERGES))), Standing::Violation);
+        }
+        let published = "CVE-2026-33413";
+        assert_eq!(alone(published, "authorization", "authorization", group("rpc_unchecked", Some(published))), waived(published));
+        assert_eq!(alone(BY_DESIGN, "oversell", "oversell", group("oversold", None)), waived(BY_DESIGN));
+    }
+
+    #[test]
+    fn a_waived_divergence_covers_only_the_consequences_that_it_can_have() {
+        let after = |issue, waived_check, check, attributed| {
+            let consequence = caused(Cause::Divergence { revision: 3 }, group("kind", attributed));
+            let findings = [finding("divergence", vec![group("members_disagree", Some(DIVERGES))]), finding(check, vec![consequence])];
+            last_standing(issue, waived_check, &findings)
         };
-        let bug = "etcd#18667";
-        assert_eq!(judged(bug, "any", &[Some(bug)]), (true, true));
-        assert_eq!(judged(bug, "any", &[None]), (false, false));
-        assert!(!judged(bug, "any", &[Some(bug), None]).0);
-        assert_eq!(judged(bug, "ledger", &[Some(bug), None]), (true, false));
-        assert_eq!(judged("our tracker, 7", "ledger", &[Some(bug)]), (true, false));
-        assert!(judged("etcd/snapshot-assertion", "any", &[Some("etcd#20426")]).0, "its former name");
+        assert_eq!(after("ours", "watch", "ledger", None), Standing::Consequence);
+        assert_eq!(after("ours", "divergence", "ledger", None), waived("ours"));
+        assert_eq!(after(DIVERGES, "divergence", "ledger", Some(DIVERGES)), waived(DIVERGES));
+        assert_eq!(after(DIVERGES, "any", "exclusion", None), Standing::Violation);
+        for check in ["oversell", "authorization", "raft", "logs"] {
+            assert_eq!(after("ours", "divergence", check, None), Standing::Violation, "{check}");
+        }
     }
 
     #[test]
-    fn a_consequence_of_a_waived_divergence_needs_no_signature_of_its_own() {
-        let after = |bug: &str, consequence_of: Option<&str>| {
-            let altered = AnomalyGroup { consequence_of: consequence_of.map(str::to_owned), ..group(None) };
-            let findings = [finding("divergence", vec![group(Some(bug))]), finding("authorship", vec![altered])];
-            is_waived(&WaiverResult::all(&[Known::forever(bug, "any")], &findings, "2026-11-22T23:30:00Z"), &findings[1])
-        };
-        assert!(after("etcd/snapshot-install", Some("divergence at revision 36")));
-        assert!(!after("etcd/snapshot-install", None));
-        assert!(!after("etcd#22376", Some("divergence at revision 36")), "that bug makes no members differ");
-    }
-
-    #[test]
-    fn a_recognised_defect_is_waived_by_its_own_name_and_with_nothing_else() {
-        let known = |issue: &str| Known { issue: issue.to_owned(), check: "watch".to_owned(), until: "2026-11-30".to_owned() };
-        let waived = |issue: &str, defects: &[Option<&str>]| {
-            let finding = finding("watch", defects.iter().copied().map(group).collect());
-            let waivers = WaiverResult::all(&[known(issue)], std::slice::from_ref(&finding), "2026-11-22T23:30:00Z");
-            is_waived(&waivers, &finding)
-        };
-        // What is only a consequence of another finding is waived like the finding itself.
-        let consequence = AnomalyGroup { consequence_of: Some("divergence at revision 3".to_owned()), ..group(None) };
-        let finding = finding("ledger", vec![consequence]);
-        let known = Known { issue: "etcd#18667".to_owned(), check: "ledger".to_owned(), until: "2026-11-30".to_owned() };
-        let waivers = WaiverResult::all(&[known], std::slice::from_ref(&finding), "2026-11-22T23:30:00Z");
-        assert!(is_waived(&waivers, &finding));
-        // So is what follows from members that differ, when that is waived.
-        let divergence = WaiverResult { check: "divergence".to_owned(), ..waivers[0].clone() };
-        let expired = WaiverResult { state: WaiverState::Expired, ..divergence.clone() };
-        assert!(is_waived(std::slice::from_ref(&divergence), &finding) && !is_waived(&[expired], &finding));
-        assert!(!is_waived(&[divergence], &self::finding("ledger", vec![group(None)])), "a lost order of its own counts");
-        let starved = Some("etcd#22294");
-        assert!(waived("etcd#22294", &[starved]));
-        assert!(!waived("etcd#22294", &[starved, None]) && !waived("etcd#22294", &[None]));
-        assert!(waived("etcd#1", &[None]) && !waived("etcd#1", &[starved]));
+    fn what_proves_no_violation_is_not_waived() {
+        let after_fault = caused(Cause::UnsurvivableFault { fault: "bit flip".to_owned() }, group("lost_order", None));
+        assert_eq!(alone("ours", "ledger", "ledger", after_fault), Standing::Inconclusive);
     }
 }

@@ -94,13 +94,9 @@ pub enum Outcome {
 pub fn is_shown_by(canary: &Canary, defect: &KnownDefect, check: &str, kind: &str, all: &[Finding]) -> bool {
     // Members that end look alike, whatever the defect. Only the message of the panic differs.
     let is_about_an_end = [logs::CHECK.name, recovery::CHECK.name].contains(&check);
-    let is_logged = |message: &str| {
-        let logged = all.iter().filter(|finding| finding.name == logs::CHECK.name).flat_map(|finding| &finding.anomalies);
-        logged.flat_map(|group| [&group.first, &group.last]).flat_map(|panic| &panic.explanation).any(|line| line.contains(message))
-    };
     defect.checks.contains(&check)
         && canary.anomalies.iter().any(|shown| shown == kind)
-        && (!is_about_an_end || defect.panic.is_none_or(is_logged))
+        && (!is_about_an_end || defect.panic.is_none() || defect.has_panicked(all))
 }
 
 impl Outcome {

@@ -15,7 +15,7 @@ use ticketcd_judge::program::WARNINGS;
 use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
 use crate::deciding::program::ProgramResult;
 use crate::deciding::result::{RunResult, RunVerdict};
-use crate::deciding::waivers::is_waived;
+use crate::deciding::waivers::{is_waived, waived_issues};
 use crate::rendering::facts::{Verbosity, explanations};
 use crate::rendering::program;
 use crate::rendering::summary::verdict_word;
@@ -97,8 +97,7 @@ fn check(finding: &Finding, result: &RunResult) -> Case {
         Verdict::Pass => None,
         Verdict::Unknown => Some(Problem::new(ERROR, "unknown", finding.reason.as_deref().unwrap_or_default())),
         Verdict::Violation if is_waived(&result.known, finding) => {
-            let waivers = result.known.iter().filter(|waiver| waiver.applies_to(finding));
-            let names: Vec<&str> = waivers.map(|waiver| waiver.issue.as_str()).collect();
+            let names = waived_issues(&result.known, finding);
             Some(Problem { element: SKIPPED, kind: String::new(), message: format!("waived as {}", names.join(", ")), text: String::new() })
         }
         Verdict::Violation => {

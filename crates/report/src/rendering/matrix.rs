@@ -13,7 +13,7 @@ use crate::deciding::result::{RunResult, RunVerdict, causes};
 use crate::deciding::spread::{MetricSpread, figures, lower_bounds, spreads};
 use crate::deciding::verification::Verification;
 use crate::measuring::latency::{Clock, LatencyFigure, Statistic};
-use crate::numbers::{count, counted, percent, whole, with_unit};
+use crate::numbers::{count, percent, whole, with_unit};
 use crate::rendering::files::{PAGE, escaped, is_plain_name};
 use crate::rendering::summary::verdict_word;
 use crate::table::Table;
@@ -23,9 +23,6 @@ pub const MATRIX: &str = "matrix.json";
 
 /// Version of the shape of `matrix.json`. It grows when a field changes its meaning or goes; new fields may come any time.
 pub const SCHEMA_VERSION: u32 = 1;
-
-/// How many of the runs that were left out are named.
-const LEFT_OUT_NAMED: usize = 40;
 
 /// The content of `matrix.json`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -172,9 +169,7 @@ impl MatrixResult {
     pub fn leave_out(&mut self, labels: &[String]) {
         self.not_run.retain(|label| !labels.contains(label));
         if let Some(verification) = &mut self.verification {
-            let named =
-                labels.iter().take(LEFT_OUT_NAMED).map(String::as_str).chain((labels.len() > LEFT_OUT_NAMED).then_some("…")).join(", ");
-            verification.notes.push(format!("The budget left no time for {}: {named}.", counted(labels.len() as u64, "run")));
+            verification.left_out.extend_from_slice(labels);
         }
         self.decide();
     }

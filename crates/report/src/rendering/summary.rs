@@ -518,18 +518,17 @@ mod tests {
 
     #[test]
     fn a_pass_with_something_waived_does_not_say_that_nothing_is_wrong() {
-        let waiver =
-            |state| WaiverResult { issue: "etcd#1".to_owned(), check: "oversell".to_owned(), until: "2026-12-31".to_owned(), state };
+        let waiver = |state| WaiverResult { issue: "etcd#1".to_owned(), check: "ledger".to_owned(), until: "2026-12-31".to_owned(), state };
         let shown = |state| {
-            let anomalies = crate::testing::found_by_ledger("oversold", "It is oversold.").anomalies;
-            let checks = vec![Finding { anomalies, ..finding("oversell", Verdict::Violation) }];
+            let anomalies = crate::testing::found_by_ledger("lost_order", "It is lost.").anomalies;
+            let checks = vec![Finding { anomalies, ..finding("ledger", Verdict::Violation) }];
             let result = RunResult { verdict: RunVerdict::Pass, checks, known: vec![waiver(state)], ..describe(RunInfo::default()) };
             verbose(&result, Screen::none())
         };
         let waived = shown(WaiverState::Waived);
         assert!(!waived.contains("No ticket oversold"), "{waived}");
-        assert!(waived.contains("etcd#1 and waived until 2026-12-31") && waived.contains("    waived    oversell"), "{waived}");
-        assert!(shown(WaiverState::Expired).contains("    VIOLATION oversell"));
+        assert!(waived.contains("etcd#1 and waived until 2026-12-31") && waived.contains("    waived    ledger"), "{waived}");
+        assert!(shown(WaiverState::Expired).contains("    VIOLATION ledger"));
     }
 
     #[test]

@@ -1,11 +1,11 @@
-//! Consequences: a finding with a root cause elsewhere is reported, but does not count as a violation.
+//! Finds the [`Cause`] of each anomaly that has its root elsewhere. Whether the anomaly then counts is decided with the waivers of the run.
 
 use itertools::Itertools;
 
 use crate::core::anomalies::{by_time, name_faults};
 use crate::core::anomaly_kind::AnomalyKind;
+use crate::core::cause::Cause;
 use crate::core::check::{Basis, CheckInfo, End};
-use crate::core::panic_guard::INTERNAL_ERRORS;
 use crate::core::shared_cluster::{SharedMeaning, SharedScope};
 use crate::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
 use crate::explain::drivers_of_orders;
@@ -31,8 +31,7 @@ impl Consequences<'_> {
         let mut left_out = Vec::new();
         findings.retain(|finding| {
             // A check that failed is never left out.
-            let has_failed = finding.evidence.contains_key(INTERNAL_ERRORS);
-            let is_empty = finding.verdict == Verdict::Unknown && finding.anomalies.is_empty() && !has_failed;
+            let is_empty = finding.verdict == Verdict::Unknown && finding.anomalies.is_empty() && !finding.has_internal_error();
             let impossible = self.info(finding).filter(|info| is_empty && matches!(info.if_shared, SharedScope::NotPossible(_)));
             left_out.extend(impossible);
             impossible.is_none()
@@ -44,22 +43,22 @@ impl Consequences<'_> {
             let Some(info) = self.info(finding) else { continue };
             for group in &mut finding.anomalies {
                 if let Some(SharedMeaning::Ambiguous { cause }) = kind(info, group).map(|kind| kind.if_shared) {
-                    group.consequence_of.get_or_insert_with(|| format!("{cause}, which is not recorded on a cluster that others use too"));
+                    blame_group(group, &Cause::OtherClient { action: cause.to_owned() });
                 }
             }
             if let (Basis::OwnKeys, Some((revision, keys))) = (info.basis, &disturbance) {
-                blame(finding, *revision, &format!("another client's write under the prefix, at revision {revision}"));
+                blame(finding, *revision, &Cause::ForeignWrite { revision: *revision });
                 doubt(finding, format!("Another client wrote under the prefix: {keys}, at revision {revision}."));
             }
             if let (Basis::Log | Basis::OwnKeys | Basis::Audits, Some(keys @ 1..)) = (info.basis, self.end.log.keys_before) {
-                blame(finding, Revision::MIN, "keys that were under the prefix before the run");
+                blame(finding, Revision::MIN, &Cause::EarlierKeys);
                 let keys = if keys == 1 { "1 key was".to_owned() } else { format!("{keys} keys were") };
                 doubt(finding, format!("{keys} under the prefix before the run, and the record does not have their history."));
             }
             if matches!(info.basis, Basis::Log | Basis::OwnKeys) {
                 self.blame_unnoticed_gap(finding);
             }
-            if is_excused(finding) {
+            if has_only_consequences(finding) {
                 finding.verdict = Verdict::Unknown;
             }
             match (info.if_shared, self.end.info.prefix.as_str()) {
@@ -73,18 +72,17 @@ impl Consequences<'_> {
 
     /// Restricts findings on a user's program: it may have sent requests past the recording proxy, or ones that the proxy does not know.
     pub(super) fn allow_for_bypass(&self, findings: &mut [Finding]) {
-        const CAUSE: &str = "a request that the proxy did not record";
         let writes = findings.iter().flat_map(|finding| self.causes(finding, Basis::OwnKeys));
         let first_write = writes.filter_map(|write| write.revision).min();
         for finding in findings {
             let Some(info) = self.info(finding) else { continue };
             for group in finding.anomalies.iter_mut().filter(|group| kind(info, group).is_some_and(|kind| kind.needs_every_request)) {
-                group.consequence_of.get_or_insert_with(|| CAUSE.to_owned());
+                blame_group(group, &Cause::UnrecordedRequest { revision: None });
             }
             if let (Basis::OwnKeys, Some(revision)) = (info.basis, first_write) {
-                blame(finding, revision, &format!("{CAUSE}, at revision {revision}"));
+                blame(finding, revision, &Cause::UnrecordedRequest { revision: Some(revision) });
             }
-            if is_excused(finding) {
+            if has_only_consequences(finding) {
                 finding.verdict = Verdict::Unknown;
                 remark(finding, "A request may have bypassed the proxy, or be of a kind that it does not record.".to_owned());
             }
@@ -96,18 +94,18 @@ impl Consequences<'_> {
         // A divergence is the root cause: it comes first, and a group that already has a cause keeps it.
         let log = self.end.log;
         let causes = [
-            (log.diverged_from, "divergence"),
-            (log.partial_from, "a collector that received a revision in parts,"),
-            (log.late_from, "a collector that skipped a revision,"),
+            log.diverged_from.map(|revision| (revision, Cause::Divergence { revision })),
+            log.partial_from.map(|revision| (revision, Cause::SplitRevision { revision })),
+            log.late_from.map(|revision| (revision, Cause::SkippedRevision { revision })),
         ];
-        for (from, what) in causes.into_iter().filter_map(|(from, what)| Some((from?, what))) {
+        for (from, cause) in causes.into_iter().flatten() {
             let others = findings.iter_mut().filter(|finding| self.basis(finding) != Some(Basis::Deliveries));
-            others.for_each(|finding| blame(finding, from, &format!("{what} at revision {from}")));
+            others.for_each(|finding| blame(finding, from, &cause));
         }
         self.blame_invention(findings);
         for finding in findings {
             finding.anomalies.iter_mut().flat_map(AnomalyGroup::shown_mut).for_each(|anomaly| name_faults(anomaly, self.end.faults));
-            self.excuse(finding);
+            self.blame_unsurvivable_fault(finding);
             self.distrust(finding);
             self.distrust_calls(finding);
             self.distrust_without_driver(finding);
@@ -138,7 +136,7 @@ impl Consequences<'_> {
         let (Some(from), Some(until)) = (self.end.log.first_missing, self.end.log.gap_noticed_at) else { return };
         let is_within = |anomaly: &Anomaly| anomaly.revision.is_some_and(|revision| (from..until).contains(&revision));
         for group in finding.anomalies.iter_mut().filter(|group| is_within(&group.first) && is_within(&group.last)) {
-            group.consequence_of.get_or_insert_with(|| "a revision that no collector delivered".to_owned());
+            blame_group(group, &Cause::MissingRevision);
         }
     }
 
@@ -153,7 +151,7 @@ impl Consequences<'_> {
             let is_other = |group: &AnomalyGroup| !explains(info, group, Basis::EarlierResponses);
             finding.anomalies.sort_by_key(is_other);
             for group in finding.anomalies.iter_mut().filter(|group| is_other(group) && group.first.at_seconds >= Some(since)) {
-                group.consequence_of.get_or_insert_with(|| format!("a response that named revision {revision}, which never existed"));
+                blame_group(group, &Cause::InventedRevision { revision });
             }
         }
         // Root causes stay in front of it.
@@ -162,13 +160,13 @@ impl Consequences<'_> {
     }
 
     /// After a fault that etcd does not promise to survive, anomalies are consequences of the fault and not violations.
-    fn excuse(&self, finding: &mut Finding) {
+    fn blame_unsurvivable_fault(&self, finding: &mut Finding) {
         let Some(fault) = self.end.faults.iter().find(|fault| !fault.survivable) else { return };
         let since = ticketcd_history::seconds(fault.from);
         for group in finding.anomalies.iter_mut().filter(|group| group.first.at_seconds.is_none_or(|at| at >= since)) {
-            group.consequence_of = Some(format!("{}, beyond what etcd promises to survive", fault.name));
+            group.set_cause(Some(Cause::UnsurvivableFault { fault: fault.name.clone() }));
         }
-        if is_excused(finding) {
+        if has_only_consequences(finding) {
             finding.verdict = Verdict::Unknown;
             finding.reason = Some(format!("The findings came after a fault that etcd does not promise to survive: {}.", fault.name));
         }
@@ -183,7 +181,7 @@ impl Consequences<'_> {
             _ => None,
         });
         let Some(changed) = changed else { return };
-        blame(finding, Revision::MIN, &format!("{changed}, which was changed after the run"));
+        blame(finding, Revision::MIN, &Cause::ChangedFile { file: changed.to_owned() });
         finding.verdict = Verdict::Unknown;
         finding.reason = Some(format!("{changed} was changed after the run, so findings based on it are not evidence."));
     }
@@ -191,7 +189,7 @@ impl Consequences<'_> {
     /// A history with duplicated or missing calls is not what a run recorded: it supports neither a violation nor a pass.
     fn distrust_calls(&self, finding: &mut Finding) {
         if self.flaws.iter().any(|flaw| matches!(flaw, RecordFlaw::Calls { .. })) {
-            blame(finding, Revision::MIN, "calls that are duplicated or missing in the history");
+            blame(finding, Revision::MIN, &Cause::FlawedHistory);
             finding.verdict = Verdict::Unknown;
             finding.reason = Some("Calls are duplicated or missing in the history.".to_owned());
         }
@@ -205,7 +203,7 @@ impl Consequences<'_> {
         }
         let lost = self.flaws.iter().find_map(|flaw| if let RecordFlaw::DriverLost { driver, .. } = flaw { Some(driver) } else { None });
         let Some(driver) = lost else { return };
-        blame(finding, Revision::MIN, &format!("the loss of driver {driver}"));
+        blame(finding, Revision::MIN, &Cause::LostDriver { driver: driver.clone() });
         finding.verdict = Verdict::Unknown;
         finding.reason = Some(format!("It needs every request, and the last ones of driver {driver} are missing."));
     }
@@ -226,15 +224,22 @@ fn explains(info: &CheckInfo, group: &AnomalyGroup, basis: Basis) -> bool {
 }
 
 /// Marks anomalies as consequences of a cause, unless they occurred before it or have one already.
-fn blame(finding: &mut Finding, from: Revision, cause: &str) {
+fn blame(finding: &mut Finding, from: Revision, cause: &Cause) {
     let later = |group: &&mut AnomalyGroup| group.first.revision.is_none_or(|revision| revision >= from);
     for group in finding.anomalies.iter_mut().filter(later) {
-        group.consequence_of.get_or_insert_with(|| cause.to_owned());
+        blame_group(group, cause);
+    }
+}
+
+/// A group keeps the first cause that was found for it.
+fn blame_group(group: &mut AnomalyGroup, cause: &Cause) {
+    if group.cause.is_none() {
+        group.set_cause(Some(cause.clone()));
     }
 }
 
 /// Whether everything that was found is a consequence.
-fn is_excused(finding: &Finding) -> bool {
+fn has_only_consequences(finding: &Finding) -> bool {
     finding.verdict == Verdict::Violation && finding.is_consequence()
 }
 

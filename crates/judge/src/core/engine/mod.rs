@@ -154,8 +154,8 @@ impl Judge {
         if self.info.program.is_some() {
             consequences.allow_for_bypass(&mut findings);
         }
-        onsets.attribute(&mut findings, &self.checks, &self.info);
         consequences.mark(&mut findings);
+        onsets.attribute(&mut findings, &self.info);
         let verdict = findings.iter().map(|finding| finding.verdict).max().unwrap_or(Verdict::Unknown);
         Judgement {
             verdict: if flaws.is_empty() { verdict } else { verdict.max(Verdict::Unknown) },

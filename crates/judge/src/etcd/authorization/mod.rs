@@ -177,7 +177,7 @@ fn blame_general_bypass(finding: &mut Finding, release: Option<&str>) {
     let is_fixed = |defect: &KnownDefect| release.is_none_or(|release| !defect.is_in(release));
     for group in finding.anomalies.iter_mut().filter(|group| KnownDefect::of(CHECK.name, &group.kind).is_some_and(is_fixed)) {
         group.known_defect = None;
-        group.consequence_of = Some("permissions that are not enforced for plain requests either".to_owned());
+        group.set_cause(Some(crate::core::cause::Cause::GeneralBypass));
     }
 }
 
