@@ -78,7 +78,11 @@ impl<'run> Suite<'run> {
             let problem = Some(Problem::new(ERROR, "not_run", "the suite ended before this run"));
             return Self { name, result, cases: vec![Case { class: "run", name: name.to_owned(), problem }] };
         };
-        let checks = result.checks.iter().map(|finding| check(finding, result));
+        let not_checked = result.coverage.not_checked.iter().map(|check| {
+            let problem = Some(Problem::new(SKIPPED, "", &format!("not checked: {}", check.reason)));
+            Case { class: "check", name: check.name.clone(), problem }
+        });
+        let checks = result.checks.iter().map(|finding| check(finding, result)).chain(not_checked);
         let mut suite = Self { name, result: Some(result), cases: checks.chain(result.objectives.iter().map(objective)).collect() };
         suite.cases.extend(result.program.iter().flat_map(of_program));
         if suite.count(FAILURE) + suite.count(ERROR) == 0 {
@@ -229,5 +233,14 @@ mod tests {
         assert!(text.contains("not one operation was made &lt;&amp;&gt;&quot;\\u{ffff}"), "{text}");
         let (names, _, failures, errors, text) = shown(RunVerdict::Pass, &[("oversell", Verdict::Pass)]);
         assert_eq!((names.as_str(), failures, errors), ("oversell flash-sale", 0, 0), "{text}");
+    }
+
+    #[test]
+    fn a_check_that_could_not_have_fired_is_skipped() {
+        let mut result = RunResult { verdict: RunVerdict::Pass, ..describe(RunInfo::default()) };
+        let (name, reason) = ("alarms".to_owned(), "no alarm was raised".to_owned());
+        result.coverage.not_checked.push(ticketcd_judge::not_checked::NotChecked { name, reason });
+        let text = JUnit::of(&result).to_string();
+        assert!(text.contains("skipped=\"1\" errors=\"0\"") && text.contains("not checked: no alarm was raised"), "{text}");
     }
 }

@@ -346,12 +346,12 @@ fn the_ttl_of_a_grant_may_begin_as_late_as_the_first_response_of_the_leader() {
 /// So many leases of two seconds, each with a key.
 fn many_leases(count: usize) -> (Etcd, Vec<i64>) {
     let mut etcd = Etcd::default();
-    let mut grant = |number: usize| {
+    let grant = |number: usize| {
         let AnswerBody::Lease { id: lease, .. } = etcd.call(1, Request::LeaseGrant { id: 0, ttl: 2 }).body else { panic!("no lease") };
         etcd.call(1, Request::Put(Put { key: format!("k{number}").as_str().into(), lease, ..Put::default() }));
         lease
     };
-    let leases = (0..count).map(&mut grant).collect();
+    let leases = (0..count).map(grant).collect();
     (etcd, leases)
 }
 

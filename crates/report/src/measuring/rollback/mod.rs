@@ -4,8 +4,8 @@
 //! revision of the same number after it, and the two seem to disagree. This module finds the cause and counts the loss. It changes no verdict.
 //!
 //! A write is lost if a write that was sent after its response got the same revision or a lower one. Members that have diverged show that
-//! too, so two more things must hold: every member that acknowledged a lost write was down or went back before it acknowledged another one,
-//! and the final audit found no difference between the members.
+//! too, so more must hold: every member that acknowledged a lost write was down or went back before it acknowledged another one, the
+//! revisions continued from the lower one, and the final audit found no difference between the members.
 
 use std::collections::{BTreeMap, BinaryHeap};
 
@@ -137,14 +137,18 @@ impl Revisions {
         }
         let is_audited = replicas.is_none_or(|finding| finding.evidence.get("members_healed") == Some(&(result.members.len() as u64)));
         let episodes = self.episodes();
-        let Some(first) = episodes.first().filter(|_| episodes.iter().all(|episode| self.is_of_whole_cluster(episode))) else { return };
+        let Some(first) = episodes.first() else { return };
+        let has_other_writers = self.has_other_writers(first);
+        if !episodes.iter().all(|episode| self.is_of_whole_cluster(episode) && (has_other_writers || self.was_written_again(episode))) {
+            return;
+        }
         let mut rollback = Rollback {
             from_revision: first.from,
             to_revision: first.to,
             at_seconds: seconds(first.first.done),
             times: episodes.len() as u64,
             lost_writes: episodes.iter().map(|episode| episode.lost.len() as u64).sum(),
-            is_lower_bound: self.has_other_writers(first),
+            is_lower_bound: has_other_writers,
             is_root_cause: false,
         };
         let disagreements =
@@ -209,6 +213,13 @@ impl Revisions {
             let mut interruptions = self.interruptions_within(lost_at, next_write.saturating_add(SECOND / 2));
             interruptions.any(|(_, interrupted, _)| *interrupted == member)
         })
+    }
+
+    /// Whether the cluster made the lost revisions again, as far as it came. If it jumped over them, some member still had them.
+    fn was_written_again(&self, episode: &Episode) -> bool {
+        let afterwards = self.writes.iter().filter(|write| write.done >= episode.first.sent).map(|write| write.revision);
+        let reached = afterwards.clone().max().unwrap_or(episode.to).min(episode.from);
+        afterwards.filter(|revision| *revision <= episode.from).count() as u64 + self.unanswered >= reached.abs_diff(episode.to)
     }
 
     /// Whether there were more revisions before a rollback than the recorded writes can have made.

@@ -150,3 +150,16 @@ fn the_loss_is_a_lower_bound_where_others_write_too() {
     cluster.call(0, cluster.now, cluster.now + 1, Some(16));
     assert_eq!(cluster.explained(&[]).reasons[0], "The revision went back from 30 to 15, and at least 5 acknowledged writes were lost.");
 }
+
+#[test]
+fn one_member_that_restarts_short_is_no_rollback_even_if_all_were_down() {
+    let mut cluster = Cluster::default();
+    for revision in (1..=20).chain([11]).chain(21..=30) {
+        if revision == 11 && cluster.calls == 20 {
+            cluster.poll(false);
+        }
+        cluster.now += SECOND;
+        cluster.call(u8::from(cluster.calls == 20), cluster.now, cluster.now + 1, Some(revision));
+    }
+    assert_eq!(cluster.explained(&[("divergence", "members_disagree", 11)]).rollback, None);
+}
