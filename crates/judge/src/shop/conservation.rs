@@ -10,6 +10,7 @@
 
 use itertools::Itertools;
 
+use super::stock::steps::{change_table, conflict_table, counter_table};
 use super::stock::{Balance, Case, EventStock, StockBook, StockCheck, StockRule, TicketStock};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::CheckInfo;
@@ -44,8 +45,8 @@ impl StockRule for Balanced {
         case.changed_tickets().filter_map(|ticket| judge_ticket(case, ticket)).chain(judge_event(case)).collect()
     }
 
-    fn counts(book: &StockBook) -> [(&'static str, u64); 2] {
-        [("events", book.events.len() as u64), ("judged", book.weighed)]
+    fn counts(book: &StockBook) -> Vec<(&'static str, u64)> {
+        vec![("events", book.events.len() as u64), ("judged", book.weighed)]
     }
 
     fn lacking(book: &StockBook) -> Option<String> {
@@ -61,7 +62,14 @@ fn judge_ticket(case: &Case<'_>, ticket: &TicketStock) -> Option<(&'static Anoma
     let Balance { before, now } = ticket.balance.newly_wrong()?;
     let (total, unsold, accounted) = (ticket.total?, unsold(ticket, ticket.available()?), ticket.accounted()?);
     let was = if before == 0 { String::new() } else { format!("; before it, the sum was {}", total.saturating_add(before)) };
-    let what = format!("{} has {unsold} and {} sold: {accounted} instead of {total}{was}", case.name_of(ticket), ticket.sold());
+    let (name, sold) = (case.name_of(ticket), ticket.sold());
+    // While there is still a surplus, a comparison with the total would not show that tickets went missing.
+    let is_surplus_shrinking = 0 < now && now < before;
+    let what = if is_surplus_shrinking {
+        format!("{name} has {unsold} and {sold} sold: the sum fell from {} to {accounted}", total.saturating_add(before))
+    } else {
+        format!("{name} has {unsold} and {sold} sold: {accounted} instead of {total}{was}")
+    };
     let conflict = ticket.conflict.as_ref().filter(|conflict| conflict.by.revision == ticket.revision);
     let mut anomaly = case.anomaly(ticket, now.abs_diff(before), &what, conflict);
     if conflict.is_none() {
@@ -71,10 +79,23 @@ fn judge_ticket(case: &Case<'_>, ticket: &TicketStock) -> Option<(&'static Anoma
         1 => ("1 ticket is".to_owned(), "was"),
         some => (format!("{some} tickets are"), "were"),
     };
-    if now < before {
+    anomaly.table = Some(conflict.map_or_else(
+        || {
+            let caption = if now < before {
+                "Tickets left the stock, but were neither sold nor reserved."
+            } else {
+                "Tickets appeared that did not exist before."
+            };
+            let right = ticket.available().unwrap_or(0).saturating_sub(now.saturating_sub(before));
+            change_table(ticket, case.revision.at, caption, format!("should be {right}"))
+        },
+        conflict_table,
+    ));
+    let has_overwritten = conflict.is_some_and(|conflict| conflict.erased.is_some());
+    if now < before && !(is_surplus_shrinking && has_overwritten) {
         anomaly.explanation.push(format!("{changed} neither left, held nor sold{}.", if before > 0 { " any more" } else { "" }));
         Some((&VANISHED_TICKETS, anomaly))
-    } else if conflict.is_some_and(|conflict| conflict.erased.is_some()) {
+    } else if has_overwritten {
         // Two buyers got the same tickets only if one of them is known to have overwritten the other.
         Some((&LOST_UPDATE, anomaly))
     } else {
@@ -99,7 +120,8 @@ fn judge_event(case: &Case<'_>) -> Option<(&'static AnomalyKind, Anomaly)> {
     explanation.extend(case.changed_tickets().flat_map(sales_in_words));
     let orders = case.changed_tickets().flat_map(TicketStock::last_sales).map(|sale| sale.order.to_text()).dedup().collect();
     let anomaly = super::anomaly(Some(case.revision.revision), &[case.keys.event(case.event.id.to_text())], orders, explanation);
-    Some((&EVENT_COUNTER, Anomaly { severity: left.abs_diff(current), ..anomaly }))
+    let table = Some(counter_table(case.changed_tickets().next(), case.revision.at, current, left));
+    Some((&EVENT_COUNTER, Anomaly { severity: left.abs_diff(current), table, ..anomaly }))
 }
 
 /// The effect of each order of the last revision on a ticket, a sentence each.

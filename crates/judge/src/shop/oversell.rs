@@ -6,6 +6,7 @@
 
 use itertools::Itertools;
 
+use super::stock::steps::change_table;
 use super::stock::{Case, Conflict, StockBook, StockCheck, StockRule, TicketStock};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::CheckInfo;
@@ -26,6 +27,11 @@ static TOTAL_CHANGED: AnomalyKind = AnomalyKind::new("total_changed", "The total
 static OVERSOLD: AnomalyKind = AnomalyKind::new("oversold", "By the purchases, more tickets were sold than exist.");
 static OVER_RESERVED: AnomalyKind = AnomalyKind::new("over_reserved", "More tickets are reserved and sold than exist.");
 
+/// The names of the evidence about the ticket types that are oversold at the end of a run.
+pub const TYPES_OVERSOLD: &str = "types_oversold";
+pub const TICKETS_OF_OVERSOLD_TYPES: &str = "tickets_of_oversold_types";
+pub const TICKETS_OVERSOLD: &str = "tickets_oversold";
+
 /// The check of one run. Totals are read from the tickets as they are created.
 pub type Oversell = StockCheck<NotOversold>;
 
@@ -39,9 +45,9 @@ impl StockRule for NotOversold {
         case.changed_tickets().flat_map(|ticket| judge_ticket(case, ticket)).collect()
     }
 
-    fn counts(book: &StockBook) -> [(&'static str, u64); 2] {
+    fn counts(book: &StockBook) -> Vec<(&'static str, u64)> {
         let sales = count_sales(book);
-        [("tickets", sales.types), ("tickets_sold", sales.sold)]
+        [("tickets", sales.types), ("tickets_sold", sales.sold)].into_iter().chain(count_oversold(book)).collect()
     }
 
     fn sales(book: &StockBook) -> Option<TicketSales> {
@@ -60,6 +66,17 @@ fn count_sales(book: &StockBook) -> TicketSales {
         types: totals().count() as u64,
         sold_out_at: tickets().filter_map(|ticket| ticket.sold_out_at).sorted_unstable().collect(),
     }
+}
+
+/// How many ticket types are oversold at the end, how many tickets they have, and how many more than that were sold. Empty if none is.
+/// The sums over all types would hide an oversold type behind the unsold tickets of the others.
+fn count_oversold(book: &StockBook) -> Vec<(&'static str, u64)> {
+    let tickets = book.events.iter().flat_map(|event| &event.tickets);
+    let oversold = tickets.filter_map(|ticket| Some((ticket.total?, ticket.sold()))).filter(|(total, sold)| sold > total);
+    let (types, stock, excess) = oversold.fold((0, 0_u64, 0_u64), |(types, stock, excess), (total, sold)| {
+        (types + 1, stock.saturating_add(total.max(0).unsigned_abs()), excess.saturating_add(sold.abs_diff(total)))
+    });
+    if types == 0 { Vec::new() } else { vec![(TYPES_OVERSOLD, types), (TICKETS_OF_OVERSOLD_TYPES, stock), (TICKETS_OVERSOLD, excess)] }
 }
 
 /// Violations that the revision caused or made worse: a wrong stock stays wrong, and a later sale from it is not another
@@ -105,5 +122,9 @@ fn describe(case: &Case<'_>, ticket: &TicketStock, wrong_by: i64, what: &str, co
     });
     let sales = sales.join(", ");
     let cause = if sales.is_empty() { format!("{} was changed without a sale", case.name_of(ticket)) } else { sales };
-    case.anomaly(ticket, wrong_by.saturating_abs().unsigned_abs(), &format!("{cause}, {what}"), conflict)
+    let anomaly = case.anomaly(ticket, wrong_by.saturating_abs().unsigned_abs(), &format!("{cause}, {what}"), conflict);
+    // A conflict is the cause, and `conservation` has its table.
+    let caption = format!("This write broke the rules for the {kind} tickets, {what}.");
+    let table = conflict.is_none().then(|| change_table(ticket, case.revision.at, &caption, String::new()));
+    Anomaly { table, ..anomaly }
 }

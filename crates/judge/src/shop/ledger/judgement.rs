@@ -3,7 +3,7 @@
 use itertools::Itertools;
 
 use super::order::{Acknowledgement, Order, ReplicaSet};
-use super::{ALTERED_ORDER, CHECK, DIVERGENT_ORDER, LOST_ORDER, Ledger, Location, PHANTOM_ORDER, REFUSED_BUT_APPLIED};
+use super::{ALTERED_ORDER, CHECK, DIVERGENT_ORDER, LOST_ORDER, Ledger, Location, PHANTOM_ORDER, REFUSED_BUT_APPLIED, steps};
 use crate::core::anomalies::{evidence, one_reason};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::audits::{MemberSet, names_of, stage_name};
@@ -156,9 +156,16 @@ impl Ledger {
         let (user, event) = (self.users.name(order.user), self.events.name(order.event));
         let who = if is_known { format!(" of user {user} for event {event}") } else { String::new() };
         let sentence = format!("Order {id}{who}: {}.", violation.explanation);
-        let key = is_known.then(|| self.keys.purchase(&user, &event));
-        let anomaly = anomaly((violation.revision != 0).then_some(violation.revision), key.as_slice(), vec![id], vec![sentence]);
-        self.anomalies.add(violation.kind, order.at, Anomaly { members: names_of(violation.members), ..anomaly });
+        let purchases = is_known.then(|| self.keys.purchase(&user, &event));
+        let anomaly = anomaly((violation.revision != 0).then_some(violation.revision), purchases.as_slice(), vec![id], vec![sentence]);
+        let members = names_of(violation.members);
+        let table = match violation.kind {
+            kind if *kind == REFUSED_BUT_APPLIED => Some(steps::rejected_but_written(key, order)),
+            kind if *kind != LOST_ORDER => None,
+            _ if members.is_empty() => Some(steps::missing(key, order, "did not write it at that revision")),
+            _ => Some(steps::missing(key, order, &format!("lacks it at the end, on {}", members.join(", ")))),
+        };
+        self.anomalies.add(violation.kind, order.at, Anomaly { members, table, ..anomaly });
     }
 
     /// Adds the members on which an anomaly was found: to its explanation too, if there is more than one place.

@@ -20,6 +20,7 @@ mod cancel_tests;
 mod judgement;
 mod order;
 mod orders;
+mod steps;
 #[cfg(test)]
 mod tests;
 
@@ -32,10 +33,11 @@ use self::orders::Orders;
 use super::{Demand, anomaly};
 use crate::core::anomalies::Anomalies;
 use crate::core::anomaly_kind::AnomalyKind;
+use crate::core::anomaly_table::AnomalyTable;
 use crate::core::audits::{Audits, set_of, stage_name};
 use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, SequencedRevision};
 use crate::core::shared_cluster::SharedScope;
-use crate::core::verdict::Finding;
+use crate::core::verdict::{Anomaly, Finding};
 use crate::shop::replay::{self, ShopChange};
 use ticketcd_history::annotation::{CancelPlaced, OrderClosed, OrderOutcome, Purpose};
 use ticketcd_history::audit::AuditStage;
@@ -245,7 +247,8 @@ impl Ledger {
         self.follow_cancel(revision, occurrence);
         if twice {
             let explanation = format!("it was written at revision {first} and again at revision {revision} ({:.3} s)", seconds(at));
-            self.report(&DUPLICATE_ORDER, occurrence, Some(revision), explanation);
+            let table = steps::written_twice(occurrence.key, first, revision, at);
+            self.report_with(&DUPLICATE_ORDER, occurrence, Some(revision), explanation, Some(table));
         }
         self.compare_content(revision, occurrence);
     }
@@ -258,7 +261,8 @@ impl Ledger {
         let rewritten = added.iter().any(|other| other.id == occurrence.purchase.id);
         if !rewritten {
             let explanation = format!("it was written at revision {since} and removed by revision {revision} ({:.3} s)", seconds(at));
-            self.report(&LOST_ORDER, occurrence, Some(revision), explanation);
+            let table = steps::overwritten(occurrence.key, since, revision, at);
+            self.report_with(&LOST_ORDER, occurrence, Some(revision), explanation, Some(table));
         }
     }
 
@@ -280,12 +284,24 @@ impl Ledger {
     }
 
     fn report(&mut self, kind: &'static AnomalyKind, occurrence: &Occurrence<'_>, revision: Option<Revision>, explanation: String) {
+        self.report_with(kind, occurrence, revision, explanation, None);
+    }
+
+    fn report_with(
+        &mut self,
+        kind: &'static AnomalyKind,
+        occurrence: &Occurrence<'_>,
+        revision: Option<Revision>,
+        explanation: String,
+        table: Option<AnomalyTable>,
+    ) {
         self.reported += 1;
         if !self.locations.contains_key(&(occurrence.key, kind)) {
             let order = self.order_id(occurrence.key);
             let (user, event) = (String::from_utf8_lossy(occurrence.user), String::from_utf8_lossy(occurrence.event));
             let sentence = format!("Order {order} of user {user} for event {event}: {explanation}.");
-            self.anomalies.add(kind, self.now, anomaly(revision, &[self.keys.purchase(user, event)], vec![order], vec![sentence]));
+            let anomaly = anomaly(revision, &[self.keys.purchase(user, event)], vec![order], vec![sentence]);
+            self.anomalies.add(kind, self.now, Anomaly { table, ..anomaly });
         }
         let location = self.locations.entry((occurrence.key, kind)).or_default();
         match occurrence.audit {

@@ -1,11 +1,13 @@
 //! Two orders that were computed from the same stock: the smallest set of orders that explains a lost update.
 
-use ticketcd_history::{Blob, Revision};
+use ticketcd_history::{Blob, Nanos, OrderId, Revision};
 
 /// The effect of an order on the stock of a ticket in one revision.
 #[derive(Clone)]
 pub(in crate::shop) struct Sale {
     pub(in crate::shop) revision: Revision,
+    /// When its revision was delivered.
+    pub(super) at: Nanos,
     pub(in crate::shop) order: Blob,
     pub(in crate::shop) user: Blob,
     /// How many it bought; negative if it returned them.
@@ -28,6 +30,8 @@ pub(in crate::shop) struct Conflict {
     pub(in crate::shop) by: Sale,
     /// The actual stock before it.
     pub(super) really: i64,
+    /// Further sales after the erased one, which were overwritten too.
+    pub(super) sales_between: usize,
 }
 
 impl Sale {
@@ -52,14 +56,33 @@ impl Sale {
         (verb, quantity.saturating_abs())
     }
 
+    /// Its effect as a step of a table: `buys 2`.
+    pub(super) fn action(&self) -> String {
+        let (verb, quantity) = match (self.bought, self.held) {
+            (0, held) => (if held < 0 { "releases" } else { "reserves" }, held),
+            (bought, _) => (if bought < 0 { "gives back" } else { "buys" }, bought),
+        };
+        format!("{verb} {}", quantity.saturating_abs())
+    }
+
+    /// The number of its buyer. The orders of a user's program have no such number, so they go by their user.
+    pub(super) fn buyer(&self) -> String {
+        self.buyer_number().map_or_else(|| self.user.to_text(), |number| number.to_string())
+    }
+
+    fn buyer_number(&self) -> Option<u32> {
+        self.order.to_text().parse::<OrderId>().ok().map(|id| id.key.buyer)
+    }
+
     fn name_in_words(&self) -> String {
-        format!("{} of user {} (revision {})", self.order.to_text(), self.user.to_text(), self.revision)
+        let buyer = self.buyer_number().map(|number| format!("buyer {number}, ")).unwrap_or_default();
+        format!("{} of user {} ({buyer}revision {})", self.order.to_text(), self.user.to_text(), self.revision)
     }
 }
 
 impl Conflict {
     pub(super) fn in_words(&self) -> String {
-        let Self { erased, by, really } = self;
+        let Self { erased, by, really, .. } = self;
         let (left, seen, right) = (by.left, by.computed_from(), really.saturating_sub(by.taken()));
         let place = by.shard.map_or_else(String::new, |number| format!(" in shard {number}"));
         let later = by.name_in_words();
@@ -76,6 +99,8 @@ impl Conflict {
         } else {
             format!("Order {later} {wrote}{place}, computed from the {seen} that were left before order {earlier}, which {verb} {quantity}")
         };
-        format!("{both}. By then {really} {were} left, so it should have written {right}: the later write erased the earlier one.")
+        // Without this, the reader sees the stock rise for no reason.
+        let risen = if *really > seen { " Other writes had raised the stock in the meantime." } else { "" };
+        format!("{both}.{risen} By then {really} {were} left, so it should have written {right}: the later write erased the earlier one.")
     }
 }

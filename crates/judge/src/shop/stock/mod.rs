@@ -6,6 +6,7 @@
 mod conflict;
 #[cfg(test)]
 mod layout_tests;
+pub(super) mod steps;
 #[cfg(test)]
 mod tests;
 mod ticket;
@@ -37,7 +38,7 @@ pub trait StockRule: Send {
     fn anomalies(case: &Case<'_>) -> Vec<(&'static AnomalyKind, Anomaly)>;
 
     /// The evidence that only this check has.
-    fn counts(book: &StockBook) -> [(&'static str, u64); 2];
+    fn counts(book: &StockBook) -> Vec<(&'static str, u64)>;
 
     /// Why the evidence is not enough, apart from what all checks of the stock need.
     fn lacking(_book: &StockBook) -> Option<String> {
@@ -75,7 +76,8 @@ impl Case<'_> {
         let mut explanation = vec![self.sentence(what)];
         explanation.extend(conflict.map(Conflict::in_words));
         if conflict.is_some() && ticket.conflicts > 1 {
-            explanation.push(format!("So far, {} sales of this ticket wrote a wrong stock; this is the last of them.", ticket.conflicts));
+            explanation
+                .push(format!("Including this one, {} sales of this ticket type had written a wrong stock by then.", ticket.conflicts));
         }
         let conflicting = conflict.into_iter().flat_map(|conflict| conflict.erased.iter().chain([&conflict.by]));
         let orders = ticket.last_sales().chain(conflicting).map(|sale| sale.order.to_text()).sorted_unstable().dedup().collect();
@@ -141,7 +143,7 @@ impl<Rule: StockRule> Check for StockCheck<Rule> {
             ("holds", book.holds),
             ("shards", book.shards),
         ]);
-        counts.extend(evidence(Rule::counts(book)));
+        counts.extend(Rule::counts(book).into_iter().map(|(name, count)| (name.to_owned(), count)));
         let lacking = lacking(book, end).or_else(|| Rule::lacking(book));
         Finding { sales: Rule::sales(book), ..self.anomalies.into_finding(Rule::CHECK, counts, lacking) }
     }

@@ -72,6 +72,52 @@ fn a_lost_update_shows_before_anything_is_oversold() {
     assert_eq!(kinds(finding(&judgement, "conservation")), ["lost_update"]);
 }
 
+/// The rows of the table of the first lost update, each as a line.
+fn steps(judgement: &Judgement) -> Vec<String> {
+    let table = group(finding(judgement, "conservation"), "lost_update").first.table.as_ref().unwrap();
+    table.rows.iter().map(|row| format!("{} {}: {} {}", row.actor, row.action, row.state, row.remark).trim_end().to_owned()).collect()
+}
+
+#[test]
+fn a_lost_update_has_a_table_in_which_every_change_of_the_stock_has_a_row() {
+    let mut two = shop(48);
+    race(&mut two, (1, 2), false);
+    let rows = ["1 reads 48: 48", "2 reads 48: 48", "1 buys 1, writes 47: 47", "2 buys 2, writes 46: 46 should be 45"];
+    assert_eq!(steps(&judge(&two.finish())), rows);
+
+    let mut many = shop(48);
+    let stalled = many.read(9, "ann", "e1", &[("pink", 1)]).unwrap();
+    for buyer in 1..=3 {
+        many.buy(buyer, &format!("user-{buyer}"), "e1", &[("pink", 2)], RequestOutcome::Answered);
+    }
+    many.commit(stalled, false, RequestOutcome::Answered);
+    assert_eq!(steps(&judge(&many.finish()))[3..], ["others make 2 more sales: 42", "9 buys 1, writes 47: 47 should be 41"]);
+}
+
+#[test]
+fn an_oversold_type_is_counted_although_other_types_have_tickets_left() {
+    let mut shop = shop(3);
+    race(&mut shop, (2, 2), false);
+    let judgement = judge(&shop.finish());
+    let evidence = &finding(&judgement, "oversell").evidence;
+    assert_eq!(["types_oversold", "tickets_of_oversold_types", "tickets_oversold"].map(|name| evidence[name]), [1, 3, 1]);
+}
+
+#[test]
+fn a_stale_write_that_lowers_a_surplus_is_a_lost_update_and_no_vanished_ticket() {
+    let mut shop = shop(20);
+    let oldest = shop.read(1, "ann", "e1", &[("pink", 1)]).unwrap();
+    shop.buy(2, "bob", "e1", &[("pink", 5)], RequestOutcome::Answered);
+    shop.buy(3, "cid", "e1", &[("pink", 1)], RequestOutcome::Answered);
+    let older = shop.read(4, "dan", "e1", &[("pink", 1)]).unwrap();
+    shop.commit(oldest, false, RequestOutcome::Answered);
+    shop.commit(older, false, RequestOutcome::Answered);
+    let judgement = judge(&shop.finish());
+    assert_eq!(kinds(finding(&judgement, "conservation")), ["lost_update"]);
+    let last = &group(finding(&judgement, "conservation"), "lost_update").last;
+    assert!(last.explanation[0].contains("the sum fell from 26 to 21"), "{last:#?}");
+}
+
 #[test]
 fn the_same_race_with_compares_is_accepted() {
     let mut shop = shop(3);
@@ -262,7 +308,7 @@ fn of_three_that_erase_each_other_each_is_reported_with_the_one_it_erased() {
         explanation.contains(words) && explanation.contains("which bought 3. By then 7 were left, so it should have written 6"),
         "{explanation}"
     );
-    assert!(explanation.contains("So far, 2 sales of this ticket wrote a wrong stock"), "{explanation}");
+    assert!(explanation.contains("Including this one, 2 sales of this ticket type had written a wrong stock"), "{explanation}");
 }
 
 #[test]

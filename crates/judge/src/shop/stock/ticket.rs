@@ -132,7 +132,17 @@ impl TicketStock {
             return;
         }
         let order = order.unwrap_or("without an id").into();
-        self.sales.push_back(Sale { revision: self.revision, order, user: user.clone(), bought, held, shard: None, before: None, left: 0 });
+        self.sales.push_back(Sale {
+            revision: self.revision,
+            at: 0,
+            order,
+            user: user.clone(),
+            bought,
+            held,
+            shard: None,
+            before: None,
+            left: 0,
+        });
     }
 
     /// After all changes of a revision, which was delivered `at`.
@@ -141,23 +151,27 @@ impl TicketStock {
         if self.sold_in_revision > 0 && self.total.is_some_and(|total| self.sold() >= total) {
             self.sold_out_at.get_or_insert(at);
         }
-        self.find_conflict();
+        self.find_conflict(at);
         self.sales.drain(..self.sales.len().saturating_sub(RECENT_SALES));
     }
 
     /// Checks whether the sale of the last revision was computed from the actual stock. Only a sale from a single key shows which
     /// stock it had read; one that moves stock between keys does not.
-    fn find_conflict(&mut self) {
+    fn find_conflict(&mut self, at: Nanos) {
         let Ok(&StockKey { number, before, current: Some(left), .. }) = self.written().exactly_one() else { return };
         let mut sales = self.sales.iter_mut().rev().take_while(|sale| sale.revision == self.revision).filter(|sale| sale.taken() != 0);
         let Some(sale) = sales.next() else { return };
-        (sale.shard, sale.before, sale.left) = (number, before, left);
+        (sale.at, sale.shard, sale.before, sale.left) = (at, number, before, left);
         let Some(really) = before else { return };
         // Orders in one transaction cannot conflict with each other.
         if sales.next().is_none() && sale.computed_from() != really {
             let by = sale.clone();
             let is_erased = |sale: &&Sale| sale.revision < by.revision && sale.shard == by.shard && sale.before == Some(by.computed_from());
-            self.conflict = Some(Conflict { erased: self.sales.iter().rfind(is_erased).cloned(), by, really });
+            let erased = self.sales.iter().rfind(is_erased).cloned();
+            let since = erased.as_ref().map_or(by.revision, |erased| erased.revision);
+            let is_between = |sale: &&Sale| since < sale.revision && sale.revision < by.revision && sale.shard == by.shard;
+            let sales_between = self.sales.iter().filter(is_between).count();
+            self.conflict = Some(Conflict { erased, by, really, sales_between });
             self.conflicts += 1;
         }
     }
