@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use clap::ValueHint;
 
 use crate::live::Page;
-use crate::printable::shell;
+use crate::printable;
 use crate::report::numbers::count;
-use crate::report::{RunVerdict, summary};
+use crate::report::{PAGE, RunVerdict, for_people, summary};
 use crate::run::{self, RunOptions};
 use crate::scenario;
 use crate::terminal::Screen;
@@ -45,23 +45,23 @@ const STEPS: [Step; 3] = [
     Step {
         directory: "1-naive",
         scenario: "demo-naive",
-        title: "1. Unsafe: the shop reads the stock, checks it, and writes it back. {buyers} buyers want the same tickets.",
+        title: "1. An unsafe shop: {buyers} buyers want the same tickets. Each one reads the stock, checks it and writes it back.",
         check: Some("oversell"),
-        explanation: "Another buyer wrote between the read and the write, both succeeded, and more tickets were sold than exist.",
+        explanation: "This violation is expected: nothing stops another buyer from writing between the read and the write. The next run fixes that.",
     },
     Step {
         directory: "2-safe",
         scenario: "demo-safe",
-        title: "2. Safe: the same shop and {buyers} buyers, but one transaction guarded by the revisions that were read.",
+        title: "2. A safe shop: {buyers} buyers again, but etcd accepts a write only if the stock is unchanged since the read.",
         check: None,
-        explanation: "The second of two concurrent buyers fails its guard, reads the stock again and retries. Nothing is oversold.",
+        explanation: "When two buyers read the same stock, the second one's compare fails. That buyer reads again and retries, so nothing is oversold.",
     },
     Step {
         directory: "3-faults",
         scenario: "demo-faults",
-        title: "3. The rush: {buyers} buyers at once, while the leader is killed and the next one is partitioned.",
+        title: "3. The safe shop under faults: {buyers} buyers at once, while one leader is killed and its successor is partitioned.",
         check: None,
-        explanation: "Sales stall and continue. Orders without a response are resolved by their ids; nothing is lost or oversold.",
+        explanation: "Sales stop until a new leader is elected, and then resume. Some orders fail, but none is lost or duplicated, and nothing is oversold.",
     },
 ];
 
@@ -80,9 +80,9 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
         Ok((Some(ended_as_expected), last))
     };
     let Some(ended_as_expected) = args.live.show(steps).await? else { return Ok(Exit::INTERRUPTED) };
-    let end = if ended_as_expected { "All three runs ended as expected." } else { "A run did not end as expected: see above." };
-    let last = parent.join(STEPS[STEPS.len() - 1].directory).display().to_string();
-    print(&format!("{end} Details: ticketcd check --verbose {}\n", shell::word(&last)))?;
+    let end = if ended_as_expected { "All three runs ended as expected." } else { "A run did not end as expected (see above)." };
+    let report = |step: &Step| format!("  {}\n", printable::text(&parent.join(step.directory).join(PAGE).display().to_string()));
+    print(&format!("{end} Open their reports in a browser:\n{}", STEPS.iter().map(report).collect::<String>()))?;
     Ok(if ended_as_expected { Exit::PASS } else { Exit::UNEXPECTED })
 }
 
@@ -94,7 +94,7 @@ async fn execute_step(step: &Step, args: &Args, directory: &Path, page: Option<P
     print(&format!("{}\n", screen.wrapped("", &step.title.replace("{buyers}", &buyers))))?;
     let options = RunOptions { page, ..RunOptions::new(scenario, args.seed, Some(directory.to_owned())) };
     let finished = run::run(options).await?;
-    let result = &finished.result;
+    let result = &for_people(&finished.result);
     print(&format!("{}\n{}\n", summary::brief(result, screen), summary::last_line(result, &finished.directory, screen)))?;
     if result.interrupted {
         return Ok(None);

@@ -7,7 +7,7 @@ use clap::ValueHint;
 
 use crate::live::Page;
 use crate::report::decide::unmet;
-use crate::report::{drawing, for_people, summary};
+use crate::report::{PAGE, drawing, for_people, summary};
 use crate::run::{self, RunOptions};
 use crate::scenario::{self, Expectation, Scenario, types::Lesson};
 use crate::terminal::{GOOD, Screen, TITLE, WARNING};
@@ -69,14 +69,14 @@ async fn teach(scenario: &Scenario, lesson: &Lesson, args: &Args, page: Option<P
         Expectation::Violation(check) => check.as_deref(),
         _ => None,
     };
-    print(&format!("\n{}", summary::story(&result, check, screen)))?;
+    print(&format!("\n{}", summary::story(&result, screen)))?;
     if result.interrupted {
         return Ok((Exit::INTERRUPTED, finished.directory));
     }
     print(&drawing::draw(&finished.directory, &result, check, screen))?;
     let last_line = summary::last_line(&result, &finished.directory, screen);
     if let Some(difference) = unmet(&expected, result.verdict, &result.checks) {
-        let sentence = format!("This run does not show it ({difference}). Another one may: --seed {}", args.seed + 1);
+        let sentence = format!("This run did not show the answer ({difference}). Try again with --seed {}", args.seed + 1);
         print(&format!("\n{}\n{last_line}\n", screen.wrapped("  ", &screen.paint(WARNING, &sentence))))?;
         return Ok((Exit::UNEXPECTED, finished.directory));
     }
@@ -87,7 +87,8 @@ async fn teach(scenario: &Scenario, lesson: &Lesson, args: &Args, page: Option<P
     }
     let praise = if guess == Some(lesson.answer) { " You were right." } else { "" };
     let answer = screen.wrapped("  ", &screen.paint(GOOD, &(answer + praise)));
-    let exit = print(&format!("\n{answer}{}\n{last_line}\n", screen.wrapped("  ", &lesson.explanation)))?;
+    let (explanation, report) = (screen.wrapped("  ", &lesson.explanation), summary::report_line(&finished.directory.join(PAGE), screen));
+    let exit = print(&format!("\n{answer}{explanation}\n{report}\n{last_line}\n"))?;
     Ok((exit, finished.directory))
 }
 

@@ -11,7 +11,7 @@ use super::{Exit, Failure, cannot, offered};
 use crate::printable;
 use crate::report::decide::unmet;
 use crate::report::summary::Verbosity;
-use crate::report::{RunResult, for_people, markdown, summary};
+use crate::report::{PAGE, RunResult, for_people, markdown, summary};
 use crate::run::directory;
 use crate::scenario::Expectation;
 use crate::terminal::{Screen, note};
@@ -89,7 +89,8 @@ pub(super) fn conclude(result: &RunResult, directory: &Path, judged: &Judged) ->
         note(last_lines);
     } else {
         let verbosity = if judged.verbose { Verbosity::Verbose } else { Verbosity::Normal };
-        print(&format!("{}\n{last_lines}\n", summary::render_with(&shown, verbosity, screen)))?;
+        let (summary, report) = (summary::render_with(&shown, verbosity, screen), summary::report_line(&directory.join(PAGE), screen));
+        print(&format!("{summary}{report}\n{last_lines}\n"))?;
     }
     append_step_summary(&markdown(&shown));
     Ok(match (Exit(result.exit_code), &judged.expect) {

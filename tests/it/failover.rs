@@ -93,7 +93,7 @@ fn a_member_that_is_killed_costs_only_the_writes_in_flight_and_is_used_again() {
     assert!(run.failed_requests() <= CLIENTS, "{}", run.summary);
     assert!(run.result.load.failures.iter().all(|group| group.cause == FailureCause::Down && group.fault == Some(1)), "{}", run.summary);
     assert!(run.calls_to_target().any(|(invoke, returned)| invoke.sent > run.after_injection(1.0) && is_ok(returned)), "{}", run.summary);
-    assert!(run.summary.contains("  Clients   failover: "), "{}", run.summary);
+    assert!(run.summary.contains("  Clients      failover: "), "{}", run.summary);
 }
 
 /// etcd does not always drain: when its listener closes, `embed/serve.go` stops the gRPC server with the requests in flight.

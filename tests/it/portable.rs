@@ -67,7 +67,7 @@ async fn the_demo_runs_and_can_be_checked() {
     assert!(result["resources"]["host"].is_null(), "only Linux reports the machine's CPU time: {:#}", result["resources"]);
     assert!(result["host"]["memory_mib"].as_u64().unwrap() > 0);
 
-    assert!(laptop.expect(1, &["check", "demo/1-naive"]).await.contains("oversold"));
+    assert!(laptop.expect(1, &["check", "demo/1-naive"]).await.contains("lost update"));
     let text = laptop.expect(6, &["check", "demo/3-faults", "--memory", "1MiB"]).await;
     assert!(text.contains("more than 1MiB of memory"), "{text}");
 }

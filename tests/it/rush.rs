@@ -58,7 +58,7 @@ fn thousands_of_transactions_meet_every_fault_and_the_summary_fits_one_screen() 
     assert!(2 * (result.load.sold + result.load.sold_out) > result.load.orders(), "{summary}");
 
     assert!(summary.lines().count() <= 30, "{summary}");
-    for label in ["Tickets", "Revenue", "Sold", "Latency", "In flight", "Faults", "Untested"] {
+    for label in ["Tickets", "Revenue", "Orders", "Throughput", "Latency", "Concurrency", "Fault", "Untested", "Report"] {
         assert!(summary.contains(&format!("\n  {label} ")), "{label} is not in:\n{summary}");
     }
 }
@@ -72,7 +72,7 @@ fn an_unsafe_shop_oversells_and_the_summary_begins_with_the_evidence() {
     let (result, summary) = rush(out.path(), &[&SHORT[..], &["--strategy", "naive"]].concat());
     assert!(result.first_violation(Some("oversell")).is_some(), "{summary}");
     let summary = unwrapped(summary.as_bytes());
-    assert!(summary.find("bringing sales to").unwrap() < summary.find(" Tickets ").unwrap(), "{summary}");
+    assert!(summary.find("stock in etcd").unwrap() < summary.find(" Tickets ").unwrap(), "{summary}");
 }
 
 #[test]

@@ -26,7 +26,7 @@ pub use deciding::build;
 
 pub use deciding::build::{Report, ReportError, build};
 pub use deciding::result::{RunResult, RunVerdict, for_people, result_schema};
-pub use rendering::facts::headline;
+pub use rendering::conclusion::{self, headline};
 pub use rendering::files::{PAGE, is_plain_name, write};
 pub use rendering::html::STYLE;
 pub use rendering::markdown::markdown;

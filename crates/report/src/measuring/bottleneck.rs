@@ -49,6 +49,10 @@ const SHED_SHARE: f64 = 0.01;
 /// Buyers of a closed load of whom fewer than half are waiting for an answer spend most of their time thinking: the pace is theirs.
 const WAITING_SHARE: f64 = 0.5;
 
+/// Other programs with more than this share of the processor time change a run by more than what one compares. On an idle machine
+/// the kernel and the container engine take about a twentieth.
+const DISTURBED_SHARE: f64 = 0.15;
+
 /// What limited a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
@@ -235,6 +239,12 @@ fn member_processors(members: &[MemberResources]) -> Option<(LimitKind, String)>
 /// The share of a machine's processor time that went to programs other than this one and the members, which ran there too.
 pub fn others_share(resources: &ResourcesResult) -> Option<f64> {
     resources.host.as_ref().map(|host| shares(host, resources, true).2)
+}
+
+/// The CPU share of other programs, if it is so large that the figures of a run with this many `members` cannot be compared. `None` if a
+/// member has no CPU metrics: its CPU time would count as theirs.
+pub(crate) fn disturbance(resources: &ResourcesResult, members: usize) -> Option<f64> {
+    others_share(resources).filter(|share| resources.members.len() >= members && *share > DISTURBED_SHARE)
 }
 
 /// The shares that the members, this program and all others had of the machine's processor time.

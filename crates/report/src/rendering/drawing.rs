@@ -8,6 +8,7 @@ use ticketcd_judge::etcd::protocol::walkthrough::Walkthrough;
 
 use crate::deciding::result::RunResult;
 use crate::numbers::{count, milliseconds};
+use crate::rendering::conclusion::conclusion;
 use crate::rendering::sequence::{caption, diagram};
 use crate::rendering::surroundings::{CallFact, CallKind, Lane, Surroundings, gather};
 
@@ -19,11 +20,16 @@ const LANES_MAX: usize = 5;
 
 const BARS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
-/// Draws the first anomaly whose requests are known, of this check or of any, else the first walkthrough, else the sales of each second.
+/// Draws the requests of the violation's cause or of an anomaly of this check, else the first walkthrough, else the sales of each second.
 pub fn draw(directory: &Path, result: &RunResult, check: Option<&str>, screen: Screen) -> String {
     // A record that cannot be read again has no drawing.
     let around = gather(directory, &result.checks).unwrap_or_default();
-    let meant = around.iter().find(|around| around.calls.len() > 1 && check.is_none_or(|check| around.check == check));
+    let drawable = || around.iter().filter(|around| around.calls.len() > 1);
+    // The drawing shows the same buyers as the table above it.
+    let causes = conclusion(result).causes;
+    let is_cause =
+        |around: &&Surroundings| causes.iter().any(|cause| cause.finding.name == around.check && cause.group.kind == around.kind);
+    let meant = drawable().find(is_cause).or_else(|| drawable().find(|around| check == Some(&around.check)));
     match (meant, result.walkthroughs.first()) {
         (Some(around), _) => lanes(around, screen),
         (None, Some(walkthrough)) => sequence(walkthrough, screen),
@@ -41,8 +47,10 @@ fn lanes(around: &Surroundings, screen: Screen) -> String {
     let (from, until) = around.span();
     let columns = screen.columns().saturating_sub(NAME_COLUMNS + 2).max(20);
     let column = |at: Nanos| ((at - from) as f64 / (until - from) as f64 * (columns - 1) as f64) as usize;
-    let mut text =
-        format!("\n  What the buyers did, within {}: r reads the stock, W writes it\n", milliseconds((until - from) as f64 / 1e6));
+    let mut text = format!(
+        "\n  The same requests over time, within {} (r reads the stock, W writes it):\n",
+        milliseconds((until - from) as f64 / 1e6)
+    );
     for Lane { name, calls } in around.lanes().take(LANES_MAX) {
         let mut lane = vec![' '; columns];
         let mut draw = |from: &CallFact, until: &CallFact, mark: char| {
@@ -73,6 +81,6 @@ fn sales(result: &RunResult, screen: Screen) -> String {
     };
     let faults: String = seconds.iter().take(shown).map(|second| if is_broken(second.second) { "××" } else { "  " }).collect();
     let legend =
-        if faults.trim().is_empty() { String::new() } else { format!("  {}\n  ×× while something was broken\n", faults.trim_end()) };
-    format!("\n  Orders sold in each second, at most {}\n  {bars}\n{legend}", count(most))
+        if faults.trim().is_empty() { String::new() } else { format!("  {}\n  ×× marks the seconds with a fault\n", faults.trim_end()) };
+    format!("\n  Orders sold in each second (the highest bar is {}):\n  {bars}\n{legend}", count(most))
 }

@@ -1,4 +1,4 @@
-//! What came of a run, in the words of every output: what its verdict claims, and what was found.
+//! What came of a run, in the words of every output: what was found, and what the checks saw.
 
 use std::collections::BTreeSet;
 
@@ -8,13 +8,12 @@ use ticketcd_base::terminal::Screen;
 use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
 use ticketcd_judge::known_defects::KnownDefect;
 
-use crate::deciding::result::{RunResult, RunVerdict, groups};
-use crate::deciding::waivers::{self, WaiverState};
+use crate::deciding::result::{RunResult, groups};
+use crate::deciding::waivers;
 use crate::measuring::in_flight::InFlight;
 use crate::measuring::statistics::LoadResult;
 use crate::measuring::windows::FaultResult;
-use crate::numbers::{count, counted, seconds};
-use crate::rendering::claims;
+use crate::numbers::{count, counted};
 use crate::rendering::evidence_phrases::evidence;
 use crate::table::{Outcome, Table};
 
@@ -27,38 +26,6 @@ pub(crate) fn stale_reads(checks: &[Finding]) -> Option<String> {
     let [stale, all] = ["reads_stale", "reads_judged"].map(|name| finding.evidence.get(name).copied().unwrap_or_default());
     let remark = finding.reason.as_deref().unwrap_or_default();
     (stale > 0).then(|| format!("{} of {} were stale. {remark}", count(stale), counted(all, "read")))
-}
-
-pub fn headline(result: &RunResult) -> String {
-    let is_something_waived = result.known.iter().any(|waiver| waiver.state == WaiverState::Waived);
-    match result.verdict {
-        RunVerdict::Pass if is_something_waived => "No violation except known ones that are waived:".to_owned(),
-        RunVerdict::Pass if result.program.as_ref().is_some_and(|program| !program.warnings.is_empty()) => {
-            "No violation found, but the program has warnings.".to_owned()
-        }
-        RunVerdict::Pass => claims::sentences(result).join(" "),
-        RunVerdict::Violation => "A guarantee was violated:".to_owned(),
-        RunVerdict::Unknown => "No violation found, but not enough evidence for a pass:".to_owned(),
-        RunVerdict::ObjectiveMissed => "No violation found, but an objective was missed:".to_owned(),
-        RunVerdict::ProgramFailed => "The program failed:".to_owned(),
-        RunVerdict::Invalid => "The run is invalid and shows nothing about the cluster:".to_owned(),
-    }
-}
-
-/// What the verdict claims, and why.
-pub(crate) fn verdict(result: &RunResult) -> Vec<String> {
-    let mut sentences = vec![headline(result)];
-    if result.interrupted {
-        let when = match result.load.seconds {
-            load if load > 0.0 => format!("{} into the measurement window", seconds(load)),
-            _ => "before the measurement window".to_owned(),
-        };
-        sentences.push(format!("The run was interrupted {when}; the verdict covers what was recorded."));
-    }
-    sentences.extend(result.reasons.iter().cloned());
-    let waived = result.known.iter().filter(|waiver| waiver.state == WaiverState::Waived);
-    sentences.extend(waived.map(|waiver| waiver.sentence()));
-    sentences
 }
 
 /// What was in flight, as a cell of a table: orders and purchase transactions in a sale, else requests.
@@ -81,6 +48,9 @@ pub(crate) fn checks(result: &RunResult, show: fn(Outcome) -> String) -> Table {
         let evidence = Some(evidence(finding).join(", ")).filter(|evidence| !evidence.is_empty());
         let remarks = finding.reason.iter().chain(&evidence).join("\n");
         table.row(outcome.1.class, String::new(), [finding.name.clone(), show(outcome), remarks]);
+    }
+    for check in &result.coverage.not_checked {
+        table.row("", String::new(), [check.name.clone(), "not checked".to_owned(), check.reason.clone()]);
     }
     for objective in &result.objectives {
         let outcome = objective.outcome.shown();
@@ -116,8 +86,14 @@ pub(crate) fn explanations(findings: &[Finding], verbosity: Verbosity, screen: S
     text
 }
 
+/// How often a kind of anomaly occurred, and under which name the verbose output and `result.json` have it.
+pub(crate) fn frequency(finding: &Finding, group: &AnomalyGroup) -> String {
+    let times = if group.count == 1 { "once".to_owned() } else { format!("{} times", count(group.count)) };
+    format!("This happened {times} ({}, found by the check {}).", group.kind.replace('_', " "), finding.name)
+}
+
 /// What a known bug is, and how to waive it.
-fn known_bug(KnownDefect { name, title, aftermath, .. }: &KnownDefect, finding: &Finding, screen: Screen) -> String {
+pub(crate) fn known_bug(KnownDefect { name, title, aftermath, .. }: &KnownDefect, finding: &Finding, screen: Screen) -> String {
     let check = if aftermath.is_some() { Known::ANY_CHECK } else { &finding.name };
     let what = screen.wrapped("    ", &format!("This is a known bug of etcd, {name}: {title}."));
     format!(
@@ -142,8 +118,27 @@ pub(crate) fn group_title(group: &AnomalyGroup) -> String {
 pub(crate) fn explanation(anomaly: &Anomaly, screen: Screen) -> String {
     let mut text: String = sentences(anomaly, EXPLANATION_LINES_MAX).iter().map(|sentence| screen.wrapped("    ", sentence)).collect();
     text.extend(anomaly.table.iter().map(|table| super::anomaly_table::on_terminal(table, screen, 4)));
-    text.extend(super::sequence::diagram(&anomaly.sequence).iter().map(|line| format!("    {line}\n")));
-    text
+    text + &diagram(anomaly)
+}
+
+/// The Raft messages and syncs that lead to an anomaly; empty for most.
+pub(crate) fn diagram(anomaly: &Anomaly) -> String {
+    super::sequence::diagram(&anomaly.sequence).iter().map(|line| format!("    {line}\n")).collect()
+}
+
+/// The sentences that introduce an anomaly at a glance. A table or a line of a log takes the place of its detailed explanation.
+pub(crate) fn short_sentences(anomaly: &Anomaly) -> Vec<String> {
+    match (&anomaly.table, &anomaly.log_line, anomaly.members.first()) {
+        (Some(table), ..) => vec![table.caption.clone()],
+        (None, Some(line), Some(member)) => {
+            [format!("{member} logged: {}", line.message)].into_iter().chain(active_faults(anomaly)).collect()
+        }
+        _ => sentences(anomaly, EXPLANATION_LINES_MAX),
+    }
+}
+
+fn active_faults(anomaly: &Anomaly) -> Option<String> {
+    (!anomaly.faults.is_empty()).then(|| format!("Active faults: {}.", anomaly.faults.join("; ")))
 }
 
 /// The explanation of an anomaly, at most so many sentences of it, and the faults that were active.
@@ -152,8 +147,6 @@ pub(crate) fn sentences(anomaly: &Anomaly, max: usize) -> Vec<String> {
     if anomaly.explanation.len() > max {
         sentences.push(format!("… {} more sentences in result.json", anomaly.explanation.len() - max));
     }
-    if !anomaly.faults.is_empty() {
-        sentences.push(format!("Active faults: {}.", anomaly.faults.join("; ")));
-    }
+    sentences.extend(active_faults(anomaly));
     sentences
 }

@@ -1,15 +1,18 @@
 //! The sale and the load of a run, line by line, in the words of every output: an overview, and the details.
 
+use itertools::Itertools as _;
 use ticketcd_base::settings::types::Pinning;
 use ticketcd_judge::core::verdict::{Finding, RevenueRow};
 use ticketcd_judge::explain::Explain;
 
 use crate::deciding::result::{RunResult, TicketsResult};
-use crate::measuring::bottleneck::LimitKind;
+use crate::measuring::bottleneck::{LimitKind, disturbance};
 use crate::measuring::latency::{Clock, Statistic};
 use crate::measuring::statistics::{LoadResult, WarmUpResult};
 use crate::measuring::windows::FaultResult;
 use crate::numbers::{count, counted, mebibytes, money, percent, precise_percent, rate, seconds};
+use crate::rendering::conclusion::{Oversold, oversold};
+use crate::rendering::operation_table::is_benchmark;
 use crate::rendering::placement;
 use crate::table::Table;
 
@@ -19,21 +22,26 @@ const CAUSES_MAX: usize = 6;
 /// A label, and the parts of what stands behind it. Without a label it continues the line before.
 pub(crate) type Line = (&'static str, Vec<String>);
 
-/// What was sold, how fast, and under how much concurrency.
+/// What was sold, how fast, and under how much concurrency. Tickets and revenue cover the whole run, the rest the measurement window.
 pub(crate) fn overview(result: &RunResult) -> Vec<Line> {
-    let mut lines = vec![("Tickets", result.tickets.iter().flat_map(tickets).collect()), ("Revenue", revenue(result))];
     let load = &result.load;
+    let mut lines = vec![("Tickets", Vec::from_iter(tickets(result))), ("Revenue", revenue(result))];
     if has_load(load) {
-        lines.extend(throughput(load));
-        lines.push(("Latency", latency(result)));
-        lines.push(("In flight", load.in_flight_peak.iter().map(|peak| format!("up to {}", peak.in_words())).collect()));
-        lines.push(("Failed", failed(load, &result.faults).into_iter().take(1).collect()));
+        lines.extend(outcomes(load));
+        lines.push(("Failed", Vec::from_iter(failed_share(load))));
+        lines.push(("Throughput", vec![throughput(load)]));
+        lines.push(("Latency", if is_benchmark(result) { Vec::new() } else { latency(result) }));
+        lines.push(("Concurrency", Vec::from_iter(concurrency(load))));
         lines.push(("Clocks", Vec::from_iter(placement::clocks(&result.drivers))));
         let limit = (result.limited_by.by != LimitKind::NotKnown).then(|| result.limited_by.sentence.clone());
-        lines.push(("Limit", Vec::from_iter(limit)));
+        lines.push(("Bottleneck", Vec::from_iter(limit)));
+        lines.push(("Disturbed", Vec::from_iter(disturbed(result))));
+        let has_faults = result.faults.iter().any(|fault| fault.start_seconds.is_some());
+        lines.push(("Caveat", Vec::from_iter(load.stall_caveat().filter(|_| has_faults).map(str::to_owned))));
     } else if result.program.is_none() {
         lines.push(("Load", vec![stopped_before_load(&result.checks)]));
     }
+    lines.push(("Leases", result.lease_expiry.iter().map(|expiry| expiry.sentence()).collect()));
     lines.retain(|(_, parts)| !parts.is_empty());
     lines
 }
@@ -44,9 +52,17 @@ pub(crate) fn details(result: &RunResult) -> Vec<Line> {
     if !has_load(load) {
         return Vec::new();
     }
-    let mut lines: Vec<Line> = limited_by.also.iter().map(|sentence| ("", vec![format!("also near its limit: {sentence}")])).collect();
+    let mut lines: Vec<Line> =
+        limited_by.also.iter().map(|sentence| ("Resources", vec![format!("also near its limit: {sentence}")])).collect();
     if load.recorder_wait_seconds > 0.01 * load.seconds {
-        lines.push(("", vec![format!("all buyers together waited {} for the recorder", seconds(load.recorder_wait_seconds))]));
+        lines.push((
+            "Recorder",
+            vec![format!(
+                "the {}s waited {} in all for ticketcd to record their requests",
+                actor(load),
+                seconds(load.recorder_wait_seconds)
+            )],
+        ));
     }
     lines.push(("Load", vec![offered(load)]));
     lines.push(("Failures", failed(load, &result.faults).into_iter().skip(1).collect()));
@@ -70,8 +86,11 @@ pub(crate) fn details(result: &RunResult) -> Vec<Line> {
 
 /// The overview and the details.
 pub(crate) fn table(result: &RunResult) -> Table {
-    let lines = overview(result).into_iter().chain(details(result));
-    Table::new(&["", "result"]).with(lines.map(|(label, parts)| [label.to_owned(), parts.join(" · ")]))
+    as_table(overview(result).into_iter().chain(details(result)))
+}
+
+pub(crate) fn as_table(lines: impl IntoIterator<Item = Line>) -> Table {
+    Table::new(&["", "result"]).with(lines.into_iter().map(|(label, parts)| [label.to_owned(), parts.join(" · ")]))
 }
 
 fn has_load(load: &LoadResult) -> bool {
@@ -85,17 +104,30 @@ fn stopped_before_load(checks: &[Finding]) -> String {
     format!("the run was stopped before the measurement window began, during or before the warm-up{before}")
 }
 
-fn tickets(tickets: &TicketsResult) -> Vec<String> {
-    let mut parts = vec![format!("{} of {} sold", count(tickets.sold), count(tickets.stock))];
-    parts.extend(sold_out(tickets));
-    parts
+fn tickets(result: &RunResult) -> Option<String> {
+    let tickets = result.tickets.as_ref()?;
+    let sold = match oversold(result) {
+        // "813 of 1,180 sold" would look healthy.
+        Some(Oversold { excess, .. }) => {
+            format!(
+                "{} sold = {} of the {} that exist + {} oversold",
+                count(tickets.sold),
+                count(tickets.sold.saturating_sub(excess)),
+                count(tickets.stock),
+                count(excess)
+            )
+        }
+        None => format!("{} of {} sold", count(tickets.sold), count(tickets.stock)),
+    };
+    let warm_up = if result.load.warm_up.sold > 0 { " (warm-up included)" } else { "" };
+    Some([format!("{sold}{warm_up}")].into_iter().chain(sold_out(tickets)).join("; "))
 }
 
 /// `412 of 9,000 ticket types sold out, 131 during faults`; none if no type sold out.
 pub(crate) fn sold_out(tickets: &TicketsResult) -> Option<String> {
     let in_faults = match tickets.types_sold_out_in_faults {
         0 => String::new(),
-        types => format!(", {} during faults", count(types)),
+        types => format!(", {} of them during faults", count(types)),
     };
     (tickets.types_sold_out > 0)
         .then(|| format!("{} of {} sold out{in_faults}", count(tickets.types_sold_out), counted(tickets.types, "ticket type")))
@@ -118,34 +150,90 @@ pub(crate) fn receipts_cents(row: &RevenueRow) -> i128 {
     [row.receipts_cents, row.unknown_cents, row.other_cents].map(i128::from).iter().sum()
 }
 
+/// One amount if its sources agree, and otherwise that of each source.
 fn revenue(result: &RunResult) -> Vec<String> {
-    revenue_by_source(result).into_iter().map(|(source, cents)| format!("{} by {source}", money(cents))).collect()
+    let sources = revenue_by_source(result);
+    match (sources.iter().map(|(_, cents)| *cents).all_equal_value(), sources.split_last()) {
+        (Ok(cents), Some(((last, _), others))) => {
+            vec![format!("{} ({} and {last} agree)", money(cents), others.iter().map(|(source, _)| source).join(", "))]
+        }
+        _ => sources.iter().map(|(source, cents)| format!("{} by {source}", money(*cents))).collect(),
+    }
 }
 
-/// How fast orders were sold and what became of them, or how fast another load was.
-fn throughput(load: &LoadResult) -> Vec<Line> {
-    let window = seconds(load.seconds);
-    let shed = (load.shed > 0).then(|| format!("{} shed because every buyer was busy", count(load.shed)));
-    if load.orders() == 0 {
-        let done = format!("{} in {window}: {}", counted(load.succeeded(), "operation"), rate(load.operations_per_second));
-        return vec![("Completed", [done].into_iter().chain(shed).collect())];
+/// A total as the sum of its parts: `209 = 100 sold + 109 sold out`, or `209 sold` if it has only one.
+fn as_sum(total: u64, parts: &[String]) -> String {
+    match parts {
+        [only] => only.clone(),
+        parts => format!("{} = {}", count(total), parts.join(" + ")),
     }
-    let late = load.sold_late();
-    let mut sold = format!("{} in {window}: {}", counted(load.sold - late.unwrap_or(0), "order"), rate(load.purchases_per_second));
-    sold.extend(late.map(|late| format!(", and {} after the load ended", count(late))));
-    let mut orders = present(&[
+}
+
+/// What became of the orders of a sale, or of the operations of another load.
+fn outcomes(load: &LoadResult) -> Vec<Line> {
+    let busy = format!("never sent, because every {} was busy", actor(load));
+    if load.orders() == 0 {
+        let failed = load.achieved - load.succeeded();
+        let unfinished = load.outcomes.as_ref().map_or(0, |outcomes| outcomes.unfinished);
+        let shed = format!("shed ({busy})");
+        let parts = present(&[(load.succeeded(), "succeeded"), (failed, "failed"), (unfinished, "unfinished"), (load.shed, &shed)]);
+        return vec![("Operations", vec![as_sum(load.achieved + unfinished + load.shed, &parts)])];
+    }
+    // The shop itself declines some orders, such as an unpaid reservation. Those are no failures of the cluster.
+    let not_served = load.rejected + load.unknown;
+    let failed = failed_orders(load).unwrap_or(not_served).min(not_served);
+    let parts = present(&[
         (load.sold, "sold"),
         (load.sold_out, "sold out"),
-        (load.conflict, "abandoned after conflicts"),
-        (load.rejected, "rejected"),
-        (load.unknown, "without response"),
+        (load.conflict, "gave up"),
+        (not_served - failed, "declined"),
+        (failed, "failed"),
     ]);
-    if load.sold == load.orders() {
-        orders.clear();
-    } else {
-        orders[0] = format!("{} placed: {}", count(load.orders()), orders[0]);
-    }
-    vec![("Sold", [sold].into_iter().chain(shed).collect()), ("Orders", orders)]
+    let shed = (load.shed > 0).then(|| {
+        format!(
+            "{} {busy}",
+            if load.shed == 1 { "1 more operation was".to_owned() } else { format!("{} more operations were", count(load.shed)) }
+        )
+    });
+    vec![("Orders", vec![as_sum(load.orders(), &parts)]), ("Shed", Vec::from_iter(shed))]
+}
+
+/// Who makes the load.
+fn actor(load: &LoadResult) -> &'static str {
+    if load.orders() > 0 { "buyer" } else { "client" }
+}
+
+fn failed_orders(load: &LoadResult) -> Option<u64> {
+    Some(load.failed_operations?.saturating_sub(load.failed))
+}
+
+/// How many operations failed, and in a sale how many of them were orders.
+fn failed_share(load: &LoadResult) -> Option<String> {
+    let total = failed(load, &[]).into_iter().next()?;
+    Some(match failed_orders(load).filter(|_| load.orders() > 0 && load.achieved > load.orders()) {
+        Some(orders) => format!("{total} = {} + {} other", counted(orders, "order"), count(load.failed)),
+        None => total,
+    })
+}
+
+/// The rate with the count that it is computed from, which leaves out what ended after the measurement window.
+fn throughput(load: &LoadResult) -> String {
+    let (per_second, unit, verb, in_time, all) = match load.orders() {
+        0 => (load.operations_per_second, "operations", "succeeded", load.succeeded_in_time(), load.succeeded()),
+        _ => (load.purchases_per_second, "orders", "sold", load.sold_in_time(), load.sold),
+    };
+    let late = all.saturating_sub(in_time);
+    let late = if late > 0 { format!(", and {} more after the load ended", count(late)) } else { String::new() };
+    format!("{} ({} {verb} in {}{late})", rate(per_second).replace("/s", &format!(" {unit}/s")), count(in_time), seconds(load.seconds))
+}
+
+fn concurrency(load: &LoadResult) -> Option<String> {
+    load.in_flight_peak.map(|peak| format!("up to {} in flight", peak.in_words()))
+}
+
+fn disturbed(result: &RunResult) -> Option<String> {
+    let share = percent(disturbance(&result.resources, result.members.len())?);
+    Some(format!("other programs took {share} of the CPU time, so the timings are unreliable and `ticketcd compare` rejects this run"))
 }
 
 /// The response time of the most important operation.
@@ -153,12 +241,13 @@ fn latency(result: &RunResult) -> Vec<String> {
     let Some(line) = result.steady_main(Clock::Response) else { return Vec::new() };
     let [p50, p95, p99, max] = [Statistic::P50, Statistic::P95, Statistic::P99, Statistic::Max].map(|of| line.figure(of).with_unit());
     let operation = line.operation.name().replace('_', " ");
-    vec![format!("{operation}: p50 {p50}"), format!("p95 {p95}"), format!("p99 {p99}"), format!("max {max}")]
+    let figures = [format!("{operation}: p50 {p50}"), format!("p95 {p95}"), format!("p99 {p99}"), format!("max {max}")];
+    figures.into_iter().chain(line.unmeasured.left_out()).collect()
 }
 
 fn warm_up(&WarmUpResult { sold, cancelled }: &WarmUpResult) -> Option<String> {
     let cancelled = if cancelled > 0 { format!(" and {} cancelled", count(cancelled)) } else { String::new() };
-    (sold > 0).then(|| format!("{} sold{cancelled} before that, in addition; the checks cover them too", counted(sold, "order")))
+    (sold > 0).then(|| format!("{} sold{cancelled} before the measurement window; the checks cover them too", counted(sold, "order")))
 }
 
 fn fairness(load: &LoadResult) -> Option<String> {
@@ -171,8 +260,8 @@ fn fairness(load: &LoadResult) -> Option<String> {
 /// Which member each request went to: the cost of a fault depends on it.
 fn clients(mode: Pinning) -> &'static str {
     match mode {
-        Pinning::Pinned => "pinned: each stays with one member, also while it is down",
-        Pinning::Balanced => "balanced: each operation goes to the next member, also if it is down",
+        Pinning::Pinned => "pinned: each client stays with one member, even while that member is down",
+        Pinning::Balanced => "balanced: each operation goes to the next member, even if that member is down",
         Pinning::Failover => "failover: requests go to the members that are connected, as with etcd's Go client",
     }
 }
@@ -209,7 +298,7 @@ fn offered(load: &LoadResult) -> String {
     let [began, ended] = [load.began_seconds, load.began_seconds + load.seconds].map(seconds);
     let others = load.achieved.saturating_sub(load.orders());
     let (offered, completed) = (counted(load.offered, "operation"), count(load.achieved));
-    let mut text = format!("counted from {began} to {ended}: {offered} offered, {completed} completed");
+    let mut text = format!("measured from {began} to {ended}: {offered} offered, {completed} completed");
     if others > 0 && load.orders() > 0 {
         text.push_str(&format!(": {} and {} queries and cancellations", counted(load.orders(), "order"), count(others)));
     }
@@ -217,7 +306,7 @@ fn offered(load: &LoadResult) -> String {
     let succeeded = if load.succeeded() < load.achieved { format!(", {} succeeded", count(load.succeeded())) } else { String::new() };
     text.push_str(&format!("{succeeded} ({})", rate(load.operations_per_second)));
     if load.shed > 0 {
-        text.push_str(&format!(", {} shed because every buyer was busy", count(load.shed)));
+        text.push_str(&format!(", {} shed because every {} was busy", count(load.shed), actor(load)));
     }
     text.extend(load.calibrated_per_second.map(|calibrated| format!("; 100% = {}", rate(calibrated))));
     text
@@ -271,6 +360,16 @@ mod tests {
             RevenueRow { counters_cents: 60_025, records_cents: 70_005, receipts_cents: 70_000, unknown_cents: 5, ..RevenueRow::default() };
         let result = RunResult { revenue: vec![row.clone(), row], ..RunResult::default() };
         assert_eq!(revenue(&result), ["1,200.50 by stock counters", "1,400.10 by purchase records", "1,400.10 by receipts"]);
+    }
+
+    #[test]
+    fn orders_and_failures_add_up_and_a_declined_order_is_no_failure() {
+        let orders = LoadResult { sold: 100, sold_out: 58, rejected: 46, unknown: 5, ..LoadResult::default() };
+        let load = LoadResult { achieved: 604, failed: 10, failed_operations: Some(55), ..orders };
+        assert_eq!(outcomes(&load)[0].1, ["209 = 100 sold + 58 sold out + 6 declined + 45 failed"]);
+        assert_eq!(failed_share(&load).unwrap(), "55 of 604 operations = 45 orders + 10 other");
+        let benchmark = LoadResult { achieved: 90, failed_operations: Some(2), shed: 10, ..LoadResult::default() };
+        assert_eq!(outcomes(&benchmark)[0].1, ["100 = 88 succeeded + 2 failed + 10 shed (never sent, because every client was busy)"]);
     }
 
     #[test]

@@ -1,47 +1,70 @@
 //! `summary.md`: the run in Markdown, for the step summary of a CI system.
 
-use crate::deciding::result::{RunResult, groups};
-use crate::measuring::latency::{Clock, Statistic, Timed};
+use ticketcd_judge::core::verdict::Anomaly;
+
+use crate::deciding::result::RunResult;
 use crate::measuring::upgrade;
-use crate::numbers::count;
-use crate::rendering::facts::{checks, group_title, verdict};
+use crate::numbers::counted;
+use crate::rendering::conclusion::{Cause, conclusion};
+use crate::rendering::facts::{checks, frequency, group_title, short_sentences};
+use crate::rendering::fault_table::fault_table;
+use crate::rendering::operation_table::{self, operation_table};
 use crate::rendering::summary::verdict_word;
-use crate::rendering::{load_lines, program};
-use crate::table::{Outcome, Table, plain};
+use crate::rendering::{anomaly_table, load_lines, program};
+use crate::table::{Outcome, plain};
 
 /// Sentences of an explanation, at most: a step summary is read at a glance.
 const SENTENCES_MAX: usize = 6;
 
+/// The conclusion first, then the figures, and the checks collapsed at the end.
 pub fn markdown(result: &RunResult) -> String {
+    let conclusion = conclusion(result);
     let mut text = format!("## {}: {}\n\n", plain(&result.scenario), verdict_word(result.verdict));
-    text.extend(verdict(result).iter().map(|sentence| format!("{}\n\n", plain(sentence))));
-    let (strategy, version) = (plain(&result.strategy), plain(&result.etcd_version));
-    text += &format!("{strategy}, etcd {version}, {} members, seed {}.\n\n", result.members.len(), result.seed);
-    text.extend(program::lines(result).iter().map(|(label, line)| format!("**{label}:** {}\n\n", plain(line))));
-    text += &result.coverage.markdown();
-    text.extend(ticketcd_judge::explain::store(&result.etcd).iter().map(|sentence| format!("{}\n\n", plain(sentence))));
-    text += &load_lines::table(result).markdown();
-    let is_main = |clock, operation| clock == Clock::Response || matches!(operation, Timed::Delivery(_));
-    let steady = result.latency.iter().filter(|line| line.phase == "steady" && is_main(line.clock, line.operation));
-    let latency = Table::new(&["response time", "#count", "#p50", "#p95", "#p99", "#max"]).with(steady.map(|line| {
-        let figures = [Statistic::P50, Statistic::P95, Statistic::P99, Statistic::Max].map(|statistic| line.figure(statistic).with_unit());
-        [line.operation.name(), count(line.count)].into_iter().chain(figures)
-    }));
-    text += &latency.markdown();
+    text.extend(conclusion.sentences().iter().map(|sentence| paragraph(sentence)));
+    for cause @ Cause { finding, group, example } in &conclusion.causes {
+        text += &explanation(example);
+        text += &paragraph(
+            &cause.log_location(result).map_or_else(|| frequency(finding, group), |log| format!("See {log} in the run directory.")),
+        );
+    }
+    for group in program::warnings(result) {
+        text += &format!("**Warning: {}**\n\n{}", plain(&group_title(group)), explanation(&group.first));
+        text += &labelled("Fix", program::meaning(group));
+    }
+    text.extend(conclusion.advice.iter().map(|advice| labelled("What to do", advice)));
+    text.extend(program::lines(result).iter().map(|(label, line)| labelled(label, line)));
+    let members = counted(result.members.len() as u64, "member");
+    text += &paragraph(&format!("{}, etcd {}, {members}, seed {}.", result.strategy, result.etcd_version, result.seed));
+    text += &load_lines::as_table(load_lines::overview(result)).markdown();
+    text += &operation_table(result).markdown();
+    text.extend(operation_table::legend(result).iter().map(|line| paragraph(line)));
+    text += &fault_table(result).markdown();
     if let Some(capacity) = &result.capacity {
-        text += &format!("Capacity: {}\n\n{}", plain(&capacity.sentence()), capacity.table().markdown());
+        text += &format!("{}{}", labelled("Capacity", &capacity.sentence()), capacity.table().markdown());
     }
     if !result.upgrade.is_empty() {
-        text += &format!("{}\n\n{}", plain(&upgrade::sentence(&result.upgrade)), upgrade::table(&result.upgrade).markdown());
+        text += &format!("{}{}", labelled("Upgrade", &upgrade::sentence(&result.upgrade)), upgrade::table(&result.upgrade).markdown());
     }
-    text += &checks(result, Outcome::markdown).markdown();
-    let found = groups(&result.checks).filter(|(_, group)| group.consequence_of.is_none());
-    let warnings = program::warnings(result).iter().map(|group| ("warning", group));
-    for (name, group) in found.map(|(finding, group)| (finding.name.as_str(), group)).chain(warnings) {
-        let sentences = group.first.explanation.iter().take(SENTENCES_MAX).map(|sentence| format!("1. {}\n", plain(sentence)));
-        text += &format!("**{name} · {}**\n\n{}\n", plain(&group_title(group)), sentences.collect::<String>());
-    }
-    text
+    text.extend(result.notes.iter().map(|note| labelled("Note", note)));
+    let details = [
+        checks(result, Outcome::markdown).markdown(),
+        result.coverage.markdown(),
+        load_lines::as_table(load_lines::details(result)).markdown(),
+    ];
+    text + &format!("<details><summary>Checks, objectives and details</summary>\n\n{}</details>\n\n", details.concat())
+}
+
+fn explanation(anomaly: &Anomaly) -> String {
+    let sentences = short_sentences(anomaly).into_iter().take(SENTENCES_MAX).map(|sentence| paragraph(&sentence));
+    sentences.chain(anomaly.table.iter().map(|table| anomaly_table::steps(table).markdown())).collect()
+}
+
+fn paragraph(text: &str) -> String {
+    format!("{}\n\n", plain(text))
+}
+
+fn labelled(label: &str, text: &str) -> String {
+    format!("**{label}:** {}", paragraph(text))
 }
 
 #[cfg(test)]
@@ -57,7 +80,7 @@ mod tests {
     fn a_violation_is_explained() {
         let checks = vec![found_by_ledger("lost_order", "Order r-1-1 is on no member.")];
         let text = markdown(&RunResult { verdict: RunVerdict::Violation, checks, ..describe(RunInfo::default()) });
-        for part in ["| ledger | ❌ violation |", "**ledger · lost order, once**", "1. Order r-1-1 is on no member."] {
+        for part in ["| ledger | ❌ violation |", "1 order was lost.", "Order r-1-1 is on no member.", "This happened once"] {
             assert!(text.contains(part), "{part} is not in: {text}");
         }
     }

@@ -5,19 +5,23 @@ use std::path::Path;
 use itertools::Itertools as _;
 use ticketcd_base::printable;
 use ticketcd_base::terminal::{Screen, TITLE};
+use ticketcd_judge::core::verdict::Verdict;
+use ticketcd_judge::known_defects::KnownDefect;
 
 use crate::deciding::result::{RunResult, RunVerdict};
 use crate::deciding::waivers;
-use crate::measuring::availability::{AvailabilityResult, Outage};
+use crate::measuring::availability::AvailabilityResult;
 use crate::measuring::bottleneck::LimitKind;
 use crate::measuring::latency::{Clock, LatencyFigure, LatencyLine, Statistic, Timed};
-use crate::measuring::statistics::LoadResult;
 use crate::measuring::upgrade;
 use crate::measuring::windows::FaultResult;
-use crate::numbers::{count, counted, money, seconds, whole};
+use crate::numbers::{count, counted, money, whole};
+use crate::rendering::conclusion::{Cause, Conclusion, conclusion};
 use crate::rendering::evidence_phrases::evidence;
-use crate::rendering::facts::{explanation, explanations, fault_remarks, group_title, in_flight_cell, stale_reads, verdict};
-use crate::rendering::{load_lines, program, synthetic};
+use crate::rendering::facts::{diagram, explanations, fault_remarks, frequency, known_bug, short_sentences, stale_reads};
+use crate::rendering::fault_table::{fault_table, listed_faults, numbered_faults};
+use crate::rendering::operation_table::{self, is_benchmark, operation_table, operation_title};
+use crate::rendering::{anomaly_table, load_lines, program, synthetic};
 use crate::table::Table;
 
 pub use crate::rendering::facts::Verbosity;
@@ -25,26 +29,33 @@ pub use crate::rendering::facts::Verbosity;
 /// Faults listed one by one in a verbose summary; a crash loop has many more.
 const FAULTS_MAX: usize = 12;
 
-/// The same in a normal summary, which is to fit on one screen.
-const FAULT_ROWS_MAX: usize = 6;
+/// Columns for a label such as "Concurrency", and the space behind it.
+const LABEL_COLUMNS: usize = 13;
 
-/// Renders the summary, without its last line. A run that is unknown or invalid gets the verbose one: the cause is in the details.
+/// Renders the summary, without the path of the report and the last line.
 pub fn render(result: &RunResult, screen: Screen) -> String {
     render_with(result, Verbosity::Normal, screen)
 }
 
 /// The same with a choice of how much it shows.
 pub fn render_with(result: &RunResult, verbosity: Verbosity, screen: Screen) -> String {
-    let is_inconclusive = matches!(result.verdict, RunVerdict::Unknown | RunVerdict::Invalid);
-    let verbosity = if is_inconclusive { Verbosity::Verbose } else { verbosity };
-    let mut summary = Summary { result, screen, text: String::new() };
-    summary.run();
+    let conclusion = conclusion(result);
+    let mut summary = Summary::new(result, screen);
+    summary.heading();
+    summary.verdict(&conclusion);
+    match verbosity {
+        Verbosity::Normal => summary.causes(&conclusion),
+        Verbosity::Verbose => summary.text.push_str(&explanations(&result.checks, verbosity, screen)),
+    }
+    summary.text.extend(program::warnings(result).iter().map(|group| program::explain(group, screen)));
+    summary.next_steps(&conclusion);
+    if let Some(expected) = result.expected.as_ref().filter(|expected| *expected != "pass") {
+        summary.label("Expected", &format!("the scenario is meant to end with {expected}"));
+    }
     summary.program();
     if result.load.achieved == 0 && matches!(result.verdict, RunVerdict::Invalid | RunVerdict::ProgramFailed) {
-        return summary.text;
+        return summary.text + "\n";
     }
-    summary.text.push_str(&explanations(&result.checks, verbosity, screen));
-    summary.text.extend(program::warnings(result).iter().map(|group| program::explain(group, screen)));
     summary.overview();
     match verbosity {
         Verbosity::Normal => summary.essentials(),
@@ -53,26 +64,59 @@ pub fn render_with(result: &RunResult, verbosity: Verbosity, screen: Screen) -> 
     summary.text
 }
 
-/// The few lines for one of several runs: verdict, the first violation, overview, faults.
+/// The few lines for one of several runs: the verdict, its causes, the overview and the faults.
 pub fn brief(result: &RunResult, screen: Screen) -> String {
-    let mut summary = Summary { result, screen, text: String::new() };
-    summary.verdict();
-    summary.violation(None);
+    let conclusion = conclusion(result);
+    let mut summary = Summary::new(result, screen);
+    summary.verdict(&conclusion);
+    summary.causes(&conclusion);
     summary.overview();
     summary.fault_table();
+    summary.fault_remarks();
     summary.text
 }
 
-/// What happened, for people who do not measure anything: the verdict, and the first violation that this check reports, or any; else the faults.
-pub fn story(result: &RunResult, check: Option<&str>, screen: Screen) -> String {
-    let mut summary = Summary { result, screen, text: String::new() };
-    summary.verdict();
-    if !summary.violation(check) {
-        summary.upgrade();
-        summary.faults();
-    }
-    summary.text.extend(stale_reads(&result.checks).map(|sentence| format!("\n{}", screen.wrapped("  ", &sentence))));
+/// The explanation of each cause of a violation, as the summary shows it.
+pub fn causes(result: &RunResult, screen: Screen) -> String {
+    let mut summary = Summary::new(result, screen);
+    summary.causes(&conclusion(result));
     summary.text
+}
+
+/// What happened, for a class that measures nothing: the verdict with its causes, the sale, the faults and the checks that passed.
+pub fn story(result: &RunResult, screen: Screen) -> String {
+    let conclusion = conclusion(result);
+    let mut summary = Summary::new(result, screen);
+    summary.verdict(&conclusion);
+    summary.causes(&conclusion);
+    summary.text.push('\n');
+    summary.labelled(
+        load_lines::overview(result).into_iter().filter(|(label, _)| ["Tickets", "Orders", "Throughput"].contains(label)).collect(),
+    );
+    if let Some(sentence) = stale_reads(&result.checks) {
+        summary.label("Reads", &sentence);
+    }
+    let passed = result.checks.iter().filter(|finding| finding.verdict == Verdict::Pass).map(|finding| &finding.name).join(", ");
+    summary.labelled(Vec::from_iter((!passed.is_empty()).then(|| ("Checks", vec![format!("passed: {passed}")]))));
+    if conclusion.causes.is_empty() {
+        summary.upgrade();
+        summary.fault_table();
+    }
+    summary.text
+}
+
+/// Where the `page` with the report of a run is, or how to write it. The path stays on one line, so that it can be copied.
+pub fn report_line(page: &Path, screen: Screen) -> String {
+    if page.is_file() {
+        return format!("{}{}\n", label_lead("Report"), printable::text(&page.display().to_string()));
+    }
+    let directory = page.parent().unwrap_or(page).display().to_string();
+    let command = format!("`ticketcd report {}` writes it", printable::shell::word(&directory));
+    screen.wrapped_parts(&label_lead("Report"), &["none yet".to_owned(), command], "; ")
+}
+
+fn label_lead(label: &str) -> String {
+    format!("  {label:<LABEL_COLUMNS$}")
 }
 
 /// The last line of every run: verdict, seed, run directory, and the command that reruns or regenerates it. It is one line for
@@ -103,42 +147,62 @@ struct Summary<'run> {
     text: String,
 }
 
-impl Summary<'_> {
+impl<'run> Summary<'run> {
+    fn new(result: &'run RunResult, screen: Screen) -> Self {
+        Self { result, screen, text: String::new() }
+    }
+
     fn line(&mut self, lead: &str, text: &str) {
         self.text.push_str(&self.screen.wrapped(lead, text));
     }
 
     /// A label with text behind it; without a label the text stands below that of the label before.
     fn label(&mut self, label: &str, text: &str) {
-        self.line(&format!("  {label:<10}"), text);
+        self.line(&label_lead(label), text);
+    }
+
+    /// Several texts under one label.
+    fn label_all(&mut self, label: &str, texts: &[String]) {
+        for (index, text) in texts.iter().enumerate() {
+            self.label(if index == 0 { label } else { "" }, text);
+        }
+    }
+
+    /// One empty line, unless the text already ends with one.
+    fn paragraph(&mut self) {
+        if !self.text.ends_with("\n\n") {
+            self.text.push('\n');
+        }
     }
 
     fn program(&mut self) {
-        for (label, line) in program::lines(self.result) {
+        let lines = program::lines(self.result);
+        self.text.extend((!lines.is_empty()).then_some('\n'));
+        for (label, line) in lines {
             self.label(label, &line);
         }
     }
 
     /// What follows the overview in a normal summary.
     fn essentials(&mut self) {
+        self.operation_table();
         self.capacity();
         self.upgrade();
         self.fault_table();
+        self.fault_remarks();
         self.objectives();
-        self.text.push('\n');
-        // What was not tested is the last line of the coverage.
-        if let Some((label, line)) = self.result.coverage.lines().pop() {
-            self.label(label, &line);
+        self.paragraph();
+        // After any other verdict, what was left untested is not the reader's next question.
+        if let Some(sentence) = self.result.coverage.summary().filter(|_| self.result.verdict == RunVerdict::Pass) {
+            self.label("Untested", &sentence);
         }
-        for (index, note) in self.result.notes.iter().enumerate() {
-            self.label(if index == 0 { "Notes" } else { "" }, note);
-        }
-        self.label("Details", "--verbose, or report.html in the run directory");
+        self.label_all("Notes", &self.result.notes);
     }
 
     /// What follows the overview in a verbose summary.
     fn everything(&mut self) {
         self.labelled(load_lines::details(self.result));
+        self.fault_table();
         self.capacity();
         self.upgrade();
         self.faults();
@@ -147,7 +211,8 @@ impl Summary<'_> {
         self.checks();
         self.revenue();
         self.coverage();
-        self.notes();
+        self.paragraph();
+        self.label_all("Notes", &self.result.notes);
     }
 
     fn coverage(&mut self) {
@@ -168,14 +233,14 @@ impl Summary<'_> {
         for (label, parts) in lines {
             match parts.as_slice() {
                 [sentence] => self.label(label, sentence),
-                parts => self.text.push_str(&self.screen.wrapped_parts(&format!("  {label:<10}"), parts, " · ")),
+                parts => self.text.push_str(&self.screen.wrapped_parts(&label_lead(label), parts, " · ")),
             }
         }
     }
 
     /// The title of a section, with text behind it.
     fn title(&mut self, title: &str, text: &str) {
-        let lead = format!("  {}{}", self.screen.paint(TITLE, title), " ".repeat(10_usize.saturating_sub(title.len())));
+        let lead = format!("  {}{}", self.screen.paint(TITLE, title), " ".repeat(LABEL_COLUMNS.saturating_sub(title.len())));
         self.text.push_str(&format!("\n{}", self.screen.wrapped(&lead, text)));
     }
 
@@ -183,44 +248,73 @@ impl Summary<'_> {
         self.text.push_str(&table.on(self.screen, 4));
     }
 
-    /// What was run, and how it ended.
-    fn run(&mut self) {
+    /// What was run.
+    fn heading(&mut self) {
         let result = self.result;
-        let members = if result.members.is_empty() { "no member".to_owned() } else { counted(result.members.len() as u64, "member") };
+        let members = if result.members.is_empty() { "no members".to_owned() } else { counted(result.members.len() as u64, "member") };
         let etcd = format!("etcd {}", result.etcd_version);
         let what = [result.scenario.clone(), result.strategy.clone(), etcd, members, format!("seed {}", result.seed)];
-        self.text.push_str(&format!("{}\n", self.screen.wrapped_parts("", &what, " · ")));
+        self.text.push_str(&format!("{}\n", self.screen.wrapped_parts("", &what.iter().dedup().collect_vec(), " · ")));
         if let Some(defect) = &result.etcd.known_bad {
             let sentence = format!("This etcd build has a known bug: it {defect}");
             self.text.push_str(&format!("{}\n", self.screen.wrapped("  ", &sentence)));
         }
-        self.verdict();
-        if let Some(expected) = &result.expected {
-            self.label("", &format!("expected: {expected}"));
-        }
     }
 
-    fn verdict(&mut self) {
+    /// The verdict's word, and its sentences in one column behind it.
+    fn verdict(&mut self, conclusion: &Conclusion<'_>) {
         let result = self.result;
-        let word = format!("{:<9}", verdict_word(result.verdict).to_uppercase());
-        let lead = format!("  {} ", self.screen.paint(program::tone(result).style, &word));
-        for (index, sentence) in verdict(result).iter().enumerate() {
+        let word = verdict_word(result.verdict).to_uppercase();
+        let columns = LABEL_COLUMNS.max(word.len() + 2);
+        let mut lead = format!("  {}{}", self.screen.paint(program::tone(result).style, &word), " ".repeat(columns - word.len()));
+        let indent = " ".repeat(2 + columns);
+        for sentence in &conclusion.sentences() {
             let (sentence, command) = split_command(sentence);
-            match index {
-                0 => self.line(&lead, sentence),
-                _ => self.label("", sentence),
-            }
+            self.line(&lead, sentence);
+            lead.clone_from(&indent);
             // Wrapped, it would be pasted as several commands.
-            self.text.extend(command.map(|command| format!("{:14}{command}\n", "")));
+            self.text.extend(command.map(|command| format!("{indent}  {command}\n")));
         }
     }
 
-    /// The first violation that this check reports, or any. Whether there is one.
-    fn violation(&mut self, check: Option<&str>) -> bool {
-        let Some(group) = self.result.first_violation(check) else { return false };
-        let title = self.screen.wrapped("  ", &group_title(group));
-        self.text.push_str(&format!("\n{title}{}", explanation(&group.first, self.screen)));
-        true
+    /// Explains each cause once, by its simplest instance, and lists the checks that failed because of them.
+    fn causes(&mut self, conclusion: &Conclusion<'_>) {
+        for cause @ Cause { finding, group, example } in &conclusion.causes {
+            self.paragraph();
+            for sentence in short_sentences(example) {
+                self.line("  ", &sentence);
+            }
+            let steps = example.table.iter().map(|table| anomaly_table::steps(table).on(self.screen, 4));
+            for drawing in steps.chain([diagram(example)]).filter(|drawing| !drawing.is_empty()) {
+                self.text.push_str(&format!("\n{drawing}\n"));
+            }
+            match cause.log_location(self.result) {
+                Some(location) => self.line("  ", &format!("See {location} in the run directory.")),
+                None => self.line("  ", &frequency(finding, group)),
+            }
+            let bug = group.known_defect.as_deref().and_then(KnownDefect::named);
+            self.text.extend(bug.map(|bug| known_bug(bug, finding, self.screen)));
+        }
+        if conclusion.failed_checks.len() > 1 {
+            self.text.extend(conclusion.causes.is_empty().then_some('\n'));
+            self.line("  ", &format!("Failed checks: {}.", conclusion.failed_checks.join(", ")));
+        }
+    }
+
+    fn next_steps(&mut self, conclusion: &Conclusion<'_>) {
+        if !conclusion.advice.is_empty() {
+            self.paragraph();
+            self.label_all("What to do", &conclusion.advice);
+        }
+    }
+
+    /// A row for each kind of operation, where the load has no single most important one.
+    fn operation_table(&mut self) {
+        let table = operation_table(self.result);
+        if is_benchmark(self.result) && !table.is_empty() {
+            self.text.push_str(&format!("\n{}", table.on(self.screen, 2)));
+            operation_table::legend(self.result).iter().for_each(|line| self.line("  ", line));
+        }
     }
 
     /// How much the cluster holds, with the steps of the search for it.
@@ -228,7 +322,7 @@ impl Summary<'_> {
         let Some(capacity) = &self.result.capacity else { return };
         self.title("Capacity", &capacity.sentence());
         if capacity.limited_by.by != LimitKind::NotKnown {
-            self.line("            limited there by ", &capacity.limited_by.sentence);
+            self.label("", &format!("Bottleneck at that rate: {}", capacity.limited_by.sentence));
         }
         self.table(&capacity.table());
     }
@@ -247,24 +341,21 @@ impl Summary<'_> {
         }
     }
 
-    /// A row for each fault, and below them what went wrong with any.
+    /// A row for each fault.
     fn fault_table(&mut self) {
-        let faults = numbered_faults(self.result);
-        if faults.is_empty() {
-            return;
+        let table = fault_table(self.result);
+        if !table.is_empty() {
+            self.text.push_str(&format!("\n{}", table.on(self.screen, 2)));
         }
-        let is_sale = self.result.load.orders() > 0;
-        let in_flight = if is_sale { "orders / purchase transactions" } else { "requests" };
-        self.title("Faults", &format!("with the {in_flight} in flight when each began"));
-        let listed = &faults[..faults.len().min(FAULT_ROWS_MAX)];
-        let rows = listed.iter().map(|(number, fault)| fault_row(*number, fault, &self.result.load));
-        self.table(&Table::new(&["#", "", "#at", "#in flight", "#no write", "#failed"]).with(rows));
-        for (number, fault) in listed {
+    }
+
+    /// What kept faults from showing what they were meant to.
+    fn fault_remarks(&mut self) {
+        for (number, fault) in listed_faults(self.result) {
             for remark in fault_remarks(fault) {
-                self.line(&format!("    fault {number}: "), remark);
+                self.line(&format!("  Fault {number}: "), remark);
             }
         }
-        self.more_faults(faults.len() - listed.len());
     }
 
     fn more_faults(&mut self, more: usize) {
@@ -277,7 +368,7 @@ impl Summary<'_> {
         if faults.is_empty() {
             return;
         }
-        self.title("Faults", "(seconds since the run began)");
+        self.title("Faults", "in detail, with seconds since the run began");
         let began = self.result.load.began_seconds;
         for (number, fault) in faults.iter().take(FAULTS_MAX) {
             let span = match (fault.start_seconds, fault.end_seconds) {
@@ -319,7 +410,7 @@ impl Summary<'_> {
         // Where every order was sold, the latency of the sold ones is that of all.
         let says_more = |line: &LatencyLine| line.operation != Timed::SoldPurchase || result.load.sold < result.load.orders();
         let shown = |line: &&LatencyLine| (line.phase == "steady" && says_more(line)) || (few && line.operation == main);
-        let mut is_any_uncertain = false;
+        let mut shown_figures = Vec::new();
         // The window before a fault can be the window after the previous one.
         let is_repeated = |above: &&LatencyLine, line: &&LatencyLine| {
             above.phase.starts_with("after") && line.phase.starts_with("before") && above.count == line.count && above.max_ms == line.max_ms
@@ -327,7 +418,7 @@ impl Summary<'_> {
         for line in lines.into_iter().filter(shown).dedup_by(is_repeated) {
             let figures = [Statistic::P50, Statistic::P95, Statistic::P99, Statistic::P999, Statistic::Max];
             let figures = figures.map(|statistic| line.figure(statistic));
-            is_any_uncertain |= figures.iter().any(|figure| figure.is_uncertain);
+            shown_figures.extend(figures);
             let per_second = if is_shop { line.sold_per_second } else { line.per_second };
             // Each write is delivered once by each member: a rate says nothing new.
             let is_delivery = matches!(line.operation, Timed::Delivery(_));
@@ -336,8 +427,8 @@ impl Summary<'_> {
             table.row("", String::new(), names.into_iter().chain(figures.map(LatencyFigure::in_table)).chain([per_second]));
         }
         self.table(&table);
-        if is_any_uncertain {
-            self.line("    ", &LatencyFigure::legend());
+        for line in operation_table::explain_marks(&shown_figures) {
+            self.line("    ", &line);
         }
     }
 
@@ -361,6 +452,9 @@ impl Summary<'_> {
                 self.line("                            ", reason);
             }
         }
+        for check in &self.result.coverage.not_checked {
+            self.line(&format!("    {:<9} {:<13} ", "–", check.name.replace('_', " ")), &format!("not checked: {}", check.reason));
+        }
     }
 
     fn revenue(&mut self) {
@@ -379,15 +473,6 @@ impl Summary<'_> {
         });
         self.table(&Table::new(&["", "#counters", "#records", "#receipts", "#unknown"][..=columns]).with(rows));
     }
-
-    fn notes(&mut self) {
-        if !self.result.notes.is_empty() {
-            self.title("Notes", "");
-        }
-        for note in &self.result.notes {
-            self.line("    ", note);
-        }
-    }
 }
 
 /// A sentence up to its colon, and the command in backticks that it ends with, if any.
@@ -397,25 +482,6 @@ fn split_command(sentence: &str) -> (&str, Option<&str>) {
     split.map_or((sentence, None), |(sentence, command)| (sentence, Some(command)))
 }
 
-/// The faults with their numbers, without the steps of an upgrade, which have a table of their own.
-fn numbered_faults(result: &RunResult) -> Vec<(usize, &FaultResult)> {
-    let is_step = |number: usize| result.upgrade.iter().any(|step| step.fault == number);
-    (1..).zip(&result.faults).filter(|(number, _)| !is_step(*number)).collect()
-}
-
-fn fault_row(number: usize, fault: &FaultResult, load: &LoadResult) -> [String; 6] {
-    let shown = |cell: Option<String>| cell.unwrap_or_else(|| "–".to_owned());
-    let availability = fault.availability.as_ref();
-    [
-        number.to_string(),
-        format!("{} ({})", fault.kind.replace('_', " "), fault.target),
-        shown(fault.start_seconds.map(|start| seconds(load.began_seconds + start))),
-        shown(fault.in_flight.map(|in_flight| in_flight_cell(in_flight, load))),
-        shown(availability.and_then(|cost| cost.write_outage).map(Outage::length)),
-        shown(availability.map(|cost| count(cost.failed_requests))),
-    ]
-}
-
 /// A fault with what was done, or why nothing was.
 fn what_happened(fault: &FaultResult) -> String {
     let what = match fault.start_seconds {
@@ -423,16 +489,6 @@ fn what_happened(fault: &FaultResult) -> String {
         None => fault.trouble.as_ref().unwrap_or(&fault.what_happened),
     };
     format!("{} ({}): {what}", fault.kind.replace('_', " "), fault.target)
-}
-
-/// What was timed, for the first column of a table: `purchase`, `sold purchase`, `range guard`.
-fn operation_title(operation: Timed) -> String {
-    match operation {
-        Timed::SoldPurchase => "sold purchase".to_owned(),
-        Timed::Delivery(None) => "write to watch".to_owned(),
-        Timed::Delivery(Some(member)) => format!("· to {}", member.name()),
-        operation => operation.name().replace('_', " "),
-    }
 }
 
 /// The verdict in a word, as in the last line.
@@ -479,12 +535,12 @@ mod tests {
         let limited_by = LimitResult { by: LimitKind::Disk, sentence: "the disk is slow ".repeat(9), also: vec!["the quota ".repeat(12)] };
         let checks = vec![finding("conservation", Verdict::Pass), finding("real_time", Verdict::Unknown)];
         let load = LoadResult { achieved: 1, ..LoadResult::default() };
-        let text = render(&RunResult { checks, limited_by, load, ..describe(RunInfo::default()) }, Screen::none());
+        let text = verbose(&RunResult { checks, limited_by, load, ..describe(RunInfo::default()) }, Screen::none());
         for line in text.lines() {
             assert!(line.chars().count() <= COLUMNS, "{line}");
         }
         assert!(text.contains("1,000 things of kind 1") && text.contains("8,000 things of kind 8"), "{text}");
-        assert!(text.contains("  Limit     the disk is slow"), "{text}");
+        assert!(text.contains("  Bottleneck   the disk is slow"), "{text}");
     }
 
     fn ledger(evidence: &[(&str, u64)]) -> Vec<Finding> {
@@ -499,8 +555,21 @@ mod tests {
         for text in [render(&result, Screen::none()), brief(&result, Screen::none())] {
             let unwrapped = text.split_whitespace().collect::<Vec<_>>().join(" ");
             assert!(unwrapped.contains("before the measurement window began") && unwrapped.contains("; 57"), "{text}");
-            assert!(!text.contains("  Sold  "), "{text}");
+            assert!(!text.contains("  Orders  "), "{text}");
             assert!(text.lines().all(|line| line.chars().count() <= COLUMNS), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_sentences_of_every_verdict_stand_in_one_column_and_the_checks_are_left_to_verbose() {
+        for verdict in [RunVerdict::Unknown, RunVerdict::Invalid, RunVerdict::ObjectiveMissed, RunVerdict::ProgramFailed] {
+            let (reasons, checks) = (vec!["Because.".to_owned()], vec![finding("real_time", Verdict::Unknown)]);
+            let load = LoadResult { achieved: 1, ..LoadResult::default() };
+            let text = render(&RunResult { verdict, reasons, checks, load, ..describe(RunInfo::default()) }, Screen::plain(200));
+            let word = verdict_word(verdict).to_uppercase();
+            let [first, second] = text.lines().skip_while(|line| !line.starts_with(&format!("  {word}  "))).next_array().unwrap();
+            assert_eq!(first.len() - first[2 + word.len()..].trim_start().len(), second.find("Because.").unwrap(), "{text}");
+            assert!(!text.contains("things of kind"), "{text}");
         }
     }
 
@@ -549,12 +618,12 @@ mod tests {
             ..LoadResult::default()
         };
         let checks = ledger(&[("acknowledged", 111)]);
-        let text = render(&RunResult { load, checks, ..describe(RunInfo::default()) }, Screen::plain(200));
+        let text = verbose(&RunResult { load, checks, ..describe(RunInfo::default()) }, Screen::plain(200));
         for part in [
-            "  Orders    209 placed: 100 sold · 58 sold out · 46 rejected · 5 without response\n",
-            "  Rejected  40 member unavailable · 6 reserved but not paid\n",
-            "counted from 2.5 s to 12.5 s: 209 operations offered, 604 completed: 209 orders and 395 queries and cancellations",
-            "  Warm-up   7 orders sold and 1 cancelled before that, in addition",
+            "  Orders       209 = 100 sold + 58 sold out + 51 failed\n",
+            "  Rejected     40 member unavailable · 6 reserved but not paid\n",
+            "measured from 2.5 s to 12.5 s: 209 operations offered, 604 completed: 209 orders and 395 queries and cancellations",
+            "  Warm-up      7 orders sold and 1 cancelled before the measurement window",
             "(of the whole run: 111 orders acknowledged = 100 sold + 3 cancelled + 7 sold in the warm-up + 1 cancelled in the warm-up)",
         ] {
             assert!(text.contains(part), "{part} is not in:\n{text}");
@@ -576,7 +645,7 @@ mod tests {
         let not_injected =
             FaultResult { start_seconds: None, end_seconds: None, what_happened: String::new(), trouble: reason, ..injected.clone() };
         let load = LoadResult { achieved: 1, began_seconds: 2.0, ..LoadResult::default() };
-        let text = render(&RunResult { load, faults: vec![injected, not_injected], ..describe(RunInfo::default()) }, Screen::plain(120));
+        let text = verbose(&RunResult { load, faults: vec![injected, not_injected], ..describe(RunInfo::default()) }, Screen::plain(120));
         assert!(text.contains("1     5.0 – 7.4    kill (leader): killed m2\n"), "{text}");
         assert!(text.contains("2     not injected kill (leader): the run was interrupted before the fault was due\n"), "{text}");
     }
@@ -585,7 +654,7 @@ mod tests {
     fn a_fault_that_met_no_request_says_so_in_every_summary() {
         let fault = |requests| FaultResult { start_seconds: Some(1.0), requests_met: Some(requests), ..FaultResult::default() };
         let result = RunResult { verdict: RunVerdict::Pass, faults: vec![fault(1), fault(0)], ..describe(RunInfo::default()) };
-        assert!(render(&result, Screen::none()).contains("fault 2: it met no request"));
+        assert!(render(&result, Screen::none()).contains("Fault 2: it met no request"));
         for text in [render(&result, Screen::none()), verbose(&result, Screen::none()), brief(&result, Screen::none())] {
             assert_eq!(text.matches("met no request").count(), 1, "{text}");
         }

@@ -8,8 +8,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::side::{Run, Side};
-use crate::deciding::result::{RunResult, RunVerdict};
-use crate::measuring::bottleneck::others_share;
+use crate::deciding::result::RunVerdict;
+use crate::measuring::bottleneck::disturbance;
 use crate::numbers::percent;
 
 /// What runs can differ in.
@@ -97,10 +97,6 @@ pub enum Obstacle {
     },
 }
 
-/// Other programs with more than this share of the processor time change a run by more than what one compares. On an idle machine
-/// the kernel and the container engine take about a twentieth.
-const DISTURBED_SHARE: f64 = 0.15;
-
 /// Keys of a scenario that change nothing about a run: what it is called, and what is expected of it.
 const DESCRIPTIVE: [&str; 6] = ["name", "description", "expect", "objective", "known", "lesson"];
 
@@ -163,7 +159,7 @@ pub(super) fn examine(baseline: &Side, candidate: &Side) -> (Vec<Difference>, Ve
     let runs = || baseline.iter().chain(candidate);
     for (place, run) in runs().enumerate() {
         let directory = || run.described.directory.clone();
-        let disturbed = disturbance(&run.result);
+        let disturbed = disturbance(&run.result.resources, run.result.members.len());
         let is_repeated = runs().take(place).any(|other| other.identity() == run.identity());
         obstacles.extend((run.result.verdict == RunVerdict::Invalid).then(|| Obstacle::Invalid { directory: directory() }));
         obstacles.extend(run.result.interrupted.then(|| Obstacle::Interrupted { directory: directory() }));
@@ -171,10 +167,4 @@ pub(super) fn examine(baseline: &Side, candidate: &Side) -> (Vec<Difference>, Ve
         obstacles.extend(is_repeated.then(|| Obstacle::Repeated { directory: directory() }));
     }
     (differences, obstacles)
-}
-
-/// The CPU share of other programs, if it exceeds the threshold. `None` if a member has no CPU metrics: its CPU time would count as theirs.
-fn disturbance(result: &RunResult) -> Option<f64> {
-    let has_every_member = result.resources.members.len() >= result.members.len();
-    others_share(&result.resources).filter(|share| has_every_member && *share > DISTURBED_SHARE)
 }

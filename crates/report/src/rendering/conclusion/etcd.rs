@@ -1,0 +1,58 @@
+//! The conclusion of a run in which etcd violated a guarantee.
+
+use itertools::Itertools as _;
+use ticketcd_judge::known_defects::KnownDefect;
+
+use super::{Cause, Conclusion, check_names};
+use crate::deciding::result::RunResult;
+use crate::numbers::seconds;
+
+/// The conclusion if the whole cluster went back in time. Every check fails then, but that need not be a bug of etcd.
+pub(super) fn rollback(result: &RunResult) -> Option<Conclusion<'static>> {
+    let rollback = result.rollback.as_ref().filter(|rollback| rollback.is_root_cause)?;
+    let advice = "Find out whether the cluster was restored from a snapshot or lost its data during the run.".to_owned();
+    Some(Conclusion { headline: rollback.sentence(), advice: vec![advice], ..Conclusion::default() })
+}
+
+/// None if nothing was `found` in etcd. The violations `of_shop` are only mentioned.
+pub(super) fn conclude<'run>(result: &'run RunResult, found: &[Cause<'run>], of_shop: &[Cause<'run>]) -> Option<Conclusion<'run>> {
+    let causes = root_causes(found);
+    let first = causes.first()?;
+    let is_etcd = result.etcd.release().is_some();
+    let store = if is_etcd { "etcd" } else { "The store" };
+    let headline = crash(first)
+        .map_or_else(|| format!("{store} violated a guarantee. {}", first.meaning()), |crash| format!("{store} crashed: {crash}"));
+    let known = causes.iter().filter_map(|cause| KnownDefect::named(cause.group.known_defect.as_deref()?)).map(|bug| bug.name).join(", ");
+    let is_new = causes.iter().any(|cause| cause.group.known_defect.is_none());
+    let blame = match (known.is_empty(), is_new) {
+        (true, _) => is_etcd.then(|| "This matches no known bug of etcd.".to_owned()),
+        (false, false) => Some(format!("This is a known bug: {known}.")),
+        (false, true) => Some(format!("Part of this is a known bug ({known}), and the rest matches none.")),
+    };
+    let shop = format!("The shop's checks failed too ({}), but that may be a consequence.", check_names(of_shop));
+    let advice = "Run the command on the last line to see whether it happens again. To report the bug, attach the run directory.";
+    let advice = Vec::from_iter(is_new.then(|| advice.to_owned()));
+    let details = result.rollback.iter().map(|rollback| rollback.sentence()).chain((!of_shop.is_empty()).then_some(shop)).collect();
+    Some(Conclusion { headline, blame, details, causes, advice, ..Conclusion::default() })
+}
+
+/// A crash, the first other anomaly, and each known bug. The judge has put root causes first, and what comes after a broken guarantee
+/// mostly follows from it.
+fn root_causes<'run>(found: &[Cause<'run>]) -> Vec<Cause<'run>> {
+    let is_crash = |cause: &Cause<'_>| crash(cause).is_some();
+    let has_crash = found.iter().any(is_crash);
+    // `recovery` sees the same crash from outside, without its message.
+    let distinct = found.iter().copied().filter(|cause| !(has_crash && cause.finding.name == "recovery"));
+    let causes = distinct.unique_by(|cause| cause.group.known_defect.as_deref().ok_or(is_crash(cause)));
+    causes.sorted_by_key(|cause| (cause.group.known_defect.is_some(), !is_crash(cause))).collect()
+}
+
+/// `m2 panicked 10.3 s into the run.` None if the cause is not the end of a member.
+fn crash(cause: &Cause<'_>) -> Option<String> {
+    let Cause { example, group, .. } = cause;
+    let member = example.members.first().filter(|_| example.log_line.is_some() && !cause.is("corruption"))?;
+    let what = if group.kind.starts_with("panic") { "panicked" } else { "exited with a fatal error" };
+    // A line without a time of its own has 0.
+    let when = example.at_seconds.filter(|at| *at > 0.0).map(|at| format!(" {} into the run", seconds(at))).unwrap_or_default();
+    Some(format!("{member} {what}{when}."))
+}

@@ -1,0 +1,225 @@
+//! The conclusion of a run: what happened, whose fault it is, and what to do next. Every output takes its words from here.
+
+mod etcd;
+mod shop;
+#[cfg(test)]
+mod tests;
+
+use itertools::Itertools as _;
+use ticketcd_judge::checks::{check_infos, is_of_shop};
+use ticketcd_judge::core::cause::Standing;
+use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
+
+pub use self::shop::{Oversold, oversold};
+use crate::deciding::objectives::ObjectiveOutcome;
+use crate::deciding::result::{RunResult, RunVerdict, groups};
+use crate::deciding::waivers::{self, WaiverState};
+use crate::measuring::bottleneck::disturbance;
+use crate::numbers::{count, seconds};
+use crate::rendering::{claims, program};
+use crate::table::capitalized;
+
+/// Checks whose lack of evidence is explained one by one. A truncated record leaves twenty of them without evidence.
+const UNKNOWN_CHECKS_MAX: usize = 3;
+
+/// What a reader needs to know about the verdict of a run.
+#[derive(Debug, Default)]
+pub struct Conclusion<'run> {
+    /// What happened.
+    pub headline: String,
+    /// Whose fault a violation is, or why the checks cannot tell.
+    pub blame: Option<String>,
+    /// The scope of a pass, the reasons for another verdict, an interruption and the waivers, in sentences.
+    pub details: Vec<String>,
+    /// The causes of a violation. What follows from them is not explained again.
+    pub causes: Vec<Cause<'run>>,
+    /// The checks that fail the run.
+    pub failed_checks: Vec<&'run str>,
+    /// What to do next.
+    pub advice: Vec<String>,
+}
+
+/// A kind of anomaly that explains a violation.
+#[derive(Clone, Copy, Debug)]
+pub struct Cause<'run> {
+    pub finding: &'run Finding,
+    pub group: &'run AnomalyGroup,
+    /// Its simplest instance. That is the first one, because no earlier anomaly of its kind has distorted the data yet.
+    pub example: &'run Anomaly,
+}
+
+impl<'run> Cause<'run> {
+    fn new((finding, group): (&'run Finding, &'run AnomalyGroup)) -> Self {
+        Self { finding, group, example: &group.first }
+    }
+
+    /// The file and the line of the log that shows it, relative to the run directory: `members/m2.log:412`.
+    pub fn log_location(&self, result: &RunResult) -> Option<String> {
+        let (name, line) = (self.example.members.first()?, self.example.log_line.as_ref()?);
+        let log = result.members.iter().find(|member| member.name == *name)?.log.as_ref()?;
+        Some(format!("{log}:{}", line.number))
+    }
+
+    fn is(&self, kind: &str) -> bool {
+        self.group.kind == kind
+    }
+
+    /// What its kind means, in one sentence.
+    fn meaning(&self) -> String {
+        let check = check_infos().into_iter().find(|check| check.name == self.finding.name);
+        match check.and_then(|check| check.kinds.iter().find(|kind| kind.name == self.group.kind)) {
+            Some(kind) => kind.meaning.split_inclusive(". ").next().unwrap_or_default().trim_end().to_owned(),
+            None => format!("The check {} found: {}.", self.finding.name, self.group.kind.replace('_', " ")),
+        }
+    }
+}
+
+impl Conclusion<'_> {
+    /// The headline, the blame and the details.
+    pub fn sentences(&self) -> Vec<String> {
+        std::iter::once(&self.headline).chain(&self.blame).chain(&self.details).cloned().collect()
+    }
+}
+
+pub fn conclusion(result: &RunResult) -> Conclusion<'_> {
+    let mut conclusion = match result.verdict {
+        RunVerdict::Pass => warnings(result).unwrap_or_else(|| pass(result)),
+        RunVerdict::Violation => violation(result),
+        RunVerdict::Unknown => unknown(result),
+        RunVerdict::ObjectiveMissed => objective_missed(result),
+        RunVerdict::ProgramFailed => program_failed(result),
+        RunVerdict::Invalid => invalid(result),
+    };
+    conclusion.details.splice(0..0, interruption(result));
+    let waivers = result.known.iter().filter(|waiver| matches!(waiver.state, WaiverState::Waived | WaiverState::Expired));
+    conclusion.details.extend(waivers.map(|waiver| waiver.sentence()));
+    conclusion
+}
+
+/// What happened, in a sentence or two.
+pub fn headline(result: &RunResult) -> String {
+    conclusion(result).headline
+}
+
+/// What a user's program did wrong, if it has warnings.
+fn warnings(result: &RunResult) -> Option<Conclusion<'static>> {
+    (!program::warnings(result).is_empty()).then(|| with_reasons("No violation was found, but the program has warnings.", &[]))
+}
+
+fn program_failed(result: &RunResult) -> Conclusion<'_> {
+    let failed = with_reasons("The program failed.", &result.reasons);
+    match warnings(result) {
+        Some(warnings) => Conclusion { details: failed.details, ..warnings },
+        None => failed,
+    }
+}
+
+fn pass(result: &RunResult) -> Conclusion<'_> {
+    if result.known.iter().any(|waiver| waiver.state == WaiverState::Waived) {
+        return with_reasons("No violation was found, apart from known bugs that the scenario waives.", &[]);
+    }
+    let mut claims = claims::sentences(result).into_iter();
+    Conclusion { headline: claims.next().unwrap_or_default(), details: claims.collect(), ..Conclusion::default() }
+}
+
+/// A violation by etcd comes first: nothing that is built on a broken store can be blamed.
+fn violation(result: &RunResult) -> Conclusion<'_> {
+    let violated = || groups(&result.checks).filter(|(finding, _)| fails_the_run(result, finding));
+    let mut found: Vec<Cause<'_>> = violated()
+        .filter(|(finding, group)| waivers::standing(&result.known, finding, group) == Standing::Violation)
+        .map(Cause::new)
+        .collect();
+    if found.is_empty() {
+        found.extend(violated().map(Cause::new));
+    }
+    let (of_shop, of_etcd): (Vec<_>, Vec<_>) = found.into_iter().partition(|cause| is_of_shop(&cause.finding.name));
+    let conclusion =
+        etcd::rollback(result).or_else(|| etcd::conclude(result, &of_etcd, &of_shop)).or_else(|| shop::conclude(result, &of_shop));
+    let failed_checks =
+        result.checks.iter().filter(|finding| fails_the_run(result, finding)).map(|finding| finding.name.as_str()).collect();
+    Conclusion { failed_checks, ..conclusion.unwrap_or_else(|| with_reasons("A guarantee was violated.", &result.reasons)) }
+}
+
+fn fails_the_run(result: &RunResult, finding: &Finding) -> bool {
+    finding.verdict == Verdict::Violation && !waivers::is_waived(&result.known, finding)
+}
+
+fn unknown(result: &RunResult) -> Conclusion<'_> {
+    let mut conclusion = with_reasons("No violation was found, but there is not enough evidence for a pass.", &[]);
+    let mut checks = Vec::new();
+    for reason in &result.reasons {
+        let check = reason.strip_prefix("The check `").and_then(|rest| rest.split_once('`')).map(|(name, _)| name);
+        checks.extend(check);
+        if check.is_none() || checks.len() <= UNKNOWN_CHECKS_MAX {
+            conclusion.details.push(as_sentence(reason));
+        }
+    }
+    if let Some(more @ [_, ..]) = checks.get(UNKNOWN_CHECKS_MAX..) {
+        conclusion.details.push(format!("These checks are inconclusive too: {}.", more.join(", ")));
+    }
+    if result.interrupted {
+        conclusion.advice.push("Run it again and let it finish.".to_owned());
+    } else if !checks.is_empty() {
+        conclusion.advice.push("Remove the first cause above and run again. --verbose shows the evidence of every check.".to_owned());
+    }
+    conclusion
+}
+
+fn objective_missed(result: &RunResult) -> Conclusion<'_> {
+    let missed = result.objectives.iter().filter(|objective| objective.outcome == ObjectiveOutcome::Missed).count();
+    let objectives = match (missed, result.objectives.len()) {
+        (_, 0 | 1) => "the objective was".to_owned(),
+        (1, all) => format!("1 of {all} objectives was"),
+        (missed, all) => format!("{missed} of {all} objectives were"),
+    };
+    let advice = match disturbance(&result.resources, result.members.len()) {
+        Some(_) => "Other programs slowed this run down, so repeat it on a quiet machine before you draw conclusions.",
+        None => "The timeline in the report shows when the cluster fell behind, and --verbose shows the latency around each fault.",
+    };
+    // An objective's sentence begins with the name of a metric, which keeps its case.
+    let details = result.reasons.iter().map(|reason| format!("{}.", reason.trim_end_matches('.'))).collect();
+    let headline = format!("No violation was found, but {objectives} missed.");
+    Conclusion { headline, details, advice: vec![advice.to_owned()], ..Conclusion::default() }
+}
+
+fn invalid(result: &RunResult) -> Conclusion<'_> {
+    let mut conclusion = with_reasons("The run did not go as planned, so it shows nothing about the cluster.", &result.reasons);
+    let has_logs = result.members.iter().any(|member| member.log.is_some());
+    let logs = if has_logs { " The members' logs are in the run directory, under members/." } else { "" };
+    conclusion.advice.push(format!("Remove the cause above and run again.{logs}"));
+    conclusion
+}
+
+fn with_reasons(headline: &str, reasons: &[String]) -> Conclusion<'static> {
+    Conclusion {
+        headline: headline.to_owned(),
+        details: reasons.iter().map(|reason| as_sentence(reason)).collect(),
+        ..Conclusion::default()
+    }
+}
+
+fn interruption(result: &RunResult) -> Option<String> {
+    let when = match result.load.seconds {
+        load if load > 0.0 => format!("{} into the measurement window", seconds(load)),
+        _ => "before the measurement window".to_owned(),
+    };
+    result.interrupted.then(|| format!("The run was interrupted {when}; the verdict covers what was recorded."))
+}
+
+/// A reason as a sentence. A name at its beginning (`m2`, `run.json`, `etcd`) keeps its case, and a command at its end gets no full stop.
+fn as_sentence(reason: &str) -> String {
+    const OPENERS: [&str; 12] = ["the", "a", "an", "no", "outside", "when", "at", "fault", "objectives", "process", "writing", "starting"];
+    let is_plain = reason.split(' ').next().is_some_and(|word| OPENERS.contains(&word));
+    let text = if is_plain { capitalized(reason) } else { reason.to_owned() };
+    if text.ends_with(['.', '`']) { text } else { format!("{text}.") }
+}
+
+/// `once`, `66 times`.
+pub(crate) fn times(number: u64) -> String {
+    if number == 1 { "once".to_owned() } else { format!("{} times", count(number)) }
+}
+
+/// The names of the checks of some causes, each once.
+fn check_names(causes: &[Cause<'_>]) -> String {
+    causes.iter().map(|cause| cause.finding.name.as_str()).unique().join(", ")
+}

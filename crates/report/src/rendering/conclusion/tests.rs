@@ -1,0 +1,109 @@
+//! What the conclusion says, and whom it blames.
+
+use ticketcd_history::run_info::{MemberInfo, RunInfo};
+use ticketcd_judge::checks::check_infos;
+use ticketcd_judge::core::verdict::{LogLine, RevenueRow};
+
+use super::*;
+use crate::deciding::build::describe;
+use crate::deciding::result::TicketsResult;
+use crate::testing::found_by_ledger;
+
+/// A finding with one anomaly of each of these kinds; a pass if there are none.
+fn found(name: &str, kinds: &[&str], evidence: &[(&str, u64)]) -> Finding {
+    let anomalies: Vec<_> = kinds.iter().flat_map(|kind| found_by_ledger(kind, "It happened.").anomalies).collect();
+    let verdict = if kinds.is_empty() { Verdict::Pass } else { Verdict::Violation };
+    let evidence = evidence.iter().map(|(name, number)| ((*name).to_owned(), *number)).collect();
+    Finding { name: name.to_owned(), verdict, evidence, anomalies, ..found_by_ledger("", "") }
+}
+
+/// A run with these findings, in which the checks that clear etcd have passed.
+fn violated(strategy: &str, mut checks: Vec<Finding>) -> RunResult {
+    checks.extend(["authorship", "real_time"].map(|name| found(name, &[], &[])));
+    let members = vec![MemberInfo { name: "m2".to_owned(), member_id: 2, endpoint: String::new(), log: Some("members/m2.log".to_owned()) }];
+    RunResult {
+        verdict: RunVerdict::Violation,
+        checks,
+        ..describe(RunInfo { strategy: strategy.to_owned(), members, ..RunInfo::default() })
+    }
+}
+
+fn naive(types: u64) -> RunResult {
+    let oversold = [("types_oversold", 2), ("tickets_of_oversold_types", 88), ("tickets_oversold", 95)];
+    let checks = vec![
+        found("oversell", &["oversold"], &oversold),
+        found("conservation", &["event_counter", "lost_update", "vanished_tickets"], &[]),
+        found("revenue", &["counters_differ_from_records"], &[]),
+    ];
+    let revenue = vec![RevenueRow { counters_cents: 100, records_cents: 531_910, receipts_cents: 531_910, ..RevenueRow::default() }];
+    let tickets = Some(TicketsResult { stock: 1_000, sold: 500, types, types_sold_out: 2, types_sold_out_in_faults: 0 });
+    RunResult { revenue, tickets, ..violated("naive", checks) }
+}
+
+fn kinds(conclusion: &Conclusion<'_>) -> Vec<String> {
+    conclusion.causes.iter().map(|cause| cause.group.kind.clone()).collect()
+}
+
+#[test]
+fn an_oversell_has_one_cause_and_its_headline_has_the_figures() {
+    let result = naive(2);
+    let conclusion = conclusion(&result);
+    assert_eq!(conclusion.headline, "183 tickets were sold, but only 88 exist. Revenue is off by 5,318.10.");
+    assert_eq!(conclusion.blame.as_deref(), Some("The purchase strategy `naive` lost updates. etcd kept its guarantees."));
+    assert_eq!(kinds(&conclusion), ["lost_update"]);
+    assert_eq!(conclusion.failed_checks, ["oversell", "conservation", "revenue"]);
+    assert!(conclusion.advice[1].ends_with("Try --strategy optimistic."));
+    assert!(headline(&naive(12)).starts_with("2 of 12 ticket types were oversold: 183 of their tickets were sold, but only 88 exist."));
+}
+
+#[test]
+fn the_shop_is_blamed_only_if_the_checks_clear_etcd() {
+    let mut result = naive(2);
+    result.checks.last_mut().unwrap().verdict = Verdict::Unknown;
+    let blame = |result: &RunResult| conclusion(result).blame.unwrap();
+    assert!(blame(&result).starts_with("The cause may be in") && blame(&result).contains("real_time"), "{}", blame(&result));
+    result.checks.pop();
+    assert!(blame(&result).contains("real_time") && conclusion(&result).advice.is_empty());
+    result.checks.push(found("real_time", &["stale_read"], &[]));
+    let conclusion = conclusion(&result);
+    assert!(conclusion.headline.starts_with("etcd violated a guarantee."), "{conclusion:?}");
+    assert_eq!(kinds(&conclusion), ["stale_read"]);
+    assert!(!conclusion.sentences().join(" ").contains("naive"));
+}
+
+#[test]
+fn each_mistake_has_its_own_advice_and_independent_causes_are_all_explained() {
+    let lost_update = || found("conservation", &["lost_update"], &[]);
+    let lock = violated("lock", vec![lost_update(), found("locks", &[], &[("writes_after_lock_was_lost", 3)])]);
+    assert!(conclusion(&lock).advice[1].ends_with("Try --strategy fenced-lock."));
+    let script = violated("command", vec![lost_update(), found("ledger", &["lost_order", "duplicate_order"], &[])]);
+    let conclusion = conclusion(&script);
+    assert_eq!(kinds(&conclusion), ["lost_update", "duplicate_order"]);
+    assert!(conclusion.blame.unwrap().starts_with("Your purchase script lost updates."));
+    assert!(conclusion.advice.len() == 2 && conclusion.advice.iter().all(|advice| !advice.contains("strategy")));
+}
+
+#[test]
+fn a_crash_is_explained_by_the_members_log() {
+    let mut logs = found("logs", &["panic"], &[]);
+    let log_line = Some(LogLine { number: 412, message: "panic: no".to_owned() });
+    logs.anomalies[0].first = Anomaly { log_line, at_seconds: Some(10.3), members: vec!["m2".to_owned()], ..Anomaly::default() };
+    let result = violated("kv", vec![found("recovery", &["unexpected_exit"], &[]), logs]);
+    let conclusion = conclusion(&result);
+    assert_eq!(conclusion.sentences(), ["etcd crashed: m2 panicked 10.3 s into the run.", "This matches no known bug of etcd."]);
+    assert_eq!(kinds(&conclusion), ["panic"]);
+    assert_eq!(conclusion.causes[0].log_location(&result).as_deref(), Some("members/m2.log:412"));
+}
+
+#[test]
+fn many_checks_without_evidence_do_not_hide_the_reason_that_says_what_to_change() {
+    let checks: Vec<Finding> = check_infos().iter().take(6).map(|check| found(check.name, &[], &[])).collect();
+    let reasons = checks
+        .iter()
+        .map(|finding| format!("The check `{}` is inconclusive.", finding.name))
+        .chain(["no order was sold".to_owned()])
+        .collect();
+    let result = RunResult { verdict: RunVerdict::Unknown, checks, reasons, ..describe(RunInfo::default()) };
+    let details = conclusion(&result).details;
+    assert_eq!(details[3..], ["No order was sold.", "These checks are inconclusive too: conservation, revenue, ledger."]);
+}

@@ -1,0 +1,82 @@
+//! What each fault cost, as a table for the terminal and for Markdown.
+
+use crate::deciding::result::RunResult;
+use crate::measuring::availability::Outage;
+use crate::measuring::windows::FaultResult;
+use crate::numbers::{count, seconds};
+use crate::table::Table;
+
+/// Faults that get a row: the summary is to fit on one screen, and a crash loop has dozens.
+const ROWS_MAX: usize = 6;
+
+/// The faults with their numbers, without the steps of an upgrade, which have a table of their own.
+pub(crate) fn numbered_faults(result: &RunResult) -> Vec<(usize, &FaultResult)> {
+    let is_step = |number: usize| result.upgrade.iter().any(|step| step.fault == number);
+    (1..).zip(&result.faults).filter(|(number, _)| !is_step(*number)).collect()
+}
+
+/// The faults that have a row of their own.
+pub(crate) fn listed_faults(result: &RunResult) -> Vec<(usize, &FaultResult)> {
+    numbered_faults(result).into_iter().take(ROWS_MAX).collect()
+}
+
+/// A row for each fault. Further rows hold the remaining failed operations, so that the column adds up to the run's total.
+pub(crate) fn fault_table(result: &RunResult) -> Table {
+    let is_sale = result.load.orders() > 0;
+    let in_flight = if is_sale { "#purchases in flight" } else { "#requests in flight" };
+    let mut table = Table::new(&["Fault", "#at", in_flight, "#without leader", "#write outage", "#failed operations"]);
+    let faults = numbered_faults(result);
+    if faults.is_empty() {
+        return table;
+    }
+    let (listed, unlisted) = faults.split_at(faults.len().min(ROWS_MAX));
+    for (number, fault) in listed {
+        let figures = [
+            fault.start_seconds.map(|start| seconds(result.load.began_seconds + start)),
+            fault.in_flight.map(|in_flight| count(if is_sale { in_flight.transactions } else { in_flight.requests })),
+            fault.without_leader().map(Outage::length),
+            fault.availability.as_ref().and_then(|cost| cost.write_outage).map(Outage::length),
+            fault.failed_operations.map(count),
+        ];
+        let figures = figures.map(|cell| cell.unwrap_or_else(|| "–".to_owned()));
+        table.row("", String::new(), [format!("{number} {}", fault_name(fault))].into_iter().chain(figures));
+    }
+    let failed_in = |faults: &[(usize, &FaultResult)]| faults.iter().filter_map(|(_, fault)| fault.failed_operations).sum::<u64>();
+    let in_any: u64 = result.faults.iter().filter_map(|fault| fault.failed_operations).sum();
+    let in_steps = in_any - failed_in(&faults);
+    let unexplained = result.load.failed_operations.unwrap_or(0).saturating_sub(in_any);
+    let rest = [
+        (!unlisted.is_empty()).then(|| (format!("{} more (faults.jsonl)", count(unlisted.len() as u64)), failed_in(unlisted))),
+        (in_steps > 0).then(|| ("upgrade steps".to_owned(), in_steps)),
+        (unexplained > 0).then(|| ("not due to a fault".to_owned(), unexplained)),
+    ];
+    let blank = String::new;
+    table.with(rest.into_iter().flatten().map(|(name, failed)| [format!("+ {name}"), blank(), blank(), blank(), blank(), count(failed)]))
+}
+
+/// `kill leader m2`, `partition m1`, `kill majority (m1, m3)`.
+fn fault_name(fault: &FaultResult) -> String {
+    let name = format!("{} {}", fault.kind.replace('_', " "), fault.target);
+    match fault.members.as_slice() {
+        members if members.iter().all(|member| fault.target.contains(member.as_str())) || fault.target.ends_with("all") => name,
+        [member] => format!("{name} {member}"),
+        members => format!("{name} ({})", members.join(", ")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ticketcd_base::terminal::Screen;
+
+    use super::*;
+    use crate::measuring::statistics::LoadResult;
+
+    #[test]
+    fn the_failed_operations_add_up_to_the_total_however_many_faults_there_are() {
+        let fault = FaultResult { start_seconds: Some(1.0), failed_operations: Some(10), ..FaultResult::default() };
+        let load = LoadResult { failed_operations: Some(87), ..LoadResult::default() };
+        let text = fault_table(&RunResult { faults: vec![fault; 8], load, ..RunResult::default() }).on(Screen::none(), 0);
+        let column: Vec<u64> = text.lines().skip(1).map(|line| line.rsplit(' ').next().unwrap().parse().unwrap()).collect();
+        assert_eq!(column, [10, 10, 10, 10, 10, 10, 20, 7], "{text}");
+    }
+}

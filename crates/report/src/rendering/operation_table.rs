@@ -1,0 +1,72 @@
+//! The throughput and latency of each kind of operation of a benchmark, as a table for the terminal and for Markdown.
+
+use crate::deciding::result::RunResult;
+use crate::measuring::latency::{Clock, LatencyFigure, LatencyLine, Statistic, Timed};
+use crate::numbers::{count, rate};
+use crate::table::Table;
+
+const STATISTICS: [Statistic; 4] = [Statistic::P50, Statistic::P95, Statistic::P99, Statistic::Max];
+
+/// Whether the summary has this table. A sale is about its purchases, and a user's program about its warnings.
+pub(crate) fn is_benchmark(result: &RunResult) -> bool {
+    result.load.orders() == 0 && result.program.is_none()
+}
+
+/// A row for each kind of operation in the measurement window. The counts of the load's rows add up to the run's totals.
+pub(crate) fn operation_table(result: &RunResult) -> Table {
+    let mut table = Table::new(&["Operation", "#completed", "#failed", "#throughput", "#p50", "#p95", "#p99", "#max"]);
+    let (mut completed, mut failed) = (0, 0);
+    let (load, others): (Vec<_>, Vec<_>) = steady_lines(result).partition(|line| is_load(line.operation));
+    let latencies = |line: &LatencyLine| STATISTICS.map(|statistic| line.figure(statistic).with_unit().replace("at least ", "≥"));
+    for line in load {
+        let unmeasured = &line.unmeasured;
+        let ended = (line.count + unmeasured.rejected).saturating_sub(unmeasured.shed + unmeasured.unfinished);
+        let errors = unmeasured.rejected + unmeasured.timed_out;
+        (completed, failed) = (completed + ended, failed + errors);
+        let counts = [operation_title(line.operation), count(ended), count(errors), rate(line.per_second)];
+        table.row("", String::new(), counts.into_iter().chain(latencies(line)));
+    }
+    // A kind of which every operation was rejected has no latency, and so no line.
+    let rest = [result.load.achieved.saturating_sub(completed), result.load.failed_operations.unwrap_or(0).saturating_sub(failed)];
+    if rest[0] > 0 && !table.is_empty() {
+        let blanks = std::iter::repeat_with(String::new);
+        table.row("", String::new(), ["other".to_owned()].into_iter().chain(rest.map(count)).chain(blanks));
+    }
+    table.with(others.into_iter().map(|line| {
+        [format!("({})", operation_title(line.operation)), String::new(), String::new(), String::new()].into_iter().chain(latencies(line))
+    }))
+}
+
+/// What the marks in the table mean, for those that it has.
+pub(crate) fn legend(result: &RunResult) -> Vec<String> {
+    explain_marks(&steady_lines(result).flat_map(|line| STATISTICS.map(|statistic| line.figure(statistic))).collect::<Vec<_>>())
+}
+
+/// A line for each mark that any of these figures has.
+pub(crate) fn explain_marks(figures: &[LatencyFigure]) -> Vec<String> {
+    let uncertain = figures.iter().any(|figure| figure.is_uncertain).then(LatencyFigure::legend);
+    let lower_bound = figures.iter().any(|figure| figure.is_lower_bound).then(|| LatencyFigure::LOWER_BOUND_LEGEND.to_owned());
+    uncertain.into_iter().chain(lower_bound).collect()
+}
+
+/// What was timed, for the first column of a table: `purchase`, `sold purchase`, `range guard`.
+pub(crate) fn operation_title(operation: Timed) -> String {
+    match operation {
+        Timed::SoldPurchase => "sold purchase".to_owned(),
+        Timed::Delivery(None) => "watch latency".to_owned(),
+        Timed::Delivery(Some(member)) => format!("· at {}", member.name()),
+        operation => operation.name().replace('_', " "),
+    }
+}
+
+fn is_load(operation: Timed) -> bool {
+    matches!(operation, Timed::All(_)) && !operation.is_housekeeping()
+}
+
+fn steady_lines(result: &RunResult) -> impl Iterator<Item = &LatencyLine> {
+    result.latency.iter().filter(|line| line.phase == "steady").filter(|line| match line.operation {
+        Timed::All(_) => line.clock == Clock::Response,
+        Timed::Delivery(member) => member.is_none(),
+        Timed::SoldPurchase => false,
+    })
+}
