@@ -21,7 +21,7 @@ pub struct Program {
     /// Whether an instance that exits is started again a second later, as by a service manager. Its exit code does not fail the run then.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub restart: bool,
-    /// With `load.ends_with_faults`: how long the program runs on after the last fault. Warnings about liveness need at least 4 s.
+    /// How long the program keeps running after the last fault, if `load.ends_with_faults` is set. The liveness warnings need at least 4 s.
     pub recovery_time: Span,
     /// Whether the shop's dataset is written first, and the program's sales are checked. By default, if `dataset` has any setting.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -35,7 +35,7 @@ pub struct Program {
     pub stop_timeout: Span,
     /// Whether the program has failed if it still runs after `load.duration`, as a test suite that hangs has.
     pub must_exit: bool,
-    /// Whether a warning about unsafe requests fails the run.
+    /// Whether a warning fails the run. If evidence for a kind of warning is missing, the verdict is then unknown.
     pub fail_on_warnings: bool,
     /// Whether all values are recorded as they are. Otherwise those that are not the shop's are hashed.
     pub record_values: bool,
@@ -49,7 +49,7 @@ impl Default for Program {
         Self {
             instances: None,
             restart: false,
-            recovery_time: Span::seconds(2),
+            recovery_time: Span::seconds(5),
             sells: None,
             begins_with_key: String::new(),
             start_timeout: Span::seconds(120),

@@ -3,8 +3,10 @@
 mod examples;
 mod instances;
 mod lifetime;
+mod liveness;
 mod processes;
 mod recording;
+mod tls;
 mod warnings;
 mod watches;
 
@@ -73,7 +75,12 @@ impl Run {
     }
 
     async fn waiting_with(environment: &[(&str, &str)], arguments: &[&str], before: &str) -> (Self, Given) {
-        let run = Self::start_with(environment, &[&CALM, arguments].concat(), &["sh", "-c", &format!("{before}\n{WAITING}")]);
+        Self::waiting_in_scenario(environment, &[&CALM, arguments].concat(), before).await
+    }
+
+    /// The same without [`CALM`].
+    async fn waiting_in_scenario(environment: &[(&str, &str)], arguments: &[&str], before: &str) -> (Self, Given) {
+        let run = Self::start_with(environment, arguments, &["sh", "-c", &format!("{before}\n{WAITING}")]);
         eventually("the program has started", async || run.path("given").exists()).await;
         let given = run.read("given");
         let words: Vec<&str> = given.trim_end_matches('\n').split(' ').collect();

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::coding::recorded;
 use crate::member::ProcessExit;
+use crate::request::lease_in_hex;
 use crate::{Blob, Nanos};
 
 /// What a value begins with that stands for another one: see [`is_hashed`].
@@ -11,6 +12,10 @@ pub const HASHED: &str = "hash:";
 
 /// Bytes of such a value: its beginning, and 16 hexadecimal digits.
 pub const HASHED_BYTES: usize = HASHED.len() + 16;
+
+/// The names under which [`ProgramChange::Unrecorded`] counts traffic whose method is not known, and methods beyond the first few dozen.
+pub const UNREADABLE_CONNECTION: &str = "a connection that is neither gRPC nor HTTP/1.1";
+pub const OTHER_METHODS: &str = "other methods";
 
 /// Whether a recorded value is the hash of the real one. Equal values have equal hashes, but their order is lost.
 pub fn is_hashed(value: &Blob) -> bool {
@@ -54,10 +59,10 @@ impl Instance {
 }
 
 /// The name of the lock or election that a key queues for, if the key is named after its lease: in hexadecimal by etcd and its Go
-/// client, in decimal by others.
+/// client, in decimal by others. Outside Go, a negative id in hexadecimal is usually its two's complement.
 pub fn queue_of(key: &[u8], lease: i64) -> Option<&[u8]> {
     let name = |id: String| key.strip_suffix(id.as_bytes()).filter(|name| name.ends_with(b"/"));
-    name(format!("{lease:x}")).or_else(|| name(lease.to_string()))
+    name(lease_in_hex(lease)).or_else(|| name(format!("{lease:x}"))).or_else(|| name(lease.to_string()))
 }
 
 /// A `process` is the id of one of the program's processes; 0 where it was not found.
@@ -100,7 +105,7 @@ pub enum ProgramChange {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         stopped: Option<ProgramStop>,
     },
-    /// The processes that were alive when the load had lasted its time.
+    /// The processes that were alive when the load had lasted its time: the program's own, and others that had connected to the proxy.
     Running {
         processes: Vec<u32>,
     },
@@ -133,3 +138,19 @@ pub enum ProgramStop {
 }
 
 recorded!(number ProgramStop { 0 => LoadOver, 1 => RunStopped });
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::request::lock_key;
+
+    #[test]
+    fn a_lock_key_has_the_sign_of_a_negative_lease() {
+        assert_eq!(lock_key(&"lock".into(), -255).as_bytes(), b"lock/-ff");
+        assert_eq!(lock_key(&"lock".into(), i64::MIN).as_bytes(), b"lock/-8000000000000000");
+        for key in ["lock/-ff", "lock/-255", "lock/ffffffffffffff01"] {
+            assert_eq!(queue_of(key.as_bytes(), -255), Some(&b"lock/"[..]), "{key}");
+        }
+        assert_eq!(queue_of(b"lock/-ff", 255), None);
+    }
+}

@@ -390,7 +390,12 @@ pub fn prefix_end(prefix: &[u8]) -> Blob {
 
 /// The key by which etcd's lock service holds a lock, or waits for it: the name, and the lease in hexadecimal.
 pub fn lock_key(name: &Blob, lease: i64) -> Blob {
-    [name.as_bytes(), format!("/{lease:x}").as_bytes()].concat().into()
+    [name.as_bytes(), b"/", lease_in_hex(lease).as_bytes()].concat().into()
+}
+
+/// A lease id as Go's `%x` prints it: a negative id has a minus sign, where Rust would print its two's complement.
+pub(crate) fn lease_in_hex(lease: i64) -> String {
+    format!("{}{:x}", if lease < 0 { "-" } else { "" }, lease.unsigned_abs())
 }
 
 impl Request {

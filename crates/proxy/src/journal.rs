@@ -14,7 +14,7 @@ use ticketcd_client::record::Sink;
 use ticketcd_history::annotation::{Purpose, QueryClosed};
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Event, LoadSample, Phase, PhaseBegan, WorkerClosed};
-use ticketcd_history::program::{Instance, ProgramChange, ProgramEvent};
+use ticketcd_history::program::{Instance, OTHER_METHODS, ProgramChange, ProgramEvent};
 use ticketcd_history::request::{Answer, AnswerBody, Put, Request, TxnOp};
 use ticketcd_history::{Blob, MemberIndex, Nanos, Revision};
 use tokio::sync::watch;
@@ -183,7 +183,7 @@ impl Journal {
     pub(crate) fn pass(&self, what: &str) {
         let name: String = what.chars().take(NAME_LETTERS_MAX).collect();
         let mut unrecorded = lock(&self.traffic.unrecorded);
-        let name = if unrecorded.len() < UNRECORDED_MAX || unrecorded.contains_key(&name) { name } else { "other methods".to_owned() };
+        let name = if unrecorded.len() < UNRECORDED_MAX || unrecorded.contains_key(&name) { name } else { OTHER_METHODS.to_owned() };
         *unrecorded.entry(name).or_default() += 1;
     }
 

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use rustc_hash::FxHashMap;
 use ticketcd_client::etcd::errors::classify_status;
 use ticketcd_history::call::CallOutcome;
+use ticketcd_history::program::UNREADABLE_CONNECTION;
 use ticketcd_history::request::{Answer, Request};
 use ticketcd_history::watch::WatchEnd;
 
@@ -96,7 +97,7 @@ impl Tap {
         if read.is_some() {
             self.protocol = Some(protocol);
         } else {
-            self.journal.pass("a connection that is neither gRPC nor HTTP/1.1");
+            self.journal.pass(UNREADABLE_CONNECTION);
             self.end_above(0, &End::Unreadable);
         }
     }

@@ -21,6 +21,7 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::output::Output;
+use crate::platform::{self, Process};
 use crate::record::Sink;
 use crate::run::context::failed;
 use crate::scenario::types;
@@ -28,6 +29,8 @@ use crate::testbed::program::{Processes, Program};
 
 /// The free ports of an instance: the placeholder and the variable of each.
 const PORTS: [(&str, &str); 3] = [("{port}", "TICKETCD_PORT"), ("{port2}", "TICKETCD_PORT2"), ("{port3}", "TICKETCD_PORT3")];
+
+const SIGKILL: i32 = 9;
 
 /// The pause before an instance that has exited is started again.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
@@ -55,6 +58,8 @@ pub(super) struct Instances {
     slots: Vec<Slot>,
     /// The instance of each process that has been looked up: that takes a list of all processes.
     known: Mutex<HashMap<u32, Instance>>,
+    /// Every process that has connected. One that a daemon such as Docker started for the program is in no instance's process tree.
+    connected: Mutex<HashMap<u32, Process>>,
     /// Set once, to stop all of them.
     stop: watch::Sender<Option<ProgramStop>>,
 }
@@ -63,9 +68,23 @@ pub(super) struct Instances {
 struct Slot {
     ports: Vec<u16>,
     /// None while it does not run. It is locked during a start, so that no process is looked up before it is known.
-    processes: Mutex<Option<Processes>>,
+    running: Mutex<Option<Running>>,
     /// How many faults keep it down.
     kills: watch::Sender<u32>,
+}
+
+/// An instance from one start to its exit.
+#[derive(Clone, Copy, Debug)]
+struct Running {
+    processes: Processes,
+    was_killed: bool,
+}
+
+impl Running {
+    fn kill(&mut self) {
+        self.was_killed = true;
+        self.processes.kill();
+    }
 }
 
 impl Instances {
@@ -76,11 +95,12 @@ impl Instances {
         // All are bound at once, so that they differ.
         let listeners: Vec<_> = (0..count * PORTS.len()).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).try_collect()?;
         let ports: Vec<_> = listeners.iter().map(|listener| listener.local_addr().map(|address| address.port())).try_collect()?;
-        let slot = |ports: &[u16]| Slot { ports: ports.to_vec(), processes: Mutex::default(), kills: watch::Sender::new(0) };
+        let slot = |ports: &[u16]| Slot { ports: ports.to_vec(), running: Mutex::default(), kills: watch::Sender::new(0) };
         Ok(Arc::new(Self {
             launch,
             slots: ports.chunks(PORTS.len()).map(slot).collect(),
             known: Mutex::default(),
+            connected: Mutex::default(),
             stop: watch::Sender::new(None),
         }))
     }
@@ -114,6 +134,13 @@ impl Instances {
             for instance in self.all() {
                 processes.extend(self.processes(instance).await.into_iter().flat_map(Processes::ids));
             }
+            // A program that has exited has ended the load itself, and takes along what it started elsewhere.
+            if !processes.is_empty() {
+                let connected = self.connected.lock().await;
+                let has_connected = |process: &Process| connected.get(&process.pid).is_some_and(|known| known.started == process.started);
+                let alive = platform::current().processes().into_iter().filter(|process| process.is_alive() && has_connected(process));
+                processes = processes.into_iter().chain(alive.map(|process| process.pid)).unique().collect();
+            }
             self.record(ProgramChange::Running { processes }).await;
         }
         self.stop.send_replace(Some(reason));
@@ -128,17 +155,20 @@ impl Instances {
     }
 
     pub(super) async fn processes(&self, instance: Instance) -> Option<Processes> {
-        *self.slots[instance.index()].processes.lock().await
+        self.slots[instance.index()].running.lock().await.map(|running| running.processes)
     }
 
-    /// The named instance that has a process. It blocks.
-    pub(super) fn of_process(&self, process: u32) -> Option<Instance> {
+    /// Notes that a process has connected, and returns the named instance that it belongs to. It blocks.
+    pub(super) fn identify(&self, process: u32) -> Option<Instance> {
+        if let Some(found) = platform::current().process(process) {
+            self.connected.blocking_lock().insert(process, found);
+        }
         if let Some(instance) = self.known.blocking_lock().get(&process) {
             return Some(*instance);
         }
         let has_it = |instance: &Instance| {
-            let processes = *self.slots[instance.index()].processes.blocking_lock();
-            processes.is_some_and(|all| all.ids().contains(&process))
+            let running = *self.slots[instance.index()].running.blocking_lock();
+            running.is_some_and(|running| running.processes.ids().contains(&process))
         };
         let instance = self.all().filter(|_| self.is_named()).find(has_it)?;
         self.known.blocking_lock().insert(process, instance);
@@ -147,8 +177,9 @@ impl Instances {
 
     /// Kills an instance, and keeps it down until [`Self::revive`].
     pub(super) async fn kill(&self, instance: Instance) {
-        self.slots[instance.index()].kills.send_modify(|kills| *kills += 1);
-        self.processes(instance).await.into_iter().for_each(Processes::kill);
+        let slot = &self.slots[instance.index()];
+        slot.kills.send_modify(|kills| *kills += 1);
+        slot.running.lock().await.iter_mut().for_each(Running::kill);
     }
 
     pub(super) fn revive(&self, instance: Instance) {
@@ -174,10 +205,14 @@ impl Instances {
         }
         let command = self.launch.command.iter().map(|word| filled_in(word.as_bytes(), &placeholders)).collect_vec();
         let output = if self.is_named() { Stdio::piped() } else { Stdio::inherit() };
-        let mut processes = slot.processes.lock().await;
+        let mut running = slot.running.lock().await;
         let program = Program::start(&self.launch.supervisor, &command, &environment, output).await?;
-        *processes = Some(program.processes());
-        drop(processes);
+        let started = running.insert(Running { processes: program.processes(), was_killed: false });
+        // A kill may have come after the decision to start it, and found nothing to kill.
+        if *slot.kills.borrow() > 0 {
+            started.kill();
+        }
+        drop(running);
         self.record(ProgramChange::Started { process: program.id() }).await;
         Ok(program)
     }
@@ -212,17 +247,23 @@ impl Instances {
                 exit = program.exit() => (exit, None),
                 reason = self.stopped() => (program.stop(self.launch.settings.stop_timeout.0).await, Some(reason)),
             };
-            *slot.processes.lock().await = None;
+            let running = slot.running.lock().await.take();
             has_ended.cancel();
-            ended
+            (ended, running)
         };
-        let ((exit, stopped), ()) = tokio::join!(ending, copying);
-        // The sender is this slot's own.
-        let was_killed = kills.has_changed().unwrap_or(false);
+        let (((exit, stopped), running), ()) = tokio::join!(ending, copying);
+        // Any other exit is the program's own, even if a kill came just after it.
+        let was_killed = running.is_some_and(|running| running.was_killed) && exit == ProcessExit::Signal(SIGKILL);
         if !was_killed {
             self.record_exit(instance, exit, stopped).await;
         }
-        let due = async { if was_killed { drop(kills.wait_for(|kills| *kills == 0).await) } else { sleep(RESTART_DELAY).await } };
+        let due = async {
+            if !was_killed {
+                sleep(RESTART_DELAY).await;
+            }
+            // The sender is this slot's own.
+            drop(kills.wait_for(|kills| *kills == 0).await);
+        };
         (was_killed || self.launch.settings.restart)
             && tokio::select! {
                 biased;

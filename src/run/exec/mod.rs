@@ -216,7 +216,7 @@ async fn start_proxy(
         begins_with_key: context.scenario.program.begins_with_key.as_str().into(),
         collected: Some(context.collectors.collector_progress()),
         process_of: own_process,
-        instance_of: Arc::new(move |process| instances.of_process(process)),
+        instance_of: Arc::new(move |process| instances.identify(process)),
         gates: Arc::clone(gates),
         tls: tls(&security(context)?).transpose().map_err(failed(RunStep::StartProgram))?,
     };

@@ -5,6 +5,8 @@ use std::sync::OnceLock;
 
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::event::Event;
+use ticketcd_history::member::ProcessExit;
+use ticketcd_history::program::{ProgramChange, ProgramEvent};
 
 use super::{CALM, Ended, Run};
 use crate::support::{Prerequisite, go_build_in, require};
@@ -77,4 +79,22 @@ fn an_instance_that_exits_is_started_again_only_with_restart() {
         let ended = Run::start(&arguments, &["sh", "-c", script]).wait();
         assert_eq!((ended.code, ended.run.path("second").exists()), (Some(code), restart));
     }
+}
+
+#[test]
+fn a_kill_between_an_exit_and_the_restart_hides_no_later_crash() {
+    let script = r#"if [ ! -e first ]; then
+            touch first; curl -sf --noproxy '*' "$ETCDCTL_ENDPOINTS/v3/kv/put" -d '{"key":"YQ=="}' >/dev/null; exit 3
+        fi
+        [ -e second ] && exec sleep 600
+        touch second
+        until grep -q healed run/faults.jsonl; do sleep 0.05; done
+        exit 5"#;
+    let kill = r#"fault=[{at="500ms",inject.kill_instance={target="i1",for="2s"}}]"#;
+    let settings = [kill, "cluster.members=1", "program.restart=true", "program.recovery_time=5s"].map(|setting| ["--set", setting]);
+    let ended = Run::start(&[settings.as_flattened(), &["--instances", "1"]].concat(), &["sh", "-c", script]).wait();
+    let crashed = |event: Event| {
+        matches!(event, Event::Program(ProgramEvent { change: ProgramChange::InstanceExited { exit: ProcessExit::Code(5), .. }, .. }))
+    };
+    assert!(ended.events().any(crashed));
 }

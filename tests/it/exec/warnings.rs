@@ -86,15 +86,20 @@ async fn a_careless_client_is_warned_about_and_etcd_is_not_accused() {
     assert!(!ended.program().exit.as_ref().unwrap().failed);
     let files = ["report.html", "summary.md", "junit.xml"].map(|file| ended.run.read(&format!("run/{file}")));
     for output in files.iter().chain([&ended.summary]) {
-        for sentence in ["put the key without a guard", "The write was applied 2 times", "never received the change of config"] {
+        for sentence in ["a write that had no compare", "the retry was applied as well", "reopened at too late a revision"] {
             assert!(output.contains(sentence), "{sentence}: {output}");
         }
     }
+
+    assert!(ended.summary.contains("etcd kept its guarantees, so the fix belongs in the program"));
+    assert!(files[2].contains("(call ") && !ended.summary.contains("(call "), "call ids are details");
 
     // They are warnings unless the scenario says otherwise.
     let scenario = ended.run.read("run/scenario.toml").replace("fail_on_warnings = true", "fail_on_warnings = false");
     std::fs::write(ended.run.path("run/scenario.toml"), scenario).unwrap();
     let lenient = ticketcd::report::build(&ended.run.path("run"), ticketcd::scenario::terms).unwrap().result;
+    let summary = ticketcd::report::summary::render(&lenient, ticketcd::terminal::Screen::plain(200));
+    assert!(summary.contains("WARNING") && summary.contains("lost an update") && !summary.contains("PASS"), "{summary}");
     assert_eq!((lenient.exit_code, lenient.program.unwrap().warnings.len()), (0, 3));
 }
 

@@ -7,7 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
+use super::watches::Watches;
 use super::{Process, SECOND, Sent};
+use crate::core::key_space::Versions;
 use ticketcd_history::program::queue_of;
 use ticketcd_history::request::{Answer, AnswerBody, Put, Request, Txn, TxnOp, lock_key};
 use ticketcd_history::watch::WatchEvent;
@@ -26,6 +28,8 @@ pub(super) struct Holdings {
     queued: FxHashSet<Blob>,
     /// Positions in `entries` of the contested ones.
     by_process: FxHashMap<Process, Vec<usize>>,
+    /// The keys that each process failed to create at its last attempt, because another process held them.
+    refused: FxHashMap<Process, FxHashSet<Blob>>,
 }
 
 pub(super) struct Lease {
@@ -35,6 +39,9 @@ pub(super) struct Lease {
     pub(super) granted: Nanos,
     /// When the last request was sent that renewed it, if any did.
     pub(super) renewed: Option<Nanos>,
+    pub(super) renewals: u64,
+    /// The longest time from the grant or a renewal to the next renewal.
+    pub(super) longest_interval: Nanos,
     /// When etcd first responded to a keep-alive that it is gone.
     pub(super) reported_expired: Option<Nanos>,
     pub(super) revoked: Option<Nanos>,
@@ -44,6 +51,12 @@ impl Lease {
     /// It does not expire before this.
     pub(super) fn deadline(&self) -> Nanos {
         self.renewed.unwrap_or(self.granted).saturating_add(self.ttl)
+    }
+
+    fn renew(&mut self, sent: Nanos) {
+        self.longest_interval = self.longest_interval.max(sent.saturating_sub(self.renewed.unwrap_or(self.granted)));
+        self.renewed = self.renewed.max(Some(sent));
+        self.renewals += 1;
     }
 }
 
@@ -111,20 +124,52 @@ impl Holdings {
     }
 
     pub(super) fn answered(&mut self, call: Sent, done: Nanos, request: &Request, answer: &Answer) {
+        if let (Request::Txn(txn), AnswerBody::Txn { succeeded, .. }) = (request, &answer.body) {
+            self.note_attempts(call.process, txn, *succeeded);
+        }
         let AnswerBody::Lease { id, ttl } = answer.body else { return };
         match (request, self.leases.get_mut(&id)) {
             (Request::LeaseGrant { .. }, _) => {
                 let ttl = ttl.unsigned_abs().saturating_mul(SECOND);
                 self.leases.insert(
                     id,
-                    Lease { process: call.process, ttl, granted: call.at, renewed: None, reported_expired: None, revoked: None },
+                    Lease {
+                        process: call.process,
+                        ttl,
+                        granted: call.at,
+                        renewed: None,
+                        renewals: 0,
+                        longest_interval: 0,
+                        reported_expired: None,
+                        revoked: None,
+                    },
                 );
             }
-            (Request::LeaseKeepAlive { .. }, Some(lease)) if ttl > 0 => lease.renewed = lease.renewed.max(Some(call.at)),
+            (Request::LeaseKeepAlive { .. }, Some(lease)) if ttl > 0 => lease.renew(call.at),
             (Request::LeaseKeepAlive { .. }, Some(lease)) => lease.reported_expired = lease.reported_expired.or(Some(done)),
             (Request::LeaseRevoke { .. }, Some(lease)) => lease.revoked = Some(done),
             _ => {}
         }
+    }
+
+    fn note_attempts(&mut self, process: Process, txn: &Txn, succeeded: bool) {
+        for (branch, was_taken) in [(!succeeded, false), (succeeded, true)] {
+            for operation in txn.branch(branch) {
+                match operation {
+                    TxnOp::Put(put) if is_contest(txn, put) => {
+                        let refused = self.refused.entry(process).or_default();
+                        _ = if was_taken { refused.remove(&put.key) } else { refused.insert(put.key.clone()) };
+                    }
+                    _ => {}
+                }
+            }
+        }
+    }
+
+    /// Whether a process is a standby at the end of the load: it failed to create a key that still exists, and it watches that key.
+    pub(super) fn waits_for_key(&self, process: Process, watches: &Watches, versions: &Versions, last: Revision, end: Nanos) -> bool {
+        let mut refused = self.refused.get(&process).into_iter().flatten();
+        refused.any(|key| versions.get(key.as_bytes(), last).is_some() && watches.is_watching(process, key, end))
     }
 
     pub(super) fn committed(&mut self, at: Nanos, event: &WatchEvent) {

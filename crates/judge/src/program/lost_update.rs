@@ -8,18 +8,19 @@ use std::collections::BTreeMap;
 
 use rustc_hash::FxHashMap;
 
+use super::steps::{Actor, Commits, Steps, key_and_value};
 use super::warnings::Warnings;
-use super::{Process, Sent};
+use super::{Process, Sent, Unchecked};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::key_space::{KeyRange, Versions};
 use crate::core::verdict::Anomaly;
 use ticketcd_history::call::{CallId, CallOutcome, Return};
 use ticketcd_history::request::{Guard, KeyValue, Put, Range, RangeAnswer, Relation, Request, Txn, TxnOp};
-use ticketcd_history::{Blob, Nanos, Revision, seconds};
+use ticketcd_history::{Blob, Revision, seconds};
 
 pub(super) static KIND: AnomalyKind = AnomalyKind::new(
     "lost_update",
-    "A process read a key, put it without a guard, and overwrote a revision that it had not read. Compare the key's mod_revision in a transaction.",
+    "A process read a key and wrote it back without a compare, overwriting a write that it had never seen. Write in a transaction that compares the key's mod_revision with the one you read, and start over if the compare fails.",
 );
 
 #[derive(Default)]
@@ -30,17 +31,30 @@ pub(super) struct LostUpdates {
     sent: FxHashMap<CallId, Vec<Update>>,
     /// Those that were acknowledged, until the log has reached their revision.
     acknowledged: BTreeMap<Revision, Vec<Update>>,
+    /// Those that replaced a write that their process had not seen, each with its own revision and that of the lost write.
+    lost: Vec<(Update, Revision, Revision)>,
+    writers: FxHashMap<Blob, Writers>,
+}
+
+/// Who has put a key, and how.
+struct Writers {
+    first: Process,
+    /// Whether another process has put it too, or one process had two updates of it in flight.
+    compete: bool,
+    /// Whether one of them had read it before.
+    update: bool,
 }
 
 /// The last read of a key.
 #[derive(Clone, Copy)]
 struct Read {
     call: Sent,
-    done: Nanos,
     /// The newest write of the key that the process has seen; 0 for none.
     seen: Revision,
     /// Reads that no put has followed yet.
     unused: u32,
+    /// Whether a put that followed a read is in flight.
+    is_updating: bool,
 }
 
 struct Update {
@@ -50,14 +64,15 @@ struct Update {
 }
 
 impl LostUpdates {
-    pub(super) fn read(&mut self, call: Sent, done: Nanos, range: &Range, found: &RangeAnswer) {
+    pub(super) fn read(&mut self, call: Sent, range: &Range, found: &RangeAnswer) {
         if range.keys_only {
             return found.kvs.iter().for_each(|kv| self.notified(call.process, kv));
         }
         let absent = (found.kvs.is_empty() && range.range_end.is_empty()).then_some((&range.key, 0));
         for (key, revision) in found.kvs.iter().map(|kv| (&kv.key, kv.mod_revision)).chain(absent) {
-            let last = self.reads.entry((call.process, key.clone())).or_insert(Read { call, done, seen: revision, unused: 0 });
-            *last = Read { call, done, seen: revision.max(last.seen), unused: last.unused.saturating_add(1) };
+            let last =
+                self.reads.entry((call.process, key.clone())).or_insert(Read { call, seen: revision, unused: 0, is_updating: false });
+            *last = Read { call, seen: revision.max(last.seen), unused: last.unused.saturating_add(1), ..*last };
         }
     }
 
@@ -70,7 +85,11 @@ impl LostUpdates {
 
     pub(super) fn sent(&mut self, call: Sent, request: &Request) {
         for (put, is_guarded) in puts(request) {
+            let writers = self.writers.entry(put.key.clone()).or_insert(Writers { first: call.process, compete: false, update: false });
+            writers.compete |= writers.first != call.process;
             let Some(read) = self.reads.get_mut(&(call.process, put.key.clone())).filter(|read| read.unused > 0) else { continue };
+            writers.update = true;
+            writers.compete |= std::mem::replace(&mut read.is_updating, true);
             read.unused -= 1;
             if !is_guarded && !put.ignore_value {
                 self.sent.entry(call.id).or_default().push(Update { key: put.key.clone(), call, read: *read });
@@ -89,16 +108,29 @@ impl LostUpdates {
         }
     }
 
+    /// Returns why no update could have been lost, if none could. The author of a lost write may be known only after it was lost.
+    pub(super) fn finish(&self, versions: &Versions, commits: &Commits, warnings: &mut Warnings) -> Option<Unchecked> {
+        for (update, revision, lost) in &self.lost {
+            let at = commits.time(*revision).unwrap_or(update.call.at);
+            warnings.add(&KIND, at, update.describe(*revision, *lost, versions, commits));
+        }
+        let updated = || self.writers.values().filter(|writers| writers.update);
+        if updated().next().is_none() {
+            return Some(Unchecked::NoUpdates);
+        }
+        (!updated().any(|writers| writers.compete)).then_some(Unchecked::NoCompetingWrite)
+    }
+
     /// Judges the puts that the log has reached.
-    pub(super) fn judge(&mut self, versions: &Versions, warnings: &mut Warnings) {
+    pub(super) fn judge(&mut self, versions: &Versions) {
         while let Some(first) = self.acknowledged.first_entry().filter(|first| *first.key() <= versions.newest()) {
             let (revision, updates) = first.remove_entry();
-            for update in updates.iter().filter(|_| versions.covers(revision - 1)) {
+            for update in updates.into_iter().filter(|_| versions.covers(revision - 1)) {
                 let key = update.key.as_bytes();
                 // The put may be in the branch that was not taken.
                 let is_written = versions.get(key, revision).is_some_and(|kv| kv.mod_revision == revision);
                 if let Some(lost) = versions.get(key, revision - 1).filter(|kv| is_written && kv.mod_revision > update.read.seen) {
-                    warnings.add(&KIND, update.call.at, update.describe(revision, lost.mod_revision));
+                    self.lost.push((update, revision, lost.mod_revision));
                 }
             }
         }
@@ -106,19 +138,27 @@ impl LostUpdates {
 }
 
 impl Update {
-    fn describe(&self, revision: Revision, lost: Revision) -> Anomaly {
+    fn describe(&self, revision: Revision, lost: Revision, versions: &Versions, commits: &Commits) -> Anomaly {
         let Self { call, read, .. } = self;
         let key = self.key.to_text();
         let seen = match read.seen {
-            0 => "it did not exist".to_owned(),
-            seen => format!("it had seen the key as of revision {seen}"),
+            0 => "the key did not exist".to_owned(),
+            seen => format!("the last write that it had seen was revision {seen}"),
         };
         let explanation = vec![
-            format!("At {:.3} s {} read {key} ({}): {seen}.", seconds(read.done), call.process, read.call.name()),
-            format!("At {:.3} s it put the key without a guard ({}), which became revision {revision}.", seconds(call.at), call.name()),
-            format!("Revision {lost} had changed the key in between: that write was overwritten unread."),
+            format!("At {:.3} s {} read {key} ({}); {seen}.", seconds(read.call.at), call.process, read.call.name()),
+            format!("At {:.3} s it put the key without a compare ({}), which became revision {revision}.", seconds(call.at), call.name()),
+            format!("That overwrote the write at revision {lost}, which the process had never seen."),
         ];
-        Anomaly { revision: Some(revision), keys: vec![key], ..Anomaly::of_member(call.member, explanation) }
+        let as_of = |revision| versions.get(self.key.as_bytes(), revision).map_or_else(|| key.clone(), key_and_value);
+        let mut steps = Steps::new(commits);
+        let reads = if read.seen == 0 { format!("finds no {key}") } else { format!("reads {}", as_of(read.seen)) };
+        steps.step(read.call.at, call.process, reads).at_revision(read.seen);
+        let is_own = matches!(commits.author(lost), Actor::Process(author) if author == call.process);
+        steps.commit_by_author(lost, format!("writes {}{}", as_of(lost), if is_own { " in a concurrent request" } else { "" }));
+        steps.commit(revision, call.process, format!("writes {}", as_of(revision))).remark(format!("overwrites revision {lost}"));
+        let table = Some(steps.into_table("The key changed between a read and a write that had no compare, so that change was lost."));
+        Anomaly { revision: Some(revision), keys: vec![key], table, ..Anomaly::of_member(call.member, explanation) }
     }
 }
 

@@ -4,7 +4,8 @@
 //! Each rule relates the requests of one process to each other and to the log of revisions. A warning needs a revision that shows the
 //! harm: an unguarded write that overwrote nothing, a retry that was applied once and a gap without a change are not reported.
 //!
-//! Each rule also relies on what a process did *not* do. Where the record cannot show that, the result says so: see [`Unchecked`].
+//! Each rule also says whether it could have raised its warning at all: the record may be incomplete, or the situation that the rule is
+//! about may never have arisen. See [`Unchecked`].
 
 mod ending;
 mod holdings;
@@ -15,8 +16,10 @@ mod registration_lost;
 mod repeated_write;
 mod stale_holder;
 mod stalled;
+mod steps;
 #[cfg(test)]
 mod tests;
+mod unchecked;
 mod warnings;
 mod watch_gap;
 mod watch_lost;
@@ -35,6 +38,8 @@ use self::registration_lost::LostRegistrations;
 use self::repeated_write::RepeatedWrites;
 use self::stale_holder::StaleHolders;
 use self::stalled::Stalls;
+use self::steps::Commits;
+pub use self::unchecked::{NotChecked, NotCheckedCause, Unchecked};
 pub use self::warnings::Acceptance;
 use self::warnings::Warnings;
 use self::watch_gap::WatchGaps;
@@ -68,32 +73,6 @@ const SECOND: Nanos = 1_000_000_000;
 /// Recorded in place of a process that was not found.
 const UNKNOWN_PROCESS: u32 = 0;
 
-/// The gRPC services whose requests the rules relate.
-const SERVICES: [&str; 2] = ["etcdserverpb.KV/", "etcdserverpb.Watch/"];
-
-/// Why a program may have done something unsafe without a warning.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unchecked {
-    /// What is missing may excuse any process, so there is no warning at all.
-    Unrecorded,
-    /// Requests of an unknown process are left out: taken as one process, several would have seen each other's writes.
-    UnknownProcess,
-    NoRequests,
-    /// The program has seen a later revision than this one, at which the log ends.
-    LogEnds(Revision),
-}
-
-impl fmt::Display for Unchecked {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Unrecorded => formatter.write_str("the proxy could not record some reads, writes or watch events"),
-            Self::UnknownProcess => formatter.write_str("the process behind a connection was not found (on macOS this needs lsof)"),
-            Self::NoRequests => formatter.write_str("no request was recorded"),
-            Self::LogEnds(revision) => write!(formatter, "the log of revisions is incomplete after revision {revision}"),
-        }
-    }
-}
-
 /// Follows the requests of a program.
 #[derive(Default)]
 pub struct Conduct {
@@ -103,6 +82,8 @@ pub struct Conduct {
     streams: FxHashMap<u32, Process>,
     open: FxHashMap<CallId, Invoke>,
     has_unrecorded: bool,
+    has_unrecorded_leases: bool,
+    has_named_instances: bool,
     /// Workers of a process that was not found. That matters once one of them has written, or has got a response.
     unknown_workers: FxHashSet<u32>,
     has_unknown_process: bool,
@@ -110,10 +91,12 @@ pub struct Conduct {
     newest_seen: Revision,
     /// When the load ended, and the newest revision then. What a program does as it shuts down shows nothing about its liveness.
     load_over: Option<(Nanos, Revision)>,
-    running: Vec<u32>,
+    /// The processes that were alive then; none if the run was stopped early.
+    running: Option<FxHashSet<u32>>,
     /// The last revision that each process was acknowledged.
     last_writes: FxHashMap<Process, Revision>,
     versions: Versions,
+    commits: Commits,
     reads: Reads,
     watches: Watches,
     holdings: Holdings,
@@ -133,6 +116,8 @@ pub struct Conclusion {
     pub warnings: Vec<AnomalyGroup>,
     /// Each acceptance, and how many warnings it covered.
     pub accepted: Vec<(Acceptance, u64)>,
+    /// The kinds that could not have been raised.
+    pub not_checked: Vec<NotChecked>,
     pub lanes: Vec<Lane>,
 }
 
@@ -191,11 +176,11 @@ impl Conduct {
             Event::WatchClosed(closed) => self.watches.closed(closed),
             _ => return,
         }
-        self.lost_updates.judge(&self.versions, &mut self.warnings);
+        self.lost_updates.judge(&self.versions);
         self.watch_gaps.judge(&self.versions, &self.watches);
     }
 
-    /// Why the warnings are incomplete, if they are.
+    /// Why the record is too incomplete to rule out any kind of warning, if it is.
     pub fn unchecked(&self) -> Option<Unchecked> {
         let reasons = [
             (self.has_unrecorded, Unchecked::Unrecorded),
@@ -210,21 +195,53 @@ impl Conduct {
         let (at, last_revision) = self.load_over.unwrap_or((0, self.log_end()));
         let lanes = lanes::lanes(&self.holdings, &self.watches, at);
         if self.has_unrecorded {
-            return Conclusion { lanes, ..Conclusion::default() };
+            let not_checked = WARNINGS.iter().map(|kind| Unchecked::Unrecorded.for_warning(kind)).collect();
+            return Conclusion { lanes, not_checked, ..Conclusion::default() };
         }
+        let incomplete = self.unchecked();
+        let unrecorded_leases = self.has_unrecorded_leases.then_some(Unchecked::UnrecordedLeases);
+        let is_running = |process: &Process| self.running.as_ref().is_some_and(|running| running.contains(&process.id));
+        let running: FxHashSet<Process> = self.workers.values().chain(self.streams.values()).copied().filter(is_running).collect();
+        let ending = Ending { at, running: &running, faults, commits: &self.commits };
+        let (watches, reads, holdings, versions, commits) = (&self.watches, &self.reads, &self.holdings, &self.versions, &self.commits);
+        let warnings = &mut self.warnings;
+
         // What a process never did again shows only in a whole record.
-        if self.unchecked().is_none() {
-            let ending = Ending { at, running: &self.running, faults };
-            LostWatches { watches: &self.watches, reads: &self.reads, holdings: &self.holdings, versions: &self.versions, last_revision }
-                .judge(&ending, &mut self.warnings);
-            self.lost_registrations.judge(&self.holdings, &self.versions, &ending, &mut self.warnings);
-            self.stalls.judge(&self.holdings, &ending, &mut self.warnings);
+        let mut liveness = [incomplete.or(unrecorded_leases).or(self.running.is_none().then_some(Unchecked::StoppedEarly)); 3];
+        if liveness[0].is_none() {
+            let is_waiting = |process| holdings.waits_for_key(process, watches, versions, last_revision, at);
+            liveness = [
+                LostWatches { watches, reads, holdings, versions, last_revision }.judge(&ending, warnings),
+                self.lost_registrations.judge(holdings, versions, &ending, warnings),
+                self.stalls.judge(holdings, is_waiting, &ending, warnings),
+            ]
+            .map(|own| unless_not_applicable(own, ending.obstacle()));
         }
-        self.watch_gaps.finish(&self.watches, &self.reads, &mut self.warnings);
-        self.stale_holders.finish(&self.holdings, &self.repeated_writes, last_revision, &mut self.warnings);
-        self.repeated_writes.finish(&self.versions, &mut self.warnings);
-        let (warnings, accepted) = self.warnings.finish(faults);
-        Conclusion { warnings, accepted, lanes }
+        let [watch_lost, registration_lost, stalled] = liveness;
+        let (watch_gap, list_watch_gap) = self.watch_gaps.finish(watches, reads, commits, warnings);
+        let stale_holder = match unrecorded_leases {
+            None => self.stale_holders.finish(holdings, &self.repeated_writes, commits, last_revision, warnings),
+            reason => reason,
+        };
+        let lost_update = self.lost_updates.finish(versions, commits, warnings);
+        let applied_twice = self.repeated_writes.finish(versions, commits, warnings);
+
+        let has_outsider = self.has_named_instances && running.iter().any(|process| process.instance.is_none());
+        let provoked_by_faults = |own| unless_not_applicable(own, has_outsider.then_some(Unchecked::OutsideInstances));
+        for (kind, reason) in [
+            (&lost_update::KIND, lost_update),
+            (&repeated_write::KIND, provoked_by_faults(applied_twice)),
+            (&watch_gap::KIND, provoked_by_faults(watch_gap)),
+            (&watch_gap::AFTER_LIST, list_watch_gap),
+            (&stale_holder::KIND, provoked_by_faults(stale_holder)),
+            (&watch_lost::KIND, provoked_by_faults(watch_lost)),
+            (&registration_lost::KIND, provoked_by_faults(registration_lost)),
+            (&stalled::KIND, provoked_by_faults(stalled)),
+        ] {
+            warnings.note_unchecked(kind, incomplete.or(reason));
+        }
+        let (warnings, accepted, not_checked) = self.warnings.finish(faults);
+        Conclusion { warnings, accepted, not_checked, lanes }
     }
 
     /// A new cluster is at revision 1, which has no event.
@@ -243,8 +260,13 @@ impl Conduct {
             ProgramChange::Belongs { process, instance } => drop(self.instances.insert(*process, *instance)),
             ProgramChange::Worker { worker, process } => drop(self.workers.insert(*worker, self.process(*process))),
             ProgramChange::WatchStream { stream, process } => drop(self.streams.insert(*stream, self.process(*process))),
-            ProgramChange::Unrecorded { method, .. } => self.has_unrecorded |= SERVICES.iter().any(|service| method.starts_with(service)),
-            ProgramChange::Running { processes } => self.running.clone_from(processes),
+            ProgramChange::Unrecorded { method, .. } => {
+                let hidden = unchecked::hidden_by(method);
+                self.has_unrecorded |= hidden == Some(Unchecked::Unrecorded);
+                self.has_unrecorded_leases |= hidden == Some(Unchecked::UnrecordedLeases);
+            }
+            ProgramChange::InstanceExited { .. } => self.has_named_instances = true,
+            ProgramChange::Running { processes } => self.running = Some(processes.iter().copied().collect()),
             ProgramChange::Disconnected { process } if self.load_over.is_none() => self.stalls.hit(self.process(*process), at, None),
             _ => {}
         }
@@ -290,12 +312,13 @@ impl Conduct {
         self.holdings.answered(call, done, request, answer);
         if answer.wrote() {
             self.last_writes.insert(call.process, answer.revision);
+            self.commits.acknowledge(answer.revision, call.process);
         }
         for guard in if let Request::Txn(txn) = request { txn.guards.as_slice() } else { &[] } {
             self.reads.note(&guard.key, &guard.range_end, Read { call, revision: answer.revision, is_list: false });
         }
         for (range, found, revision) in reads(request, answer) {
-            self.lost_updates.read(call, done, range, found);
+            self.lost_updates.read(call, range, found);
             self.reads.note(&range.key, &range.range_end, Read { call, revision, is_list: !found.more });
         }
     }
@@ -320,6 +343,7 @@ impl Conduct {
         for events in events.chunk_by(|one, next| one.kv.mod_revision == next.kv.mod_revision) {
             let revision = events[0].kv.mod_revision;
             if revision == self.log_end() + 1 {
+                let at = self.commits.append(at);
                 self.versions.apply(revision, events, false);
                 self.repeated_writes.committed(revision, events);
                 // Who held what is judged as of the end of the load, and the run revokes every lease afterwards.
@@ -329,6 +353,11 @@ impl Conduct {
             }
         }
     }
+}
+
+/// An obstacle in the run takes precedence over a rule's own reason, unless the rule does not apply to the program anyway.
+fn unless_not_applicable(own: Option<Unchecked>, obstacle: Option<Unchecked>) -> Option<Unchecked> {
+    own.filter(|own| own.cause() == NotCheckedCause::NotApplicable).or(obstacle).or(own)
 }
 
 /// The ranges that a call read the keys of, each with its answer and the revision that it shows.

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use rustc_hash::FxHashMap;
 
+use super::steps::Steps;
 use super::{Process, Sent};
+use crate::core::anomaly_table::AnomalyTable;
 use crate::core::key_space::{KeyRange, Versions};
 use crate::core::verdict::Anomaly;
 use ticketcd_history::request::KeyValue;
@@ -94,8 +96,9 @@ pub(super) fn changes_for(watch: &WatchOpened, versions: &Versions, after: Revis
 }
 
 /// The warning about a watch that has missed these changes, of which there is at least one.
-pub(super) fn missed_by(watch: &WatchOpened, missed: &[Change], explanation: Vec<String>) -> Anomaly {
+pub(super) fn missed_by(watch: &WatchOpened, missed: &[Change], explanation: Vec<String>, table: AnomalyTable) -> Anomaly {
     Anomaly {
+        table: Some(table),
         severity: missed.len() as u64,
         revision: Some(missed[0].revision),
         keys: vec![missed[0].key.to_text()],
@@ -104,10 +107,20 @@ pub(super) fn missed_by(watch: &WatchOpened, missed: &[Change], explanation: Vec
     }
 }
 
-/// `the change of /a at revision 7, nor 3 more`.
+/// `the change to /a at revision 7, or 3 later ones`.
 pub(super) fn name_changes(missed: &[Change]) -> String {
-    let more = if missed.len() > 1 { format!(", nor {} more", missed.len() - 1) } else { String::new() };
-    format!("the change of {} at revision {}{more}", missed[0].key.to_text(), missed[0].revision)
+    let more = match missed.len() {
+        1 => String::new(),
+        2 => ", or the next one".to_owned(),
+        all => format!(", or {} later ones", all - 1),
+    };
+    format!("the change to {} at revision {}{more}", missed[0].key.to_text(), missed[0].revision)
+}
+
+/// Adds the first of the changes that a watch missed to a table.
+pub(super) fn add_missed_change(steps: &mut Steps<'_>, missed: &[Change]) {
+    let remark = if missed.len() > 1 { format!("missed, and {} more", missed.len() - 1) } else { "missed".to_owned() };
+    steps.commit_by_author(missed[0].revision, format!("changes {}", missed[0].key.to_text())).remark(remark);
 }
 
 /// `/a`, or `/a to /b`.

@@ -11,9 +11,11 @@ use itertools::Itertools;
 use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 
 use super::holdings::is_contest;
+use super::steps::{Actor, Commits, Steps};
 use super::warnings::Warnings;
-use super::{Process, Sent};
+use super::{Process, Sent, Unchecked};
 use crate::core::anomaly_kind::AnomalyKind;
+use crate::core::anomaly_table::AnomalyTable;
 use crate::core::excerpt::first_few;
 use crate::core::key_space::{KeyRange, Versions};
 use crate::core::verdict::Anomaly;
@@ -24,7 +26,7 @@ use ticketcd_history::{Blob, Nanos, Revision, seconds};
 
 pub(super) static KIND: AnomalyKind = AnomalyKind::new(
     "applied_twice",
-    "A process repeated a write whose response was lost, and both attempts were applied. Guard the write, or read before you retry.",
+    "A process retried a write whose response was lost, and etcd applied both attempts. Add a compare that fails once the first attempt has been applied, or read the key before you retry.",
 );
 
 /// A process that gives up a call sends its retry at once, and on another connection the retry may be recorded first.
@@ -131,8 +133,13 @@ impl RepeatedWrites {
     }
 
     /// An instance is warned only of a retry that undid another write, because its default scenario loses responses on purpose.
-    pub(super) fn finish(self, versions: &Versions, warnings: &mut Warnings) {
+    /// Returns why no write could have been applied twice, if none could.
+    pub(super) fn finish(self, versions: &Versions, commits: &Commits, warnings: &mut Warnings) -> Option<Unchecked> {
+        if self.completed.is_empty() && self.unanswered.is_empty() {
+            return Some(Unchecked::NoPuts);
+        }
         let by_content = self.by_content();
+        let mut unchecked = (!self.unanswered.keys().any(|content| by_content.contains_key(content))).then_some(Unchecked::NoLostResponse);
         for attempts in self.lost.values().sorted_by_key(|attempts| attempts.unanswered.first().map(|first| first.call.id)) {
             let own = attempts.unanswered.len();
             let others = self.unanswered.get(&attempts.content).map_or(0, |all| all - own);
@@ -141,9 +148,14 @@ impl RepeatedWrites {
             let (Some(first), 2..) = (attempts.unanswered.first(), revisions.len()) else { continue };
             let undone = attempts.undone(&revisions, versions);
             if undone.is_some() || first.call.process.instance.is_none() {
-                warnings.add(&KIND, first.done, attempts.describe(first.call, &revisions, undone));
+                let table = Some(attempts.table(first.call.process, &revisions, undone, commits));
+                let at = commits.time(revisions[1]).unwrap_or(first.done);
+                warnings.add(&KIND, at, Anomaly { table, ..attempts.describe(first.call, &revisions, undone) });
+            } else {
+                unchecked = Some(Unchecked::NothingUndone);
             }
         }
+        unchecked
     }
 }
 
@@ -153,6 +165,25 @@ impl Attempts {
         let between = *revisions.first()?..*revisions.last()?;
         let changes = self.keys.iter().flat_map(|key| versions.chains(KeyRange::single(key))).flatten();
         changes.map(|kv| kv.mod_revision).find(|revision| between.contains(revision) && !revisions.contains(revision))
+    }
+
+    fn table(&self, process: Process, revisions: &[Revision], undone: Option<Revision>, commits: &Commits) -> AnomalyTable {
+        let keys = first_few(&self.keys.iter().map(Blob::to_text).collect_vec(), 1);
+        let mut steps = Steps::new(commits);
+        let attempts = self.unanswered.iter().map(|attempt| attempt.call).take(SHOWN_MAX).chain(self.acknowledged.map(|(call, _)| call));
+        for (number, call) in attempts.enumerate() {
+            let action = if number == 0 { format!("sends a write of {keys}") } else { "has no response, sends it again".to_owned() };
+            steps.step(call.at, process, action);
+        }
+        if let [first, .., last] = revisions {
+            steps.commit(*first, Actor::Etcd, "applies the write");
+            steps.commit(*last, Actor::Etcd, "applies it again");
+            steps.remark(undone.map_or_else(|| format!("{} times in all", revisions.len()), |undone| format!("undoes revision {undone}")));
+        }
+        if let Some(undone) = undone {
+            steps.commit_by_author(undone, "changes the same key");
+        }
+        steps.into_table("A write was applied but its response was lost, and the retry was applied as well.")
     }
 
     fn describe(&self, first: Sent, revisions: &[Revision], undone: Option<Revision>) -> Anomaly {

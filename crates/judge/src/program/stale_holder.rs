@@ -11,17 +11,18 @@ use rustc_hash::FxHashMap;
 
 use super::holdings::{Entry, Holdings, Moment};
 use super::repeated_write::{RepeatedWrites, content_of};
+use super::steps::{Actor, Commits, Steps};
 use super::warnings::Warnings;
-use super::{Process, Sent};
+use super::{Process, Sent, Unchecked};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::verdict::Anomaly;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{AnswerBody, Request, TxnOp};
-use ticketcd_history::{Blob, Nanos, Revision, seconds};
+use ticketcd_history::{Blob, Revision, seconds};
 
 pub(super) static KIND: AnomalyKind = AnomalyKind::new(
     "stale_holder",
-    "A process wrote as the holder of a lock or as the leader after its lease had expired, beside another holder. Fence each write: compare the create_revision of the lock's key in the same transaction.",
+    "A process went on writing as the lock holder or leader after its lease had expired and another process had taken over. Fence each write: in the same transaction, check that the lock key still has the create_revision it had when you acquired it.",
 );
 
 /// Writes after an expiry that are looked at.
@@ -65,8 +66,19 @@ impl StaleHolders {
         }
     }
 
-    /// `holdings` are known up to the revision `last`.
-    pub(super) fn finish(mut self, holdings: &Holdings, attempts: &RepeatedWrites, last: Revision, warnings: &mut Warnings) {
+    /// `holdings` are known up to the revision `last`. Returns why there could not have been a stale holder, if there could not.
+    pub(super) fn finish(
+        mut self,
+        holdings: &Holdings,
+        attempts: &RepeatedWrites,
+        commits: &Commits,
+        last: Revision,
+        warnings: &mut Warnings,
+    ) -> Option<Unchecked> {
+        if !holdings.has_contest() {
+            return Some(Unchecked::NoLocks);
+        }
+        let mut is_provoked = false;
         let committed = attempts.sole_revisions();
         let resolved = |(content, write): (u64, Write)| Some(Write { revision: *committed.get(&content)?, ..write });
         self.writes.extend(self.unanswered.into_iter().filter_map(resolved));
@@ -81,13 +93,17 @@ impl StaleHolders {
         for (name, entries) in contested.into_group_map_by(|entry| &entry.claim).into_iter().sorted_by_key(|(name, _)| *name) {
             let mut claim = Claim::new(name, &entries, holdings, &by_key);
             for (entry, expiry) in entries.iter().filter_map(|entry| Some((entry, holdings.expiry(entry)?))) {
+                is_provoked |= claim.by_process.len() > 1;
                 let own = by_process.get(&entry.process).map_or(&[][..], Vec::as_slice);
                 let later = &own[own.partition_point(|write| write.revision <= expiry.revision)..];
-                if let Some((at, warning)) = claim.judge(entry, expiry, later) {
-                    warnings.add(&KIND, at, warning);
+                if let Some(stale) = claim.judge(entry, expiry, later) {
+                    // A write that was held up may have been sent long before the expiry. It is stale only once it is applied.
+                    let at = commits.time(stale.write.revision).unwrap_or(expiry.at);
+                    warnings.add(&KIND, at, stale.describe(commits));
                 }
             }
         }
+        (!is_provoked).then_some(Unchecked::NoExpiredHolder)
     }
 }
 
@@ -134,6 +150,24 @@ struct Access<'run> {
     standing: Standing,
 }
 
+/// The first harmful write of a process after its lease had expired.
+struct StaleWrite<'run> {
+    entry: &'run Entry,
+    expiry: Moment,
+    write: &'run Write,
+    key: &'run Blob,
+    rival: Rival<'run>,
+    /// How many such writes the process made.
+    count: usize,
+}
+
+/// What another process did that a stale write conflicts with.
+enum Rival<'run> {
+    /// It held the very key that was written.
+    Holds(&'run Entry),
+    Writes(Access<'run>),
+}
+
 impl<'run> Claim<'run> {
     fn new(
         name: &'run Blob,
@@ -171,29 +205,27 @@ impl<'run> Claim<'run> {
     }
 
     /// The first harmful write among those of an entry's process after its expiry.
-    fn judge(&mut self, entry: &'run Entry, expiry: Moment, later: &[&'run Write]) -> Option<(Nanos, Anomaly)> {
+    fn judge(&mut self, entry: &'run Entry, expiry: Moment, later: &[&'run Write]) -> Option<StaleWrite<'run>> {
         let is_stale = |write: &&Write| self.last_turn(entry.process, write.revision).is_some_and(|last| std::ptr::eq(last, entry));
         let stale = later.iter().copied().take(STALE_WRITES_MAX).take_while(is_stale);
         let unfenced = stale.filter(|write| write.compared.iter().all(|key| self.is_own_key(key))).collect_vec();
         for write in &unfenced {
             for key in &write.keys {
                 if let Some((rival, count)) = self.rival(key, expiry, write, &unfenced) {
-                    return Some((write.call.at, self.describe(entry, expiry, write, key, &rival, count)));
+                    return Some(StaleWrite { entry, expiry, write, key, rival, count });
                 }
             }
         }
         None
     }
 
-    /// What another holder did that this write of a key conflicts with, by its revision and in words, and how many of the `unfenced` writes do so.
-    fn rival(&mut self, key: &'run Blob, expiry: Moment, write: &Write, unfenced: &[&Write]) -> Option<((Revision, String), usize)> {
+    /// What another holder did that this write of a key conflicts with, and how many of the `unfenced` writes do so.
+    fn rival(&mut self, key: &'run Blob, expiry: Moment, write: &Write, unfenced: &[&Write]) -> Option<(Rival<'run>, usize)> {
         let process = write.call.process;
         if self.is_own_key(key) {
-            let mut others = self.by_process.keys().copied().filter(|other| *other != process);
-            let holder = others.find(|other| {
-                self.last_turn(*other, write.revision).is_some_and(|turn| turn.key == *key && turn.holds_at(write.revision))
-            })?;
-            return Some(((expiry.revision, format!("After that, {holder} held it.")), 1));
+            let others = self.by_process.keys().copied().filter(|other| *other != process);
+            let mut turns = others.filter_map(|other| self.last_turn(other, write.revision));
+            return turns.find(|turn| turn.key == *key && turn.holds_at(write.revision)).map(|turn| (Rival::Holds(turn), 1));
         }
         let key = key.as_bytes();
         let directories = key.iter().positions(|byte| *byte == b'/').rev().map(|slash| &key[..=slash]).chain([&key[..0]]);
@@ -205,7 +237,7 @@ impl<'run> Claim<'run> {
             // A single write of another key may be how a process announces that it has stepped down.
             let is_shown = matches!(scope, Scope::Key(_)) || count > 1;
             return (is_shown && accesses.iter().any(|access| access.standing == Standing::Holder))
-                .then(|| ((rival.write.revision, rival.in_words()), count));
+                .then_some((Rival::Writes(*rival), count));
         }
         None
     }
@@ -235,40 +267,43 @@ impl<'run> Claim<'run> {
         }
         Some(accesses)
     }
+}
 
-    fn describe(
-        &self,
-        entry: &Entry,
-        expiry: Moment,
-        write: &Write,
-        key: &Blob,
-        (rival_revision, rival): &(Revision, String),
-        count: usize,
-    ) -> Anomaly {
-        let Write { call, revision, .. } = write;
-        let role = if entry.held.is_some_and(|held| held.revision < expiry.revision) { "held" } else { "waited for" };
-        let key = key.to_text();
+impl StaleWrite<'_> {
+    fn describe(&self, commits: &Commits) -> Anomaly {
+        let Self { entry, expiry, write: Write { call, revision, .. }, count, .. } = *self;
+        let (process, lock, key) = (entry.process, entry.claim.to_text(), self.key.to_text());
+        let held = entry.held.filter(|held| held.revision < expiry.revision);
+        let mut steps = Steps::new(commits);
+        match held {
+            Some(held) => steps.commit(held.revision, process, format!("acquires {lock}")),
+            None => steps.commit(entry.created.revision, process, format!("queues for {lock}")),
+        };
+        let was_delayed = call.at < expiry.at;
+        if was_delayed {
+            steps.step(call.at, process, format!("sends a write of {key}"));
+        }
+        steps.commit(expiry.revision, Actor::Etcd, "expires that lease");
+        let (rival_revision, rival) = self.rival.describe(&lock, &mut steps);
+        let action = if was_delayed { "has its delayed write applied".to_owned() } else { format!("writes {key}") };
+        steps.commit(*revision, process, action).remark("does not hold the lock");
+        let table = Some(
+            steps
+                .into_table("A write without a fence was applied after its author's lease had expired and another process had taken over."),
+        );
+
+        let role = if held.is_some() { "held" } else { "was waiting for" };
         let mut explanation = vec![
-            format!(
-                "At {:.3} s the lease expired with which {} {role} {} (revision {}).",
-                seconds(expiry.at),
-                entry.process,
-                self.name.to_text(),
-                expiry.revision
-            ),
-            rival.to_owned(),
-            format!(
-                "At revision {revision} {} wrote {key} without a fence ({}, sent at {:.3} s).",
-                entry.process,
-                call.name(),
-                seconds(call.at)
-            ),
+            format!("{process} {role} {lock} until its lease expired at {:.3} s (revision {}).", seconds(expiry.at), expiry.revision),
+            rival,
+            format!("At revision {revision} {process} wrote {key} without a fence ({}, sent at {:.3} s).", call.name(), seconds(call.at)),
         ];
-        if rival_revision > revision {
+        if rival_revision > *revision {
             explanation.swap(1, 2);
         }
         explanation.extend((count > 1).then(|| format!("It made {count} such writes after the expiry.")));
-        Anomaly { severity: count as u64, revision: Some(*revision), keys: vec![key], ..Anomaly::of_member(call.member, explanation) }
+        let anomaly = Anomaly::of_member(call.member, explanation);
+        Anomaly { severity: count as u64, revision: Some(*revision), keys: vec![key], table, ..anomaly }
     }
 }
 
@@ -281,10 +316,21 @@ impl Scope<'_> {
     }
 }
 
-impl Access<'_> {
-    fn in_words(&self) -> String {
-        let Write { call, revision, .. } = self.write;
-        let role = if self.standing == Standing::Holder { "as the next holder" } else { "although its lease had expired too" };
-        format!("At revision {revision} {} wrote {}, {role} ({}).", call.process, Blob::from(self.key.to_vec()).to_text(), call.name())
+impl Rival<'_> {
+    /// Adds its step to a table, and returns its revision and a sentence.
+    fn describe(&self, lock: &str, steps: &mut Steps<'_>) -> (Revision, String) {
+        match self {
+            Self::Holds(turn) => {
+                let revision = turn.held.unwrap_or(turn.created).revision;
+                steps.commit(revision, turn.process, format!("acquires {lock}"));
+                (revision, format!("At revision {revision} {} acquired {lock}.", turn.process))
+            }
+            Self::Writes(Access { write: Write { call, revision, .. }, key, standing }) => {
+                let key = Blob::from(key.to_vec()).to_text();
+                let role = if *standing == Standing::Holder { "as the new holder" } else { "after its own lease had expired" };
+                steps.commit(*revision, call.process, format!("writes {key} {role}"));
+                (*revision, format!("At revision {revision} {} wrote {key} {role} ({}).", call.process, call.name()))
+            }
+        }
     }
 }

@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 
 use super::ending::Ending;
 use super::holdings::Holdings;
+use super::steps::Steps;
 use super::warnings::Warnings;
-use super::{Process, SECOND, Sent};
+use super::{Process, SECOND, Sent, Unchecked};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::verdict::Anomaly;
 use ticketcd_history::call::{CallOutcome, Return};
@@ -18,7 +19,7 @@ use ticketcd_history::{Nanos, seconds};
 
 pub(super) static KIND: AnomalyKind = AnomalyKind::new(
     "stalled",
-    "A process worked until a fault, and never again, although it kept running. Give each request a deadline, and retry or exit after an error.",
+    "A process stopped reading and writing during a fault and never resumed, although it kept running. Give every request a deadline, and retry or exit after an error.",
 );
 
 /// What shows that a process works steadily: so many requests, over so long.
@@ -46,8 +47,23 @@ struct Work {
     requests: u64,
     /// Between two of them, without a fault.
     longest_pause: Nanos,
-    /// What first went wrong after the last: when, and with which error. Without one, it lost a connection.
+    /// The sum of all such pauses.
+    pauses: Nanos,
+    /// Whether it has gone on working after something went wrong.
+    has_recovered: bool,
+    /// When something first went wrong after the last, and the first error since. Without an error, it only lost a connection.
     hit: Option<(Nanos, Option<String>)>,
+}
+
+impl Work {
+    fn is_steady(&self) -> bool {
+        self.requests >= REQUESTS_MIN && self.last.1.saturating_sub(self.first) >= SPAN_MIN
+    }
+
+    /// Whether it had several pauses of similar length, so that a next request was to be expected. A few bursts at startup are not that.
+    fn is_periodic(&self) -> bool {
+        self.pauses > PAUSES * self.longest_pause
+    }
 }
 
 impl Stalls {
@@ -74,44 +90,73 @@ impl Stalls {
             last: (call, *done),
             requests: 0,
             longest_pause: 0,
+            pauses: 0,
+            has_recovered: false,
             hit: None,
         });
         if self.faults_in_force == 0 && work.last.1 > self.last_healed {
-            work.longest_pause = work.longest_pause.max(done.saturating_sub(work.last.1));
+            let pause = done.saturating_sub(work.last.1);
+            work.longest_pause = work.longest_pause.max(pause);
+            work.pauses += pause;
         }
         work.last = (call, *done);
         work.requests += 1;
-        work.hit = None;
+        work.has_recovered |= work.hit.take().is_some();
     }
 
     pub(super) fn hit(&mut self, process: Process, at: Nanos, error: Option<&str>) {
         if let Some(work) = self.processes.get_mut(&process) {
-            work.hit.get_or_insert_with(|| (at, error.map(str::to_owned)));
+            let (_, first_error) = work.hit.get_or_insert((at, None));
+            *first_error = first_error.take().or_else(|| error.map(str::to_owned));
         }
     }
 
-    pub(super) fn judge(&self, holdings: &Holdings, ending: &Ending<'_>, warnings: &mut Warnings) {
-        for (process, work) in &self.processes {
+    /// Returns why a stall could have gone unnoticed, if it could. `is_standby` tells whether a process waits for a key to be released.
+    pub(super) fn judge(
+        &self,
+        holdings: &Holdings,
+        is_standby: impl Fn(Process) -> bool,
+        ending: &Ending<'_>,
+        warnings: &mut Warnings,
+    ) -> Option<Unchecked> {
+        if !self.processes.values().any(Work::is_steady) {
+            return Some(Unchecked::NoSteadyWork);
+        }
+        let mut is_provoked = false;
+        let mut is_undecided = false;
+        for (process, work) in self.processes.iter().filter(|(process, work)| work.is_steady() && ending.is_running(**process)) {
+            is_provoked |= work.has_recovered && !ending.faults.is_empty();
             let Some((hit, error)) = &work.hit else { continue };
             let (call, last) = work.last;
             let patience = PAUSES * work.longest_pause;
             let mut faults = ending.faults.iter().filter(|fault| fault.is_in_force(hit.saturating_sub(AFTER_FAULT), hit + BEFORE_FAULT));
             let Some(fault) = faults.find(|fault| last + patience + BEFORE_FAULT >= fault.from) else { continue };
-            let is_steady = work.requests >= REQUESTS_MIN && last - work.first >= SPAN_MIN;
-            if !is_steady || !ending.has_had(*process, *hit, patience) || has_reason(*process, last, holdings) {
+            // A process that only watches and renews its leases needs no request after a lost connection.
+            let had_more_to_do = error.is_some() || work.is_periodic();
+            if !had_more_to_do || has_reason(*process, last, holdings) || is_standby(*process) {
+                continue;
+            }
+            if !ending.has_had(*hit, patience) {
+                is_undecided = true;
                 continue;
             }
             let what = error.as_ref().map_or("it lost a connection".to_owned(), |error| format!("a request failed: {error}"));
             let explanation = vec![
                 format!("Until {:.3} s {process} made {} successful requests; the last was {}.", seconds(last), work.requests, call.name()),
-                format!("At {:.3} s, under the {}, {what}.", seconds(*hit), fault.name),
+                format!("At {:.3} s, during the {}, {what}.", seconds(*hit), fault.name),
                 format!(
-                    "The process ran for another {:.1} s with a healthy cluster, and no read or write of it succeeded.",
+                    "The process ran for another {:.1} s on a healthy cluster without a successful read or write.",
                     seconds(ending.healthy_since(*hit))
                 ),
             ];
-            warnings.add(&KIND, *hit, Anomaly::of_member(call.member, explanation));
+            let mut steps = Steps::new(ending.commits);
+            steps.step(last, *process, format!("completes the last of {} requests", work.requests));
+            steps.step(*hit, *process, if error.is_some() { "has a request fail" } else { "loses a connection" });
+            steps.step(ending.at, *process, "has completed none since").remark(ending.time_to_recover(*hit));
+            let table = Some(steps.into_table(format!("A process worked steadily until the {}, and never resumed.", fault.name)));
+            warnings.add(&KIND, *hit, Anomaly { table, ..Anomaly::of_member(call.member, explanation) });
         }
+        is_undecided.then_some(Unchecked::StillRecovering).or((!is_provoked).then_some(Unchecked::NoInterruptedWork))
     }
 }
 

@@ -1,11 +1,12 @@
 //! The limits of each warning: histories that differ in one request from one that is reported.
 
-use super::{Acceptance, Conduct, SECOND};
+use super::{Acceptance, Conduct, NotChecked, NotCheckedCause, SECOND, Unchecked, WARNINGS};
 use crate::core::check::FaultWindow;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Event, Phase, PhaseBegan};
-use ticketcd_history::program::{Instance, ProgramChange, ProgramEvent};
+use ticketcd_history::member::ProcessExit;
+use ticketcd_history::program::{Instance, OTHER_METHODS, ProgramChange, ProgramEvent, UNREADABLE_CONNECTION};
 use ticketcd_history::request::{
     Answer, AnswerBody, Guard, GuardTarget, KeyValue, Put, Range, RangeAnswer, Relation, Request, Txn, TxnAnswer, TxnAnswerBody, TxnOp,
 };
@@ -163,6 +164,30 @@ impl History {
         self.now += seconds * SECOND;
         self.conduct.observe(&Event::Phase(PhaseBegan { phase: Phase::LoadOver, at: self.now }));
         self.note(ProgramChange::Running { processes: processes.to_vec() })
+    }
+
+    fn wait(&mut self, seconds: u64) -> &mut Self {
+        self.now += seconds * SECOND;
+        self
+    }
+
+    fn not_checked(&mut self) -> Vec<NotChecked> {
+        std::mem::take(&mut self.conduct).finish(&self.faults).not_checked
+    }
+
+    /// Asserts why a kind of warning was not checked, or that it was.
+    #[track_caller]
+    fn assert_unchecked(&mut self, kind: &str, expected: Option<Unchecked>) {
+        let reason = self.not_checked().into_iter().find(|other| other.warning == kind).map(|other| other.reason);
+        assert_eq!(reason, expected.map(|reason| reason.to_string()), "{kind}");
+    }
+
+    /// When the first warning is dated, and the rows of its table without their times, which must be in order.
+    fn table(&mut self) -> (f64, Vec<String>) {
+        let first = std::mem::take(&mut self.conduct).finish(&self.faults).warnings.remove(0).first;
+        let rows = first.table.unwrap().rows;
+        assert!(rows.is_sorted_by(|one, next| one.at_seconds <= next.at_seconds));
+        (first.at_seconds.unwrap(), rows.iter().map(|row| format!("{}: {} [{}]", row.actor, row.action, row.remark)).collect())
     }
 
     fn warnings(&mut self) -> Vec<String> {
@@ -323,6 +348,7 @@ fn an_instance_is_warned_only_of_a_retry_that_undid_a_write() {
         history
     };
     assert_eq!(lost().put(1, "a").warnings(), NONE);
+    lost().put(1, "a").assert_unchecked("applied_twice", Some(Unchecked::NothingUndone));
     assert_eq!(lost().put(2, "b").put(1, "a").warnings(), ["applied_twice"]);
 }
 
@@ -335,4 +361,139 @@ fn a_warning_is_accepted_by_its_kind_and_its_prefix() {
     assert_eq!(accepting("lost_update", "k"), NONE);
     assert_eq!(accepting("lost_update", "other"), ["lost_update"]);
     assert_eq!(accepting("watch_gap", "k"), ["lost_update"]);
+}
+
+#[test]
+fn a_key_that_is_left_to_expire_is_no_lost_registration() {
+    let warnings = |history: &mut History| history.change("marker", None).over(5, &[1]).warnings();
+    let marked = || after(|history| history.register(1, "marker", 7));
+    assert_eq!(warnings(marked().wait(3)), NONE, "there was no fault");
+    assert_eq!(warnings(marked().wait(2).fault()), NONE, "the renewals had ended before the fault");
+    assert_eq!(warnings(marked().call(1, Request::LeaseKeepAlive { id: 7 }, None).wait(3)), ["registration_lost"], "a renewal failed");
+
+    let lease = || Some(AnswerBody::Lease { id: 7, ttl: 10 });
+    let mut refreshed_once = History::new();
+    refreshed_once.call(1, Request::LeaseGrant { id: 7, ttl: 10 }, lease()).change("marker", Some(7));
+    refreshed_once.call(1, Request::LeaseKeepAlive { id: 7 }, lease()).fault().wait(8);
+    assert_eq!(warnings(&mut refreshed_once), NONE, "one renewal right after the grant is no habit");
+}
+
+#[test]
+fn a_service_that_only_watches_after_its_start_has_not_stalled() {
+    let started = || after(|history| history.get(1).get(1).get(1).wait(2).get(1).get(1).watch(0).fault());
+    let disconnected = || ProgramChange::Disconnected { process: 1 };
+    assert_eq!(started().note(disconnected()).over(20, &[1]).warnings(), NONE);
+    assert_eq!(started().note(disconnected()).unanswered(1, "a").over(20, &[1]).warnings(), ["stalled"], "it had more to do");
+}
+
+#[test]
+fn a_standby_that_watches_the_leaders_key_has_not_stalled() {
+    let refused = || {
+        let absent = Guard { key: "k".into(), range_end: Blob::default(), target: GuardTarget::Version(0), relation: Relation::Equal };
+        let txn = Txn { guards: vec![absent], success: vec![TxnOp::Put(Put { lease: 7, ..put("me") })], failure: Vec::new() };
+        let failed = AnswerBody::Txn { succeeded: false, responses: Vec::new() };
+        after(|history| history.get(1).get(1).get(1).get(1).get(1).call(1, Request::Txn(txn), Some(failed)))
+    };
+    let hit = |history: &mut History| history.fault().note(ProgramChange::Disconnected { process: 1 }).over(5, &[1]).warnings();
+    assert_eq!(hit(refused().watch(3)), NONE);
+    assert_eq!(hit(&mut refused()), ["stalled"], "without a watch it would have to poll");
+}
+
+#[test]
+fn a_kind_that_does_not_apply_to_the_program_is_listed_as_not_checked() {
+    let not_checked = History::new().over(5, &[1, 2]).not_checked();
+    assert!(not_checked.iter().map(|kind| kind.warning.as_str()).eq(WARNINGS.map(|kind| kind.name)));
+    assert!(not_checked.iter().all(|kind| kind.cause != NotCheckedCause::MissingEvidence), "{not_checked:?}");
+}
+
+#[test]
+fn a_safety_warning_is_checked_only_if_its_situation_arose() {
+    History::new().get(2).put(2, "a").assert_unchecked("lost_update", Some(Unchecked::NoCompetingWrite));
+    History::new().get(1).put_if(1, "k", Relation::Equal).assert_unchecked("lost_update", None);
+    History::new().unanswered(1, "a").assert_unchecked("applied_twice", Some(Unchecked::NoLostResponse));
+    History::new().commit("a").unanswered(1, "a").assert_unchecked("applied_twice", None);
+    History::new().watch(0).assert_unchecked("watch_gap", Some(Unchecked::NoBrokenWatch));
+    let broken = || after(|history| history.watch(0).end(WatchEnd::EndedByMember));
+    broken().watch(0).assert_unchecked("watch_gap", Some(Unchecked::NoChangeWhileReconnecting));
+    broken().watch(3).assert_unchecked("watch_gap", None);
+    broken().put(2, "b").watch(0).get(1).assert_unchecked("watch_gap", None);
+    History::new().get(1).watch(0).assert_unchecked("list_watch_gap", Some(Unchecked::NoChangeAfterList));
+    History::new().get(1).watch(3).assert_unchecked("list_watch_gap", None);
+    History::new().queue(1, 1).queue(2, 2).assert_unchecked("stale_holder", Some(Unchecked::NoExpiredHolder));
+    History::new().queue(1, 1).queue(2, 2).fault().change("lock/1", None).assert_unchecked("stale_holder", None);
+}
+
+#[test]
+fn a_liveness_warning_is_checked_only_if_the_program_had_time_to_recover() {
+    let hit = || {
+        let mut history = History::new();
+        history.register(1, "service/a", 7).watch(0).get(1).get(1).get(1).end(WatchEnd::EndedByMember).fault();
+        history.unanswered(1, "a").change("service/a", None).register(1, "service/a", 8).watch(3).fault();
+        history
+    };
+    for kind in ["watch_lost", "registration_lost", "stalled"] {
+        hit().over(3, &[1]).assert_unchecked(kind, Some(Unchecked::ShortCalm(3 * SECOND)));
+        hit().over(5, &[]).assert_unchecked(kind, Some(Unchecked::Exited));
+        hit().assert_unchecked(kind, Some(Unchecked::StoppedEarly));
+    }
+    hit().over(5, &[1]).assert_unchecked("watch_lost", None);
+    hit().over(5, &[1]).assert_unchecked("stalled", None);
+    let broken = || after(|history| history.watch(0).end(WatchEnd::EndedByMember));
+    broken().put(2, "b").over(1, &[1]).assert_unchecked("watch_lost", Some(Unchecked::StillRecovering));
+    broken().over(5, &[1]).assert_unchecked("watch_lost", Some(Unchecked::NoChangeAfterLostWatch));
+    let expired = || after(|history| history.register(1, "service/a", 7).fault().wait(5).change("service/a", None));
+    expired().over(1, &[1]).assert_unchecked("registration_lost", Some(Unchecked::StillRecovering));
+    expired().register(1, "service/a", 8).over(1, &[1]).assert_unchecked("registration_lost", None);
+}
+
+#[test]
+fn a_process_outside_the_instances_may_have_escaped_their_faults() {
+    let exited = ProgramChange::InstanceExited { instance: Instance::default(), exit: ProcessExit::Code(0), stopped: None };
+    History::new().watch(0).over(5, &[1]).note(exited).assert_unchecked("watch_lost", Some(Unchecked::OutsideInstances));
+}
+
+#[test]
+fn unrecorded_requests_leave_the_warnings_that_depend_on_them_unchecked() {
+    let missing = |method: &str| {
+        let unrecorded = ProgramChange::Unrecorded { method: method.to_owned(), requests: 1 };
+        let not_checked = History::new().over(5, &[1]).note(unrecorded).not_checked();
+        not_checked.iter().filter(|kind| kind.cause == NotCheckedCause::MissingEvidence).count()
+    };
+    for method in ["etcdserverpb.KV/Put (compressed)", "v3/kv/put", "v3beta/watch", UNREADABLE_CONNECTION, OTHER_METHODS] {
+        assert_eq!(missing(method), 8, "{method}");
+    }
+    for method in ["etcdserverpb.Lease/LeaseKeepAlive (compressed)", "v3lockpb.Lock/Lock", "v3/kv/lease/revoke", "v3/election/campaign"] {
+        assert_eq!(missing(method), 4, "{method}");
+    }
+    for method in ["v3electionpb.Election/Observe", "v3/election/observe", "v3/auth/authenticate", "etcdserverpb.Cluster/MemberList"] {
+        assert_eq!(missing(method), 0, "{method}");
+    }
+}
+
+#[test]
+fn a_lost_update_is_explained_by_its_three_steps() {
+    let (_, rows) = History::new().get(1).put(2, "b").put(1, "a").table();
+    assert_eq!(rows, ["process A: reads k = first []", "process B: writes k = b []", "process A: writes k = a [overwrites revision 3]"]);
+}
+
+#[test]
+fn a_delayed_write_of_a_stale_holder_is_dated_when_it_was_applied() {
+    let mut history = after(|history| history.queue(1, 1).queue(2, 2).put(1, "a"));
+    let (id, request) = (CallId { worker: 1, sequence: 9 }, Request::Put(put("late")));
+    let invoke = Invoke { id, member: MemberIndex(0), sent: history.tick(), purpose: Purpose::Unstated, orders: Vec::new(), request };
+    history.conduct.observe(&Event::Invoke(invoke));
+    history.fault().change("lock/1", None).put(2, "b").commit("late");
+    let applied = history.now;
+    let answer = Answer { member_id: 1, revision: history.stored.mod_revision, raft_term: 1, body: AnswerBody::Put { prev_kv: None } };
+    history.conduct.observe(&Event::Return(Return { id, done: applied + SECOND, outcome: CallOutcome::Ok(answer), retried: false }));
+    let (at, rows) = history.table();
+    assert_eq!((at * 1e9).round() as Nanos, applied);
+    let expected = [
+        "process A: acquires lock/ []",
+        "process A: sends a write of k []",
+        "etcd: expires that lease []",
+        "process B: writes k as the new holder []",
+        "process A: has its delayed write applied [does not hold the lock]",
+    ];
+    assert_eq!(rows, expected);
 }

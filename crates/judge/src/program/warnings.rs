@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::unchecked::{NotChecked, NotCheckedCause, Unchecked};
 use crate::core::anomalies::Anomalies;
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::FaultWindow;
@@ -34,11 +35,12 @@ pub(super) struct Warnings {
     found: Anomalies,
     /// Each with how many warnings it has covered.
     accepted: Vec<(Acceptance, u64)>,
+    not_checked: Vec<NotChecked>,
 }
 
 impl Warnings {
     pub(super) fn accepting(accepted: &[Acceptance]) -> Self {
-        Self { found: Anomalies::new(), accepted: accepted.iter().map(|acceptance| (acceptance.clone(), 0)).collect() }
+        Self { accepted: accepted.iter().map(|acceptance| (acceptance.clone(), 0)).collect(), ..Self::default() }
     }
 
     pub(super) fn add(&mut self, kind: &'static AnomalyKind, at: Nanos, warning: Anomaly) {
@@ -48,7 +50,19 @@ impl Warnings {
         }
     }
 
-    pub(super) fn finish(self, faults: &[FaultWindow]) -> (Vec<AnomalyGroup>, Vec<(Acceptance, u64)>) {
-        (self.found.into_warnings(faults), self.accepted)
+    /// Notes why a kind could not have been raised, if there is a reason.
+    pub(super) fn note_unchecked(&mut self, kind: &AnomalyKind, reason: Option<Unchecked>) {
+        self.not_checked.extend(reason.map(|reason| reason.for_warning(kind)));
+    }
+
+    pub(super) fn finish(self, faults: &[FaultWindow]) -> (Vec<AnomalyGroup>, Vec<(Acceptance, u64)>, Vec<NotChecked>) {
+        let Self { found, accepted, mut not_checked } = self;
+        let found = found.into_warnings(faults);
+        // An accepted warning shows that its kind was provoked, but missing evidence may still hide one that is not accepted.
+        not_checked.retain(|kind| {
+            let was_accepted = accepted.iter().any(|(acceptance, count)| acceptance.warning == kind.warning && *count > 0);
+            found.iter().all(|group| group.kind != kind.warning) && (!was_accepted || kind.cause == NotCheckedCause::MissingEvidence)
+        });
+        (found, accepted, not_checked)
     }
 }

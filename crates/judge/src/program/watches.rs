@@ -2,7 +2,8 @@
 
 use rustc_hash::FxHashMap;
 
-use super::Process;
+use super::{Process, Unchecked};
+use crate::core::key_space::KeyRange;
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchClosed, WatchOpened};
 use ticketcd_history::{Blob, Nanos, Revision};
 
@@ -51,6 +52,11 @@ pub(super) enum Cause {
 }
 
 impl Watch {
+    /// Its end, unless its process closed it.
+    pub(super) fn broke(&self) -> Option<End> {
+        self.end.filter(|end| end.cause != Cause::ClosedByProcess)
+    }
+
     pub(super) fn subject(&self) -> (Process, Blob, Blob) {
         (self.process, self.opened.key.clone(), self.opened.range_end.clone())
     }
@@ -65,6 +71,20 @@ impl Watches {
     pub(super) fn owner(&self, subscription: u32) -> Option<Process> {
         let of_open = self.open.get(&subscription).map(|position| self.all[*position].process);
         of_open.or_else(|| self.unconfirmed.get(&subscription).map(|(process, _)| *process))
+    }
+
+    /// Whether a process had a watch on a key at some time.
+    pub(super) fn is_watching(&self, process: Process, key: &Blob, at: Nanos) -> bool {
+        let mut open = self.all.iter().filter(|watch| watch.process == process && watch.end.is_none_or(|end| end.at >= at));
+        open.any(|watch| KeyRange::new(&watch.opened.key, &watch.opened.range_end).contains(key.as_bytes()))
+    }
+
+    /// Why the rules about broken watches have nothing to judge, if they don't.
+    pub(super) fn none_broke(&self) -> Option<Unchecked> {
+        if self.all.is_empty() {
+            return Some(Unchecked::NoWatches);
+        }
+        self.all.iter().all(|watch| watch.broke().is_none()).then_some(Unchecked::NoBrokenWatch)
     }
 
     /// Returns the position of the watch if this message created it.

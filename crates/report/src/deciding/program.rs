@@ -15,7 +15,7 @@ use ticketcd_judge::core::check::FaultWindow;
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, Verdict};
 use ticketcd_judge::explain::Explain as _;
 use ticketcd_judge::program::lanes::Lane;
-use ticketcd_judge::program::{Acceptance, Conclusion, Conduct};
+use ticketcd_judge::program::{Acceptance, Conclusion, Conduct, NotChecked, NotCheckedCause, WARNINGS};
 
 use crate::deciding::terms::ProgramTerms;
 use crate::deciding::waivers::{WaiverResult, is_waived};
@@ -46,7 +46,10 @@ pub struct ProgramResult {
     /// The leases, holdings and watches of its instances or processes over time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lanes: Vec<Lane>,
-    /// Why the program was not checked for warnings, or only in part. With `fails_on_warnings` the run cannot pass then.
+    /// The kinds of warning that this run could not have raised, each with the reason.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub not_checked: Vec<NotChecked>,
+    /// Why evidence is missing for some or all kinds of warning. With `fails_on_warnings` the run cannot pass then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warnings_unchecked: Option<String>,
     /// Whether a warning fails the run.
@@ -129,14 +132,18 @@ impl ProgramResult {
 
     /// Why the run cannot pass, if it must be free of warnings and they were not checked.
     pub(crate) fn missing_evidence(&self) -> Option<String> {
-        self.warnings_unchecked.as_ref().filter(|_| self.fails_on_warnings).map(|reason| format!("warnings were not checked: {reason}"))
+        self.warnings_unchecked
+            .as_ref()
+            .filter(|_| self.fails_on_warnings)
+            .map(|reason| format!("--fail-on-warnings is set, but warnings were not checked: {reason}"))
     }
 
     /// Why it fails the run, if it does.
     pub(crate) fn failures(&self) -> Vec<String> {
         let exit = self.exit.iter().filter(|exit| exit.failed).map(|_| self.exit_in_words());
         let is_unsafe = self.fails_on_warnings && !self.warnings.is_empty();
-        exit.chain(is_unsafe.then(|| format!("unsafe requests: {}", self.warnings_in_words()))).collect()
+        exit.chain(is_unsafe.then(|| format!("--fail-on-warnings is set, and the program has warnings: {}", self.warnings_in_words())))
+            .collect()
     }
 }
 
@@ -194,8 +201,15 @@ impl ProgramRecord {
         let verdict = |of_shop: bool| findings.iter().filter(|finding| is_of_shop(&finding.name) == of_shop).map(judged).max();
         // A program that has failed over this would otherwise get the blame.
         let refused = self.is_of_other_user.then(|| InvalidReason::ProgramOfOtherUser.in_words());
-        let unchecked = refused.or_else(|| self.conduct.unchecked().map(|reason| reason.to_string()));
-        let Conclusion { warnings, accepted, lanes } = self.conduct.finish(faults);
+        let flaw = refused.or_else(|| (!is_whole && self.conduct.unchecked().is_none()).then(|| "the record is incomplete".to_owned()));
+        let Conclusion { warnings, accepted, mut not_checked, lanes } = self.conduct.finish(faults);
+        if let Some(reason) = flaw {
+            let not_raised = WARNINGS.iter().filter(|kind| warnings.iter().all(|group| group.kind != kind.name));
+            let cause = NotCheckedCause::MissingEvidence;
+            not_checked =
+                not_raised.map(|kind| NotChecked { warning: kind.name.to_owned(), cause, reason: reason.clone(), advice: None }).collect();
+        }
+        let missing_evidence = not_checked.iter().find(|kind| kind.cause == NotCheckedCause::MissingEvidence);
         let instances = self.instances.into_values().collect_vec();
         let worst = instances.iter().map(|instance| &instance.exit).find_or_first(|exit| exit.failed);
         ProgramResult {
@@ -207,7 +221,8 @@ impl ProgramRecord {
             warnings,
             accepted: accepted.into_iter().map(|(accept, count)| AcceptedWarnings { accept, count }).collect(),
             lanes,
-            warnings_unchecked: unchecked.or_else(|| (!is_whole).then(|| "the record is incomplete".to_owned())),
+            warnings_unchecked: missing_evidence.map(|kind| kind.reason.clone()),
+            not_checked,
             fails_on_warnings: self.terms.fails_on_warnings,
             unrecorded: self.unrecorded,
             hashes_values: self.info.hashes_values,

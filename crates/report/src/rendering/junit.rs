@@ -10,7 +10,7 @@ use askama::Template;
 use askama::filters::Escaper;
 use ticketcd_base::terminal::Screen;
 use ticketcd_judge::core::verdict::{Finding, Verdict};
-use ticketcd_judge::program::WARNINGS;
+use ticketcd_judge::program::{NotCheckedCause, WARNINGS};
 
 use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
 use crate::deciding::program::ProgramResult;
@@ -122,17 +122,19 @@ fn of_program(result: &ProgramResult) -> Vec<Case> {
         None => Some(Problem::new(ERROR, "unknown", &result.exit_in_words())),
     };
     let mut cases = vec![Case { class: "program", name: "exit".to_owned(), problem }];
-    let unchecked = || {
-        let (element, kind) = if result.fails_on_warnings { (ERROR, "unknown") } else { (SKIPPED, "") };
-        result.warnings_unchecked.as_ref().map(|reason| Problem::new(element, kind, &format!("not checked: {reason}")))
+    let unchecked = |name: &str| {
+        let not_checked = result.not_checked.iter().find(|kind| kind.warning == name)?;
+        let prevents_pass = result.fails_on_warnings && not_checked.cause == NotCheckedCause::MissingEvidence;
+        let (element, kind) = if prevents_pass { (ERROR, "unknown") } else { (SKIPPED, "") };
+        Some(Problem::new(element, kind, &program::why_not_checked(not_checked)))
     };
     for kind in WARNINGS {
         let problem = result.warnings.iter().find(|group| group.kind == kind.name).map(|group| {
             let (element, kind) = if result.fails_on_warnings { (FAILURE, "warning") } else { (SKIPPED, "") };
-            let text = program::explain(group, Screen::plain(usize::MAX));
+            let text = program::explain(group, Verbosity::Verbose, Screen::plain(usize::MAX));
             Problem { element, kind: kind.to_owned(), message: format!("{} × {}", group.count, group.kind), text }
         });
-        cases.push(Case { class: "warning", name: kind.name.to_owned(), problem: problem.or_else(unchecked) });
+        cases.push(Case { class: "warning", name: kind.name.to_owned(), problem: problem.or_else(|| unchecked(kind.name)) });
     }
     cases
 }

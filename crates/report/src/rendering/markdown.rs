@@ -19,7 +19,7 @@ const SENTENCES_MAX: usize = 6;
 /// The conclusion first, then the figures, and the checks collapsed at the end.
 pub fn markdown(result: &RunResult) -> String {
     let conclusion = conclusion(result);
-    let mut text = format!("## {}: {}\n\n", plain(&result.scenario), verdict_word(result.verdict));
+    let mut text = format!("## {}: {}\n\n", plain(&result.scenario), program::heading(result).unwrap_or(verdict_word(result.verdict)));
     text.extend(conclusion.sentences().iter().map(|sentence| paragraph(sentence)));
     for cause @ Cause { finding, group, example } in &conclusion.causes {
         text += &explanation(example);
@@ -29,7 +29,7 @@ pub fn markdown(result: &RunResult) -> String {
     }
     for group in program::warnings(result) {
         text += &format!("**Warning: {}**\n\n{}", plain(&group_title(group)), explanation(&group.first));
-        text += &labelled("Fix", program::meaning(group));
+        text += &labelled("Fix", program::fix(group));
     }
     text.extend(conclusion.advice.iter().map(|advice| labelled("What to do", advice)));
     text.extend(program::lines(result).iter().map(|(label, line)| labelled(label, line)));

@@ -3,18 +3,21 @@
 use itertools::Itertools as _;
 use ticketcd_base::terminal::Screen;
 use ticketcd_judge::core::verdict::{AnomalyGroup, Verdict};
-use ticketcd_judge::program::WARNINGS;
+use ticketcd_judge::program::{NotChecked, NotCheckedCause, WARNINGS};
 
 use crate::deciding::program::{AcceptedWarnings, ProgramResult};
 use crate::deciding::result::{RunResult, RunVerdict};
+use crate::deciding::waivers::WaiverState;
 use crate::numbers::count;
-use crate::rendering::facts::{explanation, group_title};
+use crate::rendering::anomaly_table;
+use crate::rendering::facts::{Verbosity, explanation, group_title};
 use crate::table::{DOUBTFUL, Tone};
 
 /// Labels, and what stands behind each. None for a run without a program.
 pub(crate) fn lines(result: &RunResult) -> Vec<(&'static str, String)> {
     let Some(program) = &result.program else { return Vec::new() };
     let etcd = match program.etcd {
+        Verdict::Pass if has_waived_violation(result) => "no violation found, apart from those that the scenario waives",
         Verdict::Pass => "kept its guarantees",
         Verdict::Unknown => "no violation found, but not enough evidence",
         Verdict::Violation => "violated a guarantee",
@@ -27,10 +30,11 @@ pub(crate) fn lines(result: &RunResult) -> Vec<(&'static str, String)> {
     let unrecorded = program.unrecorded.iter().map(|(method, requests)| format!("{} × {method}", count(*requests))).join(", ");
     let mut lines = vec![("Warnings", warnings_line(program))];
     lines.extend(program.accepted.iter().map(|accepted| ("Accepted", accepted_line(accepted))));
+    lines.extend(not_checked_lines(program).into_iter().map(|line| ("Skipped", line)));
     lines.push(("etcd", etcd.to_owned()));
     lines.extend(shop.map(|shop| ("Shop", shop.to_owned())));
     lines.push(("Program", program.exit_in_words()));
-    lines.extend((!unrecorded.is_empty()).then(|| ("Unchecked", format!("passed on without a record: {unrecorded}"))));
+    lines.extend((!unrecorded.is_empty()).then(|| ("Proxy", format!("passed on without a record: {unrecorded}"))));
     lines
 }
 
@@ -41,18 +45,46 @@ fn accepted_line(AcceptedWarnings { accept, count: covered }: &AcceptedWarnings)
 
 /// The tone of a run's verdict: a pass with warnings is not shown as all good.
 pub(crate) fn tone(result: &RunResult) -> Tone {
-    if result.verdict == RunVerdict::Pass && !warnings(result).is_empty() { DOUBTFUL } else { result.verdict.tone() }
+    if heading(result).is_some() { DOUBTFUL } else { result.verdict.tone() }
 }
 
+/// The warnings that were raised, or else the kinds that were ruled out.
 fn warnings_line(program: &ProgramResult) -> String {
-    let found = program.warnings_in_words();
-    let hint = if program.fails_on_warnings { "" } else { "; --fail-on-warnings fails the run for these" };
-    match (&program.warnings_unchecked, program.warnings.is_empty()) {
-        (None, true) => "none".to_owned(),
-        (None, false) => format!("{found}{hint}"),
-        (Some(reason), true) => format!("not checked: {reason}"),
-        (Some(reason), false) => format!("{found}{hint}; not checked in full: {reason}"),
+    if !program.warnings.is_empty() {
+        let hint = if program.fails_on_warnings { "" } else { "; add --fail-on-warnings to fail the run for these" };
+        return format!("{}{hint}", program.warnings_in_words());
     }
+    let is_checked = |name: &&str| program.not_checked.iter().all(|kind| kind.warning != *name);
+    let is_accepted = |name: &&str| program.accepted.iter().any(|accepted| accepted.accept.warning == *name && accepted.count > 0);
+    let ruled_out = WARNINGS.iter().map(|kind| kind.name).filter(|name| is_checked(name) && !is_accepted(name)).collect_vec();
+    match (ruled_out.len(), program.not_checked.len()) {
+        (0, 0) => "only accepted ones".to_owned(),
+        (0, _) => "this run could not rule out any kind of warning".to_owned(),
+        (kinds, _) if kinds == WARNINGS.len() => format!("none of the {kinds} kinds"),
+        _ => format!("checked and not found: {}", ruled_out.join(", ")),
+    }
+}
+
+/// One line for each reason, the most important first, and one for all kinds that do not apply to the program.
+fn not_checked_lines(program: &ProgramResult) -> Vec<String> {
+    let mut lines = Vec::new();
+    let mut not_applicable = Vec::new();
+    for first in program.not_checked.iter().unique_by(|kind| &kind.reason).sorted_by_key(|kind| kind.cause) {
+        let kinds = program.not_checked.iter().filter(|kind| kind.reason == first.reason).map(|kind| &kind.warning).collect_vec();
+        let names = if kinds.len() == WARNINGS.len() { "Warnings".to_owned() } else { kinds.iter().join(", ") };
+        match first.cause {
+            NotCheckedCause::NotApplicable => not_applicable.push(format!("{names} ({})", first.reason)),
+            _ => lines.push(format!("{names} {} {}", if kinds.len() == 1 { "was" } else { "were" }, why_not_checked(first))),
+        }
+    }
+    lines.extend((!not_applicable.is_empty()).then(|| format!("Not applicable, so not checked: {}.", not_applicable.join("; "))));
+    lines
+}
+
+/// `not checked: no watch of a running process broke. To check, add a break_watches fault.`
+pub(crate) fn why_not_checked(kind: &NotChecked) -> String {
+    let advice = kind.advice.as_ref().map(|advice| format!(" To check, {advice}.")).unwrap_or_default();
+    format!("not checked: {}.{advice}", kind.reason)
 }
 
 pub(crate) fn warnings(result: &RunResult) -> &[AnomalyGroup] {
@@ -64,8 +96,69 @@ pub(crate) fn meaning(group: &AnomalyGroup) -> &'static str {
     WARNINGS.iter().find(|kind| kind.name == group.kind).map_or("", |kind| kind.meaning)
 }
 
-/// A kind of warning, with the requests of the first.
-pub(crate) fn explain(group: &AnomalyGroup, screen: Screen) -> String {
-    let title = screen.wrapped("  ", &format!("warning · {}", group_title(group)));
-    format!("\n{title}{}{}", explanation(&group.first, screen), screen.wrapped("    ", meaning(group)))
+/// What to do about a kind of warning: its meaning without the first sentence.
+pub(crate) fn fix(group: &AnomalyGroup) -> &'static str {
+    meaning(group).split_once(". ").map_or("", |(_, fix)| fix)
+}
+
+/// The word that heads a run in place of "pass" if its program has warnings. The verdict and the last line still say "pass".
+pub(crate) fn heading(result: &RunResult) -> Option<&'static str> {
+    (result.verdict == RunVerdict::Pass && !warnings(result).is_empty()).then_some("warning")
+}
+
+fn has_waived_violation(result: &RunResult) -> bool {
+    result.known.iter().any(|waiver| waiver.state == WaiverState::Waived)
+}
+
+/// What the program did wrong, and whose fault that is. None without warnings.
+pub(crate) fn headline_and_blame(result: &RunResult) -> Option<(String, String)> {
+    let program = result.program.as_ref()?;
+    let mistakes = program.warnings.iter().map(|group| mistake(&group.kind)).unique().collect_vec();
+    let headline = match mistakes.split_last()? {
+        (only, []) => format!("Your program {only}."),
+        (last, others) => format!("Your program {} and {last}.", others.join(", ")),
+    };
+    let blame = match program.etcd {
+        Verdict::Pass if !has_waived_violation(result) => "etcd kept its guarantees, so the fix belongs in the program.",
+        Verdict::Unknown => "The requests point to the program, but this run has too little evidence to rule out etcd.",
+        Verdict::Pass | Verdict::Violation => "The requests point to the program, but the checks found a violation in this run too.",
+    };
+    Some((headline, blame.to_owned()))
+}
+
+/// What a program with this kind of warning did.
+fn mistake(kind: &str) -> &'static str {
+    match kind {
+        "lost_update" => "lost an update",
+        "applied_twice" => "applied a write twice",
+        "watch_gap" | "list_watch_gap" => "missed a watch event",
+        "stale_holder" => "wrote under an expired lock",
+        "watch_lost" => "never reopened a broken watch",
+        "registration_lost" => "never restored an expired key",
+        "stalled" => "stopped working after a fault",
+        _ => "made an unsafe request",
+    }
+}
+
+/// Explains each kind of warning by its first instance. Only verbose output explains a lost update that has been explained already.
+pub(crate) fn explanations(result: &RunResult, verbosity: Verbosity, screen: Screen) -> String {
+    let explained = warnings(result).iter().filter(|group| verbosity == Verbosity::Verbose || !is_explained_elsewhere(group, result));
+    explained.map(|group| explain(group, verbosity, screen)).collect()
+}
+
+/// Whether a lost update is the write of a stale holder, or the cause of a violation of the shop's rules.
+fn is_explained_elsewhere(group: &AnomalyGroup, result: &RunResult) -> bool {
+    let is_stale_write = |other: &AnomalyGroup| other.kind == "stale_holder" && other.first.revision == group.first.revision;
+    let mut violations = result.checks.iter().flat_map(|finding| &finding.anomalies);
+    group.kind == "lost_update" && (warnings(result).iter().any(is_stale_write) || violations.any(|other| other.kind == group.kind))
+}
+
+/// A kind of warning: its first instance as a table, and the fix. Verbose output adds the process ids and the calls.
+pub(crate) fn explain(group: &AnomalyGroup, verbosity: Verbosity, screen: Screen) -> String {
+    let title = screen.wrapped("  ", &format!("Warning: {}", group_title(group)));
+    let instance = match (&group.first.table, verbosity) {
+        (Some(table), Verbosity::Normal) => anomaly_table::on_terminal(table, screen, 4),
+        _ => explanation(&group.first, screen),
+    };
+    format!("\n{title}{instance}\n{}", screen.wrapped("    ", &format!("Fix: {}", fix(group))))
 }

@@ -47,7 +47,7 @@ pub fn render_with(result: &RunResult, verbosity: Verbosity, screen: Screen) -> 
         Verbosity::Normal => summary.causes(&conclusion),
         Verbosity::Verbose => summary.text.push_str(&explanations(&result.checks, verbosity, screen)),
     }
-    summary.text.extend(program::warnings(result).iter().map(|group| program::explain(group, screen)));
+    summary.text.push_str(&program::explanations(result, verbosity, screen));
     summary.next_steps(&conclusion);
     if let Some(expected) = result.expected.as_ref().filter(|expected| *expected != "pass") {
         summary.label("Expected", &format!("the scenario is meant to end with {expected}"));
@@ -264,7 +264,7 @@ impl<'run> Summary<'run> {
     /// The verdict's word, and its sentences in one column behind it.
     fn verdict(&mut self, conclusion: &Conclusion<'_>) {
         let result = self.result;
-        let word = verdict_word(result.verdict).to_uppercase();
+        let word = program::heading(result).unwrap_or(verdict_word(result.verdict)).to_uppercase();
         let columns = LABEL_COLUMNS.max(word.len() + 2);
         let mut lead = format!("  {}{}", self.screen.paint(program::tone(result).style, &word), " ".repeat(columns - word.len()));
         let indent = " ".repeat(2 + columns);

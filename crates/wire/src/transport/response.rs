@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::{Buf as _, Bytes, BytesMut};
+use http::header::CONTENT_TYPE;
 use http::{HeaderMap, Response, StatusCode};
 use http_body::Body as _;
 use tonic::{Code, Status};
@@ -16,6 +17,8 @@ pub(crate) const MESSAGE_PREFIX_BYTES: usize = 5;
 
 /// A range, or a watch that catches up, can be far above gRPC's default of 4 MiB.
 const RESPONSE_BYTES_MAX: usize = 512 << 20;
+
+const CONTENT_TYPE_LETTERS_MAX: usize = 60;
 
 /// The messages of a call that have not been taken yet.
 pub(crate) struct Messages {
@@ -33,6 +36,11 @@ impl Messages {
         }
         if head.status != StatusCode::OK {
             return Err(Status::new(code_of(head.status), format!("HTTP status {}, without a gRPC status", head.status)));
+        }
+        // The first bytes of a web page would be read as the length of a message.
+        if let Some(other) = head.headers.get(CONTENT_TYPE).filter(|kind| !is_grpc(kind.as_bytes())) {
+            let other: String = String::from_utf8_lossy(other.as_bytes()).chars().take(CONTENT_TYPE_LETTERS_MAX).collect();
+            return Err(Status::unknown(format!("the response has the content type {other:?} instead of gRPC; is this endpoint etcd?")));
         }
         Ok(Self { received: Bytes::new(), body: Some(body) })
     }
@@ -96,6 +104,12 @@ impl Messages {
             _ => Err(Status::internal("the response has no complete message")),
         }
     }
+}
+
+/// `application/grpc`, alone or followed by a format or a parameter.
+fn is_grpc(content_type: &[u8]) -> bool {
+    let rest = content_type.to_ascii_lowercase();
+    rest.strip_prefix(b"application/grpc").is_some_and(|rest| matches!(rest.first(), None | Some(b'+' | b';')))
 }
 
 fn status_in(headers: &HeaderMap) -> Option<Result<(), Status>> {

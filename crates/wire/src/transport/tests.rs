@@ -426,6 +426,20 @@ async fn only_a_whole_message_with_the_status_ok_is_a_success() {
 }
 
 #[tokio::test]
+async fn a_web_page_is_not_read_as_a_message() {
+    for (content_type, is_grpc) in [("text/html", false), ("application/grpc-web", false), ("application/grpc+proto", true)] {
+        let (client, mut endpoint) = client(None);
+        let put = tokio::spawn(put_of(&client, 1));
+        let mut server = endpoint.serve().await;
+        let (_request, mut call) = next_call(&mut server).await;
+        let mut stream = call.send_response(Response::builder().header(CONTENT_TYPE, content_type).body(()).unwrap(), false).unwrap();
+        stream.send_data("<html>".into(), true).unwrap();
+        let error = while_serving(&mut server, put).await.unwrap().unwrap_err().to_string();
+        assert_eq!(error.contains("instead of gRPC"), !is_grpc, "{content_type}: {error}");
+    }
+}
+
+#[tokio::test]
 async fn responses_are_read_while_the_server_reads_nothing() {
     const WIDE_STREAM_WINDOW: &[u8] = &[0, 0, 6, 4, 0, 0, 0, 0, 0, 0, 4, 1, 0, 0, 0];
     const WIDE_CONNECTION_WINDOW: &[u8] = &[0, 0, 4, 8, 0, 0, 0, 0, 0, 1, 0, 0, 0];

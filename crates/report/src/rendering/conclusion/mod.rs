@@ -103,7 +103,7 @@ pub fn headline(result: &RunResult) -> String {
 
 /// What a user's program did wrong, if it has warnings.
 fn warnings(result: &RunResult) -> Option<Conclusion<'static>> {
-    (!program::warnings(result).is_empty()).then(|| with_reasons("No violation was found, but the program has warnings.", &[]))
+    program::headline_and_blame(result).map(|(headline, blame)| Conclusion { headline, blame: Some(blame), ..Conclusion::default() })
 }
 
 fn program_failed(result: &RunResult) -> Conclusion<'_> {

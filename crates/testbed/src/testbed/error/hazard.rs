@@ -47,6 +47,11 @@ pub enum Hazard {
     )]
     OrderedReady { set: String, down: usize, members: usize },
     #[error(
+        "{earlier} is down already, and the StatefulSet {set} has the podManagementPolicy OrderedReady: it would create no replacement \
+         until {earlier} is ready"
+    )]
+    EarlierPodDown { set: String, earlier: String },
+    #[error(
         "the cluster would lose its quorum, and the headless Service {0} lacks publishNotReadyAddresses, so the members would not find \
          each other again"
     )]

@@ -5,7 +5,10 @@ use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair, KeyUsagePurpose};
+use rcgen::{
+    BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair,
+    KeyUsagePurpose,
+};
 
 use crate::etcd::Security;
 
@@ -19,7 +22,7 @@ const NAMES: [&str; 2] = ["localhost", "127.0.0.1"];
 /// When a file cannot be written, or the machine has no random numbers.
 pub(super) fn create(directory: &Path, listen: IpAddr) -> io::Result<(Vec<String>, Security)> {
     fs::create_dir_all(directory)?;
-    let mut authority = params("ticketcd CA", &[])?;
+    let mut authority = params((DnType::CommonName, "ticketcd CA"), &[])?;
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     authority.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     let authority = CertifiedIssuer::self_signed(authority, KeyPair::generate().map_err(io::Error::other)?).map_err(io::Error::other)?;
@@ -28,7 +31,8 @@ pub(super) fn create(directory: &Path, listen: IpAddr) -> io::Result<(Vec<String
         fs::write(&path, text).map(|()| path)
     };
     let issue = |name: &str, names: &[&str], purposes: &[ExtendedKeyUsagePurpose]| -> io::Result<(PathBuf, PathBuf)> {
-        let mut params = params(name, names)?;
+        // With authentication on, etcd takes a client's common name as its user, and the JSON gateway rejects a client that has one.
+        let mut params = params((DnType::OrganizationalUnitName, name), names)?;
         params.extended_key_usages = purposes.to_vec();
         let key = KeyPair::generate().map_err(io::Error::other)?;
         let certificate = params.signed_by(&key, &authority).map_err(io::Error::other)?;
@@ -53,9 +57,11 @@ pub fn member_identity(authority: &Path) -> (PathBuf, PathBuf) {
     (authority.with_file_name("member.pem"), authority.with_file_name("member-key.pem"))
 }
 
-fn params(common_name: &str, names: &[&str]) -> io::Result<CertificateParams> {
+fn params((attribute, value): (DnType, &str), names: &[&str]) -> io::Result<CertificateParams> {
     let names: Vec<String> = names.iter().map(|&name| name.to_owned()).collect();
     let mut params = CertificateParams::new(names).map_err(io::Error::other)?;
-    params.distinguished_name.push(DnType::CommonName, common_name);
+    // The default subject has a common name.
+    params.distinguished_name = DistinguishedName::new();
+    params.distinguished_name.push(attribute, value);
     Ok(params)
 }

@@ -84,6 +84,7 @@ impl Survey {
             return Ok(());
         }
         self.check_quorum(set, outage)?;
+        check_order(pod, set, outage)?;
         let covers_pod = |budget: &&Value| selects(&budget["spec"]["selector"], &pod.object()["metadata"]["labels"]);
         self.all("PodDisruptionBudget").filter(covers_pod).try_for_each(|budget| self.check_budget(budget, outage))
     }
@@ -145,6 +146,17 @@ impl Survey {
         }
         Err(Hazard::Budget { budget: name(budget).to_owned(), required, left: healthy.saturating_sub(outage.deletions) })
     }
+}
+
+/// Unless its policy is `Parallel`, a StatefulSet creates no pod while one with a lower ordinal is unready. A pod that the run has
+/// deleted comes back first; one that is down for another reason may never be ready.
+fn check_order(pod: &Pod, set: &Value, outage: &Outage<'_>) -> Result<(), Hazard> {
+    if text(set, "/spec/podManagementPolicy") == "Parallel" {
+        return Ok(());
+    }
+    // The pods of a StatefulSet differ only in the ordinal at the end of their names.
+    let earlier = outage.unexplained.iter().find(|other| (other.len(), **other) < (pod.name().len(), pod.name()));
+    earlier.map_or(Ok(()), |earlier| Err(Hazard::EarlierPodDown { set: name(set).to_owned(), earlier: (*earlier).to_owned() }))
 }
 
 /// A claim that is being deleted lasts only while a pod uses it, and a retention policy deletes a claim by making its pod the owner.
@@ -233,6 +245,22 @@ mod tests {
         five.pods[4] = pod("e4", false);
         five.check_deletion("e3", &["e0", "e1", "e2"], &[]).unwrap();
         assert_rejected(five.check_deletion("e3", &["e0"], &[]), "e4 is down already");
+    }
+
+    #[test]
+    fn an_ordered_stateful_set_would_not_replace_a_pod_behind_one_that_is_down() {
+        let with_unready = |members, policy, ordinal: usize| {
+            let mut survey = survey(members, policy);
+            survey.pods[ordinal] = pod(&format!("e{ordinal}"), false);
+            survey
+        };
+        assert_rejected(with_unready(5, "OrderedReady", 0).check_deletion("e3", &[], &[]), "no replacement until e0 is ready");
+        assert_rejected(with_unready(5, "OrderedReady", 0).check_plan(1), "no replacement until e0 is ready");
+        assert_rejected(survey(5, "OrderedReady").check_deletion("e3", &[], &["e1".to_owned()]), "until e1 is ready");
+        assert_rejected(with_unready(11, "OrderedReady", 9).check_deletion("e10", &[], &[]), "until e9 is ready");
+        with_unready(5, "OrderedReady", 4).check_deletion("e3", &[], &[]).unwrap();
+        with_unready(5, "OrderedReady", 0).check_deletion("e3", &["e0"], &[]).unwrap();
+        with_unready(5, "Parallel", 0).check_deletion("e3", &[], &[]).unwrap();
     }
 
     #[test]
