@@ -10,36 +10,37 @@ use crate::settings::problem::{Checked, Problem, between, span};
 
 const INSTANCES_MAX: u32 = 16;
 
-/// How `ticketcd exec` runs a program. Of `load`, only `duration`, `ends_with_faults` and `housekeeping` apply then.
+/// How `ticketcd exec` runs your program. With `exec`, the only `load` settings that apply are `duration`, `ends_with_faults` and
+/// `housekeeping`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Program {
-    /// How many copies are started, named `i1`, `i2` and so on. Without it there is one, which has no name, ports or log.
+    /// Number of copies to start, named `i1`, `i2` and so on. By default, a single copy runs without a name, ports or a log of its own.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 16))]
     pub instances: Option<u8>,
-    /// Whether an instance that exits is started again a second later, as by a service manager. Its exit code does not fail the run then.
+    /// Restart an instance one second after it exits, as a service manager would. Its exit code then does not fail the run.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub restart: bool,
     /// How long the program keeps running after the last fault, if `load.ends_with_faults` is set. The liveness warnings need at least 4 s.
     pub recovery_time: Span,
-    /// Whether the shop's dataset is written first, and the program's sales are checked. By default, if `dataset` has any setting.
+    /// Write the shop's dataset first, and check the program's sales. This is on by default if you set any key in `dataset`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sells: Option<bool>,
-    /// The load, and with it the fault schedule, begins when the program first puts a key with this prefix. If it is empty, the load
-    /// begins with the program's first request.
+    /// The load and the fault schedule start when the program first puts a key with this prefix. If the prefix is empty, they start with
+    /// the program's first request.
     pub begins_with_key: String,
-    /// How long the program may take until the load begins.
+    /// How long to wait for the program to start the load.
     pub start_timeout: Span,
-    /// How long the program may take to exit after SIGTERM. Then it is killed, and has failed.
+    /// How long the program has to exit after SIGTERM. If it takes longer, it is killed and counts as failed.
     pub stop_timeout: Span,
-    /// Whether the program has failed if it still runs after `load.duration`, as a test suite that hangs has.
+    /// Count the program as failed if it is still running after `load.duration`. Use this to catch a test suite that hangs.
     pub must_exit: bool,
     /// Whether a warning fails the run. If evidence for a kind of warning is missing, the verdict is then unknown.
     pub fail_on_warnings: bool,
-    /// Whether all values are recorded as they are. Otherwise those that are not the shop's are hashed.
+    /// Record all values verbatim. By default, only the shop's values are recorded verbatim, and all others are hashed.
     pub record_values: bool,
-    /// Warnings that are harmless. They are counted apart, and do not fail the run.
+    /// Warnings that you accept as harmless. They are counted separately and do not fail the run.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub accept: Vec<Acceptance>,
 }

@@ -6,36 +6,48 @@ use toml::Value;
 use super::in_toml;
 use super::keys::{Key, Kind, Section, sections};
 
-/// Values that so many keys have are explained once, before the tables.
+/// A value that at least this many keys share is explained once, before the tables.
 const COMMON_MIN: usize = 3;
+
+/// A key with more named values than this gets a table of them at the end of the page, because they would not fit in a cell.
+const INLINE_CHOICES_MAX: usize = 12;
 
 const HEAD: &str = "\
 # Scenario reference
 
-Every key of a scenario file. `ticketcd schema reference` prints this page from the types; the [guide](../guides/writing-scenarios.md)
-explains how the keys work together, and [scenario.schema.json](scenario.schema.json) serves editors.
+This page lists every key that you can set in a scenario file. To learn how the keys work together, read
+[Writing scenarios](../guides/writing-scenarios.md). For completion and validation in your editor, use
+[scenario.schema.json](../scenario.schema.json). You can print this page with `ticketcd schema reference`.
 
-A time is written `\"250ms\"`, `\"8s\"`, `\"1.5s\"` or `\"2m\"`. For a choice, set exactly one variant, as a dotted key
-(`arrivals.poisson = { rate = \"60%\" }`) or, when it has a name only, as text (`popularity = \"uniform\"`).
-`ticketcd scenario show NAME --resolved` prints the value of every key of a scenario.
+Write times as `\"250ms\"`, `\"8s\"`, `\"1.5s\"` or `\"2m\"`. Where a key is a choice, set exactly one of its variants. Use a dotted key if the
+variant has settings (`arrivals.poisson = { rate = \"60%\" }`), and a string if it is only a name (`popularity = \"uniform\"`).
+To see the value of every key in a scenario, including the defaults, run `ticketcd scenario show NAME --resolved`.
 ";
 
 pub fn reference() -> String {
     let sections = sections();
     let common = common(&sections);
     let mut page = HEAD.to_owned();
-    page.push_str("\nThese values occur in many tables:\n\n| value | meaning |\n|---|---|\n");
+    page.push_str("\nSeveral keys share these values:\n\n| value | meaning |\n|---|---|\n");
     page.extend(common.iter().map(|(value, meaning)| format!("| {value} | {meaning} |\n")));
-    for section in sections {
-        page.push_str(&format!("\n{}\n{}\n\n", heading(&section), section.description));
+    for section in &sections {
+        page.push_str(&format!("\n{}\n{}\n\n", heading(section), section.description));
         if section.is_choice {
-            page.push_str("Exactly one of these keys is written.\n\n| key | value | meaning |\n|---|---|---|\n");
+            page.push_str("Set exactly one of these keys.\n\n| key | value | meaning |\n|---|---|---|\n");
         } else {
             page.push_str("| key | value | default | meaning |\n|---|---|---|---|\n");
         }
         page.extend(section.keys.iter().map(|key| row(key, section.is_choice, &common)));
     }
+    for key in sections.iter().flat_map(|section| &section.keys).filter(|key| has_many_choices(key)) {
+        page.push_str(&format!("\n## Values of `{}`\n\n| value | meaning |\n|---|---|\n", key.path));
+        page.extend(key.choices.iter().map(|(name, description)| format!("| `\"{name}\"` | {description} |\n")));
+    }
     page
+}
+
+fn has_many_choices(key: &Key) -> bool {
+    key.choices.len() > INLINE_CHOICES_MAX
 }
 
 fn heading(section: &Section) -> String {
@@ -72,7 +84,11 @@ fn row(key: &Key, is_choice: bool, common: &[(String, String)]) -> String {
     let explained = explained(key);
     let is_common = !explained.is_empty() && explained.iter().all(|value| common.contains(value));
     let mut meaning = key.description.clone();
-    for (name, description) in key.choices.iter().filter(|_| !is_common) {
+    if has_many_choices(key) {
+        let anchor = key.path.replace(['.', '[', ']'], "");
+        meaning.push_str(&format!(" See [the list of values](#values-of-{anchor})."));
+    }
+    for (name, description) in key.choices.iter().filter(|_| !is_common && !has_many_choices(key)) {
         meaning.push_str(&if description.is_empty() { format!(" `\"{name}\"`.") } else { format!(" `\"{name}\"`: {description}") });
     }
     let meaning = meaning.replace('|', "\\|");

@@ -23,40 +23,40 @@ pub use crate::testbed::Cluster;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
-    /// The name: letters, digits and hyphens.
+    /// The scenario's name, made of letters, digits and hyphens.
     pub name: String,
-    /// What it shows, in a sentence or two.
+    /// A sentence or two about what the scenario shows.
     #[serde(default)]
     pub description: String,
-    /// The verdict it is expected to end with, as in `--expect`: `pass`, `violation`, `violation:oversell`, `unknown`. It is recorded and
-    /// shown; only `--expect` changes the exit code, so that a violation never exits with 0 unasked.
+    /// The expected verdict, written as for `--expect`: `pass`, `violation`, `violation:oversell` or `unknown`, for example. It is recorded
+    /// and shown, but only the `--expect` flag changes the exit code, so a violation never exits with 0 unless you ask for that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expect: Option<String>,
-    /// The situations that it is meant to reach. `ticketcd verify` names those that none of its runs reached.
+    /// The situations (coverage targets) that the scenario is meant to reach. `ticketcd verify` lists any that none of its runs reached.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reaches: Vec<Situation>,
-    /// What a class is asked before the run, for `ticketcd lesson`.
+    /// A question that `ticketcd lesson` asks a class before the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lesson: Option<Lesson>,
-    /// The known etcd bug that it shows, for `ticketcd canary`.
+    /// The known etcd bug that the scenario reproduces, for `ticketcd canary`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub canary: Option<Canary>,
-    /// The cluster.
+    /// The cluster to test.
     #[serde(default)]
     pub cluster: Cluster,
-    /// The shop.
+    /// The shop's initial data.
     #[serde(default)]
     pub dataset: Dataset,
-    /// The load.
+    /// The load to send to the cluster.
     #[serde(default)]
     pub load: Load,
-    /// The program of `ticketcd exec`, which makes the load then. Other commands ignore this.
+    /// How `ticketcd exec` runs your program, which then generates the load. Other commands ignore this table.
     #[serde(default, skip_serializing_if = "Program::is_default")]
     pub program: Program,
-    /// SLOs that the run must meet in addition to being correct. A missed SLO is exit code 3.
+    /// Objectives (SLOs) that the run must meet in addition to being correct. A missed objective results in exit code 3.
     #[serde(default, rename = "objective", skip_serializing_if = "Vec::is_empty")]
     pub objectives: Vec<Objective>,
-    /// Known bugs, whose findings are waived until a date.
+    /// Known bugs whose findings are waived until a given date.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub known: Vec<Known>,
     /// The fault schedule. Faults may overlap.

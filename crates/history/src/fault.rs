@@ -347,7 +347,7 @@ recorded!(enum LinkChange {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RaftMessage {
-    /// New entries of the log.
+    /// New log entries.
     Append,
     AppendResponse,
     /// Raft vote and pre-vote requests.
@@ -358,7 +358,7 @@ pub enum RaftMessage {
     /// A follower asks the leader for the index that a linearizable read must wait for.
     ReadIndex,
     ReadIndexResponse,
-    /// A write that a follower passes on to the leader.
+    /// A write that a follower forwards to the leader.
     Proposal,
 }
 

@@ -8,62 +8,62 @@ use ticketcd_shop::shop::purchase::{Alternatives, OptimisticSettings, Strategy};
 
 use super::table::Workload;
 
-/// The load on the shop, or on plain keys.
+/// The load to send to the cluster: ticket sales by default, or another workload.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Load {
-    /// Number of buyers, or of clients of another workload. Each runs one operation at a time.
+    /// Number of buyers, or of clients if the workload is not the shop. Each runs one operation at a time.
     #[serde(alias = "clients")]
     pub buyers: u32,
-    /// Purchase transactions, or requests of another workload, that must be in flight when each fault begins; without faults, at the peak.
-    /// With fewer the run is invalid.
+    /// Minimum number of purchase transactions (in other workloads, requests) that must be in flight when each fault begins, or at the peak
+    /// if there are no faults. With fewer, the run is invalid.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub in_flight_min: Option<u32>,
-    /// Number of processes that share the buyers: pods on Kubernetes, else processes on this machine. By default the run's own process
-    /// runs all of them.
+    /// Number of driver processes to spread the buyers over: pods on Kubernetes, and otherwise processes on this machine. By default, all
+    /// buyers run in the main process.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 64))]
     pub drivers: Option<u8>,
-    /// What the load does. Another workload than the shop has no dataset, no strategy and no mix.
+    /// The workload to run. Only the shop has a dataset, a strategy and a mix.
     pub workload: Workload,
-    /// The purchase strategy: a name, or a table with its settings, such as `strategy.hold = { ttl = "4s" }`.
+    /// The purchase strategy. Give its name, or a table of its settings such as `strategy.hold = { ttl = "4s" }`.
     #[schemars(schema_with = "name_or_table")]
     pub strategy: Strategy,
-    /// Settings of other strategies, for `--strategy NAME` and for a matrix.
+    /// Settings for other strategies, used when you select one with `--strategy NAME` or in a matrix.
     #[serde(skip_serializing_if = "Alternatives::is_empty")]
     pub alternatives: Alternatives,
-    /// How long the load lasts, warm-up not counted.
+    /// How long the load runs, excluding the warm-up.
     pub duration: Span,
-    /// Whether the load ends soon after the recovery from the last scheduled fault. `duration` is the longest it may last then, and
-    /// random faults come only until the fault schedule is over.
+    /// End the load soon after the cluster recovers from the last scheduled fault. `duration` then becomes an upper limit, and random
+    /// faults stop when the fault schedule ends.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub ends_with_faults: bool,
-    /// Load before the measurement window.
+    /// How long the load runs before the measurement window starts.
     pub warm_up: Span,
-    /// When operations begin.
+    /// The arrival model, which determines when operations start.
     pub arrivals: Arrivals,
-    /// What buyers do, by weight.
+    /// The operations that buyers perform, as relative weights.
     pub mix: Mix,
-    /// Tickets of one type in an order, at most: a uniform random number from 1.
+    /// Maximum number of tickets of one type in an order. The quantity is sampled uniformly from 1 to this value.
     pub quantity_max: u32,
-    /// Ticket types in one order, at most: a uniform random number from 1.
+    /// Maximum number of ticket types in an order. The number is sampled uniformly from 1 to this value.
     pub types_max: u32,
-    /// Which member a buyer uses.
+    /// How buyers choose the member to send a request to.
     pub members: Pinning,
-    /// Keep-alive pings of `members = "failover"`. Rejected with another mode.
+    /// Keep-alive pings. Allowed only with `members = "failover"`.
     #[serde(skip_serializing_if = "KeepAlive::is_default")]
     pub keep_alive: KeepAlive,
-    /// Timeout of a request.
+    /// Timeout for each request.
     pub timeout: Span,
-    /// Settings of the queries of the mix. Rejected when the mix has none.
+    /// Settings for queries. Allowed only if `mix` includes queries.
     pub queries: Queries,
-    /// Settings of the cancellations of the mix. Rejected when the mix has none.
+    /// Settings for cancellations. Allowed only if `mix` includes cancellations.
     pub cancellations: Cancellations,
-    /// Settings of the watches (stock boards) of the mix. Rejected when the mix has none.
+    /// Settings for stock boards (watches). Allowed only if `mix` includes them.
     pub boards: Boards,
-    /// Compactions and defragmentations during the load.
+    /// Compaction and defragmentation during the load.
     pub housekeeping: Housekeeping,
-    /// Connections to each member.
+    /// Number of connections to each member.
     pub channels: u8,
 }
 

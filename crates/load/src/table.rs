@@ -14,11 +14,11 @@ macro_rules! workloads {
     ($($(#[$doc:meta])* $name:literal => $module:ident :: $settings:ident as $workload:ident, $percent:literal percent of hunts;)*) => {
         $(pub use super::$module::$settings;)*
 
-        /// What the load does.
+        /// The workload to run.
         #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
         #[serde(rename_all = "snake_case")]
         pub enum Workload {
-            /// Sells tickets, after `load.mix` and with `load.strategy`.
+            /// Sells tickets, as configured by `load.mix` and `load.strategy`.
             #[default]
             Shop,
             $(
@@ -69,15 +69,15 @@ macro_rules! workloads {
 }
 
 workloads! {
-    /// Does what the storage of a Kubernetes API server does.
+    /// Imitates the storage layer of a Kubernetes API server.
     "kubernetes" => kubernetes::KubernetesSettings as Kubernetes, 15 percent of hunts;
-    /// Writes and reads plain keys, as etcd's own `benchmark` does: the settings have the names of its flags.
+    /// Writes and reads plain keys, like etcd's own `benchmark` tool. The settings are named after that tool's flags.
     "kv" => kv::KvSettings as Kv, 15 percent of hunts;
-    /// Sends every kind of request of the KV, watch and lease services, with random options, on a few contended keys. It tests
-    /// correctness; its latencies mean little.
+    /// Sends every kind of KV, watch and lease request, with random options, to a few contended keys. Use it to test correctness, not to
+    /// measure latency.
     "api" => api::ApiSettings as Api, 25 percent of hunts;
-    /// Sends requests as users whose roles and permissions change all the time. It needs `cluster.auth`.
+    /// Sends requests as users whose roles and permissions keep changing. Requires `cluster.auth`.
     "auth" => auth::AuthSettings as Auth, 0 percent of hunts;
-    /// Uses the lock and election services, with waiters that give up.
+    /// Uses the lock and election APIs, with some clients that give up waiting.
     "coordination" => coordination::CoordinationSettings as Coordination, 0 percent of hunts;
 }

@@ -13,7 +13,7 @@ pub const ATTEMPTS: u32 = 12;
 /// Longest pause after the first conflict, by default.
 pub const BACK_OFF: Span = Span::milliseconds(2);
 
-/// The shop that is written before the load.
+/// The shop's data, which is written to etcd before the load starts.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Dataset {
@@ -21,11 +21,11 @@ pub struct Dataset {
     pub users: u32,
     /// Number of events.
     pub events: u32,
-    /// Ticket types of each event.
+    /// Number of ticket types per event.
     pub ticket_types: u8,
-    /// Tickets of each type.
+    /// Initial number of tickets of each type.
     pub stock: Stock,
-    /// Popularity of events: how the event of an order is sampled.
+    /// How orders are distributed over the events.
     pub popularity: Popularity,
 }
 
@@ -35,24 +35,24 @@ impl Default for Dataset {
     }
 }
 
-/// Tickets of each type: a uniform random number from `min` to `max`.
+/// The initial stock of each ticket type is sampled uniformly between `min` and `max`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Stock {
-    /// Lower bound.
+    /// Smallest initial stock.
     pub min: u32,
-    /// Upper bound.
+    /// Largest initial stock.
     pub max: u32,
 }
 
-/// Popularity of events or keys.
+/// How requests are distributed over events or keys.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Popularity {
     /// All are equally popular.
     #[default]
     Uniform,
-    /// The k-th has weight k^-s, so that a few are hot. The number is s.
+    /// A Zipf distribution with this exponent s, so that a few events or keys are hot. The k-th most popular has weight k^-s.
     Zipf(f64),
 }
 
@@ -70,32 +70,32 @@ impl Popularity {
     }
 }
 
-/// How reads are made.
+/// The consistency of reads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum ReadMode {
-    /// Through consensus: never stale.
+    /// The read goes through consensus, so it is never stale.
     #[default]
     Linearizable,
-    /// From the member's own state: fast, available without a leader, and possibly stale.
+    /// The member reads its local state. This is fast and works without a leader, but the result may be stale.
     Serializable,
 }
 
-/// The queries of the mix: `search`, `orders` and `revenue`.
+/// Settings for the queries in `load.mix`: `search`, `orders` and `revenue`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Queries {
-    /// How queries read.
+    /// Consistency of the queries' reads.
     pub read: ReadMode,
 }
 
-/// The cancellations of the mix.
+/// Settings for the cancellations in `load.mix`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Cancellations {
-    /// Transactions sent for one cancellation before it ends as a conflict.
+    /// Maximum number of transactions to try before a cancellation ends as a conflict.
     pub attempts: u32,
-    /// Longest pause after the first conflict. The limit doubles with each conflict, up to 100 times this value.
+    /// Maximum backoff after the first conflict. It doubles with each further conflict, up to 100 times this value.
     pub back_off: Span,
 }
 
@@ -105,15 +105,15 @@ impl Default for Cancellations {
     }
 }
 
-/// Stock boards: watches on the tickets of an event, several on one stream.
+/// A stock board is a watch on the tickets of one event. Several boards share each watch stream.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Boards {
-    /// Boards open at the same time, at most. Opening another closes the oldest.
+    /// Maximum number of open boards. At the limit, opening a board closes the oldest one.
     pub open_max: u32,
-    /// Watch streams to each member, shared by the boards.
+    /// Number of watch streams per member. The boards share these streams.
     pub streams: u8,
-    /// Interval of progress requests on each stream; 0 for none.
+    /// Interval between progress requests on each stream. Set it to 0 to send none.
     pub progress_every: Span,
 }
 
@@ -123,15 +123,15 @@ impl Default for Boards {
     }
 }
 
-/// Compactions and defragmentations during the load; on an existing cluster only with `cluster.external.allow` (`--allow`).
+/// Compaction and defragmentation during the load. On an existing cluster, you must permit them with `cluster.external.allow` (`--allow`).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Housekeeping {
-    /// Interval of compactions; 0 for none.
+    /// Interval between compactions. Set it to 0 to never compact.
     pub compact_every: Span,
-    /// Revisions that a compaction keeps.
+    /// Number of recent revisions that each compaction keeps.
     pub keep_revisions: u32,
-    /// Interval of defragmentations, one member at a time; 0 for none.
+    /// Interval between defragmentations, which run on one member at a time. Set it to 0 to never defragment.
     pub defragment_every: Span,
 }
 
@@ -141,26 +141,28 @@ impl Default for Housekeeping {
     }
 }
 
-/// An SLO, a bound on a metric: exactly one of `below` and `above` is set.
+/// An objective (an SLO) is a limit on a metric. Set either `below` or `above`, but not both.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Objective {
-    /// The metric: `purchase.response.p99`, `purchases_per_second`, `shed_share`, … `ticketcd scenario metrics` lists them.
+    /// The metric to limit, such as `purchase.response.p99`, `purchases_per_second` or `shed_share`. Run `ticketcd scenario metrics` for
+    /// the full list.
     pub metric: String,
-    /// The part of the run: `steady` (the whole load), `before fault 1`, `during fault 1`, …
+    /// The part of the run to measure, such as `steady` (the whole measurement window), `before fault 1` or `during fault 1`.
     #[serde(default = "steady")]
     pub phase: String,
-    /// The metric must be less than this: a time (`"250ms"`), a share or a number.
+    /// The metric must be less than this value, which is a time (`"250ms"`), a share or a number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub below: Option<Bound>,
-    /// The metric must be more than this.
+    /// The metric must be greater than this value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub above: Option<Bound>,
-    /// The metric must be computed from at least so many operations; with fewer the objective is unknown, neither met nor missed.
+    /// Minimum number of operations needed to compute the metric. With fewer, the objective is reported as unknown rather than met or
+    /// missed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operations_min: Option<u32>,
-    /// Whether the load ends as soon as the operations so far miss it. For the latency of operations, `failed_share`, `unknown_share` and
-    /// `conflict_share`, of the whole load, with `below`.
+    /// Stop the load as soon as the operations so far miss this objective. This works only for a `below` limit, over the whole load, on
+    /// operation latency, `failed_share`, `unknown_share` or `conflict_share`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub abort: bool,
 }
@@ -169,15 +171,15 @@ fn steady() -> String {
     "steady".to_owned()
 }
 
-/// A known bug. The findings of one check are shown as waived and do not fail the run until a date.
+/// A waiver for a known bug. Until it expires, the findings that it covers are shown as waived and do not fail the run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Known {
-    /// The issue of the bug: `etcd#18667`.
+    /// The issue that tracks the bug, such as `etcd#18667`.
     pub issue: String,
-    /// The check whose findings are waived; or `"any"` for the findings of all checks that have the signature of this bug, and no others.
+    /// The check whose findings are waived. Use `"any"` to waive findings from every check, but only those that match this bug's signature.
     pub check: String,
-    /// The last day on which it is waived, `YYYY-MM-DD`.
+    /// The last day on which the waiver applies, as `YYYY-MM-DD`.
     pub until: String,
 }
 
@@ -191,17 +193,17 @@ impl Known {
     }
 }
 
-/// A question that the run answers.
+/// A multiple-choice question for a class, which the run then answers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Lesson {
-    /// What is asked before the run.
+    /// The question to ask before the run.
     pub question: String,
-    /// What a class can vote for.
+    /// The answers that the class can vote for.
     pub guesses: Vec<String>,
-    /// The number of the right one, from 1.
+    /// The position of the correct answer in `guesses`, counting from 1.
     pub answer: u8,
-    /// Why, in a few sentences.
+    /// A few sentences that explain the correct answer.
     pub explanation: String,
 }
 
@@ -216,31 +218,31 @@ impl Lesson {
     }
 }
 
-/// The known etcd bug that a run shows on a release that has it.
+/// The known etcd bug that this scenario reproduces on affected releases.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Canary {
-    /// Its name, as in `[[known]]`: `etcd#18667`.
+    /// The name of the bug, written as in `[[known]]`, such as `etcd#18667`.
     pub defect: String,
-    /// The kinds of anomaly that show it, when a check reports them that may find this bug.
+    /// The kinds of anomaly that indicate the bug. They count only when reported by a check that can detect this bug.
     pub anomalies: Vec<String>,
 }
 
-/// When operations begin.
+/// The arrival model, which determines when operations start.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Arrivals {
-    /// Closed-loop: each buyer begins when its last operation has ended and its think time is over.
+    /// Closed-loop: each buyer starts its next operation once the previous one has finished and the think time has passed.
     Closed(Closed),
-    /// Open-loop: evenly spaced.
+    /// Open-loop: operations arrive at even intervals.
     Constant(Constant),
-    /// Open-loop: a Poisson process.
+    /// Open-loop: operations arrive at random times (a Poisson process).
     Poisson(Constant),
-    /// Open-loop: a Poisson process whose rate changes linearly over the load.
+    /// Open-loop: Poisson arrivals at a rate that changes linearly during the load.
     Ramp(Ramp),
-    /// Open-loop: a Poisson process with a flash sale in it.
+    /// Open-loop: Poisson arrivals with a temporary peak, as in a flash sale.
     Spike(Spike),
-    /// Open-loop: a Poisson process whose rate is searched for, the highest at which every SLO is met.
+    /// Open-loop: Poisson arrivals, with a search for the highest rate that meets every objective.
     Search(RateSearch),
 }
 
@@ -269,15 +271,15 @@ impl Arrivals {
     }
 }
 
-/// The closed model.
+/// Closed-loop arrivals.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Closed {
-    /// Mean think time; each is sampled from an exponential distribution.
+    /// Mean pause between a buyer's operations. Each pause is sampled from an exponential distribution.
     pub think: Span,
 }
 
-/// A constant rate.
+/// Arrivals at a constant rate.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Constant {
@@ -285,21 +287,21 @@ pub struct Constant {
     pub rate: Rate,
 }
 
-/// A rate that changes linearly.
+/// Arrivals at a rate that changes linearly.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Ramp {
-    /// The rate at the start.
+    /// The rate at the start of the load.
     pub from: Rate,
-    /// The rate at the end.
+    /// The rate at the end of the load.
     pub to: Rate,
 }
 
-/// The search for the highest rate.
+/// A search for the highest rate that meets every objective.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct RateSearch {
-    /// How long each rate is measured. The resulting rate is measured three times as long once more.
+    /// How long to measure each rate. The final rate is then measured again for three times as long.
     pub step: Span,
 }
 
@@ -309,7 +311,7 @@ impl Default for RateSearch {
     }
 }
 
-/// A rate with a spike in it.
+/// Arrivals with a temporary peak in the rate.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Spike {
@@ -317,31 +319,31 @@ pub struct Spike {
     pub base: Rate,
     /// The rate during the spike.
     pub peak: Rate,
-    /// When the spike begins, from the start of the steady phase.
+    /// When the spike begins, relative to the start of the measurement window.
     pub at: Span,
     /// Duration of the spike.
     #[serde(rename = "for")]
     pub lasts: Span,
 }
 
-/// What buyers do, by weight.
+/// The operations that buyers perform, as relative weights.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Mix {
-    /// Buys tickets with the strategy of the load.
+    /// Buy tickets using `load.strategy`.
     pub purchase: u32,
-    /// Searches events.
+    /// Search for events.
     pub search: u32,
-    /// Reads the buyer's own purchases.
+    /// Read the buyer's own purchases.
     pub orders: u32,
-    /// Reads the revenue of an event type.
+    /// Read the revenue for an event type.
     pub revenue: u32,
-    /// Writes a key in a transaction guarded by a *range* compare. Not shop business: it exposes a bug of etcd 3.5.0 and
-    /// 3.5.1 (etcd issue 13766) that purchases rarely expose.
+    /// Write a key in a transaction with a *range* compare. This is unrelated to ticket sales: it exposes a bug in etcd 3.5.0 and 3.5.1
+    /// (etcd#13766) that purchases rarely trigger.
     pub range_guard: u32,
-    /// Cancels one of the buyer's own sold orders; a buyer without one buys instead.
+    /// Cancel one of the buyer's own purchases. A buyer who has nothing to cancel buys tickets instead.
     pub cancel: u32,
-    /// Opens a stock board: a watch from an old, the current or a future revision.
+    /// Open a stock board, which is a watch that starts at a past, current or future revision.
     pub board: u32,
 }
 
@@ -351,28 +353,28 @@ impl Default for Mix {
     }
 }
 
-/// Which member a buyer uses.
+/// How buyers choose the member to send a request to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Pinning {
-    /// Buyer k uses member k mod N, also while that member is down.
+    /// Buyer k always uses member k mod N, even while that member is down.
     Pinned,
-    /// Each operation uses the next member in turn, also one that is down.
+    /// Operations go to each member in turn, including members that are down.
     Balanced,
-    /// As etcd's Go client: each request uses the next member that is connected, and reads are retried on another. It shows what an
+    /// Requests go to each connected member in turn and reads are retried on another, as with etcd's Go client. Use this to see what an
     /// application would see.
     Failover,
 }
 
-/// gRPC keep-alive pings of clients with failover. They end the connection to a member that is paused or cannot be reached, so that it gets
-/// no more requests. The defaults are those of Kubernetes' API server.
+/// gRPC keep-alive pings for clients that use failover. When a member is paused or unreachable, an unanswered ping closes the connection,
+/// so that no more requests go to that member. The defaults match those of the Kubernetes API server.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct KeepAlive {
-    /// How long a connection with requests in flight may be silent before it is pinged; 0 for no pings. Go's `DialKeepAliveTime`, which
-    /// is at least 10 s there.
+    /// How long a connection with requests in flight may be silent before the client sends a ping, or 0 for no pings. This corresponds to
+    /// `DialKeepAliveTime` in the Go client, where the minimum is 10 s.
     pub interval: Span,
-    /// How long the response to a ping may take. Go's `DialKeepAliveTimeout`.
+    /// How long to wait for the response to a ping. This corresponds to `DialKeepAliveTimeout` in the Go client.
     pub timeout: Span,
 }
 

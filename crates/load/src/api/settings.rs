@@ -18,39 +18,42 @@ use crate::workload::{
     seeding_client, share,
 };
 
-/// Every kind of request. With `load.housekeeping.compact_every` it also compacts, and reads and watches around the compacted revision.
+/// A workload that sends every kind of request. If you set `load.housekeeping.compact_every`, it also compacts, and then reads and watches
+/// near the compacted revision.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct ApiSettings {
-    /// Keys that all clients share.
+    /// Number of keys, which all clients share.
     pub keys: u32,
-    /// Weight of puts, with `prev_kv`, `ignore_value`, `ignore_lease` and leases.
+    /// Weight of puts, including those with `prev_kv`, `ignore_value`, `ignore_lease` or a lease.
     pub put: u32,
-    /// Weight of ranges, with limit, count, sort order, revision filters and old revisions, and as `RangeStream` where etcd has it.
+    /// Weight of range requests, which vary in limit, count, sort order, revision filters and revision. They include `RangeStream` if etcd
+    /// supports it.
     pub range: u32,
-    /// Weight of transactions, with every compare target and operator, several compares, and nested transactions.
+    /// Weight of transactions. They cover every compare target and operator, multiple compares, and nesting.
     pub txn: u32,
-    /// Weight of deletions of keys and ranges.
+    /// Weight of deletes, both of single keys and of ranges.
     pub delete: u32,
     /// Weight of lease operations: grant, attach, keep alive, inspect, list, revoke, and leave to expire.
     pub lease: u32,
-    /// Weight of new watches: from the past or the future, filtered, fragmented, or read slowly.
+    /// Weight of new watches. They may start in the past or the future, and may be filtered, fragmented or read slowly.
     pub watch: u32,
-    /// Share of the new watches that are read slowly, in percent. Their member has to hold their events back.
+    /// Percentage of new watches that are read slowly, which forces the member to hold back their events.
     pub slow_watch_percent: u32,
-    /// How many revisions in the past a watch starts, at most. etcd sends a watch that is behind 1,000 revisions at a time.
+    /// Maximum number of revisions in the past at which a watch starts. When a watch is behind, etcd sends it 1,000 revisions at a time.
     pub watch_back_max: u32,
     /// Weight of requests that etcd must reject, such as a transaction that puts a key twice.
     pub invalid: u32,
-    /// Bytes of the large values, of which 12 are written and deleted every few seconds. etcd fragments a watch response above
+    /// Size in bytes of the 12 large values that are written and deleted every few seconds. etcd fragments a watch response that exceeds
     /// `--max-request-bytes` plus 512 KiB.
     pub large_value_size: u32,
-    /// Whether transactions that write also read old revisions. Before 3.7 that makes members diverge (etcd#18667).
+    /// Let transactions that write also read old revisions. Before etcd 3.7, this makes members diverge (etcd#18667).
     pub old_reads_in_writes: bool,
-    /// Whether some reads name a negative revision, which means the newest. Within a transaction etcd rejects that (etcd#13871).
+    /// Let some reads request a negative revision, which means the latest revision. etcd rejects such a read inside a transaction
+    /// (etcd#13871).
     pub negative_revisions: bool,
-    /// Whether each deletion is open-ended, puts its key again in the same transaction, and is followed by a compaction at that revision.
-    /// That ends a member (etcd#22376). Ignored on an existing cluster, and without `load.housekeeping.compact_every`.
+    /// Make every delete open-ended, put its key again in the same transaction, and then compact at that revision, which crashes a member
+    /// (etcd#22376). This needs `load.housekeeping.compact_every`, and is ignored on an existing cluster.
     pub compact_recreated_keys: bool,
 }
 

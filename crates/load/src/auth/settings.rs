@@ -15,25 +15,26 @@ use crate::workload::{
     seeding_client,
 };
 
-/// Requests of users with limited permissions. The first client is the administrator, and the others share three users or have no token.
+/// A workload of users with limited permissions. The first client is the administrator, and each of the others either acts as one of three
+/// users or has no token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct AuthSettings {
-    /// Weight of puts, with `prev_kv` and leases.
+    /// Weight of puts, including those with `prev_kv` or a lease.
     pub put: u32,
-    /// Weight of ranges, also serializable ones.
+    /// Weight of range requests, including serializable ones.
     pub range: u32,
-    /// Weight of transactions, also nested ones.
+    /// Weight of transactions, including nested ones.
     pub txn: u32,
-    /// Weight of deletions.
+    /// Weight of deletes.
     pub delete: u32,
     /// Weight of requests that renew, inspect, list or revoke leases whose keys the user may not write.
     pub lease: u32,
-    /// Weight of watches, also open-ended ones.
+    /// Weight of watches, including open-ended ones.
     pub watch: u32,
-    /// Weight of requests that need the role `root`.
+    /// Weight of requests that need the `root` role.
     pub admin: u32,
-    /// Whether the administrator also raises and disarms the alarm `NOSPACE`.
+    /// Let the administrator also raise and disarm the `NOSPACE` alarm.
     pub raises_alarms: bool,
 }
 

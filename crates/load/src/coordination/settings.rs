@@ -14,15 +14,16 @@ use crate::workload::{
     ActiveWorkload, Footprint, OVERHEAD_BYTES, SeedError, Seeded, WorkloadContext, WorkloadPlan, WorkloadSettings, check_weights,
 };
 
-/// Locks and elections. Each client has a lease that it keeps alive; some give up while they wait, and some revoke their lease meanwhile.
+/// A workload for the lock and election APIs, in which each client keeps a lease alive. Some clients give up while they are waiting, and
+/// some revoke their lease.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct CoordinationSettings {
-    /// Weight of `Lock`, a put under the lock, and `Unlock`.
+    /// Weight of the sequence `Lock`, put while holding the lock, `Unlock`.
     pub lock: u32,
     /// Weight of `Campaign`, `Proclaim`, `Leader` and `Resign`.
     pub election: u32,
-    /// Locks that all clients share, and as many elections.
+    /// Number of locks, and also the number of elections. All clients share them.
     pub names: u32,
 }
 

@@ -18,25 +18,25 @@ use crate::workload::{
     seeding_client, share,
 };
 
-/// The storage of an API server. Weights are those of etcd requests, not of API requests, most of which the API server serves from its
-/// watch cache.
+/// A workload that imitates the storage layer of a Kubernetes API server. The weights apply to etcd requests rather than API requests,
+/// because the API server handles most API requests from its watch cache.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct KubernetesSettings {
     /// Objects that are written before the load. They are spread evenly over the namespaces, of which there is one for every four clients.
     pub objects: u32,
-    /// Bytes of an object.
+    /// Size of an object in bytes.
     pub object_size: u32,
-    /// Weight of updates: a put guarded by the `mod_revision` that was last seen, and repeated after a conflict. Most of them are
-    /// heartbeats of nodes.
+    /// Weight of updates, most of which are node heartbeats. An update is a put that compares the last seen `mod_revision` and is retried
+    /// after a conflict.
     pub update: u32,
-    /// Weight of creations: a put guarded by the absence of the key.
+    /// Weight of creates. A create is a put that succeeds only if the key does not exist.
     pub create: u32,
-    /// Weight of deletions, guarded like updates.
+    /// Weight of deletes, which use the same compare as updates.
     pub delete: u32,
-    /// Weight of creations of Event objects, which expire: they share leases.
+    /// Weight of creating Event objects. These objects share leases, so they expire.
     pub event: u32,
-    /// Weight of reads of one object.
+    /// Weight of reading a single object.
     pub get: u32,
     /// Weight of lists, in pages at one revision. A list reads the objects of the client's namespace, unless `list_all_namespaces` is set.
     pub list: u32,
@@ -45,11 +45,12 @@ pub struct KubernetesSettings {
     pub list_all_namespaces: bool,
     /// Weight of watches: a list, and a watch of all namespaces from its revision on.
     pub watch: u32,
-    /// Objects in a page of a list, at most.
+    /// Maximum number of objects per page of a list.
     pub page_size: u32,
-    /// Watches open at the same time, at most. Opening another closes the oldest.
+    /// Maximum number of open watches. At the limit, opening a watch closes the oldest one.
     pub watches_max: u32,
-    /// Interval of progress requests on each watch stream; 0 for none. An API server that waits for its watch cache sends one every 100 ms.
+    /// Interval between progress requests on each watch stream, or 0 for none. A real API server sends one every 100 ms while it waits for
+    /// its watch cache.
     pub progress_every: Span,
 }
 

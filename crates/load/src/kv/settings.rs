@@ -17,32 +17,32 @@ use crate::workload::{
     seeding_client, share,
 };
 
-/// Plain keys and values.
+/// A workload that writes and reads plain keys.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct KvSettings {
-    /// Weight of writes of one key, as in `benchmark put`.
+    /// Weight of single-key writes, as in `benchmark put`.
     pub put: u32,
-    /// Weight of reads of `limit` keys, as in `benchmark range`. The keys are written before the load.
+    /// Weight of range requests for `limit` keys, as in `benchmark range`. The keys are written before the load starts.
     pub range: u32,
-    /// Weight of transactions of `txn_ops` writes, as in `benchmark txn-put`.
+    /// Weight of transactions that each contain `txn_ops` writes, as in `benchmark txn-put`.
     pub txn: u32,
-    /// Bytes of a key, the prefix of the cluster not included.
+    /// Size of a key in bytes, excluding the cluster's key prefix.
     pub key_size: u32,
-    /// Bytes of a value.
+    /// Size of a value in bytes.
     pub val_size: u32,
-    /// Number of different keys.
+    /// Number of distinct keys.
     pub key_space_size: u32,
-    /// Whether keys are written one after the other. Otherwise each is sampled at random.
+    /// Write the keys in order instead of sampling them at random.
     pub sequential_keys: bool,
-    /// How often each key is sampled, as in YCSB. The first keys are the hot ones.
+    /// How requests are distributed over the keys, as in YCSB. The first keys are the hot ones.
     #[serde(skip_serializing_if = "is_uniform")]
     pub popularity: Popularity,
-    /// Writes in a transaction, each of another key.
+    /// Number of writes per transaction. Each write goes to a different key.
     pub txn_ops: u32,
     /// Consecutive keys that a range reads, from a sampled key on. It reads all keys if there are no more than this.
     pub limit: u32,
-    /// How ranges read.
+    /// Consistency of range requests.
     pub read: ReadMode,
 }
 

@@ -32,31 +32,31 @@ pub enum Situation {
     FiveMembers,
     /// Two members requested votes in the same term.
     CompetingCandidates,
-    /// A member voted, restarted, and then received the request of another candidate in the same term.
+    /// A member voted, restarted, and then received another candidate's vote request in the same term.
     VoterRestarted,
-    /// A leader received a request and sent a heartbeat after another had been elected.
+    /// A leader received a request and sent a heartbeat after a new leader had been elected.
     DeposedLeader,
-    /// A member replaced entries in its WAL by those of a later term.
+    /// A member overwrote entries in its WAL with entries from a later term.
     LogOverwritten,
-    /// A new leader sent uncommitted entries of earlier terms, in a message without an entry of its own.
+    /// A new leader sent uncommitted entries from earlier terms in a message that contained no entry from its own term.
     InheritedBacklog,
-    /// A member began a new segment of its WAL.
+    /// A member started a new WAL segment.
     WalCut,
-    /// A member found a torn record at the end of its WAL, and cut it off.
+    /// A member found a torn record at the end of its WAL and truncated it.
     WalRepaired,
-    /// A member started from a snapshot and the WAL after it.
+    /// A member started from a snapshot plus the WAL entries that follow it.
     RestartFromSnapshot,
-    /// A member replaced its database by that of the leader.
+    /// A member replaced its database with a snapshot from the leader.
     SnapshotInstalled,
-    /// A snapshot was sent to a member that had a client's watch.
+    /// A snapshot was sent to a member that was serving a client's watch.
     SnapshotWithWatches,
-    /// A snapshot was sent to a member that had missed a grant or a revocation.
+    /// A snapshot was sent to a member that had missed a lease grant or revocation.
     SnapshotWithLeases,
-    /// A snapshot was sent to a member that had missed a change of users or roles.
+    /// A snapshot was sent to a member that had missed a change to users or roles.
     SnapshotWithRoles,
-    /// A snapshot was sent to a member that had missed the raising or disarming of an alarm.
+    /// A snapshot was sent to a member that had missed an alarm being raised or disarmed.
     SnapshotWithAlarms,
-    /// A snapshot was sent to a member that had missed a change of membership.
+    /// A snapshot was sent to a member that had missed a membership change.
     SnapshotWithMembers,
     /// A member resumed a compaction after a crash.
     CompactionInterrupted,
@@ -64,11 +64,11 @@ pub enum Situation {
     DefragmentationInBatches,
     /// A member crashed during a defragmentation.
     DefragmentationInterrupted,
-    /// A watch started in the past.
+    /// A watch started at a past revision.
     WatchUnsynced,
     /// A watch started more than 1,000 revisions in the past, and received events.
     WatchFarBehind,
-    /// A watch that had started at the present received several revisions in one response, without a snapshot.
+    /// A watch that started at the current revision received several revisions in one response, and no snapshot was involved.
     WatchBlocked,
     /// A watch started at a revision that did not exist yet.
     WatchInFuture,

@@ -16,28 +16,28 @@ use crate::testbed::{Capabilities, Capability, DiskCounts, DiskState, Refusal};
 /// How long a member that could not write may take to exit after the fault: it logs why first.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Disks in trouble.
+/// Makes disks slow, full or faulty.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Disk {
-    /// Whose disk.
+    /// The members whose disks are affected.
     pub target: Target,
-    /// What is wrong with it.
+    /// The kind of disk problem.
     pub trouble: DiskTrouble,
-    /// How long.
+    /// How long the fault lasts.
     #[serde(rename = "for")]
     pub lasts: Span,
 }
 
-/// What is wrong with a disk.
+/// The kind of disk problem.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum DiskTrouble {
-    /// Each sync takes longer, by so much.
+    /// Add this delay to every sync.
     SlowSync(Span),
-    /// No space is left. etcd exits when it needs more, and is started again afterwards.
+    /// The disk has no free space. etcd exits when it needs more, and is restarted when the fault ends.
     Full,
-    /// Writes and syncs fail. etcd exits then, and is started again afterwards.
+    /// Writes and syncs fail. etcd exits, and is restarted when the fault ends.
     IoErrors,
 }
 

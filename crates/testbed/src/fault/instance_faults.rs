@@ -23,13 +23,14 @@ pub trait Instances: Debug + Send + Sync {
 #[serde(deny_unknown_fields)]
 #[schemars(inline)]
 pub struct OnInstances {
-    /// `"holder"`, `"any"`, `"all"`, or one such as `"i2"`. The holder is the one with the most locks, elections and leased keys.
+    /// The instances to affect: `"holder"`, `"any"`, `"all"`, or a name such as `"i2"`. The holder is the instance with the most locks,
+    /// elections and leased keys.
     #[schemars(with = "String", regex(pattern = r"^(holder|any|all|i[1-9][0-9]*)$"))]
     pub target: InstanceTarget,
-    /// How long.
+    /// How long the fault lasts.
     #[serde(rename = "for")]
     pub lasts: Span,
-    /// Whether it lasts longer by the TTL of the instances' leases, so that they expire. Leases of more than 90 s do not count.
+    /// Extend the fault by the TTL of the instances' leases, so that the leases expire. Leases longer than 90 s are ignored.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub plus_lease_ttl: bool,
 }
@@ -97,15 +98,15 @@ macro_rules! instance_faults {
 }
 
 instance_faults! {
-    /// SIGSTOP to all processes of an instance of the program, and SIGCONT later.
+    /// Freezes all processes of a program instance (SIGSTOP), and resumes them later (SIGCONT).
     PauseInstance => Pause,
-    /// SIGKILL to all processes of an instance of the program, and a start later.
+    /// Kills all processes of a program instance (SIGKILL), and restarts the instance later.
     KillInstance => Kill,
-    /// The traffic of an instance of the program is held back. The holder is cut off in front of its next write, which arrives late.
+    /// Holds back a program instance's traffic. The holder is cut off just before its next write, so that write arrives late.
     CutInstance => CutOff,
-    /// Once a second, etcd applies a write of an instance of the program, and the connection ends before the response.
+    /// Once per second, lets a program instance's write commit but closes the connection before the response.
     LoseResponses => LoseResponses,
-    /// An instance of the program is disconnected, and the revisions that its watches would resume from are compacted.
+    /// Disconnects a program instance, and compacts the revisions that its watches would resume from.
     BreakWatches => BreakWatches,
 }
 

@@ -16,18 +16,18 @@ use crate::settings::units::Span;
 /// More is no congestion: a link that loses nearly everything is cut.
 const LOSS_PERCENT_MAX: u32 = 90;
 
-/// Links that are slow.
+/// Adds latency to links.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Latency {
-    /// Which links.
+    /// The links to affect.
     pub on: LinkSet,
-    /// Added latency.
+    /// The latency to add.
     pub delay: Span,
-    /// Largest further latency, sampled uniformly.
+    /// Maximum extra latency on top of `delay`, sampled uniformly.
     #[serde(default)]
     pub jitter: Span,
-    /// How long.
+    /// How long the fault lasts.
     #[serde(rename = "for")]
     pub lasts: Span,
 }
@@ -54,13 +54,13 @@ impl Fault for Latency {
     }
 }
 
-/// Links that deliver nothing while their connections stay open.
+/// Holds all traffic on links while their connections stay open.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BlackHole {
-    /// Which links.
+    /// The links to affect.
     pub on: LinkSet,
-    /// How long.
+    /// How long the fault lasts.
     #[serde(rename = "for")]
     pub lasts: Span,
 }
@@ -81,21 +81,21 @@ impl Fault for BlackHole {
 }
 
 // etcd speaks TCP, so that it never misses what is lost: it waits until that is sent again, with everything behind it.
-/// Links that lose packets or have little bandwidth.
+/// Makes links lose packets, or limits their bandwidth.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Congestion {
-    /// Which links.
+    /// The links to affect.
     pub on: LinkSet,
-    /// How many of a hundred packets are lost. TCP sends them again, after 200 ms or more where nothing shows the loss earlier.
+    /// Percentage of packets that are lost. TCP retransmits them, which takes 200 ms or more unless it notices the loss earlier.
     #[serde(default)]
     #[schemars(range(max = 90))]
     pub loss_percent: u8,
-    /// How much each of the links carries; without it, all there is.
+    /// Bandwidth limit for each link. By default there is no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub kilobytes_per_second: Option<u32>,
-    /// How long.
+    /// How long the fault lasts.
     #[serde(rename = "for")]
     pub lasts: Span,
 }
@@ -129,19 +129,19 @@ impl Fault for Congestion {
 
 // Raft promises to survive messages in any order. A whole link that is held back delivers everything at once afterwards, and in order, so
 // that many races between messages never come about.
-/// Links that hold back some Raft messages.
+/// Holds back Raft messages on links between members.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HoldMessages {
-    /// Which links between members.
+    /// The peer links to affect.
     pub on: LinkSet,
-    /// The types of messages that are held; all of these types when none is named.
+    /// The message types to hold back. By default, all of the following are held.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub types: Vec<RaftMessage>,
-    /// Each held message is released at a random moment of this time after the fault.
+    /// After the fault ends, each held message is released at a random moment within this time.
     #[serde(default)]
     pub released_within: Span,
-    /// How long.
+    /// How long the fault lasts.
     #[serde(rename = "for")]
     pub lasts: Span,
 }
@@ -175,11 +175,11 @@ impl Fault for HoldMessages {
     }
 }
 
-/// Links whose connections are cut, once; new ones may be made.
+/// Closes the open connections on links once. New connections are allowed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Reset {
-    /// Which links.
+    /// The links to affect.
     pub on: LinkSet,
 }
 

@@ -10,25 +10,25 @@ use crate::settings::problem::{Checked, Problem};
 use crate::settings::units::Target;
 use crate::testbed::Capability;
 
-/// Which links.
+/// The links to affect.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum LinkSet {
-    /// Every peer link into and out of these members.
+    /// All peer links to and from these members.
     Peers(Target),
-    /// Directed peer links.
+    /// Peer links in one direction.
     Peer(Direction),
-    /// The links between the load and these members, both ways.
+    /// The links between the load and these members, in both directions.
     Clients(Target),
 }
 
-/// Directed peer links.
+/// Peer links in one direction.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Direction {
-    /// From these members.
+    /// The sending members.
     pub from: Target,
-    /// To these members.
+    /// The receiving members.
     pub to: Target,
 }
 

@@ -35,11 +35,11 @@ const LAGGING_MAX: Duration = Duration::from_secs(10);
 /// Pause between two requests.
 const INTERVAL: Duration = Duration::from_millis(100);
 
-/// etcd's request to hand over the leadership.
+/// Asks etcd to transfer leadership.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MoveLeader {
-    /// Who leads then: `follower`, or the name of a member.
+    /// The new leader: `follower` or a member's name.
     #[serde(default = "follower")]
     pub to: Target,
 }
@@ -89,19 +89,20 @@ async fn hand_over(testbed: &Testbed, to: MemberIndex) -> Result<(), ActionFailu
     leader.move_leader(next, REQUEST_TIMEOUT).await.map_err(|error| refused(&error.to_string()))
 }
 
-/// SIGKILL, removal from the cluster, and later a new member with an empty disk in its place.
+/// Kills a member (SIGKILL) and removes it from the cluster. A new member with an empty disk later takes its place.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewDisk {
-    /// Which member: `leader`, `follower`, `any` or a name.
+    /// The member to replace: `leader`, `follower`, `any` or a member's name.
     pub target: Target,
-    /// When it joins again, counted from its removal.
+    /// Time from the removal until the new member joins.
     #[serde(default = "one_second")]
     pub rejoin_after: Span,
-    /// Whether its address is updated before it starts, as some operators of clusters do for every new member.
+    /// Update the new member's address before it starts, as some cluster operators do for every new member.
     #[serde(default)]
     pub readdress: bool,
-    /// Whether it is removed while it runs and has clients. It is killed only if it has not exited when it is to join again.
+    /// Remove the member while it is still running and serving clients. It is killed only if it has not exited by the time it is due to
+    /// rejoin.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub remove_running: bool,
 }

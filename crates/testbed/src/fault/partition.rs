@@ -13,20 +13,20 @@ use crate::settings::problem::{Checked, Problem};
 use crate::settings::units::{Span, Target};
 use crate::testbed::Capability;
 
-/// Peer links that drop traffic: exactly one of `isolate`, `split` and `one_way`.
+/// Drops traffic between members. Set exactly one of `isolate`, `split` and `one_way`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Partition {
-    /// These members against all others.
+    /// Cut these members off from all others.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub isolate: Option<Target>,
-    /// Groups of members: links within a group work, all others do not. Members that are named nowhere form a group.
+    /// Split the members into groups that cannot reach each other. Any members that you do not list form one more group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub split: Option<Vec<Vec<Target>>>,
-    /// One direction only.
+    /// Drop traffic in one direction only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub one_way: Option<Direction>,
-    /// How long.
+    /// How long the fault lasts.
     #[serde(rename = "for")]
     pub lasts: Span,
 }

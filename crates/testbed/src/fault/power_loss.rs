@@ -22,19 +22,20 @@ use crate::testbed::{Capabilities, Capability, Disk, Loss, NameOrder};
 /// a write before its sync has ended does so in this time.
 const LAST_SYNC: Duration = Duration::from_millis(100);
 
-/// Power loss: no fsync completes any more, SIGKILL, the loss of all or a random part of what was not synced, and a start later.
+/// Simulates a power loss: fsyncs stop completing, the members are killed (SIGKILL), and some or all of their unsynced data is lost. The
+/// members are restarted later.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PowerLoss {
-    /// Which members.
+    /// The members to affect.
     pub target: Target,
-    /// When they are started again, counted from when they went down.
+    /// Time from when the members go down until they are restarted.
     #[serde(default = "one_second")]
     pub restart_after: Span,
-    /// Which syncs make creations, renames and removals durable.
+    /// The file system model, which determines when file creations, renames and removals become durable.
     #[serde(default)]
     pub names: NameOrder,
-    /// Whether everything that was not synced is lost, as a reproducer needs it. By default the seed decides.
+    /// Lose all unsynced data, which is useful for reproducing a bug. By default, the seed determines how much is lost.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lose_all: bool,
 }

@@ -25,13 +25,13 @@ use crate::testbed::Capability;
 /// With `slow_cpu` the process runs once in each period. It is as long as etcd's default heartbeat interval.
 const PERIOD: Duration = Duration::from_millis(100);
 
-/// SIGKILL, and a start later.
+/// Kills members (SIGKILL), and restarts them later.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Kill {
-    /// Which members.
+    /// The members to affect.
     pub target: Target,
-    /// When they are started again, counted from when they went down.
+    /// Time from when the members go down until they are restarted.
     #[serde(default = "one_second")]
     pub restart_after: Span,
 }
@@ -51,13 +51,13 @@ impl Fault for Kill {
     }
 }
 
-/// SIGTERM (SIGKILL when that does not help), and a start later.
+/// Shuts members down gracefully (SIGTERM, then SIGKILL if they do not exit), and restarts them later.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Terminate {
-    /// Which members.
+    /// The members to affect.
     pub target: Target,
-    /// When they are started again, counted from when they went down.
+    /// Time from when the members go down until they are restarted.
     #[serde(default = "one_second")]
     pub restart_after: Span,
 }
@@ -77,11 +77,11 @@ impl Fault for Terminate {
     }
 }
 
-/// SIGTERM and a start at once.
+/// Shuts members down gracefully (SIGTERM), and restarts them immediately.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Restart {
-    /// Which members.
+    /// The members to affect.
     pub target: Target,
 }
 
@@ -99,11 +99,11 @@ impl Fault for Restart {
     }
 }
 
-/// SIGKILL and a start at once, over and over.
+/// Repeatedly kills members (SIGKILL) and restarts them immediately.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CrashLoop {
-    /// Which members.
+    /// The members to affect.
     pub target: Target,
     /// How long each process runs before it is killed.
     #[serde(default = "one_second")]
@@ -133,13 +133,13 @@ impl Fault for CrashLoop {
     }
 }
 
-/// SIGSTOP, and SIGCONT later.
+/// Freezes members (SIGSTOP), and resumes them later (SIGCONT).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Pause {
-    /// Which members.
+    /// The members to affect.
     pub target: Target,
-    /// How long.
+    /// How long the fault lasts.
     #[serde(rename = "for")]
     pub lasts: Span,
 }
@@ -160,16 +160,16 @@ impl Fault for Pause {
     }
 }
 
-/// SIGSTOP and SIGCONT in turn: the process runs for a percentage of the time.
+/// Alternates SIGSTOP and SIGCONT, so that members run only part of the time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SlowCpu {
-    /// Which members.
+    /// The members to affect.
     pub target: Target,
-    /// The share of the time that the process runs, in percent.
+    /// Percentage of the time that the process is allowed to run.
     #[schemars(range(min = 1, max = 99))]
     pub share_percent: u8,
-    /// How long.
+    /// How long the fault lasts.
     #[serde(rename = "for")]
     pub lasts: Span,
 }
@@ -191,13 +191,13 @@ impl Fault for SlowCpu {
     }
 }
 
-/// A container loses its network, and has it again later.
+/// Detaches containers from their network, and reconnects them later.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Disconnect {
-    /// Which members.
+    /// The members to affect.
     pub target: Target,
-    /// How long.
+    /// How long the fault lasts.
     #[serde(rename = "for")]
     pub lasts: Span,
 }

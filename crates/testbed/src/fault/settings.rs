@@ -13,17 +13,19 @@ use crate::settings::units::{Span, Target};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ScheduledFault {
-    /// When, counted from the start of the steady phase; with `after_previous`, from the recovery of the fault before it.
+    /// When to inject the fault, relative to the start of the measurement window. With `after_previous`, the time is relative to the
+    /// recovery from the previous fault.
     pub at: Span,
-    /// Whether it waits until the previous scheduled fault was recovered from and every member is healthy. It is not injected
-    /// when that did not come about before the end of the load.
+    /// Wait until the cluster has recovered from the previous scheduled fault and every member is healthy. If that does not happen before
+    /// the load ends, this fault is not injected.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub after_previous: bool,
-    /// Whether it is skipped where the testbed cannot inject it, such as a power loss without FUSE. Otherwise the run is rejected there.
+    /// Skip the fault if it is unavailable, as a power loss is without FUSE. By default, an unavailable fault makes ticketcd reject the
+    /// run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub optional: bool,
-    /// An event that it waits for from `at` on; this needs `cluster.record_protocol`. A target that leaves a choice, such as `"any"`, takes the
-    /// member of the event first. The run is invalid if the event does not occur.
+    /// An event to wait for, starting at `at`; the run is invalid if it never occurs. This requires `cluster.record_protocol`, and a target
+    /// such as `"any"` prefers the member that caused the event.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub when: Option<Trigger>,
     /// The fault to inject.
@@ -42,7 +44,7 @@ impl ScheduledFault {
     }
 }
 
-/// Faults generated from the seed.
+/// Random faults, generated from the seed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RandomFaults {
@@ -50,15 +52,15 @@ pub struct RandomFaults {
     pub every_min: Span,
     /// Longest time from one fault to the next.
     pub every_max: Span,
-    /// The faults to sample from, uniformly. Each entry is injected as it stands here.
+    /// The faults to sample from, each with equal probability. A fault is injected exactly as you write it here.
     pub pool: Vec<Inject>,
-    /// When the first may come, from the start of the steady phase.
+    /// Earliest time for the first fault, relative to the start of the measurement window.
     #[serde(default)]
     pub from: Span,
-    /// How long before the end of the load the last is healed.
+    /// The last fault is healed at least this long before the load ends.
     #[serde(default = "two_seconds")]
     pub calm_before_end: Span,
-    /// Whether a fault may begin before the one before it is healed.
+    /// Allow a fault to begin before the previous one has healed.
     #[serde(default)]
     pub overlap: bool,
 }

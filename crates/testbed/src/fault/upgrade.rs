@@ -34,13 +34,13 @@ const INTERVAL: Duration = Duration::from_millis(200);
 /// How long a member may take to be healthy before the next is replaced.
 const HEALTHY_WITHIN: Duration = Duration::from_secs(60);
 
-/// SIGTERM, and a start of another etcd on the same data, for one member after the other.
+/// Stops members one at a time (SIGTERM), and starts a different etcd binary on the same data.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Replace {
-    /// Which members.
+    /// The members to affect.
     pub target: Target,
-    /// The etcd that they run from then on: an installed version or the path of a binary.
+    /// The etcd to switch to: an installed version or the path to a binary.
     pub etcd: String,
 }
 
@@ -89,7 +89,7 @@ fn refused(error: impl std::error::Error) -> ActionFailure {
     ActionFailure::Refused { detail: error.to_string() }
 }
 
-/// The cluster version of a release line, requested where etcd does not choose it by itself.
+/// Waits for the cluster version to reach a release line, and requests that version if etcd would not choose it by itself.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ClusterVersion {

@@ -24,26 +24,26 @@ const HOLD_MAX: Duration = Duration::from_secs(2);
 /// Pause between two looks of a thread at its hold.
 const INTERVAL: Duration = Duration::from_millis(1);
 
-/// The event that a fault waits for. It is held until the fault is in place, at most for 2 s.
+/// The event that triggers a fault. ticketcd holds the event until the fault is in place, for up to 2 s.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Trigger {
-    /// What a member does.
+    /// The event to wait for.
     pub event: TriggerEvent,
-    /// The member that does it: a name such as `"m2"`, or `"any"`.
+    /// The member that must cause the event: a name such as `"m2"`, or `"any"`.
     #[serde(default = "any")]
     pub member: Target,
-    /// For a message, its receiver: a name such as `"m3"`. By default any.
+    /// For a message, the member that must receive it, such as `"m3"`. By default, any receiver matches.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<Target>,
-    /// Which occurrence, counted from when the fault is due.
+    /// Wait for the Nth occurrence of the event, counting from when the fault is due.
     #[serde(default = "first")]
     #[schemars(range(min = 1))]
     pub nth: u32,
-    /// With this, the seed chooses an occurrence from `nth` up to here.
+    /// If set, the seed chooses an occurrence between `nth` and this number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nth_max: Option<u32>,
-    /// Where the event is held.
+    /// Whether to hold the event before or after it takes effect.
     #[serde(default)]
     pub hold: Moment,
 }
@@ -56,19 +56,19 @@ fn first() -> u32 {
     1
 }
 
-/// What a member does.
+/// The event to wait for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum TriggerEvent {
-    /// It sends a Raft message of this type.
+    /// The member sends a Raft message of this type.
     Send(MessageType),
-    /// It writes to a file of this kind. Needs FUSE.
+    /// The member writes to a file of this kind. Requires FUSE.
     Write(FileKind),
-    /// It calls fsync or fdatasync on a file of this kind. Needs FUSE.
+    /// The member calls fsync or fdatasync on a file of this kind. Requires FUSE.
     Sync(FileKind),
-    /// It renames a file, and the new name is of this kind. Needs FUSE.
+    /// The member renames a file, and the new name is that of this kind of file. Requires FUSE.
     Rename(FileKind),
-    /// It logs a line that contains this text. A line is not held: the fault follows within some milliseconds.
+    /// The member logs a line that contains this text. A log line cannot be held, so the fault follows within a few milliseconds.
     Log(String),
 }
 
@@ -76,7 +76,7 @@ pub enum TriggerEvent {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum MessageType {
-    /// A candidate requests a vote; a pre-vote does not count.
+    /// A candidate requests a vote (pre-votes do not count).
     VoteRequest,
     /// A member grants its vote.
     VoteGranted,
@@ -84,9 +84,9 @@ pub enum MessageType {
     Append,
     /// A follower acknowledges entries.
     AppendAccepted,
-    /// The leader's heartbeat.
+    /// The leader sends a heartbeat.
     Heartbeat,
-    /// A follower's response to it.
+    /// A follower responds to a heartbeat.
     HeartbeatResponse,
     /// The leader begins to send a snapshot.
     Snapshot,
@@ -96,9 +96,9 @@ pub enum MessageType {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum FileKind {
-    /// A segment of the WAL. It is renamed when the WAL is cut.
+    /// A WAL segment. A rename happens when etcd starts a new segment.
     Wal,
-    /// The backend database. It is replaced by a rename when a snapshot is installed or a defragmentation ends.
+    /// The backend database. A rename replaces it when a snapshot is installed or a defragmentation finishes.
     Database,
     /// A `.snap` file, or a `.snap.db` file that was received from the leader.
     Snapshot,
@@ -108,10 +108,10 @@ pub enum FileKind {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Moment {
-    /// Before it takes effect: the message is not delivered yet, the file is not changed yet.
+    /// The message has not been delivered yet, or the file has not been changed yet.
     #[default]
     Before,
-    /// After it has taken effect: the message is delivered and the next one waits, the file is changed and the call has not returned.
+    /// The message has been delivered and the next one is held, or the file has been changed and the call has not returned yet.
     After,
 }
 

@@ -34,31 +34,31 @@ use crate::settings::limits;
 use crate::settings::problem::{Checked, between};
 use crate::settings::units::Span;
 
-/// Get, check, put under etcd's lock, and the transaction compares that the lock is still held: safe. It always reads through
-/// consensus: the fence does not compare that the stock was read after the lock was acquired.
+/// Reads, checks and writes the stock under an etcd lock, in a transaction that verifies that the lock is still held, which makes it safe.
+/// Reads are always linearizable, because the fence cannot verify that the stock was read after the lock was acquired.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct FencedLockSettings {
-    /// Time to live of a holder's lease, in whole seconds. etcd grants at least one and a half election timeouts.
+    /// TTL of the lock holder's lease, in whole seconds. etcd's minimum is 1.5 election timeouts.
     pub ttl: Span,
-    /// How long a buyer waits for the lock before the order ends as a conflict. With `waiters` the buyer waits as long again
-    /// for admission to etcd's queue.
+    /// How long a buyer waits for the lock before the order ends as a conflict. If `waiters` is set, the buyer may first wait up to the
+    /// same time for a place in etcd's queue.
     pub wait: Span,
-    /// Buyers of one event that hold or await its lock at the same time, at most. The others queue inside `ticketcd`.
+    /// Maximum number of buyers per event that hold or wait for the lock in etcd. The rest queue inside `ticketcd`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub waiters: Option<u32>,
-    /// Holders that stall between their check and their write, as in a long garbage collection.
+    /// Make some lock holders stall between checking the stock and writing it, as they would in a long garbage collection pause.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stall: Option<Stall>,
 }
 
-/// Lock holders that stall.
+/// Makes some lock holders stall before they write.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Stall {
-    /// Every Nth purchase under a lock stalls.
+    /// Stall every Nth purchase that is made under a lock.
     pub every: u32,
-    /// How long it stalls.
+    /// How long each stall lasts.
     #[serde(rename = "for")]
     pub lasts: Span,
 }

@@ -27,24 +27,23 @@ use crate::settings::problem::Checked;
 use crate::settings::types::ReadMode;
 use crate::settings::units::Span;
 
-/// Get, check, put under etcd's lock: oversells when the holder stalls for longer than its lease.
+/// Reads, checks and writes the stock under an etcd lock. This oversells if the lock holder stalls for longer than its lease.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct LockSettings {
-    /// Time to live of a holder's lease, in whole seconds. etcd grants at least one and a half election timeouts.
+    /// TTL of the lock holder's lease, in whole seconds. etcd's minimum is 1.5 election timeouts.
     pub ttl: Span,
-    /// How long a buyer waits for the lock before the order ends as a conflict. With `waiters` the buyer waits as long again
-    /// for admission to etcd's queue.
+    /// How long a buyer waits for the lock before the order ends as a conflict. If `waiters` is set, the buyer may first wait up to the
+    /// same time for a place in etcd's queue.
     pub wait: Span,
-    /// Buyers of one event that hold or await its lock at the same time, at most. The others queue inside `ticketcd`. Without
-    /// a limit every buyer awaits the lock in etcd with a lease of its own: keeping hundreds of leases alive costs a cluster
-    /// more than the purchases.
+    /// Maximum number of buyers per event that hold or wait for the lock in etcd; the rest queue inside `ticketcd`. Without a limit, every
+    /// buyer waits in etcd with its own lease, and keeping hundreds of leases alive costs the cluster more than the purchases do.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub waiters: Option<u32>,
-    /// Holders that stall between their check and their write, as in a long garbage collection.
+    /// Make some lock holders stall between checking the stock and writing it, as they would in a long garbage collection pause.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stall: Option<Stall>,
-    /// How the stock is read.
+    /// Consistency of the stock reads.
     pub read: ReadMode,
 }
 

@@ -26,13 +26,13 @@ use crate::settings::problem::Checked;
 use crate::settings::types::ReadMode;
 use crate::settings::units::Span;
 
-/// Get, check, put: oversells under concurrency.
+/// Reads, checks and writes the stock with no protection. This oversells when buyers run concurrently.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct NaiveSettings {
     /// Pause between the read and the write. It widens the race window, so that a lesson does not depend on luck.
     pub pause: Span,
-    /// How the stock is read.
+    /// Consistency of the stock reads.
     pub read: ReadMode,
 }
 

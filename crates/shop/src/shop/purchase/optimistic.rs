@@ -45,17 +45,18 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// Later writes of the purchases that are looked behind for the one that wrote the order.
 const LOOKS_MAX: usize = 64;
 
-/// One guarded transaction: safe.
+/// Buys in one transaction whose compares verify that the stock has not changed. This is safe.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct OptimisticSettings {
-    /// Transactions sent for one order before it ends as a conflict.
+    /// Maximum number of transactions to try before an order ends as a conflict.
     pub attempts: u32,
-    /// Longest pause after the first conflict. The limit doubles with each conflict, up to 100 times this value, unless etcd is overloaded.
+    /// Maximum backoff after the first conflict. It doubles with each further conflict, up to 100 times this value unless etcd is
+    /// overloaded.
     pub back_off: Span,
     /// What to do when a purchase gets no response.
     pub retry: Retry,
-    /// How the stock is read.
+    /// Consistency of the stock reads.
     pub read: ReadMode,
 }
 

@@ -31,16 +31,17 @@ use crate::settings::types::{ATTEMPTS, BACK_OFF, ReadMode};
 use crate::settings::units::Span;
 use crate::shop::{Order, Shop, get};
 
-/// Bought at the price of an earlier revision, which the transaction reads again: safe on a correct etcd only. It meets a bug
-/// of every etcd release before 3.7 (etcd issue 18667).
+/// Buys at the price from an earlier revision, which the transaction reads again. This is safe only on a correct etcd, and it triggers a
+/// bug in every release before 3.7 (etcd#18667).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct QuotedSettings {
-    /// Transactions sent for one order before it ends as a conflict.
+    /// Maximum number of transactions to try before an order ends as a conflict.
     pub attempts: u32,
-    /// Longest pause after the first conflict. The limit doubles with each conflict, up to 100 times this value, unless etcd is overloaded.
+    /// Maximum backoff after the first conflict. It doubles with each further conflict, up to 100 times this value unless etcd is
+    /// overloaded.
     pub back_off: Span,
-    /// How the stock is read.
+    /// Consistency of the stock reads.
     pub read: ReadMode,
 }
 

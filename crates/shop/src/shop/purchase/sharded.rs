@@ -47,17 +47,18 @@ use crate::shop::{Order, Shop, delete, json, put, scan, unchanged};
 /// Attempts at one step of moving the stock before and after the sale, after conflicts or lost answers.
 const MOVES_MAX: u32 = 5;
 
-/// The stock of a ticket in several keys: safe.
+/// Splits each ticket's stock across several keys. This is safe.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct ShardedSettings {
-    /// Parts that the stock of each ticket is split into.
+    /// Number of keys that each ticket's stock is split across.
     pub shards: u8,
-    /// Transactions sent for one order before it ends as a conflict.
+    /// Maximum number of transactions to try before an order ends as a conflict.
     pub attempts: u32,
-    /// Longest pause after the first conflict. The limit doubles with each conflict, up to 100 times this value, unless etcd is overloaded.
+    /// Maximum backoff after the first conflict. It doubles with each further conflict, up to 100 times this value unless etcd is
+    /// overloaded.
     pub back_off: Span,
-    /// How the stock is read.
+    /// Consistency of the stock reads.
     pub read: ReadMode,
 }
 

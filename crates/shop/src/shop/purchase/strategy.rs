@@ -75,11 +75,11 @@ pub trait StrategySettings: fmt::Debug + Send + Sync {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Retry {
-    /// Do nothing: the outcome of the order stays unknown.
+    /// Do not retry, so the order's outcome stays unknown.
     Never,
-    /// Send the same transaction with the same guards again: at most one of the two can be applied.
+    /// Resend the transaction with the same compares, so at most one of the two can be applied.
     SameGuard,
-    /// Read the stock again and buy under new guards: the classic double sale, for demonstration.
+    /// Read the stock again and buy with new compares. This demonstrates the classic double sale.
     Blind,
 }
 

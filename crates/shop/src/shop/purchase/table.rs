@@ -12,7 +12,7 @@ macro_rules! strategies {
     ($($name:literal => $module:ident :: $settings:ident as $strategy:ident,)*) => {
         $(pub use super::$module::$settings;)*
 
-        /// A purchase strategy with its settings. In a scenario a bare name stands for the strategy with its default settings.
+        /// A purchase strategy and its settings. To use a strategy with its default settings, give just its name.
         #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
         pub enum Strategy {
             $(
@@ -62,8 +62,8 @@ macro_rules! strategies {
             }
         }
 
-        /// Settings of the strategies that a scenario does not run with by itself. `--strategy NAME`, and each run of a matrix,
-        /// takes the settings from here.
+        /// Settings for strategies other than the scenario's own. They apply when you select one of those strategies with `--strategy NAME`
+        /// or in a matrix.
         #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
         #[serde(deny_unknown_fields, default)]
         pub struct Alternatives {

@@ -25,15 +25,16 @@ use crate::settings::problem::Checked;
 use crate::settings::types::{ATTEMPTS, BACK_OFF};
 use crate::settings::units::Span;
 
-/// The stock in one transaction, the purchase in another: never oversells, and loses tickets between the two.
+/// Updates the stock in one transaction and records the purchase in another. This never oversells, but tickets can be lost between the two
+/// steps.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct TwoStepSettings {
-    /// Pause between the two transactions. It widens the window in which the tickets are nowhere.
+    /// Pause between the two transactions. It widens the window in which the tickets are neither in stock nor sold.
     pub pause: Span,
-    /// Transactions sent for each of the two steps before the order ends as a conflict.
+    /// Maximum number of transactions to try before an order ends as a conflict. The limit applies separately to each of the two steps.
     pub attempts: u32,
-    /// Longest pause after the first conflict. The limit doubles with each conflict, up to 100 times this value.
+    /// Maximum backoff after the first conflict. It doubles with each further conflict, up to 100 times this value.
     pub back_off: Span,
 }
 

@@ -15,13 +15,15 @@ use crate::testbed::capabilities::{Capabilities, Capability};
 /// The prefix of every run that has none of its own.
 pub(in crate::testbed) const DEFAULT_PREFIX: &str = "ticketcd/";
 
-/// An existing cluster, for the backend `"external"`. A run writes below its prefix and nowhere else.
+/// An existing cluster, for the `"external"` backend. A run writes only under its own prefix.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct External {
-    /// Client URLs, in the order m1, m2, …; one is enough to find the other members: `"https://etcd-1.example:2379"`.
+    /// Client URLs, such as `"https://etcd-1.example:2379"`, in the order m1, m2, and so on. One URL is enough to discover the other
+    /// members.
     pub endpoints: Vec<String>,
-    /// Prefix of every key of the run; by default `ticketcd/` and a name that is new for each run. The run's keys are removed at its end.
+    /// Prefix for all of the run's keys, which are removed when the run ends. The default is `ticketcd/` followed by a name that is unique
+    /// to the run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
     /// CA certificate that signed the members' certificates (PEM).
@@ -30,31 +32,32 @@ pub struct External {
     /// Client certificate (PEM).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cert: Option<PathBuf>,
-    /// Key of the client certificate (PEM).
+    /// Private key for the client certificate (PEM).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key: Option<PathBuf>,
-    /// Whether any certificate of the members is accepted without being verified.
+    /// Accept the members' certificates without verifying them.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub insecure_skip_tls_verify: bool,
-    /// Name that the members' certificates are checked against; by default the host of the endpoint.
+    /// The name to verify the members' certificates against. The default is the endpoint's host.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub server_name: Option<String>,
-    /// etcd user. Its password is read from `password_file` or from the variable ETCDCTL_PASSWORD, and is written nowhere.
+    /// The etcd user. The password is read from `password_file` or the `ETCDCTL_PASSWORD` environment variable, and is never written
+    /// anywhere.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
-    /// File that contains the password of `user`, in its first line.
+    /// A file whose first line is the password for `user`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub password_file: Option<PathBuf>,
-    /// What the run may do to the whole cluster: `"compact"`, `"defragment"`, `"delete-pod"`. Nothing by default.
+    /// The cluster-wide operations that the run may perform. By default, none are allowed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub allow: Vec<Maintenance>,
-    /// Quota of the members' databases, such as `"8GiB"`: the load stops at 90% of it. By default the quota that a member reports, or
-    /// etcd's 2 GiB. If a member reports a smaller one, that counts.
+    /// The members' database quota, such as `"8GiB"`; the load stops at 90% of it. The default is the quota that a member reports, or else
+    /// etcd's 2 GiB, and a smaller reported quota always takes precedence.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quota: Option<Bound>,
-    /// Whether the keys of the run stay in the cluster after its end.
+    /// Leave the run's keys in the cluster when the run ends.
     pub keep_data: bool,
-    /// Commands that break and heal members, for faults of processes.
+    /// Commands that ticketcd runs to inject and heal process faults.
     #[serde(skip_serializing_if = "Hooks::is_empty")]
     pub hooks: Hooks,
 }
@@ -63,11 +66,11 @@ pub struct External {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Maintenance {
-    /// Compact its history: every client loses old revisions.
+    /// Compact the history, which removes old revisions for every client.
     Compact,
-    /// Defragment its members, one after the other: each does not respond meanwhile.
+    /// Defragment the members one at a time. A member does not respond while it is being defragmented.
     Defragment,
-    /// Delete the pod of a member, for the faults `kill`, `terminate` and `restart`; with `cluster.kubernetes.selector`.
+    /// Delete a member's pod for the `kill`, `terminate` and `restart` faults. Requires `cluster.kubernetes.selector`.
     #[serde(rename = "delete-pod")]
     DeletePod,
 }

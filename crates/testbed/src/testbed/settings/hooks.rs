@@ -13,27 +13,27 @@ use crate::testbed::error::ExternalError;
 /// The longest time that a command may be given.
 const TIMEOUT_MAX: Duration = Duration::from_secs(600);
 
-/// Commands that break and heal members of an external cluster. Each is run by `sh -c` on this machine; `{member}` stands for the
-/// member's name in etcd, `{index}` for its place among the endpoints (`m1`, `m2`, …) and `{endpoint}` for its client URL.
+/// Commands that inject and heal faults on an external cluster. Each runs with `sh -c` on this machine. In a command, `{member}` is
+/// replaced by the member's name in etcd, `{index}` by its position among the endpoints (`m1`, `m2`, …) and `{endpoint}` by its client URL.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Hooks {
-    /// Ends the member's etcd at once: `"ssh {member} sudo systemctl kill --signal=KILL etcd"`.
+    /// Kills the member's etcd immediately, for example `"ssh {member} sudo systemctl kill --signal=KILL etcd"`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kill: Option<String>,
-    /// Asks the member's etcd to end.
+    /// Shuts down the member's etcd gracefully.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub terminate: Option<String>,
-    /// Starts the member's etcd again; it heals `kill` and `terminate`.
+    /// Starts the member's etcd again after `kill` or `terminate`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub start: Option<String>,
-    /// Stops the member's etcd without ending it.
+    /// Freezes the member's etcd process.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pause: Option<String>,
-    /// Lets a paused etcd continue; it heals `pause`.
+    /// Resumes the member's etcd after `pause`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub resume: Option<String>,
-    /// How long a command may take, and how long its effect may take to show.
+    /// Time limit for a command to finish, and also for its effect to become visible.
     pub timeout: Span,
 }
 

@@ -12,59 +12,60 @@ use crate::settings::units::Span;
 /// The longest that a pod may wait for a node or an image: all pods must run within five minutes.
 const TIMEOUT_MAX: Duration = Duration::from_secs(300);
 
-/// The pods of a run, for the backend `"kubernetes"`.
+/// Settings for the pods that a run uses with the `"kubernetes"` backend.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Kubernetes {
-    /// Context of the kubeconfig; by default its current one.
+    /// The kubeconfig context. The default is the current context.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub context: Option<String>,
-    /// Namespace of all pods; by default that of the context.
+    /// The namespace for all pods. The default is the context's namespace.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
-    /// Image that has this version of `ticketcd` on its `PATH`; by default the variable TICKETCD_IMAGE.
+    /// An image with this version of `ticketcd` on its `PATH`. The default is the value of the `TICKETCD_IMAGE` environment variable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ticketcd_image: Option<String>,
-    /// Secret with the credentials of the registry that has the images.
+    /// The Secret that holds the credentials for the image registry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image_pull_secret: Option<String>,
-    /// CPU request and limit of each member, as a Kubernetes quantity: `"2"`, `"500m"`.
+    /// CPU request and limit for each member, as a Kubernetes quantity such as `"2"` or `"500m"`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub member_cpu: Option<String>,
-    /// Memory request and limit of each member: `"8Gi"`.
+    /// Memory request and limit for each member, such as `"8Gi"`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub member_memory: Option<String>,
-    /// CPU request and limit of the coordinator and of each driver.
+    /// CPU request and limit for the coordinator and for each driver.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub load_cpu: Option<String>,
-    /// Memory request and limit of the coordinator and of each driver.
+    /// Memory request and limit for the coordinator and for each driver.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub load_memory: Option<String>,
-    /// Storage class of the members' volumes, which are deleted with their pods; by default their data is on the node's disk (`emptyDir`).
+    /// Storage class for the members' volumes, which are deleted with their pods. By default, members keep their data on the node's disk
+    /// (`emptyDir`).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub storage_class: Option<String>,
-    /// Size of each member's volume of `storage_class`.
+    /// Size of each member's volume when `storage_class` is set.
     pub storage_size: String,
-    /// How long a pod may be unschedulable. An autoscaler needs minutes.
+    /// How long a pod may stay unschedulable. Allow several minutes if you rely on an autoscaler.
     pub schedule_timeout: Span,
-    /// How long the pull of an image may keep failing. The kubelet retries after about 10 s and 30 s.
+    /// How long an image pull may keep failing. The kubelet retries after about 10 s and 30 s.
     pub pull_timeout: Span,
     /// Settings that are merged into every pod of the run.
     #[serde(skip_serializing_if = "PodSettings::is_default")]
     pub pod: PodSettings,
-    /// Label selector of the pods of an existing etcd cluster, which is used instead of starting one: `"app=etcd"`.
+    /// Label selector for the pods of an existing etcd cluster, such as `"app=etcd"`. The run uses that cluster instead of starting one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub selector: Option<String>,
-    /// Client port of the pods of `selector`.
+    /// The client port of the pods that `selector` matches.
     pub port: u16,
-    /// Secret with the credentials for an existing cluster. It is mounted into the pods of the load, and never leaves Kubernetes.
+    /// The Secret that holds the credentials for an existing cluster. It is mounted into the load's pods and never leaves Kubernetes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secret: Option<String>,
-    /// The keys of `secret`. Those that it lacks are not used.
+    /// The names of the keys in `secret`. Any that the Secret does not contain are ignored.
     pub secret_keys: SecretKeys,
 }
 
-/// The keys of a Secret with credentials for etcd.
+/// The keys under which a Secret stores the etcd credentials.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct SecretKeys {
@@ -72,9 +73,9 @@ pub struct SecretKeys {
     pub cacert: String,
     /// Client certificate.
     pub cert: String,
-    /// Key of the client certificate.
+    /// Private key for the client certificate.
     pub key: String,
-    /// Password of `cluster.external.user`.
+    /// Password for `cluster.external.user`.
     pub password: String,
 }
 

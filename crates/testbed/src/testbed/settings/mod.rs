@@ -37,18 +37,18 @@ const OWN_FLAGS: [&str; 13] = [
     "force-new-cluster",
 ];
 
-/// What the members of a cluster are.
+/// Where the members of a cluster run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Backend {
     /// Processes on this machine.
     #[default]
     Local,
-    /// Containers on this machine's engine.
+    /// Containers on this machine's Docker engine.
     Docker,
     /// An existing cluster.
     External,
-    /// Pods, or an existing cluster; the load runs in pods too.
+    /// Pods or an existing cluster, with the load also running in pods.
     Kubernetes,
 }
 
@@ -58,14 +58,14 @@ impl Backend {
         [("local", Self::Local), ("docker", Self::Docker), ("external", Self::External), ("kubernetes", Self::Kubernetes)];
 }
 
-/// One for all members, or one for each in their order.
+/// One value for all members, or a list with one value per member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged, expecting = "neither one for all members nor a list with one for each")]
 #[schemars(rename = "PerMember")]
 pub enum PerMember<T> {
-    /// One for all members.
+    /// One value for all members.
     All(T),
-    /// One for each member, in their order.
+    /// One value per member, in member order.
     Each(Vec<T>),
 }
 
@@ -108,57 +108,58 @@ impl<T> From<T> for PerMember<T> {
     }
 }
 
-/// The cluster of the run: one that is started for it, or one that exists already.
+/// The cluster to test. ticketcd can start one for the run or use an existing one.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Cluster {
-    /// What the members are.
+    /// Where the members run.
     pub backend: Backend,
-    /// How many members, 1 to 7. An even number tolerates no more failures than the odd one below it.
+    /// Number of members, from 1 to 7. An even number tolerates no more failures than the odd number below it.
     pub members: u8,
-    /// An installed version or the path of a binary, or a list with one for each member; by default the newest known-good version that is
-    /// available.
+    /// The etcd to run: an installed version or the path to a binary, or a list with one per member. The default is the newest known-good
+    /// version available.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub etcd: Option<PerMember<String>>,
-    /// A snapshot that the members begin with, as `etcdctl snapshot save` writes it, or a copy of the data directory of a stopped member,
-    /// plain or as gzip, zstd, zip or tar; for the backend `"local"`. The run writes under a prefix of its own, and verifies that the keys
-    /// of the snapshot are the same afterwards.
+    /// Initial data for the members (`"local"` backend only): a file from `etcdctl snapshot save` or a copy of a stopped member's data
+    /// directory, either plain or packed with gzip, zstd, zip or tar. The run writes under its own prefix, and verifies afterwards that the
+    /// snapshot's keys are unchanged.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshot: Option<PathBuf>,
-    /// An image that contains etcd, for the backends `"docker"` and `"kubernetes"`. For Docker, one is built by default from the binary that
-    /// `etcd` names.
+    /// An image that contains etcd, for the `"docker"` and `"kubernetes"` backends. With Docker, the default is to build an image from the
+    /// binary that `etcd` specifies.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
-    /// Memory of each member in MiB, for the backend `"docker"`; a member that needs more is killed by the kernel. No limit by default.
+    /// Memory limit per member in MiB (`"docker"` backend only). The kernel kills a member that exceeds it, and by default there is no
+    /// limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 64, max = 1048576))]
     pub memory_mib: Option<u32>,
-    /// The cluster that exists already, for the backends `"external"` and `"kubernetes"`.
+    /// An existing cluster to use, for the `"external"` and `"kubernetes"` backends.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub external: Option<External>,
-    /// The pods of the run, for the backend `"kubernetes"`.
+    /// Settings for the run's pods, for the `"kubernetes"` backend.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kubernetes: Option<Kubernetes>,
-    /// Whether members serve clients with TLS only and demand a certificate of them; the certificates are made at the start. For the
-    /// backend `"local"`.
+    /// Make members accept only TLS clients that present a certificate (`"local"` backend only). The certificates are generated when the
+    /// run starts.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub tls: bool,
-    /// Whether members demand a user, whose password is new for each run. For the backend `"local"`.
+    /// Make members require a user and password (`"local"` backend only). Each run generates a new password.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub auth: bool,
-    /// Whether members run with etcd's own assertions (`ETCD_VERIFY=all`), and panic when one fails. They cost time: leave them off in
-    /// measurements.
+    /// Enable etcd's own assertions (`ETCD_VERIFY=all`), so that a member panics when one fails. They slow etcd down, so leave them off
+    /// when you measure performance.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub assertions: bool,
-    /// Whether Raft messages and WAL syncs are recorded, for the checks `raft` and `durability`. For the backend `"local"`; the WAL needs
-    /// FUSE. It costs time: leave it off in measurements.
+    /// Record Raft messages and WAL syncs for the `raft` and `durability` checks (`"local"` backend only, and recording the WAL requires
+    /// FUSE). Recording slows etcd down, so leave it off when you measure performance.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub record_protocol: bool,
     /// etcd's election timeout.
     pub election_timeout: Span,
     /// etcd's heartbeat interval.
     pub heartbeat_interval: Span,
-    /// Further flags for every member, such as `--snapshot-count=1000`.
+    /// Extra etcd flags for every member, such as `--snapshot-count=1000`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub flags: Vec<String>,
 }

@@ -16,27 +16,28 @@ const RESERVED_KEYS: [&str; 4] = ["app.kubernetes.io/name", "app.kubernetes.io/c
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct PodSettings {
-    /// Further labels, such as one that a NetworkPolicy admits. The run's own labels cannot be changed.
+    /// Extra labels, such as one that a NetworkPolicy requires. You cannot override the run's own labels.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
     /// Annotations, such as one that turns off a service mesh's sidecar.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub annotations: BTreeMap<String, String>,
-    /// Labels that a node must have: `{ "kubernetes.io/arch" = "amd64" }`.
+    /// Labels that a node must have, such as `{ "kubernetes.io/arch" = "amd64" }`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub node_selector: BTreeMap<String, String>,
-    /// Taints of nodes that the pods tolerate.
+    /// Node taints that the pods tolerate.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub tolerations: Vec<Toleration>,
-    /// Requests and limits of every container. `member_cpu` and the like take precedence.
+    /// Resource requests and limits for every container. Specific settings such as `member_cpu` take precedence.
     #[serde(skip_serializing_if = "Resources::is_empty")]
     pub resources: Resources,
-    /// Fields of the pod's `securityContext`, by their names in Kubernetes: `{ runAsUser = 1000 }`. Each replaces the run's own.
+    /// Fields for the pod's `securityContext`, using their Kubernetes names, such as `{ runAsUser = 1000 }`. Each one overrides the value
+    /// that ticketcd would set.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub security_context: BTreeMap<String, Value>,
-    /// Whether `runAsUser`, `runAsGroup` and `fsGroup` default to 65532. Turn it off where the platform assigns them, as OpenShift does.
+    /// Default `runAsUser`, `runAsGroup` and `fsGroup` to 65532. Turn this off if your platform assigns these IDs, as OpenShift does.
     pub default_ids: bool,
-    /// When images are pulled; by default as Kubernetes decides from the tag.
+    /// When to pull images. By default, Kubernetes decides based on the tag.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image_pull_policy: Option<PullPolicy>,
 }
@@ -45,28 +46,28 @@ pub struct PodSettings {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Toleration {
-    /// Key of the taint; by default all keys.
+    /// The taint key to match. By default, all keys match.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
     /// `"Equal"` (the default) or `"Exists"`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub operator: Option<String>,
-    /// Value of the taint, for `"Equal"`.
+    /// The taint value to match when the operator is `"Equal"`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
-    /// Effect of the taint, such as `"NoSchedule"`; by default all effects.
+    /// The taint effect to match, such as `"NoSchedule"`. By default, all effects match.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub effect: Option<String>,
 }
 
-/// Quantities by the name of their resource: `{ ephemeral-storage = "20Gi" }`.
+/// Requests and limits. Each is a table from resource name to quantity, such as `{ ephemeral-storage = "20Gi" }`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Resources {
-    /// What each container requests.
+    /// The resources that each container requests.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub requests: BTreeMap<String, String>,
-    /// The most that each container may use.
+    /// The maximum resources that each container may use.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub limits: BTreeMap<String, String>,
 }
@@ -74,11 +75,11 @@ pub struct Resources {
 /// The `imagePullPolicy` of a container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum PullPolicy {
-    /// For every pod.
+    /// Pull the image for every pod.
     Always,
-    /// Only when the node lacks the image.
+    /// Pull the image only if the node does not have it.
     IfNotPresent,
-    /// The node must have the image already.
+    /// Never pull, so the node must already have the image.
     Never,
 }
 

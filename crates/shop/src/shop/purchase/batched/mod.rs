@@ -44,16 +44,16 @@ use crate::settings::types::{ATTEMPTS, ReadMode};
 /// Orders that may be queued at a batcher before buyers have to wait.
 const QUEUE_LENGTH: usize = 1024;
 
-/// Concurrent orders for an event in one guarded transaction: safe, and the fastest on a hot event.
+/// Combines concurrent orders for an event into one transaction with compares. This is safe, and the fastest strategy for a hot event.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct BatchedSettings {
-    /// Batches that an order may be part of before it ends as a conflict.
+    /// Maximum number of batches that an order joins before it ends as a conflict.
     pub attempts: u32,
-    /// Operations in one transaction, at most. More than etcd accepts are rejected: 128, unless `--max-txn-ops` in `cluster.flags`
-    /// names another limit.
+    /// Maximum number of operations per transaction. It must not exceed etcd's own limit, which is 128 unless you set `--max-txn-ops` in
+    /// `cluster.flags`.
     pub max_txn_ops: u32,
-    /// How the stock is read.
+    /// Consistency of the stock reads.
     pub read: ReadMode,
 }
 

@@ -54,19 +54,19 @@ const WARNINGS_MAX: u32 = 5;
 
 const WROTE_NOTHING: &str = "the script reports a sale, but none of its transactions wrote the order's id";
 
-/// A script of yours that speaks JSON lines.
+/// Runs your own script, which communicates in JSON lines.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CommandSettings {
-    /// The program and its arguments: `["python3", "buy.py"]`.
+    /// The program and its arguments, such as `["python3", "buy.py"]`.
     pub run: Vec<String>,
-    /// How long the script may take for one order, its requests included.
+    /// Time limit for the script to handle one order, including its requests.
     #[serde(default = "command_timeout")]
     pub timeout: Span,
-    /// How the script's reads are made.
+    /// Consistency of the script's reads.
     #[serde(default)]
     pub read: ReadMode,
-    /// Whether it may write keys of the shop only. No script writes outside the prefix of its orders.
+    /// Allow the script to write only the shop's keys. Even without this, a script cannot write outside the prefix of its orders.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub only_shop_keys: bool,
 }

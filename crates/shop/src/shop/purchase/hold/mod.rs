@@ -50,23 +50,25 @@ use crate::settings::types::{ATTEMPTS, BACK_OFF, ReadMode};
 use crate::settings::units::Span;
 use crate::shop::Shop;
 
-/// Reserved under a lease, paid, confirmed; an unpaid reservation expires: safe.
+/// Reserves tickets under a lease, and confirms the reservation after payment. Unpaid reservations expire, and the strategy is safe.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct HoldSettings {
-    /// Time to live of a reservation's lease, in whole seconds. etcd grants at least one and a half election timeouts.
+    /// TTL of a reservation's lease, in whole seconds. etcd's minimum is 1.5 election timeouts.
     pub ttl: Span,
-    /// Mean time to pay. Each is sampled from an exponential distribution.
+    /// Mean time that a buyer takes to pay. Each payment time is sampled from an exponential distribution.
     pub pay: Span,
-    /// Share of buyers who reserve and never pay, in percent. Their reservations expire.
+    /// Percentage of buyers who reserve tickets and never pay. Their reservations expire.
     pub abandon_percent: u8,
-    /// Share of buyers who reserve and then cancel, in percent. Their tickets return to the stock at once.
+    /// Percentage of buyers who reserve tickets and then cancel. Their tickets return to the stock immediately.
     pub cancel_percent: u8,
-    /// Transactions sent to reserve, and again to confirm, before the order ends as a conflict.
+    /// Maximum number of transactions to try before an order ends as a conflict. The limit applies separately to reserving and to
+    /// confirming.
     pub attempts: u32,
-    /// Longest pause after the first conflict. The limit doubles with each conflict, up to 100 times this value, unless etcd is overloaded.
+    /// Maximum backoff after the first conflict. It doubles with each further conflict, up to 100 times this value unless etcd is
+    /// overloaded.
     pub back_off: Span,
-    /// How the stock is read.
+    /// Consistency of the stock reads.
     pub read: ReadMode,
 }
 

@@ -72,14 +72,14 @@ pub struct DiskCounts {
     pub refused_writes: u64,
 }
 
-/// Which syncs make creations, renames and removals durable.
+/// The file system model, which determines when file creations, renames and removals become durable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum NameOrder {
-    /// As on ext4: the sync of their directory, and any later sync that writes metadata, such as a new length or a new block.
+    /// Like ext4: after a sync of the directory, or any later sync that writes metadata such as a new length or block.
     #[default]
     Journaled,
-    /// As POSIX promises for renames and removals: only the sync of a directory. ext4 and XFS lose less.
+    /// The POSIX minimum for renames and removals: only after a sync of a directory. ext4 and XFS lose less than this.
     Unordered,
 }
 
