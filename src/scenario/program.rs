@@ -36,7 +36,7 @@ pub struct Program {
     pub stop_timeout: Span,
     /// Count the program as failed if it is still running after `load.duration`. Use this to catch a test suite that hangs.
     pub must_exit: bool,
-    /// Whether a warning fails the run. If evidence for a kind of warning is missing, the verdict is then unknown.
+    /// Fail the run if there is a warning. With this set, the verdict is unknown if the evidence for any kind of warning is missing.
     pub fail_on_warnings: bool,
     /// Record all values verbatim. By default, only the shop's values are recorded verbatim, and all others are hashed.
     pub record_values: bool,

@@ -23,7 +23,7 @@ use crate::workload::{
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct KubernetesSettings {
-    /// Objects that are written before the load. They are spread evenly over the namespaces, of which there is one for every four clients.
+    /// Number of objects to write before the load starts. They are spread evenly over the namespaces (one namespace per four clients).
     pub objects: u32,
     /// Size of an object in bytes.
     pub object_size: u32,
@@ -38,12 +38,13 @@ pub struct KubernetesSettings {
     pub event: u32,
     /// Weight of reading a single object.
     pub get: u32,
-    /// Weight of lists, in pages at one revision. A list reads the objects of the client's namespace, unless `list_all_namespaces` is set.
+    /// Weight of lists, which are read page by page at a single revision. A list covers only the client's namespace unless
+    /// `list_all_namespaces` is set.
     pub list: u32,
-    /// Whether a list reads the objects of all namespaces, as `kubectl get pods --all-namespaces` does.
+    /// List the objects in all namespaces, as `kubectl get pods --all-namespaces` does.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub list_all_namespaces: bool,
-    /// Weight of watches: a list, and a watch of all namespaces from its revision on.
+    /// Weight of watches. Each one starts with a list, and then watches all namespaces from the revision of that list.
     pub watch: u32,
     /// Maximum number of objects per page of a list.
     pub page_size: u32,

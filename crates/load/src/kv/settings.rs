@@ -40,7 +40,8 @@ pub struct KvSettings {
     pub popularity: Popularity,
     /// Number of writes per transaction. Each write goes to a different key.
     pub txn_ops: u32,
-    /// Consecutive keys that a range reads, from a sampled key on. It reads all keys if there are no more than this.
+    /// Number of consecutive keys that a range request reads, starting at a sampled key. If the key space is no larger than this,
+    /// the request reads every key.
     pub limit: u32,
     /// Consistency of range requests.
     pub read: ReadMode,
