@@ -21,7 +21,7 @@ use ticketcd_history::{Nanos, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "alarms",
-    promise: "A raised alarm is listed until it is disarmed, and no put succeeds under the alarm NOSPACE.",
+    promise: "An alarm stays listed until it is disarmed, and no put succeeds while the NOSPACE alarm is raised.",
     source: "etcd's maintenance guide (space quota)",
     kinds: &[&PUT_DESPITE_ALARM, &WRONG_ALARMS],
     basis: Basis::Audits,
@@ -30,9 +30,9 @@ pub static CHECK: CheckInfo = CheckInfo {
     if_shared: SharedScope::Full("no alarm is raised there"),
 };
 
-static PUT_DESPITE_ALARM: AnomalyKind = AnomalyKind::new("put_despite_alarm", "A put succeeded while the alarm NOSPACE was raised.");
+static PUT_DESPITE_ALARM: AnomalyKind = AnomalyKind::new("put_despite_alarm", "A put succeeded while the NOSPACE alarm was raised.");
 static WRONG_ALARMS: AnomalyKind =
-    AnomalyKind::new("wrong_alarms", "A list of alarms lacks one that is raised, or has one that was disarmed.");
+    AnomalyKind::new("wrong_alarms", "An alarm list omitted a raised alarm, or included one that had been disarmed.");
 
 #[derive(Default)]
 pub struct Alarms {

@@ -10,7 +10,7 @@ use ticketcd_history::seconds;
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "collectors",
-    promise: "The watches that the evidence comes from deliver every revision, whole and in order.",
+    promise: "The collectors (the watches that gather evidence for the checks) receive every revision, complete and in order.",
     source: "etcd's API guarantees of watches",
     kinds: &[&GAP, &DUPLICATE, &OUT_OF_ORDER, &SPLIT_REVISION, &BEFORE_START],
     basis: Basis::Deliveries,
@@ -21,12 +21,12 @@ pub static CHECK: CheckInfo = CheckInfo {
     ),
 };
 
-static GAP: AnomalyKind = AnomalyKind::new("gap", "A collector received a revision without the ones directly before it.");
+static GAP: AnomalyKind = AnomalyKind::new("gap", "A collector skipped one or more revisions.");
 static DUPLICATE: AnomalyKind = AnomalyKind::new("duplicate", "A collector received a revision twice.");
 static OUT_OF_ORDER: AnomalyKind = AnomalyKind::new("out_of_order", "A collector received a revision after a later one.");
 static SPLIT_REVISION: AnomalyKind =
-    AnomalyKind::new("split_revision", "A collector received the events of one revision in more than one message.");
-static BEFORE_START: AnomalyKind = AnomalyKind::new("before_start", "A collector received a revision below its start revision.");
+    AnomalyKind::new("split_revision", "A collector received one revision's events split across several messages.");
+static BEFORE_START: AnomalyKind = AnomalyKind::new("before_start", "A collector received a revision older than its start revision.");
 
 /// What was irregular so far.
 #[derive(Default)]

@@ -20,7 +20,7 @@ use ticketcd_history::{Blob, Nanos, Revision};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "exclusion",
-    promise: "The lock and election services have one holder at a time: the client with the oldest key.",
+    promise: "A lock or election has one holder at a time, which is the client with the oldest key.",
     source: "etcd's lock and election API",
     kinds: &[&TWO_HOLDERS, &HOLDER_WITHOUT_KEY, &NOT_RELEASED, &WRONG_ELECTION_RESPONSE],
     basis: Basis::Log,
@@ -31,12 +31,14 @@ pub static CHECK: CheckInfo = CheckInfo {
 
 static TWO_HOLDERS: AnomalyKind =
     AnomalyKind::new("two_holders", "A client acquired a lock or won an election while an older key existed.");
-static HOLDER_WITHOUT_KEY: AnomalyKind =
-    AnomalyKind::new("holder_without_key", "A client acquired a lock although its key was gone, as after the end of its lease.");
+static HOLDER_WITHOUT_KEY: AnomalyKind = AnomalyKind::new(
+    "holder_without_key",
+    "A client acquired a lock although its key no longer existed, for example because its lease had ended.",
+);
 static NOT_RELEASED: AnomalyKind = AnomalyKind::new("not_released", "A key still exists after its `Unlock` or `Resign` was acknowledged.");
 static WRONG_ELECTION_RESPONSE: AnomalyKind = AnomalyKind::new(
     "wrong_election_response",
-    "`Leader` did not return the oldest key, or `Proclaim` succeeded for a candidacy that had ended or failed for one that had not.",
+    "`Leader` did not return the oldest key, or `Proclaim` gave the wrong result: it succeeded for a candidacy that had ended, or failed for one that was still active.",
 );
 
 #[derive(Default)]

@@ -19,7 +19,7 @@ use ticketcd_history::{Blob, MemberIndex};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "snapshot",
-    promise: "Every key that the cluster had before the run is unchanged afterwards, on every member.",
+    promise: "Every key that existed before the run is unchanged afterwards, on every member.",
     source: "etcd changes a key only at a client's request",
     kinds: &[&DIFFERENT_KEY],
     basis: Basis::Log,
@@ -29,7 +29,7 @@ pub static CHECK: CheckInfo = CheckInfo {
 };
 
 static DIFFERENT_KEY: AnomalyKind =
-    AnomalyKind::new("different_key", "A key that the cluster had before the run is lost or changed, or one was added.");
+    AnomalyKind::new("different_key", "A key that existed before the run was lost or changed, or an extra key appeared.");
 
 /// Compares the keys that the run did not write, before and after the load.
 #[derive(Default)]

@@ -18,18 +18,20 @@ use crate::core::verdict::Anomaly;
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "conservation",
-    promise: "At every revision, a ticket's total equals what is left, held and sold, and an event's counter equals the sum of its tickets.",
+    promise: "At every revision, the remaining, reserved and sold tickets add up to the total, and each event's counter equals the sum of its tickets.",
     source: "double-entry bookkeeping",
     kinds: &[&LOST_UPDATE, &VANISHED_TICKETS, &SURPLUS_TICKETS, &EVENT_COUNTER],
     online: true,
     ..super::SHOP_CHECK
 };
 
-static LOST_UPDATE: AnomalyKind =
-    AnomalyKind::new("lost_update", "A write was computed from an outdated stock and overwrote another write.");
-static VANISHED_TICKETS: AnomalyKind = AnomalyKind::new("vanished_tickets", "Tickets left the stock and are neither held nor sold.");
-static SURPLUS_TICKETS: AnomalyKind =
-    AnomalyKind::new("surplus_tickets", "There are more tickets in stock, held and sold than the total, and no write overwrote another.");
+static LOST_UPDATE: AnomalyKind = AnomalyKind::new("lost_update", "A write based on an outdated stock count overwrote another write.");
+static VANISHED_TICKETS: AnomalyKind =
+    AnomalyKind::new("vanished_tickets", "Tickets were taken from the stock but are neither reserved nor sold.");
+static SURPLUS_TICKETS: AnomalyKind = AnomalyKind::new(
+    "surplus_tickets",
+    "The remaining, reserved and sold tickets add up to more than the total, although no write overwrote another.",
+);
 static EVENT_COUNTER: AnomalyKind = AnomalyKind::new("event_counter", "An event's counter differs from the sum of its tickets.");
 
 /// The check of one run, until the first gap of the log: a sale may be in it.

@@ -14,18 +14,18 @@ use crate::core::verdict::{Anomaly, TicketSales};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "oversell",
-    promise: "At every revision, no ticket's stock is below zero or above its total, and no more tickets are reserved and sold than exist.",
+    promise: "At every revision, each ticket's stock is between zero and its total, and no more tickets are reserved or sold than exist.",
     source: "the shop's rule that a ticket is sold once",
     kinds: &[&NEGATIVE_STOCK, &STOCK_ABOVE_TOTAL, &TOTAL_CHANGED, &OVERSOLD, &OVER_RESERVED],
     online: true,
     ..super::SHOP_CHECK
 };
 
-static NEGATIVE_STOCK: AnomalyKind = AnomalyKind::new("negative_stock", "The stock of a ticket is below zero.");
-static STOCK_ABOVE_TOTAL: AnomalyKind = AnomalyKind::new("stock_above_total", "The stock of a ticket is above its total.");
-static TOTAL_CHANGED: AnomalyKind = AnomalyKind::new("total_changed", "The total of a ticket changed during the sale.");
-static OVERSOLD: AnomalyKind = AnomalyKind::new("oversold", "By the purchases, more tickets were sold than exist.");
-static OVER_RESERVED: AnomalyKind = AnomalyKind::new("over_reserved", "More tickets are reserved and sold than exist.");
+static NEGATIVE_STOCK: AnomalyKind = AnomalyKind::new("negative_stock", "A ticket's stock is below zero.");
+static STOCK_ABOVE_TOTAL: AnomalyKind = AnomalyKind::new("stock_above_total", "A ticket's stock is above its total.");
+static TOTAL_CHANGED: AnomalyKind = AnomalyKind::new("total_changed", "A ticket's total changed during the sale.");
+static OVERSOLD: AnomalyKind = AnomalyKind::new("oversold", "The purchase records show that more tickets were sold than exist.");
+static OVER_RESERVED: AnomalyKind = AnomalyKind::new("over_reserved", "Reserved and sold tickets together exceed the number that exist.");
 
 /// The names of the evidence about the ticket types that are oversold at the end of a run.
 pub const TYPES_OVERSOLD: &str = "types_oversold";

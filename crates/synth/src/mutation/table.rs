@@ -61,29 +61,29 @@ mutations! {
         "The shop will sell tickets that do not exist.";
     /// A sale changes the total number of tickets.
     TotalChanged: Optimistic, "total-changed", "oversell", "total_changed",
-        "The capacity changed during the sale: every later count is compared to a wrong number.";
+        "The capacity changed during the sale, so every later count is compared with the wrong number.";
     /// A sale is computed from an outdated stock and written without compares: it overwrites another sale.
     LostUpdate: Optimistic, "lost-update", "conservation", "lost_update",
         "Two buyers got the same ticket. This is the classic read-modify-write bug without a compare, and it appears only under load.";
     /// A ticket leaves the stock and is in no purchase.
     VanishedTicket: Optimistic, "vanished-ticket", "conservation", "vanished_tickets",
-        "A seat stays empty that could have been sold, and the books do not balance.";
+        "A seat that could have been sold stays empty, and the books do not balance.";
     /// A cancellation is recorded, and its tickets are not returned to the stock.
     UnreturnedTicket: Optimistic, "unreturned-ticket", "conservation", "vanished_tickets",
-        "The buyer has the money back, and the ticket cannot be sold again: a seat stays empty.";
+        "The buyer is refunded but the ticket cannot be resold, so a seat stays empty.";
     /// A sale lowers the stock of a ticket and not the event's counter.
     EventCounter: Optimistic, "event-counter", "conservation", "event_counter",
-        "The event page shows another number than its tickets: buyers come for tickets that are sold, or do not see tickets that are \
-         left.";
+        "The event page shows the wrong number of tickets, so buyers either come for tickets that are sold or miss ones that are left.";
     /// A buyer is charged one cent more than the purchase records.
     WrongReceipt: Optimistic, "wrong-receipt", "revenue", "receipts_differ_from_records",
-        "A buyer was charged another amount than the books contain. No audit passes with a difference, however small.";
+        "A buyer was charged a different amount than the books show. Even a small difference fails an audit.";
     /// A cancellation succeeds, and the buyer receives no refund.
     LostRefund: Optimistic, "lost-refund", "revenue", "receipts_differ_from_records",
         "A buyer returned tickets and was not paid: expect a complaint or a chargeback.";
     /// A purchase is recorded at a price other than the ticket's.
     WrongPrice: Optimistic, "wrong-price", "revenue", "counters_differ_from_records",
-        "Revenue by purchases differs from revenue by stock: a price was changed in between, or a buyer paid the wrong one.";
+        "The purchase records and the stock imply different revenue. Either a price changed during the sale, or a buyer paid the wrong \
+         price.";
     /// A purchase is acknowledged and never written.
     LostOrder: Optimistic, "lost-order", "ledger", "lost_order",
         "A buyer has a receipt and no ticket.";
@@ -99,11 +99,11 @@ mutations! {
         "A purchase exists that no buyer made: someone will be billed for it, and a seat is lost.";
     /// A purchase has a quantity other than ordered.
     AlteredOrder: Optimistic, "altered-order", "ledger", "altered_order",
-        "The buyer receives, and pays for, something other than ordered.";
+        "The buyer receives and pays for something that they did not order.";
     /// A purchase is rejected with a definite error and written anyway.
     RefusedButApplied: Optimistic, "refused-but-applied", "ledger", "refused_but_applied",
-        "The buyer saw an error and bought elsewhere; now there are two purchases. Shops retry after definite errors, so a definite \
-         error must mean that nothing was written.";
+        "The buyer saw an error and bought again, so there are now two purchases. Shops retry after a definite error, so it must mean \
+         that nothing was written.";
     /// A purchase exists on two members and is missing on the third.
     DivergentOrder: Optimistic, "divergent-order", "ledger", "divergent_order",
         "Whether the buyer has a ticket depends on which member responds.";
@@ -115,7 +115,7 @@ mutations! {
         "A refund is paid for something that was never bought.";
     /// An order is rejected as sold out although enough tickets are left.
     FalseRefusal: Optimistic, "false-refusal", "refusal", "refused_though_available",
-        "A buyer was turned away while tickets were left: lost revenue that goes unnoticed.";
+        "A buyer was turned away while tickets were left. The shop loses revenue without noticing.";
     /// An event is missing from the index of its own type.
     MissingIndexEntry: Optimistic, "missing-index-entry", "indexes", "missing_entry",
         "A search by type does not find the event, so it does not sell.";
@@ -127,7 +127,7 @@ mutations! {
         "A search returns an event that does not exist, and buyers get an error.";
     /// A reservation takes tickets that are not in stock.
     OverReserved: Hold, "over-reserved", "oversell", "over_reserved",
-        "Buyers pay during their reservation for tickets that do not exist.";
+        "Buyers reserve and pay for tickets that do not exist.";
     /// A reservation is released although its lease is alive.
     EarlyRelease: Hold, "early-release", "holds", "early_release",
         "The ticket is sold to another buyer while the buyer with the reservation is still paying.";
@@ -142,7 +142,7 @@ mutations! {
         "The ticket counts as sold and as reserved: when the reservation expires it returns to the stock and is sold again.";
     /// A reservation expires and is never released.
     LeakedHold: Hold, "leaked-hold", "holds", "leaked_hold",
-        "The tickets of a buyer who left are never for sale again.";
+        "Tickets that a buyer reserved and abandoned never go back on sale.";
     /// The lease of a reservation expires before its time to live has passed.
     EarlyExpiry: Hold, "early-expiry", "leases", "early_expiry",
         "Buyers lose their reservation before the promised time.";
@@ -154,7 +154,7 @@ mutations! {
         "The holder loses the lock in the middle of a purchase. Without a fence, that oversells.";
     /// A sale takes more tickets from a shard than it contains.
     ShardOversell: Sharded, "shard-oversell", "oversell", "negative_stock",
-        "One shard was oversold while others still have tickets: in the end a buyer gets none.";
+        "One shard is oversold while others still have tickets, so eventually a buyer is left without one.";
     /// Two sales are computed from the same stock of a shard: the later one overwrites the earlier one.
     ShardLostUpdate: Sharded, "shard-lost-update", "conservation", "lost_update",
         "Two buyers got the same ticket. Sharding makes that rarer, not impossible: every write to a shard needs a compare.";
@@ -163,37 +163,35 @@ mutations! {
         "Tickets get lost when stock is moved between shards: seats stay empty.";
     /// A linearizable read returns an older state, and its header says so.
     StaleRead: Optimistic, "stale-read", "real_time", "stale_read",
-        "A buyer whose purchase was just acknowledged reads the old stock. Every decision based on such a read is based on outdated \
-         data.";
+        "A buyer whose purchase was just acknowledged still sees the old stock, and any decision based on that read uses outdated data.";
     /// A write is acknowledged with a revision that other clients had seen before it was sent.
     WriteWentBack: Optimistic, "write-went-back", "real_time", "write_went_back",
-        "A purchase was acknowledged with a revision that already belonged to something else: one of the two did not happen as \
-         acknowledged.";
+        "A purchase was acknowledged with a revision that already belonged to another write, so one of the two acknowledgements is wrong.";
     /// A revision exists that no recorded call wrote.
     UnauthoredWrite: Optimistic, "unauthored-write", "authorship", "unauthored",
-        "Data changed without a request: corruption, or an unknown client of the cluster.";
+        "Data changed without a request. The cause is either corruption or an unknown client.";
     /// A revision contains something other than what was sent.
     AlteredWrite: Optimistic, "altered-write", "authorship", "altered",
-        "What was stored is not what was sent. No check on the client's side can find that.";
+        "etcd stored something different from what was sent. No validation in the client can prevent this.";
     /// A transaction is executed twice.
     TwiceApplied: Optimistic, "twice-applied", "authorship", "twice_applied",
-        "A request that was sent once was executed twice. Orders are protected where a compare stops the second execution; nothing else \
-         is.";
+        "A request that was sent once was executed twice. Only requests with a compare that stops the second execution are protected.";
     /// The last write is acknowledged, and no member has it.
     LostAtTheEnd: Optimistic, "lost-at-the-end", "authorship", "acknowledged_but_absent",
         "The last purchase was acknowledged and is lost.";
     /// A transaction is executed although its compares do not hold.
     WrongBranch: Optimistic, "wrong-branch", "branch", "guard_ignored",
-        "Compares keep two buyers from the same ticket. A store that ignores them oversells, however careful the shop is.";
+        "Compares are what stops two buyers from getting the same ticket. If the store ignores them, even a careful shop oversells.";
     /// The compares of a transaction hold, and the response reports that they did not.
     IgnoredSuccess: Optimistic, "ignored-success", "branch", "guards_held",
-        "Buyers retry although they should have succeeded: slow at best, and sold twice if the transaction was executed.";
+        "Buyers retry purchases that should have succeeded. At best this is slow, and if the transaction was in fact executed, they buy \
+         twice.";
     /// A read returns a value that was not current at the revision of its header.
     WrongRead: Optimistic, "wrong-read", "reads", "wrong_value",
         "The page shows a stock that did not exist at that revision.";
     /// A transaction reads several keys, and returns an earlier value of one of them.
     TornRead: Optimistic, "torn-read", "reads", "torn_read",
-        "The page mixes two states: an old stock and new purchases. A decision based on it fits neither.";
+        "The page mixes two states, such as an old stock count with new purchases. A decision based on it is wrong for both states.";
     /// A read does not return a key that exists.
     MissingKey: Optimistic, "missing-key", "reads", "missing_key",
         "The page says that a ticket does not exist although it does.";
@@ -211,42 +209,41 @@ mutations! {
         "A buyer sees 4 left, reloads, and sees 5.";
     /// A client writes, reads, and does not see its own write.
     OwnWriteMissed: Optimistic, "own-write-missed", "sessions", "own_write_missed",
-        "A buyer buys, looks, and finds no purchase: many will buy again.";
+        "A buyer makes a purchase and then cannot find it. Many buyers will buy again.";
     /// A client's write is acknowledged with a revision that the client had read before.
     WriteBeforeRead: Optimistic, "write-before-read", "sessions", "write_before_read",
-        "A purchase is ordered before the state that its buyer based it on: cause and effect are reversed.";
+        "A purchase appears in the history before the state that the buyer based it on, which reverses cause and effect.";
     /// A client's write is acknowledged with a revision before that of its own earlier write.
     WritesOutOfOrder: Optimistic, "writes-out-of-order", "sessions", "writes_out_of_order",
-        "A buyer's second action is ordered before the first: a cancellation before its purchase, for example.";
+        "A buyer's second action appears in the history before the first, such as a cancellation before its purchase.";
     /// A client's serializable read at a member returns an older state than the member had returned to it before.
     LocalReadWentBack: Optimistic, "local-read-went-back", "sessions", "serializable_read_went_back",
         "Even a page that may be stale should not go back in time for the same reader.";
     /// A member returns an older state to a serializable read than it had returned to any client before.
     MemberWentBack: Optimistic, "member-went-back", "serializable", "member_went_back",
-        "A member lost state that it had already returned. That is not staleness: it may have lost more.";
+        "A member lost state that it had already returned. This is data loss rather than staleness, and more may be missing.";
     /// A serializable read names a revision that never existed.
     BeyondWhatExists: Optimistic, "beyond-what-exists", "serializable", "beyond_what_exists",
-        "A member names a revision that does not exist. A client that waits for it waits forever.";
+        "A member reports a revision that does not exist. A client that waits for that revision waits forever.";
     /// A watch does not receive a revision, and receives later ones.
     MissedEvent: Optimistic, "missed-event", "watch", "missed_event",
         "The live stock display shows tickets that are sold. A cache that is fed by a watch stays wrong until it is rebuilt.";
     /// A watch receives a revision after a later one.
     LateEvent: Optimistic, "late-event", "watch", "unordered",
-        "A cache that applies events as they arrive ends with the older value: it shows more tickets than are left.";
+        "A cache that applies events as they arrive ends up with the older value, so it shows more tickets than are left.";
     /// A watch receives a revision twice.
     DuplicateEvent: Optimistic, "duplicate-event", "watch", "duplicated_event",
-        "A consumer that counts sales by events counts one twice.";
+        "A consumer that counts sales from watch events counts one sale twice.";
     /// A watch receives a progress notification for a revision before the revision itself.
     EarlyBookmark: Optimistic, "early-bookmark", "watch", "bookmark_broken",
-        "A cache records that it is complete up to this revision and resumes after it when the stream breaks: it never receives what \
-         was missing.";
+        "A cache believes that it is complete up to this revision. If the stream breaks, it resumes from there and never receives the \
+         missing events.";
     /// A watch receives a revision before its start revision.
     EventBelowStart: Optimistic, "event-below-start", "watch", "below_start",
         "A consumer processes an event again that it has already processed.";
     /// A watch from now receives a revision that its member had before the watch was opened.
     EventBelowNow: Optimistic, "event-below-now", "watch", "below_start",
-        "A client that asked for changes from now on receives one that it has already counted, for instance in the read before it \
-         opened the watch.";
+        "A client that asked only for new changes receives an old one, which it may already have counted in an earlier read.";
     /// A watch receives a revision in two messages.
     SplitEvent: Optimistic, "split-event", "watch", "split_revision",
         "For a moment the stock display shows half of a sale: the ticket is taken and the purchase is missing.";
@@ -261,27 +258,25 @@ mutations! {
         "The stock display shows a number that was never written.";
     /// A watch receives nothing more and stays open.
     StalledWatch: Optimistic, "stalled-watch", "watch", "stalled",
-        "The stock display stops and looks healthy. It goes unnoticed until a buyer complains.";
+        "The stock display freezes but looks healthy, so nobody notices until a buyer complains.";
     /// A watch is opened at an old revision, stays open for a long time and receives nothing.
     UnservedWatch: Optimistic, "unserved-watch", "watch", "stalled",
-        "A client that catches up after a disconnect waits for changes that its member has and never sends: it shows an old stock without \
-         knowing it.";
+        "A client that reconnects waits for changes that its member never sends, so it keeps showing the old stock without knowing it.";
     /// A watch is resumed after a revision that it has not received.
     SkippedResume: Optimistic, "skipped-resume", "watch", "resumed_elsewhere",
         "After a short network failure the stock display misses a change, and nothing reports the gap.";
     /// A watch that starts below the compacted revision is not cancelled.
     IgnoredCompaction: Optimistic, "ignored-compaction", "watch", "compaction_ignored",
-        "The client believes that it has the whole history; what was compacted is missing.";
+        "The client believes that it has the whole history, but the compacted events are missing.";
     /// A member delivers content for a revision that differs from the other members'.
     Divergence: Optimistic, "divergence", "divergence", "members_disagree",
         "The members are no longer copies of each other. Every other finding may be a consequence. Stop the sale.";
     /// A member delivers a revision, and after a reconnection delivers it again with different content.
     RewrittenRevision: Optimistic, "rewritten-revision", "divergence", "revision_rewritten",
-        "The member has changed its own history: a sale that a client has already seen is now another one. Stop the sale.";
+        "The member has rewritten its own history, so a sale that a client already saw has changed. Stop the sale.";
     /// A member's collector does not deliver a revision.
     MissedRevision: Optimistic, "missed-revision", "collectors", "gap",
-        "The evidence has a gap at one member, which the others fill. But a watch that skips a revision is broken, and shops rely on \
-         such watches.";
+        "The other members fill this gap in the evidence. However, a watch that skips a revision is broken, and shops rely on watches.";
     /// A member's collector delivers a revision twice.
     DuplicateDelivery: Optimistic, "duplicate-delivery", "collectors", "duplicate",
         "A watch that repeats a revision makes consumers count twice.";
@@ -296,36 +291,36 @@ mutations! {
         "A watch that starts too early makes consumers process events again.";
     /// A lease that was just granted does not exist when its owner renews it.
     LostLease: FencedLock, "lost-lease", "leases", "lost_lease",
-        "The owner of a lock or a reservation loses it although it renews in time.";
+        "The owner of a lock or a reservation loses it despite renewing in time.";
     /// A quiescent member has a different hash than the others.
     ReplicaHash: Optimistic, "replica-hash", "replicas", "different_hash",
-        "Two members report the same revision with different content: one of them will show it after the next failover.";
+        "Two members have different content at the same revision. Clients will see the difference after the next failover.";
     /// A quiescent member has a different value of a key than the others.
     ReplicaContent: Optimistic, "replica-content", "replicas", "different_content",
         "What a buyer reads depends on the member that responds.";
     /// A quiescent member is at a different revision than the others at the same applied index.
     ReplicaRevision: Optimistic, "replica-revision", "replicas", "different_revision",
-        "Two members count revisions differently: every later revision means something else on each of them.";
+        "Two members count revisions differently, so each later revision number means something different on each of them.";
     /// A quiescent member has a lease that the others lack.
     ReplicaLeases: Optimistic, "replica-leases", "replicas", "different_leases",
-        "A member keeps alive, or expires, leases that the others do not know: reservations and locks end unpredictably.";
+        "One member tracks leases that the others do not know about, so reservations and locks end unpredictably.";
     /// A member lacks a purchase after all members were restarted.
     LostAfterRestart: Optimistic, "lost-after-restart", "replicas", "lost_after_restart",
         "Stored data did not survive a restart: a power failure will lose purchases.";
     /// A key of the snapshot that the cluster began with has another value on a member after the load.
     SnapshotKey: Optimistic, "snapshot-key", "snapshot", "different_key",
-        "The upgrade, or the etcd that it led to, changed data that no client touched. Compare the key with the snapshot; keep the \
-         cluster on the old release.";
+        "The upgrade or the new etcd release changed data that no client touched. Compare the key with the snapshot, and keep the cluster \
+         on the old release.";
     /// A member's process exits by itself and never comes back.
     Crash: Optimistic, "crash", "recovery", "crashed",
         "A third of the cluster is gone without an external fault. The next failure stops all sales.";
     /// A member's log contains a panic.
     LogPanic: Optimistic, "log-panic", "logs", "panic",
-        "A bug in etcd, whatever the sales look like.";
+        "This is a bug in etcd, even if the sales look correct.";
     /// A member's log contains a fatal error.
     LogFatal: Optimistic, "log-fatal", "logs", "fatal",
-        "A member gave up. It may not come back by itself.";
+        "A member stopped with an error, and may not come back by itself.";
     /// A member's log reports data corruption.
     LogCorruption: Optimistic, "log-corruption", "logs", "corruption",
-        "etcd reports that its data are damaged. Restore that member before anything else fails.";
+        "etcd reports that its data is damaged. Restore that member before anything else fails.";
 }

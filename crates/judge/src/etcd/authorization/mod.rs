@@ -41,7 +41,7 @@ use ticketcd_history::{Blob, MemberIndex, Nanos, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "authorization",
-    promise: "A user's request is allowed or denied as the permissions were at some moment between its call and its response.",
+    promise: "Each request is allowed or denied according to the permissions that its user had at some moment while the request was in flight.",
     source: "etcd's role-based access control",
     kinds: &[
         &UNAUTHORIZED,
@@ -58,22 +58,23 @@ pub static CHECK: CheckInfo = CheckInfo {
     if_shared: SharedScope::Full("no user is added there"),
 };
 
-static UNAUTHORIZED: AnomalyKind =
-    AnomalyKind::new("unauthorized", "A request succeeded for a user who lacked a permission that it needs.");
+static UNAUTHORIZED: AnomalyKind = AnomalyKind::new("unauthorized", "A request succeeded although its user lacked a required permission.");
 static NESTED_TXN_UNCHECKED: AnomalyKind =
-    AnomalyKind::new("nested_txn_unchecked", "A nested transaction succeeded without a permission that it needs. This is CVE-2026-33343.");
+    AnomalyKind::new("nested_txn_unchecked", "A nested transaction succeeded without a required permission. This is CVE-2026-33343.");
 static TXN_PUT_UNCHECKED: AnomalyKind = AnomalyKind::new(
     "txn_put_unchecked",
-    "A put within a transaction succeeded without the permission that its `prev_kv` or its lease needs. This is CVE-2026-44283.",
+    "A put inside a transaction succeeded without the permission required for its `prev_kv` or its lease. This is CVE-2026-44283.",
 );
-static OPEN_WATCH_UNCHECKED: AnomalyKind =
-    AnomalyKind::new("open_watch_unchecked", "A user who may read one key watched all keys from there on. This is GHSA-xg4h-6gfc-h4m8.");
+static OPEN_WATCH_UNCHECKED: AnomalyKind = AnomalyKind::new(
+    "open_watch_unchecked",
+    "A user with permission to read one key was able to watch every key from that key onwards. This is GHSA-xg4h-6gfc-h4m8.",
+);
 static RPC_UNCHECKED: AnomalyKind = AnomalyKind::new(
     "rpc_unchecked",
-    "A user renewed or listed leases, changed an alarm or compacted, without the permission for that. This is CVE-2026-33413.",
+    "A user renewed or listed leases, changed an alarm, or compacted without permission. This is CVE-2026-33413.",
 );
 static WRONGLY_DENIED: AnomalyKind =
-    AnomalyKind::new("wrongly_denied", "A request was denied to a user who had every permission that it needs.");
+    AnomalyKind::new("wrongly_denied", "A request was denied although its user had every required permission.");
 
 #[derive(Default)]
 pub struct Authorization {

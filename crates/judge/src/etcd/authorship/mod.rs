@@ -50,7 +50,7 @@ use ticketcd_history::{Nanos, Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "authorship",
-    promise: "Every revision has exactly one author, and contains exactly what that author sent.",
+    promise: "Every revision was written by exactly one author (a request or a lease expiry), and contains exactly what that author sent.",
     source: "etcd's API guarantees (operations are atomic and durable)",
     kinds: &[&UNAUTHORED, &ALTERED, &TWICE_APPLIED, &TWO_AUTHORS, &ACKNOWLEDGED_BUT_ABSENT, &REFUSED_BUT_WRITTEN],
     basis: Basis::Log,
@@ -59,17 +59,17 @@ pub static CHECK: CheckInfo = CheckInfo {
     if_shared: SharedScope::WithinPrefix("the requests of other clients are not recorded"),
 };
 
-static UNAUTHORED: AnomalyKind = AnomalyKind::new("unauthored", "A revision was written by no recorded call and by no expired lease.")
+static UNAUTHORED: AnomalyKind = AnomalyKind::new("unauthored", "No recorded request or lease expiry accounts for a revision.")
     .ambiguous_if_shared("a write of another client")
     .needing_every_request()
     .explaining(Basis::OwnKeys);
-static ALTERED: AnomalyKind = AnomalyKind::new("altered", "A revision differs from what its author sent.");
+static ALTERED: AnomalyKind = AnomalyKind::new("altered", "A revision's content differs from the request that wrote it.");
 static TWICE_APPLIED: AnomalyKind = AnomalyKind::new("twice_applied", "A request was applied twice.");
 static TWO_AUTHORS: AnomalyKind = AnomalyKind::new("two_authors", "Two writes were acknowledged with the same revision.");
 static ACKNOWLEDGED_BUT_ABSENT: AnomalyKind =
     AnomalyKind::new("acknowledged_but_absent", "A write was acknowledged with a revision that does not exist.");
 static REFUSED_BUT_WRITTEN: AnomalyKind =
-    AnomalyKind::new("refused_but_written", "A request that was rejected with a definite error was applied.");
+    AnomalyKind::new("refused_but_written", "A request was applied even though it was rejected with a definite error.");
 
 #[derive(Default)]
 pub struct Authorship {

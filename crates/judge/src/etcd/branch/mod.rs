@@ -26,7 +26,7 @@ use ticketcd_history::{Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "branch",
-    promise: "Every transaction takes the branch that its compares determine.",
+    promise: "A transaction takes its success branch if all of its compares hold, and its failure branch otherwise.",
     source: "etcd's API (`Txn`)",
     kinds: &[&GUARD_IGNORED, &GUARDS_HELD],
     basis: Basis::Log,

@@ -31,7 +31,7 @@ use ticketcd_history::{MemberIndex, Nanos, Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "compaction",
-    promise: "A compaction discards the history below the requested revision, and no more.",
+    promise: "A compaction discards the history before the requested revision, and nothing else.",
     source: "etcd's API (`Compact`)",
     kinds: &[&UNREQUESTED_COMPACTION, &COMPACTION_LOST],
     basis: Basis::Audits,
@@ -40,11 +40,13 @@ pub static CHECK: CheckInfo = CheckInfo {
     if_shared: SharedScope::Full("only the compactions of the run are judged"),
 };
 
-static UNREQUESTED_COMPACTION: AnomalyKind =
-    AnomalyKind::new("unrequested_compaction", "An error, a cancelled watch or an audit reports a compaction that no client requested.")
-        .undetectable_if_shared("other clients compact too, and the members may do so by themselves");
+static UNREQUESTED_COMPACTION: AnomalyKind = AnomalyKind::new(
+    "unrequested_compaction",
+    "An error, a cancelled watch or an audit revealed a compaction that no client had requested.",
+)
+.undetectable_if_shared("other clients compact too, and the members may do so by themselves");
 static COMPACTION_LOST: AnomalyKind =
-    AnomalyKind::new("compaction_lost", "A revision is still available after a compaction above it was acknowledged.");
+    AnomalyKind::new("compaction_lost", "A revision is still available although a compaction at a later revision was acknowledged.");
 
 #[derive(Default)]
 pub struct Compaction {

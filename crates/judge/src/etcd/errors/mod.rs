@@ -30,7 +30,7 @@ use ticketcd_history::{Blob, Nanos, Revision};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "errors",
-    promise: "An error such as \"key not found\" has its cause, and a request that cannot be carried out fails.",
+    promise: "An error such as \"key not found\" is returned only when it is true, and a request that cannot be carried out fails.",
     source: "etcd's API (`rpctypes`)",
     kinds: &[&UNJUSTIFIED_ERROR, &NEGATIVE_REVISION_REJECTED, &MISSING_ERROR],
     basis: Basis::Log,
@@ -39,13 +39,13 @@ pub static CHECK: CheckInfo = CheckInfo {
     if_shared: SharedScope::Full("the requests of the run refer only to keys under the prefix"),
 };
 
-static UNJUSTIFIED_ERROR: AnomalyKind = AnomalyKind::new("unjustified_error", "A request failed with an error whose cause did not exist.");
+static UNJUSTIFIED_ERROR: AnomalyKind = AnomalyKind::new("unjustified_error", "A request failed with an error that did not apply to it.");
 static NEGATIVE_REVISION_REJECTED: AnomalyKind = AnomalyKind::new(
     "negative_revision_rejected",
-    "A transaction that reads a negative revision failed with \"compacted\", although that means the newest revision. This is etcd#13871, which affects every release. A scenario can waive it by that name.",
+    "A transaction that read a negative revision failed with \"compacted\", although a negative revision means the latest one. This is etcd#13871, which affects every release. You can waive it in a scenario under that name.",
 );
 static MISSING_ERROR: AnomalyKind =
-    AnomalyKind::new("missing_error", "A request succeeded although it is invalid, or names a revision that did not exist yet.");
+    AnomalyKind::new("missing_error", "A request succeeded although it was invalid or asked for a revision that did not exist yet.");
 
 #[derive(Default)]
 pub struct Errors {

@@ -34,7 +34,7 @@ use ticketcd_history::{MemberIndex, Nanos, Revision};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "leases",
-    promise: "A lease lives for the time that was granted, and then ends together with every key attached to it.",
+    promise: "A lease lasts for its granted TTL, and when it ends, every key attached to it is deleted.",
     source: "etcd's API guarantees (the TTL of a lease)",
     kinds: &[&EARLY_EXPIRY, &LOST_LEASE, &REVOKED_AFTER_PAUSE, &LATE_EXPIRY, &PARTIAL_END, &LEASE_OUTLIVED, &WRONG_LEASE_RESPONSE],
     basis: Basis::Log,
@@ -45,33 +45,34 @@ pub static CHECK: CheckInfo = CheckInfo {
 
 const BY_ANOTHER_CLIENT: &str = "a revocation or a deletion by another client";
 
-static EARLY_EXPIRY: AnomalyKind =
-    AnomalyKind::new("early_expiry", "A key was deleted by the expiry of its lease before the lease's time to live had passed.")
-        .ambiguous_if_shared(BY_ANOTHER_CLIENT)
-        .needing_every_request();
+static EARLY_EXPIRY: AnomalyKind = AnomalyKind::new("early_expiry", "A lease expired before its TTL had passed, which deleted a key.")
+    .ambiguous_if_shared(BY_ANOTHER_CLIENT)
+    .needing_every_request();
 static LOST_LEASE: AnomalyKind =
-    AnomalyKind::new("lost_lease", "A response or an audit reports that a lease does not exist before its time to live has passed.")
+    AnomalyKind::new("lost_lease", "A response or an audit reported a lease as missing before its TTL had passed.")
         .ambiguous_if_shared(BY_ANOTHER_CLIENT)
         .needing_every_request();
 static REVOKED_AFTER_PAUSE: AnomalyKind = AnomalyKind::new(
     "revoked_after_pause",
-    "A lease ended early when a paused leader resumed, which had missed its keep-alives. Every release of etcd does this now and then. A scenario can waive it as `etcd/resumed-leader`.",
+    "A lease was revoked early by a leader that resumed after a pause and had missed the lease's keep-alives. Every etcd release does this occasionally. You can waive it in a scenario as `etcd/resumed-leader`.",
 )
 .ambiguous_if_shared(BY_ANOTHER_CLIENT).needing_every_request();
 static LATE_EXPIRY: AnomalyKind =
-    AnomalyKind::new("late_expiry", "A lease outlived its time to live by more than 5 s plus the time that etcd needs for the leases queued before it, while one leader committed writes and no fault was active. Each lease that was due in the 30 s before it adds 2 ms, or an eighth of the slowest write if that is longer. After a fault or an election, the count starts two TTLs later. Shorter delays are reported as lease lateness.")
+    AnomalyKind::new("late_expiry", "A lease expired much too late, although a single leader was committing writes and no fault was active. The limit is the TTL plus 5 s, plus an allowance for the leases queued ahead of it: each lease that was due in the previous 30 s adds 2 ms, or an eighth of the slowest write if that is longer. After a fault or an election, the clock starts two TTLs later. Shorter delays are reported as lease lateness.")
         .ambiguous_if_shared("a keep-alive, or the expiry of many leases, of another client")
         .needing_every_request();
-static PARTIAL_END: AnomalyKind =
-    AnomalyKind::new("partial_end", "A key is still attached to a lease after the lease was revoked, or had expired and lost other keys.")
-        .ambiguous_if_shared(BY_ANOTHER_CLIENT)
-        .needing_every_request();
+static PARTIAL_END: AnomalyKind = AnomalyKind::new(
+    "partial_end",
+    "A key is still attached to a lease that was revoked, or to an expired lease whose other keys were deleted.",
+)
+.ambiguous_if_shared(BY_ANOTHER_CLIENT)
+.needing_every_request();
 static LEASE_OUTLIVED: AnomalyKind =
     AnomalyKind::new("lease_outlived", "A lease was used successfully, or found by an audit, after it was known to have ended.")
         .ambiguous_if_shared("a grant or a deletion by another client")
         .needing_every_request();
 static WRONG_LEASE_RESPONSE: AnomalyKind =
-    AnomalyKind::new("wrong_lease_response", "A response has a wrong lease id, TTL, list of attached keys or list of leases.")
+    AnomalyKind::new("wrong_lease_response", "A response contained the wrong lease ID, TTL, list of attached keys or list of leases.")
         .ambiguous_if_shared("a request of another client, or a restart of a member")
         .needing_every_request();
 

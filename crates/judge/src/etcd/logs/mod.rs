@@ -58,32 +58,32 @@ const NO_LOGS: &str = "the log files of the members are not available";
 static PANIC: AnomalyKind = AnomalyKind::new("panic", "A member's log contains a panic.").undetectable_if_shared(NO_LOGS);
 static PANIC_WHILE_REMOVED: AnomalyKind = AnomalyKind::new(
     "panic_while_removed",
-    "A member panicked because it was asked for its status while it was removed from the cluster. This is etcd issue 21966, which affects every release. A scenario can waive it by that name.",
+    "A member panicked because it received a status request while it was being removed from the cluster. This is etcd#21966, which affects every release. You can waive it in a scenario under that name.",
 )
 .undetectable_if_shared(NO_LOGS);
 static PANIC_WHILE_STOPPING: AnomalyKind = AnomalyKind::new(
     "panic_while_stopping",
-    "A member dereferenced a nil pointer while it shut down, as it does when a read meets its closed backend. This is etcd#17223. A scenario can waive it by that name.",
+    "A member dereferenced a nil pointer while shutting down, which happens when a read reaches its closed backend. This is etcd#17223. You can waive it in a scenario under that name.",
 )
 .undetectable_if_shared(NO_LOGS);
 static SNAPSHOT_INDEX_BEHIND: AnomalyKind = AnomalyKind::new(
     "snapshot_index_behind",
-    "After a member had been killed, an assertion of etcd (`ETCD_VERIFY`) failed, because a snapshot's index is below the consistent index of its database. This is etcd#20426. A scenario can waive it by that name.",
+    "After a member was killed, an etcd assertion (`ETCD_VERIFY`) failed because a snapshot's index was below the database's consistent index. This is etcd#20426. You can waive it in a scenario under that name.",
 )
 .undetectable_if_shared(NO_LOGS);
 static FATAL: AnomalyKind = AnomalyKind::new("fatal", "A member's log contains a fatal error.").undetectable_if_shared(NO_LOGS);
 static COMMIT_INDEX_BEHIND: AnomalyKind = AnomalyKind::new(
     "commit_index_behind",
-    "A member that had been killed failed the verification of its files (`ETCD_VERIFY`), because its database is ahead of the commit index in its WAL. This is etcd#22028. A scenario can waive it by that name.",
+    "After a member was killed, its files failed verification (`ETCD_VERIFY`) because its database was ahead of the commit index in its WAL. This is etcd#22028. You can waive it in a scenario under that name.",
 )
 .undetectable_if_shared(NO_LOGS);
 static RECREATED_KEY_COMPACTED: AnomalyKind = AnomalyKind::new(
     "recreated_key_compacted",
-    "A member exited because it had lost the value of a key that one transaction deleted and put again. A compaction at that revision drops the value: this is etcd#22376.",
+    "A member exited because it had lost the value of a key that a single transaction deleted and then put again. A compaction at that revision drops the value. This is etcd#22376.",
 )
 .undetectable_if_shared(NO_LOGS);
 static CORRUPTION: AnomalyKind =
-    AnomalyKind::new("corruption", "A member reports corrupt data, in its log or by an alarm.").undetectable_if_shared(NO_LOGS);
+    AnomalyKind::new("corruption", "A member reported corrupt data in its log or through an alarm.").undetectable_if_shared(NO_LOGS);
 
 /// Lines are read up to this many bytes; the rest of a longer one is skipped.
 const LINE_BYTES_MAX: usize = 64 * 1024;

@@ -24,7 +24,7 @@ use ticketcd_history::{MemberIndex, Nanos, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "durability",
-    promise: "Votes, acknowledged entries and successful writes are synced to the WAL first, and stay there until the backend has them.",
+    promise: "Votes, acknowledged entries and successful writes are synced to the WAL first, and stay in the WAL until the backend has stored them.",
     source: "Ongaro, “Consensus: Bridging Theory and Practice” (2014), sections 3.8 and 10.2.1",
     kinds: &[&VOTE_BEFORE_SYNC, &ACK_BEFORE_SYNC, &RESPONSE_BEFORE_SYNC, &SNAPSHOT_BEFORE_COMMIT, &WAL_RELEASED_EARLY],
     basis: Basis::Protocol,

@@ -12,10 +12,12 @@ use ticketcd_history::{MemberIndex, Nanos, seconds};
 
 pub(super) static TWO_LEADERS: AnomalyKind = AnomalyKind::new("two_leaders", "Two members acted as the leader of the same term.");
 pub(super) static UNELECTED_LEADER: AnomalyKind =
-    AnomalyKind::new("unelected_leader", "A member acted as the leader without the votes of a quorum.");
+    AnomalyKind::new("unelected_leader", "A member acted as the leader without having received votes from a quorum.");
 pub(super) static DOUBLE_VOTE: AnomalyKind = AnomalyKind::new("double_vote", "A member voted for two candidates in the same term.");
-pub(super) static VOTE_FOR_STALE_LOG: AnomalyKind =
-    AnomalyKind::new("vote_for_stale_log", "A member voted for a candidate whose log is older than what the voter had acknowledged.");
+pub(super) static VOTE_FOR_STALE_LOG: AnomalyKind = AnomalyKind::new(
+    "vote_for_stale_log",
+    "A member voted for a candidate whose log was behind the entries that the voter had already acknowledged.",
+);
 
 #[derive(Default)]
 pub(super) struct Elections {

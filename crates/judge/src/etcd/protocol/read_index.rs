@@ -14,9 +14,9 @@ use ticketcd_history::protocol::{Message, MessageBody, ProtocolEvent};
 use ticketcd_history::{Nanos, seconds};
 
 pub(super) static UNCONFIRMED_READ: AnomalyKind =
-    AnomalyKind::new("unconfirmed_read", "A linearizable read returned although no quorum had confirmed the leader since it began.");
+    AnomalyKind::new("unconfirmed_read", "A linearizable read returned although no quorum had confirmed the leader since the read began.");
 pub(super) static READ_BEFORE_COMMIT: AnomalyKind =
-    AnomalyKind::new("read_before_commit", "A new leader served a `ReadIndex` request before it had committed an entry of its term.");
+    AnomalyKind::new("read_before_commit", "A new leader served a `ReadIndex` request before it had committed an entry from its own term.");
 
 /// How many rounds of heartbeats are remembered. A response to an older one counts as a response to a new one.
 const ROUNDS_MAX: usize = 256;

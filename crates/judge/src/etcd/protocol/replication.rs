@@ -11,10 +11,12 @@ use ticketcd_history::{MemberIndex, seconds};
 
 pub(super) static ENTRY_MISMATCH: AnomalyKind =
     AnomalyKind::new("entry_mismatch", "Two entries with the same index and term have different content.");
-pub(super) static COMMIT_WITHOUT_QUORUM: AnomalyKind =
-    AnomalyKind::new("commit_without_quorum", "A leader committed an index before a quorum had acknowledged an entry of its term there.");
+pub(super) static COMMIT_WITHOUT_QUORUM: AnomalyKind = AnomalyKind::new(
+    "commit_without_quorum",
+    "A leader committed an index before a quorum had acknowledged an entry from the leader's own term at that index.",
+);
 pub(super) static COMMITTED_ENTRY_REPLACED: AnomalyKind =
-    AnomalyKind::new("committed_entry_replaced", "A leader put an entry of its own at an index that an earlier leader had committed.");
+    AnomalyKind::new("committed_entry_replaced", "A leader wrote its own entry at an index that an earlier leader had already committed.");
 
 /// How many of the newest entries are compared with their copies.
 const COPIES_MAX: usize = 100_000;

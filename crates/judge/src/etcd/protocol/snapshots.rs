@@ -11,10 +11,10 @@ use crate::core::verdict::Anomaly;
 
 pub(super) static SNAPSHOT_BEFORE_COMMIT: AnomalyKind = AnomalyKind::new(
     "snapshot_before_commit",
-    "A member recorded a snapshot in its WAL before its backend had synced the entries up to it.",
+    "A member recorded a snapshot in its WAL before its backend had synced all the entries that the snapshot covers.",
 );
 pub(super) static WAL_RELEASED_EARLY: AnomalyKind =
-    AnomalyKind::new("wal_released_early", "A member removed a segment of its WAL with entries that no snapshot covers.");
+    AnomalyKind::new("wal_released_early", "A member removed a WAL segment containing entries that no snapshot covers.");
 
 /// The highest indexes that one member has ever had on its disk.
 #[derive(Default)]

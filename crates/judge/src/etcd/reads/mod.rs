@@ -34,7 +34,7 @@ use ticketcd_history::{Blob, Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "reads",
-    promise: "Every value that a read returns was current at the revision of its header.",
+    promise: "A read returns the data as it was at the revision in its response header.",
     source: "etcd's API (`ResponseHeader.revision`)",
     kinds: &[&WRONG_VALUE, &MISSING_KEY, &PHANTOM_KEY, &TORN_READ, &WRONG_COUNT, &WRONG_ORDER, &WRONG_PREV_KV],
     basis: Basis::Log,
@@ -44,18 +44,18 @@ pub static CHECK: CheckInfo = CheckInfo {
 };
 
 static WRONG_VALUE: AnomalyKind =
-    AnomalyKind::new("wrong_value", "A read returned a value that was not current at the revision of its header.");
+    AnomalyKind::new("wrong_value", "A read returned a value that was not current at the revision in its response header.");
 static MISSING_KEY: AnomalyKind =
-    AnomalyKind::new("missing_key", "A read did not return a key that existed at the revision of its header.");
+    AnomalyKind::new("missing_key", "A read omitted a key that existed at the revision in its response header.");
 static PHANTOM_KEY: AnomalyKind =
-    AnomalyKind::new("phantom_key", "A read returned a key that did not exist at the revision of its header.");
+    AnomalyKind::new("phantom_key", "A read returned a key that did not exist at the revision in its response header.");
 static TORN_READ: AnomalyKind =
-    AnomalyKind::new("torn_read", "A read returned some values of the revision of its header, and other values of a different revision.");
-static WRONG_COUNT: AnomalyKind = AnomalyKind::new("wrong_count", "A response counts a different number of keys than existed.");
+    AnomalyKind::new("torn_read", "A read mixed values from the revision in its response header with values from a different revision.");
+static WRONG_COUNT: AnomalyKind = AnomalyKind::new("wrong_count", "A response reported the wrong number of keys.");
 static WRONG_ORDER: AnomalyKind = AnomalyKind::new("wrong_order", "A sorted read returned its keys in a different order than requested.");
 static WRONG_PREV_KV: AnomalyKind = AnomalyKind::new(
     "wrong_prev_kv",
-    "A put or a deletion lacks a previous value that was requested, or returned one that was not requested or did not exist.",
+    "A put or delete omitted a previous value that was requested, or returned one that was not requested or did not exist.",
 );
 
 #[derive(Default)]

@@ -37,7 +37,7 @@ use ticketcd_history::{MemberIndex, Nanos, OrderKey, Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "real_time",
-    promise: "An operation sees everything that was acknowledged before it was sent.",
+    promise: "Operations are linearizable: each one sees everything that was acknowledged before it was sent.",
     source: "Herlihy and Wing, “Linearizability” (1990); etcd's API guarantees",
     kinds: &[&STALE_READ, &WRITE_WENT_BACK, &BEYOND_WHAT_EXISTS],
     basis: Basis::EarlierResponses,
@@ -46,14 +46,18 @@ pub static CHECK: CheckInfo = CheckInfo {
     if_shared: SharedScope::Full("a revision orders the requests of all clients"),
 };
 
-static STALE_READ: AnomalyKind =
-    AnomalyKind::new("stale_read", "A linearizable read returned a state older than one that was known before it was sent.");
-static WRITE_WENT_BACK: AnomalyKind =
-    AnomalyKind::new("write_went_back", "A write was acknowledged with a revision that was known before it was sent.");
+static STALE_READ: AnomalyKind = AnomalyKind::new(
+    "stale_read",
+    "A linearizable read returned stale data: a newer state had already been observed before the read was sent.",
+);
+static WRITE_WENT_BACK: AnomalyKind = AnomalyKind::new(
+    "write_went_back",
+    "A write was acknowledged with a revision that had already been observed before the write was sent.",
+);
 /// A response with a revision that never existed: later responses look old in comparison.
 pub(super) static BEYOND_WHAT_EXISTS: AnomalyKind = AnomalyKind::new(
     "beyond_what_exists",
-    "A response carries a revision that no member had reached by the end of the run. Later responses look stale in comparison and are reported as its consequences.",
+    "A response reported a revision that no member had reached by the end of the run. Later responses look stale by comparison, so they are reported as consequences of this anomaly.",
 )
 .explaining(Basis::EarlierResponses);
 

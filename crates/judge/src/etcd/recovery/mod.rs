@@ -26,7 +26,7 @@ use ticketcd_history::{MemberIndex, Nanos, Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "recovery",
-    promise: "A member exits only when it is stopped, a learner has no vote until it is promoted, and after a fault is healed the cluster makes progress.",
+    promise: "Members exit only when they are stopped, learners do not vote until they are promoted, and the cluster makes progress after a fault is healed.",
     source: "etcd's promise to survive the loss of a minority",
     kinds: &[&CRASHED, &VOTE_WITHOUT_PROMOTION, &PROMOTED_UNSTARTED, &NOT_RECOVERED],
     basis: Basis::Log,
@@ -39,13 +39,15 @@ static CRASHED: AnomalyKind = AnomalyKind::new("crashed", "A member's process ex
     .undetectable_if_shared("the processes of the members are not observed");
 static VOTE_WITHOUT_PROMOTION: AnomalyKind = AnomalyKind::new(
     "vote_without_promotion",
-    "The cluster lists a learner as a member with a vote, and nobody has promoted it. etcd then rejects its promotion, so that it never votes: the cluster survives fewer failures than it seems.",
+    "The cluster lists a learner as a voting member although nobody promoted it. etcd then refuses to promote the learner, so it never votes, and the cluster tolerates fewer failures than it appears to.",
 );
-static PROMOTED_UNSTARTED: AnomalyKind =
-    AnomalyKind::new("promoted_unstarted", "A learner was promoted before it had started. etcd must reject that until it has caught up.");
+static PROMOTED_UNSTARTED: AnomalyKind = AnomalyKind::new(
+    "promoted_unstarted",
+    "A learner was promoted before it had started. etcd must reject the promotion until the learner has caught up.",
+);
 static NOT_RECOVERED: AnomalyKind = AnomalyKind::new(
     "not_recovered",
-    "The cluster made no progress within 60 s after a fault was healed. The verdict is then unknown: etcd does not promise how fast it recovers.",
+    "The cluster made no progress within 60 s after a fault was healed. The verdict is unknown in this case, because etcd does not promise how quickly it recovers.",
 );
 
 /// How long after healing an operation may take before the cluster counts as not recovered: 60 s.

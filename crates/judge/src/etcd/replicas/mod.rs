@@ -40,7 +40,7 @@ use ticketcd_history::{Blob, MemberIndex, Nanos, Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "replicas",
-    promise: "When the cluster is quiescent, and again after a restart of all members, every member has the same content.",
+    promise: "All members hold the same data once the cluster is idle, and again after all members are restarted.",
     source: "Raft's state machine safety, and etcd's durability",
     kinds: &[&DIFFERENT_HASH, &DIFFERENT_CONTENT, &DIFFERENT_REVISION, &DIFFERENT_LEASES, &DIFFERENT_MEMBERS, &LOST_AFTER_RESTART],
     basis: Basis::Audits,
@@ -49,15 +49,15 @@ pub static CHECK: CheckInfo = CheckInfo {
     if_shared: SharedScope::WithinPrefix("only keys under the prefix are read, at the same revision from every member"),
 };
 
-static DIFFERENT_HASH: AnomalyKind = AnomalyKind::new("different_hash", "Quiescent members have different hashes at the same revision.")
+static DIFFERENT_HASH: AnomalyKind = AnomalyKind::new("different_hash", "Idle members have different hashes at the same revision.")
     .undetectable_if_shared("a hash covers the keys of all clients, and computing it reads the whole database");
-static DIFFERENT_CONTENT: AnomalyKind = AnomalyKind::new("different_content", "Quiescent members have different values of a key.");
+static DIFFERENT_CONTENT: AnomalyKind = AnomalyKind::new("different_content", "Idle members have different values for a key.");
 static DIFFERENT_REVISION: AnomalyKind =
-    AnomalyKind::new("different_revision", "Quiescent members are at different revisions at the same applied index.")
+    AnomalyKind::new("different_revision", "Idle members are at different revisions despite having the same applied index.")
         .undetectable_if_shared("other clients write during the audit, so that no member is quiescent");
-static DIFFERENT_LEASES: AnomalyKind = AnomalyKind::new("different_leases", "Quiescent members have different leases.")
+static DIFFERENT_LEASES: AnomalyKind = AnomalyKind::new("different_leases", "Idle members have different leases.")
     .undetectable_if_shared("leases of other clients are granted and expire during the audit");
-static DIFFERENT_MEMBERS: AnomalyKind = AnomalyKind::new("different_members", "Quiescent members have different member lists.")
+static DIFFERENT_MEMBERS: AnomalyKind = AnomalyKind::new("different_members", "Idle members have different member lists.")
     .undetectable_if_shared("the membership may change during the audit");
 static LOST_AFTER_RESTART: AnomalyKind = AnomalyKind::new("lost_after_restart", "A member lost data when all members were restarted.")
     .undetectable_if_shared("the members are not restarted for a second audit");

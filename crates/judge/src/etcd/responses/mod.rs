@@ -27,7 +27,7 @@ use ticketcd_history::{MemberIndex, Nanos, Revision};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "responses",
-    promise: "Every response has the parts that its request determines, and a header that is right.",
+    promise: "Every response has a correct header and contains the parts that its request calls for.",
     source: "etcd's API (`TxnResponse`, `ResponseHeader`)",
     kinds: &[&MALFORMED_RESPONSE, &WRONG_PARTS, &WRONG_MEMBER, &TERM_WENT_BACK, &STALE_HEADER],
     basis: Basis::Audits,
@@ -37,21 +37,21 @@ pub static CHECK: CheckInfo = CheckInfo {
 };
 
 static MALFORMED_RESPONSE: AnomalyKind =
-    AnomalyKind::new("malformed_response", "A response lacks its header or a part, or names another cluster.")
+    AnomalyKind::new("malformed_response", "A response is missing its header or another part, or has the wrong cluster ID.")
         .ambiguous_if_shared("a proxy or a load balancer in between");
 static WRONG_PARTS: AnomalyKind = AnomalyKind::new(
     "wrong_parts",
-    "The responses within a transaction differ from the operations of its branch in number, kind or revision.",
+    "The responses inside a transaction do not match the operations of the executed branch in number, kind or revision.",
 );
 static WRONG_MEMBER: AnomalyKind =
-    AnomalyKind::new("wrong_member", "The header of a response names another member than the one that sent it.")
+    AnomalyKind::new("wrong_member", "A response header identifies a different member from the one that sent the response.")
         .undetectable_if_shared("a member may have been replaced");
 static TERM_WENT_BACK: AnomalyKind =
-    AnomalyKind::new("term_went_back", "The header of a response has a lower Raft term than an earlier one of the same process.")
+    AnomalyKind::new("term_went_back", "A response header has a lower Raft term than an earlier response from the same process.")
         .undetectable_if_shared("a member may have been restarted");
 static STALE_HEADER: AnomalyKind = AnomalyKind::new(
     "stale_header",
-    "The header of a linearizable range at an old revision has a lower revision than one that was known before it was sent.",
+    "A linearizable range request for an old revision returned a stale header: a newer revision had already been observed before the request was sent.",
 );
 
 #[derive(Default)]

@@ -35,7 +35,7 @@ use ticketcd_history::{Nanos, Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "serializable",
-    promise: "A read that may be stale returns a state that existed, and a member never goes back.",
+    promise: "A serializable read may be stale, but it returns a state that really existed, and never an older state than that member returned before.",
     source: "etcd's API (`RangeRequest.serializable`)",
     kinds: &[&MEMBER_WENT_BACK, &BEYOND_WHAT_EXISTS],
     basis: Basis::EarlierResponses,
@@ -45,7 +45,7 @@ pub static CHECK: CheckInfo = CheckInfo {
 };
 
 static MEMBER_WENT_BACK: AnomalyKind =
-    AnomalyKind::new("member_went_back", "A member returned an older state to a serializable read than it had returned before.")
+    AnomalyKind::new("member_went_back", "A serializable read returned an older state than the same member had returned before.")
         .ambiguous_if_shared("a restart of the member");
 
 /// Revisions that are remembered of each member.

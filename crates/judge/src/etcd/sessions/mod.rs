@@ -34,7 +34,7 @@ use ticketcd_history::{Nanos, Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "sessions",
-    promise: "Each client's reads never go back in time, and include its own writes.",
+    promise: "A client's reads never go back in time, and always reflect that client's own writes.",
     source: "Terry et al., “Session Guarantees for Weakly Consistent Replicated Data” (1994)",
     kinds: &[&READ_WENT_BACK, &SERIALIZABLE_READ_WENT_BACK, &OWN_WRITE_MISSED, &WRITES_OUT_OF_ORDER, &WRITE_BEFORE_READ],
     basis: Basis::EarlierResponses,
@@ -45,13 +45,13 @@ pub static CHECK: CheckInfo = CheckInfo {
 
 static READ_WENT_BACK: AnomalyKind = AnomalyKind::new("read_went_back", "A client read an older state than it had read before.");
 static SERIALIZABLE_READ_WENT_BACK: AnomalyKind =
-    AnomalyKind::new("serializable_read_went_back", "A client read an older state at a member than it had read there before.")
+    AnomalyKind::new("serializable_read_went_back", "A client read an older state from a member than it had read from that member before.")
         .ambiguous_if_shared("a restart of the member");
 static OWN_WRITE_MISSED: AnomalyKind = AnomalyKind::new("own_write_missed", "A client read a state older than its own acknowledged write.");
 static WRITES_OUT_OF_ORDER: AnomalyKind =
-    AnomalyKind::new("writes_out_of_order", "A client's write was acknowledged with a revision before that of its earlier write.");
+    AnomalyKind::new("writes_out_of_order", "A client's write was acknowledged with a lower revision than its earlier write.");
 static WRITE_BEFORE_READ: AnomalyKind =
-    AnomalyKind::new("write_before_read", "A client's write was acknowledged with a revision that the client had read before.");
+    AnomalyKind::new("write_before_read", "A client's write was acknowledged with a revision that the client had already read.");
 
 #[derive(Default)]
 pub struct Sessions {

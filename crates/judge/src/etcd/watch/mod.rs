@@ -54,7 +54,7 @@ use ticketcd_history::{MemberIndex, Nanos, Revision, seconds};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "watch",
-    promise: "A watch receives every event of its range once, in order, whole and unaltered.",
+    promise: "A watch receives every event in its range exactly once, in order, complete and unaltered.",
     source: "etcd's API guarantees of watches",
     kinds: &[
         &MISSED_EVENT,
@@ -79,43 +79,45 @@ pub static CHECK: CheckInfo = CheckInfo {
     if_shared: SharedScope::Full("the run watches only keys under the prefix"),
 };
 
-static MISSED_EVENT: AnomalyKind = AnomalyKind::new("missed_event", "A watch received a later event without this one.");
+static MISSED_EVENT: AnomalyKind = AnomalyKind::new("missed_event", "A watch skipped an event and received a later one.");
 static UNORDERED: AnomalyKind = AnomalyKind::new("unordered", "A watch received an event after a later one.");
 static DUPLICATED_EVENT: AnomalyKind = AnomalyKind::new("duplicated_event", "A watch received an event twice.");
 static BOOKMARK_BROKEN: AnomalyKind = AnomalyKind::new(
     "bookmark_broken",
-    "A watch received a progress notification for a revision whose events it had not received, or an event below one.",
+    "A watch received a progress notification before all the events that it covers, or received an event older than an earlier notification.",
 );
-static BELOW_START: AnomalyKind = AnomalyKind::new("below_start", "A watch received an event below its start revision.");
+static BELOW_START: AnomalyKind = AnomalyKind::new("below_start", "A watch received an event older than its start revision.");
 static SPLIT_REVISION: AnomalyKind = AnomalyKind::new(
     "split_revision",
-    "A watch received the events of one revision in more than one message, which were not marked as fragments.",
+    "A watch received one revision's events split across several messages that were not marked as fragments.",
 );
 static WRONG_PREVIOUS: AnomalyKind =
-    AnomalyKind::new("wrong_previous", "A watch received a previous value that is not the one that was replaced.");
+    AnomalyKind::new("wrong_previous", "A watch event's previous value differs from the value that was actually replaced.");
 static PREVIOUS_MISSING_AT_CREATION: AnomalyKind = AnomalyKind::new(
     "previous_missing_at_creation",
-    "The first events of a watch lack the previous values that it requested: every release of etcd looks them up before it has registered that they are requested. A scenario can waive it as `etcd/prev-kv-at-creation`.",
+    "A watch requested previous values, but its first events arrived without them. Every etcd release has this bug, because it looks up those events before it registers the request for previous values. You can waive it in a scenario as `etcd/prev-kv-at-creation`.",
 ).undetectable_if_shared("another client may have compacted the previous values");
 static ALTERED_EVENT: AnomalyKind = AnomalyKind::new("altered_event", "A watch received an event that differs from what was committed.");
-static STALLED: AnomalyKind = AnomalyKind::new("stalled", "An open watch received nothing although events of its range were committed.")
+static STALLED: AnomalyKind = AnomalyKind::new("stalled", "An open watch received nothing although events in its range were committed.")
     .ambiguous_if_shared("a disturbance of the network");
 static STARVED: AnomalyKind = AnomalyKind::new(
     "starved",
-    "A watch from an old revision received nothing within its time, or was not cancelled, on a member that had more than 512 unsynced watches while compactions ran. This is etcd issue 22294, which affects every release. A scenario can waive it by that name.",
+    "A watch from an old revision received nothing in time, or was not cancelled, while its member had more than 512 unsynced watches and compactions were running. This is etcd#22294, which affects every release. You can waive it in a scenario under that name.",
 ).ambiguous_if_shared("a disturbance of the network");
 static RESUMED_ELSEWHERE: AnomalyKind =
     AnomalyKind::new("resumed_elsewhere", "A watch was resumed after a revision that it had not received.");
 static COMPACTION_IGNORED: AnomalyKind =
-    AnomalyKind::new("compaction_ignored", "A watch that starts below the compacted revision was not cancelled.")
+    AnomalyKind::new("compaction_ignored", "A watch that started below the compacted revision was not cancelled.")
         .ambiguous_if_shared("a restart of the member");
 static UNREQUESTED_EVENT: AnomalyKind = AnomalyKind::new(
     "unrequested_event",
-    "A watch received an event outside its range, one that its filter excludes, or one after its end.",
+    "A watch received an event that was outside its range, was excluded by its filter, or came after the watch had ended.",
 );
-static CANCELLED_WITHOUT_CAUSE: AnomalyKind =
-    AnomalyKind::new("cancelled_without_cause", "A member cancelled a watch although no compaction had removed a revision that it needed.")
-        .undetectable_if_shared("a proxy in between cancels watches when it loses its own");
+static CANCELLED_WITHOUT_CAUSE: AnomalyKind = AnomalyKind::new(
+    "cancelled_without_cause",
+    "A member cancelled a watch although no revision that the watch needed had been compacted.",
+)
+.undetectable_if_shared("a proxy in between cancels watches when it loses its own");
 
 /// How long a member may take, without a fault, to send what a watch must receive: nanoseconds.
 const PATIENCE: Nanos = 10_000_000_000;

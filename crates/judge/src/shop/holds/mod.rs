@@ -34,19 +34,19 @@ use ticketcd_model::Keyspace;
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "holds",
-    promise: "Every reservation ends exactly once: confirmed, cancelled, or released after its lease expired.",
+    promise: "Every reservation ends exactly once: it is confirmed, cancelled, or released after its lease expires.",
     source: "the shop's own rule, and etcd's guarantee that a lease lives for the time it was granted",
     kinds: &[&EARLY_RELEASE, &DOUBLE_RELEASE, &CONFIRMED_AFTER_EXPIRY, &UNRELEASED_PURCHASE, &LEAKED_HOLD],
     online: true,
     ..super::SHOP_CHECK
 };
 
-static EARLY_RELEASE: AnomalyKind = AnomalyKind::new("early_release", "A reservation was released while its lease was alive.");
-static DOUBLE_RELEASE: AnomalyKind = AnomalyKind::new("double_release", "The tickets of a reservation were returned twice.");
+static EARLY_RELEASE: AnomalyKind = AnomalyKind::new("early_release", "A reservation was released while its lease was still alive.");
+static DOUBLE_RELEASE: AnomalyKind = AnomalyKind::new("double_release", "A reservation's tickets were returned to the stock twice.");
 static CONFIRMED_AFTER_EXPIRY: AnomalyKind =
     AnomalyKind::new("confirmed_after_expiry", "A reservation became a purchase after its lease had expired.");
 static UNRELEASED_PURCHASE: AnomalyKind =
-    AnomalyKind::new("unreleased_purchase", "A reservation became a purchase, and its record was not deleted.");
+    AnomalyKind::new("unreleased_purchase", "A reservation became a purchase, but the reservation record was not deleted.");
 static LEAKED_HOLD: AnomalyKind = AnomalyKind::new("leaked_hold", "A reservation expired and was never released.");
 
 #[derive(Default)]

@@ -29,14 +29,14 @@ use ticketcd_model::{Keyspace, ShopKey};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "indexes",
-    promise: "A search by type, location and word returns all matching events, and only those.",
+    promise: "A search by type, location or word returns every matching event and no others.",
     source: "the shop's search query",
     kinds: &[&MISSING_ENTRY, &WRONG_ENTRY, &DANGLING_ENTRY],
     view: None,
     ..super::SHOP_CHECK
 };
 
-static MISSING_ENTRY: AnomalyKind = AnomalyKind::new("missing_entry", "An index does not list an event that belongs in it.");
+static MISSING_ENTRY: AnomalyKind = AnomalyKind::new("missing_entry", "An event is missing from an index that should list it.");
 static WRONG_ENTRY: AnomalyKind = AnomalyKind::new("wrong_entry", "An index lists an event that does not belong in it.");
 static DANGLING_ENTRY: AnomalyKind = AnomalyKind::new("dangling_entry", "An index lists an event that does not exist.");
 

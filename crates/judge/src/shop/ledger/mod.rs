@@ -50,7 +50,7 @@ use ticketcd_model::{Keyspace, ShopKey};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "ledger",
-    promise: "On every member, acknowledged orders exist exactly once, rejected ones do not exist, and unknown ones exist at most once.",
+    promise: "On every member, an acknowledged order exists exactly once, a rejected order does not exist, and an order with an unknown outcome exists at most once.",
     source: "etcd's API guarantees (a completed operation is durable), and the shop's unique order ids",
     kinds: &[
         &LOST_ORDER,
@@ -66,16 +66,16 @@ pub static CHECK: CheckInfo = CheckInfo {
     ..super::SHOP_CHECK
 };
 
-static LOST_ORDER: AnomalyKind =
-    AnomalyKind::new("lost_order", "An acknowledged order, or an acknowledged cancellation, is not in the data.");
+static LOST_ORDER: AnomalyKind = AnomalyKind::new("lost_order", "An acknowledged order or cancellation is missing from the data.");
 static DUPLICATE_ORDER: AnomalyKind = AnomalyKind::new("duplicate_order", "An order was bought more than once.");
-static PHANTOM_ORDER: AnomalyKind = AnomalyKind::new("phantom_order", "A purchase exists that no buyer of the run ordered.");
+static PHANTOM_ORDER: AnomalyKind = AnomalyKind::new("phantom_order", "The data contains a purchase that no buyer in this run ordered.");
 static ALTERED_ORDER: AnomalyKind = AnomalyKind::new("altered_order", "A purchase differs from what was ordered.");
 static REFUSED_BUT_APPLIED: AnomalyKind =
-    AnomalyKind::new("refused_but_applied", "An order that was rejected with a definite error was written.");
+    AnomalyKind::new("refused_but_applied", "An order was written even though it was rejected with a definite error.");
 static DIVERGENT_ORDER: AnomalyKind = AnomalyKind::new("divergent_order", "A purchase exists on some members and is missing on others.");
 static CANCELLED_TWICE: AnomalyKind = AnomalyKind::new("cancelled_twice", "An order was cancelled twice.");
-static CANCELLED_UNBOUGHT: AnomalyKind = AnomalyKind::new("cancelled_unbought", "An order was cancelled that had not been bought.");
+static CANCELLED_UNBOUGHT: AnomalyKind =
+    AnomalyKind::new("cancelled_unbought", "An order was cancelled although it had never been bought.");
 
 #[derive(Default)]
 pub struct Ledger {

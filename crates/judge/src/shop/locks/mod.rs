@@ -31,7 +31,7 @@ use ticketcd_model::{Keyspace, ShopKey};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "locks",
-    promise: "Only the holder of a fenced lock writes under it.",
+    promise: "A write that is protected by a fenced lock succeeds only for the client that holds the lock.",
     source: "etcd's lock API (the oldest key holds the lock); Kleppmann, “How to do distributed locking”",
     kinds: &[&FENCE_PASSED],
     online: true,

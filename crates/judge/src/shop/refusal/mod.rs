@@ -38,7 +38,7 @@ use ticketcd_model::Keyspace;
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "refusal",
-    promise: "An order is rejected as sold out only while that is true.",
+    promise: "An order is rejected as sold out only if there really are too few tickets left.",
     source: "the shop's own rule, applied to linearizable reads",
     kinds: &[&REFUSED_THOUGH_AVAILABLE],
     ..super::SHOP_CHECK
@@ -46,7 +46,7 @@ pub static CHECK: CheckInfo = CheckInfo {
 
 static REFUSED_THOUGH_AVAILABLE: AnomalyKind = AnomalyKind::new(
     "refused_though_available",
-    "An order was rejected as sold out while enough tickets were left at every moment of the attempt.",
+    "An order was rejected as sold out although enough tickets were available throughout the attempt.",
 );
 
 #[derive(Default)]

@@ -36,16 +36,16 @@ use ticketcd_model::{Keyspace, Total};
 
 pub static CHECK: CheckInfo = CheckInfo {
     name: "revenue",
-    promise: "By event type, the counters, the purchase records and the buyers' receipts agree to the cent.",
+    promise: "For each event type, the stock counters, the purchase records and the buyers' receipts show the same revenue, to the cent.",
     source: "the shop's revenue query, and double-entry bookkeeping",
     kinds: &[&COUNTERS_DIFFER_FROM_RECORDS, &RECEIPTS_DIFFER_FROM_RECORDS],
     ..super::SHOP_CHECK
 };
 
 static COUNTERS_DIFFER_FROM_RECORDS: AnomalyKind =
-    AnomalyKind::new("counters_differ_from_records", "The revenue by stock counters differs from the revenue by purchase records.");
+    AnomalyKind::new("counters_differ_from_records", "The stock counters and the purchase records show different revenue.");
 static RECEIPTS_DIFFER_FROM_RECORDS: AnomalyKind =
-    AnomalyKind::new("receipts_differ_from_records", "The revenue by the buyers' receipts differs from the revenue by purchase records.");
+    AnomalyKind::new("receipts_differ_from_records", "The buyers' receipts and the purchase records show different revenue.");
 
 /// Events whose stock is kept over time: those that sold most.
 const HOT_EVENTS: usize = 4;
