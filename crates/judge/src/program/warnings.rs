@@ -10,16 +10,16 @@ use crate::core::check::FaultWindow;
 use crate::core::verdict::{Anomaly, AnomalyGroup};
 use ticketcd_history::Nanos;
 
-/// A kind of warning that you accept as harmless for some keys.
+/// A kind of warning that is harmless for some keys.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Acceptance {
     /// The kind of warning, such as `applied_twice`.
     pub warning: String,
-    /// Accept the warning only if all of its keys start with this prefix. An empty prefix matches every key.
+    /// What all keys of the warning begin with; if it is empty, any keys.
     #[serde(default)]
     pub prefix: String,
-    /// Why the warning is harmless. The reason appears in every report.
+    /// Why it is harmless. Every report repeats this.
     pub reason: String,
 }
 
