@@ -38,7 +38,9 @@ fn an_etcd_that_never_syncs_fails_in_the_first_run_and_every_file_says_so() {
     let output = ticketcd(at, &["verify", "--etcd", etcd.to_str().unwrap(), "--etcd-flag=--unsafe-no-fsync", "-j", "1", "--out", "out"]);
     let table = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(1), "{table}{}", String::from_utf8_lossy(&output.stderr));
-    for part in ["VIOLATION", "in the run `sale` (1 of ", "others were not run", "This matches no known bug.", "ticketcd rerun out/sale"] {
+    for part in
+        ["VIOLATION", "in the run `sale` (1 of ", "others were not run", "This matches no known bug.", "Reproduce   ticketcd rerun "]
+    {
         assert!(table.contains(part), "{part} is not in {table}");
     }
     assert!(!table.contains("api-faults") && !table.contains("etcd#22294"), "{table}");
