@@ -75,8 +75,9 @@ fn metrics() -> String {
         let width = rows.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
         rows.iter().map(|(name, text)| screen.wrapped(&format!("{indent}{name:<width$}  "), text)).collect()
     };
-    let described: Vec<_> = Metric::descriptions().into_iter().filter(|(name, _)| name.parse::<Metric>().is_ok()).collect();
-    let others: Vec<(&str, &str)> = described.iter().map(|(name, text)| (name.as_str(), text.as_str())).collect();
+    let marked = |metric: Metric| if metric.has_parts() { metric.to_string() } else { format!("{metric} *") };
+    let described: Vec<(String, &str)> = Metric::descriptions().map(|(metric, text)| (marked(metric), text)).collect();
+    let others: Vec<(&str, &str)> = described.iter().map(|(name, text)| (name.as_str(), *text)).collect();
     [
         screen.wrapped("", "Latency: OPERATION.CLOCK.STATISTIC, such as purchase.response.p99"),
         rows(&[("OPERATION", "depends on the workload:")], "  "),
@@ -84,7 +85,7 @@ fn metrics() -> String {
         rows(&LATENCY_PARTS, "  "),
         "\nWatch latency, from sending a write until a watch receives it:\n".to_owned(),
         rows(&[("delivery.service.STATISTIC", "on all members"), ("delivery.m1.service.STATISTIC", "on one member: m1, m2, …")], "  "),
-        "\nOther metrics:\n".to_owned(),
+        "\nOther metrics (* for the whole load only, not for the phases of a fault):\n".to_owned(),
         rows(&others, "  "),
         "\nUse a metric in an [[objective]] table, or on the command line:\n".to_owned(),
         "  --objective 'purchase.response.p99 below 250ms'\n  --objective 'outage.write.max during fault 1 below 3s'\n".to_owned(),

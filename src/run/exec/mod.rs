@@ -57,10 +57,7 @@ impl Exec {
         let file = command.first().cloned().unwrap_or_default();
         program::find(&file).map_err(|error| {
             let file = printable::cell(&file.to_string_lossy());
-            RunError::Refused(format!(
-                "cannot run {file}: {}; name a program on the PATH, or its path, such as ./{file}",
-                io_reason(&error)
-            ))
+            RunError::Refused(format!("cannot run {file}: {}", io_reason(&error)))
         })?;
         if !(capabilities.owns_key_space && capabilities.collects_from_first_revision) {
             let what = "exec needs a new, empty cluster, to have its whole history";

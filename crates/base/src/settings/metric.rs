@@ -199,50 +199,20 @@ impl Metric {
         [Statistic::P50, Statistic::P90, Statistic::P95, Statistic::P99, Statistic::P999, Statistic::Max, Statistic::Mean];
 
     const OTHERS: [(Self, &str, &str); 14] = [
-        (Self::PurchasesPerSecond, "purchases_per_second", "Orders sold per second."),
-        (Self::OperationsPerSecond, "operations_per_second", "Operations per second that succeeded, of all kinds; of the whole load only."),
-        (
-            Self::Capacity,
-            "capacity_per_second",
-            "The highest rate at which every other objective is met, operations per second; of loads with `arrivals.search` only.",
-        ),
-        (
-            Self::ShedShare,
-            "shed_share",
-            "Operations that were due but not made because every buyer was busy, of all that were due; of the whole load only.",
-        ),
-        (
-            Self::FailedShare,
-            "failed_share",
-            "Operations of all kinds that the cluster rejected, did not respond to in time or could not be reached for, of all that ended; of \
-             the whole load only.",
-        ),
-        (
-            Self::UnknownShare,
-            "unknown_share",
-            "Orders whose outcome their buyer never learnt, of all orders; in a load without orders, operations that may or may not have been \
-             carried out, of all that ended; of the whole load only.",
-        ),
-        (
-            Self::ConflictShare,
-            "conflict_share",
-            "Orders given up after conflicts with other buyers, of all orders; of the whole load only.",
-        ),
-        (Self::Outage(Access::Write), "outage.write.max", "The longest time without a successful write."),
-        (Self::Outage(Access::Read), "outage.read.max", "The longest time without a successful linearizable read."),
-        (Self::LeaderOutage, "outage.leader.max", "The longest time without a leader."),
-        (
-            Self::FailedRequests,
-            "failed_requests",
-            "Requests that ended with an error or timed out, without the attempts that clients with failover retried.",
-        ),
-        (Self::Members(Resource::Memory), "members.memory_max", "The most memory that any member needed, such as 500MB."),
-        (Self::Members(Resource::Database), "members.database_max", "The largest size of any member's database, such as 2GiB."),
-        (
-            Self::Members(Resource::Processor),
-            "members.cpu_max",
-            "The mean CPU time of the busiest member: 100% is one core that is always busy.",
-        ),
+        (Self::PurchasesPerSecond, "purchases_per_second", "Orders sold per second"),
+        (Self::OperationsPerSecond, "operations_per_second", "Successful operations per second"),
+        (Self::Capacity, "capacity_per_second", "Highest rate that meets every other objective (rate search only)"),
+        (Self::ShedShare, "shed_share", "Share of operations not sent because every client was busy"),
+        (Self::FailedShare, "failed_share", "Share of operations that failed or timed out"),
+        (Self::UnknownShare, "unknown_share", "Share of orders (or operations) whose outcome the client never learnt"),
+        (Self::ConflictShare, "conflict_share", "Share of orders abandoned after conflicts with other buyers"),
+        (Self::Outage(Access::Write), "outage.write.max", "Longest time without a successful write"),
+        (Self::Outage(Access::Read), "outage.read.max", "Longest time without a successful linearizable read"),
+        (Self::LeaderOutage, "outage.leader.max", "Longest time without a leader"),
+        (Self::FailedRequests, "failed_requests", "Requests that failed or timed out, not counting failover retries"),
+        (Self::Members(Resource::Memory), "members.memory_max", "Peak memory of any member, such as 500MB"),
+        (Self::Members(Resource::Database), "members.database_max", "Largest database of any member, such as 2GiB"),
+        (Self::Members(Resource::Processor), "members.cpu_max", "Mean CPU use of the busiest member; 100% is one core"),
     ];
 
     /// Every metric with its name.
@@ -255,20 +225,9 @@ impl Metric {
         others.chain(latencies).chain(deliveries).map(|metric| (metric, metric.to_string()))
     }
 
-    /// The descriptions of metrics: a line for each, those of latencies by their pattern.
-    pub fn descriptions() -> Vec<(String, String)> {
-        let mut lines: Vec<(String, String)> =
-            Self::OTHERS.into_iter().map(|(_, name, sentence)| (name.to_owned(), sentence.to_owned())).collect();
-        let statistics = Self::STATISTICS.map(name).join("|");
-        for operation in Self::OPERATIONS {
-            let (name, what) = (operation.name(), described(operation));
-            lines.push((format!("{name}.response.{statistics}"), format!("How long {what} took, from when it was due.")));
-            lines.push((format!("{name}.service.{statistics}"), format!("How long {what} took, from when it was sent.")));
-        }
-        let meaning = "How long a write took to reach a watch, from when it was sent";
-        lines.push((format!("delivery.service.{statistics}"), format!("{meaning}: on all members.")));
-        lines.push((format!("delivery.m1.service.{statistics}"), format!("{meaning}: on member m1; likewise m2, …")));
-        lines
+    /// Every metric that is not a latency, with a short description.
+    pub fn descriptions() -> impl Iterator<Item = (Self, &'static str)> {
+        Self::OTHERS.into_iter().map(|(metric, _, description)| (metric, description))
     }
 
     /// Whether it is known while the load runs, so that it can end the load.
@@ -407,37 +366,6 @@ impl JsonSchema for Timed {
             "enum": Self::every().map(Self::name).collect::<Vec<_>>(),
             "description": "What was timed: a kind of operation, or deliveries of writes to a watch, by all members or by one.",
         })
-    }
-}
-
-fn described(operation: Timed) -> &'static str {
-    let Timed::All(operation) = operation else { return "a purchase that was sold" };
-    match operation {
-        Purpose::Purchase => "a purchase",
-        Purpose::Search => "a search for events",
-        Purpose::Orders => "a query of one's own orders",
-        Purpose::Revenue => "a revenue query",
-        Purpose::Cancel => "a cancellation",
-        Purpose::Board => "opening a stock board",
-        Purpose::RangeGuard => "a transaction guarded by a range",
-        Purpose::Put => "a write of a key",
-        Purpose::Range => "a read of keys",
-        Purpose::Txn => "a transaction of writes",
-        Purpose::Update => "a guarded update of an object",
-        Purpose::Create => "the creation of an object",
-        Purpose::Delete => "a guarded deletion of an object",
-        Purpose::Event => "the creation of an expiring object",
-        Purpose::Get => "a read of an object",
-        Purpose::List => "a list of objects",
-        Purpose::Watch => "a list of objects and the opening of a watch",
-        Purpose::Lease => "an operation on a lease",
-        Purpose::Invalid => "a request that etcd must reject",
-        Purpose::Lock => "acquiring, holding and releasing a lock",
-        Purpose::Election => "a campaign and the time as the leader",
-        Purpose::Admin => "a change of users, roles or alarms",
-        Purpose::Housekeeping => "a compaction",
-        Purpose::Defragment => "a defragmentation",
-        _ => "it",
     }
 }
 

@@ -39,7 +39,7 @@ pub fn between(path: &str, number: u32, least: u32, most: u32) -> Checked {
     if (least..=most).contains(&number) {
         return Ok(());
     }
-    Err(Problem::new(path, format!("{number} is not from {least} to {most}")))
+    Err(Problem::new(path, format!("must be between {least} and {most}, but is {number}")))
 }
 
 /// A span that something lasts: more than nothing.
@@ -48,7 +48,7 @@ pub fn between(path: &str, number: u32, least: u32, most: u32) -> Checked {
 /// When it is nothing, or too long.
 pub fn span(path: &str, span: Span, most: Duration) -> Checked {
     if span.0.is_zero() {
-        return Err(Problem::new(path, "0 is no time at all"));
+        return Err(Problem::new(path, "must be longer than 0s"));
     }
     span_or_none(path, span, most)
 }

@@ -25,7 +25,7 @@ pub enum UnitError {
     Negative { text: String, quantity: &'static str },
     #[error("{text:?} is longer than a day")]
     TooLong { text: String },
-    #[error("{text:?} is no target: {}, or a member such as m1{}", Target::role_names().join(", "), did_you_mean(*nearest))]
+    #[error("{text:?} is not a target: use {}, or a member such as m1{}", Target::role_names().join(", "), did_you_mean(*nearest))]
     UnknownTarget { text: String, nearest: Option<&'static str> },
 }
 
