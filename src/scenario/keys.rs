@@ -2,6 +2,7 @@
 //! an error are made of.
 
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
 
 use itertools::Itertools;
 use serde_json::Value;
@@ -60,7 +61,9 @@ pub fn sections() -> Vec<Section> {
 
 /// The paths of all keys, lists without an index: `load.strategy.hold.ttl`.
 pub(super) fn paths() -> BTreeSet<String> {
-    sections().into_iter().flat_map(|section| section.keys).map(|key| key.path).collect()
+    static PATHS: LazyLock<BTreeSet<String>> =
+        LazyLock::new(|| sections().into_iter().flat_map(|section| section.keys).map(|key| key.path).collect());
+    PATHS.clone()
 }
 
 /// The named values of a choice, with what they mean.

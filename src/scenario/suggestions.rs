@@ -7,7 +7,7 @@ use super::metric::Metric;
 use super::nearest;
 
 /// A key such as `for` exists in too many tables to list them all.
-const PLACES_MAX: usize = 8;
+const PLACES_MAX: usize = 12;
 
 /// Keys, each with the names that other load-testing tools use for it.
 const SYNONYMS: [(&str, &[&str]); 6] = [
@@ -109,8 +109,9 @@ pub(super) fn metric_like(text: &str, main_operation: &str) -> Option<String> {
         let operations = Metric::OPERATIONS.map(|operation| operation.name());
         let named = operations.iter().map(String::as_str).find(|operation| words.contains(operation));
         let read = words.contains(&"read").then_some("range");
+        let write = words.contains(&"write").then_some(main_operation);
         let misspelt = || nearest(words.first()?, operations.iter().map(String::as_str));
-        let operation = named.or(read).or_else(misspelt).unwrap_or(main_operation);
+        let operation = named.or(read).or(write).or_else(misspelt).unwrap_or(main_operation);
         let clock = if words.contains(&"service") { "service" } else { "response" };
         return Some(format!("{operation}.{clock}.{statistic}"));
     }

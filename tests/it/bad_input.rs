@@ -21,7 +21,7 @@ fn run_text(text: &[u8]) -> (i32, String) {
 
 #[test]
 fn a_scenario_that_is_wrong_is_refused_with_its_position() {
-    let cases: [(&str, &[&str]); 10] = [
+    let cases: [(&str, &[&str]); 11] = [
         ("name = \"x\"\nexpect = \"violation:reel_time\"\n", &["mine.toml:2:10", "did you mean `violation:real_time`?"]),
         (
             "name = \"x\"\n[load]\nstrategy = \"command\"\n",
@@ -34,7 +34,8 @@ fn a_scenario_that_is_wrong_is_refused_with_its_position() {
         ("name = \"x\"\n[cluster]\nmembers = 3\n[[fault]]\nat = \"1s\"\ninject.kill = { target = \"m4\" }\n", &["mine.toml:6", "m4"]),
         ("name = \"x\"\n[[fault]]\nat = \"1s\"\ninject.kil = { target = \"m1\" }\n", &["mine.toml:4", "kill"]),
         ("", &["mine.toml is empty"]),
-        ("seed = 1", &["mine.toml", "name"]),
+        ("seed = 1", &["mine.toml:1:1", "pass it with --seed"]),
+        ("description = \"x\"", &["mine.toml", "missing the key `name`"]),
     ];
     for (text, wanted) in cases {
         let (code, error) = run_text(text.as_bytes());
