@@ -148,6 +148,8 @@ fn whole_run() -> RunResult {
         AvailabilityResult { write_outage: outage(1.16), read_outage: outage(1.14), leader_outage: outage(1.1), failed_requests: 63 };
     let fault = FaultResult {
         instances: Vec::new(),
+        events: Vec::new(),
+        failed_operations: None,
         availability: Some(cost.clone()),
         in_flight: Some(InFlight { orders: 1_890, transactions: 1_204, requests: 1_777 }),
         requests_met: Some(3_410),
