@@ -55,13 +55,14 @@ pub(super) fn list(scenarios: &[Embedded]) -> Result<String, Failure> {
 }
 
 /// The operations of each workload that have latency metrics.
-const OPERATIONS: [(&str, &str); 6] = [
+const OPERATIONS: [(&str, &str); 7] = [
     ("shop", "purchase, purchase.sold, search, orders, revenue, cancel, board, range_guard"),
     ("kv", "put, range, txn"),
     ("kubernetes", "get, list, watch, create, update, delete, event"),
     ("api", "put, range, txn, delete, watch, lease, invalid"),
     ("coordination", "lock, election, lease"),
     ("auth", "put, range, txn, delete, watch, lease, admin"),
+    ("maintenance", "compact, defragment"),
 ];
 
 const LATENCY_PARTS: [(&str, &str); 2] = [
