@@ -219,12 +219,12 @@ fn failed_share(load: &LoadResult) -> Option<String> {
 /// The rate with the count that it is computed from, which leaves out what ended after the measurement window.
 fn throughput(load: &LoadResult) -> String {
     let (per_second, unit, verb, in_time, all) = match load.orders() {
-        0 => (load.operations_per_second, "operations", "succeeded", load.succeeded_in_time(), load.succeeded()),
-        _ => (load.purchases_per_second, "orders", "sold", load.sold_in_time(), load.sold),
+        0 => (load.operations_per_second, "operation", "succeeded", load.succeeded_in_time(), load.succeeded()),
+        _ => (load.purchases_per_second, "order", "sold", load.sold_in_time(), load.sold),
     };
     let late = all.saturating_sub(in_time);
     let late = if late > 0 { format!(", and {} more after the load ended", count(late)) } else { String::new() };
-    format!("{} ({} {verb} in {}{late})", rate(per_second).replace("/s", &format!(" {unit}/s")), count(in_time), seconds(load.seconds))
+    format!("{} ({} {verb} in {}{late})", rate(per_second), counted(in_time, unit), seconds(load.seconds))
 }
 
 fn concurrency(load: &LoadResult) -> Option<String> {
