@@ -32,9 +32,11 @@ pub(crate) fn operation_table(result: &RunResult) -> Table {
         let blanks = std::iter::repeat_with(String::new);
         table.row("", String::new(), ["other".to_owned()].into_iter().chain(rest.map(count)).chain(blanks));
     }
-    table.with(others.into_iter().map(|line| {
-        [format!("({})", operation_title(line.operation)), String::new(), String::new(), String::new()].into_iter().chain(latencies(line))
-    }))
+    table.with(
+        others
+            .into_iter()
+            .map(|line| [operation_title(line.operation), String::new(), String::new(), String::new()].into_iter().chain(latencies(line))),
+    )
 }
 
 /// What the marks in the table mean, for those that it has.

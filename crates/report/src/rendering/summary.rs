@@ -509,7 +509,7 @@ mod tests {
     use crate::deciding::build::describe;
     use crate::deciding::waivers::{WaiverResult, WaiverState};
     use crate::measuring::bottleneck::LimitResult;
-    use crate::measuring::statistics::{RejectedOrders, WarmUpResult};
+    use crate::measuring::statistics::{LoadResult, RejectedOrders, WarmUpResult};
 
     fn verbose(result: &RunResult, screen: Screen) -> String {
         render_with(result, Verbosity::Verbose, screen)

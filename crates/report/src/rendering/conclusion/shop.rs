@@ -85,9 +85,11 @@ pub(super) fn conclude<'run>(result: &'run RunResult, found: &[Cause<'run>]) -> 
 /// The anomalies that follow from no other one that was found.
 fn root_causes<'run>(found: &[Cause<'run>]) -> Vec<Cause<'run>> {
     let listed = |cause: &Cause<'_>| CONSEQUENCES.iter().position(|(kind, _)| cause.is(kind));
+    // A purchase in two steps first loses tickets and then finds them again, so of these two kinds the earlier one is the cause.
+    let rank = |cause: &Cause<'_>| listed(cause).map_or(usize::MAX, |position| position - usize::from(cause.is("vanished_tickets")));
     let mut explained: Vec<&str> = Vec::new();
     let mut roots = Vec::new();
-    for cause in found.iter().sorted_by_key(|cause| listed(cause).unwrap_or(usize::MAX)) {
+    for cause in found.iter().sorted_by_key(|cause| rank(cause)) {
         if !explained.contains(&cause.group.kind.as_str()) {
             roots.push(*cause);
         }
