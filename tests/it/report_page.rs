@@ -78,7 +78,9 @@ fn the_operations_of_a_run_are_exported_and_a_directory_of_runs_has_an_index() {
     // Sold purchases are among all purchases, and deliveries are no operations of a client.
     let lines = result["latency"].as_array().unwrap().iter().filter(|line| line["phase"] == "steady" && line["clock"] == "response");
     let timed: u64 = lines.filter(|line| line["operation"] != "purchase.sold").map(|line| line["count"].as_u64().unwrap()).sum();
-    assert_eq!(table.lines().count() as u64, timed + 1);
+    let with_latency = table.lines().skip(1).filter(|line| line.split(',').nth(4) != Some(""));
+    assert_eq!(with_latency.count() as u64, timed);
+    assert_eq!(table.lines().count() as u64, result["load"]["offered"].as_u64().unwrap() + 1);
     assert!(table.lines().all(|line| line.split(',').count() == 8), "{}", table.lines().next().unwrap());
 
     let output = ticketcd(directory.path(), &["report", "."]);

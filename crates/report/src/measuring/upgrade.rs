@@ -10,7 +10,7 @@ use ticketcd_history::{MemberIndex, Nanos};
 
 use crate::measuring::availability::AvailabilityResult;
 use crate::measuring::downtime::{CLUSTER_VERSION, REPLACE};
-use crate::measuring::latency::{Clock, LatencyLine, line_of};
+use crate::measuring::latency::{Clock, LatencyLine, Statistic, line_of};
 use crate::measuring::statistics::Statistics;
 use crate::numbers::{count, counted, milliseconds, seconds};
 use crate::table::Table;
@@ -42,6 +42,9 @@ pub struct UpgradeStepResult {
     pub p99_during_ms: Option<f64>,
     /// The same until the next step.
     pub p99_after_ms: Option<f64>,
+    /// Which of these three are only lower bounds, because operations timed out or were shed: `before`, `during`, `after`.
+    #[serde(default)]
+    pub p99_at_least: Vec<String>,
     /// Why it was not taken, or what is missing.
     pub trouble: Option<String>,
 }
@@ -85,7 +88,9 @@ pub(crate) fn steps(statistics: &Statistics, latency: &[LatencyLine], first: &st
     for (fault, history) in (1..).zip(&statistics.timeline.faults) {
         let until = history.ended.unwrap_or(statistics.timeline.last);
         let within = |at: Nanos| history.from.is_some_and(|from| from <= at && at <= until);
-        let p99 = |when| Some(line_of(latency, latency.first()?.operation, &format!("{when} fault {fault}"), Clock::Response)?.p99_ms);
+        let line = |when: &str| line_of(latency, latency.first()?.operation, &format!("{when} fault {fault}"), Clock::Response);
+        let p99 = |when| line(when).map(|line| line.p99_ms);
+        let is_lower_bound = |when: &&str| line(when).is_some_and(|line| line.at_least.contains(&Statistic::P99));
         let replaced = history.actions.iter().rev().find_map(|action| match action {
             FaultAction::Process(ProcessAction { member, operation: ProcessOperation::Replace, etcd, .. }) => Some((*member, etcd.clone())),
             _ => None,
@@ -124,6 +129,7 @@ pub(crate) fn steps(statistics: &Statistics, latency: &[LatencyLine], first: &st
             p99_before_ms: p99("before"),
             p99_during_ms: p99("during"),
             p99_after_ms: p99("after"),
+            p99_at_least: ["before", "during", "after"].into_iter().filter(is_lower_bound).map(str::to_owned).collect(),
             trouble: history.described.trouble.clone(),
         });
     }
@@ -143,7 +149,10 @@ impl UpgradeStepResult {
 
     fn cells(&self, number: u64) -> [String; 9] {
         let time = |value: Option<f64>| value.map(seconds).unwrap_or_default();
-        let latency = |value: Option<f64>| value.map(milliseconds).unwrap_or_default();
+        let latency = |(when, value): (&str, Option<f64>)| {
+            let mark = if self.p99_at_least.iter().any(|bounded| bounded == when) { "≥" } else { "" };
+            value.map(|ms| format!("{mark}{}", milliseconds(ms))).unwrap_or_default()
+        };
         let title = match (self.state, self.leader_changes) {
             (StepState::NotBegun, _) => format!("{} (not begun)", self.title()),
             (StepState::Unfinished, _) => format!("{} (not finished)", self.title()),
@@ -153,7 +162,7 @@ impl UpgradeStepResult {
         let is_begun = self.state != StepState::NotBegun;
         let [writes, reads] = if is_begun { self.availability.outage_cells() } else { Default::default() };
         let failed = if is_begun { count(self.availability.failed_requests) } else { String::new() };
-        let [before, during] = [self.p99_before_ms, self.p99_during_ms].map(latency);
+        let [before, during] = [("before", self.p99_before_ms), ("during", self.p99_during_ms)].map(latency);
         [count(number), title, time(self.lasted_seconds), time(self.down_seconds), writes, reads, failed, before, during]
     }
 }
