@@ -4,7 +4,19 @@
 const INTERVAL = 500;
 // How long what a button breaks stays broken, unless it is healed before.
 const BROKEN_FOR = "10s";
-const STATES = { leads: "leads", follows: "follows", down: "down", unresponsive: "no response", stopped: "stopped", starting: "starting" };
+const STATES = {
+  leads: "leader",
+  follows: "follower",
+  partitioned: "partitioned",
+  down: "down",
+  unresponsive: "no response",
+  stopped: "stopped",
+  starting: "starting",
+};
+// The plot within the picture of the load.
+const PLOT = { left: 62, right: 622, top: 12, bottom: 128 };
+// The chart starts with room for this many seconds, and its bars narrow as the run goes on.
+const SECONDS_MIN = 10;
 const BUTTONS = {
   Kill: (target) => ({ kill: { target, restart_after: BROKEN_FOR } }),
   Pause: (target) => ({ pause: { target, for: BROKEN_FOR } }),
@@ -33,10 +45,10 @@ async function ask(path, body) {
 /** Members in a circle, the first on top. */
 function place(index, count) {
   const angle = (2 * Math.PI * index) / count - Math.PI / 2;
-  return count === 1 ? [230, 150] : [230 + 160 * Math.cos(angle), 180 + 118 * Math.sin(angle)];
+  return count === 1 ? [230, 150] : [230 + 160 * Math.cos(angle), 184 + 118 * Math.sin(angle)];
 }
 
-function showCluster({ members, disturbed }) {
+function showCluster({ members, disturbed, partitioned }) {
   const places = members.map((_, index) => place(index, members.length));
   const isDisturbed = (one, other) => disturbed.some(([from, to]) => from === one && to === other);
   const links = places.flatMap(([x1, y1], one) =>
@@ -45,10 +57,12 @@ function showCluster({ members, disturbed }) {
       return element("line", { x1, y1, x2, y2, class: kind });
     }),
   );
-  const drawn = members.map((state, index) => {
+  const drawn = members.map((reported, index) => {
+    // A member that is cut off may go on reporting its old role.
+    const state = partitioned.includes(index) && reported !== "down" ? "partitioned" : reported;
     const [x, y] = places[index];
     const name = element("text", { x, y: y + 2 }, `m${index + 1}`);
-    return element("g", { class: state }, element("circle", { cx: x, cy: y, r: 58 }), name, element("text", { x, y: y + 27, class: "state" }, STATES[state]));
+    return element("g", { class: state }, element("circle", { cx: x, cy: y, r: 62 }), name, element("text", { x, y: y + 27, class: "state" }, STATES[state]));
   });
   const nothing = members.length === 0 ? [element("text", { x: 230, y: 170, class: "state" }, "The cluster is starting")] : [];
   byId("cluster").replaceChildren(...links, ...drawn, ...nothing);
@@ -75,21 +89,38 @@ function showButtons({ members, is_open }) {
 function showLoad({ load, orders, is_shop }) {
   const last = load.at(-1) ?? { answered: 0, tail: 0 };
   const answered = load.reduce((sum, second) => sum + second.answered, 0);
-  byId("sold-name").textContent = is_shop ? "Orders sold" : "Succeeded in a minute";
+  byId("sold-name").textContent = is_shop ? "Orders sold" : "Succeeded, last minute";
   byId("sold").textContent = (is_shop ? orders.sold : answered).toLocaleString("en");
   byId("rate").textContent = last.answered.toLocaleString("en");
   byId("tail").textContent = last.answered === 0 ? "–" : last.tail < 1000 ? `${Math.round(last.tail)} ms` : `${(last.tail / 1000).toFixed(1)} s`;
+  drawLoad(load);
+}
+
+/** The smallest of 1, 2 or 5 times a power of ten that is not below the wanted step. */
+function roundStep(wanted) {
+  const power = 10 ** Math.floor(Math.log10(Math.max(wanted, 1)));
+  return [1, 2, 5, 10].map((factor) => factor * power).find((step) => step >= wanted);
+}
+
+/** A bar for each second, with operations per second on the vertical axis and the time of the run on the horizontal one. */
+function drawLoad(load) {
   const most = Math.max(1, ...load.map((second) => second.answered + second.failed));
-  const width = 640 / 60;
-  const bars = load.flatMap(({ answered, failed }, index) => {
-    const [height, above] = [(answered / most) * 98, (failed / most) * 98];
-    const x = 640 - (load.length - index) * width;
-    return [
-      element("rect", { class: "answered", x, y: 120 - height, width: width - 2, height }),
-      element("rect", { class: "failed", x, y: 120 - height - above, width: width - 2, height: above }),
-    ];
+  const step = roundStep(most / 4);
+  const steps = Math.ceil(most / step);
+  const y = (value) => PLOT.bottom - ((PLOT.bottom - PLOT.top) * value) / (steps * step);
+  const levels = Array.from({ length: steps + 1 }, (_, index) => index * step).flatMap((value) => [
+    element("line", { x1: PLOT.left, x2: PLOT.right, y1: y(value), y2: y(value) }),
+    element("text", { class: "rate", x: PLOT.left - 6, y: y(value) + 5 }, value.toLocaleString("en")),
+  ]);
+  const seconds = Math.max(SECONDS_MIN, load.length);
+  const width = (PLOT.right - PLOT.left) / seconds;
+  const bars = load.flatMap(({ at, answered, failed }, index) => {
+    const x = PLOT.left + index * width;
+    const bar = (kind, from, to) => element("rect", { class: kind, x, y: y(to), width: width * 0.85, height: y(from) - y(to) });
+    const label = at % roundStep(seconds / 7) === 0 ? [element("text", { class: "time", x, y: PLOT.bottom + 19 }, `${at} s`)] : [];
+    return [bar("answered", 0, answered), bar("failed", answered, answered + failed), ...label];
   });
-  byId("load").replaceChildren(...bars, element("text", { x: 8, y: 17 }, `at most ${most.toLocaleString("en")} per second`));
+  byId("load").replaceChildren(...levels, ...bars);
 }
 
 function showTickets({ tickets }) {
@@ -106,7 +137,8 @@ function showTickets({ tickets }) {
 
 function showFaults({ faults, news }) {
   const fault = ({ name, in_force, left }) => {
-    const text = `${name}, ${in_force ? "healed" : "due"} in ${Math.ceil(left)} s`;
+    const [countdown, overdue] = in_force ? ["will be healed", "is over, and the cluster is recovering"] : ["will start", "is about to start"];
+    const text = `${name} ${left > 0 ? `${countdown} in ${Math.ceil(left)} s` : overdue}`;
     return element("li", { class: in_force ? "in-force" : "due" }, text);
   };
   byId("faults").replaceChildren(...faults.map(fault));

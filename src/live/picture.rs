@@ -9,12 +9,13 @@ use serde::Serialize;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::event::{Event, FaultStage};
 use ticketcd_history::fault::{FaultAction, Link, LinkChange};
-use ticketcd_history::{Blob, Nanos, OrderKey, nanos, seconds};
+use ticketcd_history::{Blob, MemberIndex, Nanos, OrderKey, nanos, seconds};
 use ticketcd_judge::explain::{Explain, fault_name};
 
 use super::state::{MemberState, Orders, State};
 use crate::dataset::Catalogue;
 use crate::printable;
+use crate::report::member_outages::is_partitioned;
 
 /// How many seconds of the load are drawn.
 const SECONDS_SHOWN: usize = 60;
@@ -32,6 +33,8 @@ pub(super) struct Picture {
     pub(super) members: Vec<MemberState>,
     /// Pairs of members, by their index, with a fault on a link between them.
     pub(super) disturbed: Vec<(usize, usize)>,
+    /// The members, by their index, that faults have cut off from a quorum.
+    partitioned: Vec<usize>,
     pub(super) orders: Orders,
     pub(super) tickets: Vec<OnSale>,
     pub(super) load: Vec<Second>,
@@ -104,7 +107,8 @@ struct LiveFault {
     /// From the start of the steady phase.
     due: Nanos,
     injected: Option<Nanos>,
-    links: Vec<(usize, usize)>,
+    /// What was done to inject it.
+    actions: Vec<FaultAction>,
 }
 
 /// Draws the picture of a run.
@@ -194,14 +198,14 @@ impl Painter {
     fn observe_fault(&mut self, number: u32, at: Nanos, stage: &FaultStage) {
         match stage {
             FaultStage::Planned { kind, target, due, .. } => {
-                let name = format!("{}: {}", kind.replace('_', " "), target.in_words());
-                self.faults.insert(number, LiveFault { kind: kind.clone(), name, due: *due, injected: None, links: Vec::new() });
+                let name = format!("{} ({})", kind.replace('_', " "), target.in_words());
+                self.faults.insert(number, LiveFault { kind: kind.clone(), name, due: *due, injected: None, actions: Vec::new() });
             }
             FaultStage::Injected { members, actions, leader } => {
                 if let Some(fault) = self.faults.get_mut(&number) {
                     fault.name = fault_name(&fault.kind, members, actions, *leader);
                     fault.injected = Some(at);
-                    fault.links = disturbed(actions);
+                    fault.actions.clone_from(actions);
                 }
             }
             FaultStage::Effect(_) => {}
@@ -225,11 +229,15 @@ impl Painter {
             };
             Some(FaultPicture { name: fault.name.clone(), in_force: fault.injected.is_some(), left: left(until).max(0.0) })
         });
+        let members: Vec<MemberState> = self.state.members().collect();
+        let actions = || self.faults.values().flat_map(|fault| &fault.actions);
+        let indexes = (0..=u8::MAX).map(MemberIndex).take(members.len());
         Picture {
             at: now.as_secs_f64(),
             activity: self.state.activity(),
-            members: self.state.members().collect(),
-            disturbed: self.faults.values().flat_map(|fault| fault.links.iter().copied()).collect(),
+            partitioned: indexes.filter(|member| is_partitioned(*member, members.len(), actions())).map(MemberIndex::index).collect(),
+            members,
+            disturbed: self.faults.values().flat_map(|fault| disturbed(&fault.actions)).collect(),
             orders: self.state.orders(),
             tickets: self.tickets(on_sale),
             load: self.load.iter().copied().collect(),

@@ -113,13 +113,18 @@ fn a_viewer_sees_sales_rise_kills_the_leader_and_sees_the_next_one_and_the_verdi
     page.evaluate("document.getElementById('heal').click()");
     page.wait_for("document.querySelector('#cluster .down') === null");
     keep(&mut page, "healed.png");
+    page.evaluate(&format!("document.getElementById('cut-off-m{}').click()", killed + 1));
+    page.wait_for(&format!("document.querySelectorAll('#cluster g')[{killed}].textContent.endsWith('partitioned')"));
+    assert_eq!(page.evaluate("document.querySelectorAll('#cluster .partitioned').length"), 1, "the others still have a quorum");
+    assert_eq!(page.evaluate("document.querySelector('#load .rate') !== null"), true, "the chart has a scale");
+    keep(&mut page, "partitioned.png");
     run.interrupt();
     // The report takes the place of the page, and stays when the program has ended.
     page.wait_for("document.querySelector('.verdict strong') !== null && document.getElementById('throughput') !== null");
     let log = run.end(130);
     assert!(page.evaluate("document.body.innerText").as_str().unwrap().contains("kill"), "the fault is part of the report");
     let result: Value = serde_json::from_slice(&std::fs::read(out.join("result.json")).unwrap()).unwrap();
-    assert_eq!(result["faults"].as_array().unwrap().len(), 1, "{:#}", result["faults"]);
+    assert_eq!(result["faults"].as_array().unwrap().len(), 2, "{:#}", result["faults"]);
     let verdict = page.evaluate("document.querySelector('.verdict strong').textContent");
     assert_eq!(verdict.as_str().unwrap(), result["verdict"].as_str().unwrap().replace('_', " "), "{log}");
 }

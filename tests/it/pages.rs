@@ -14,7 +14,7 @@ use ticketcd_history::reader::HistoryReader;
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::writer::HistoryWriter;
 
-use crate::browser::{end, headless};
+use crate::browser::{OpenPage, end, headless};
 use crate::support::chromium;
 
 /// A page opens in a second; a busy machine takes longer.
@@ -164,12 +164,12 @@ fn the_report_of_every_kind_of_run_opens_with_its_charts() {
         }
         event => vec![event],
     });
-    let over_time = ["throughput", "latency", "waiting", "stock-left", "stock-sold", "spectrum"].map(|id| format!("id=\"{id}\""));
+    let over_time = ["throughput", "latency", "in-flight", "stock-left", "stock-sold", "spectrum"].map(|id| format!("id=\"{id}\""));
     let mut of_pass: Vec<&str> = over_time.iter().map(String::as_str).collect();
-    of_pass.extend(["<strong>pass</strong>", "Tickets sold", "Revenue residual: 0.00", ">Percentile</th>", "99%: response time "]);
+    of_pass.extend(["<strong>pass</strong>", "Tickets sold", "agreed to the cent", ">Percentile</th>", "99%: response time "]);
     let cases: [(&str, usize, &[&str]); 7] = [
         ("pass", 5, &of_pass),
-        ("violation", 6, &["<strong>violation</strong>", "chart lanes"]),
+        ("violation", 6, &["<strong>violation</strong>", "chart requests", ">wrote revision "]),
         ("diverged", 5, &["class=\"versions\"", " delivered</th>", "Value ≠"]),
         ("audited", 5, &["class=\"versions\"", "after healing", "Value ≠"]),
         ("watch", 5, &["class=\"deliveries\"", "≠ not received"]),
@@ -182,6 +182,27 @@ fn the_report_of_every_kind_of_run_opens_with_its_charts() {
     }
     ticketcd(runs, &["report", "."], 0);
     assert_fine(&chromium, &runs.join("index.html"), 0, &["pass/report.html", "violation/report.html"]);
+}
+
+#[test]
+fn a_report_is_short_and_fits_a_phone() {
+    let Some(chromium) = chromium() else { return };
+    let directory = tempfile::tempdir().unwrap();
+    generate(directory.path(), "run", &["--operations", "3000", "--mutation", "oversell"]);
+    ticketcd(directory.path(), &["report", "run"], 0);
+    let url = format!("file://{}", directory.path().join("run/report.html").display());
+    let mut page = OpenPage::open(&chromium, &url, (400, 800), false);
+    page.wait_for("document.querySelector('footer') !== null");
+    assert_eq!(page.evaluate("innerWidth"), 400);
+    let height = page.evaluate("document.body.scrollHeight").as_u64().unwrap();
+    assert!(height < 4_500, "the page is {height} px long");
+    page.evaluate("document.querySelectorAll('details').forEach((details) => details.open = true)");
+    assert_eq!(page.evaluate("document.documentElement.scrollWidth > innerWidth"), false, "the page scrolls sideways");
+    let illegible = "[...document.querySelectorAll('.level, .axis span, .lane > b, .tracks p span')].filter((label) => {
+        const { left, right, height } = label.getBoundingClientRect();
+        return height > 0 && (height < 12 || left < 0 || right > innerWidth);
+    }).map((label) => label.textContent).join()";
+    assert_eq!(page.evaluate(illegible), "", "these labels are too small or cut off");
 }
 
 #[test]

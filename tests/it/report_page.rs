@@ -23,9 +23,13 @@ fn page() -> (tempfile::TempDir, String) {
 #[test]
 fn the_page_of_a_violation_explains_it_and_draws_the_load() {
     let (directory, page) = page();
-    for part in
-        ["<strong>violation</strong>", "ledger · lost order", "id=\"throughput\"", "id=\"latency\"", "<path class=\"line one\" d=\"M"]
-    {
+    for part in [
+        "<strong>violation</strong>",
+        "<b>ledger</b> · lost order",
+        "id=\"throughput\"",
+        "id=\"latency\"",
+        "<path class=\"line one\" d=\"M",
+    ] {
         assert!(page.contains(part), "{part} is not on the page");
     }
     let result: serde_json::Value = serde_json::from_str(&fs::read_to_string(directory.path().join("run/result.json")).unwrap()).unwrap();

@@ -17,8 +17,8 @@ mod testing;
 
 pub use deciding::{capacity, decide, expectation, flaws, objectives, program, result, spread, terms, verification, waivers};
 pub use measuring::{
-    availability, bottleneck, coverage, distribution, failure_causes, failures, in_flight, latency, leadership, obstacles, operations,
-    rate_search, resources, rollback, series, situations, statistics, upgrade, windows,
+    availability, bottleneck, coverage, distribution, failure_causes, failures, in_flight, latency, leadership, member_outages, obstacles,
+    operations, rate_search, resources, rollback, series, situations, statistics, upgrade, windows,
 };
 pub use rendering::{canary, comparison, drawing, export, index, matrix, matrix_page, summary, synthetic, verification_text};
 // The module, and the function of the same name.

@@ -32,6 +32,7 @@ use crate::measuring::bottleneck::{self, Pressure};
 use crate::measuring::coverage::Reliance;
 use crate::measuring::latency::{self, Clock};
 use crate::measuring::list_sizes::ListSizes;
+use crate::measuring::member_outages::MemberOutages;
 use crate::measuring::rollback::Revisions;
 use crate::measuring::situations::Situations;
 use crate::measuring::statistics::{LoadModel, Statistics};
@@ -85,6 +86,7 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
     let mut situations = Situations::new(&info, directory);
     let mut revisions = Revisions::new(&info);
     let mut list_sizes = ListSizes::new(&info);
+    let mut member_outages = MemberOutages::default();
     let mut walkthroughs = Walkthroughs::default();
     let scenario = read_terms(&run, terms);
     let terms = scenario.as_ref().ok();
@@ -103,6 +105,7 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
             situations.observe(event);
             revisions.observe(event);
             list_sizes.observe(event);
+            member_outages.observe(event);
             walkthroughs.observe(event);
             if let Some(program) = &mut program {
                 program.observe(event);
@@ -144,6 +147,7 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
     result.checks = judgement.findings;
     result.lease_expiry = LeaseExpiry::extract(&mut result.checks);
     result.coverage.situations = situations.into_reached();
+    result.member_outages = statistics.timeline.load().map(|load| member_outages.finish(result.members.len(), &load)).unwrap_or_default();
     result.walkthroughs = walkthroughs.finish();
     result.load = statistics.load();
     result.load.in_flight_peak = statistics.timeline.load().map(|load| statistics.in_flight.peak(&load));

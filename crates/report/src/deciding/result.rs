@@ -22,6 +22,7 @@ use crate::measuring::coverage::Coverage;
 use crate::measuring::drivers::DriverResult;
 use crate::measuring::latency::{Clock, LatencyLine, Spectrum, main_line};
 use crate::measuring::leadership::LeaderPeriod;
+use crate::measuring::member_outages::MemberOutage;
 use crate::measuring::rate_search::CapacityResult;
 use crate::measuring::resources::ResourcesResult;
 use crate::measuring::rollback::Rollback;
@@ -112,6 +113,9 @@ pub struct RunResult {
     /// Who led the cluster, in order of time. Between two periods it had no leader.
     #[serde(default)]
     pub leadership: Vec<LeaderPeriod>,
+    /// When members were down, paused, partitioned or unresponsive.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub member_outages: Vec<MemberOutage>,
     /// What broke.
     pub faults: Vec<FaultResult>,
     /// The steps of an upgrade under load: members whose etcd was replaced, and changes of the cluster version. Each is a fault, too.

@@ -14,6 +14,7 @@ pub mod in_flight;
 pub mod latency;
 pub mod leadership;
 pub(crate) mod list_sizes;
+pub mod member_outages;
 pub mod obstacles;
 pub mod operations;
 pub(crate) mod outages;

@@ -38,6 +38,9 @@ pub struct SecondResult {
     pub shed: u64,
     /// Operations in flight at the end of the second.
     pub in_flight: u32,
+    /// Requests in flight at the end of the second, counted from the history.
+    #[serde(default)]
+    pub requests_in_flight: u64,
     /// Orders in flight at the end of the second.
     #[serde(default)]
     pub orders_in_flight: u64,
@@ -118,6 +121,7 @@ pub fn seconds(statistics: &Statistics) -> Vec<SecondResult> {
         second.length_seconds = Some(length as f64 / 1e9);
         let end = load.from + second.second * SECOND + length;
         let in_flight = statistics.in_flight.at(end);
+        second.requests_in_flight = in_flight.requests;
         second.orders_in_flight = in_flight.orders;
         second.transactions_in_flight = in_flight.transactions;
         second.types_sold_out = statistics.types_sold_out(0, end);

@@ -10,8 +10,6 @@ use ticketcd_judge::known_defects::KnownDefect;
 
 use crate::deciding::result::{RunResult, groups};
 use crate::deciding::waivers;
-use crate::measuring::in_flight::InFlight;
-use crate::measuring::statistics::LoadResult;
 use crate::measuring::windows::FaultResult;
 use crate::numbers::{count, counted};
 use crate::rendering::evidence_phrases::evidence;
@@ -26,11 +24,6 @@ pub(crate) fn stale_reads(checks: &[Finding]) -> Option<String> {
     let [stale, all] = ["reads_stale", "reads_judged"].map(|name| finding.evidence.get(name).copied().unwrap_or_default());
     let remark = finding.reason.as_deref().unwrap_or_default();
     (stale > 0).then(|| format!("{} of {} were stale. {remark}", count(stale), counted(all, "read")))
-}
-
-/// What was in flight, as a cell of a table: orders and purchase transactions in a sale, else requests.
-pub(crate) fn in_flight_cell(in_flight: InFlight, load: &LoadResult) -> String {
-    if load.orders() > 0 { format!("{} / {}", count(in_flight.orders), count(in_flight.transactions)) } else { count(in_flight.requests) }
 }
 
 /// What keeps a fault from showing what it was meant to.

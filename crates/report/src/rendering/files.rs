@@ -32,7 +32,7 @@ pub fn write(report: &Report, directory: &Path) -> Result<(), ReportError> {
     file("junit.xml", &|output| write!(output, "{}", JUnit::of(result)))?;
     let unreadable = |error| ReportError::File { path: directory.join(PAGE), error: io::Error::other(error) };
     let surroundings = &surroundings::gather(&report.directory, &exact.checks).map_err(unreadable)?;
-    write_html(directory.join(PAGE), &Page { result, surroundings })?;
+    write_html(directory.join(PAGE), &Page::new(result, surroundings))?;
     file("summary.md", &|output| output.write_all(markdown(result).as_bytes()))?;
     CapacityFile::of(exact).map_or(Ok(()), |answer| file("capacity.json", &|output| write_json(&answer, output)))
 }

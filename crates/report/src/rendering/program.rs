@@ -147,7 +147,7 @@ pub(crate) fn explanations(result: &RunResult, verbosity: Verbosity, screen: Scr
 }
 
 /// Whether a lost update is the write of a stale holder, or the cause of a violation of the shop's rules.
-fn is_explained_elsewhere(group: &AnomalyGroup, result: &RunResult) -> bool {
+pub(crate) fn is_explained_elsewhere(group: &AnomalyGroup, result: &RunResult) -> bool {
     let is_stale_write = |other: &AnomalyGroup| other.kind == "stale_holder" && other.first.revision == group.first.revision;
     let mut violations = result.checks.iter().flat_map(|finding| &finding.anomalies);
     group.kind == "lost_update" && (warnings(result).iter().any(is_stale_write) || violations.any(|other| other.kind == group.kind))

@@ -1,233 +1,231 @@
-//! A line chart as SVG without a script: over the seconds of the load, over rates, or over percentiles.
+//! A line chart without a script: over time, over rates, or over percentiles.
 
 use askama::Template;
 use itertools::Itertools as _;
 
+use super::axis::{Axis, Scale, nice_step, number};
+use super::lanes::Span;
 use crate::measuring::latency::Spectrum;
-use crate::numbers::count;
 
-/// Places with a text of their own, at most: a long run has several seconds in each.
-const PLACES_MAX: usize = 600;
-
-/// Labels of the horizontal axis, at most.
-const TICKS_MAX: u32 = 20;
-
-/// Intervals of the vertical axis, about.
-const STEPS: f64 = 4.0;
-
-pub(crate) struct Line {
-    /// Its name in the legend and in the table.
-    pub(crate) name: String,
-    /// The class that gives it its colour and dashes.
-    pub(crate) class: &'static str,
-    /// A value for each place of the horizontal axis; none where there is nothing to show.
-    pub(crate) values: Vec<Option<f64>>,
-}
-
-impl Line {
-    pub(crate) fn new(name: &str, class: &'static str, values: impl Iterator<Item = Option<f64>>) -> Self {
-        Self { name: name.to_owned(), class, values: values.collect() }
-    }
-}
-
-/// A time or rate that is marked behind the lines.
-pub(crate) struct Band {
-    pub(crate) from: f64,
-    pub(crate) to: f64,
-    /// A word or two above the band.
-    pub(crate) label: String,
-    /// What appears on hover.
-    pub(crate) text: String,
-}
-
-/// The time that the values of a chart cover, in seconds since the run began.
-#[derive(Clone, Copy)]
-pub(crate) struct Intervals {
-    pub(crate) start: f64,
-    /// The length of the interval of each value.
-    pub(crate) each: f64,
-}
-
-impl Intervals {
-    pub(crate) fn seconds_from(start: f64) -> Self {
-        Self { start, each: 1.0 }
-    }
-}
+/// The largest number of columns in a chart. In a long run, each column covers several seconds.
+const COLUMNS_MAX: usize = 600;
 
 /// The classes of lines that cannot be named in advance, such as the rows of a matrix.
 pub(crate) const CLASSES: [&str; 8] = ["one", "two", "three", "four", "five", "six", "seven", "eight"];
 
+pub(crate) struct Line {
+    /// Its name in the legend and in the table.
+    name: String,
+    /// The class that gives it its colour and dashes.
+    class: &'static str,
+    /// A value for each column; none where there is nothing to show.
+    pub(crate) values: Vec<Option<f64>>,
+    /// For each column, whether the value is only a lower bound. Empty if no value is.
+    lower_bounds: Vec<bool>,
+}
+
+impl Line {
+    pub(crate) fn new(name: &str, class: &'static str, values: impl Iterator<Item = Option<f64>>) -> Self {
+        Self { name: name.to_owned(), class, values: values.collect(), lower_bounds: Vec::new() }
+    }
+
+    pub(super) fn with_lower_bounds(self, lower_bounds: impl Iterator<Item = bool>) -> Self {
+        Self { lower_bounds: lower_bounds.collect(), ..self }
+    }
+
+    fn is_lower_bound(&self, column: usize) -> bool {
+        self.lower_bounds.get(column) == Some(&true)
+    }
+}
+
+/// A range of the horizontal axis that is shaded behind the lines.
+#[derive(Clone)]
+pub(crate) struct Band {
+    pub(super) from: f64,
+    pub(super) to: f64,
+    /// What appears on hover.
+    pub(super) text: String,
+}
+
+/// The time that a chart covers, in seconds since the run began.
+#[derive(Clone, Copy)]
+pub(crate) struct Intervals {
+    pub(super) start: f64,
+    /// The length of the interval of each value.
+    pub(super) each: f64,
+    /// Where the axis ends, if not with the last value.
+    pub(super) end: Option<f64>,
+}
+
+impl Intervals {
+    pub(crate) fn seconds_from(start: f64) -> Self {
+        Self { start, each: 1.0, end: None }
+    }
+
+    /// The axis and the columns for these lines. Where a column covers several intervals, `merge` computes its value.
+    fn arrange(self, lines: &mut [Line], merge: fn(&[Option<f64>]) -> Option<f64>) -> (Axis, Vec<Column>) {
+        let intervals = lines.iter().map(|line| line.values.len()).max().unwrap_or(0);
+        let bucket = intervals.div_ceil(COLUMNS_MAX).max(1);
+        for line in lines {
+            line.values = line.values.chunks(bucket).map(merge).collect();
+            line.lower_bounds = line.lower_bounds.chunks(bucket).map(|bounds| bounds.contains(&true)).collect();
+        }
+        let moment = |interval: usize| self.start + interval as f64 * self.each;
+        let axis = Axis::seconds(self.start, self.end.unwrap_or(moment(intervals)));
+        let rounded = |at: f64| (at * 10.0).round() / 10.0;
+        let column = |first: usize| {
+            let (from, to) = (moment(first), moment((first + bucket).min(intervals)));
+            let label = if bucket == 1 { format!("{} s", rounded(from)) } else { format!("{} to {} s", rounded(from), rounded(to)) };
+            let (left, right) = (axis.position(from), axis.position(to));
+            Column { label, x: f64::midpoint(left, right), left, right }
+        };
+        let columns = (0..intervals).step_by(bucket).map(column).collect();
+        (axis, columns)
+    }
+}
+
+/// Where the lines have a value, and the area in which that value appears on hover. All in percent of the plot's width.
+struct Column {
+    label: String,
+    x: f64,
+    left: f64,
+    right: f64,
+}
+
+/// A chart on its own: the plot, its axis, and the table of its values.
 #[derive(Template)]
 #[template(path = "chart.html")]
 pub(crate) struct Chart {
     id: String,
     title: String,
     unit: &'static str,
+    /// What the table of values is listed by.
+    heading: &'static str,
     axis: Axis,
+    columns: Vec<Column>,
     scale: Scale,
     lines: Vec<Line>,
     bands: Vec<Band>,
 }
 
-/// The size of the picture, and where the plot is in it.
-const WIDTH: f64 = 880.0;
-const HEIGHT: f64 = 220.0;
-const LEFT: f64 = 64.0;
-const RIGHT: f64 = 864.0;
-const TOP: f64 = 24.0;
-const BOTTOM: f64 = 192.0;
-
-/// The width of a letter of a label, about.
-const LETTER: f64 = 7.0;
-
-/// Where a label is, and what it says.
-type Tick = (f64, String);
-
-/// The horizontal axis.
-struct Axis {
-    /// What the values are listed by.
-    heading: &'static str,
-    start: f64,
-    end: f64,
-    places: Vec<Place>,
-    ticks: Vec<Tick>,
+/// The caption and the plot of a chart, for a picture in which several plots share an axis.
+#[derive(Template)]
+#[template(path = "plot.html")]
+pub(super) struct Plot<'chart> {
+    chart: &'chart Chart,
 }
 
-/// What a line has a value for: where that is drawn, and between which points of the axis it is shown.
-struct Place {
-    label: String,
-    at: f64,
-    from: f64,
-    to: f64,
+/// The values of a chart as a table.
+#[derive(Template)]
+#[template(path = "values.html")]
+pub(super) struct Values<'chart> {
+    chart: &'chart Chart,
 }
 
 impl Chart {
     /// Draws lines over time. All of them have a value for each interval.
     pub(crate) fn over_time(id: &str, title: &str, unit: &'static str, time: Intervals, mut lines: Vec<Line>, bands: Vec<Band>) -> Self {
-        let intervals = lines.iter().map(|line| line.values.len()).max().unwrap_or(0);
-        let bucket = intervals.div_ceil(PLACES_MAX).max(1);
-        lines.iter_mut().for_each(|line| line.values = line.values.chunks(bucket).map(mean).collect());
-        let moment = |interval: usize| time.start + interval as f64 * time.each;
-        let shown = |at: f64| (at * 10.0).round() / 10.0;
-        let place = |first: usize| {
-            let from = moment(first);
-            let to = moment((first + bucket).min(intervals));
-            let label = if bucket == 1 { format!("{} s", shown(from)) } else { format!("{} to {} s", shown(from), shown(to)) };
-            Place { label, at: f64::midpoint(from, to), from, to }
-        };
-        let end = moment(intervals).max(time.start + 1.0);
-        let places = (0..intervals).step_by(bucket).map(place).collect();
-        let ticks = ticks(nice_step((end - time.start) / 10.0).max(1.0), time.start, end, " s");
-        Self::new(id, title, unit, Axis { heading: "Second", start: time.start, end, places, ticks }, lines, bands)
+        let (axis, columns) = time.arrange(&mut lines, |values| mean(values));
+        let scale = Scale::linear(all_values(&lines));
+        Self { id: id.to_owned(), title: title.to_owned(), unit, heading: "Time", axis, columns, scale, lines, bands }
     }
 
-    /// Draws latencies over rates, operations a second, in ascending order.
-    pub(crate) fn over_rates(id: &str, title: &str, rates: &[f64], lines: Vec<Line>, bands: Vec<Band>) -> Self {
+    /// Draws latencies over time. A column of several seconds shows the worst of them, because a mean would hide a spike.
+    pub(super) fn latency_over_time(id: &str, title: &str, time: Intervals, mut lines: Vec<Line>, bands: Vec<Band>) -> Self {
+        let (axis, columns) = time.arrange(&mut lines, |values| values.iter().copied().flatten().reduce(f64::max));
+        Self { bands, ..Self::latency(id, title, "Time", axis, columns, lines) }
+    }
+
+    /// Draws latencies over rates, which are in operations per second and in ascending order.
+    pub(super) fn over_rates(id: &str, title: &str, rates: &[f64], lines: Vec<Line>, bands: Vec<Band>) -> Self {
         let end = rates.last().copied().unwrap_or(0.0).max(1.0);
-        // A place reaches half of the way to its neighbours.
+        let axis = Axis::stepped(0.0, end, nice_step(end / 6.0), "/s");
+        // A column reaches halfway to its neighbours.
         let borders = [0.0].into_iter().chain(rates.windows(2).map(|pair| f64::midpoint(pair[0], pair[1]))).chain([end]);
-        let place = |(rate, (from, to)): (&f64, _)| Place { label: format!("{}/s", number(*rate)), at: *rate, from, to };
-        let places = rates.iter().zip(borders.tuple_windows()).map(place).collect();
-        let axis = Axis { heading: "Offered", start: 0.0, end, places, ticks: ticks(nice_step(end / 8.0), 0.0, end, "/s") };
-        Self::new(id, title, " ms", axis, lines, bands)
+        let column =
+            |(rate, (left, right)): (&f64, _)| Column { label: format!("{}/s", number(*rate)), x: axis.position(*rate), left, right };
+        let columns = rates.iter().zip(borders.map(|rate| axis.position(rate)).tuple_windows()).map(column).collect();
+        Self { bands, ..Self::latency(id, title, "Offered", axis, columns, lines) }
     }
 
     /// Draws latencies over percentiles, so that each step to the right is a tenth of the operations before it.
-    pub(crate) fn spectrum(id: &str, title: &str, lines: &[(String, &'static str, &Spectrum)]) -> Self {
+    pub(super) fn spectrum(
+        id: &str,
+        title: &str,
+        lines: &[(String, &'static str, &Spectrum)],
+        shortest_bound_ms: impl Fn(&Spectrum) -> Option<f64>,
+    ) -> Self {
         let points = lines.iter().flat_map(|(.., spectrum)| &spectrum.points);
         let percentiles: Vec<f64> = points.map(|point| point.percentile).sorted_by(f64::total_cmp).dedup().collect();
-        // The longest of so many operations is as rare as one of them.
+        // The slowest of N operations is as rare as one in N.
         let operations = lines.iter().map(|(.., spectrum)| spectrum.count).max().unwrap_or(0);
         let end = (operations.max(10) as f64).log10();
         let rarity = |percentile: f64| (-(1.0 - percentile / 100.0).log10()).min(end);
-        let places = percentiles.iter().zip(percentiles.iter().skip(1).chain([&100.0])).map(|(percentile, next)| {
-            let at = rarity(*percentile);
-            Place { label: percent(*percentile), at, from: at, to: rarity(*next) }
+        let nines = (1..12).map(|power| (f64::from(power), 100.0 - 10_f64.powi(2 - power)));
+        let labels = [(rarity(50.0), 50.0)].into_iter().chain(nines).filter(|(at, _)| *at <= end);
+        let axis = Axis::labelled(0.0, end, labels.map(|(at, percentile)| (at, percent(percentile))));
+        let columns = percentiles.iter().zip(percentiles.iter().skip(1).chain([&100.0])).map(|(percentile, next)| {
+            let x = axis.position(rarity(*percentile));
+            Column { label: percent(*percentile), x, left: x, right: axis.position(rarity(*next)) }
         });
-        let ticks = (0..12).map(|power| (f64::from(power), 100.0 - 10_f64.powi(2 - power))).chain([(rarity(50.0), 50.0)]);
-        let ticks = ticks.filter(|(at, _)| *at <= end).map(|(at, percentile)| (at, percent(percentile))).collect();
-        let axis = Axis { heading: "Percentile", start: 0.0, end, places: places.collect(), ticks };
+        let columns = columns.collect();
         let lines = lines.iter().map(|(name, class, spectrum)| {
             let value = |wanted: &f64| spectrum.points.iter().find(|point| point.percentile == *wanted).map(|point| point.ms);
-            Line::new(name, class, percentiles.iter().map(value))
+            let bound = shortest_bound_ms(spectrum);
+            let is_lower_bound = |percentile: &f64| value(percentile).zip(bound).is_some_and(|(ms, bound)| ms >= bound);
+            Line::new(name, class, percentiles.iter().map(value)).with_lower_bounds(percentiles.iter().map(is_lower_bound))
         });
-        Self::new(id, title, " ms", axis, lines.collect(), Vec::new())
+        Self::latency(id, title, "Percentile", axis, columns, lines.collect())
     }
 
-    fn new(id: &str, title: &str, unit: &'static str, axis: Axis, lines: Vec<Line>, bands: Vec<Band>) -> Self {
-        let scale = Scale::of(lines.iter().flat_map(|line| &line.values).copied().flatten());
-        Self { id: id.to_owned(), title: title.to_owned(), unit, axis, scale, lines, bands }
+    fn latency(id: &str, title: &str, heading: &'static str, axis: Axis, columns: Vec<Column>, lines: Vec<Line>) -> Self {
+        let scale = Scale::logarithmic(all_values(&lines));
+        Self { id: id.to_owned(), title: title.to_owned(), unit: "", heading, axis, columns, scale, lines, bands: Vec::new() }
     }
 
-    /// Where a point of the horizontal axis is in the picture.
-    fn x(&self, at: &f64) -> f64 {
-        LEFT + (RIGHT - LEFT) * ((at - self.axis.start) / (self.axis.end - self.axis.start)).clamp(0.0, 1.0)
+    pub(super) fn plot(&self) -> Plot<'_> {
+        Plot { chart: self }
     }
 
-    /// Where the label of each band begins. One that would run into the label before it is left out.
-    fn band_labels(&self) -> Vec<(f64, &str)> {
-        let mut labels = Vec::new();
-        let mut free_from = 0.0;
-        for band in self.bands.iter().sorted_by(|one, other| one.from.total_cmp(&other.from)) {
-            let width = LETTER * band.label.chars().count() as f64;
-            let x = self.x(&band.from).min(WIDTH - width);
-            if x >= free_from {
-                labels.push((x, band.label.as_str()));
-                free_from = x + width + LETTER;
-            }
-        }
-        labels
+    pub(super) fn values(&self) -> Values<'_> {
+        Values { chart: self }
     }
 
-    fn width(&self, from: &f64, to: &f64, least: f64) -> f64 {
-        (self.x(to) - self.x(from)).max(least)
+    fn shading(&self) -> Vec<Span> {
+        self.bands.iter().map(|band| Span::shading(&self.axis, band)).collect()
     }
 
-    /// The `d` of a line's SVG path.
-    fn points(&self, line: &Line) -> String {
-        path(self.axis.places.iter().zip(&line.values).map(|(place, value)| value.map(|value| (self.x(&place.at), self.scale.y(value)))))
+    fn points<'chart>(&'chart self, line: &'chart Line) -> impl Iterator<Item = Option<(f64, f64)>> {
+        self.columns.iter().zip(&line.values).map(|(column, value)| value.map(|value| (column.x, self.scale.position(value))))
     }
 
-    fn value(&self, line: &Line, place: &usize) -> String {
-        line.values.get(*place).copied().flatten().map_or_else(|| "–".to_owned(), |value| format!("{}{}", number(value), self.unit))
+    fn path(&self, line: &Line) -> String {
+        path(self.points(line))
     }
 
-    /// The values of all lines at a place, with their names.
-    fn values(&self, place: &usize) -> String {
-        self.lines.iter().map(|line| format!("{} {}", line.name, self.value(line, place))).join(", ")
+    /// The position and the class of each value that is only a lower bound.
+    fn lower_bounds(&self) -> Vec<(f64, f64, &'static str)> {
+        let marks = self.lines.iter().flat_map(|line| {
+            let marked = self.points(line).enumerate().filter(|(column, _)| line.is_lower_bound(*column));
+            marked.filter_map(|(_, point)| point.map(|(x, y)| (x, y, line.class)))
+        });
+        marks.collect()
+    }
+
+    fn value(&self, line: &Line, column: &usize) -> String {
+        let bound = if line.is_lower_bound(*column) { "at least " } else { "" };
+        let value = line.values.get(*column).copied().flatten();
+        value.map_or_else(|| "–".to_owned(), |value| format!("{bound}{}", self.scale.format(value, self.unit)))
+    }
+
+    /// The values of all lines in a column, with their names.
+    fn hover_text(&self, column: &usize) -> String {
+        self.lines.iter().map(|line| format!("{} {}", line.name, self.value(line, column))).join(", ")
     }
 }
 
-/// Labels of an axis at the multiples of a step.
-fn ticks(step: f64, start: f64, end: f64, unit: &str) -> Vec<Tick> {
-    let first = (start / step).ceil();
-    let multiples = (0..TICKS_MAX).map(|index| (first + f64::from(index)) * step).take_while(|at| *at <= end);
-    multiples.map(|at| (at, format!("{}{unit}", number(at)))).collect()
-}
-
-/// The vertical axis: round steps, with 0 on it.
-struct Scale {
-    low: f64,
-    top: f64,
-    step: f64,
-}
-
-impl Scale {
-    fn of(values: impl Iterator<Item = f64>) -> Self {
-        let (lowest, highest) = values.fold((0.0, 0.0), |(low, high): (f64, f64), value| (low.min(value), high.max(value)));
-        let step = nice_step((highest - lowest) / STEPS);
-        let low = (lowest / step).floor() * step;
-        Self { low, top: ((highest / step).ceil() * step).max(low + step), step }
-    }
-
-    fn y(&self, value: f64) -> f64 {
-        BOTTOM - (BOTTOM - TOP) * ((value - self.low) / (self.top - self.low)).clamp(0.0, 1.0)
-    }
-
-    fn ticks(&self) -> Vec<Tick> {
-        let values = (0..).map(|number| self.low + f64::from(number) * self.step).take_while(|value| *value <= self.top + self.step / 2.0);
-        values.map(|value| (self.y(value), number(value))).collect()
-    }
+fn all_values(lines: &[Line]) -> impl Iterator<Item = f64> {
+    lines.iter().flat_map(|line| &line.values).copied().flatten()
 }
 
 /// A percentile with as many decimals as it needs.
@@ -240,41 +238,18 @@ pub(crate) fn mean<'line>(values: impl IntoIterator<Item = &'line Option<f64>>) 
     (!present.is_empty()).then(|| present.iter().sum::<f64>() / present.len() as f64)
 }
 
-/// A path with a gap where there is no point. A point between two gaps is a dot.
+/// An SVG path with a gap where there is no point. A point between two gaps is a dot.
 fn path(points: impl Iterator<Item = Option<(f64, f64)>>) -> String {
     let mut path = String::new();
     let mut is_open = false;
     for point in points {
         if let Some((x, y)) = point {
             let (command, dot) = if is_open { ("L", "") } else { ("M", "h0") };
-            path.push_str(&format!("{command}{x:.1} {y:.1}{dot}"));
+            path.push_str(&format!("{command}{x:.2} {y:.1}{dot}"));
         }
         is_open = point.is_some();
     }
     path
-}
-
-/// A step of an axis: 1, 2 or 5 times a power of ten, not below the wanted one.
-pub(crate) fn nice_step(wanted: f64) -> f64 {
-    if wanted <= 0.0 || !wanted.is_finite() {
-        return 1.0;
-    }
-    let power = 10_f64.powf(wanted.log10().floor());
-    let factor = [1.0, 2.0, 5.0, 10.0].into_iter().find(|factor| factor * power >= wanted * 0.999).unwrap_or(10.0);
-    factor * power
-}
-
-/// A number with as many digits as a reader needs.
-fn number(value: f64) -> String {
-    let magnitude = value.abs();
-    let sign = if value < 0.0 { "-" } else { "" };
-    // Steps of less than a tenth are labelled, too.
-    let decimals = if magnitude >= 0.1 { 1 } else { 2 };
-    if magnitude >= 10.0 || magnitude == magnitude.trunc() {
-        format!("{sign}{}", count(magnitude.round() as u64))
-    } else {
-        format!("{sign}{magnitude:.decimals$}")
-    }
 }
 
 #[cfg(test)]
@@ -284,61 +259,33 @@ mod tests {
     use super::*;
     use crate::measuring::latency::{Clock, SpectrumPoint, Timed};
 
-    fn columns_and_rows(chart: &Chart) -> (usize, usize) {
-        let page = chart.render().unwrap();
+    fn columns_and_rows(page: &str) -> (usize, usize) {
         (page.matches("class=\"column\"").count(), page.matches("scope=\"row\"").count())
-    }
-
-    #[test]
-    fn steps_are_round() {
-        assert_eq!([0.0, 0.03, 1.0, 3.0, 7.0, 12.0, 230.0].map(nice_step), [1.0, 0.05, 1.0, 5.0, 10.0, 20.0, 500.0]);
     }
 
     #[test]
     fn a_gap_is_no_line_and_a_lone_value_is_a_dot() {
         let values = [Some(1.0), Some(2.0), None, Some(3.0)];
         let points = (0..).zip(values).map(|(x, value)| value.map(|value| (f64::from(x), value)));
-        assert_eq!(path(points), "M0.0 1.0h0L1.0 2.0M3.0 3.0h0");
+        assert_eq!(path(points), "M0.00 1.0h0L1.00 2.0M3.00 3.0h0");
     }
 
     #[test]
-    fn a_long_run_is_drawn_in_at_most_so_many_columns() {
-        let values = (0..10_000).map(|second| Some(f64::from(second % 7))).collect();
-        let lines = vec![Line { name: "sold".into(), class: "a", values }];
-        let chart = Chart::over_time(
-            "c",
-            "Sales",
-            "/s",
-            Intervals::seconds_from(0.0),
-            lines,
-            vec![Band { from: 5.0, to: 9.0, label: "kill".to_owned(), text: "kill".to_owned() }],
-        );
-        let (columns, rows) = columns_and_rows(&chart);
-        assert!((1..=PLACES_MAX).contains(&columns) && rows == columns);
-        let svg = chart.render().unwrap();
-        assert!(svg.len() < 200_000, "{}", svg.len());
-        assert!(!svg.contains("NaN"), "{svg}");
+    fn a_long_run_has_a_limited_number_of_columns_and_keeps_its_latency_spike() {
+        let values = (0..10_000).map(|second| Some(if second == 5_000 { 2_000.0 } else { 6.0 }));
+        let line = Line::new("p99", "one", values).with_lower_bounds((0..10_000).map(|second| second == 5_000));
+        let page = Chart::latency_over_time("c", "Latency", Intervals::seconds_from(0.0), vec![line], Vec::new()).to_string();
+        let (columns, rows) = columns_and_rows(&page);
+        assert!((1..=COLUMNS_MAX).contains(&columns) && rows == columns);
+        assert!(page.len() < 200_000 && !page.contains("NaN"), "{}", page.len());
+        assert!(page.contains("p99 at least 2.0 s") && page.matches("class=\"bound one\"").count() == 1);
     }
 
     #[test]
-    fn time_counts_from_the_start_of_the_run_and_labels_do_not_overlap() {
-        let band = |from: f64, label: &str| Band { from, to: from + 1.0, label: label.to_owned(), text: String::new() };
-        let lines = vec![Line::new("sold", "one", (0..10).map(|_| Some(1.0)))];
-        let bands = vec![band(16.0, "1 kill"), band(16.1, "2 pause"), band(20.0, "3 partition")];
-        let chart = Chart::over_time("c", "Sales", "", Intervals::seconds_from(14.6), lines, bands);
-        assert_eq!(chart.axis.ticks.first().map(|(_, label)| label.as_str()), Some("15 s"));
-        assert_eq!((chart.x(&14.6), chart.x(&24.6).round()), (LEFT, RIGHT));
-        assert_eq!(chart.band_labels().iter().map(|(_, label)| *label).collect::<Vec<_>>(), ["1 kill", "3 partition"]);
-        assert!(chart.render().unwrap().contains("15.6 s: sold 1"));
-    }
-
-    #[test]
-    fn what_is_below_zero_is_drawn_below_zero() {
-        let lines = vec![Line { name: "residual".into(), class: "one", values: vec![Some(0.0), Some(-49.9), Some(10.0)] }];
-        let chart = Chart::over_time("c", "Residual", "", Intervals::seconds_from(0.0), lines, Vec::new());
-        let labels: Vec<String> = chart.scale.ticks().into_iter().map(|(_, label)| label).collect();
-        assert_eq!(labels, ["-60", "-40", "-20", "0", "20"]);
-        assert!(chart.render().unwrap().contains("1 s: residual -50"));
+    fn time_counts_from_the_start_of_the_run() {
+        let lines = vec![Line::new("residual", "one", [Some(0.0), Some(-49.9)].into_iter())];
+        let page = Chart::over_time("c", "Residual", "", Intervals::seconds_from(14.6), lines, Vec::new()).to_string();
+        assert!(page.contains("15.6 s: residual -50") && page.contains(">15 s</span>"), "{page}");
     }
 
     #[test]
@@ -347,26 +294,20 @@ mod tests {
         let points = vec![point(0.0, 1.0), point(50.0, 2.0), point(90.0, 4.0), point(99.9, 30.0), point(100.0, 44.0)];
         let spectrum =
             Spectrum { operation: Timed::All(Purpose::Purchase), phase: "steady".to_owned(), clock: Clock::Response, count: 1_000, points };
-        let chart = Chart::spectrum("s", "Spectrum", &[("response".into(), "one", &spectrum)]);
+        let chart = Chart::spectrum("s", "Spectrum", &[("response".into(), "one", &spectrum)], |_| Some(40.0));
         let labels: Vec<&str> = chart.axis.ticks.iter().map(|(_, label)| label.as_str()).collect();
-        assert_eq!(labels, ["0%", "90%", "99%", "99.9%", "50%"]);
-        assert_eq!(columns_and_rows(&chart), (5, 5));
-        let page = chart.render().unwrap();
+        assert_eq!(labels, ["50%", "90%", "99%", "99.9%"]);
+        let page = chart.to_string();
+        assert_eq!(columns_and_rows(&page), (5, 5));
         assert!(page.contains("99.9%: response 30 ms") && page.contains(">Percentile</th>") && !page.contains("NaN"), "{page}");
+        assert!(page.contains("100%: response at least 44 ms"), "{page}");
         let empty = Spectrum { count: 0, points: Vec::new(), ..spectrum };
-        assert!(!Chart::spectrum("s", "Spectrum", &[("none".into(), "one", &empty)]).render().unwrap().contains("NaN"));
+        assert!(!Chart::spectrum("s", "Spectrum", &[("none".into(), "one", &empty)], |_| None).to_string().contains("NaN"));
     }
 
     #[test]
     fn no_second_makes_an_empty_chart() {
-        let chart = Chart::over_time(
-            "c",
-            "Sales",
-            "/s",
-            Intervals::seconds_from(0.0),
-            vec![Line { name: "sold".into(), class: "a", values: Vec::new() }],
-            Vec::new(),
-        );
-        assert!(!chart.render().unwrap().contains("NaN"));
+        let lines = vec![Line::new("sold", "one", std::iter::empty())];
+        assert!(!Chart::over_time("c", "Sales", "/s", Intervals::seconds_from(0.0), lines, Vec::new()).to_string().contains("NaN"));
     }
 }

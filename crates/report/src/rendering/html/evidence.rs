@@ -7,10 +7,11 @@ use ticketcd_history::request::KeyValue;
 use ticketcd_history::{Nanos, Revision, seconds};
 use ticketcd_judge::core::audits::stage_name;
 
-use super::nice_step;
-use super::run::fault_name;
+use super::axis::{Axis, nice_step};
+use super::chart::Band;
+use super::faults;
+use super::lanes::{Lane, Span, Track};
 use crate::deciding::result::RunResult;
-use crate::numbers::count;
 use crate::rendering::surroundings::{CallEnd, CallFact, CallKind, Change, DeliveryFact, Source, Surroundings, Version, WatchDeliveries};
 use crate::table::Table;
 
@@ -100,100 +101,53 @@ fn value(bytes: &[u8]) -> String {
     if bytes.len() > VALUE_BYTES_MAX { format!("{text}…") } else { text.into_owned() }
 }
 
-const WIDTH: f64 = 880.0;
-const LEFT: f64 = 150.0;
-const RIGHT: f64 = 850.0;
-const TOP: f64 = 10.0;
-const LANE: f64 = 44.0;
-const BOTTOM: f64 = 26.0;
+/// The approximate number of labels on the time axis.
+const TICKS: f64 = 5.0;
 
-/// Ticks of the time axis, about.
-const TICKS: f64 = 6.0;
-
-/// The width of a letter, about.
-const LETTER: f64 = 7.0;
-
-/// A swim-lane diagram: one lane for each client, one bar for each call, and the revision that it read or wrote.
+/// A diagram of the requests around an anomaly: a lane for each client, and a bar for each request with the revision that it read or wrote.
 #[derive(Template)]
-#[template(path = "lanes.html")]
-pub(super) struct Lanes {
-    bottom: f64,
-    /// The middle of each lane, and its name.
-    lanes: Vec<(f64, String)>,
-    bars: Vec<Bar>,
-    /// From where on, how wide, and which fault.
-    bands: Vec<(f64, f64, String)>,
-    ticks: Vec<(f64, String)>,
+#[template(path = "requests.html")]
+pub(super) struct Requests {
+    /// When the first request was sent, in seconds since the run began.
+    began: f64,
+    lanes: Vec<Lane>,
+    axis: Axis,
 }
 
-struct Bar {
-    x: f64,
-    y: f64,
-    width: f64,
-    class: &'static str,
-    label: String,
-    label_x: f64,
-    text: String,
-}
-
-impl Lanes {
-    /// Draws the calls around an anomaly.
+impl Requests {
     pub(super) fn new(around: &Surroundings, result: &RunResult) -> Self {
         let (from, until) = around.span();
-        let span = (until - from) as f64;
-        let x = |at: Nanos| LEFT + (RIGHT - LEFT) * (at.saturating_sub(from) as f64 / span).clamp(0.0, 1.0);
-        let (mut lanes, mut bars, mut bottom) = (Vec::new(), Vec::new(), TOP);
-        for lane in around.lanes() {
-            // A label that would run into the one before it is left to the text that appears on hover.
-            let mut label_end = 0.0;
-            for call in lane.calls {
-                let (class, mut label) = looks(call);
-                let text = call_text(call, &label, from);
-                // The label would leave the picture at the right.
-                let label_x = x(call.sent).min(RIGHT - LETTER * label.len() as f64).max(LEFT);
-                if label_x < label_end {
-                    label.clear();
-                } else {
-                    label_end = label_x + LETTER * label.len() as f64;
-                }
-                let width = (x(call.ended()) - x(call.sent)).max(3.0);
-                bars.push(Bar { x: x(call.sent), y: bottom, width, class, label, label_x, text });
-            }
-            lanes.push((bottom + LANE / 2.0, lane.name));
-            bottom += LANE;
-        }
-        bars.sort_by(|one, other| one.x.total_cmp(&other.x));
-        let at = |seconds: f64| ((result.load.began_seconds + seconds) * 1e9) as Nanos;
-        let bands = result.faults.iter().filter_map(|fault| {
-            let (began, ended) = (at(fault.start_seconds?), fault.end_seconds.map_or(until, at));
-            (began <= until && ended >= from).then(|| (x(began), (x(ended) - x(began)).max(2.0), fault_name(fault)))
+        let began = seconds(from);
+        let offset_ms = |at: f64| (at - began) * 1e3;
+        let length = offset_ms(seconds(until));
+        let axis = Axis::stepped(0.0, length, nice_step(length / TICKS), " ms");
+        let shifted = |band: Band| Band { from: offset_ms(band.from), to: offset_ms(band.to), ..band };
+        let bands: Vec<Band> =
+            faults::bands(result).into_iter().map(shifted).filter(|band| band.from <= length && band.to >= 0.0).collect();
+        let track = |call: &CallFact| {
+            let (class, caption) = describe(call);
+            let end = call.done.map_or_else(|| "never ended".to_owned(), |done| format!("ended at {:.4} s", seconds(done)));
+            let text = format!("Sent to {} at {:.4} s, {end}", call.member.name(), seconds(call.sent));
+            let span = Span::new(&axis, offset_ms(seconds(call.sent)), offset_ms(seconds(call.ended())), class, text);
+            Track { caption, caption_left: span.left, spans: vec![span] }
+        };
+        let lanes = around.lanes().map(|lane| Lane {
+            name: lane.name,
+            tracks: lane.calls.into_iter().map(track).collect(),
+            shading: bands.iter().map(|band| Span::shading(&axis, band)).collect(),
         });
-        let step = nice_step(span / 1e6 / TICKS);
-        let ticks = (0..).map(|number| f64::from(number) * step).take_while(|milliseconds| *milliseconds * 1e6 <= span);
-        let ticks = ticks.map(|milliseconds| (x(from + (milliseconds * 1e6) as Nanos), tick(milliseconds))).collect();
-        Self { bottom, lanes, bars, bands: bands.collect(), ticks }
+        Self { began, lanes: lanes.collect(), axis }
     }
 }
 
-fn tick(milliseconds: f64) -> String {
-    if milliseconds >= 10.0 || milliseconds == 0.0 { format!("{milliseconds:.0} ms") } else { format!("{milliseconds:.1} ms") }
-}
-
-/// The class of a call, and its label.
-fn looks(call: &CallFact) -> (&'static str, String) {
+/// The class of a request's bar, and its caption.
+fn describe(call: &CallFact) -> (&'static str, String) {
     match (call.kind, call.end) {
-        (_, CallEnd::Refused) => ("doubtful", "rejected".to_owned()),
-        (_, CallEnd::Unknown) => ("doubtful", "unknown".to_owned()),
-        (CallKind::Lease, _) => ("read", "lease".to_owned()),
-        (CallKind::Read, CallEnd::Answered(revision) | CallEnd::Wrote(revision)) => ("read", format!("read at {revision}")),
-        (CallKind::Write, CallEnd::Wrote(revision)) => ("wrote", format!("wrote {revision}")),
-        (CallKind::Write, CallEnd::Answered(revision)) => ("failed", format!("lost at {revision}")),
+        (_, CallEnd::Refused) => ("seven", "rejected".to_owned()),
+        (_, CallEnd::Unknown) => ("seven", "no response".to_owned()),
+        (CallKind::Lease, _) => ("one", "lease or lock request".to_owned()),
+        (CallKind::Read, CallEnd::Answered(revision) | CallEnd::Wrote(revision)) => ("one", format!("read at revision {revision}")),
+        (CallKind::Write, CallEnd::Wrote(revision)) => ("two", format!("wrote revision {revision}")),
+        (CallKind::Write, CallEnd::Answered(revision)) => ("three", format!("wrote nothing at revision {revision}")),
     }
-}
-
-fn call_text(call: &CallFact, label: &str, from: Nanos) -> String {
-    let milliseconds = |at: Nanos| at.saturating_sub(from) as f64 / 1e6;
-    let end = call.done.map_or_else(|| "never ended".to_owned(), |done| format!("ended at {:.3} ms", milliseconds(done)));
-    let (worker, sequence) = (call.id.worker, count(call.id.sequence.into()));
-    format!("Call {worker}/{sequence} to {}: {label}; sent at {:.3} ms, {end}", call.member.name(), milliseconds(call.sent))
 }

@@ -1,11 +1,20 @@
-//! What all pages share: their style and charts; and the page of a run.
+//! The page of a run, and the style and charts that all pages share.
 
+mod axis;
 mod chart;
+mod checks;
 mod evidence;
+mod faults;
+mod findings;
+mod lanes;
+mod latency;
 mod program_lanes;
 mod run;
+mod tiles;
+mod timeline;
+mod trends;
 
-pub(crate) use chart::{Band, CLASSES, Chart, Intervals, Line, mean, nice_step};
+pub(crate) use chart::{CLASSES, Chart, Intervals, Line, mean};
 pub(crate) use run::Page;
 
 /// The version that wrote a page.

@@ -1,123 +1,38 @@
-//! The view of a program: a lane for each instance, with its leases, what it held, its watches, and the faults that hit it.
+//! A lane for each instance of a program: its leases, what it held, its watches, and the faults that hit it.
 
-use askama::Template;
 use ticketcd_judge::program::lanes::{LaneRow, RowKind};
 
-use super::run::fault_name;
+use super::axis::Axis;
+use super::faults;
+use super::lanes::{Lane, Span, Track};
 use crate::deciding::result::RunResult;
+use crate::numbers::{counted, seconds};
 
-const WIDTH: f64 = 880.0;
-const LEFT: f64 = 230.0;
-const RIGHT: f64 = 864.0;
-const TOP: f64 = 22.0;
-const ROW: f64 = 18.0;
-const BOTTOM: f64 = 26.0;
-
-/// What fits in front of a row.
-const LETTERS_MAX: usize = 32;
-
-#[derive(Template)]
-#[template(path = "program_lanes.html")]
-pub(super) struct ProgramLanes {
-    /// The top and the name of each lane.
-    lanes: Vec<(f64, String)>,
-    rows: Vec<Row>,
-    bands: Vec<Band>,
-    /// The place and the number of each fault.
-    faults: Vec<(f64, usize)>,
-    ticks: Vec<(f64, String)>,
-    bottom: f64,
-}
-
-struct Row {
-    y: f64,
-    class: &'static str,
-    label: String,
-    bars: Vec<Bar>,
-}
-
-struct Bar {
-    x: f64,
-    width: f64,
-    is_lost: bool,
-    text: String,
-}
-
-struct Band {
-    x: f64,
-    width: f64,
-    y: f64,
-    height: f64,
-    text: String,
-}
-
-/// Seconds since the run began, from the left to the right.
-#[derive(Clone, Copy)]
-struct Axis {
-    from: f64,
-    until: f64,
-}
-
-impl Axis {
-    fn x(self, seconds: f64) -> f64 {
-        LEFT + (RIGHT - LEFT) * ((seconds - self.from) / (self.until - self.from)).clamp(0.0, 1.0)
-    }
-
-    fn ticks(self) -> Vec<(f64, String)> {
-        let steps = (0..6).flat_map(|power| [1.0, 2.0, 5.0].map(|step| step * 10_f64.powi(power)));
-        let step = steps.into_iter().find(|step| (self.until - self.from) / step <= 10.0).unwrap_or(self.until);
-        let times = (0..=10).map(|tick| ((self.from / step).ceil() + f64::from(tick)) * step);
-        times.filter(|at| *at <= self.until).map(|at| (self.x(at), format!("{at} s"))).collect()
-    }
-}
-
-impl ProgramLanes {
-    /// None if the program had no lease and no watch.
-    pub(super) fn new(result: &RunResult) -> Option<Self> {
-        let lanes = &result.program.as_ref().filter(|program| !program.lanes.is_empty())?.lanes;
-        let began = result.load.began_seconds;
-        let axis = Axis { from: began, until: began + result.load.seconds.max(0.1) };
-        let injected =
-            || (1..).zip(&result.faults).filter_map(|(number, fault)| Some((number, fault, axis.x(began + fault.start_seconds?))));
-        let faults = injected().map(|(number, _, x)| (x, number)).collect();
-        let mut view = Self { lanes: Vec::new(), rows: Vec::new(), bands: Vec::new(), faults, ticks: axis.ticks(), bottom: TOP };
-        for lane in lanes {
-            let top = view.bottom;
-            let more = if lane.more_rows > 0 { format!(" ({} rows left out)", lane.more_rows) } else { String::new() };
-            view.lanes.push((top, format!("{}{more}", lane.name)));
-            for row in &lane.rows {
-                view.bottom += ROW;
-                view.rows.push(Row::new(row, view.bottom, axis));
-            }
-            view.bottom += ROW + 6.0;
-            // A fault of members concerns every lane, and so does one of a program whose lanes are its processes.
-            let is_named = lane.name.starts_with('i');
-            for (number, fault, x) in
-                injected().filter(|(_, fault, _)| !is_named || fault.instances.is_empty() || fault.instances.contains(&lane.name))
-            {
-                let width = (fault.end_seconds.map_or(RIGHT, |end| axis.x(began + end)) - x).max(2.0);
-                view.bands.push(Band { x, width, y: top, height: view.bottom - top, text: format!("{number} {}", fault_name(fault)) });
-            }
+pub(super) fn program_lanes(result: &RunResult, axis: &Axis) -> Vec<Lane> {
+    let lanes = result.program.iter().flat_map(|program| &program.lanes).map(|lane| {
+        let mut tracks: Vec<Track> = lane.rows.iter().map(|row| track(row, axis)).collect();
+        if lane.more_rows > 0 {
+            tracks.push(Track { caption: format!("{} not shown", counted(lane.more_rows as u64, "more row")), ..Track::default() });
         }
-        Some(view)
-    }
+        // A fault of members concerns every lane, and so does any fault of a program whose lanes are processes.
+        let is_instance = lane.name.starts_with('i');
+        let hits = faults::injected(result)
+            .filter(|(_, fault, _)| !is_instance || fault.instances.is_empty() || fault.instances.contains(&lane.name));
+        Lane { name: lane.name.clone(), tracks, shading: hits.map(|(.., band)| Span::shading(axis, &band)).collect() }
+    });
+    lanes.collect()
 }
 
-impl Row {
-    fn new(row: &LaneRow, y: f64, axis: Axis) -> Self {
-        let (class, what) = match row.kind {
-            RowKind::Lease => ("seven", "lease".to_owned()),
-            RowKind::Holds => ("two", format!("holds {}", row.subject)),
-            RowKind::Watches => ("one", format!("watches {}", row.subject)),
-        };
-        let bars = row.spans.iter().map(|span| {
-            let x = axis.x(span.from_seconds);
-            let end = if span.is_lost { ", and lost it" } else { "" };
-            let text = format!("{what} from {:.1} s to {:.1} s{end}", span.from_seconds, span.until_seconds);
-            Bar { x, width: (axis.x(span.until_seconds) - x).max(1.0), is_lost: span.is_lost, text }
-        });
-        let cut = what.chars().count() > LETTERS_MAX;
-        let label = if cut { what.chars().take(LETTERS_MAX - 1).chain(['…']).collect() } else { what.clone() };
-        Self { y, class, label, bars: bars.collect() }
-    }
+fn track(row: &LaneRow, axis: &Axis) -> Track {
+    let ([kept, lost], caption) = match row.kind {
+        RowKind::Lease => (["seven", "seven lost"], "lease".to_owned()),
+        RowKind::Holds => (["two", "two lost"], format!("holds {}", row.subject)),
+        RowKind::Watches => (["one", "one lost"], format!("watches {}", row.subject)),
+    };
+    let spans = row.spans.iter().map(|span| {
+        let (class, end) = if span.is_lost { (lost, ", then lost it") } else { (kept, "") };
+        let text = format!("{caption} from {} to {}{end}", seconds(span.from_seconds), seconds(span.until_seconds));
+        Span::new(axis, span.from_seconds, span.until_seconds, class, text)
+    });
+    Track { spans: spans.collect(), caption, caption_left: 0.0 }
 }

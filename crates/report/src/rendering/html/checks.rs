@@ -1,0 +1,66 @@
+//! The checks and objectives of a run on its page, each with what it verifies.
+
+use askama::Template;
+use itertools::Itertools as _;
+use ticketcd_judge::checks::check_infos;
+
+use crate::deciding::result::RunResult;
+use crate::deciding::waivers;
+use crate::numbers::counted;
+use crate::rendering::evidence_phrases::evidence;
+use crate::table::{GOOD, Outcome};
+
+#[derive(Template)]
+#[template(path = "check.html")]
+pub(super) struct CheckRow {
+    name: String,
+    /// The class that colours the outcome.
+    class: &'static str,
+    outcome: String,
+    /// What the check verifies, in a sentence.
+    promise: String,
+    /// Why it has this outcome, and what it examined.
+    remarks: Vec<String>,
+}
+
+impl CheckRow {
+    fn new(name: &str, outcome: Outcome, promise: &str, remarks: Vec<String>) -> Self {
+        Self { name: name.to_owned(), class: outcome.1.class, outcome: outcome.signed(), promise: promise.to_owned(), remarks }
+    }
+}
+
+/// The rows, grouped by how much attention they need.
+pub(super) struct CheckRows {
+    /// The objectives, and the checks that did not pass.
+    pub(super) notable: Vec<CheckRow>,
+    pub(super) passed: Vec<CheckRow>,
+    pub(super) not_checked: Vec<CheckRow>,
+}
+
+impl CheckRows {
+    /// `1 check`, `29 checks`.
+    pub(super) fn amount(rows: &[CheckRow]) -> String {
+        counted(rows.len() as u64, "check")
+    }
+
+    pub(super) fn new(result: &RunResult) -> Self {
+        let infos = check_infos();
+        let promise = |name: &str| infos.iter().find(|info| info.name == name).map_or("", |info| info.promise);
+        let rows = result.checks.iter().map(|finding| {
+            let examined = Some(evidence(finding).iter().join(", ")).filter(|examined| !examined.is_empty());
+            let remarks = finding.reason.iter().cloned().chain(examined).collect();
+            CheckRow::new(&finding.name, waivers::outcome(finding, &result.known), promise(&finding.name), remarks)
+        });
+        let (passed, mut notable): (Vec<_>, Vec<_>) = rows.partition(|row| row.class == GOOD.class);
+        let objectives = result.objectives.iter();
+        notable.extend(objectives.map(|objective| CheckRow::new("objective", objective.outcome.shown(), &objective.sentence, Vec::new())));
+        let not_checked = result.coverage.not_checked.iter().map(|check| CheckRow {
+            name: check.name.clone(),
+            class: "soft",
+            outcome: "not checked".to_owned(),
+            promise: promise(&check.name).to_owned(),
+            remarks: vec![format!("Not checked because {}.", check.reason)],
+        });
+        Self { notable, passed, not_checked: not_checked.collect() }
+    }
+}

@@ -1,0 +1,100 @@
+//! The faults of a run on its page: their lane in the timeline, their table, and the list of events.
+
+use itertools::Itertools as _;
+
+use super::axis::Axis;
+use super::chart::Band;
+use super::lanes::{Lane, Span, Track};
+use crate::deciding::result::RunResult;
+use crate::measuring::availability::{AvailabilityResult, Outage};
+use crate::measuring::windows::FaultResult;
+use crate::numbers::{count, counted, milliseconds, seconds};
+use crate::rendering::facts::fault_remarks;
+use crate::rendering::fault_table::fault_name;
+use crate::table::Table;
+
+/// The largest number of rows in the lane of faults. Further overlapping faults share the last row.
+const TRACKS_MAX: usize = 4;
+
+/// With more faults than this, their numbers would run into each other, and only appear on hover.
+const LABELS_MAX: usize = 20;
+
+/// The rows of the table that are visible at first.
+const ROWS_MAX: usize = 12;
+
+/// The faults that were injected, each with its number and the time in which it was active, in seconds since the run began.
+pub(super) fn injected(result: &RunResult) -> impl Iterator<Item = (usize, &FaultResult, Band)> {
+    let began = result.load.began_seconds;
+    (1..).zip(&result.faults).filter_map(move |(number, fault)| {
+        let (from, to) = (began + fault.start_seconds?, fault.end_seconds.map_or(f64::MAX, |end| began + end));
+        Some((number, fault, Band { from, to, text: format!("Fault {number}, {}", fault_name(fault)) }))
+    })
+}
+
+pub(super) fn bands(result: &RunResult) -> Vec<Band> {
+    injected(result).map(|(.., band)| band).collect()
+}
+
+/// None if no fault was injected.
+pub(super) fn lane(result: &RunResult, axis: &Axis) -> Option<Lane> {
+    let mut tracks: Vec<Track> = Vec::new();
+    for (number, fault, band) in injected(result).sorted_by(|(.., one), (.., other)| one.from.total_cmp(&other.from)) {
+        let hit = fault.members.iter().chain(&fault.instances).join(", ");
+        let labels = [number.to_string(), fault.kind.replace('_', " "), hit].into_iter().filter(|_| result.faults.len() <= LABELS_MAX);
+        let span = Span::new(axis, band.from, band.to, "fault", band.text).labelled(labels);
+        let is_free = |track: &Track| track.spans.last().is_none_or(|last| last.left + last.width <= span.left);
+        let row = tracks.iter().position(is_free).unwrap_or(tracks.len().min(TRACKS_MAX - 1));
+        if row == tracks.len() {
+            tracks.push(Track::default());
+        }
+        tracks[row].spans.push(span);
+    }
+    (!tracks.is_empty()).then(|| Lane { name: "Faults".to_owned(), tracks, shading: Vec::new() })
+}
+
+/// The first rows of the table, and the others.
+pub(super) fn tables(result: &RunResult) -> (Table, Table) {
+    let in_flight = if result.load.orders() > 0 { "#purchases in flight" } else { "#requests in flight" };
+    let headings = ["fault", "#at", "#lasted", in_flight, "#without leader", "#write outage", "#read outage", "#failed operations"];
+    let table = || Table::new(&headings).named("cards");
+    let mut rows = (1..).zip(&result.faults).map(|(number, fault)| row(number, fault, result));
+    (table().with(rows.by_ref().take(ROWS_MAX)), table().with(rows))
+}
+
+fn row(number: usize, fault: &FaultResult, result: &RunResult) -> [String; 8] {
+    let cell = |value: Option<String>| value.unwrap_or_else(|| "–".to_owned());
+    let length = |length: f64| milliseconds(length * 1e3);
+    let [writes, reads] = fault.availability.as_ref().unwrap_or(&AvailabilityResult::default()).outage_cells();
+    let is_sale = result.load.orders() > 0;
+    [
+        format!("{number} {}", fault_name(fault)),
+        fault.start_seconds.map_or_else(|| "not injected".to_owned(), |start| seconds(result.load.began_seconds + start)),
+        cell(fault.start_seconds.zip(fault.end_seconds).map(|(start, end)| length(end - start))),
+        cell(fault.in_flight.map(|in_flight| count(if is_sale { in_flight.transactions } else { in_flight.requests }))),
+        cell(fault.without_leader().map(Outage::length)),
+        writes,
+        reads,
+        cell(fault.failed_operations.map(count)),
+    ]
+}
+
+/// The failed operations that the table does not account for.
+pub(super) fn unexplained_failures(result: &RunResult) -> Option<String> {
+    let explained: u64 = result.faults.iter().filter_map(|fault| fault.failed_operations).sum();
+    let others = result.load.failed_operations?.saturating_sub(explained);
+    (others > 0).then(|| format!("No fault explains {}.", counted(others, "other failed operation")))
+}
+
+/// What kept faults from testing what they were meant to, with the number of each fault.
+pub(super) fn remarks(result: &RunResult) -> Vec<(usize, &str)> {
+    (1..).zip(&result.faults).flat_map(|(number, fault)| fault_remarks(fault).map(move |remark| (number, remark))).collect()
+}
+
+/// The events of all faults in the order in which they happened.
+pub(super) fn events(result: &RunResult) -> Table {
+    let events = (1..).zip(&result.faults).flat_map(|(number, fault): (usize, _)| fault.events.iter().map(move |event| (number, event)));
+    let rows = events
+        .sorted_by(|(_, one), (_, other)| one.at_seconds.total_cmp(&other.at_seconds))
+        .map(|(number, event)| [format!("{:.2} s", result.load.began_seconds + event.at_seconds), number.to_string(), event.text.clone()]);
+    Table::new(&["#time", "#fault", "event"]).named("events").with(rows)
+}

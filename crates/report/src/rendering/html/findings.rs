@@ -1,0 +1,102 @@
+//! What the checks found, and the warnings about a program: each cause once and in short, and then every kind of anomaly in full.
+
+use askama::Template;
+use ticketcd_judge::checks::check_infos;
+use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup};
+use ticketcd_judge::known_defects::KnownDefect;
+
+use super::evidence::{self, Requests};
+use crate::deciding::result::{RunResult, groups};
+use crate::rendering::conclusion::Cause;
+use crate::rendering::facts::{group_title, sentences, short_sentences, worst_case};
+use crate::rendering::surroundings::Surroundings;
+use crate::rendering::{anomaly_table, program, sequence};
+use crate::table::capitalized;
+
+/// The largest number of sentences in one explanation. `result.json` has all of them.
+const SENTENCES_MAX: usize = 40;
+
+/// The largest number of causes and warnings that the verdict explains. The list of findings has all of them.
+const SUMMARIES_MAX: usize = 3;
+
+/// One anomaly: its sentences, its table of steps, and its sequence diagram.
+#[derive(Template)]
+#[template(path = "anomaly.html")]
+pub(super) struct Explanation<'run> {
+    anomaly: &'run Anomaly,
+    sentences: Vec<String>,
+}
+
+impl<'run> Explanation<'run> {
+    fn short(anomaly: &'run Anomaly) -> Self {
+        Self { anomaly, sentences: short_sentences(anomaly) }
+    }
+
+    fn full(anomaly: &'run Anomaly) -> Self {
+        let caption = anomaly.table.iter().map(|table| table.caption.clone());
+        Self { anomaly, sentences: sentences(anomaly, SENTENCES_MAX).into_iter().chain(caption).collect() }
+    }
+}
+
+/// A cause of a violation, or a warning, as the verdict explains it.
+pub(super) struct Summary<'run> {
+    pub(super) title: String,
+    pub(super) explanation: Explanation<'run>,
+    /// Where to look, or what to do.
+    pub(super) remarks: Vec<String>,
+}
+
+/// The causes of a violation and then the warnings about a program, each explained by its simplest instance.
+pub(super) fn summaries<'run>(result: &'run RunResult, causes: &[Cause<'run>]) -> Vec<Summary<'run>> {
+    let summary =
+        |group, example, remarks| Summary { title: capitalized(&group_title(group)), explanation: Explanation::short(example), remarks };
+    let causes = causes.iter().map(|cause| {
+        let log = cause.log_location(result).map(|location| format!("See {location} in the run directory."));
+        summary(cause.group, cause.example, log.into_iter().chain(known_bug(cause.group)).collect())
+    });
+    let warnings = program::warnings(result).iter().filter(|group| !program::is_explained_elsewhere(group, result));
+    let warnings = warnings.map(|group| summary(group, &group.first, vec![format!("Fix: {}", program::fix(group))]));
+    causes.chain(warnings).take(SUMMARIES_MAX).collect()
+}
+
+fn known_bug(group: &AnomalyGroup) -> Option<String> {
+    let KnownDefect { name, title, .. } = KnownDefect::named(group.known_defect.as_deref()?)?;
+    Some(format!("This is a known etcd bug, {name}: {title}. To waive it, add a [[known]] entry with that name to the scenario."))
+}
+
+/// One kind of anomaly or warning with all its evidence. It starts collapsed.
+#[derive(Template)]
+#[template(path = "finding.html")]
+pub(super) struct FindingDetails<'run> {
+    result: &'run RunResult,
+    /// The name of the check that found it, or `warning`.
+    source: &'run str,
+    class: &'static str,
+    meaning: &'static str,
+    group: &'run AnomalyGroup,
+    around: Option<&'run Surroundings>,
+}
+
+pub(super) fn all<'run>(result: &'run RunResult, surroundings: &'run [Surroundings]) -> Vec<FindingDetails<'run>> {
+    let infos = check_infos();
+    let found = groups(&result.checks).map(|(finding, group)| {
+        let mut kinds = infos.iter().filter(|check| check.name == finding.name).flat_map(|check| check.kinds);
+        FindingDetails {
+            result,
+            source: &finding.name,
+            class: if group.consequence_of.is_some() { "soft" } else { "violation" },
+            meaning: kinds.find(|kind| kind.name == group.kind).map_or("", |kind| kind.meaning),
+            group,
+            around: surroundings.iter().find(|around| around.check == finding.name && around.kind == group.kind),
+        }
+    });
+    let warnings = program::warnings(result).iter().map(|group| FindingDetails {
+        result,
+        source: "warning",
+        class: "unknown",
+        meaning: program::meaning(group),
+        group,
+        around: None,
+    });
+    found.chain(warnings).collect()
+}

@@ -1,0 +1,74 @@
+//! The latency of a run on its page: tables of percentiles, their charts, and the curve of a capacity search.
+
+use super::chart::{Band, CLASSES, Chart, Line};
+use super::faults;
+use crate::deciding::result::RunResult;
+use crate::measuring::latency::{Clock, Spectrum, Statistic, clock_name};
+use crate::measuring::rate_search::{CapacityResult, CapacityStep};
+use crate::numbers::count;
+use crate::rendering::fault_table::fault_name;
+use crate::rendering::operation_table::{legend, operation_title};
+use crate::table::{Table, capitalized};
+
+/// The largest number of faults that get a chart of percentiles.
+const SPECTRA_MAX: usize = 12;
+
+/// Every percentile of every phase. Around faults only the response time is listed, because that is what clients experience.
+pub(super) fn all_phases(result: &RunResult) -> Table {
+    let figures = [Statistic::P50, Statistic::P90, Statistic::P95, Statistic::P99, Statistic::P999, Statistic::Max];
+    let lines = result.latency.iter().filter(|line| line.phase == "steady" || line.clock == Clock::Response);
+    let rows = lines.map(|line| {
+        let names = [operation_title(line.operation), line.phase.clone(), clock_name(line.clock).to_owned(), count(line.count)];
+        names.into_iter().chain(figures.map(|statistic| line.figure(statistic).with_unit()))
+    });
+    Table::new(&["operation", "phase", "clock", "#count", "#p50", "#p90", "#p95", "#p99", "#p99.9", "#max"]).named("wide").with(rows)
+}
+
+/// What a reader must know about the figures in the tables.
+pub(super) fn caveats(result: &RunResult) -> Vec<String> {
+    let has_faults = faults::injected(result).next().is_some();
+    let stalls = result.load.stall_caveat().filter(|_| has_faults).map(|caveat| format!("{}.", capitalized(caveat)));
+    legend(result).into_iter().chain(stalls).collect()
+}
+
+/// The latency from which on the points of a spectrum are only lower bounds.
+fn shortest_bound_ms(result: &RunResult, spectrum: &Spectrum) -> Option<f64> {
+    let mut lines = result.latency.iter().filter(|line| line.operation == spectrum.operation && line.clock == spectrum.clock);
+    lines.find(|line| line.phase == spectrum.phase)?.unmeasured.shortest_bound_ms
+}
+
+/// All percentiles of the most important operation: over the whole measurement window, and then around each fault.
+pub(super) fn spectra(result: &RunResult) -> Vec<Chart> {
+    let spectra = &result.spectra;
+    let Some(operation) = spectra.first().map(|spectrum| spectrum.operation) else { return Vec::new() };
+    let in_phase = |phase: String| spectra.iter().filter(move |spectrum| spectrum.operation == operation && spectrum.phase == phase);
+    let name = operation_title(operation);
+    let steady = in_phase("steady".to_owned()).zip(CLASSES);
+    let steady: Vec<_> = steady.map(|(spectrum, class)| (format!("{} time", clock_name(spectrum.clock)), class, spectrum)).collect();
+    let bound = |spectrum: &Spectrum| shortest_bound_ms(result, spectrum);
+    let mut charts = vec![Chart::spectrum("spectrum", &format!("Percentiles of {name} in the measurement window"), &steady, bound)];
+    for (number, fault) in (1..).zip(&result.faults).take(SPECTRA_MAX) {
+        let around = ["before", "during", "after"].into_iter().zip(CLASSES);
+        let lines: Vec<(_, _, &Spectrum)> =
+            around.filter_map(|(when, class)| Some((when.into(), class, in_phase(format!("{when} fault {number}")).next()?))).collect();
+        if !lines.is_empty() {
+            let title = format!("Percentiles of {name} around fault {number}, {}", fault_name(fault));
+            charts.push(Chart::spectrum(&format!("spectrum-fault-{number}"), &title, &lines, bound));
+        }
+    }
+    charts
+}
+
+/// Latency against the offered rate. The rates that missed an objective are shaded.
+pub(super) fn capacity_curve(capacity: &CapacityResult) -> Chart {
+    // If a rate was measured several times, the last measurement is drawn.
+    let mut steps: Vec<&CapacityStep> = capacity.steps.iter().rev().collect();
+    steps.sort_by(|one, other| one.offered_per_second.total_cmp(&other.offered_per_second));
+    steps.dedup_by_key(|step| step.offered_per_second);
+    let p50 = Line::new("p50", "one", steps.iter().map(|step| step.p50_ms));
+    let p99 = Line::new("p99", "two", steps.iter().map(|step| step.p99_ms));
+    let rates: Vec<f64> = steps.iter().map(|step| step.offered_per_second).collect();
+    let missed = capacity.missed_at_per_second.map(|from| Band { from, to: f64::MAX, text: "An objective was missed".to_owned() });
+    let title = if missed.is_some() { "Latency by offered rate (shaded: an objective was missed)" } else { "Latency by offered rate" };
+    Chart::over_rates("capacity-curve", title, &rates, vec![p50, p99], Vec::from_iter(missed))
+}

@@ -1,0 +1,109 @@
+//! `report.html`: a run on one page, for people. The page needs no network and no script. It shows the verdict, the headline figures
+//! and the timeline, and keeps everything else collapsed.
+
+#[cfg(test)]
+mod tests;
+
+use askama::Template;
+use itertools::Itertools as _;
+
+use super::checks::CheckRows;
+use super::findings::{self, FindingDetails};
+use super::timeline::Timeline;
+use super::{faults, latency, tiles, trends};
+use crate::deciding::result::RunResult;
+use crate::measuring::bottleneck::LimitKind;
+use crate::numbers::{count, counted, money};
+use crate::rendering::conclusion::{Conclusion, conclusion};
+use crate::rendering::load_lines::{self, receipts_cents};
+use crate::rendering::operation_table::operation_table;
+use crate::rendering::summary::verdict_word;
+use crate::rendering::surroundings::Surroundings;
+use crate::rendering::{program, sequence};
+use crate::table::{Table, capitalized};
+
+#[derive(Template)]
+#[template(path = "run.html")]
+pub(crate) struct Page<'run> {
+    result: &'run RunResult,
+    conclusion: Conclusion<'run>,
+    timeline: Option<Timeline>,
+    findings: Vec<FindingDetails<'run>>,
+}
+
+impl<'run> Page<'run> {
+    pub(crate) fn new(result: &'run RunResult, surroundings: &'run [Surroundings]) -> Self {
+        Self { result, conclusion: conclusion(result), timeline: Timeline::new(result), findings: findings::all(result, surroundings) }
+    }
+
+    /// The word that heads the page.
+    fn heading(&self) -> &'static str {
+        program::heading(self.result).unwrap_or(verdict_word(self.result.verdict))
+    }
+
+    fn bottleneck(&self) -> Option<&str> {
+        let limit = &self.result.limited_by;
+        (limit.by != LimitKind::NotKnown).then_some(&limit.sentence)
+    }
+
+    /// What was run, on what, and when.
+    fn subtitle(&self) -> String {
+        let result = self.result;
+        let is_sale = result.tickets.is_some() || result.load.orders() > 0;
+        let kind = match (&result.program, is_sale) {
+            (Some(_), _) => "Program",
+            (None, true) => "Purchase strategy",
+            (None, false) => "Workload",
+        };
+        let parts = [
+            format!("{kind} {}", result.strategy),
+            format!("etcd {}, {}", result.etcd_version, counted(result.members.len() as u64, "member")),
+            format!("seed {}", result.seed),
+            format!("{} UTC", result.started_at()),
+        ];
+        parts.into_iter().chain(result.interrupted.then(|| "interrupted".to_owned())).join(" · ")
+    }
+
+    /// The anchor and the title of each section that the page has.
+    fn contents(&self) -> Vec<(&'static str, &'static str)> {
+        let result = self.result;
+        let sections = [
+            ("verdict", "Verdict", true),
+            ("timeline", "Timeline", self.timeline.is_some()),
+            ("capacity", "Capacity", result.capacity.is_some()),
+            ("upgrade", "Upgrade", !result.upgrade.is_empty()),
+            ("faults", "Faults", !result.faults.is_empty()),
+            ("findings", "Findings", !self.findings.is_empty()),
+            ("operations", "Operations", !result.latency.is_empty()),
+            ("checks", "Checks", true),
+            ("details", "Details", true),
+        ];
+        sections.into_iter().filter(|(.., is_present)| *is_present).map(|(id, title, _)| (id, title)).collect()
+    }
+
+    fn revenue(&self) -> Table {
+        // The buyers of a user's program are not recorded.
+        let columns = if self.result.program.is_some() { 3 } else { 4 };
+        let rows = self.result.revenue.iter().map(|row| {
+            let [counters, records, receipts] = [row.counters_cents.into(), row.records_cents.into(), receipts_cents(row)].map(money);
+            [row.event_type.clone(), counters, records, receipts].into_iter().take(columns)
+        });
+        Table::new(&["event type", "#by counters", "#by records", "#by receipts"][..columns]).with(rows)
+    }
+
+    fn environment(&self) -> Table {
+        let RunResult { etcd, host, members, seed, scenario_sha256, .. } = self.result;
+        let processors = counted(host.processors.into(), "processor");
+        let build = |release| format!("{release} (commit {}, {})", etcd.git_sha, etcd.go_version);
+        let rows = [
+            ("Seed", seed.to_string()),
+            ("etcd", etcd.release().map_or_else(|| self.result.etcd_version.clone(), build)),
+            ("etcd binary, SHA-256", etcd.sha256.clone()),
+            ("Scenario, SHA-256", scenario_sha256.clone()),
+            ("Machine", format!("{}, {processors}, {} MiB", host.system, count(host.memory_mib))),
+            ("Members", members.iter().map(|member| format!("{} ({})", member.name, member.id)).join(", ")),
+        ];
+        let rows = rows.into_iter().filter(|(_, value)| !value.is_empty());
+        Table::new(&["what", "value"]).with(rows.map(|(name, value)| [name.to_owned(), value]))
+    }
+}

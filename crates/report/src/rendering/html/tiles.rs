@@ -1,0 +1,157 @@
+//! The headline figures of a run. A figure that violates a rule or misses an objective is highlighted.
+
+use itertools::Itertools as _;
+use ticketcd_base::settings::metric::{Access, Metric};
+use ticketcd_judge::core::verdict::Verdict;
+
+use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
+use crate::deciding::result::RunResult;
+use crate::measuring::latency::{Clock, Statistic, Timed};
+use crate::numbers::{count, counted, money, precise_percent, rate, seconds, with_unit};
+use crate::rendering::conclusion::oversold;
+use crate::rendering::load_lines::{revenue_by_source, sold_out};
+use crate::rendering::operation_table::operation_title;
+use crate::table::{BAD, DOUBTFUL};
+
+pub(super) struct Tile {
+    pub(super) name: String,
+    pub(super) value: String,
+    pub(super) remark: String,
+    /// The class of its highlight; empty for an unremarkable figure.
+    pub(super) class: &'static str,
+    /// The metric by which an objective refers to this figure.
+    metric: Option<Metric>,
+}
+
+impl Tile {
+    fn new(name: &str, value: String, remark: String) -> Self {
+        Self { name: name.to_owned(), value, remark, class: "", metric: None }
+    }
+
+    fn showing(self, metric: Metric) -> Self {
+        Self { metric: Some(metric), ..self }
+    }
+}
+
+/// The tiles in the order of the summary. A missed objective highlights the tile of its figure, or gets a tile of its own.
+pub(super) fn tiles(result: &RunResult) -> Vec<Tile> {
+    let of_load = [throughput, errors, latency, write_outage, concurrency, watch_latency].map(|tile| tile(result));
+    let has_load = result.load.offered > 0 || result.load.achieved > 0;
+    let mut tiles: Vec<Tile> =
+        [tickets(result), revenue(result)].into_iter().chain(of_load.into_iter().filter(|_| has_load)).flatten().collect();
+    for objective in result.objectives.iter().filter(|objective| objective.outcome == ObjectiveOutcome::Missed) {
+        let metric = objective.metric.parse().ok().filter(|_| objective.phase == "steady");
+        match tiles.iter_mut().find(|tile| metric.is_some() && tile.metric == metric) {
+            Some(tile) => (tile.class, tile.remark) = (BAD.class, requirement(objective)),
+            None => {
+                let name = if objective.phase == "steady" {
+                    objective.metric.clone()
+                } else {
+                    format!("{} {}", objective.metric, objective.phase)
+                };
+                let value = objective.measured.map_or_else(|| "–".to_owned(), |measured| with_unit(measured, objective.unit));
+                tiles.push(Tile { class: BAD.class, ..Tile::new(&name, value, requirement(objective)) });
+            }
+        }
+    }
+    tiles
+}
+
+fn requirement(objective: &ObjectiveResult) -> String {
+    let bounds = [("below", &objective.below), ("above", &objective.above)];
+    let bounds = bounds.iter().filter_map(|(side, bound)| Some(format!("{side} {}", bound.as_ref()?))).join(" and ");
+    format!("missed the objective: {bounds}")
+}
+
+fn is_violated(result: &RunResult, check: &str) -> bool {
+    result.checks.iter().any(|finding| finding.name == check && finding.verdict == Verdict::Violation)
+}
+
+fn tickets(result: &RunResult) -> Option<Tile> {
+    let tickets = result.tickets.as_ref()?;
+    let share = |sold: u64, stock: u64| format!("{} of {}", count(sold), count(stock));
+    if !is_violated(result, "oversell") {
+        let remark = [format!("of {}", count(tickets.stock))].into_iter().chain(sold_out(tickets)).join("; ");
+        return Some(Tile::new("Tickets sold", count(tickets.sold), remark));
+    }
+    // The unsold tickets of other types would hide an oversell in the totals.
+    let (value, remark) = match oversold(result) {
+        Some(over) => (
+            share(over.stock + over.excess, over.stock),
+            format!("{} too many, in {}", count(over.excess), counted(over.types, "ticket type")),
+        ),
+        None => (share(tickets.sold, tickets.stock), "the stock left its limits during the run".to_owned()),
+    };
+    Some(Tile { class: BAD.class, ..Tile::new("Tickets sold", value, remark) })
+}
+
+fn revenue(result: &RunResult) -> Option<Tile> {
+    let sources = revenue_by_source(result);
+    let ((first, cents), others) = sources.split_first()?;
+    let differing =
+        others.iter().filter(|(_, other)| other != cents).map(|(source, cents)| format!("{} by {source}", money(*cents))).join(" and ");
+    let is_violated = is_violated(result, "revenue");
+    let remark = match (differing.is_empty(), is_violated) {
+        (true, false) => format!("the same by {}", sources.iter().map(|(source, _)| source).join(", ")),
+        (true, true) => "the totals agree, but their parts do not".to_owned(),
+        (false, _) => format!("by {first}, but {differing}"),
+    };
+    Some(Tile { class: if is_violated { BAD.class } else { "" }, ..Tile::new("Revenue", money(*cents), remark) })
+}
+
+fn throughput(result: &RunResult) -> Option<Tile> {
+    let load = &result.load;
+    let in_window = |amount: String| format!("{amount} in {}", seconds(load.seconds));
+    Some(match &result.capacity {
+        Some(capacity) => {
+            let value = capacity.per_second.map_or_else(|| "–".to_owned(), rate);
+            Tile::new("Capacity", value, "operations of all kinds".to_owned()).showing(Metric::Capacity)
+        }
+        None if load.orders() == 0 => {
+            let remark = in_window(counted(load.succeeded_in_time(), "operation"));
+            Tile::new("Throughput", rate(load.operations_per_second), remark).showing(Metric::OperationsPerSecond)
+        }
+        None => {
+            let late = load.sold_late().map(|late| format!(", and {} later", count(late))).unwrap_or_default();
+            let remark = in_window(counted(load.sold_in_time(), "order")) + &late;
+            Tile::new("Orders sold", rate(load.purchases_per_second), remark).showing(Metric::PurchasesPerSecond)
+        }
+    })
+}
+
+fn errors(result: &RunResult) -> Option<Tile> {
+    let load = &result.load;
+    let failed = load.failed_operations?;
+    let shed = if load.shed > 0 { format!("; {} more were shed", count(load.shed)) } else { String::new() };
+    let remark = format!("{} of {} failed{shed}", count(failed), counted(load.achieved, "operation"));
+    let tile =
+        Tile::new("Error rate", load.failed_share.map_or_else(|| "–".to_owned(), precise_percent), remark).showing(Metric::FailedShare);
+    // Errors violate no guarantee, but a green verdict must not hide them.
+    Some(Tile { class: if failed + load.shed > 0 { DOUBTFUL.class } else { "" }, ..tile })
+}
+
+fn latency(result: &RunResult) -> Option<Tile> {
+    let line = result.steady_main(Clock::Response)?;
+    let [p50, p99] = [Statistic::P50, Statistic::P99].map(|statistic| line.figure(statistic).with_unit());
+    let metric = Metric::Latency { operation: line.operation, clock: line.clock, statistic: Statistic::P99 };
+    Some(Tile::new("p99 latency", p99, format!("{}; p50 {p50}", operation_title(line.operation))).showing(metric))
+}
+
+fn write_outage(result: &RunResult) -> Option<Tile> {
+    let outage = result.availability.as_ref()?.whole.write_outage?;
+    let remark = format!("began at {}", seconds(result.load.began_seconds + outage.start_seconds));
+    Some(Tile::new("Longest write outage", outage.length(), remark).showing(Metric::Outage(Access::Write)))
+}
+
+fn concurrency(result: &RunResult) -> Option<Tile> {
+    let peak = result.load.in_flight_peak?;
+    let (amount, what) = if peak.orders == 0 { (peak.requests, "requests") } else { (peak.transactions, "purchase transactions") };
+    Some(Tile::new("Peak concurrency", count(amount), format!("{what} in flight")))
+}
+
+fn watch_latency(result: &RunResult) -> Option<Tile> {
+    let line = result.latency.iter().find(|line| line.operation == Timed::Delivery(None)).filter(|_| result.tickets.is_none())?;
+    let [p50, p99] = [Statistic::P50, Statistic::P99].map(|statistic| line.figure(statistic).with_unit());
+    let metric = Metric::Latency { operation: line.operation, clock: line.clock, statistic: Statistic::P99 };
+    Some(Tile::new("p99 watch latency", p99, format!("p50 {p50}")).showing(metric))
+}
