@@ -168,6 +168,7 @@ fn a_figure_that_violates_something_is_highlighted() {
         operations_min: None,
         measured: Some(1_300.0),
         operations: None,
+        is_lower_bound: false,
         unit: Unit::Milliseconds,
         outcome: ObjectiveOutcome::Missed,
         sentence: String::new(),
