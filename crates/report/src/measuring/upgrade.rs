@@ -169,7 +169,7 @@ impl UpgradeStepResult {
 
 /// A row for each step.
 pub(crate) fn table(steps: &[UpgradeStepResult]) -> Table {
-    let headings = ["", "step", "#took", "#down", "#no write", "#no read", "#failed", "#p99 before", "#during"];
+    let headings = ["", "step", "#took", "#down", "#write outage", "#read outage", "#failed", "#p99 before", "#during"];
     Table::new(&headings).with((1..).zip(steps).map(|(number, step)| step.cells(number)))
 }
 
