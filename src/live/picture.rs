@@ -16,6 +16,8 @@ use super::state::{MemberState, Orders, State};
 use crate::dataset::Catalogue;
 use crate::printable;
 use crate::report::member_outages::is_partitioned;
+use crate::report::operations::{Operations, Sample};
+use crate::scenario::metric::Clock;
 
 /// How many seconds of the load are drawn.
 const SECONDS_SHOWN: usize = 60;
@@ -50,7 +52,7 @@ pub(super) struct Second {
     at: u64,
     pub(super) answered: u64,
     pub(super) failed: u64,
-    /// Response times, in milliseconds.
+    /// Response times, in milliseconds. Operations that timed out or were shed count with their lower bounds.
     pub(super) median: f64,
     pub(super) tail: f64,
 }
@@ -94,7 +96,6 @@ impl OnSale {
 
 /// An order that was placed and has not ended.
 struct OpenOrder {
-    due: Nanos,
     event: Blob,
     items: Vec<(Blob, i64)>,
     is_cancellation: bool,
@@ -118,6 +119,7 @@ pub(super) struct Painter {
     open: FxHashMap<OrderKey, OpenOrder>,
     /// Tickets that are certainly sold: an order without an answer does not count, and one that is being cancelled no longer does.
     sold: FxHashMap<(Blob, Blob), i64>,
+    operations: Operations,
     second: Second,
     response_times: Vec<Nanos>,
     load: VecDeque<Second>,
@@ -131,16 +133,19 @@ impl Painter {
             self.news.push_front(News { at: seconds(at), text: printable::text(&text).into_owned() });
             self.news.truncate(NEWS_SHOWN);
         }
+        if let Some(ended) = self.operations.observe(event).filter(|ended| ended.sample.is_load()) {
+            self.count_operation(&ended.sample);
+        }
         match event {
             Event::OrderPlaced(placed) => {
                 let (event, items) = (placed.event.clone(), placed.items.clone());
-                self.open.insert(placed.order, OpenOrder { due: placed.due, event, items, is_cancellation: false });
+                self.open.insert(placed.order, OpenOrder { event, items, is_cancellation: false });
             }
             Event::CancelPlaced(placed) => {
                 // Somebody else may buy them before we hear that they came back.
                 self.count_sold(&placed.event, &placed.items, 1);
                 let (event, items) = (placed.event.clone(), placed.items.clone());
-                self.open.insert(placed.order, OpenOrder { due: placed.due, event, items, is_cancellation: true });
+                self.open.insert(placed.order, OpenOrder { event, items, is_cancellation: true });
             }
             Event::OrderClosed(closed) => {
                 let Some(order) = self.open.remove(&closed.order) else { return };
@@ -152,11 +157,8 @@ impl Painter {
                     true if is_known && !is_sold => self.count_sold(&order.event, &order.items, -1),
                     _ => {}
                 }
-                // A refused order is no success.
-                let is_answered = matches!(closed.outcome, OrderOutcome::Sold { .. } | OrderOutcome::SoldOut | OrderOutcome::Conflict);
-                self.count_operation(order.due, closed.done, is_answered);
             }
-            Event::QueryClosed(closed) => self.count_operation(closed.due, closed.done, closed.answered),
+            Event::Load(_) => self.operations.take_shed().iter().for_each(|shed| self.count_operation(shed)),
             Event::Fault(fault) => self.observe_fault(fault.fault, fault.at, &fault.stage),
             _ => {}
         }
@@ -168,14 +170,11 @@ impl Painter {
         }
     }
 
-    fn count_operation(&mut self, due: Nanos, done: Nanos, is_answered: bool) {
-        self.begin_second(done / nanos(Duration::from_secs(1)));
-        if is_answered {
-            self.second.answered += 1;
-            self.response_times.push(done.saturating_sub(due));
-        } else {
-            self.second.failed += 1;
-        }
+    fn count_operation(&mut self, sample: &Sample) {
+        self.begin_second(sample.done() / nanos(Duration::from_secs(1)));
+        self.second.answered += u64::from(sample.outcome.is_success());
+        self.second.failed += u64::from(sample.outcome.is_failure());
+        self.response_times.extend(sample.microseconds(Clock::Response).map(|microseconds| Nanos::from(microseconds) * 1_000));
     }
 
     /// Completes every second before this one.
