@@ -55,6 +55,30 @@ pub fn value<'words>(command: &'words [String], flag: &str) -> Option<&'words st
     command.iter().position(|word| word == flag).and_then(|at| command.get(at + 1)).map(String::as_str)
 }
 
+/// The file in the repository that a page copies to this name, if it does.
+fn copied_file<'page>(page: &'page str, name: &str) -> Option<&'page str> {
+    let mut copies = page.lines().filter_map(|line| line.strip_prefix("cp ")?.split_once(' '));
+    copies.find(|(_, to)| *to == name).map(|(from, _)| from)
+}
+
+#[test]
+fn the_tutorial_shows_the_scenario_that_it_copies() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let page = std::fs::read_to_string(root.join("docs/tutorial.md")).unwrap();
+    let scenario = std::fs::read_to_string(root.join(copied_file(&page, "mine.toml").unwrap())).unwrap();
+    assert!(page.contains(&format!("```toml\n{scenario}```")), "the tutorial differs from its example:\n{scenario}");
+}
+
+#[test]
+fn the_index_links_to_every_page() {
+    let index = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/README.md")).unwrap();
+    for (name, _) in pages() {
+        if let Some(link) = name.strip_prefix("docs/").filter(|link| *link != "README.md") {
+            assert!(index.contains(&format!("]({link})")), "docs/README.md does not link to {link}");
+        }
+    }
+}
+
 #[test]
 fn every_documented_command_line_is_accepted() {
     let mut count = 0;
@@ -102,10 +126,12 @@ fn documented_scenarios_overrides_and_files_exist() {
             if command.get(1).is_some_and(|verb| verb == "run") {
                 let overrides = command.iter().zip(command.iter().skip(1)).filter(|(flag, _)| *flag == "--set");
                 let overrides: Vec<String> = overrides.map(|(_, change)| change.clone()).collect();
+                let source =
+                    copied_file(&page, &command[2]).map_or_else(|| command[2].clone(), |file| root.join(file).display().to_string());
                 for strategy in value(&command, "--strategy").unwrap_or_default().split(',') {
                     let mut overrides = overrides.clone();
                     overrides.extend((!strategy.is_empty()).then(|| format!("load.strategy={strategy:?}")));
-                    scenario::load(&command[2], &overrides).unwrap_or_else(|error| panic!("{name}: {command:?}\n{error}"));
+                    scenario::load(&source, &overrides).unwrap_or_else(|error| panic!("{name}: {command:?}\n{error}"));
                 }
             }
             for file in command.iter().filter(|word| word.starts_with("docs/")) {

@@ -22,9 +22,18 @@ const ON_KUBERNETES: &str = "it needs Kubernetes; tests/kubernetes makes runs th
 const ON_KINE: &str = "tests/it/kine.rs runs it on kine";
 
 /// Commands that are not run here. Each must be in the documentation.
-const NOT_RUN: [(&str, &str); 38] = [
-    ("ticketcd run rush", RUSH),
-    ("ticketcd run rush --strategy naive", RUSH),
+const NOT_RUN: &[(&str, &str)] = &[
+    ("git clone URL ticketcd", "the tests run in a clone already"),
+    ("cd ticketcd", "the tests run in a clone already"),
+    ("make test", "it runs the tests; .ci/run begins with it"),
+    ("make install", OPTIMISED),
+    ("cargo install --locked --git URL ticketcd", OPTIMISED),
+    ("make dist", "it makes an optimised build; tests/it/distribution.rs packs the development build"),
+    ("docker build -t ticketcd -f deploy/Containerfile .", OPTIMISED),
+    (
+        "docker run --rm -v \"$PWD/reports:/reports\" ticketcd run flash-sale --out /reports/flash-sale",
+        "it needs the image from the line before it",
+    ),
     ("ticketcd run quickstart --backend kubernetes --image $ETCD_IMAGE --ticketcd-image $TICKETCD_IMAGE", ON_KUBERNETES),
     ("ticketcd capacity --backend kubernetes --image $ETCD_IMAGE --drivers 4 --namespace load-test", ON_KUBERNETES),
     ("ticketcd run kv --selector app=etcd --secret etcd-client --server-name etcd.example --namespace storage", ON_KUBERNETES),
@@ -72,7 +81,7 @@ const NOT_RUN: [(&str, &str); 38] = [
     ("ticketcd hunt --seed 7 --budget 2h --etcd latest", "two hours; `--only 12` is run"),
 ];
 
-const RUSH: &str = "it needs the machine for itself; tests/it/rush.rs runs it";
+const OPTIMISED: &str = "it makes an optimised build, which takes many minutes";
 
 const VERIFIED: &str = "it takes minutes; tests/it/verify.rs and `make releases` run the suite";
 
@@ -80,9 +89,12 @@ const EXAMPLE: &str = "it needs Go, Node.js or kube-apiserver; tests/it/exec/exa
 
 const REPEATED: &str = "it takes several runs; tests/it/workloads.rs makes, compares and repeats shorter ones";
 
-/// What shortens a run: the load as such, faults and what is demanded of them. The scenarios with their faults are run in full by
+/// What shortens a run: the load as such, and the faults. The scenarios with their faults are run in full by
 /// other tests.
-const SHORTER: &str = "--set load.duration=2s --set load.warm_up=0s --set fault=[] --set objective=[]";
+const SHORTER: &str = "--set load.duration=2s --set load.warm_up=0s --set fault=[]";
+
+/// Removes the scenario's objectives. A command with `--objective` replaces them already, and keeps its own.
+const NO_OBJECTIVES: &str = "--set objective=[]";
 
 /// What a scenario needs besides. One names times after the shorter load; the other has more buyers for its one ticket than that serves.
 const SHORTER_STILL: [(&str, &str); 2] =
@@ -187,9 +199,9 @@ fn start(directory: &Path, command: &str, beginning: &str) -> (Running, String) 
     }
 }
 
-/// Whether a run sells with the strategy `naive`, and not with a script in its place.
+/// Whether a run sells with the strategy `naive`, and not with a script or a safe strategy in its place.
 fn is_unsafe(command: &str) -> bool {
-    command.contains("naive") && !command.contains("strategy.command")
+    command.contains("naive") && !command.contains("strategy.command") && !command.contains("--strategy optimistic")
 }
 
 /// The exit codes with which a command works as documented.
@@ -203,6 +215,9 @@ fn allowed(command: &str) -> &'static [i32] {
         &[0, 2]
     } else if is("ticketcd run") && is_unsafe(command) {
         &[1]
+    } else if is("ticketcd run") && value(&words(command), "--objective").is_some_and(|objective| objective.contains(".p99 ")) {
+        // The latency depends on the machine, and the documentation describes both outcomes.
+        &[0, 3]
     } else {
         &[0]
     }
@@ -214,7 +229,7 @@ fn assert_works(directory: &Path, command: &str, run_as: &str, endpoints: &str) 
     let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     // Other runs were made beside the compared ones, and a comparison refuses those, for this reason alone.
     let is_refused = stderr.contains("was disturbed") && !stderr.contains("differ");
-    if command.starts_with("ticketcd compare --html") && code == Some(64) && is_refused {
+    if command.starts_with("ticketcd compare") && code == Some(64) && is_refused {
         return assert_works(directory, command, &run_as.replace("compare", "compare --force"), endpoints);
     }
     let is_allowed = code.is_some_and(|code| allowed(command).contains(&code));
@@ -234,7 +249,8 @@ fn shortened(command: &str) -> String {
     }
     let more = SHORTER_STILL.iter().find(|(of, _)| Some(*of) == scenario).map_or("", |(_, more)| more);
     let scarce = if is_unsafe(command) { SCARCE } else { "" };
-    format!("{command} {SHORTER} {more} {scarce}")
+    let objectives = if value(&words, "--objective").is_some() { "" } else { NO_OBJECTIVES };
+    format!("{command} {SHORTER} {objectives} {more} {scarce}")
 }
 
 /// Six run directories with the names of `docs/guides/ci.md`: what a pipeline has kept. They are copies of one run that began at different
@@ -275,7 +291,7 @@ fn every_documented_command_works() {
     std::os::unix::fs::symlink(etcd_binary(), at.join("bin/etcd")).unwrap();
     let all = documented();
     for (command, reason) in NOT_RUN {
-        assert!(all.iter().any(|line| line == command), "`{command}` is not in the documentation any more: {reason}");
+        assert!(all.iter().any(|line| line == *command), "`{command}` is not in the documentation any more: {reason}");
     }
     let commands: Vec<&String> = all.iter().filter(|line| NOT_RUN.iter().all(|(command, _)| command != line)).collect();
     assert!(commands.len() >= 25, "{commands:#?}");
