@@ -20,7 +20,7 @@ fn a_lesson_asks_runs_and_explains() {
     assert_eq!(output.status.code(), Some(0), "{text}{}", String::from_utf8_lossy(&output.stderr));
     let place = |part: &str| text.find(part).unwrap_or_else(|| panic!("no {part:?} in {text}"));
     let order =
-        ["60 buyers want the same tickets", "  2  more than exist", "VIOLATION", "should be", "r reads the stock", "Answer 2", &out];
+        ["60 buyers want the same tickets", "  2  more than exist", "VIOLATION", "should be", "(r reads the stock", "Answer 2", &out];
     assert!(order.map(place).is_sorted(), "{text}");
     // Both buyers of the violation are drawn.
     assert!(text.lines().filter(|line| line.trim_start().starts_with("buyer ") && line.contains('W')).count() >= 2, "{text}");
