@@ -164,7 +164,7 @@ fn the_report_of_every_kind_of_run_opens_with_its_charts() {
         }
         event => vec![event],
     });
-    let over_time = ["throughput", "latency", "in-flight", "stock-left", "stock-sold", "spectrum"].map(|id| format!("id=\"{id}\""));
+    let over_time = ["throughput", "latency", "offered", "stock-left", "stock-sold", "spectrum"].map(|id| format!("id=\"{id}\""));
     let mut of_pass: Vec<&str> = over_time.iter().map(String::as_str).collect();
     of_pass.extend(["<strong>pass</strong>", "Tickets sold", "agreed to the cent", ">Percentile</th>", "99%: response time "]);
     let cases: [(&str, usize, &[&str]); 7] = [

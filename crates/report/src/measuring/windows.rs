@@ -324,9 +324,16 @@ impl FaultHistory {
                 self.actions.extend_from_slice(actions);
                 described.recovered_after_seconds = Some(*recovered_after as f64 / 1e9);
                 let then = if described.what_happened.is_empty() { "" } else { "; then " };
-                let healed = explain::healed(actions, *recovered_after);
-                add_event(&healed);
-                described.what_happened.push_str(&format!("{then}{healed}"));
+                described.what_happened.push_str(&format!("{then}{}", explain::healed(actions, *recovered_after)));
+                add_event(&explain::healed(&[], *recovered_after));
+                // The record has the healing only after the recovery, but it happened before what the members did meanwhile.
+                if !actions.is_empty() {
+                    let healed_at = at_seconds - *recovered_after as f64 / 1e9;
+                    let earlier = described.events[..described.events.len() - 1].partition_point(|event| event.at_seconds <= healed_at);
+                    described
+                        .events
+                        .insert(earlier, FaultEventResult { at_seconds: healed_at, text: explain::applied(actions, &[], None) });
+                }
             }
             FaultStage::NotRecovered { actions, reason } => {
                 self.ended = Some(at);
@@ -343,6 +350,16 @@ mod tests {
 
     fn fault(from: Nanos, until: Nanos) -> FaultHistory {
         FaultHistory { from: Some(from), until: Some(until), ..FaultHistory::default() }
+    }
+
+    #[test]
+    fn the_healing_of_a_fault_is_listed_before_the_recovery_that_it_caused() {
+        let mut history = FaultHistory::default();
+        history.observe(5 * SECOND, 5.0, &FaultStage::Effect(FaultEffect::RespondsAgain { member: MemberIndex(0) }));
+        let restored = FaultAction::Links { links: Vec::new(), change: ticketcd_history::fault::LinkChange::Restored };
+        history.observe(6 * SECOND, 6.0, &FaultStage::Healed { actions: vec![restored], recovered_after: 2 * SECOND });
+        let events: Vec<_> = history.described.events.iter().map(|event| (event.at_seconds, event.text.as_str())).collect();
+        assert_eq!(events, [(4.0, "links restored"), (5.0, "m1 responds again"), (6.0, "recovered after 2.0 s")]);
     }
 
     #[test]
