@@ -183,7 +183,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_queue_that_the_load_has_filled_still_takes_the_events_of_links() {
-        let (sink, mut events) = Sink::of_driver(DriverIndex(0), Clock::start());
+        let (sink, mut events) = Sink::of_driver(DriverIndex { position: 0 }, Clock::start());
         let event = || Event::Ended(Ended { at: 0, interrupted: false, stopped: None });
         for _ in 0..QUEUE_LENGTH {
             sink.record(event()).await;

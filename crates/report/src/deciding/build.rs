@@ -25,6 +25,7 @@ use crate::deciding::decide::{decide, too_few_in_flight};
 use crate::deciding::program::ProgramRecord;
 use crate::deciding::restored;
 use crate::deciding::result::{DEVELOPMENT_BUILD, MemberResult, ReleaseResult, RunResult, RunVerdict, SCHEMA_VERSION, TicketsResult};
+use crate::deciding::rollback::Revisions;
 use crate::deciding::terms::Terms;
 use crate::deciding::waivers::{WaiverResult, WaiverState};
 use crate::deciding::{capacity, flaws, objectives};
@@ -33,7 +34,6 @@ use crate::measuring::coverage::Reliance;
 use crate::measuring::latency::{self, Clock};
 use crate::measuring::list_sizes::ListSizes;
 use crate::measuring::member_outages::MemberOutages;
-use crate::measuring::rollback::Revisions;
 use crate::measuring::situations::Situations;
 use crate::measuring::statistics::{LoadModel, Statistics};
 use crate::measuring::windows::{FaultHistory, FaultResult, Timeline};
@@ -212,7 +212,11 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
 
 /// A check that was left out, because others used the cluster too.
 fn left_out(check: &CheckInfo) -> String {
-    format!("The check {} is not possible on a cluster that others use too: {}.", check.name.replace('_', " "), check.if_shared.why())
+    format!(
+        "The check `{}` was skipped, because other clients may use this cluster: {}.",
+        check.name.replace('_', " "),
+        check.if_shared.why()
+    )
 }
 
 /// Which checks were left out, because the run had no client for each of several members.

@@ -9,6 +9,7 @@ pub mod objectives;
 pub mod program;
 pub(crate) mod restored;
 pub mod result;
+mod rollback;
 pub mod spread;
 pub mod terms;
 pub mod verification;

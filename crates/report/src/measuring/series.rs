@@ -93,8 +93,8 @@ pub fn seconds(statistics: &Statistics) -> Vec<SecondResult> {
     let mut seconds: Vec<SecondResult> =
         (0..division.count).map(|second| SecondResult { second, failed: Some(0), ..SecondResult::default() }).collect();
     let place = |at: Nanos| division.index(at) as usize;
-    // Samples from after the load show how it drains.
-    for sample in statistics.load.iter().filter(|sample| sample.at < load.until.saturating_add(SECOND / 2)) {
+    // Samples from after the load show how it drains, and the last one is taken when everything has come to rest.
+    for sample in statistics.load.iter().dropping_back(1).filter(|sample| sample.at < load.until.saturating_add(SECOND / 2)) {
         // A sample is of the second that ends with it.
         if let Some(second) = seconds.get_mut(place(sample.at.saturating_sub(SECOND / 2))) {
             second.in_flight = sample.in_flight;

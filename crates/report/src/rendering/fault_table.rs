@@ -56,7 +56,8 @@ pub(crate) fn fault_table(result: &RunResult) -> Table {
 
 /// `kill leader m2`, `partition m1`, `kill majority (m1, m3)`.
 pub(crate) fn fault_name(fault: &FaultResult) -> String {
-    let name = format!("{} {}", fault.kind.replace('_', " "), fault.target);
+    // A partition of one target can only isolate it.
+    let name = format!("{} {}", fault.kind.replace('_', " "), fault.target.trim_end_matches(" isolated"));
     match fault.members.as_slice() {
         members if members.iter().all(|member| fault.target.contains(member.as_str())) || fault.target.ends_with("all") => name,
         [member] => format!("{name} {member}"),

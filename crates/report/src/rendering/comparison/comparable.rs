@@ -111,7 +111,7 @@ fn facts(run: &Run) -> BTreeMap<(Subject, String), String> {
             _ if DESCRIPTIVE.contains(&first) => return None,
             // The build itself is compared, not where it lies.
             "cluster.etcd" => return None,
-            key if key.starts_with("load.strategy") => Subject::Strategy,
+            key if key.starts_with("load.strategy") || key.starts_with("load.alternatives") => Subject::Strategy,
             _ => Subject::Scenario,
         };
         Some(((subject, key.clone()), value.clone()))

@@ -22,3 +22,25 @@ pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The style sheet. It is part of every page, so that a page is one file.
 pub const STYLE: &str = include_str!("style.css");
+
+/// A sentence as HTML, with what it has between backticks set as code.
+fn with_code(sentence: &str) -> String {
+    let Ok(escaped) = askama::filters::escape(sentence, askama::filters::Html);
+    let escaped = escaped.to_string();
+    if escaped.matches('`').count() % 2 == 1 {
+        return escaped;
+    }
+    let parts = escaped.split('`').enumerate();
+    parts.map(|(index, part)| if index % 2 == 1 { format!("<code>{part}</code>") } else { part.to_owned() }).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn backticks_become_code_and_everything_else_stays_text() {
+        assert_eq!(with_code("Try `<b>` now"), "Try <code>&#60;b&#62;</code> now");
+        assert_eq!(with_code("one ` alone"), "one ` alone");
+    }
+}
