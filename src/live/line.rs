@@ -135,7 +135,8 @@ impl Progress {
     fn describe(&self, now: Nanos) -> Vec<String> {
         let elapsed = seconds(now.saturating_sub(self.counting_since.unwrap_or(now)));
         let mut parts = self.state.describe(if elapsed > 0.0 { self.state.orders().sold as f64 / elapsed } else { 0.0 });
-        parts.extend(OutcomeCounts { succeeded: 0, ..self.outcomes }.parts());
+        let unsuccessful = OutcomeCounts { succeeded: 0, ..self.outcomes }.parts().join(", ");
+        parts.extend((!unsuccessful.is_empty()).then(|| format!("all operations: {unsuccessful}")));
         parts
     }
 
@@ -192,12 +193,12 @@ mod tests {
         for event in [steady, unanswered(Purpose::Put), unanswered(Purpose::Defragment), shed] {
             progress.observe(&event).unwrap();
         }
-        assert!(progress.describe(10).ends_with(&["1 timed out".to_owned(), "3 shed".to_owned()]));
+        assert!(progress.describe(10).ends_with(&["all operations: 1 timed out, 3 shed".to_owned()]));
     }
 
     #[test]
     fn a_line_has_the_parts_that_fit() {
-        let parts = ["steady load: 7 sold", "m1 leads", "0 unknown"].map(str::to_owned);
-        assert_eq!(fitting("  1.00 s  ".to_owned(), &parts, 42), "  1.00 s  steady load: 7 sold · m1 leads");
+        let parts = ["measuring: 7 orders sold", "m1 leads", "0 unknown"].map(str::to_owned);
+        assert_eq!(fitting("  1.00 s  ".to_owned(), &parts, 47), "  1.00 s  measuring: 7 orders sold · m1 leads");
     }
 }

@@ -180,10 +180,10 @@ impl State {
             // Most loads end at once: what came of it is said when the drain begins.
             Phase::LoadOver => return None,
             Phase::Steady if !self.before.is_empty() => {
-                format!("{name}: the count begins at 0; the warm-up sold {}", counted(self.before.sold, "order"))
+                format!("{name}: the counts restart at 0 (the warm-up sold {})", counted(self.before.sold, "order"))
             }
             Phase::Drain if self.counted_from.is_some() && !(self.before.is_empty() && self.counted.is_empty()) => {
-                format!("{name}; counted: {}", self.orders_in_words(None).join(", "))
+                format!("{name}; in the measurement window: {}", self.orders_in_words(None).join(", "))
             }
             _ => name.to_owned(),
         })
@@ -245,7 +245,11 @@ impl State {
     fn orders_in_words(&self, rate: Option<f64>) -> Vec<String> {
         let Orders { sold, not_sold, unknown } = self.orders();
         let rate = rate.map(|rate| format!(" ({})", numbers::rate(rate))).unwrap_or_default();
-        vec![format!("{} sold{rate}", count(sold)), format!("{} not sold", count(not_sold)), format!("{} unknown", count(unknown))]
+        vec![
+            format!("{} sold{rate}", counted(sold, "order")),
+            format!("{} not sold", count(not_sold)),
+            format!("{} unknown", count(unknown)),
+        ]
     }
 }
 
@@ -270,10 +274,10 @@ fn name(phase: Phase) -> &'static str {
         Phase::Seed => "writing the dataset",
         Phase::Calibration => "calibrating the load",
         Phase::WarmUp => "warming up",
-        Phase::Steady => "steady load",
+        Phase::Steady => "measuring",
         Phase::Recovery => "recovery: all faults healed",
         Phase::LoadOver => "finishing operations in flight",
-        Phase::Drain => "draining in-flight requests",
+        Phase::Drain => "waiting for in-flight requests",
         Phase::Audit => "auditing every member",
     }
 }
@@ -314,15 +318,15 @@ mod tests {
         let mut state = State::default();
         assert_eq!(phase(&mut state, Phase::WarmUp, 1), "warming up");
         order(&mut state, 1, 2, OrderOutcome::Sold { revision: 7 });
-        assert_eq!(state.describe(2.0).join(" · "), "warming up: 1 sold (2.0/s) · 0 not sold · 0 unknown");
-        assert_eq!(phase(&mut state, Phase::Steady, 10), "steady load: the count begins at 0; the warm-up sold 1 order");
+        assert_eq!(state.describe(2.0).join(" · "), "warming up: 1 order sold (2.0/s) · 0 not sold · 0 unknown");
+        assert_eq!(phase(&mut state, Phase::Steady, 10), "measuring: the counts restart at 0 (the warm-up sold 1 order)");
         // It was due before.
         order(&mut state, 2, 9, OrderOutcome::Sold { revision: 8 });
         order(&mut state, 3, 10, OrderOutcome::Sold { revision: 9 });
         order(&mut state, 4, 11, OrderOutcome::SoldOut);
         assert_eq!(state.orders().sold, 1);
         let drained = phase(&mut state, Phase::Drain, 20);
-        assert_eq!(drained, "draining in-flight requests; counted: 1 sold, 1 not sold, 0 unknown");
+        assert_eq!(drained, "waiting for in-flight requests; in the measurement window: 1 order sold, 1 not sold, 0 unknown");
     }
 
     fn exited(member: u8) -> Event {

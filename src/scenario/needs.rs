@@ -29,7 +29,7 @@ mod tests {
         };
         assert_eq!(unsupported("verify-sale", &[Feature::Locks, Feature::Leases]), None);
         assert_eq!(unsupported("verify-locks", &[Feature::Locks, Feature::SortedReads]).as_deref(), Some("locks"));
-        assert_eq!(unsupported("holds", &[Feature::Locks, Feature::Leases]).as_deref(), Some("leases beyond their grant"));
+        assert_eq!(unsupported("holds", &[Feature::Locks, Feature::Leases]).as_deref(), Some("lease operations other than grant"));
         assert_eq!(unsupported("api", &[Feature::DeleteRange, Feature::SortedReads]).as_deref(), Some("DeleteRange, sorted reads"));
         assert!(unsupported("kv", &[Feature::Transactions]).is_some());
         assert_eq!(unsupported("kubernetes", &[Feature::Transactions, Feature::DeleteRange, Feature::Leases]), None);

@@ -159,7 +159,7 @@ async fn a_container_that_someone_removes_ends_the_run_with_its_name() {
     let mut child = command.arg("--etcd").arg(etcd_binary()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
     let pid = child.id();
     let mut notes = BufReader::new(child.stderr.take().unwrap()).lines().map(Result::unwrap);
-    assert!(notes.any(|line| line.contains("steady load")), "there never was any load");
+    assert!(notes.any(|line| line.contains("measuring")), "there never was any load");
     let owned = belongings(&docker, pid).await;
     let name = owned.iter().find_map(|found| found.strip_prefix("container /")?.split(' ').next().filter(|name| name.ends_with("-m2")));
     let options = RemoveContainerOptionsBuilder::new().force(true).v(true).build();

@@ -163,7 +163,7 @@ impl Run {
     pub fn await_load(mut self) -> Self {
         eventually("the load runs", || {
             assert!(self.child.try_wait().unwrap().is_none(), "{}", self.printed());
-            self.printed().matches("steady load").count() >= 2
+            self.printed().matches("measuring").count() >= 2
         });
         self
     }

@@ -285,7 +285,7 @@ impl Explain for NotInjected {
 impl Explain for NoTarget {
     fn in_words(&self) -> String {
         match self {
-            Self::NoLeader => "no quorum has a leader".to_owned(),
+            Self::NoLeader => "the cluster has no leader".to_owned(),
             Self::NoSuchMember(member) => format!("there is no member {}", member.name()),
             Self::NamedTwice(member) => format!("{} is named twice", member.name()),
             Self::Down(member) => format!("{} is down", member.name()),

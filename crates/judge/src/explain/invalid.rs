@@ -9,12 +9,12 @@ impl Explain for InvalidReason {
         match self {
             Self::NeverHealthy(why) => format!("the cluster never became healthy: {}", why.in_words()),
             Self::InterruptedBeforeHealthy => "the run was interrupted before the cluster was healthy".to_owned(),
-            Self::NotRecorded => "the record could not be kept".to_owned(),
+            Self::NotRecorded => "the history could not be recorded".to_owned(),
             Self::StepFailed { step, detail } => format!("{} failed: {detail}", step.in_words()),
-            Self::FaultAborted { detail } => format!("a fault was not carried out to its end: {detail}"),
+            Self::FaultAborted { detail } => format!("a fault could not be completed: {detail}"),
             Self::ForeignProcess { member, pid } => format!(
-                "process {pid} listens on the socket of {}, and it is none of the processes that were started for this member: faults \
-                 would not reach it; let --etcd name etcd itself, or a script that starts it as its child",
+                "process {pid} listens on the socket of {}, but ticketcd did not start it for this member, so faults would not reach \
+                 it; pass --etcd either etcd itself or a script that starts etcd as its child",
                 member.name()
             ),
             Self::ContainerRemoved { member, container } => format!(
@@ -22,18 +22,21 @@ impl Explain for InvalidReason {
                  exclude containers with the label ticketcd.owner from any cleanup",
                 member.name()
             ),
-            Self::ProgramIdle { key } if key.is_empty() => "the program sent no request of the KV, watch, lease or lock service through \
-                 the proxy: let it connect to the endpoints in ETCDCTL_ENDPOINTS or {endpoints}, within program.start_timeout"
+            Self::ProgramIdle { key } if key.is_empty() => "the program sent no requests (KV, watch, lease or lock) through \
+                 the proxy: make sure that it connects to the endpoints in ETCDCTL_ENDPOINTS or {endpoints} within program.start_timeout"
                 .to_owned(),
             Self::ProgramIdle { key } => {
-                format!("the program put no key with the prefix {key:?} (program.begins_with_key) before its exit or program.start_timeout")
+                format!(
+                    "the program did not put a key with the prefix {key:?} (program.begins_with_key) before it exited or \
+                     program.start_timeout expired"
+                )
             }
-            Self::ProgramOfOtherUser => "the proxy closed the program's connections, because they came from another user than the one who \
-                 runs ticketcd: run both as the same user"
+            Self::ProgramOfOtherUser => "the proxy closed the program's connections, because the program and ticketcd run as \
+                 different users: run both as the same user"
                 .to_owned(),
             Self::PodLost { role, detail } => format!("the pod of {role} was lost during the run: {detail}"),
             Self::FaultWithoutEffect { fault, kind } => format!(
-                "fault {}, {}, had nothing to act on while it was in force: let it last longer, or begin it under more load",
+                "fault {}, {}, affected nothing while it was active: make the fault longer or the load heavier",
                 fault + 1,
                 kind.replace('_', " ")
             ),

@@ -12,7 +12,7 @@ impl Explain for HealthGap {
         match self {
             Self::NoLeader { members } => {
                 let reports = members.iter().map(|(member, leader)| format!("{} {}", member.name(), leader.in_words())).join(", ");
-                format!("no quorum has a leader ({reports})")
+                format!("the cluster has no leader ({reports})")
             }
             Self::NoSuchMember(member) => format!("there is no member {}", member.name()),
             Self::NoResponseYet(member) => format!("{} has not responded yet", member.name()),
@@ -97,7 +97,7 @@ mod tests {
         let members = vec![(MemberIndex(0), ReportedLeader::None { term: 5 }), (MemberIndex(1), ReportedLeader::Member(leader))];
         assert_eq!(
             all_missing(&[HealthGap::NoLeader { members }, HealthGap::Silent(MemberIndex(2))]),
-            "no quorum has a leader (m1 has no leader in term 5, m2 follows m2 in term 4), m3 does not respond"
+            "the cluster has no leader (m1 has no leader in term 5, m2 follows m2 in term 4), m3 does not respond"
         );
     }
 

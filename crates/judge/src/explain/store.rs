@@ -9,11 +9,11 @@ use super::Explain;
 impl Explain for Feature {
     fn in_words(&self) -> String {
         match self {
-            Self::Transactions => "transactions other than those of Kubernetes",
+            Self::Transactions => "transactions other than the kinds that Kubernetes uses",
             Self::DeleteRange => "DeleteRange",
             Self::SerializableReads => "serializable reads",
             Self::SortedReads => "sorted reads",
-            Self::Leases => "leases beyond their grant",
+            Self::Leases => "lease operations other than grant",
             Self::Locks => "locks",
             Self::WatchIds => "watch ids chosen by the client",
             Self::RaftStatus => "leader and Raft term",
@@ -37,7 +37,7 @@ pub fn store(etcd: &EtcdInfo) -> Vec<String> {
     let sentence = |lead: &str, features: &[Feature]| {
         (!features.is_empty()).then(|| format!("{lead}: {}.", features.iter().map(Explain::in_words).join("; ")))
     };
-    let identity = "This store is not etcd, whatever version it reports: the table of etcd's known bugs is not applied.";
+    let identity = "This store is not etcd, whatever version it reports, so findings are not matched against etcd's known bugs.";
     let unsupported = sentence("Not checked, because the store does not support them", &of_requests);
     let different = sentence("Not checked, because the store's responses differ from etcd's", &of_responses);
     [identity.to_owned()].into_iter().chain(unsupported).chain(different).collect()

@@ -130,9 +130,7 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
     notes.extend(statistics.stopped.as_ref().map(stopped_early));
     if statistics.tokens_renewed > 0 {
         let tokens = counted(statistics.tokens_renewed, "auth token");
-        notes.push(format!(
-            "{tokens} renewed during the run, after members no longer accepted the old ones: they had expired or were revoked."
-        ));
+        notes.push(format!("{tokens} had to be renewed during the run, because members rejected tokens that had expired or been revoked."));
     }
     let members_on_this_host = info.testbed.members_on_this_host;
     let restored = info.testbed.restored;
@@ -222,12 +220,12 @@ fn left_out(check: &CheckInfo) -> String {
 /// Which checks were left out, because the run had no client for each of several members.
 fn compared_less(info: &RunInfo) -> Option<String> {
     let why = match info.testbed.gateway {
-        Some(Gateway::Balancer) => "Several members responded at one address: they were not compared with each other (replicas).",
+        Some(Gateway::Balancer) => "Several members responded at one address, so they were not compared (check: replicas).",
         Some(Gateway::Proxy) => {
-            "A grpc-proxy responded for the cluster: the members were not compared with each other (replicas), and serializable reads, \
-             which may come from its cache, not with earlier ones (serializable)."
+            "A grpc-proxy responded for the cluster, so the members were not compared (check: replicas). Serializable reads may come \
+             from the proxy's cache, so they were not compared with earlier reads (check: serializable)."
         }
-        None if info.is_shared() && info.members.len() == 1 => "One member responded: there was none to compare it with (replicas).",
+        None if info.is_shared() && info.members.len() == 1 => "Only one member responded, so members were not compared (check: replicas).",
         None => return None,
     };
     Some(why.to_owned())
@@ -237,7 +235,7 @@ fn compared_less(info: &RunInfo) -> Option<String> {
 fn stopped_early(stopped: &LoadStopped) -> String {
     let LoadStopped::NearQuota { member, database_bytes, quota_bytes } = stopped;
     let [database, quota] = [*database_bytes, *quota_bytes].map(|bytes| mebibytes(bytes as f64 / MIB));
-    format!("The load was stopped early: the database of {} had {database} of its quota of {quota}.", member.name())
+    format!("The load was stopped early, because {}'s database had reached {database} of its {quota} quota.", member.name())
 }
 
 /// The content of `run.json` as a result, with everything else empty.

@@ -12,24 +12,24 @@ pub fn describe(flaw: &RecordFlaw, ended: bool) -> String {
             format!("{} at the end of the history are damaged or truncated; everything before them is checked", counted(*bytes, "byte"))
         }
         RecordFlaw::NotClosed if ended => "the last frame of the history is missing; everything before it is checked".to_owned(),
-        RecordFlaw::NotClosed => "the history is incomplete because the run was killed; what was recorded is checked".to_owned(),
+        RecordFlaw::NotClosed => "the history is incomplete because the run was killed; the part that was recorded is checked".to_owned(),
         RecordFlaw::Broken { frame, broken } => {
             let what = match broken {
-                ChainBreak::Number { found } => format!("frame {found} is in the place of frame {frame}"),
-                ChainBreak::Hash => format!("frame {frame} does not continue the frame before it"),
+                ChainBreak::Number { found } => format!("frame {found} appears where frame {frame} should be"),
+                ChainBreak::Hash => format!("frame {frame} does not match the hash of the previous frame"),
                 ChainBreak::AfterClosing => "there are frames after the last one".to_owned(),
                 ChainBreak::Totals => "the totals in its last frame do not match its events".to_owned(),
             };
-            format!("the history was modified after the run ({what}); everything before that is checked")
+            format!("the history was modified after the run ({what}); only the part before the change is checked")
         }
         RecordFlaw::FileChanged { name } => format!("{name} was modified after the run"),
         RecordFlaw::FileMissing { name } => format!("{name} is missing or cannot be read"),
         RecordFlaw::DriverLost { driver, cause } => {
-            format!("driver {driver} was lost ({}), so the history lacks its last requests", cause.in_words())
+            format!("driver {driver} was lost ({}), so its last requests are missing from the history", cause.in_words())
         }
         RecordFlaw::Calls { first, count } => {
             let more = if *count > 1 { format!(", and {}", counted(count - 1, "more flaw")) } else { String::new() };
-            format!("the history is not as a run records it ({}{more}), so its findings are not evidence", describe_call(*first))
+            format!("the history is inconsistent ({}{more}), so findings based on it are not evidence", describe_call(*first))
         }
     }
 }
@@ -40,7 +40,9 @@ fn describe_call(flaw: CallFlaw) -> String {
         CallFlaw::Missing { worker, first, last } if first == last => format!("call {first} of worker {worker} is missing"),
         CallFlaw::Missing { worker, first, last } => format!("calls {first} to {last} of worker {worker} are missing"),
         CallFlaw::ResponseWithoutRequest { worker, sequence } => format!("a response to call {sequence} of worker {worker} has no request"),
-        CallFlaw::NotClosed { worker, last } => format!("the end of worker {worker} is missing after call {last}"),
-        CallFlaw::BeyondEnd { worker, sequence, last } => format!("worker {worker} ended after {last} calls, but has a call {sequence}"),
+        CallFlaw::NotClosed { worker, last } => format!("the record of worker {worker} breaks off after call {last}"),
+        CallFlaw::BeyondEnd { worker, sequence, last } => {
+            format!("worker {worker} ended after {last} calls, but the history contains its call {sequence}")
+        }
     }
 }

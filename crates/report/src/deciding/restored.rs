@@ -13,29 +13,30 @@ pub(crate) fn notes(restored: Restored, result: &RunResult) -> impl Iterator<Ite
     let notes = [
         (
             leaves_3_5 && !restored.has_wal,
-            "A snapshot cannot show the known blockers of 3.5 → 3.6 (v2 content, stale members, lost promotions): it has no v2 store and no \
-             WAL, and a restore replaces the membership. Pass a copy of each member's data directory, with member/wal, to --snapshot. \
-             `etcdutl check v2store` of 3.5.32 or later finds the v2 content, too.",
+            "A snapshot cannot show the known blockers of an upgrade from 3.5 to 3.6 (v2 content, stale members, lost promotions), \
+             because it contains no v2 store or WAL, and restoring it replaces the membership. To test for them, pass a copy of each \
+             member's data directory, including member/wal, to --snapshot. You can also find v2 content with `etcdutl check v2store` \
+             (3.5.32 or later).",
         ),
         (
             leaves_3_5 && restored.has_wal,
-            "None of the known blockers of 3.5 → 3.6 (v2 content, stale members, lost promotions) stops an upgrade of this data \
-             directory. Those of the other members may differ.",
+            "None of the known blockers (v2 content, stale members, lost promotions) prevents upgrading this data directory from 3.5 \
+             to 3.6. The other members' data directories may differ, so test them too.",
         ),
         (
             restored.had_space_alarm,
-            "The snapshot has the alarm NOSPACE, which was disarmed for this run. The source cluster rejects writes until it has room and \
-             `etcdctl alarm disarm` is run.",
+            "The alarm NOSPACE was active in the snapshot, and was disarmed for this run. The source cluster rejects writes until you \
+             free up space and run `etcdctl alarm disarm`.",
         ),
         (
             restored.had_corruption_alarm,
-            "The snapshot has the alarm CORRUPT, which was disarmed for this run. Members of the source cluster differ, and this run shows \
-             nothing about which of them is right.",
+            "The alarm CORRUPT was active in the snapshot, and was disarmed for this run. The source cluster's members hold different \
+             data, and this run cannot tell which member is right.",
         ),
         (
             restored.has_authentication,
-            "The snapshot has authentication enabled. The run added a user with the role root to its copy; the snapshot's own users were \
-             kept and not tried.",
+            "The snapshot has authentication enabled. The run added its own user with the root role to its copy of the data. The \
+             snapshot's users were kept, but not tested.",
         ),
     ];
     notes.into_iter().filter(|(applies, _)| *applies).map(|(_, note)| note.to_owned())

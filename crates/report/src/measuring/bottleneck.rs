@@ -148,12 +148,19 @@ pub fn decide(resources: &ResourcesResult, pressure: &Pressure) -> LimitResult {
 /// How the requested load was reached, if it was.
 fn requested_and_reached(pressure: &Pressure) -> Option<String> {
     if let Some(waiting) = pressure.waiting_share {
-        let buyers = format!("{} of the buyers were waiting for a response, the rest were thinking", percent(waiting));
-        return (waiting < WAITING_SHARE).then(|| format!("the requested load was reached; in the middle of the run {buyers}"));
+        let buyers =
+            format!("typically {} of the clients were waiting for a response and the rest were in their think time", percent(waiting));
+        return (waiting < WAITING_SHARE).then(|| format!("the cluster kept up with the load; {buyers}"));
     }
     let (offered, shed) = pressure.offered_and_shed;
     let met = offered > 0 && shed as f64 <= SHED_SHARE * offered as f64;
-    met.then(|| format!("the offered load was reached ({} of {} shed outside faults)", count(shed), counted(offered, "operation")))
+    met.then(|| {
+        format!(
+            "the cluster kept up with the requested rate ({} of {} shed, not counting periods with faults)",
+            count(shed),
+            counted(offered, "operation")
+        )
+    })
 }
 
 fn quota(members: &[MemberResources]) -> Option<(LimitKind, String)> {
@@ -163,14 +170,14 @@ fn quota(members: &[MemberResources]) -> Option<(LimitKind, String)> {
     let sentence = if member.no_space {
         format!("the quota: {name} raised its NOSPACE alarm at {database} of {quota}")
     } else {
-        format!("the quota: the database of {name} uses {database} of its {quota}")
+        format!("the quota: {name}'s database uses {database} of the {quota} allowed")
     };
     Some((LimitKind::Quota, sentence))
 }
 
 fn recorder(pressure: &Pressure) -> Option<(LimitKind, String)> {
     let share = pressure.recorder_wait_share;
-    let sentence = || format!("ticketcd: buyers spent {} of their time waiting for its recorder", percent(share));
+    let sentence = || format!("ticketcd: clients spent {} of their time waiting for their requests to be recorded", percent(share));
     (share >= RECORDER_WAIT_SHARE).then(|| (LimitKind::OwnClient, sentence()))
 }
 
@@ -189,7 +196,7 @@ fn one_member(members: &[MemberResources]) -> Option<(LimitKind, String)> {
         let times = members.iter().filter_map(|member| Some((figure(member)?, member)));
         let ((slowest, member), (next, _)) = times.sorted_by(|(one, _), (other, _)| other.total_cmp(one)).next_tuple()?;
         let role = if member.leads { "the leader" } else { "a follower" };
-        let takes = format!("{what} takes {} there, and at most {} on the others", milliseconds(slowest), milliseconds(next));
+        let takes = format!("{what} takes {} on this member, but at most {} on the others", milliseconds(slowest), milliseconds(next));
         (slowest >= SLOW_MS && slowest >= SLOWER * next).then(|| (LimitKind::OneMember, format!("{}, {role}: {takes}", member.name)))
     })
 }
@@ -197,7 +204,7 @@ fn one_member(members: &[MemberResources]) -> Option<(LimitKind, String)> {
 /// Processors may be free, and this program may not use them: a container has its limits.
 fn own_processor(resources: &ResourcesResult) -> Option<(LimitKind, String)> {
     let share = resources.host.as_ref()?.own_late_share;
-    let sentence = || format!("ticketcd: it has too little CPU time, and waited for it {} of the time", percent(share));
+    let sentence = || format!("ticketcd: it got too little CPU time and spent {} of the time waiting for a CPU", percent(share));
     (share >= OWN_LATE_SHARE).then(|| (LimitKind::OwnClient, sentence()))
 }
 
@@ -261,13 +268,17 @@ fn disk(members: &[MemberResources], pressure: &Pressure) -> Option<(LimitKind, 
     let commit_share = majority(members, |member| Some(member.backend_commit_share)).unwrap_or(0.0);
     let fsync_ms = majority(members, |member| member.fsync_ms);
     let of_a_purchase = part_of_a_purchase(fsync_ms, pressure);
-    let mean = fsync_ms.map(|mean| format!(", {} each", milliseconds(mean))).unwrap_or_default();
+    let mean = fsync_ms.map(|mean| format!(" ({} per fsync)", milliseconds(mean))).unwrap_or_default();
     let sentence = if fsync_share >= DISK_BUSY_SHARE {
         format!("the disk: a majority of members spent {} of the time in WAL fsync{mean}", percent(fsync_share))
     } else if commit_share >= DISK_BUSY_SHARE {
         format!("the disk: a majority of members spent {} of the time in database commits", percent(commit_share))
     } else if let (Some(share), Some(mean)) = (of_a_purchase, fsync_ms) {
-        format!("the disk: WAL fsync takes {} on a majority of members, {} of an operation", milliseconds(mean), percent(share))
+        format!(
+            "the disk: WAL fsync takes {} on a majority of members, which is {} of the median latency",
+            milliseconds(mean),
+            percent(share)
+        )
     } else {
         return None;
     };
@@ -279,7 +290,7 @@ fn apply_loop(resources: &ResourcesResult) -> Option<(LimitKind, String)> {
     let wait = majority(&resources.members, |member| member.apply_wait_ms)?;
     let proposal = resources.proposal_ms?;
     let sentence =
-        || format!("the apply loop: on a majority of members a committed entry waits {} until it is applied", milliseconds(wait));
+        || format!("the apply loop: on a majority of members, a committed entry waits {} before it is applied", milliseconds(wait));
     (wait >= SLOW_MS && wait >= PROPOSAL_TIME_SHARE * proposal).then(|| (LimitKind::Apply, sentence()))
 }
 
@@ -294,8 +305,10 @@ fn network(resources: &ResourcesResult) -> Option<(LimitKind, String)> {
         return None;
     }
     let [proposal, own, round_trip] = [proposal, own, round_trip].map(milliseconds);
-    let sentence =
-        format!("the network: a proposal takes {proposal}, of which a member needs {own}; a round trip between members takes {round_trip}");
+    let sentence = format!(
+        "the network: a round trip between members takes {round_trip}, and a proposal takes {proposal}, of which \
+         only {own} is a member's own work"
+    );
     Some((LimitKind::Network, sentence))
 }
 
@@ -311,10 +324,10 @@ fn answer_time(resources: &ResourcesResult, pressure: &Pressure) -> String {
     let mut figures = Vec::new();
     figures.extend(resources.host.as_ref().map(|host| format!("CPUs {:.0}% busy", host.busy_percent)));
     figures.extend(majority(&resources.members, |member| member.fsync_ms).map(|mean| format!("WAL fsync {}", milliseconds(mean))));
-    let figures = if figures.is_empty() { String::new() } else { format!(": {}", figures.join(", ")) };
+    let figures = if figures.is_empty() { String::new() } else { format!(" ({})", figures.join(", ")) };
     match not_measured(resources, pressure) {
-        Some(missing) => format!("response latency{purchase}; no measured resource was near its limit{figures}; {missing}"),
-        None => format!("response latency{purchase}; no resource was near its limit{figures}"),
+        Some(missing) => format!("response latency{purchase}: no measured resource was near its limit{figures}, but {missing}"),
+        None => format!("response latency{purchase}: no resource was near its limit{figures}"),
     }
 }
 
@@ -325,7 +338,7 @@ fn not_measured(resources: &ResourcesResult, pressure: &Pressure) -> Option<Stri
     };
     let MemberResources { name, cpu_percent, processors, .. } = busiest;
     let is_unknown = processors.is_none() && !pressure.members_on_this_host;
-    is_unknown.then(|| format!("{name} used {cpu_percent:.0}% of a CPU, and does not report how many it has"))
+    is_unknown.then(|| format!("{name} used {cpu_percent:.0}% of a CPU and does not report how many CPUs it has"))
 }
 
 /// What a majority of the members reaches: a write waits for as many, not for the slowest.
@@ -384,7 +397,7 @@ mod tests {
     #[test]
     fn a_load_that_was_met_was_limited_by_nothing() {
         let thinking = Pressure { waiting_share: Some(0.2), ..pressed() };
-        assert_limit(&calm(), &thinking, LimitKind::Nothing, &["20% of the buyers"]);
+        assert_limit(&calm(), &thinking, LimitKind::Nothing, &["20% of the clients"]);
         let open = Pressure { waiting_share: None, offered_and_shed: (1000, 10), ..pressed() };
         assert_limit(&calm(), &open, LimitKind::Nothing, &["10 of 1,000"]);
         let shed = Pressure { offered_and_shed: (1000, 11), ..open };
@@ -408,8 +421,13 @@ mod tests {
             resources.members[1] = MemberResources { fsync_ms: Some(fsync_ms), status_ms: Some(status_ms), leads, ..member("m2") };
             resources
         };
-        assert_limit(&slow(30.0, 0.5, false), &pressed(), LimitKind::OneMember, &["m2, a follower", "fsync takes 30 ms there"]);
-        assert_limit(&slow(1.0, 40.0, true), &pressed(), LimitKind::OneMember, &["m2, the leader", "a status request takes 40 ms there"]);
+        assert_limit(&slow(30.0, 0.5, false), &pressed(), LimitKind::OneMember, &["m2, a follower", "fsync takes 30 ms on this member"]);
+        assert_limit(
+            &slow(1.0, 40.0, true),
+            &pressed(),
+            LimitKind::OneMember,
+            &["m2, the leader", "a status request takes 40 ms on this member"],
+        );
         assert_limit(&slow(3.0, 1.5, true), &pressed(), LimitKind::AnswerTime, &[]);
     }
 
@@ -452,12 +470,12 @@ mod tests {
         resources.members[0].fsync_share = 0.8;
         assert_limit(&resources, &pressed(), LimitKind::AnswerTime, &[]);
         resources.members[2].fsync_share = 0.6;
-        assert_limit(&resources, &pressed(), LimitKind::Disk, &["60% of the time in WAL fsync, 1.0 ms each"]);
+        assert_limit(&resources, &pressed(), LimitKind::Disk, &["60% of the time in WAL fsync (1.0 ms per fsync)"]);
         let mut resources = calm();
         resources.members.iter_mut().for_each(|member| member.backend_commit_share = 0.5);
         assert_limit(&resources, &pressed(), LimitKind::Disk, &["50% of the time in database commits"]);
         let quick = Pressure { purchase_ms: Some(2.0), ..pressed() };
-        assert_limit(&calm(), &quick, LimitKind::Disk, &["1.0 ms on a majority of members, 50% of an operation"]);
+        assert_limit(&calm(), &quick, LimitKind::Disk, &["1.0 ms on a majority of members, which is 50% of the median latency"]);
     }
 
     #[test]
@@ -467,7 +485,7 @@ mod tests {
             resources.members.iter_mut().for_each(|member| (member.status_ms, member.peer_round_trip_ms) = (Some(status_ms), Some(21.0)));
             resources
         };
-        assert_limit(&slow(60.0, 4.0), &pressed(), LimitKind::Network, &["takes 60 ms, of which a member needs 5.0 ms", "takes 21 ms"]);
+        assert_limit(&slow(60.0, 4.0), &pressed(), LimitKind::Network, &["takes 60 ms, of which only 5.0 ms", "takes 21 ms"]);
         // Busy members make proposals wait, too.
         assert_limit(&slow(60.0, 40.0), &pressed(), LimitKind::AnswerTime, &[]);
         assert_limit(&slow(4.0, 0.1), &pressed(), LimitKind::AnswerTime, &[]);
@@ -517,6 +535,6 @@ mod tests {
         assert_limit(&resources, &met, LimitKind::Quota, &["m2 raised its NOSPACE alarm at 10 MiB of 2,048 MiB"]);
         let mut near = calm();
         near.members[0].database_mib = 2000.0;
-        assert_limit(&near, &pressed(), LimitKind::Quota, &["m1 uses 2,000 MiB of its 2,048 MiB"]);
+        assert_limit(&near, &pressed(), LimitKind::Quota, &["m1's database uses 2,000 MiB of the 2,048 MiB allowed"]);
     }
 }

@@ -121,7 +121,7 @@ impl LatencyFigure {
     /// What the mark means, for below a table.
     pub fn legend() -> String {
         let [p95, p99, p999] = [Statistic::P95, Statistic::P99, Statistic::P999].map(|statistic| count(statistic.operations_min()));
-        format!("~ too few operations: a p95 needs {p95}, a p99 {p99}, a p99.9 {p999}")
+        format!("~ approximate: too few operations ({p95} are needed for p95, {p99} for p99, {p999} for p99.9)")
     }
 }
 

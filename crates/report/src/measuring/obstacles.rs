@@ -74,12 +74,12 @@ impl Obstacle {
     fn remedy(self) -> &'static str {
         match self {
             Self::Quota => {
-                "raise --quota-backend-bytes or write less. An existing cluster rejects writes until you compact, defragment and run \
-                 `etcdctl alarm disarm`; pass its quota with --quota, so that the load stops in time"
+                "raise --quota-backend-bytes or write less. If this is your own cluster, it rejects writes until you compact, \
+                 defragment and run `etcdctl alarm disarm`. Next time, pass its quota with --quota so that the load stops in time"
             }
             Self::OpenFiles => "raise the hard limit (ulimit -Hn), or use fewer connections (load.channels)",
             Self::Sockets => "use fewer connections (load.channels), or widen net.ipv4.ip_local_port_range",
-            Self::Auth => "check the user's password and permissions, and the lifetime of tokens",
+            Self::Auth => "check the user's password and permissions, and whether auth tokens expire too soon",
         }
     }
 }

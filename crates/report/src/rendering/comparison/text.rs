@@ -186,7 +186,8 @@ fn side(runs: &[ComparedRun]) -> String {
     let Some(first) = runs.first() else { return String::new() };
     let directories = runs.iter().map(|run| &run.directory).join(", ");
     let count = counted(runs.len() as u64, "run");
-    format!("{}, {}, etcd {}, {count}: {directories}", first.scenario, first.strategy, first.etcd_version)
+    let names = [&first.scenario, &first.strategy].into_iter().dedup().join(", ");
+    format!("{names}, etcd {}, {count}: {directories}", first.etcd_version)
 }
 
 #[cfg(test)]
