@@ -211,6 +211,7 @@ fn failed_orders(load: &LoadResult) -> Option<u64> {
 fn failed_share(load: &LoadResult) -> Option<String> {
     let total = failed(load, &[]).into_iter().next()?;
     Some(match failed_orders(load).filter(|_| load.orders() > 0 && load.achieved > load.orders()) {
+        Some(_) if load.failed == 0 => format!("{total}, all of them orders"),
         Some(orders) => format!("{total} = {} + {} other", counted(orders, "order"), count(load.failed)),
         None => total,
     })

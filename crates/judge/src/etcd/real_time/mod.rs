@@ -25,6 +25,7 @@ use itertools::Itertools;
 use super::calls::{Call, revision_read};
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
+use crate::core::anomaly_table::{AnomalyRow, AnomalyTable};
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::galloping::partition_point_from_end;
 use crate::core::shared_cluster::SharedScope;
@@ -270,7 +271,8 @@ impl RealTime {
         let orders = order_names(&self.run_tag, &calls.iter().filter_map(|call| call.order).collect_vec());
         let members = calls.iter().map(|call| call.member.name()).dedup().collect();
         let (severity, revision) = (bound.abs_diff(revision), Some(revision));
-        self.anomalies.add(kind, judged.at, Anomaly { explanation, severity, revision, orders, members, ..Anomaly::default() });
+        let table = Some(steps(known, judged));
+        self.anomalies.add(kind, judged.at, Anomaly { explanation, table, severity, revision, orders, members, ..Anomaly::default() });
     }
 
     fn judge(&mut self, invoke: &Invoke, answer: &Answer) {
@@ -289,6 +291,24 @@ impl RealTime {
             self.hold(Mark::new(invoke.sent, answer.revision, kind, invoke));
         }
     }
+}
+
+/// How an operation came to miss what a client already `knew`.
+fn steps(knew: Mark, missed: Mark) -> AnomalyTable {
+    let step = |mark: Mark, action: String| AnomalyRow { actor: mark.call.worker.to_string(), action, ..AnomalyRow::default() };
+    let request = |mark: Mark| mark.kind().0.replace("the ", "a ");
+    let response = |mark: Mark| format!("gets revision {} from {}", mark.revision(), mark.call().member.name());
+    let (caption, lowest) = if missed.wrote() {
+        ("etcd gave a write a revision that a client had already seen.", knew.revision() + 1)
+    } else {
+        ("A client saw a revision, and a read that was sent afterwards returned an older one.", knew.revision())
+    };
+    let rows = vec![
+        AnomalyRow { at_seconds: Some(seconds(knew.at)), ..step(knew, format!("{} for {}", response(knew), request(knew))) },
+        AnomalyRow { at_seconds: Some(seconds(missed.at)), ..step(missed, format!("then sends {}", request(missed))) },
+        AnomalyRow { remark: format!("should be at least {lowest}"), ..step(missed, response(missed)) },
+    ];
+    AnomalyTable { caption: caption.to_owned(), actor_heading: "client".to_owned(), rows, ..AnomalyTable::default() }
 }
 
 /// The index of an operation's kind.

@@ -100,6 +100,8 @@ fn a_read_that_misses_an_answered_write_is_stale() {
         (&["r1-1-1".into(), "r1-2-1".into()][..], &["m2".into(), "m3".into()][..])
     );
     assert!(anomaly.explanation[0].contains("the put 1/1") && anomaly.explanation[1].contains("the read 2/1"), "{:?}", anomaly.explanation);
+    let steps: Vec<_> = anomaly.table.iter().flat_map(|table| &table.rows).map(|row| (row.actor.as_str(), row.remark.is_empty())).collect();
+    assert_eq!(steps, [("1", true), ("2", true), ("2", false)]);
 }
 
 #[test]

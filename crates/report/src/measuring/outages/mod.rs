@@ -216,9 +216,11 @@ fn share_of_fault(gap: Gap, fault: usize, timeline: &Timeline) -> Option<Gap> {
     if !own.can_stop_quorum {
         return rivals.all(|rival| rival.only_slows() && rival.from < Some(gap.began)).then_some(gap);
     }
-    let was_survived = own.from < Some(gap.began);
-    let next = rivals.filter_map(|rival| rival.from).filter(|from| was_survived && *from >= gap.began).min();
-    Some(Gap { ended: next.unwrap_or(gap.ended), ..gap })
+    let survived_since = own.from.filter(|from| *from < gap.began).map_or(Nanos::MAX, |from| from.saturating_add(TICK));
+    // A fault can take a moment to have its effect, so the gap may begin a little after it.
+    let has_begun_gap = |from: &Nanos| *from >= survived_since && from.saturating_add(SECOND) >= gap.began;
+    let next = rivals.filter_map(|rival| rival.from).filter(has_begun_gap).min();
+    Some(Gap { ended: next.map_or(gap.ended, |from| from.max(gap.began)), ..gap })
 }
 
 /// Whether an application would send the request: the harness sends others for itself.

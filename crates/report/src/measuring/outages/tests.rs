@@ -245,3 +245,14 @@ fn an_outage_is_not_charged_to_a_lasting_fault_that_the_cluster_was_surviving() 
     assert_eq!(["during fault 1", "during fault 2"].map(|window| figures(&statistics, window).0), [Some(10), Some(1_510)]);
     assert_eq!(without_leader(&statistics, "steady"), None, "no member was sampled");
 }
+
+#[test]
+fn an_outage_belongs_to_the_later_fault_even_if_that_takes_a_moment_to_act() {
+    let mut load = Load::default();
+    load.fault(1_000, 9_000);
+    load.serve(put, 10, 3_050);
+    load.fault(3_000, 5_000);
+    load.serve(put, 4_500, 10_000);
+    let statistics = load.statistics();
+    assert_eq!(["during fault 1", "during fault 2"].map(|window| figures(&statistics, window).0), [Some(10), Some(1_450)]);
+}
