@@ -131,12 +131,13 @@ schemas: build
 anomalies: build
 	$(TICKETCD) history anomalies > docs/reference/checks.md
 
-# The figure of docs/reference/performance.md and its table, measured on this machine: some minutes and 2 GB in /tmp.
+# Prints how checking time grows with the history, and plots it in target/performance.svg. It takes some minutes and 2 GB in /tmp.
 figures:
-	$(CARGO) run --locked --profile dist -p ticketcd-synth --example growth -- 7 docs/performance.svg
+	mkdir -p target
+	$(CARGO) run --locked --profile dist -p ticketcd-synth --example growth -- 7 target/performance.svg
 
 # What a purchase costs the client against a plain loop of etcd-client, what whole runs take, and how puts, failover and checks compare with
-# programs in Go: the tables of docs/reference/performance.md, in an hour.
+# programs in Go. It takes an hour, prints every table, and updates those that docs/reference/performance.md has markers for.
 bench-compare: build
 	$(TICKETCD) etcd install $(ETCD_GOOD)
 	$(CARGO) bench --locked --bench driver -- $(CURDIR)/docs/reference/performance.md

@@ -1,8 +1,8 @@
 //! Whether `load.members = "failover"` sees what an application sees: ticketcd and etcd's Go client put to one cluster at the same time while
 //! a member is away. And what failover costs without faults.
 //!
-//! `make bench-compare` writes the tables into `docs/reference/performance.md`; it needs Go. `cargo bench --bench failover -- [FILE] [ROUNDS] [SECONDS]`
-//! measures otherwise. Verdicts are ignored: ticketcd rightly reports the other client's writes as having no author.
+//! `cargo bench --bench failover -- [FILE] [ROUNDS] [SECONDS]` prints the tables, and writes them into FILE if it has `failover` markers.
+//! It needs Go. Verdicts are ignored: ticketcd rightly reports the other client's writes as having no author.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "it prints for developers")]
 

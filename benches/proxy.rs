@@ -1,7 +1,8 @@
 //! What the recording proxy of `ticketcd exec` costs: etcd's Go client on one cluster, directly, through etcd's own `grpc-proxy`, and through
 //! the recording proxy, in turns. And how much memory a short run takes, and a long one.
 //!
-//! `cargo bench --bench proxy -- [FILE] [ROUNDS] [SECONDS]` prints the tables, and writes them into FILE; it needs Go.
+//! `cargo bench --bench proxy -- [FILE] [ROUNDS] [SECONDS]` prints the tables, and writes them into FILE if it has `proxy` markers.
+//! It needs Go.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "it prints for developers")]
 

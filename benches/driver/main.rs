@@ -1,8 +1,8 @@
 //! What a purchase costs the client: the driver of ticketcd against a loop of `etcd-client` that sends the same requests.
 //!
 //! `make bench-compare` measures all variants in turn, each on a new cluster, then what the parts of the driver cost ([`parts`]) and
-//! whole runs ([`runs`]), and writes the tables into `docs/reference/performance.md`. CPU time is that of this process; members and their
-//! supervisors are others.
+//! whole runs ([`runs`]), prints the tables, and writes the `buyers` table into `docs/reference/performance.md`. CPU time is that of this
+//! process, without the members and their supervisors.
 //! `cargo bench --bench driver -- [FILE] [ROUNDS] [SECONDS] [TABLE]` measures otherwise; TABLE is `buyers`, `members`, `parts` or `runs`.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "it prints for developers")]

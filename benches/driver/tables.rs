@@ -20,11 +20,12 @@ pub(crate) fn spread(mut values: Vec<f64>, decimals: usize) -> String {
     format!("{median:.decimals$} ({lowest:.decimals$}–{highest:.decimals$})")
 }
 
-/// Puts tables between the markers that a document has for this benchmark.
+/// Puts tables between the document's markers for this benchmark. A document without these markers is left alone, because only some
+/// benchmarks are published.
 pub(crate) fn replace(path: &Path, benchmark: &str, tables: &str) {
     let [begin, end] = ["begin", "end"].map(|place| format!("<!-- {benchmark}: {place} -->"));
     let text = std::fs::read_to_string(path).expect("the document");
-    let (before, rest) = text.split_once(&begin).expect("the marker of the beginning");
+    let Some((before, rest)) = text.split_once(&begin) else { return };
     let (_, after) = rest.split_once(&end).expect("the marker of the end");
     std::fs::write(path, format!("{before}{begin}\n{tables}\n{end}{after}")).expect("the document can be written");
 }

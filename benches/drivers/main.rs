@@ -1,8 +1,8 @@
 //! What it costs to split a load among drivers: the throughput of three beside one, and recording and checking the events of 32 beside
 //! those of one process.
 //!
-//! `make bench-compare` writes the tables into `docs/reference/performance.md`. `cargo bench --bench drivers -- [FILE] [ROUNDS] [EXPONENT]` measures
-//! otherwise, with 10^EXPONENT synthetic operations.
+//! `cargo bench --bench drivers -- [FILE] [ROUNDS] [EXPONENT]` prints the tables, and writes them into FILE if it has `drivers` markers.
+//! The synthetic run has 10^EXPONENT operations.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "it prints for developers")]
 

@@ -55,10 +55,6 @@ const NOT_RUN: &[(&str, &str)] = &[
         "ticketcd capacity kv --endpoints $ETCDCTL_ENDPOINTS --objective 'put.response.p99 below 50ms'",
         "it takes two minutes; tests/it/capacity.rs makes a shorter one",
     ),
-    (
-        "ticketcd capacity kv --objective 'put.response.p99 below 250ms' --set 'fault=[{at=\"0s\",inject.congestion={on.peers=\"all\",kilobytes_per_second=400,for=\"77s\"}}]'",
-        "the same",
-    ),
     ("ticketcd canary --etcd 3.6.4", "it takes minutes and another release; tests/it/canary.rs looks for one defect"),
     ("ticketcd lesson oversell", "tests/it/lesson.rs runs it"),
     ("ticketcd lesson oversell --live", "it needs the same port as the next line with a page"),
@@ -66,10 +62,6 @@ const NOT_RUN: &[(&str, &str)] = &[
     ("ticketcd rehearse --from 3.5 --to 3.7 --back", "it takes minutes and three releases; tests/it/rehearse.rs makes shorter ones"),
     ("make demo", "it builds the program; tests/it/end_to_end.rs runs the scenarios of the demo"),
     ("export PATH=\"$PWD/target/debug:$PATH\"", "the test sets the path"),
-    (
-        "ticketcd run contention --seed 1 --strategy optimistic,fenced-lock,batched,sharded,hold --set load.buyers=64",
-        "the next line is the same with another number",
-    ),
     ("ticketcd run quickstart --backend docker", "it needs a container engine; tests/it/docker.rs runs members in containers"),
     ("ticketcd cluster up --backend docker --members 1", "it needs a container engine; tests/it/docker.rs runs it where one is"),
     ("ticketcd run quickstart --strategy optimistic,lock --runs 5 --out reports/strategies", REPEATED),
