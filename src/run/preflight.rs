@@ -10,7 +10,7 @@ use super::quota_brake::{NO_QUOTA, limit, quota_of, size};
 use super::setup::RunError;
 use crate::load::workload::Footprint;
 use crate::printable;
-use crate::report::numbers::{count, counted, duration};
+use crate::report::numbers::{counted, duration};
 use crate::scenario::types::{Arrivals, Load, Scenario};
 use crate::scenario::units::Rate;
 use crate::terminal::{Screen, Table};
@@ -75,14 +75,15 @@ impl Preflight {
         let planned = planned(scenario, seed, keys, rate * load.as_secs_f64())?;
 
         let afterwards = if prepared.removes_keys() { "removed at the end" } else { "kept" };
-        let written = format!("{} below {:?}, {} in all, {afterwards}", count(planned.keys), keys.prefix(), size(planned.bytes));
-        let (buyers, load) = (counted(buyers.into(), "buyer"), duration(nanos(load)));
+        let written =
+            format!("under {:?}, {afterwards}; {} ({}) before the load", keys.prefix(), counted(planned.keys, "key"), size(planned.bytes));
+        let (buyers, load) = (counted(buyers.into(), "client"), duration(nanos(load)));
         let faults: Vec<String> = scenario.fault_plan(seed).names().iter().map(|name| name.replace('_', " ")).collect();
         let mut lines: Vec<(&str, String)> = prepared.notices().iter().map(|notice| ("address   ", sentence(notice))).collect();
         lines.extend(explain::store(&prepared.etcd()).into_iter().map(|sentence| ("store     ", sentence)));
         lines.extend([
             ("keys      ", written),
-            ("load      ", format!("{buyers} for {load}, about {} more", size(planned.load_bytes))),
+            ("load      ", format!("{buyers} for {load}, warm-up included; the database grows by about {}", size(planned.load_bytes))),
             ("faults    ", if faults.is_empty() { "none".to_owned() } else { faults.join(", ") }),
         ]);
         lines.extend(leftovers.iter().map(|leftover| ("left over ", leftover.to_string())));

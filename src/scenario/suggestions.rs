@@ -50,7 +50,10 @@ pub(super) fn for_key(table: &str, key: &str, accepted: &[&str]) -> String {
     let starts = accepted.iter().find(|name| ["time", "start"].contains(&key) && **name == "at");
     let did_you_mean = |near: &str| format!("did you mean `{near}`?");
     let same_part = table.split('.').next().filter(|part| !part.is_empty());
-    (lasts.or(starts).map(|name| did_you_mean(name)))
+    // `restart` in a kill is short for `restart_after`, although there is a fault of that name too.
+    let is_longer_form = |name: &&&str| name.strip_prefix(key).is_some_and(|rest| rest.starts_with('_'));
+    let longer = accepted.iter().find(is_longer_form).filter(|_| table.contains("inject."));
+    (lasts.or(starts).or(longer).map(|name| did_you_mean(name)))
         .or_else(|| belongs_in(&places_within(same_part?, key)))
         .or_else(|| belongs_in(&shallowest_places(key)))
         .or_else(|| synonym(key).map(did_you_mean))
@@ -122,6 +125,11 @@ pub(super) fn metric_like(text: &str, main_operation: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_shortened_setting_of_a_fault_is_completed() {
+        assert_eq!(for_key("fault.0.inject.kill", "restart", &["target", "restart_after"]), "did you mean `restart_after`?");
+    }
 
     #[test]
     fn a_misplaced_key_is_sent_to_its_table_from_anywhere() {

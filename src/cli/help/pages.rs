@@ -57,7 +57,7 @@ const EXAMPLES: &[(&str, &[Example])] = &[
         &[
             ("Sell tickets on a local cluster while members fail", "ticketcd run quickstart --clients 50"),
             (
-                "Benchmark an existing cluster, and fail if it is too slow",
+                "Send 500 puts and reads per second, and fail if puts are too slow",
                 "ticketcd run kv --endpoints 127.0.0.1:2379 --rate 500 \\\n--objective 'put.response.p99 below 50ms'",
             ),
             ("Validate your own scenario", "ticketcd run mine.toml --dry-run"),

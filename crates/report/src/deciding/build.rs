@@ -210,11 +210,7 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
 
 /// A check that was left out, because others used the cluster too.
 fn left_out(check: &CheckInfo) -> String {
-    format!(
-        "The check `{}` was skipped, because other clients may use this cluster: {}.",
-        check.name.replace('_', " "),
-        check.if_shared.why()
-    )
+    format!("The check `{}` is not possible on an existing cluster: {}.", check.name.replace('_', " "), check.if_shared.why())
 }
 
 /// Which checks were left out, because the run had no client for each of several members.

@@ -152,8 +152,8 @@ fn reasons_invalid(statistics: &Statistics) -> Vec<String> {
     if offered > 0 && shed as f64 > SHED_SHARE_MAX * offered as f64 {
         let [shed, offered] = [shed, offered].map(count);
         reasons.push(format!(
-            "While no fault was active, {shed} of {offered} operations were shed because every client was busy. Lower the rate \
-             (load.arrivals) or add clients (load.buyers)."
+            "While no fault was active, {shed} of {offered} operations were shed because every client was busy, and a run needs to \
+             send at least half of its load. Lower the rate (--rate) or add clients (--clients)."
         ));
     }
     reasons

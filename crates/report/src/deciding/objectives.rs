@@ -7,6 +7,7 @@ use ticketcd_base::settings::metric::{Access, Metric, Timed, Unit, UnknownMetric
 use ticketcd_base::settings::types::Objective;
 use ticketcd_base::settings::units::Bound;
 
+use crate::measuring::availability::Outage;
 use crate::measuring::distribution::{Distribution, Unmeasured};
 use crate::measuring::latency::{LatencyLine, due_in, line_of, per_second, succeeded_in};
 use crate::measuring::statistics::{LoadModel, Statistics};
@@ -148,6 +149,11 @@ impl Measured {
         Self { value, at_most: value, operations, ..Self::default() }
     }
 
+    fn of_outage(Outage { seconds, is_lower_bound, .. }: Outage, requests: u64) -> Self {
+        let value = seconds * 1e3;
+        Self { at_most: if is_lower_bound { f64::INFINITY } else { value }, is_lower_bound, ..Self::of(value, requests) }
+    }
+
     /// An objective is decided only if every value that the metric may have gives the same outcome.
     fn compare(&self, limit: f64, must_be_below: bool) -> ObjectiveOutcome {
         match [self.value, self.at_most].map(|value| if must_be_below { value < limit } else { value > limit }) {
@@ -161,6 +167,9 @@ impl Measured {
     fn explain_unknown(&self, metric: Option<Metric>) -> String {
         let Unmeasured { timed_out, gave_up, shed, unfinished, .. } = self.unmeasured;
         let timeout = match metric {
+            Some(Metric::Outage(_) | Metric::LeaderOutage) => {
+                return "the load ended in the middle of an outage; to decide it, raise load.duration".to_owned();
+            }
             Some(Metric::Latency { operation, .. }) if operation.is_housekeeping() => "use a bound below the fixed timeout of housekeeping",
             _ if self.model == Some(LoadModel::Program) => "raise the program's timeout above the bound",
             _ => "raise load.timeout above the bound",
@@ -250,11 +259,11 @@ pub(crate) fn measure(metric: Metric, phase: &str, statistics: &Statistics, late
         Metric::Outage(access) => {
             let outage = statistics.outages.of(window, &statistics.timeline).outage(access);
             let outage = outage.ok_or(NotMeasured::NoRequestOf(access))?;
-            Ok(Measured::of(outage.seconds * 1e3, statistics.outages.requests(Some(access), window)))
+            Ok(Measured::of_outage(outage, statistics.outages.requests(Some(access), window)))
         }
         Metric::LeaderOutage => {
             let outage = statistics.outages.of(window, &statistics.timeline).leader_outage.ok_or(NotMeasured::NoLeaderReported)?;
-            Ok(Measured::of(outage.seconds * 1e3, statistics.outages.requests(None, window)))
+            Ok(Measured::of_outage(outage, statistics.outages.requests(None, window)))
         }
         Metric::FailedRequests => {
             let failed = statistics.outages.of(window, &statistics.timeline).failed_requests;

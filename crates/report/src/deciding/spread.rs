@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_base::settings::metric::{Metric, Unit};
+use ticketcd_base::settings::metric::{Access, Metric, Unit};
 
 use crate::deciding::result::RunResult;
+use crate::measuring::availability::LoadAvailability;
 use crate::measuring::latency::{LatencyLine, line_of};
 
 /// How sure an interval is, where there are enough runs.
@@ -43,7 +44,12 @@ pub fn figures(result: &RunResult) -> BTreeMap<String, f64> {
 pub fn lower_bounds(result: &RunResult) -> BTreeSet<String> {
     let name = |line: &LatencyLine, statistic| Metric::Latency { operation: line.operation, clock: line.clock, statistic }.to_string();
     let lines = result.latency.iter().filter(|line| line.phase == "steady");
-    lines.flat_map(|line| line.at_least.iter().map(move |statistic| name(line, *statistic))).collect()
+    let outages = result.availability.iter().flat_map(|LoadAvailability { whole, .. }| {
+        let of_requests = Access::ALL.map(|access| (Metric::Outage(access), whole.outage(access)));
+        of_requests.into_iter().chain([(Metric::LeaderOutage, whole.leader_outage)])
+    });
+    let outages = outages.filter(|(_, outage)| outage.is_some_and(|outage| outage.is_lower_bound)).map(|(metric, _)| metric.to_string());
+    lines.flat_map(|line| line.at_least.iter().map(move |statistic| name(line, *statistic))).chain(outages).collect()
 }
 
 /// A metric of the whole counted load. Without operations there is none.

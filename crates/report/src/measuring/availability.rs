@@ -29,6 +29,9 @@ pub struct Outage {
     pub start_seconds: f64,
     /// How long it lasted, seconds.
     pub seconds: f64,
+    /// Whether the load ended in the middle of an outage, so that the longest one may have been longer than this.
+    #[serde(default)]
+    pub is_lower_bound: bool,
 }
 
 /// The availability of the whole counted load.
@@ -100,6 +103,6 @@ impl LoadAvailability {
 
 impl Outage {
     pub(crate) fn length(self) -> String {
-        milliseconds(self.seconds * 1e3)
+        format!("{}{}", if self.is_lower_bound { "≥" } else { "" }, milliseconds(self.seconds * 1e3))
     }
 }

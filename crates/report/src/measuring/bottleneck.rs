@@ -156,7 +156,7 @@ fn requested_and_reached(pressure: &Pressure) -> Option<String> {
     let met = offered > 0 && shed as f64 <= SHED_SHARE * offered as f64;
     met.then(|| {
         format!(
-            "the cluster kept up with the requested rate ({} of {} shed, not counting periods with faults)",
+            "the cluster kept up with the requested rate ({} of {} shed, not counting faults and the seconds around them)",
             count(shed),
             counted(offered, "operation")
         )

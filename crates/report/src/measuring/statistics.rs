@@ -50,7 +50,9 @@ impl LoadModel {
     pub fn stall_caveat(self) -> Option<&'static str> {
         match self {
             Self::OpenLoop => None,
-            Self::ClosedLoop => Some("a closed-loop load cannot measure a stall, because a client that is stuck sends nothing; set --rate"),
+            Self::ClosedLoop => Some(
+                "a closed-loop load cannot measure a stall, because a client that is stuck sends nothing; use `run --rate` to measure one",
+            ),
             Self::Program => {
                 Some("only the requests that the program sent are timed, so a stall that kept it from sending is not measured")
             }

@@ -82,7 +82,7 @@ pub(crate) fn explanations(findings: &[Finding], verbosity: Verbosity, screen: S
 /// How often a kind of anomaly occurred, and under which name the verbose output and `result.json` have it.
 pub(crate) fn frequency(finding: &Finding, group: &AnomalyGroup) -> String {
     let times = if group.count == 1 { "once".to_owned() } else { format!("{} times", count(group.count)) };
-    format!("This happened {times} ({}, found by the check {}).", group.kind.replace('_', " "), finding.name)
+    format!("This happened {times}. The `{}` check reports it as `{}`.", finding.name, group.kind)
 }
 
 /// What a known bug is, and how to waive it.

@@ -110,11 +110,11 @@ fn tickets(result: &RunResult) -> Option<String> {
         // "813 of 1,180 sold" would look healthy.
         Some(Oversold { excess, .. }) => {
             format!(
-                "{} sold = {} of the {} that exist + {} oversold",
+                "{} sold = {} real + {} that don't exist, from a stock of {}",
                 count(tickets.sold),
                 count(tickets.sold.saturating_sub(excess)),
-                count(tickets.stock),
-                count(excess)
+                count(excess),
+                count(tickets.stock)
             )
         }
         None => format!("{} of {} sold", count(tickets.sold), count(tickets.stock)),

@@ -14,7 +14,7 @@ pub(crate) fn is_benchmark(result: &RunResult) -> bool {
 
 /// A row for each kind of operation in the measurement window. The counts of the load's rows add up to the run's totals.
 pub(crate) fn operation_table(result: &RunResult) -> Table {
-    let mut table = Table::new(&["Operation", "#completed", "#failed", "#throughput", "#p50", "#p95", "#p99", "#max"]);
+    let mut table = Table::new(&["Operation", "#succeeded", "#failed", "#throughput", "#p50", "#p95", "#p99", "#max"]);
     let (mut completed, mut failed) = (0, 0);
     let (load, others): (Vec<_>, Vec<_>) = steady_lines(result).partition(|line| is_load(line.operation));
     let latencies = |line: &LatencyLine| STATISTICS.map(|statistic| line.figure(statistic).with_unit().replace("at least ", "≥"));
@@ -23,12 +23,13 @@ pub(crate) fn operation_table(result: &RunResult) -> Table {
         let ended = (line.count + unmeasured.rejected).saturating_sub(unmeasured.shed + unmeasured.unfinished);
         let errors = unmeasured.rejected + unmeasured.timed_out;
         (completed, failed) = (completed + ended, failed + errors);
-        let counts = [operation_title(line.operation), count(ended), count(errors), rate(line.per_second)];
+        let counts = [operation_title(line.operation), count(ended.saturating_sub(errors)), count(errors), rate(line.per_second)];
         table.row("", String::new(), counts.into_iter().chain(latencies(line)));
     }
     // A kind of which every operation was rejected has no latency, and so no line.
-    let rest = [result.load.achieved.saturating_sub(completed), result.load.failed_operations.unwrap_or(0).saturating_sub(failed)];
-    if rest[0] > 0 && !table.is_empty() {
+    let other_failed = result.load.failed_operations.unwrap_or(0).saturating_sub(failed);
+    let rest = [result.load.achieved.saturating_sub(completed).saturating_sub(other_failed), other_failed];
+    if rest != [0, 0] && !table.is_empty() {
         let blanks = std::iter::repeat_with(String::new);
         table.row("", String::new(), ["other".to_owned()].into_iter().chain(rest.map(count)).chain(blanks));
     }

@@ -29,6 +29,8 @@ use crate::measuring::windows::{SECOND, Timeline, Window};
 
 /// Requests are counted in steps of this length: short enough for an election to show.
 const TICK: Nanos = SECOND / 10;
+/// A gap at the end of the load counts as an unfinished outage from this length on.
+const UNFINISHED_MIN: Nanos = SECOND / 2;
 /// Intervals of a result, at most: those of a long run have several ticks.
 const INTERVALS_MAX: u64 = 600;
 
@@ -67,7 +69,7 @@ impl Outages {
                 let Some(request) = self.open.remove(&returned.id.worker) else { return };
                 self.leave(&request);
                 if let Some(origin) = timeline.began(Phase::Steady).filter(|origin| returned.done >= *origin) {
-                    self.returned(&request, returned, origin);
+                    self.returned(&request, returned, origin, timeline.began(Phase::LoadOver));
                 }
             }
             _ => {}
@@ -96,7 +98,7 @@ impl Outages {
         }
     }
 
-    fn returned(&mut self, request: &OpenRequest, returned: &Return, origin: Nanos) {
+    fn returned(&mut self, request: &OpenRequest, returned: &Return, origin: Nanos, load_over: Option<Nanos>) {
         if returned.outcome.api_error().is_some() {
             return;
         }
@@ -116,7 +118,10 @@ impl Outages {
         }
         let Some(access) = request.access else { return };
         let own = &mut self.services[access as usize];
-        own.record_end(done);
+        // A workload may read its keys once more after the load, which does not make it a load of reads.
+        if load_over.is_none_or(|over| request.sent < over) {
+            own.record_end(done);
+        }
         own.is_failing = !is_ok;
         if is_ok {
             let success = Success { sent: request.sent, done };
@@ -143,10 +148,16 @@ impl Outages {
     pub(crate) fn of(&self, window: &Window, timeline: &Timeline) -> AvailabilityResult {
         let load = timeline.load().unwrap_or_else(|| window.clone());
         let onsets = Onsets::new(timeline);
+        // An outage under a fault that outlasts the load has no known end. A short gap is only the pause between two requests.
+        let is_fault_left =
+            timeline.faults.iter().any(|fault| fault.can_stop_quorum && !fault.only_slows() && fault.is_active(load.until, load.until));
+        let is_unfinished = |gap: &Gap| is_fault_left && gap.ended >= load.until && gap.length() >= UNFINISHED_MIN;
         let longest = |gaps: Vec<Gap>| {
             let charged = gaps.into_iter().filter_map(|gap| window.fault.map_or(Some(gap), |fault| share_of_fault(gap, fault, timeline)));
-            let gap = charged.max_by_key(Gap::length).unwrap_or(Gap { began: window.from, ended: window.from });
-            Outage { start_seconds: timeline.seconds(gap.began), seconds: gap.length() as f64 / 1e9 }
+            let charged: Vec<Gap> = charged.collect();
+            let gap = charged.iter().copied().max_by_key(Gap::length).unwrap_or(Gap { began: window.from, ended: window.from });
+            let is_lower_bound = charged.last().is_some_and(is_unfinished);
+            Outage { start_seconds: timeline.seconds(gap.began), seconds: gap.length() as f64 / 1e9, is_lower_bound }
         };
         let outage = |access: Access| {
             let service = &self.services[access as usize];

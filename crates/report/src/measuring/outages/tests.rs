@@ -256,3 +256,24 @@ fn an_outage_belongs_to_the_later_fault_even_if_that_takes_a_moment_to_act() {
     let statistics = load.statistics();
     assert_eq!(["during fault 1", "during fault 2"].map(|window| figures(&statistics, window).0), [Some(10), Some(1_450)]);
 }
+
+#[test]
+fn an_outage_that_outlasts_the_load_is_a_lower_bound() {
+    for (healed, served_again, expected) in [(14_000, 14_000, (2.0, true)), (8_500, 9_000, (1.0, false))] {
+        let mut load = Load::default();
+        load.serve(put, 10, 8_000);
+        load.fault(8_000, healed);
+        load.serve(put, served_again, 14_000);
+        let statistics = load.statistics();
+        let outage = statistics.outages.of_load(&statistics.timeline).unwrap().whole.write_outage.unwrap();
+        assert_eq!((outage.seconds, outage.is_lower_bound), expected);
+    }
+}
+
+#[test]
+fn reads_after_the_load_do_not_give_a_load_of_writes_a_read_outage() {
+    let mut load = Load::default();
+    load.serve(put, 10, 10_000);
+    load.call(get(), (10_001, 10_002), ok(), false);
+    assert_eq!(figures(&load.statistics(), "steady"), (Some(10), None, 0));
+}

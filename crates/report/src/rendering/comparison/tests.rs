@@ -117,7 +117,7 @@ fn twenty_milliseconds_are_a_regression_that_a_gate_stops() {
 fn the_cost_of_each_fault_is_compared_and_has_an_outcome_from_six_runs_on() {
     let with_outage = |number: u64, seconds: f64| {
         let cost = |seconds: f64| AvailabilityResult {
-            write_outage: Some(Outage { start_seconds: 3.0, seconds: seconds + (number % 10) as f64 / 100.0 }),
+            write_outage: Some(Outage { start_seconds: 3.0, seconds: seconds + (number % 10) as f64 / 100.0, is_lower_bound: false }),
             ..AvailabilityResult::default()
         };
         let mut made = Made::new(number);

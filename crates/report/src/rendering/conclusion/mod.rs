@@ -185,8 +185,8 @@ fn objective_missed(result: &RunResult) -> Conclusion<'_> {
 fn invalid(result: &RunResult) -> Conclusion<'_> {
     let mut conclusion = with_reasons("The run did not go as planned, so it shows nothing about the cluster.", &result.reasons);
     let has_logs = result.members.iter().any(|member| member.log.is_some());
-    let logs = if has_logs { " The members' logs are in the run directory, under members/." } else { "" };
-    conclusion.advice.push(format!("Remove the cause above and run again.{logs}"));
+    let logs = if has_logs { " If a member failed, its log is in the run directory, under members/." } else { "" };
+    conclusion.advice.push(format!("Remove the cause above and run again; docs/troubleshooting.md explains each cause.{logs}"));
     conclusion
 }
 

@@ -104,12 +104,9 @@ fn oversell(result: &RunResult) -> Option<String> {
     let exist = format!("only {} {}", count(stock), if stock == 1 { "exists" } else { "exist" });
     Some(match result.tickets.as_ref().filter(|tickets| tickets.types > types) {
         Some(tickets) => {
-            let (were, their) = if types == 1 { ("was", "its") } else { ("were", "their") };
-            format!(
-                "{} of {} ticket types {were} oversold: {sold} of {their} tickets were sold, but {exist}.",
-                count(types),
-                count(tickets.types)
-            )
+            let (were, they) = if types == 1 { ("was", "It") } else { ("were", "They") };
+            let (oversold, all, had) = (count(types), count(tickets.types), counted(stock, "ticket"));
+            format!("{oversold} of {all} ticket types {were} oversold. {they} had {had}, and the shop sold {sold}.")
         }
         None => format!("{sold} tickets were sold, but {exist}."),
     })

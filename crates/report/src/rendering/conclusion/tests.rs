@@ -53,7 +53,7 @@ fn an_oversell_has_one_cause_and_its_headline_has_the_figures() {
     assert_eq!(kinds(&conclusion), ["lost_update"]);
     assert_eq!(conclusion.failed_checks, ["oversell", "conservation", "revenue"]);
     assert!(conclusion.advice[1].ends_with("Try --strategy optimistic."));
-    assert!(headline(&naive(12)).starts_with("2 of 12 ticket types were oversold: 183 of their tickets were sold, but only 88 exist."));
+    assert!(headline(&naive(12)).starts_with("2 of 12 ticket types were oversold. They had 88 tickets, and the shop sold 183."));
 }
 
 #[test]
