@@ -23,6 +23,7 @@ const OWN_LOAD: &str = "your program generates the load. To run several copies o
 #[derive(clap::Args)]
 #[command(mut_arg("clients", not_applicable(OWN_LOAD)), mut_arg("buyers", not_applicable(OWN_LOAD)))]
 #[command(mut_arg("rate", not_applicable(OWN_LOAD)))]
+#[allow(clippy::duplicated_attributes, reason = "each mut_arg is for another flag")]
 pub(super) struct Args {
     /// Built-in scenario or scenario file. It defines the cluster, the faults and the dataset [default: exec, or exec-instances with
     /// --instances]
