@@ -178,7 +178,7 @@ fn a_history_whose_frames_were_changed_is_unknown() {
             let output = ticketcd(&["check"], &run);
             let said = String::from_utf8(output.stdout).unwrap();
             assert_eq!(output.status.code(), Some(2), "frame {frame} {what}: {said}");
-            assert!(said.contains("the history was modified after the run"), "frame {frame} {what}: {said}");
+            assert!(said.contains("The history was modified after the run"), "frame {frame} {what}: {said}");
         }
     }
     write(&all[..all.len() - 1]);

@@ -152,7 +152,7 @@ fn what_cannot_run_in_drivers_or_pods_is_rejected_before_anything_starts() {
     const PODS: &str = "--backend kubernetes --image etcd:1 --ticketcd-image ticketcd:1";
     let cases = [
         ("quickstart --drivers 0".to_owned(), "load.drivers"),
-        ("quickstart --drivers 3 --set load.buyers=2".to_owned(), "more than the buyers"),
+        ("quickstart --drivers 3 --set load.buyers=2".to_owned(), "3 drivers cannot share only 2 clients"),
         ("quickstart --backend kubernetes --image etcd:1".to_owned(), "no image of ticketcd is named"),
         ("quickstart --backend kubernetes --ticketcd-image ticketcd:1".to_owned(), "no image of etcd is named"),
         ("quickstart --namespace shop".to_owned(), "add --backend kubernetes"),

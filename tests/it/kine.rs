@@ -142,7 +142,7 @@ async fn verify_runs_what_the_store_supports_and_applies_no_bug_of_the_version_t
     // This release of etcd loses data.
     let Some(kine) = Kine::start(&["--emulated-etcd-version", "3.5.1"]).await else { return };
     let (_, before) = kine.content().await;
-    let (exit, text) = kine.ended(&["verify", "--out", "verify"]).await;
+    let (exit, text) = kine.ended(&["verify", "--verbose", "--out", "verify"]).await;
     let result = kine.json("verify/kubernetes/result.json");
     // Whether an event follows a cancellation is up to a race.
     let mut found = anomalies(&result);

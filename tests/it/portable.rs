@@ -81,7 +81,7 @@ async fn a_lesson_runs_and_a_member_can_be_paused() {
     assert!(laptop.expect(0, &["lesson", "oversell", "--no-wait", "--out", "lesson"]).await.contains("Answer 2"));
     let pause = r#"fault=[{at="1s",inject.pause={target="follower",for="1s"}}]"#;
     let text = laptop.expect(0, &["run", "demo-safe", "--set", pause, "--set", "load.duration=4s", "--verbose", "--out", "paused"]).await;
-    assert!(text.contains("under pause"), "{text}");
+    assert!(text.contains("Under pauses"), "{text}");
     assert!(laptop.is_clean());
 }
 

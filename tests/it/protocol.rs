@@ -27,7 +27,11 @@ impl Run {
             "buyers = 6\nwarm_up = \"0s\"\ntimeout = \"1s\"\narrivals.closed = { think = \"5ms\" }\nworkload.kv = { put = 1, range = 1 }";
         let scenario = format!("name = \"mine\"\n[cluster]\n{cluster}\n[load]\nduration = \"{duration}\"\n{load}\n{faults}");
         fs::write(directory.path().join("mine.toml"), scenario).unwrap();
-        let output = Command::new(ticketcd_binary()).args(["run", "mine.toml", "--out", "run"]).current_dir(&directory).output().unwrap();
+        let output = Command::new(ticketcd_binary())
+            .args(["run", "mine.toml", "--verbose", "--out", "run"])
+            .current_dir(&directory)
+            .output()
+            .unwrap();
         Self { directory, code: output.status.code(), text: unwrapped(&[output.stdout, output.stderr].concat()) }
     }
 

@@ -46,7 +46,8 @@ fn what_an_oversold_event_does_not_need_is_left_out() {
     let left = fs::read_dir(&run).unwrap().filter(|entry| entry.as_ref().unwrap().file_name().to_str().unwrap().starts_with("shrinking"));
     assert_eq!(left.count(), 0);
 
-    fs::write(run.join("result.json"), fs::read_to_string(run.join("result.json")).unwrap().replace("\"violation\"", "\"pass\"")).unwrap();
+    let result = fs::read_to_string(run.join("result.json")).unwrap();
+    fs::write(run.join("result.json"), result.replace(r#""verdict": "violation""#, r#""verdict": "pass""#)).unwrap();
     let (code, _, said) = ticketcd(&["shrink", "run"]);
     assert_eq!(code, Some(64));
     assert!(said.contains("cannot shrink run: the run violated no promise"), "{said}");

@@ -30,7 +30,7 @@ fn what_cannot_run_is_refused_before_anything_starts() {
             &["--set", "fault=[{at=\"1s\",inject.kill_instance={target=\"i3\",for=\"1s\"}}]", "--instances", "2", "--", "true"],
             "hits i3, and --instances is 2",
         ),
-        (&[], "<COMMAND>"),
+        (&[], "the program to run must come after `--`"),
     ];
     for (arguments, error) in cases {
         let directory = tempfile::tempdir().unwrap();
@@ -47,7 +47,7 @@ fn a_program_without_a_request_is_no_pass() {
     for (arguments, command) in [(&CALM[..], &["true"][..]), (&impatient, &["sleep", "600"])] {
         let ended = Run::start(arguments, command).wait();
         assert_eq!((ended.code, ended.program().etcd), (Some(4), Verdict::Unknown));
-        assert!(ended.summary.contains("the program sent no request"));
+        assert!(ended.summary.contains("The program sent no request"));
     }
 }
 

@@ -44,6 +44,7 @@ async fn a_load_that_ends_too_soon_after_the_last_fault_is_no_pass() {
             assert!(output.contains(text), "{text}: {output}");
         }
     }
-    let kinds = files[2].matches("<error").count() + files[2].matches("<skipped").count();
+    let warnings = files[2].split("<testcase").filter(|case| case.lines().next().is_some_and(|tag| tag.contains("warning")));
+    let kinds = warnings.filter(|case| case.contains("<error") || case.contains("<skipped")).count();
     assert_eq!(kinds, ended.program().not_checked.len(), "none of them is a test case that passed");
 }

@@ -110,7 +110,7 @@ fn tickets(result: &RunResult) -> Option<String> {
         // "813 of 1,180 sold" would look healthy.
         Some(Oversold { excess, .. }) => {
             format!(
-                "{} sold = {} real + {} that don't exist, from a stock of {}",
+                "{} sold = {} real + {} oversold, from a stock of {}",
                 count(tickets.sold),
                 count(tickets.sold.saturating_sub(excess)),
                 count(excess),
