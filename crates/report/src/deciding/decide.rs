@@ -14,7 +14,7 @@ use crate::deciding::waivers::{WaiverResult, WaiverState, cut_short_by, is_waive
 use crate::measuring::in_flight::InFlight;
 use crate::measuring::statistics::{self, LoadResult, Statistics};
 use crate::measuring::windows::FaultResult;
-use crate::numbers::{count, counted};
+use crate::numbers::{count, counted, rate};
 
 /// A run that sheds more than this share of its undisturbed load did not test its scenario.
 const SHED_SHARE_MAX: f64 = 0.5;
@@ -153,7 +153,9 @@ fn reasons_invalid(statistics: &Statistics) -> Vec<String> {
         let [shed, offered] = [shed, offered].map(count);
         reasons.push(format!(
             "While no fault was active, {shed} of {offered} operations were shed because every client was busy, and a run needs to \
-             send at least half of its load. Lower the rate (--rate) or add clients (--clients)."
+             send at least half of its load. This run managed {}, so try a lower --rate. More --clients help only \
+             if the cluster has room to spare.",
+            rate(statistics.load().operations_per_second)
         ));
     }
     reasons
