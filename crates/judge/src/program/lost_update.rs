@@ -31,7 +31,7 @@ pub(super) struct LostUpdates {
     sent: FxHashMap<CallId, Vec<Update>>,
     /// Those that were acknowledged, until the log has reached their revision.
     acknowledged: BTreeMap<Revision, Vec<Update>>,
-    /// Those that replaced a write that their process had not seen, each with its own revision and that of the lost write.
+    /// The writes that overwrote a change their process had not seen, each with its own revision and the lost write's revision.
     lost: Vec<(Update, Revision, Revision)>,
     writers: FxHashMap<Blob, Writers>,
 }

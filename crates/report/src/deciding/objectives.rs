@@ -311,7 +311,7 @@ fn describe_bound(bound: Bound, unit: Unit) -> String {
     }
 }
 
-/// A number with separators and at most so many decimals: `1,250`, `0.75`.
+/// A number with separators, rounded to at most the given number of decimals: `1,250`, `0.75`.
 fn decimal(value: f64, decimals: usize) -> String {
     let text = format!("{value:.decimals$}");
     let parts = text.split_once('.').and_then(|(whole, fraction)| Some((count(whole.parse().ok()?), fraction.trim_end_matches('0'))));

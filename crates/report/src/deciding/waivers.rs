@@ -9,7 +9,7 @@
 //! * A known bug with a signature: the anomalies that the judge has attributed to that bug.
 //! * Another known bug: the findings of the named check, if the bug can cause them, the release has the bug, and, for the exit of a
 //!   member, the bug's panic was logged.
-//! * Anything else: the findings of the named check that are not those of a known bug.
+//! * Anything else: the named check's findings, unless they belong to a known bug.
 //!
 //! No waiver covers an oversell or a permission bypass, unless the bypass is the waived bug itself.
 

@@ -131,7 +131,7 @@ impl Distribution {
         self.worst_case(statistic, self.count() + unsent)
     }
 
-    /// The statistic of so many operations, if all that were not measured took for ever.
+    /// The statistic over the given number of operations, assuming that every unmeasured one took for ever.
     fn worst_case(&self, statistic: Statistic, operations: u64) -> f64 {
         let measured = self.measured.as_ref().unwrap_or(&self.histogram);
         if measured.len() == operations {

@@ -497,7 +497,7 @@ impl Statistics {
         let load = self.samples.iter().filter(|sample| sample.is_load());
         let (succeeded, sold) = window.as_ref().map_or((0, 0), |window| succeeded_in(load, window));
         let rate = |operations: u64| window.as_ref().map_or(0.0, |window| per_second(operations, window));
-        // Only so many shed operations are reconstructed from an older record, but all are counted.
+        // An older record yields a limited number of timed shed operations, but all of them are counted.
         let shed = self.load.iter().fold(0_u64, |shed, sample| shed.saturating_add(sample.shed)).max(self.counts.shed);
         let counts = OutcomeCounts { shed, ..self.counts };
         let rejected_by = self.rejected_by.iter().map(|(cause, orders)| RejectedOrders { cause: *cause, orders: *orders });

@@ -134,7 +134,7 @@ fn active_faults(anomaly: &Anomaly) -> Option<String> {
     (!anomaly.faults.is_empty()).then(|| format!("Active faults: {}.", anomaly.faults.join("; ")))
 }
 
-/// The explanation of an anomaly, at most so many sentences of it, and the faults that were active.
+/// The first sentences of an anomaly's explanation, up to a limit, followed by the faults that were active.
 pub(crate) fn sentences(anomaly: &Anomaly, max: usize) -> Vec<String> {
     let mut sentences: Vec<String> = anomaly.explanation.iter().take(max).cloned().collect();
     if anomaly.explanation.len() > max {

@@ -343,7 +343,7 @@ fn the_ttl_of_a_grant_may_begin_as_late_as_the_first_response_of_the_leader() {
     assert_eq!(inspected(2), ["wrong_lease_response"]);
 }
 
-/// So many leases of two seconds, each with a key.
+/// Grants the given number of two-second leases, each with a key.
 fn many_leases(count: usize) -> (Etcd, Vec<i64>) {
     let mut etcd = Etcd::default();
     let grant = |number: usize| {

@@ -21,7 +21,7 @@ fn random_run(seed: u64) -> (Run, OutcomeCounts) {
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     let length = random.random_range(1_500..5_000) * MS;
     let (mut history, mut expected) = (History::lasting(length), OutcomeCounts::default());
-    // Of 100 operations, so many are drawn from all outcomes; the others simply succeed.
+    // This percentage of the operations gets a random outcome; the others simply succeed.
     let troubled = random.random_range(0..60_u32);
     for _ in 0..400 {
         // Some operations begin while the load is being stopped, and many end after it.

@@ -69,7 +69,7 @@ impl History {
         self.invoke(1, Purpose::Put, &[], sent);
     }
 
-    /// A load sample that counts so many shed operations. Older records have none of their waits.
+    /// A load sample that counts shed operations. Older records don't say how long they waited.
     pub(super) fn shed(&mut self, at: Nanos, shed: u64, shed_operations: Vec<ShedOperation>) {
         self.events.push(Event::Load(LoadSample { at, shed, shed_operations, ..LoadSample::default() }));
     }
