@@ -78,9 +78,9 @@ fn proxy(criterion: &mut Criterion) {
     runtime.spawn(async move {
         while let Ok((stream, _)) = member.accept().await {
             tokio::spawn(async move {
-                let (mut requests, mut answers) = stream.into_split();
+                let (mut requests, mut responses) = stream.into_split();
                 // Either side may go first.
-                let _ = tokio::io::copy(&mut requests, &mut answers).await;
+                let _ = tokio::io::copy(&mut requests, &mut responses).await;
             });
         }
     });
@@ -106,9 +106,9 @@ fn proxy(criterion: &mut Criterion) {
 
 /// Sends so many bytes and reads them back meanwhile.
 async fn there_and_back(stream: &mut (impl AsyncRead + AsyncWrite + Unpin), bytes: usize) {
-    let (mut answers, mut requests) = tokio::io::split(stream);
+    let (mut responses, mut requests) = tokio::io::split(stream);
     let (sent, mut received) = (vec![7; bytes], vec![0; bytes]);
-    let (written, read) = tokio::join!(requests.write_all(&sent), answers.read_exact(&mut received));
+    let (written, read) = tokio::join!(requests.write_all(&sent), responses.read_exact(&mut received));
     written.and(read).expect("a connection that stays open");
 }
 

@@ -24,7 +24,7 @@ fn record() -> Record {
     for number in 0..ORDERS {
         let user = format!("user-{}", number / 2);
         let event = format!("e{}", number % 50 + 1);
-        shop.buy(number % 500, &user, &event, &[("pink", 1), ("yellow", 2)], Fate::Answered);
+        shop.buy(number % 500, &user, &event, &[("pink", 1), ("yellow", 2)], Fate::Responded);
     }
     shop.finish()
 }
@@ -58,7 +58,7 @@ fn benchmarks(criterion: &mut Criterion) {
 }
 
 /// What each check costs, on a synthetic run of a hundred thousand operations. "none" is what the judge itself takes: the log
-/// of revisions, the replay of the shop, joining calls with their answers. It is in all the others too.
+/// of revisions, the replay of the shop, joining calls with their responses. It is in all the others too.
 fn checks(criterion: &mut Criterion) {
     let size = Size { operations: 100_000, tickets: 1, buyers: 1_000, seed: 1 };
     let info = run_info(&size, None);
@@ -92,7 +92,7 @@ fn search(criterion: &mut Criterion) {
     let operation = |number: u32| {
         let (from, to) = (number % VALUES, (number + 1) % VALUES);
         let begins = u64::from(number) * 10;
-        Operation::answered(
+        Operation::responded(
             format!("client {}", number % 10),
             Action::CompareAndSet { from, to, succeeded: Some(true) },
             begins,

@@ -72,7 +72,7 @@ impl Contender {
         let buying = async {
             match &mut self.buyers {
                 Buyers::Plain(plain) => plain.drive(&over).await,
-                Buyers::Driver(driver) => drop(driver.load.drive(Phase::Steady, warm_up + window + TIMEOUT, 0.0, &over).await),
+                Buyers::Driver(driver) => drop(driver.load.drive(Phase::Measurement, warm_up + window + TIMEOUT, 0.0, &over).await),
             }
         };
         let measuring = async {

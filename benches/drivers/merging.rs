@@ -27,7 +27,7 @@ use crate::tables::spread;
 const DRIVERS: u8 = 32;
 const BUYERS: u32 = 1_024;
 /// The coordinator's follows those of the drivers.
-const OWN_LANE: usize = DRIVERS as usize;
+const OWN_STREAM: usize = DRIVERS as usize;
 const ROUND_TRIP: Nanos = 200_000;
 
 /// The arguments with which this program measures one way.
@@ -87,27 +87,27 @@ pub(crate) fn measure_if_asked() -> bool {
     true
 }
 
-fn file_of(directory: &Path, lane: usize) -> PathBuf {
-    directory.join(format!("lane-{lane}.zst"))
+fn file_of(directory: &Path, stream: usize) -> PathBuf {
+    directory.join(format!("lane-{stream}.zst"))
 }
 
 /// By how much the clock of a driver is ahead: they are spread over four seconds.
-fn ahead(lane: usize) -> Nanos {
-    10_000_000_000 + lane as Nanos * 125_000_000
+fn ahead(stream: usize) -> Nanos {
+    10_000_000_000 + stream as Nanos * 125_000_000
 }
 
 /// Writes the events of each process into a file of its own, on its clock.
 fn split(directory: &Path) {
-    let mut files: Vec<_> = (0..=OWN_LANE).map(|lane| HistoryWriter::create(&file_of(directory, lane)).expect("a file")).collect();
+    let mut files: Vec<_> = (0..=OWN_STREAM).map(|stream| HistoryWriter::create(&file_of(directory, stream)).expect("a file")).collect();
     for event in HistoryReader::open(&RunDir::new(directory).history()).expect("the history") {
         let mut event = event.expect("an event");
-        let lane = buyer_of(&event).map_or(OWN_LANE, |buyer| (buyer * u32::from(DRIVERS) / BUYERS) as usize);
-        if let Some(at) = event.time().filter(|_| lane != OWN_LANE) {
+        let stream = buyer_of(&event).map_or(OWN_STREAM, |buyer| (buyer * u32::from(DRIVERS) / BUYERS) as usize);
+        if let Some(at) = event.time().filter(|_| stream != OWN_STREAM) {
             // A poll that takes no time translates exactly, here in the other direction.
-            let mut backwards = DriverClock::new(Probe { sent: at + ahead(lane), shown: at, received: at + ahead(lane) });
+            let mut backwards = DriverClock::new(Probe { sent: at + ahead(stream), shown: at, received: at + ahead(stream) });
             event = backwards.place([event]).expect("an exact clock").remove(0).event;
         }
-        files[lane].append(&event).expect("it is written");
+        files[stream].append(&event).expect("it is written");
     }
     files.into_iter().for_each(|file| file.finish(Vec::new()).expect("it is written"));
 }
@@ -129,7 +129,7 @@ fn buyer_of(event: &Event) -> Option<u32> {
 
 /// A process, as the coordinator sees it. Each frame of its file stands for the response to a poll.
 struct Source {
-    lane: usize,
+    stream: usize,
     file: HistoryReader,
     clock: Option<DriverClock>,
     complete_until: Nanos,
@@ -141,11 +141,11 @@ impl Source {
             self.complete_until = Nanos::MAX;
         }
         let Some(shown) = events.iter().rev().find_map(Event::time) else { return events.drain(..).map(Placed::from).collect() };
-        if self.lane == OWN_LANE {
+        if self.stream == OWN_STREAM {
             self.complete_until = self.complete_until.max(shown);
             return events.drain(..).map(Placed::from).collect();
         }
-        let at = shown - ahead(self.lane);
+        let at = shown - ahead(self.stream);
         let probe = Probe { sent: at.saturating_sub(ROUND_TRIP / 2), shown, received: at + ROUND_TRIP / 2 };
         let clock = self.clock.get_or_insert_with(|| DriverClock::new(probe));
         clock.observe(probe).expect("a steady clock");
@@ -156,15 +156,15 @@ impl Source {
 
 fn merge(directory: &Path, mut record: impl FnMut(&Event)) {
     let open =
-        |lane| Source { lane, file: HistoryReader::open(&file_of(directory, lane)).expect("a file"), clock: None, complete_until: 0 };
-    let mut sources: Vec<Source> = (0..=OWN_LANE).map(open).collect();
+        |stream| Source { stream, file: HistoryReader::open(&file_of(directory, stream)).expect("a file"), clock: None, complete_until: 0 };
+    let mut sources: Vec<Source> = (0..=OWN_STREAM).map(open).collect();
     let mut merge = Merge::new(sources.len());
     let mut frame = Vec::new();
     while let Some(source) =
         sources.iter_mut().filter(|source| source.complete_until < Nanos::MAX).min_by_key(|source| source.complete_until)
     {
         let placed = source.poll(&mut frame);
-        merge.add(source.lane, placed, source.complete_until);
+        merge.add(source.stream, placed, source.complete_until);
         while let Some(event) = merge.pop() {
             record(&event);
         }

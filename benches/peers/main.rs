@@ -27,7 +27,7 @@ use ticketcd_history::Blob;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
 use ticketcd_history::reader::HistoryReader;
-use ticketcd_history::request::{Answer, AnswerBody, RangeAnswer, Request, TxnAnswer, TxnAnswerBody, TxnOp};
+use ticketcd_history::request::{RangeResponse, Request, Response, ResponseBody, ResponseOp, TxnOp, TxnResponse};
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_judge::checks::check_run;
 use ticketcd_judge::linearizability::{History, Model, Operation, is_linearizable};
@@ -161,7 +161,7 @@ impl Model for Growing {
         (revision >= state).then_some(*revision)
     }
 
-    fn without_answer(&self, _: &i64) -> Option<i64> {
+    fn without_response(&self, _: &i64) -> Option<i64> {
         None
     }
 }
@@ -208,11 +208,11 @@ fn sightings(run: &Path) -> Vec<Sighting> {
                 open.insert(call.id, (call.sent, call.request));
             }
             Event::Return(call) => {
-                let (Some((sent, request)), CallOutcome::Ok(answer)) = (open.remove(&call.id), call.outcome) else { continue };
-                let of_tickets = seen(request, answer).into_iter().filter(|(key, _)| key.as_bytes().starts_with(b"ticket:"));
+                let (Some((sent, request)), CallOutcome::Ok(response)) = (open.remove(&call.id), call.outcome) else { continue };
+                let of_tickets = seen(request, response).into_iter().filter(|(key, _)| key.as_bytes().starts_with(b"ticket:"));
                 let worker = call.id.worker;
                 sightings
-                    .extend(of_tickets.map(|(key, revision)| (key, Operation::answered(worker.to_string(), revision, sent, call.done))));
+                    .extend(of_tickets.map(|(key, revision)| (key, Operation::responded(worker.to_string(), revision, sent, call.done))));
             }
             _ => {}
         }
@@ -244,17 +244,17 @@ fn by_ticket(sightings: &[Sighting]) -> Vec<History<i64>> {
 }
 
 /// The keys that a call wrote or read, each with its revision. Reads that may be stale are left out.
-fn seen(request: Request, answer: Answer) -> Vec<(Blob, i64)> {
-    let revisions = |found: RangeAnswer| found.kvs.into_iter().map(|kv| (kv.key, kv.mod_revision)).collect();
-    let (txn, succeeded, responses) = match (request, answer.body) {
-        (Request::Range(range), AnswerBody::Range(found)) if !range.serializable => return revisions(found),
-        (Request::Txn(txn), AnswerBody::Txn { succeeded, responses }) => (txn, succeeded, responses),
+fn seen(request: Request, response: Response) -> Vec<(Blob, i64)> {
+    let revisions = |found: RangeResponse| found.kvs.into_iter().map(|kv| (kv.key, kv.mod_revision)).collect();
+    let (txn, succeeded, responses) = match (request, response.body) {
+        (Request::Range(range), ResponseBody::Range(found)) if !range.serializable => return revisions(found),
+        (Request::Txn(txn), ResponseBody::Txn { succeeded, responses }) => (txn, succeeded, responses),
         _ => return Vec::new(),
     };
     let branch = if succeeded { txn.success } else { txn.failure };
-    let of_one = |(operation, response): (TxnOp, TxnAnswer)| match (operation, response.body) {
-        (TxnOp::Put(put), _) => vec![(put.key, answer.revision)],
-        (TxnOp::Range(range), TxnAnswerBody::Range(found)) if !range.serializable => revisions(found),
+    let of_one = |(operation, result): (TxnOp, TxnResponse)| match (operation, result.body) {
+        (TxnOp::Put(put), _) => vec![(put.key, response.revision)],
+        (TxnOp::Range(range), ResponseOp::Range(found)) if !range.serializable => revisions(found),
         _ => Vec::new(),
     };
     branch.into_iter().zip(responses).flat_map(of_one).collect()

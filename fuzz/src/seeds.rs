@@ -109,11 +109,11 @@ fn endpoint(put: &impl Fn(&str, &str, &[u8])) {
     let bought = kv("purchase:ann:e1", r#"[{"date":"01-05-2026 10:00","tickets":[{"type":"pink","quantity":2,"price":49.90}]}]"#);
     let index = kv("search:type:concert", r#"["e1"]"#);
     let none = || range(sub(), &[]);
-    let with = |what: u8, answers: &[Message]| {
+    let with = |what: u8, responses: &[Message]| {
         let mut input = vec![what];
-        for Message(answer) in answers {
-            input.extend((answer.len() as u16).to_le_bytes());
-            input.extend(answer);
+        for Message(response) in responses {
+            input.extend((response.len() as u16).to_le_bytes());
+            input.extend(response);
         }
         input
     };

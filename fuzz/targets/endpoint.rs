@@ -1,5 +1,5 @@
-//! The answers of an endpoint, as bytes: requests of every kind, queries, and a watch. The first byte selects what is asked; then
-//! come the answers, each behind its length in two bytes. The last one is given again and again.
+//! The responses of an endpoint, as bytes: requests of every kind, queries, and a watch. The first byte selects what is asked; then
+//! come the responses, each behind its length in two bytes. The last one is given again and again.
 #![no_main]
 
 use std::path::PathBuf;
@@ -15,22 +15,22 @@ use ticketcd::shop::queries::names::nearest_name;
 use ticketcd::shop::queries::{Named, Search, account_of, events_of, revenue_of_all};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::request::{AnswerBody, Delete, Put, Range, Request, Txn, TxnOp};
+use ticketcd_history::request::{Delete, Put, Range, Request, ResponseBody, Txn, TxnOp};
 use ticketcd_model::Keyspace;
 use tokio::net::UnixListener;
 use tokio::runtime::Runtime;
 
 /// Answers to one execution, at most: a query may ask for ever.
-const ANSWERS_MAX: usize = 8;
+const RESPONSES_MAX: usize = 8;
 const TIMEOUT: Duration = Duration::from_millis(20);
 
 #[derive(Default)]
-struct Answers {
-    answers: Vec<Bytes>,
+struct Responses {
+    responses: Vec<Bytes>,
     given: usize,
 }
 
-type Shared = Arc<Mutex<Answers>>;
+type Shared = Arc<Mutex<Responses>>;
 
 struct World {
     runtime: Runtime,
@@ -59,14 +59,18 @@ async fn serve(listener: UnixListener, shared: Shared) {
                 let next = {
                     let mut shared = shared.lock().expect("the answers");
                     shared.given += 1;
-                    if shared.given > ANSWERS_MAX { None } else { shared.answers.get(shared.given - 1).or(shared.answers.last()).cloned() }
+                    if shared.given > RESPONSES_MAX {
+                        None
+                    } else {
+                        shared.responses.get(shared.given - 1).or(shared.responses.last()).cloned()
+                    }
                 };
-                // All of a watch is one answer.
+                // All of a watch is one response.
                 let is_watch = request.uri().path().ends_with("/Watch");
                 let response = Response::builder().header("content-type", "application/grpc").body(()).expect("a response");
                 let Ok(mut stream) = respond.send_response(response, false) else { continue };
                 let messages: Vec<Bytes> = match (next, is_watch) {
-                    (Some(_), true) => shared.lock().expect("the answers").answers.clone(),
+                    (Some(_), true) => shared.lock().expect("the answers").responses.clone(),
                     (Some(message), false) => vec![message],
                     (None, _) => Vec::new(),
                 };
@@ -84,14 +88,14 @@ async fn serve(listener: UnixListener, shared: Shared) {
 
 fuzz_target!(|input: &[u8]| {
     let Some((what, mut rest)) = input.split_first() else { return };
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     while let Some((length, behind)) = rest.split_first_chunk::<2>() {
-        let (answer, behind) = behind.split_at(usize::from(u16::from_le_bytes(*length)).min(behind.len()));
-        answers.push(Bytes::copy_from_slice(answer));
+        let (message, behind) = behind.split_at(usize::from(u16::from_le_bytes(*length)).min(behind.len()));
+        responses.push(Bytes::copy_from_slice(message));
         rest = behind;
     }
     let world = &*WORLD;
-    *world.shared.lock().expect("the answers") = Answers { answers, given: 0 };
+    *world.shared.lock().expect("the answers") = Responses { responses, given: 0 };
     world.runtime.block_on(ask(what % 10, &world.client));
 });
 
@@ -101,8 +105,8 @@ async fn ask(what: u8, client: &Client) {
     let caller = || RecordingClient::new(vec![client.clone()], MemberIndex(0), TIMEOUT, Sink::discarding());
     match what {
         0 => {
-            if let CallOutcome::Ok(answer) = client.call(&Request::Range(range.clone()), TIMEOUT).await
-                && let Ok(found) = fit::range_answer(&range, answer.revision, answer.body)
+            if let CallOutcome::Ok(response) = client.call(&Request::Range(range.clone()), TIMEOUT).await
+                && let Ok(found) = fit::range_response(&range, response.revision, response.body)
             {
                 assert!(found.kvs.len() <= 3 && found.kvs.iter().all(|kv| kv.key.as_bytes().starts_with(b"ticketcd/")));
                 let _ = fit::Pages::default().take(&found);
@@ -110,10 +114,10 @@ async fn ask(what: u8, client: &Client) {
         }
         1 => {
             let txn = Txn { success: vec![TxnOp::Range(range), TxnOp::Put(Put::default())], ..Txn::default() };
-            if let CallOutcome::Ok(answer) = client.call(&Request::Txn(txn.clone()), TIMEOUT).await
-                && let AnswerBody::Txn { succeeded, responses } = answer.body
+            if let CallOutcome::Ok(response) = client.call(&Request::Txn(txn.clone()), TIMEOUT).await
+                && let ResponseBody::Txn { succeeded, responses } = response.body
             {
-                let _ = fit::txn(&txn, answer.revision, succeeded, &responses);
+                let _ = fit::txn(&txn, response.revision, succeeded, &responses);
             }
         }
         2 => drop(client.call(&Request::Delete(Delete { prev_kv: true, ..Delete::default() }), TIMEOUT).await),

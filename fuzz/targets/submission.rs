@@ -18,8 +18,8 @@ use ticketcd_testbed::release;
 mod grade {
     mod encoding;
     mod listing;
-    mod obstacle;
     mod script;
+    mod ungradable;
     mod unpack;
 
     /// What `grade` does with a student's zip before it runs a script. Returns the files that were written.
@@ -29,7 +29,7 @@ mod grade {
             script.repair()?;
             drop(script.command());
         }
-        Ok::<_, obstacle::Obstacle>(files)
+        Ok::<_, ungradable::Ungradable>(files)
     }
 }
 
@@ -47,7 +47,7 @@ fuzz_target!(|input: &[u8]| {
                 assert!(fs::symlink_metadata(&file).is_ok_and(|metadata| metadata.is_file()), "{relative:?}");
             }
         }
-        Err(obstacle) => assert!(!obstacle.to_string().is_empty()),
+        Err(ungradable) => assert!(!ungradable.to_string().is_empty()),
     }
     if folder.exists() {
         fs::remove_dir_all(&folder).expect("a directory in memory");

@@ -59,23 +59,23 @@ fn item(text: &str) -> Result<(String, i64), String> {
 
 /// What happened, as JSON.
 #[derive(Serialize)]
-struct Answer<'answer> {
+struct Receipt<'response> {
     outcome: &'static str,
     reason: Option<String>,
-    order: &'answer str,
+    order: &'response str,
     revision: Option<Revision>,
-    user: &'answer str,
-    event: &'answer str,
-    event_name: Option<&'answer str>,
-    tickets: Vec<Line<'answer>>,
+    user: &'response str,
+    event: &'response str,
+    event_name: Option<&'response str>,
+    tickets: Vec<Line<'response>>,
     paid: Cents,
     attempts: u32,
 }
 
 #[derive(Serialize)]
-struct Line<'answer> {
+struct Line<'response> {
     #[serde(rename = "type")]
-    kind: &'answer str,
+    kind: &'response str,
     quantity: i64,
 }
 
@@ -107,7 +107,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let (exit, outcome, reason) = ended(&bought.outcome, &order, left.as_ref());
     let sentence = sentence(&bought, reason.as_deref(), &id, &order, &event);
     let revision = if let OrderOutcome::Sold { revision } = bought.outcome { Some(revision) } else { None };
-    let answer = Answer {
+    let response = Receipt {
         outcome,
         reason,
         order: &id,
@@ -120,7 +120,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
         attempts: bought.attempts,
     };
     // The name of the event and the reason are what others wrote.
-    print_as(args.access.is_json(), &answer, |_, screen| screen.message(&printable::text(&sentence)) + "\n")?;
+    print_as(args.access.is_json(), &response, |_, screen| screen.message(&printable::text(&sentence)) + "\n")?;
     Ok(exit)
 }
 

@@ -1,14 +1,14 @@
-//! `ticketcd canary`: which known defects a release of etcd shows.
+//! `ticketcd canary`: which known bugs a release of etcd shows.
 
 use std::ops::ControlFlow;
 use std::path::PathBuf;
 
 use clap::ValueHint;
-use ticketcd_judge::known_defects::{KNOWN_DEFECTS, KnownDefect};
+use ticketcd_judge::known_bugs::{KNOWN_BUGS, KnownBug};
 
 use crate::printable;
 use crate::release::EtcdBinary;
-use crate::report::canary::{CanaryResult, CanaryRun, DefectResult, Outcome, render};
+use crate::report::canary::{BugResult, CanaryResult, CanaryRun, Outcome, render};
 use crate::report::matrix::MatrixResult;
 use crate::report::numbers::seconds;
 use crate::run::RunOptions;
@@ -19,7 +19,7 @@ use crate::scenario::{Scenario, canaries};
 use crate::terminal::note;
 use crate::testbed::local;
 
-use super::hunt::{known_defect, resolve};
+use super::hunt::{known_bug, resolve};
 use super::output::create_directory;
 use super::report::refresh_index;
 use super::series::{keep_violation, save};
@@ -37,8 +37,8 @@ pub(super) struct Args {
     #[arg(long, value_name = "VERSION|PATH", value_hint = ValueHint::FilePath)]
     etcd: Option<String>,
     /// Test only for this bug, such as etcd#18667. You can repeat this flag
-    #[arg(long, value_name = "BUG", value_delimiter = ',', value_parser = offered::canary(known_defect), hide_possible_values = true)]
-    only: Vec<KnownDefect>,
+    #[arg(long, value_name = "BUG", value_delimiter = ',', value_parser = offered::canary(known_bug), hide_possible_values = true)]
+    only: Vec<KnownBug>,
     /// Output directory for all runs. It must be new or empty, and gets a combined report and JUnit file [default: reports/canary-BUG-TIME
     /// for each run]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
@@ -53,28 +53,28 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let out = args.out.map(|out| create_directory(Some(&out), NAME)).transpose()?;
     let interrupted = interruptible("healing faults, checking the current run and printing what was shown")?;
     let version = etcd.version.to_string();
-    let wanted = KNOWN_DEFECTS.iter().filter(|defect| args.only.is_empty() || args.only.contains(defect));
-    let trials = wanted.map(|defect| Trial { defect, canary: runnable_canary(defect), result: DefectResult::new(defect, &version) });
+    let wanted = KNOWN_BUGS.iter().filter(|bug| args.only.is_empty() || args.only.contains(bug));
+    let trials = wanted.map(|bug| Trial { bug, canary: runnable_canary(bug), result: BugResult::new(bug, &version) });
     let matrix = MatrixResult::new(NAME.to_owned(), 1, 1, Vec::new());
     let mut suite = Canaries { etcd: &etcd, trials: trials.collect(), matrix, out };
     let ended = run_suite(&mut suite, 1, &interrupted).await;
     if suite.out.is_none() && suite.trials.iter().any(|trial| !trial.result.runs.is_empty()) {
         refresh_index(DEFAULT_PARENT.as_ref());
     }
-    let defects = suite.trials.into_iter().map(|trial| trial.result).collect();
-    let result = CanaryResult::new(version, etcd.path.display().to_string(), interrupted.is_cancelled(), defects);
+    let bugs = suite.trials.into_iter().map(|trial| trial.result).collect();
+    let result = CanaryResult::new(version, etcd.path.display().to_string(), interrupted.is_cancelled(), bugs);
     keep_violation(Exit(result.exit_code), ended)?;
     print_as(args.json, &result, render)?;
     Ok(Exit(result.exit_code))
 }
 
 /// The scenario that reproduces a bug and what it must show, if there is one and this machine can inject its faults.
-fn runnable_canary(defect: &KnownDefect) -> Option<(&'static Scenario, &'static Canary)> {
+fn runnable_canary(bug: &KnownBug) -> Option<(&'static Scenario, &'static Canary)> {
     let mut canaries = canaries().iter().filter_map(|scenario| Some((scenario, scenario.canary.as_ref()?)));
-    let (scenario, expected) = canaries.find(|(_, expected)| expected.defect == defect.name)?;
+    let (scenario, expected) = canaries.find(|(_, expected)| expected.bug == bug.name)?;
     let testbed = local::capabilities(&scenario.cluster);
     if let Err(missing) = scenario.faults.iter().try_for_each(|fault| fault.inject.available(&testbed)) {
-        note_wrapped(&format!("{}: not run, because {missing}", defect.name));
+        note_wrapped(&format!("{}: not run, because {missing}", bug.name));
         return None;
     }
     Some((scenario, expected))
@@ -82,15 +82,15 @@ fn runnable_canary(defect: &KnownDefect) -> Option<(&'static Scenario, &'static 
 
 /// A bug that is looked for, and what its runs have shown so far.
 struct Trial {
-    defect: &'static KnownDefect,
+    bug: &'static KnownBug,
     canary: Option<(&'static Scenario, &'static Canary)>,
-    result: DefectResult,
+    result: BugResult,
 }
 
 impl Trial {
     /// A canary runs until it shows something, or was tried often enough.
     fn needs_run(&self) -> bool {
-        let DefectResult { runs, outcome, is_affected, .. } = &self.result;
+        let BugResult { runs, outcome, is_affected, .. } = &self.result;
         let is_open = *outcome == Outcome::NoEvidence || *outcome == Outcome::NotShown && *is_affected;
         runs.is_empty() || is_open && (runs.len() as u64) < TRIES
     }
@@ -123,15 +123,15 @@ impl Suite for Canaries<'_> {
 
     fn observe(&mut self, (index, expected): Self::Key, ended: Ended) -> Result<ControlFlow<()>, Failure> {
         let finished = ended.outcome?;
-        let Trial { defect, result, .. } = &mut self.trials[index];
-        let outcome = Outcome::of(&finished.result, expected, defect);
+        let Trial { bug, result, .. } = &mut self.trials[index];
+        let outcome = Outcome::of(&finished.result, expected, bug);
         let took = ended.took.as_secs_f64();
         let directory = finished.directory.display().to_string();
-        note(format_args!("{}: {} · {} · {}", defect.name, outcome.in_words(), seconds(took), printable::text(&directory)));
+        note(format_args!("{}: {} · {} · {}", bug.name, outcome.in_words(), seconds(took), printable::text(&directory)));
         result.add(CanaryRun { seed: finished.result.seed, outcome, seconds: took, directory });
         if let Some(out) = &self.out {
             let name = finished.directory.file_name().unwrap_or_default().display().to_string();
-            self.matrix.finish(defect.name, &finished.result, defect.name.to_owned(), name);
+            self.matrix.finish(bug.name, &finished.result, bug.name.to_owned(), name);
             save(&self.matrix, out)?;
         }
         Ok(ControlFlow::Continue(()))

@@ -50,8 +50,8 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
     }
     let baseline = comparison::read(&args.baseline).map_err(Failure::usage)?;
     let candidate = comparison::read(&args.candidate).map_err(Failure::usage)?;
-    let comparison = comparison::compare(&baseline, &candidate, args.force).map_err(|obstacles| {
-        let reasons: Vec<String> = obstacles.iter().map(|obstacle| format!("  {obstacle}")).collect();
+    let comparison = comparison::compare(&baseline, &candidate, args.force).map_err(|mismatches| {
+        let reasons: Vec<String> = mismatches.iter().map(|mismatch| format!("  {mismatch}")).collect();
         Failure::Usage(format!("the runs are not comparable:\n{}\nPass --force to compare them anyway.", reasons.join("\n")))
     })?;
     // What others wrote into the runs is made safe to print; JSON stays exact.

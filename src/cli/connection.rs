@@ -24,7 +24,7 @@ use crate::shop::queries::{Named, QueryError};
 use crate::testbed::external::{leftovers, password};
 
 /// Time limit for the whole command [default: 2m, or 1h for `dataset`]
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Connections to each member.
 const CHANNELS: u8 = 1;
 /// The longest time of a command, unless `--command-timeout` sets it.
@@ -215,7 +215,7 @@ fn warn(warning: impl Display) {
 async fn connect(endpoint: &Endpoint, security: &Security, keys: &Keyspace) -> Result<Client, ClientError> {
     let client = Client::connect(endpoint, security, CHANNELS).await?;
     let anything = Range { key: keys.meta("connection"), serializable: true, count_only: true, ..Range::default() };
-    match client.range(&anything, ANSWER_TIMEOUT).await {
+    match client.range(&anything, RESPONSE_TIMEOUT).await {
         Err(error) if !error.is_refusal() => Err(error),
         _ => Ok(client),
     }
@@ -251,7 +251,7 @@ impl ShopSession {
         Ok(Self { keys, caller, members })
     }
 
-    /// Runs a query against one member after the other until one answers.
+    /// Runs a query against one member after the other until one responses.
     pub(super) async fn ask<T>(
         &mut self,
         question: impl AsyncFn(&Keyspace, &mut RecordingClient) -> Result<T, QueryError>,
@@ -259,7 +259,7 @@ impl ShopSession {
         let mut asked = 1;
         loop {
             match question(&self.keys, &mut self.caller).await {
-                Err(QueryError::NotAnswered(error)) if asked < self.members && !is_refusal(&error.code) => {
+                Err(QueryError::NoResponse(error)) if asked < self.members && !is_refusal(&error.code) => {
                     asked += 1;
                     self.caller.rotate();
                 }
@@ -296,13 +296,13 @@ impl ShopSession {
 
 fn query_failure(error: QueryError) -> Failure {
     Failure::NotCarriedOut(match error {
-        QueryError::NotAnswered(ref call) if is_refusal(&call.code) => {
+        QueryError::NoResponse(ref call) if is_refusal(&call.code) => {
             format!("the cluster rejected the request: {error}. Pass a user with read permission with --user")
         }
-        QueryError::NotAnswered(_) => format!("no member responded: {error}. Is a majority of the members running?"),
+        QueryError::NoResponse(_) => format!("no member responded: {error}. Is a majority of the members running?"),
         QueryError::Compacted { .. } => format!("{error}; try again"),
         QueryError::Json { .. } => format!("the keys under this prefix are not a shop's: {error}"),
-        QueryError::Misfit(_) => format!("{error}. Is this endpoint an etcd? Compare its response with etcdctl's"),
+        QueryError::InvalidResponse(_) => format!("{error}. Is this endpoint an etcd? Compare its response with etcdctl's"),
         QueryError::TooLarge => format!("{error}; ask for less, such as one event type"),
     })
 }

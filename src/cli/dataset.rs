@@ -92,7 +92,7 @@ fn stock(text: &str) -> Result<types::Stock, String> {
 pub(super) async fn execute(command: Command) -> Result<Exit, Failure> {
     let stop = interruptible("finishing in-flight requests")?;
     let (Command::Load { access, .. } | Command::Verify { access, .. } | Command::Clean { access }) = &command;
-    let ended = access.connection.deadline(COMMAND_TIMEOUT).bound(carry_out(&command, &access.connection, stop)).await;
+    let ended = access.connection.deadline(COMMAND_TIMEOUT).bound(run_command(&command, &access.connection, stop)).await;
     let show = |sentence: &str, json: &Value| print_as(access.is_json(), json, |_, screen| screen.message(sentence) + "\n");
     match ended? {
         Ok((sentence, json)) => show(&sentence, &json),
@@ -113,7 +113,7 @@ pub(super) async fn execute(command: Command) -> Result<Exit, Failure> {
 /// What was done, in a sentence and as JSON.
 type Done = Result<(String, Value), DatasetError>;
 
-async fn carry_out(command: &Command, connection: &Connection, stop: CancellationToken) -> Result<Done, Failure> {
+async fn run_command(command: &Command, connection: &Connection, stop: CancellationToken) -> Result<Done, Failure> {
     let keys = connection.keyspace();
     let prefix = keys.prefix();
     let connect = || target(connection, stop);
@@ -158,7 +158,7 @@ async fn target(connection: &Connection, stop: CancellationToken) -> Result<Targ
 fn failure(error: DatasetError) -> Failure {
     match error {
         DatasetError::Unsuitable(_) | DatasetError::NoPrefix => Failure::usage(error),
-        _ => Failure::not_carried_out(error),
+        _ => Failure::not_executed(error),
     }
 }
 

@@ -7,7 +7,7 @@ use clap::ValueHint;
 use crate::live::Page;
 use crate::printable;
 use crate::report::numbers::count;
-use crate::report::{PAGE, RunVerdict, for_people, summary};
+use crate::report::{PAGE, RunVerdict, summary, with_escaped_text};
 use crate::run::{self, RunOptions};
 use crate::scenario;
 use crate::terminal::Screen;
@@ -94,7 +94,7 @@ async fn execute_step(step: &Step, args: &Args, directory: &Path, page: Option<P
     print(&format!("{}\n", screen.wrapped("", &step.title.replace("{buyers}", &buyers))))?;
     let options = RunOptions { page, ..RunOptions::new(scenario, args.seed, Some(directory.to_owned())) };
     let finished = run::run(options).await?;
-    let result = &for_people(&finished.result);
+    let result = &with_escaped_text(&finished.result);
     print(&format!("{}\n{}\n", summary::brief(result, screen), summary::last_line(result, &finished.directory, screen)))?;
     if result.interrupted {
         return Ok(None);

@@ -1,7 +1,7 @@
 //! `ticketcd etcd`.
 
 use clap::Subcommand;
-use ticketcd_judge::known_defects::outdated_table_remark;
+use ticketcd_judge::known_bugs::outdated_table_remark;
 
 use super::{Exit, Failure, block_on, interruptible, note_wrapped, print, print_as};
 use crate::release::{self, BuildState, Installed, ReleaseError, VerifiedBuild};
@@ -54,7 +54,7 @@ pub(super) fn execute(command: Command) -> Result<Exit, Failure> {
             if installed.is_empty() && !json {
                 note("no etcd found; install one with `ticketcd etcd install latest`");
             }
-            print_as(json, &installed, |installed, screen| table(installed).render(screen) + &defects(installed, screen))
+            print_as(json, &installed, |installed, screen| table(installed).render(screen) + &bugs(installed, screen))
         }
     }
 }
@@ -103,7 +103,7 @@ fn verdict(verified: &[VerifiedBuild]) -> Result<Exit, Failure> {
         return Ok(Exit::VIOLATION);
     }
     if verified.is_empty() {
-        return Err(Failure::not_carried_out("the cache has no etcd; install one with `ticketcd etcd install latest`"));
+        return Err(Failure::not_executed("the cache has no etcd; install one with `ticketcd etcd install latest`"));
     }
     Ok(if any(|state| *state == BuildState::Unknown).is_some() { Exit::UNKNOWN } else { Exit::PASS })
 }
@@ -119,9 +119,9 @@ fn table(installed: &[Installed]) -> Table {
 }
 
 /// What the known-bad releases do, each once, and the date of the table if a release is newer.
-fn defects(installed: &[Installed], screen: Screen) -> String {
+fn bugs(installed: &[Installed], screen: Screen) -> String {
     let bad = installed.iter().filter_map(|etcd| Some((&etcd.version, etcd.known_bad.as_ref()?)));
-    let line = |(version, defect)| format!("\n{}", screen.message(&format!("etcd {version} {defect}.")));
+    let line = |(version, bug)| format!("\n{}", screen.message(&format!("etcd {version} {bug}.")));
     let mut text: String = std::collections::BTreeMap::from_iter(bad).into_iter().map(line).collect();
     let remark = installed.iter().find_map(|etcd| outdated_table_remark(&etcd.version.to_string()));
     text.extend(remark.map(|remark| format!("\n{}", screen.message(&remark))));
@@ -130,6 +130,6 @@ fn defects(installed: &[Installed], screen: Screen) -> String {
 
 impl From<ReleaseError> for Failure {
     fn from(error: ReleaseError) -> Self {
-        if error.is_usage() { Self::usage(error) } else { Self::not_carried_out(error) }
+        if error.is_usage() { Self::usage(error) } else { Self::not_executed(error) }
     }
 }

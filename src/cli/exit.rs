@@ -118,7 +118,7 @@ impl Failure {
         Self::Usage(text.to_string())
     }
 
-    pub(super) fn not_carried_out(text: impl Display) -> Self {
+    pub(super) fn not_executed(text: impl Display) -> Self {
         Self::NotCarriedOut(text.to_string())
     }
 
@@ -177,7 +177,7 @@ impl From<TestbedError> for Failure {
             TestbedError::Kubernetes(KubernetesError::OnlyInRuns | KubernetesError::NoTicketcdImage | KubernetesError::NoEtcdImage) => {
                 Self::usage(error)
             }
-            error => Self::not_carried_out(error),
+            error => Self::not_executed(error),
         }
     }
 }

@@ -4,10 +4,10 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 use clap::ValueHint;
-use ticketcd_judge::known_defects::{KNOWN_DEFECTS, KnownDefect, outdated_table_remark};
+use ticketcd_judge::known_bugs::{KNOWN_BUGS, KnownBug, outdated_table_remark};
 use tokio_util::sync::CancellationToken;
 
-use crate::hunt::draw::draw_for;
+use crate::hunt::generate::generate_for;
 use crate::hunt::shrink::{Tried, occurrences};
 use crate::hunt::{Hunt, HuntError, HuntOptions, Limit, Outcome, Record, Summary, render};
 use crate::printable;
@@ -60,8 +60,8 @@ pub(super) struct Args {
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     out: Option<PathBuf>,
     /// Do not fail on a known etcd bug, such as etcd#22294. You can pass any of the values below, or any bug that `canary` lists
-    #[arg(long, value_name = "ISSUE", value_delimiter = ',', value_parser = offered::known_issue(known_defect))]
-    waive: Vec<KnownDefect>,
+    #[arg(long, value_name = "ISSUE", value_delimiter = ',', value_parser = offered::known_issue(known_bug))]
+    waive: Vec<KnownBug>,
     /// Keep all invalid and unknown runs, not only the first three
     #[arg(long)]
     keep_inconclusive: bool,
@@ -74,9 +74,9 @@ pub(super) struct Args {
 }
 
 /// An issue that findings are recognised as.
-pub(super) fn known_defect(name: &str) -> Result<KnownDefect, String> {
-    let known = || KNOWN_DEFECTS.iter().map(|defect| defect.name).collect::<Vec<_>>().join(", ");
-    KnownDefect::named(name).copied().ok_or_else(|| format!("not a known etcd issue; the known ones are {}", known()))
+pub(super) fn known_bug(name: &str) -> Result<KnownBug, String> {
+    let known = || KNOWN_BUGS.iter().map(|bug| bug.name).collect::<Vec<_>>().join(", ");
+    KnownBug::named(name).copied().ok_or_else(|| format!("not a known etcd issue; the known ones are {}", known()))
 }
 
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
@@ -86,18 +86,18 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     }
     let etcd = resolve(args.etcd.clone()).await?;
     if let Some(only) = args.only {
-        let drawn = draw_for(seed, only, &etcd, &args.waive)?;
-        let finished = run::run(RunOptions::new(drawn.scenario, drawn.seed, args.out)).await?;
+        let generated = generate_for(seed, only, &etcd, &args.waive)?;
+        let finished = run::run(RunOptions::new(generated.scenario, generated.seed, args.out)).await?;
         return conclude(&finished.result, &finished.directory, &Judged { json: args.json, ..Judged::default() });
     }
-    if let Some(defect) = &etcd.known_bad {
-        tracing::warn!("etcd {} has a known bug: it {defect}", etcd.version);
+    if let Some(bug) = &etcd.known_bad {
+        tracing::warn!("etcd {} has a known bug: it {bug}", etcd.version);
     }
     if let Some(remark) = outdated_table_remark(&etcd.version.to_string()) {
         note_wrapped(&remark);
     }
-    for defect in args.waive.iter().filter(|defect| !defect.is_in(&etcd.version.to_string())) {
-        note(format_args!("{} is not waived: etcd {} does not have it", defect.name, etcd.version));
+    for bug in args.waive.iter().filter(|bug| !bug.is_in(&etcd.version.to_string())) {
+        note(format_args!("{} is not waived: etcd {} does not have it", bug.name, etcd.version));
     }
     let directory = args.out.unwrap_or_else(|| format!("{}/hunt-{seed}-{}", directory::DEFAULT_PARENT, etcd.version).into());
     let limit = args.runs.map_or(Limit::Time(args.time.unwrap_or(FOR_DEFAULT).0), Limit::Runs);

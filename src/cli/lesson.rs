@@ -7,7 +7,7 @@ use clap::ValueHint;
 
 use crate::live::Page;
 use crate::report::decide::unmet;
-use crate::report::{PAGE, drawing, for_people, summary};
+use crate::report::{PAGE, drawing, summary, with_escaped_text};
 use crate::run::{self, RunOptions};
 use crate::scenario::{self, Expectation, Scenario, types::Lesson};
 use crate::terminal::{GOOD, Screen, TITLE, WARNING};
@@ -64,7 +64,7 @@ async fn teach(scenario: &Scenario, lesson: &Lesson, args: &Args, page: Option<P
     let fail_fast = expected == Expectation::Violation(None);
     let options = RunOptions { fail_fast, page: page.clone(), ..RunOptions::new(scenario.clone(), args.seed, args.out.clone()) };
     let finished = run::run(options).await?;
-    let result = for_people(&finished.result);
+    let result = with_escaped_text(&finished.result);
     let check = match &expected {
         Expectation::Violation(check) => check.as_deref(),
         _ => None,

@@ -7,7 +7,7 @@ use clap::builder::{PossibleValue, StringValueParser, TypedValueParser};
 use clap::{Arg, Command, Error};
 use itertools::Itertools;
 use ticketcd_judge::checks::check_names;
-use ticketcd_judge::known_defects::KNOWN_DEFECTS;
+use ticketcd_judge::known_bugs::KNOWN_BUGS;
 use ticketcd_synth::Mutation;
 
 use crate::scenario::types::Strategy;
@@ -81,12 +81,12 @@ pub(super) fn synthetic_strategy() -> Offered<StringValueParser> {
 
 /// A known etcd bug that a canary shows, by the parser of its flag.
 pub(super) fn canary<P>(parser: P) -> Offered<P> {
-    let values = || KNOWN_DEFECTS.iter().filter(|defect| defect.no_canary.is_none()).map(|defect| defect.name.to_owned()).collect();
+    let values = || KNOWN_BUGS.iter().filter(|bug| bug.no_canary.is_none()).map(|bug| bug.name.to_owned()).collect();
     Offered { parser, values }
 }
 
 /// A known issue of etcd, by the parser of its flag. Those that findings are recognised as are offered, because no release is without them.
 pub(super) fn known_issue<P>(parser: P) -> Offered<P> {
-    let values = || KNOWN_DEFECTS.iter().filter(|defect| defect.has_signature()).map(|defect| defect.name.to_owned()).collect();
+    let values = || KNOWN_BUGS.iter().filter(|bug| bug.has_signature()).map(|bug| bug.name.to_owned()).collect();
     Offered { parser, values }
 }

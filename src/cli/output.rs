@@ -11,7 +11,7 @@ use super::{Exit, Failure, cannot, offered};
 use crate::printable;
 use crate::report::decide::unmet;
 use crate::report::summary::Verbosity;
-use crate::report::{PAGE, RunResult, for_people, markdown, summary};
+use crate::report::{PAGE, RunResult, markdown, summary, with_escaped_text};
 use crate::run::directory;
 use crate::scenario::Expectation;
 use crate::terminal::{Screen, note};
@@ -80,7 +80,7 @@ pub(super) struct Judged {
 /// Shows a result and turns it into an exit code.
 pub(super) fn conclude(result: &RunResult, directory: &Path, judged: &Judged) -> Result<Exit, Failure> {
     let surprise = judged.expect.as_ref().and_then(|expected| unmet(expected, result.verdict, &result.checks));
-    let shown = for_people(result);
+    let shown = with_escaped_text(result);
     let screen = if judged.json { Screen::of_stderr() } else { Screen::of_stdout() };
     let last_line = summary::last_line(&shown, directory, screen);
     let last_lines = surprise.iter().cloned().chain([last_line]).collect::<Vec<_>>().join("\n");

@@ -52,11 +52,11 @@ pub(super) enum Command {
 
 pub(super) async fn execute(command: Command) -> Result<Exit, Failure> {
     let (Command::Purchases { access, .. } | Command::Revenue { access, .. } | Command::Search { access, .. }) = &command;
-    access.connection.deadline(COMMAND_TIMEOUT).bound(answer(&command, access)).await
+    access.connection.deadline(COMMAND_TIMEOUT).bound(response(&command, access)).await
 }
 
-/// Runs a query and prints its answer.
-async fn answer(command: &Command, access: &Access) -> Result<Exit, Failure> {
+/// Runs a query and prints its response.
+async fn response(command: &Command, access: &Access) -> Result<Exit, Failure> {
     let (begin, as_json) = (|| ShopSession::begin(&access.connection), access.is_json());
     match command {
         Command::Purchases { user, .. } => purchases(&mut begin().await?, user, as_json).await,
@@ -78,27 +78,27 @@ fn wanted(kind: Option<String>, location: Option<String>, text: Option<String>) 
     Ok(Search { kind, location, text })
 }
 
-/// The answer to `purchases`, as JSON.
+/// The response to `purchases`, as JSON.
 #[derive(Serialize)]
-struct Purchases<'answer> {
+struct Purchases<'response> {
     revision: Revision,
-    user: &'answer str,
-    purchases: Vec<PurchaseLine<'answer>>,
+    user: &'response str,
+    purchases: Vec<PurchaseLine<'response>>,
     /// What was paid in all, as far as prices are known; what was cancelled is paid back.
     total: Total,
 }
 
 #[derive(Serialize)]
-struct PurchaseLine<'answer> {
-    order: Option<&'answer str>,
-    event: &'answer str,
-    event_name: Option<&'answer str>,
-    event_date: Option<&'answer str>,
-    date: &'answer str,
-    tickets: &'answer [PurchasedTicket],
+struct PurchaseLine<'response> {
+    order: Option<&'response str>,
+    event: &'response str,
+    event_name: Option<&'response str>,
+    event_date: Option<&'response str>,
+    date: &'response str,
+    tickets: &'response [PurchasedTicket],
     paid: Option<Total>,
-    cancels: Option<&'answer str>,
-    cancelled_by: Option<&'answer str>,
+    cancels: Option<&'response str>,
+    cancelled_by: Option<&'response str>,
 }
 
 async fn purchases(session: &mut ShopSession, user: &str, as_json: bool) -> Result<Exit, Failure> {
@@ -109,8 +109,8 @@ async fn purchases(session: &mut ShopSession, user: &str, as_json: bool) -> Resu
     print_as(as_json, &Purchases::of(user, &account), purchases_table)
 }
 
-impl<'answer> Purchases<'answer> {
-    fn of(user: &'answer str, account: &'answer Account) -> Self {
+impl<'response> Purchases<'response> {
+    fn of(user: &'response str, account: &'response Account) -> Self {
         let purchases: Vec<PurchaseLine<'_>> = account.events.iter().flat_map(lines).collect();
         let total = Total(purchases.iter().filter_map(|line| line.paid).map(|paid| paid.0).sum());
         Self { revision: account.revision, user, purchases, total }
@@ -118,10 +118,10 @@ impl<'answer> Purchases<'answer> {
 }
 
 /// The purchases of one event. An order and its cancellation are entered under the same key.
-fn lines<'answer>(event: &'answer AccountEvent) -> Vec<PurchaseLine<'answer>> {
-    let cancellation = |purchase: &'answer Purchase| Some((purchase.cancels.as_deref()?, purchase.id.as_deref().unwrap_or_default()));
+fn lines<'response>(event: &'response AccountEvent) -> Vec<PurchaseLine<'response>> {
+    let cancellation = |purchase: &'response Purchase| Some((purchase.cancels.as_deref()?, purchase.id.as_deref().unwrap_or_default()));
     let cancelled: BTreeMap<&str, &str> = event.purchases.iter().filter_map(cancellation).collect();
-    let line = |purchase: &'answer Purchase| PurchaseLine {
+    let line = |purchase: &'response Purchase| PurchaseLine {
         order: purchase.id.as_deref(),
         event: &event.id,
         event_name: event.record.as_ref().map(|record| record.name.as_str()),
@@ -140,9 +140,9 @@ fn paid(tickets: &[PurchasedTicket]) -> Option<Total> {
     tickets.iter().map(|line| Some(line.price?.times(line.quantity))).sum::<Option<i128>>().map(Total)
 }
 
-fn purchases_table(answer: &Purchases<'_>, screen: Screen) -> String {
+fn purchases_table(response: &Purchases<'_>, screen: Screen) -> String {
     let mut table = Table::new(&["ORDER", "EVENT", "DATE", "TICKETS", "#PAID", ""]);
-    for line in &answer.purchases {
+    for line in &response.purchases {
         let ticket = |ticket: &PurchasedTicket| match ticket.price {
             Some(price) => format!("{} {} at {price}", ticket.quantity, ticket.kind),
             None => format!("{} {}", ticket.quantity, ticket.kind),
@@ -161,30 +161,30 @@ fn purchases_table(answer: &Purchases<'_>, screen: Screen) -> String {
             note,
         ]);
     }
-    let orders = answer.purchases.iter().filter(|line| line.cancels.is_none());
+    let orders = response.purchases.iter().filter(|line| line.cancels.is_none());
     let cancelled = orders.clone().filter(|line| line.cancelled_by.is_some()).count();
     let count = match orders.count() {
-        0 => format!("{} has no purchases", answer.user),
-        some => format!("{} of {}", counted(some as u64, "order"), answer.user),
+        0 => format!("{} has no purchases", response.user),
+        some => format!("{} of {}", counted(some as u64, "order"), response.user),
     };
     let cancelled = if cancelled == 0 { String::new() } else { format!(", {cancelled} of them cancelled") };
-    format!("{}{count}{cancelled}; total paid {}, at revision {}.\n", table.render(screen), answer.total, answer.revision)
+    format!("{}{count}{cancelled}; total paid {}, at revision {}.\n", table.render(screen), response.total, response.revision)
 }
 
-/// The answer to `revenue`, as JSON.
+/// The response to `revenue`, as JSON.
 #[derive(Serialize)]
-struct Revenue<'answer> {
+struct Revenue<'response> {
     revision: Revision,
-    types: Vec<RevenueLine<'answer>>,
+    types: Vec<RevenueLine<'response>>,
     events: usize,
     sold: i128,
     revenue: Total,
 }
 
 #[derive(Serialize)]
-struct RevenueLine<'answer> {
+struct RevenueLine<'response> {
     #[serde(rename = "type")]
-    kind: &'answer str,
+    kind: &'response str,
     events: usize,
     sold: i64,
     revenue: Total,
@@ -201,8 +201,8 @@ async fn revenue(session: &mut ShopSession, types: &[String], as_json: bool) -> 
     print_as(as_json, &Revenue::of(&revenues), revenue_table)
 }
 
-impl<'answer> Revenue<'answer> {
-    fn of(revenues: &'answer Revenues) -> Self {
+impl<'response> Revenue<'response> {
+    fn of(revenues: &'response Revenues) -> Self {
         let mut types = Vec::new();
         for (kind, revenue) in &revenues.types {
             types.push(RevenueLine { kind, events: revenue.events, sold: revenue.sold, revenue: Total(revenue.cents) });
@@ -217,13 +217,13 @@ impl<'answer> Revenue<'answer> {
     }
 }
 
-fn revenue_table(answer: &Revenue<'_>, screen: Screen) -> String {
+fn revenue_table(response: &Revenue<'_>, screen: Screen) -> String {
     let mut table = Table::new(&["TYPE", "#EVENTS", "#SOLD", "#REVENUE"]);
-    for line in &answer.types {
+    for line in &response.types {
         table.row([line.kind.to_owned(), count(line.events as u64), tickets(line.sold.into()), line.revenue.to_string()]);
     }
-    table.row(["total".to_owned(), count(answer.events as u64), tickets(answer.sold), answer.revenue.to_string()]);
-    format!("{}At revision {}.\n", table.render(screen), answer.revision)
+    table.row(["total".to_owned(), count(response.events as u64), tickets(response.sold), response.revenue.to_string()]);
+    format!("{}At revision {}.\n", table.render(screen), response.revision)
 }
 
 /// A number of tickets. It is negative where more were given back than sold, or a stock is oversold.
@@ -231,32 +231,32 @@ fn tickets(number: i128) -> String {
     u64::try_from(number).map_or_else(|_| number.to_string(), count)
 }
 
-/// The answer to `search`, as JSON.
+/// The response to `search`, as JSON.
 #[derive(Serialize)]
-struct Events<'answer> {
+struct Events<'response> {
     revision: Revision,
-    events: Vec<Event<'answer>>,
+    events: Vec<Event<'response>>,
 }
 
 #[derive(Serialize)]
-struct Event<'answer> {
-    id: &'answer str,
-    name: Option<&'answer str>,
+struct Event<'response> {
+    id: &'response str,
+    name: Option<&'response str>,
     #[serde(rename = "type")]
-    kind: Option<&'answer str>,
-    location: Option<&'answer str>,
-    date: Option<&'answer str>,
+    kind: Option<&'response str>,
+    location: Option<&'response str>,
+    date: Option<&'response str>,
     /// Tickets that can be bought now.
     left: i128,
     price_min: Option<Cents>,
     price_max: Option<Cents>,
-    tickets: Vec<Ticket<'answer>>,
+    tickets: Vec<Ticket<'response>>,
 }
 
 #[derive(Serialize)]
-struct Ticket<'answer> {
+struct Ticket<'response> {
     #[serde(rename = "type")]
-    kind: &'answer str,
+    kind: &'response str,
     total: i128,
     left: i128,
     held: i128,
@@ -279,14 +279,14 @@ async fn search(session: &mut ShopSession, wanted: &Search, as_json: bool) -> Re
     print_as(as_json, &Events::of(&found), events_table)
 }
 
-impl<'answer> Events<'answer> {
-    fn of(found: &'answer Found) -> Self {
+impl<'response> Events<'response> {
+    fn of(found: &'response Found) -> Self {
         Self { revision: found.revision, events: found.events.iter().map(Event::of).collect() }
     }
 }
 
-impl<'answer> Event<'answer> {
-    fn of(event: &'answer FoundEvent) -> Self {
+impl<'response> Event<'response> {
+    fn of(event: &'response FoundEvent) -> Self {
         let record = event.record.as_ref();
         let stocks = event.tickets.iter();
         let tickets = stocks.map(|(kind, &TicketStock { total, left, held, price, .. })| Ticket { kind, total, left, held, price });
@@ -312,17 +312,17 @@ impl<'answer> Event<'answer> {
     }
 }
 
-fn events_table(answer: &Events<'_>, screen: Screen) -> String {
+fn events_table(response: &Events<'_>, screen: Screen) -> String {
     let mut table = Table::new(&["EVENT", "NAME", "TYPE", "LOCATION", "DATE", "#LEFT", "#PRICE"]);
-    for event in &answer.events {
+    for event in &response.events {
         let [name, kind, location, date] = [event.name, event.kind, event.location, event.date].map(|text| text.unwrap_or("?").to_owned());
         table.row([event.id.to_owned(), name, kind, location, date, tickets(event.left), event.prices()]);
     }
-    let count = match answer.events.len() {
+    let count = match response.events.len() {
         0 => "No event matches".to_owned(),
         some => counted(some as u64, "event"),
     };
-    format!("{}{count}, at revision {}.\n", table.render(screen), answer.revision)
+    format!("{}{count}, at revision {}.\n", table.render(screen), response.revision)
 }
 
 #[cfg(test)]
@@ -347,16 +347,16 @@ mod tests {
             {"date":"2024-05-01","tickets":[{"type":"red","quantity":"3"}]}]"#;
         let event = AccountEvent { id: "e1".to_owned(), record: None, purchases: parse_purchases(value.as_bytes()).unwrap() };
         let account = Account { revision: 5, is_known: true, events: vec![event] };
-        let answer = Purchases::of("ann", &account);
+        let response = Purchases::of("ann", &account);
         assert_eq!(
-            purchases_table(&answer, Screen::none()),
+            purchases_table(&response, Screen::none()),
             "ORDER   EVENT  DATE              TICKETS                                PAID\n\
              r1-7-1  e1     01-05-2026 20:00  2 pink at 49.90, 1 gold at 10.00     109.80  cancelled by r1-7-2\n\
              r1-7-2  e1     02-05-2026 20:00  -2 pink at 49.90, -1 gold at 10.00  -109.80  cancels r1-7-1\n\
              -       e1     2024-05-01        3 red                                     ?\n\
              2 orders of ann, 1 of them cancelled; total paid 0.00, at revision 5.\n"
         );
-        let json = serde_json::to_string(&answer).unwrap();
+        let json = serde_json::to_string(&response).unwrap();
         assert!(json.contains(r#""tickets":[{"type":"red","quantity":3}],"paid":null"#), "{json}");
         assert!(json.contains(r#""paid":-109.80,"cancels":"r1-7-1","cancelled_by":null"#), "{json}");
     }
@@ -366,14 +366,14 @@ mod tests {
         let revenue = |events, sold, cents| TypeRevenue { revision: 9, events, sold, cents };
         let types = [("concert".to_owned(), revenue(2, 3, 1_497)), ("opera".to_owned(), revenue(1, 0, 0))];
         let revenues = Revenues { revision: 9, types: types.into() };
-        let answer = Revenue::of(&revenues);
+        let response = Revenue::of(&revenues);
         assert_eq!(
-            revenue_table(&answer, Screen::none()),
+            revenue_table(&response, Screen::none()),
             "TYPE     EVENTS  SOLD  REVENUE\nconcert       2     3    14.97\nopera         1     0     0.00\n\
              total         3     3    14.97\nAt revision 9.\n"
         );
         assert_eq!(
-            serde_json::to_string(&answer).unwrap(),
+            serde_json::to_string(&response).unwrap(),
             r#"{"revision":9,"types":[{"type":"concert","events":2,"sold":3,"revenue":14.97},{"type":"opera","events":1,"sold":0,"revenue":0.00}],"events":3,"sold":3,"revenue":14.97}"#
         );
     }
@@ -393,14 +393,14 @@ mod tests {
         let unknown = FoundEvent { id: "e2".to_owned(), record: None, tickets: BTreeMap::new() };
         let events = vec![FoundEvent { id: "e1".to_owned(), record: Some(record), tickets }, unknown];
         let found = Found { revision: 7, events };
-        let answer = Events::of(&found);
+        let response = Events::of(&found);
         assert_eq!(
-            events_table(&answer, Screen::none()),
+            events_table(&response, Screen::none()),
             "EVENT  NAME  TYPE     LOCATION  DATE              LEFT            PRICE\n\
              e1     Rock  concert  Bonn      01-06-2026 20:00     5  49.90 to 100.00\n\
              e2     ?     ?        ?         ?                    0\n2 events, at revision 7.\n"
         );
-        let json = serde_json::to_string(&answer).unwrap();
+        let json = serde_json::to_string(&response).unwrap();
         assert!(
             json.contains(
                 r#""left":5,"price_min":49.90,"price_max":100.00,"tickets":[{"type":"gold","total":10,"left":2,"held":1,"price":100.00}"#

@@ -1,9 +1,9 @@
 //! The flags that change a scenario, shared by every command that runs one.
 
-use ticketcd_judge::known_defects::KnownDefect;
+use ticketcd_judge::known_bugs::KnownBug;
 use toml::{Table, Value};
 
-use super::hunt::known_defect;
+use super::hunt::known_bug;
 use super::load_flags::LoadFlags;
 use super::{Failure, offered};
 use crate::scenario::{Override, Scenario, waivers};
@@ -20,8 +20,8 @@ pub(super) struct ScenarioFlags {
     #[arg(long, value_name = "FLAG", allow_hyphen_values = true)]
     pub etcd_flag: Vec<String>,
     /// Do not fail on a known etcd bug, such as etcd#22294. You can repeat this flag
-    #[arg(long, value_name = "ISSUE", value_delimiter = ',', value_parser = offered::known_issue(known_defect), hide_possible_values = true)]
-    pub waive: Vec<KnownDefect>,
+    #[arg(long, value_name = "ISSUE", value_delimiter = ',', value_parser = offered::known_issue(known_bug), hide_possible_values = true)]
+    pub waive: Vec<KnownBug>,
 }
 
 impl ScenarioFlags {
@@ -86,7 +86,7 @@ mod tests {
     fn flags_and_waivers_are_added_to_those_of_the_scenario() {
         let mut flags = ScenarioFlags {
             etcd_flag: vec!["--snapshot-count=1000".to_owned()],
-            waive: vec![known_defect("etcd#22294").unwrap()],
+            waive: vec![known_bug("etcd#22294").unwrap()],
             ..ScenarioFlags::default()
         };
         flags.load.set = vec![r#"cluster.flags=["--max-txn-ops=256"]"#.to_owned()];

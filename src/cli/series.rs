@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use itertools::Itertools as _;
-use ticketcd_judge::known_defects::KnownDefect;
+use ticketcd_judge::known_bugs::KnownBug;
 use tokio_util::sync::CancellationToken;
 
 use crate::hunt::record::findings;
@@ -16,7 +16,7 @@ use crate::report::decide::unmet;
 use crate::report::matrix::{MATRIX, MatrixResult};
 use crate::report::verification::RepeatedRun;
 use crate::report::waivers::cut_short_by;
-use crate::report::{PAGE, RunResult, RunVerdict, for_people, summary};
+use crate::report::{PAGE, RunResult, RunVerdict, summary, with_escaped_text};
 use crate::run::suite::{Ended, Suite, run_suite};
 use crate::run::{self, Finished, RunOptions};
 use crate::scenario::{Expectation, Scenario};
@@ -240,14 +240,14 @@ impl PlannedRun {
         }
     }
 
-    fn is_canary_of(&self, bug: &KnownDefect) -> bool {
-        self.scenario.canary.as_ref().is_some_and(|canary| canary.defect == bug.name)
+    fn is_canary_of(&self, bug: &KnownBug) -> bool {
+        self.scenario.canary.as_ref().is_some_and(|canary| canary.bug == bug.name)
     }
 
     /// The known bugs of the release whose canaries fail in the same way as this run.
-    fn resembled_bugs(&self, result: &RunResult) -> Vec<&'static KnownDefect> {
+    fn resembled_bugs(&self, result: &RunResult) -> Vec<&'static KnownBug> {
         let findings = findings(result, &self.scenario);
-        findings.iter().filter(|found| !found.is_waived).filter_map(|found| KnownDefect::named(found.resembles.as_deref()?)).collect()
+        findings.iter().filter(|found| !found.is_waived).filter_map(|found| KnownBug::named(found.resembles.as_deref()?)).collect()
     }
 
     /// How long it takes at most, as a rule.
@@ -276,7 +276,7 @@ impl Completed {
 /// Shows how one of several runs ended.
 pub(super) fn note_run(Finished { result, directory }: &Finished, with_summary: bool) {
     if with_summary {
-        note(summary::brief(&for_people(result), Screen::of_stderr()));
+        note(summary::brief(&with_escaped_text(result), Screen::of_stderr()));
     }
     note(format_args!("{}\n", summary::last_line(result, directory, Screen::of_stderr())));
 }

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use clap::ValueHint;
 use ticketcd_history::run_dir::RunDir;
-use ticketcd_judge::known_defects::KnownDefect;
+use ticketcd_judge::known_bugs::KnownBug;
 use tokio_util::sync::CancellationToken;
 
 use crate::hunt::record::{Found, findings};
@@ -85,8 +85,8 @@ pub(super) async fn shorten(
     note(how_often(&first));
     let shortest = shrinking.shrink(first, |shorter| note(format_args!("still shown by {}", size(shorter)))).await?;
     std::fs::write(&path, shortest.scenario.to_short_toml()).map_err(cannot_write(&path))?;
-    let known = match shortest.shown.iter().filter_map(Found::defect).find_map(KnownDefect::named) {
-        Some(defect) => format!("It resembles {}: {}.", defect.name, defect.title),
+    let known = match shortest.shown.iter().filter_map(Found::bug).find_map(KnownBug::named) {
+        Some(bug) => format!("It resembles {}: {}.", bug.name, bug.title),
         None => format!("It resembles no bug that etcd {} is known to have.", printable::text(&result.etcd.version)),
     };
     let path = path.display().to_string();

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::ValueHint;
-use ticketcd_judge::known_defects::{defects_of, outdated_table_remark};
+use ticketcd_judge::known_bugs::{bugs_of, outdated_table_remark};
 
 use crate::report::matrix::MatrixResult;
 use crate::report::summary::Verbosity;
@@ -115,13 +115,13 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     if etcd.compatible.is_some() {
         scenarios.splice(0..0, load_all(STORE_SUITE)?);
     }
-    let open_in = |release| defects_of(release).into_iter().filter(|bug| bug.is_open_in_line(release)).collect();
+    let open_in = |release| bugs_of(release).into_iter().filter(|bug| bug.is_open_in_line(release)).collect();
     let open_bugs: Vec<_> = etcd.release().map(open_in).unwrap_or_default();
     let target = Target { capabilities: prepared.capabilities(), etcd: &etcd, open_bugs: &open_bugs };
     let mut notes = suite::adapt(&mut scenarios, &target);
     notes.extend((!is_local).then(|| ONLY_LOCAL.to_owned()));
     notes.extend(etcd.release().map(|_| BEYOND_THE_SUITE.to_owned()));
-    notes.extend(etcd.known_bad.as_ref().map(|defect| format!("etcd {} {defect}.", etcd.version)));
+    notes.extend(etcd.known_bad.as_ref().map(|problem| format!("etcd {} {problem}.", etcd.version)));
     notes.extend(etcd.release().and_then(outdated_table_remark));
 
     let seeds = matrix::seeds(args.seed.unwrap_or_else(new_seed), rounds);

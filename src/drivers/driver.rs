@@ -187,9 +187,9 @@ async fn assign(driver: DriverIndex, mut assignment: Assignment, sink: &Sink) ->
     let settings = &scenario.load;
     let collectors = MirroredProgress::new(assignment.members.len());
     let mut watches = None;
-    if let Some(boards) = settings.watches() {
+    if let Some(watchers) = settings.watches() {
         let clients = connect(&assignment.members, 1).await?;
-        watches = Some(Watches::start_on(&assignment.etcd, &clients, &boards, settings.timeout.0, collectors.progress.clone(), sink));
+        watches = Some(Watches::start_on(&assignment.etcd, &clients, &watchers, settings.timeout.0, collectors.progress.clone(), sink));
     }
     let keys = Keyspace::new(assignment.prefix.as_str());
     let workload = settings.workload.start(&WorkloadContext {

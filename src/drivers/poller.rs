@@ -20,7 +20,7 @@ use crate::etcd::CollectorProgress;
 use crate::load::ShedQueue;
 use crate::net::control;
 use crate::record::clock::{Skew, unix_nanos};
-use crate::record::{Lane, Sink};
+use crate::record::{DriverQueue, Sink};
 
 /// The history and the progress display are behind by about this much.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
@@ -38,7 +38,7 @@ pub(super) struct Poller {
     /// Set before the driver has anything to do.
     pub(super) progress: Arc<OnceLock<CollectorProgress>>,
     pub(super) shed: Arc<ShedQueue>,
-    pub(super) lane: Lane,
+    pub(super) queue: DriverQueue,
     pub(super) sink: Sink,
 }
 
@@ -84,7 +84,7 @@ impl Poller {
             let Response { probe, status, events } = self.poll(commands, &mut packets).map_err(loss)?;
             clock.observe(probe)?;
             let mut events = clock.place(events)?;
-            self.note_unanswered(&events);
+            self.note_without_response(&events);
             if is_assigned && (probe.received >= sample_due || status.is_finished) {
                 sample_due = probe.received + nanos(SAMPLE_INTERVAL);
                 let sample = DriverSample {
@@ -98,7 +98,7 @@ impl Poller {
                 };
                 events.push(Event::DriverSample(sample).into());
             }
-            self.lane.add(events, clock.polled());
+            self.queue.add(events, clock.polled());
             if let Some(progress) = self.progress.get() {
                 progress.note_compaction(status.compacted);
             }
@@ -132,13 +132,13 @@ impl Poller {
     }
 
     /// The drain has to outlast requests without a response.
-    fn note_unanswered(&self, events: &[Placed]) {
+    fn note_without_response(&self, events: &[Placed]) {
         let given_up = |placed: &Placed| match &placed.event {
             Event::Return(Return { done, outcome: CallOutcome::Unknown { .. }, .. }) => Some(*done),
             _ => None,
         };
         if let Some(last) = events.iter().filter_map(given_up).max() {
-            self.sink.unanswered().note_any(last);
+            self.sink.outstanding().note_any(last);
         }
     }
 
@@ -146,10 +146,10 @@ impl Poller {
         let at = self.sink.now();
         // A pod that cannot be reached goes on until it misses the polls.
         let is_cut_off = cause == DriverLoss::Silent && self.process.is_none();
-        self.sink.unanswered().note_any(if is_cut_off { at + nanos(POLL_TIMEOUT - RESPONSE_TIMEOUT) } else { at });
+        self.sink.outstanding().note_any(if is_cut_off { at + nanos(POLL_TIMEOUT - RESPONSE_TIMEOUT) } else { at });
         self.status.send_modify(|status| status.counts.ended = status.counts.started);
         // It has no place of its own: it follows the driver's last event, and precedes the effects of what is missing.
-        self.lane.add(vec![Event::DriverLost(DriverLost { driver: self.driver, at, cause }).into()], Nanos::MAX);
+        self.queue.add(vec![Event::DriverLost(DriverLost { driver: self.driver, at, cause }).into()], Nanos::MAX);
     }
 }
 

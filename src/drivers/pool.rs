@@ -24,7 +24,7 @@ use crate::load::worker::Pending;
 use crate::load::{Counts, Generator, Interval, ShedQueue};
 use crate::net::control::Token;
 use crate::record::clock::Skew;
-use crate::record::{Lane, Sink};
+use crate::record::{DriverQueue, Sink};
 use crate::testbed::kubernetes::{CONTROL_PORT, KubernetesError};
 
 /// Makes the clocks of drivers wrong, to test the checks: `OFFSET_MS:DRIFT_PPM` for each, separated by commas.
@@ -71,12 +71,12 @@ impl Drivers {
     ///
     /// # Errors
     /// When one cannot be started or reached.
-    pub async fn start(placement: Placement, lanes: Vec<Lane>, sink: &Sink) -> Result<Self, DriverError> {
+    pub async fn start(placement: Placement, queues: Vec<DriverQueue>, sink: &Sink) -> Result<Self, DriverError> {
         let mut skews = skews(&std::env::var(SKEW_VARIABLE).unwrap_or_default())?.into_iter();
         let placement = Arc::new(placement);
         let (progress, shed) = (Arc::default(), Arc::default());
         let mut drivers = Vec::new();
-        for (index, lane) in DriverIndex::all(u8::MAX).zip(lanes) {
+        for (index, queue) in DriverIndex::all(u8::MAX).zip(queues) {
             let not_started = |error| DriverError::NotStarted(index, error);
             let placement = Arc::clone(&placement);
             let connected = tokio::task::spawn_blocking(move || placement.connect(index)).await;
@@ -86,7 +86,7 @@ impl Drivers {
             drivers.push(Driver { index, commands, status: status.subscribe() });
             let (progress, shed) = (Arc::clone(&progress), Arc::clone(&shed));
             let poller =
-                Poller { driver: index, connection, process, commands: received, status, progress, shed, lane, sink: sink.clone() };
+                Poller { driver: index, connection, process, commands: received, status, progress, shed, queue, sink: sink.clone() };
             let skew = skews.next().unwrap_or_default();
             std::thread::Builder::new().name(index.name()).spawn(move || poller.run(skew)).map_err(not_started)?;
         }
@@ -99,7 +99,7 @@ impl Drivers {
     /// When one cannot.
     pub async fn assign(&self, assignment: Assignment, progress: CollectorProgress) -> Result<(), DriverError> {
         self.progress.get_or_init(|| progress);
-        self.carry_out(Command::Assign(Box::new(assignment))).await;
+        self.execute(Command::Assign(Box::new(assignment))).await;
         let failure =
             |driver: &Driver| Some(DriverError::NotAssigned { driver: driver.index, reason: driver.status.borrow().failure.clone()? });
         self.drivers.iter().find_map(failure).map_or(Ok(()), Err)
@@ -108,7 +108,7 @@ impl Drivers {
     /// Closes the drivers' watches, each of which may first receive everything up to `revision` until `grace` is over. When it returns,
     /// all that the drivers did is on its way into the record. Finishing again does nothing.
     pub async fn finish(&self, revision: Revision, grace: Duration) {
-        self.carry_out(Command::Finish { revision, grace }).await;
+        self.execute(Command::Finish { revision, grace }).await;
     }
 
     /// Returns how many commands there were with this one.
@@ -121,7 +121,7 @@ impl Drivers {
     }
 
     /// Waits until every driver has completed a command, or is gone.
-    async fn carry_out(&self, command: Command) {
+    async fn execute(&self, command: Command) {
         let number = self.send(&command);
         for driver in &self.drivers {
             let _ = driver.status.clone().wait_for(|status| status.completed >= number).await;
@@ -134,7 +134,7 @@ impl Generator for Drivers {
         Box::pin(async move {
             self.send(&Command::Generate(interval));
             over.cancelled().await;
-            self.carry_out(Command::Stop).await;
+            self.execute(Command::Stop).await;
         })
     }
 
@@ -147,7 +147,7 @@ impl Generator for Drivers {
     }
 
     fn close(&self) -> Pending<'_, ()> {
-        Box::pin(self.carry_out(Command::CloseWorkers))
+        Box::pin(self.execute(Command::CloseWorkers))
     }
 }
 

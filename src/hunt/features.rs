@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use itertools::Itertools;
-use ticketcd_judge::known_defects::{Condition, KnownDefect};
+use ticketcd_judge::known_bugs::{Condition, KnownBug};
 
 use crate::fault::{Inject, Plan, PlannedFault};
 use crate::scenario::types::{Arrivals, Load, Pinning, ReadMode, Retry, Scenario, Strategy, Workload};
@@ -22,7 +22,7 @@ pub const ALL: [Feature; 25] = [
     ("one buyer", |scenario, _| scenario.load.buyers == 1),
     ("100 buyers or more", |scenario, _| scenario.load.buyers >= 100),
     ("stale reads", |scenario, _| [scenario.load.strategy.read(), scenario.load.queries.read].contains(&ReadMode::Serializable)),
-    ("retry same-guard", |scenario, _| scenario.load.strategy.retry() == Retry::SameGuard),
+    ("retry same-guard", |scenario, _| scenario.load.strategy.retry() == Retry::SameCompare),
     ("retry blind", |scenario, _| scenario.load.strategy.retry() == Retry::Blind),
     ("balanced", |scenario, _| scenario.load.members == Pinning::Balanced),
     ("failover", |scenario, _| scenario.load.members == Pinning::Failover),
@@ -30,7 +30,7 @@ pub const ALL: [Feature; 25] = [
     ("search", |scenario, _| scenario.load.mix.search > 0),
     ("orders", |scenario, _| scenario.load.mix.orders > 0),
     ("revenue", |scenario, _| scenario.load.mix.revenue > 0),
-    ("range_guard", |scenario, _| scenario.load.mix.range_guard > 0),
+    ("range_guard", |scenario, _| scenario.load.mix.range_compare > 0),
     ("cancel", |scenario, _| scenario.load.mix.cancel > 0),
     ("watches", |scenario, _| scenario.load.watches().is_some()),
     ("100 watches or more", |scenario, _| scenario.load.watches().is_some_and(|watches| watches.open_max >= 100)),
@@ -49,9 +49,9 @@ pub fn of(scenario: &Scenario, plan: &Plan) -> BTreeSet<String> {
     ALL.iter().filter(|(_, is_exercised)| is_exercised(scenario, plan)).map(|(name, _)| (*name).to_owned()).collect()
 }
 
-/// Whether a run of this scenario can meet a defect. Where it cannot, a violation has another cause.
-pub fn can_meet(scenario: &Scenario, defect: &KnownDefect) -> bool {
-    defect.needs.iter().all(|condition| match condition {
+/// Whether a run of this scenario can meet a bug. Where it cannot, a violation has another cause.
+pub fn can_meet(scenario: &Scenario, bug: &KnownBug) -> bool {
+    bug.needs.iter().all(|condition| match condition {
         Condition::OneMember => scenario.cluster.members == 1,
         Condition::SeveralMembers => scenario.cluster.members > 1,
         Condition::Compaction => compacts(scenario),
@@ -97,7 +97,7 @@ pub fn mix(load: &Load) -> Vec<(String, u32)> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::draw::draw;
+    use super::super::generate::generate;
     use super::*;
     use crate::scenario::types::Mix;
 
@@ -105,15 +105,15 @@ mod tests {
     fn the_table_lists_every_feature_and_every_feature_is_drawn() {
         let mut seen = BTreeSet::from([SOLD_OUT.to_owned()]);
         for index in 1..=400 {
-            let drawn = draw(1, index).unwrap();
-            seen.extend(of(&drawn.scenario, &drawn.scenario.fault_plan(drawn.seed)));
+            let generated = generate(1, index).unwrap();
+            seen.extend(of(&generated.scenario, &generated.scenario.fault_plan(generated.seed)));
         }
         assert_eq!(seen, ALL.iter().map(|(name, _)| (*name).to_owned()).collect());
     }
 
     #[test]
     fn shares_of_a_mix_stand_in_order() {
-        let mix_of_shop = Mix { purchase: 30, search: 0, orders: 0, revenue: 0, range_guard: 0, cancel: 1, board: 169 };
+        let mix_of_shop = Mix { purchase: 30, search: 0, orders: 0, revenue: 0, range_compare: 0, cancel: 1, watcher: 169 };
         let shares = mix(&Load { mix: mix_of_shop, ..Load::default() });
         assert_eq!(shares, [("watch".to_owned(), 84), ("purchase".to_owned(), 15), ("cancel".to_owned(), 1)]);
     }

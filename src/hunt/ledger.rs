@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use ticketcd_history::io_reason;
 
-use super::draw::DRAW_VERSION;
+use super::generate::GENERATOR_VERSION;
 use super::record::Record;
 use crate::run::RunError;
 
@@ -22,31 +22,32 @@ const FORMAT_VERSION: u32 = 1;
 
 /// What identifies a hunt: the first line of its ledger.
 #[derive(Serialize, Deserialize)]
-pub struct Quarry {
+pub struct HuntId {
     /// Version of the shape of the ledger.
     pub format_version: u32,
     /// Version of how scenarios are drawn.
-    pub draw_version: u32,
+    #[serde(rename = "draw_version")]
+    pub generator_version: u32,
     pub seed: u64,
     pub etcd_version: String,
     /// SHA-256 of the etcd binary.
     pub etcd_sha256: String,
 }
 
-impl Quarry {
+impl HuntId {
     /// A hunt with this seed on this build of etcd, drawn and written by this version of the program.
     pub fn new(seed: u64, etcd_version: String, etcd_sha256: String) -> Self {
-        Self { format_version: FORMAT_VERSION, draw_version: DRAW_VERSION, seed, etcd_version, etcd_sha256 }
+        Self { format_version: FORMAT_VERSION, generator_version: GENERATOR_VERSION, seed, etcd_version, etcd_sha256 }
     }
 
     /// What differs from another one, in words; nothing if it is the same.
     fn difference(&self, other: &Self) -> Option<String> {
-        let Self { format_version: format, draw_version: draw, seed, etcd_version: etcd, .. } = self;
+        let Self { format_version: format, generator_version: generate, seed, etcd_version: etcd, .. } = self;
         let another = "it was started by another version of ticketcd";
         Some(if *format != other.format_version {
             format!("{another} (format version {}, not {format})", other.format_version)
-        } else if *draw != other.draw_version {
-            format!("{another} (draw version {}, not {draw})", other.draw_version)
+        } else if *generate != other.generator_version {
+            format!("{another} (draw version {}, not {generate})", other.generator_version)
         } else if *seed != other.seed {
             format!("its seed is {}, not {seed}", other.seed)
         } else if *etcd != other.etcd_version {
@@ -78,7 +79,7 @@ impl Ledger {
     ///
     /// # Errors
     /// When it is in use, of another hunt, or cannot be read or written.
-    pub fn open(directory: &Path, quarry: &Quarry) -> Result<(Self, Vec<Record>), RunError> {
+    pub fn open(directory: &Path, hunt_id: &HuntId) -> Result<(Self, Vec<Record>), RunError> {
         let path = directory.join(FILE_NAME);
         let failed = |error| failed(&path, &error);
         let mut file = OpenOptions::new().read(true).append(true).create(true).open(&path).map_err(failed)?;
@@ -94,22 +95,22 @@ impl Ledger {
         file.set_len(whole as u64).map_err(failed)?;
         let mut ledger = Self { path, file };
         if bytes.is_empty() {
-            ledger.append(quarry)?;
+            ledger.append(hunt_id)?;
             return Ok((ledger, Vec::new()));
         }
-        let records = ledger.read(&bytes, quarry)?;
+        let records = ledger.read(&bytes, hunt_id)?;
         Ok((ledger, records))
     }
 
-    fn read(&self, bytes: &[u8], quarry: &Quarry) -> Result<Vec<Record>, RunError> {
+    fn read(&self, bytes: &[u8], hunt_id: &HuntId) -> Result<Vec<Record>, RunError> {
         let path = self.path.display();
         let malformed = |line: usize, reason: String| {
             RunError::Refused(format!("cannot resume {path}: line {line} is not a completed run of a hunt ({reason}); {REMEDY}"))
         };
         let mut lines = bytes.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
         let first = lines.next().unwrap_or_default();
-        let theirs: Quarry = serde_json::from_slice(first).map_err(|error| malformed(1, error.to_string()))?;
-        if let Some(difference) = quarry.difference(&theirs) {
+        let theirs: HuntId = serde_json::from_slice(first).map_err(|error| malformed(1, error.to_string()))?;
+        if let Some(difference) = hunt_id.difference(&theirs) {
             return Err(RunError::Refused(format!("{path} belongs to another hunt: {difference}; {REMEDY}")));
         }
         let mut records: Vec<Record> = Vec::new();
@@ -131,25 +132,28 @@ impl Ledger {
     }
 }
 
+#[deprecated(note = "renamed to `HuntId`")]
+pub type Quarry = HuntId;
+
 #[cfg(test)]
 mod tests {
     use std::fs;
 
-    use super::super::draw::draw;
+    use super::super::generate::generate;
     use super::*;
 
-    fn quarry() -> Quarry {
-        Quarry::new(7, "3.5.30".to_owned(), "abc".to_owned())
+    fn hunt_id() -> HuntId {
+        HuntId::new(7, "3.5.30".to_owned(), "abc".to_owned())
     }
 
     fn record(run: u32) -> Record {
-        Record::planned(run, &draw(7, run).unwrap())
+        Record::planned(run, &generate(7, run).unwrap())
     }
 
     /// A ledger with two finished runs.
     fn two() -> tempfile::TempDir {
         let directory = tempfile::tempdir().unwrap();
-        let (mut ledger, records) = Ledger::open(directory.path(), &quarry()).unwrap();
+        let (mut ledger, records) = Ledger::open(directory.path(), &hunt_id()).unwrap();
         assert_eq!(records, []);
         ledger.append(&record(1)).unwrap();
         ledger.append(&record(2)).unwrap();
@@ -163,12 +167,12 @@ mod tests {
     #[test]
     fn what_was_appended_is_read_back_and_goes_on() {
         let directory = two();
-        let (mut ledger, records) = Ledger::open(directory.path(), &quarry()).unwrap();
+        let (mut ledger, records) = Ledger::open(directory.path(), &hunt_id()).unwrap();
         assert_eq!(records, [record(1), record(2)]);
         // Of several runs at the same time, a later one may end first.
         ledger.append(&record(4)).unwrap();
         drop(ledger);
-        assert_eq!(Ledger::open(directory.path(), &quarry()).unwrap().1.len(), 3);
+        assert_eq!(Ledger::open(directory.path(), &hunt_id()).unwrap().1.len(), 3);
     }
 
     #[test]
@@ -177,11 +181,11 @@ mod tests {
         for length in [1, line.len() / 2, line.len()] {
             let directory = two();
             append(directory.path(), &line[..length]);
-            let (mut ledger, records) = Ledger::open(directory.path(), &quarry()).unwrap();
+            let (mut ledger, records) = Ledger::open(directory.path(), &hunt_id()).unwrap();
             assert_eq!(records, [record(1), record(2)], "{length} bytes of a line");
             ledger.append(&record(3)).unwrap();
             drop(ledger);
-            assert_eq!(Ledger::open(directory.path(), &quarry()).unwrap().1, [record(1), record(2), record(3)]);
+            assert_eq!(Ledger::open(directory.path(), &hunt_id()).unwrap().1, [record(1), record(2), record(3)]);
         }
     }
 
@@ -189,18 +193,18 @@ mod tests {
     fn a_ledger_that_was_cut_off_in_its_first_line_begins_anew() {
         let directory = tempfile::tempdir().unwrap();
         fs::write(directory.path().join(FILE_NAME), b"{\"format_ver").unwrap();
-        assert_eq!(Ledger::open(directory.path(), &quarry()).unwrap().1, []);
-        assert_eq!(Ledger::open(directory.path(), &quarry()).unwrap().1, []);
+        assert_eq!(Ledger::open(directory.path(), &hunt_id()).unwrap().1, []);
+        assert_eq!(Ledger::open(directory.path(), &hunt_id()).unwrap().1, []);
     }
 
     #[test]
     fn another_hunt_is_refused_with_the_difference() {
         let directory = two();
-        let refused = |quarry: Quarry| Ledger::open(directory.path(), &quarry).unwrap_err().to_string();
-        assert!(refused(Quarry { seed: 8, ..quarry() }).contains("its seed is 7, not 8"));
-        assert!(refused(Quarry { etcd_version: "3.5.1".to_owned(), ..quarry() }).contains("it runs etcd 3.5.30, not 3.5.1"));
-        assert!(refused(Quarry { etcd_sha256: "def".to_owned(), ..quarry() }).contains("another build of etcd 3.5.30"));
-        assert!(refused(Quarry { draw_version: 99, ..quarry() }).contains("another version of ticketcd"));
+        let refused = |hunt_id: HuntId| Ledger::open(directory.path(), &hunt_id).unwrap_err().to_string();
+        assert!(refused(HuntId { seed: 8, ..hunt_id() }).contains("its seed is 7, not 8"));
+        assert!(refused(HuntId { etcd_version: "3.5.1".to_owned(), ..hunt_id() }).contains("it runs etcd 3.5.30, not 3.5.1"));
+        assert!(refused(HuntId { etcd_sha256: "def".to_owned(), ..hunt_id() }).contains("another build of etcd 3.5.30"));
+        assert!(refused(HuntId { generator_version: 99, ..hunt_id() }).contains("another version of ticketcd"));
     }
 
     #[test]
@@ -209,7 +213,7 @@ mod tests {
         for bytes in [&b"hello\n"[..], b"{}\n", &[&again[..], b"\n"].concat()] {
             let directory = two();
             append(directory.path(), bytes);
-            let error = Ledger::open(directory.path(), &quarry()).unwrap_err();
+            let error = Ledger::open(directory.path(), &hunt_id()).unwrap_err();
             assert!(matches!(&error, RunError::Refused(text) if text.contains("line 4 is not a completed run")), "{error}");
         }
     }
@@ -217,9 +221,9 @@ mod tests {
     #[test]
     fn two_hunts_do_not_share_a_directory() {
         let directory = tempfile::tempdir().unwrap();
-        let _open = Ledger::open(directory.path(), &quarry()).unwrap();
+        let _open = Ledger::open(directory.path(), &hunt_id()).unwrap();
         assert!(
-            matches!(Ledger::open(directory.path(), &quarry()), Err(RunError::Refused(text)) if text.contains("another hunt is running"))
+            matches!(Ledger::open(directory.path(), &hunt_id()), Err(RunError::Refused(text)) if text.contains("another hunt is running"))
         );
     }
 }

@@ -1,12 +1,12 @@
 //! The hunt: random scenarios, drawn from one seed, some of them at the same time, until the time or the number of runs is over.
 //!
-//! On an etcd that keeps its promises it looks for false alarms of the checks, on any other for defects. Each run is drawn
-//! from the seed and its index alone ([`draw`]), its outcome is written to a ledger when it ends ([`ledger`]), and only what
+//! On an etcd that keeps its promises it looks for false alarms of the checks, on any other for bugs. Each run is drawn
+//! from the seed and its index alone ([`generate`]), its outcome is written to a ledger when it ends ([`ledger`]), and only what
 //! failed is kept. What was exercised together is counted in the [`summary`].
 
-pub mod draw;
 pub mod features;
 mod focus;
+pub mod generate;
 pub mod ledger;
 mod nearest;
 pub mod record;
@@ -23,17 +23,17 @@ use std::time::Duration;
 
 use ticketcd_history::io_reason;
 use ticketcd_history::run_dir::RunDir;
-use ticketcd_judge::known_defects::KnownDefect;
+use ticketcd_judge::known_bugs::KnownBug;
 use tokio_util::sync::CancellationToken;
 
 use crate::release::EtcdBinary;
 use crate::run::suite::{Ended, Suite, run_suite};
 use crate::run::{RunError, RunOptions};
 
-use draw::Drawn;
-use ledger::{Ledger, Quarry};
+use generate::GeneratedScenario;
+use ledger::{HuntId, Ledger};
 pub use record::{Found, Outcome, Record};
-use steering::{Situations, Steering, allowed_by};
+use steering::{CoveragePoints, Steering, allowed_by};
 pub use summary::{Place, Summary, hunt_schema};
 
 /// How many runs without a verdict are kept by default: each is a few megabytes.
@@ -60,8 +60,8 @@ pub struct HuntOptions {
     pub etcd_name: String,
     /// The hunt's directory; it may hold the same hunt, which is resumed then.
     pub directory: PathBuf,
-    /// Known defects of etcd that fail nothing.
-    pub waived: Vec<KnownDefect>,
+    /// Known bugs of etcd that fail nothing.
+    pub waived: Vec<KnownBug>,
     /// Whether every run without a verdict is kept, instead of the first few.
     pub keeps_inconclusive: bool,
     /// Whether it prefers the scenarios that promise new pairs of situations. Otherwise they are run in their order.
@@ -69,8 +69,8 @@ pub struct HuntOptions {
 }
 
 impl HuntOptions {
-    fn draw(&self, run: u32) -> Result<Drawn, RunError> {
-        draw::draw_for(self.seed, run, &self.etcd, &self.waived)
+    fn generate(&self, run: u32) -> Result<GeneratedScenario, RunError> {
+        generate::generate_for(self.seed, run, &self.etcd, &self.waived)
     }
 }
 
@@ -102,7 +102,7 @@ pub struct Hunt {
     started: BTreeSet<u32>,
     steering: Steering,
     /// What the plans of the next scenarios allow; empty without steering.
-    candidates: BTreeMap<u32, Situations>,
+    candidates: BTreeMap<u32, CoveragePoints>,
 }
 
 impl Hunt {
@@ -112,14 +112,14 @@ impl Hunt {
     /// When the directory cannot be used, or holds another hunt.
     pub fn open(options: HuntOptions) -> Result<Self, RunError> {
         std::fs::create_dir_all(&options.directory).map_err(unwritable(&options.directory))?;
-        let quarry = Quarry::new(options.seed, options.etcd.version.to_string(), options.etcd.sha256.clone());
-        let (ledger, records) = Ledger::open(&options.directory, &quarry)?;
+        let hunt_id = HuntId::new(options.seed, options.etcd.version.to_string(), options.etcd.sha256.clone());
+        let (ledger, records) = Ledger::open(&options.directory, &hunt_id)?;
         let started = records.iter().map(|record| record.run).collect();
         let mut steering = Steering::default();
         for record in records.iter().filter(|_| options.steers) {
-            let allowed = allowed_by(&options.draw(record.run)?);
+            let allowed = allowed_by(&options.generate(record.run)?);
             steering.started(&allowed);
-            steering.ended(&allowed, &record.situations);
+            steering.ended(&allowed, &record.coverage_points);
         }
         Ok(Self { options, ledger, records, started, steering, candidates: BTreeMap::new() })
     }
@@ -133,7 +133,7 @@ impl Hunt {
         }
         // The candidates so far are the first of these.
         for run in not_run.take(CANDIDATES).skip(self.candidates.len()) {
-            self.candidates.insert(run, allowed_by(&self.options.draw(run)?));
+            self.candidates.insert(run, allowed_by(&self.options.generate(run)?));
         }
         // Backwards, because the last of equal ones is the maximum.
         let promises = self.candidates.iter().rev().map(|(run, allowed)| (*run, self.steering.promise(allowed)));
@@ -156,13 +156,13 @@ impl Hunt {
     }
 
     /// The record of a run that has ended. An internal error is a finding, and does not end the hunt.
-    fn record_of(&self, run: u32, drawn: &Drawn, ended: Ended) -> Result<Record, HuntError> {
-        let planned = Record::planned(run, drawn);
+    fn record_of(&self, run: u32, generated: &GeneratedScenario, ended: Ended) -> Result<Record, HuntError> {
+        let planned = Record::planned(run, generated);
         match ended.outcome {
-            Ok(finished) => Ok(planned.ended(&drawn.scenario, &finished.result, ended.took)),
+            Ok(finished) => Ok(planned.ended(&generated.scenario, &finished.result, ended.took)),
             Err(RunError::Internal(reason)) => {
                 let directory = self.directory_of(run);
-                keep_scenario(&directory, drawn).map_err(unwritable(&directory))?;
+                keep_scenario(&directory, generated).map_err(unwritable(&directory))?;
                 Ok(Record { reasons: vec![reason], seconds: ended.took.as_secs_f64(), ..planned })
             }
             Err(error) => Err(HuntError::Run { run, error }),
@@ -217,7 +217,7 @@ struct Hunting<'a, Show> {
 }
 
 impl<Show: FnMut(&Record) -> ControlFlow<()>> Suite for Hunting<'_, Show> {
-    type Key = (u32, Drawn);
+    type Key = (u32, GeneratedScenario);
     type Error = HuntError;
 
     fn plan(&mut self, _: usize) -> Result<Option<(Self::Key, RunOptions)>, HuntError> {
@@ -226,21 +226,21 @@ impl<Show: FnMut(&Record) -> ControlFlow<()>> Suite for Hunting<'_, Show> {
             return Ok(None);
         }
         let run = hunt.choose()?;
-        let drawn = hunt.options.draw(run)?;
+        let generated = hunt.options.generate(run)?;
         let directory = hunt.directory_of(run);
         // Left by a hunt that was killed in the middle of this run.
         remove(&directory)?;
         hunt.started.insert(run);
         hunt.candidates.remove(&run);
-        hunt.steering.started(&allowed_by(&drawn));
-        let options = RunOptions { is_quiet: true, ..RunOptions::new(drawn.scenario.clone(), drawn.seed, Some(directory)) };
-        Ok(Some(((run, drawn), options)))
+        hunt.steering.started(&allowed_by(&generated));
+        let options = RunOptions { is_quiet: true, ..RunOptions::new(generated.scenario.clone(), generated.seed, Some(directory)) };
+        Ok(Some(((run, generated), options)))
     }
 
-    fn observe(&mut self, (run, drawn): Self::Key, ended: Ended) -> Result<ControlFlow<()>, HuntError> {
+    fn observe(&mut self, (run, generated): Self::Key, ended: Ended) -> Result<ControlFlow<()>, HuntError> {
         let hunt = &mut *self.hunt;
-        let mut record = hunt.record_of(run, &drawn, ended)?;
-        hunt.steering.ended(&allowed_by(&drawn), &record.situations);
+        let mut record = hunt.record_of(run, &generated, ended)?;
+        hunt.steering.ended(&allowed_by(&generated), &record.coverage_points);
         if hunt.is_kept(record.outcome) {
             record.kept = Some(name_of(run));
         } else {
@@ -274,11 +274,16 @@ fn remove(directory: &Path) -> Result<(), RunError> {
 }
 
 /// Writes the scenario of a run that failed before it could do so itself.
-fn keep_scenario(directory: &Path, drawn: &Drawn) -> io::Result<()> {
+fn keep_scenario(directory: &Path, generated: &GeneratedScenario) -> io::Result<()> {
     let path = RunDir::new(directory).scenario();
     if path.is_file() {
         return Ok(());
     }
     std::fs::create_dir_all(directory)?;
-    std::fs::write(&path, drawn.scenario.to_toml())
+    std::fs::write(&path, generated.scenario.to_toml())
+}
+
+#[deprecated(note = "renamed to `generate`")]
+pub mod draw {
+    pub use super::generate::*;
 }

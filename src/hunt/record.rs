@@ -7,11 +7,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_judge::core::verdict::{Finding, Verdict};
 
-use super::draw::Drawn;
 use super::features;
+use super::generate::GeneratedScenario;
 use super::nearest::nearest;
+use crate::report::coverage_points::CoveragePoint;
 use crate::report::result::causes;
-use crate::report::situations::Situation;
 use crate::report::waivers::{self, WaiverResult, WaiverState};
 use crate::report::{RunResult, RunVerdict};
 use crate::scenario::Scenario;
@@ -35,7 +35,8 @@ pub struct Record {
     pub features: BTreeSet<String>,
     /// The situations that it reached.
     #[serde(default)]
-    pub situations: BTreeSet<Situation>,
+    #[serde(rename = "situations")]
+    pub coverage_points: BTreeSet<CoveragePoint>,
     /// How it ended.
     pub outcome: Outcome,
     /// Why, in sentences; empty for a pass.
@@ -104,24 +105,24 @@ pub struct Found {
 }
 
 impl Found {
-    /// The issue that it is known as, or else the defect that it resembles.
-    pub fn defect(&self) -> Option<&str> {
+    /// The issue that it is known as, or else the bug that it resembles.
+    pub fn bug(&self) -> Option<&str> {
         self.issue.as_deref().or(self.resembles.as_deref())
     }
 
-    /// Whether both are the same kind of anomaly, or faces of one defect: where a member went back to old data, one run has members that
+    /// Whether both are the same kind of anomaly, or faces of one bug: where a member went back to old data, one run has members that
     /// differ, and the next one a member that panics.
     pub fn is_like(&self, other: &Self) -> bool {
-        (&self.check, &self.kind) == (&other.check, &other.kind) || self.defect().is_some() && self.defect() == other.defect()
+        (&self.check, &self.kind) == (&other.check, &other.kind) || self.bug().is_some() && self.bug() == other.bug()
     }
 }
 
 impl Record {
     /// What a run was meant to exercise, before it has ended.
-    pub fn planned(run: u32, drawn: &Drawn) -> Self {
-        let scenario = &drawn.scenario;
+    pub fn planned(run: u32, generated: &GeneratedScenario) -> Self {
+        let scenario = &generated.scenario;
         let load = &scenario.load;
-        let plan = scenario.fault_plan(drawn.seed);
+        let plan = scenario.fault_plan(generated.seed);
         Self {
             run,
             members: scenario.cluster.members,
@@ -130,7 +131,7 @@ impl Record {
             mix: features::mix(load),
             watches: load.watches().map(|watches| (watches.open_max, watches.streams)),
             features: features::of(scenario, &plan),
-            situations: BTreeSet::new(),
+            coverage_points: BTreeSet::new(),
             outcome: Outcome::InternalError,
             reasons: Vec::new(),
             findings: Vec::new(),
@@ -145,7 +146,7 @@ impl Record {
         if result.load.sold_out > 0 {
             self.features.insert(features::SOLD_OUT.to_owned());
         }
-        self.situations.clone_from(&result.coverage.situations);
+        self.coverage_points.clone_from(&result.coverage.coverage_points);
         self.findings = findings(result, scenario);
         self.outcome = outcome(result);
         self.reasons.clone_from(&result.reasons);
@@ -174,7 +175,7 @@ fn outcome(result: &RunResult) -> Outcome {
 pub fn findings(result: &RunResult, scenario: &Scenario) -> Vec<Found> {
     let mut findings = found(&result.checks, &result.known);
     for found in findings.iter_mut().filter(|found| found.issue.is_none()) {
-        found.resembles = nearest(scenario, result, &found.check, &found.kind).map(|defect| defect.name.to_owned());
+        found.resembles = nearest(scenario, result, &found.check, &found.kind).map(|bug| bug.name.to_owned());
     }
     findings
 }
@@ -189,7 +190,7 @@ fn found(checks: &[Finding], known: &[WaiverResult]) -> Vec<Found> {
                 check: finding.name.clone(),
                 kind: group.kind.clone(),
                 count: group.count,
-                issue: waiver.map(|waiver| &waiver.issue).or(group.known_defect.as_ref()).cloned(),
+                issue: waiver.map(|waiver| &waiver.issue).or(group.known_bug.as_ref()).cloned(),
                 is_waived: waiver.is_some(),
                 resembles: None,
             }
@@ -205,7 +206,7 @@ mod tests {
     use ticketcd_history::run_info::RunInfo;
     use ticketcd_judge::core::verdict::AnomalyGroup;
 
-    use super::super::draw::draw;
+    use super::super::generate::generate;
     use super::*;
     use crate::report::build::describe;
 
@@ -214,7 +215,7 @@ mod tests {
             kind: (*kind).to_owned(),
             count: 2,
             consequence_of: cause.map(str::to_owned),
-            known_defect: (*kind == "starved").then(|| "etcd#22294".to_owned()),
+            known_bug: (*kind == "starved").then(|| "etcd#22294".to_owned()),
             ..AnomalyGroup::default()
         };
         Finding {
@@ -243,9 +244,12 @@ mod tests {
 
     #[test]
     fn a_record_names_what_counts_and_what_is_waived() {
-        let drawn = draw(1, 3).unwrap();
-        let record =
-            Record::planned(3, &drawn).ended(&drawn.scenario, &result(RunVerdict::Violation, &["ledger"]), Duration::from_millis(1500));
+        let generated = generate(1, 3).unwrap();
+        let record = Record::planned(3, &generated).ended(
+            &generated.scenario,
+            &result(RunVerdict::Violation, &["ledger"]),
+            Duration::from_millis(1500),
+        );
         assert_eq!((record.run, record.outcome, record.seconds), (3, Outcome::Violation, 1.5));
         let named: Vec<_> =
             record.findings.iter().map(|found| (found.check.as_str(), found.kind.as_str(), found.issue.as_deref())).collect();
@@ -255,7 +259,7 @@ mod tests {
     #[test]
     fn a_member_that_ended_is_judged_by_its_panic_whatever_the_scenario_is_like() {
         let scenario = crate::scenario::load("canary-20271", &[]).unwrap();
-        for (line, defect) in [
+        for (line, bug) in [
             (r#""msg":"unexpected error during txn","error":"context canceled""#, Some("etcd#14110")),
             (r#""msg":"failed to recover v3 backend from snapshot""#, Some("etcd#20271")),
             ("panic: runtime error: index out of range", None),
@@ -264,7 +268,7 @@ mod tests {
             result.etcd.version = "3.5.1".to_owned();
             result.checks = vec![finding("logs", &[("panic", None)]), finding("recovery", &[("crashed", None), ("not_recovered", None)])];
             result.checks[0].anomalies[0].first.explanation = vec![line.to_owned()];
-            assert_eq!(findings(&result, &scenario).iter().map(Found::defect).collect::<Vec<_>>(), [defect; 3], "{line}");
+            assert_eq!(findings(&result, &scenario).iter().map(Found::bug).collect::<Vec<_>>(), [bug; 3], "{line}");
         }
     }
 
@@ -280,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn a_known_defect_of_etcd_is_named_and_waived_by_its_own_name_only() {
+    fn a_known_bug_of_etcd_is_named_and_waived_by_its_own_name_only() {
         let checks = [finding("watch", &[("starved", None), ("missed", None)])];
         let waiver = |issue: &str| WaiverResult {
             issue: issue.to_owned(),
@@ -291,8 +295,8 @@ mod tests {
         let named = |known: &[WaiverResult]| -> Vec<(Option<String>, bool)> {
             found(&checks, known).into_iter().map(|found| (found.issue, found.is_waived)).collect()
         };
-        let defect = Some("etcd#22294".to_owned());
-        assert_eq!(named(&[]), [(defect.clone(), false), (None, false)]);
-        assert_eq!(named(&[waiver("etcd#22294")]), [(defect, true), (None, false)]);
+        let bug = Some("etcd#22294".to_owned());
+        assert_eq!(named(&[]), [(bug.clone(), false), (None, false)]);
+        assert_eq!(named(&[waiver("etcd#22294")]), [(bug, true), (None, false)]);
     }
 }

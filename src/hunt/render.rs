@@ -3,7 +3,7 @@
 use itertools::Itertools;
 
 use super::record::{Outcome, Record};
-use super::summary::{Count, Coverage, Group, Place, Summary, draw_again};
+use super::summary::{Count, Coverage, Group, Place, Summary, generate_again};
 use crate::report::numbers::{count, counted};
 use crate::terminal::Screen;
 
@@ -26,8 +26,8 @@ pub fn line(place: &Place, record: &Record, screen: Screen) -> String {
     match record.outcome {
         Outcome::Violation => {
             let found = record.findings.iter().filter(|found| !found.is_waived).map(|found| {
-                let defect = defect(found.issue.as_ref(), found.resembles.as_ref()).map(|defect| format!(", {defect}")).unwrap_or_default();
-                format!("{}: {} ({}{defect})", found.check, found.kind, count(found.count))
+                let bug = bug(found.issue.as_ref(), found.resembles.as_ref()).map(|bug| format!(", {bug}")).unwrap_or_default();
+                format!("{}: {} ({}{bug})", found.check, found.kind, count(found.count))
             });
             text.push_str(&screen.wrapped(lead, &found.collect::<Vec<_>>().join(", ")));
         }
@@ -58,26 +58,26 @@ pub fn summary(summary: &Summary, screen: Screen) -> String {
     let outcomes: Vec<String> = summary.outcomes.iter().map(|entry| format!("{} {}", entry.outcome.name(), count(entry.runs))).collect();
     text.push_str(&screen.wrapped_parts("  Verdicts     ", &outcomes, " · "));
     text.push_str(&groups("Findings", &summary.findings, true, screen));
-    text.push_str(&groups("Known etcd issues (waive one with --waive ISSUE)", &summary.known_defects, true, screen));
+    text.push_str(&groups("Known etcd issues (waive one with --waive ISSUE)", &summary.known_bugs, true, screen));
     text.push_str(&groups("Known and waived", &summary.waived, false, screen));
     if !summary.waived.is_empty() {
-        let command = draw_again(summary.seed, &summary.etcd, "RUN");
+        let command = generate_again(summary.seed, &summary.etcd, "RUN");
         text.push_str(&screen.wrapped("    ", &format!("rerun one of them: {command}")));
     }
     format!("{text}{}{}\n{}\n", without_verdict(summary, screen), coverage(&summary.coverage, screen), last_line(summary))
 }
 
-/// The defect that a finding is known as, or else the one that it resembles.
-fn defect(issue: Option<&String>, resembles: Option<&String>) -> Option<String> {
+/// The bug that a finding is known as, or else the one that it resembles.
+fn bug(issue: Option<&String>, resembles: Option<&String>) -> Option<String> {
     issue.cloned().or_else(|| Some(format!("like {}", resembles?)))
 }
 
 /// Findings below a title; nothing where there is none.
 fn groups(title: &str, groups: &[Group], has_commands: bool, screen: Screen) -> String {
     let group = |group: &Group| {
-        let defect = defect(group.issue.as_ref(), group.resembles.as_ref()).map(|defect| format!(" ({defect})")).unwrap_or_default();
+        let bug = bug(group.issue.as_ref(), group.resembles.as_ref()).map(|bug| format!(" ({bug})")).unwrap_or_default();
         let seen = format!("{}, {}", counted(group.runs, "run"), counted(group.count, "anomaly").replace("anomalys", "anomalies"));
-        let sentence = format!("{}: {}{defect} · {seen} · first in run {}", group.check, group.kind, group.first_run);
+        let sentence = format!("{}: {}{bug} · {seen} · first in run {}", group.check, group.kind, group.first_run);
         let command = if has_commands { format!("      rerun: {}\n", group.again) } else { String::new() };
         format!("{}{command}", screen.wrapped("    ", &sentence))
     };
@@ -118,11 +118,11 @@ fn coverage(coverage: &Coverage, screen: Screen) -> String {
     text.push_str(&counts("    strategies ", &coverage.strategies, ""));
     text.push_str(&counts("    faults     ", &coverage.faults, ""));
     text.push_str(&counts("    also       ", &coverage.features, ""));
-    if coverage.situations.iter().any(|entry| entry.runs > 0) {
-        text.push_str(&counts("    situations ", &coverage.situations, ""));
-        text.push_str(&format!("               {} of them within one run\n", counted(coverage.situation_pairs, "pair")));
+    if coverage.coverage_points.iter().any(|entry| entry.runs > 0) {
+        text.push_str(&counts("    situations ", &coverage.coverage_points, ""));
+        text.push_str(&format!("               {} of them within one run\n", counted(coverage.coverage_point_pairs, "pair")));
     }
-    let never = [&coverage.strategies, &coverage.faults, &coverage.features, &coverage.situations]
+    let never = [&coverage.strategies, &coverage.faults, &coverage.features, &coverage.coverage_points]
         .into_iter()
         .flatten()
         .filter(|entry| entry.runs == 0);
@@ -167,7 +167,7 @@ fn duration(seconds: f64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::draw::draw;
+    use super::super::generate::generate;
     use super::super::record::Found;
     use super::*;
 
@@ -181,7 +181,7 @@ mod tests {
         let findings = if outcome == Outcome::Violation { vec![found] } else { Vec::new() };
         let kept = (outcome == Outcome::Violation).then(|| format!("run-{run}"));
         let reasons = vec!["a reason".to_owned()];
-        Record { outcome, findings, reasons, kept, seconds: 14.25, ..Record::planned(run, &draw(1, run).unwrap()) }
+        Record { outcome, findings, reasons, kept, seconds: 14.25, ..Record::planned(run, &generate(1, run).unwrap()) }
     }
 
     #[test]
@@ -211,17 +211,17 @@ mod tests {
         let text = summary(&Summary::new(place(), "3.5.30".to_owned(), &records), Screen::none());
         assert!(text.contains("Verdicts     VIOLATION 1 · unknown 1 · pass 1\n"), "{text}");
         assert!(text.contains("replicas: differs · 1 run, 3 anomalies · first in run 2\n"), "{text}");
-        let (faults, strategies) = (super::super::draw::faults().len(), super::super::draw::subjects().len());
+        let (faults, strategies) = (super::super::generate::faults().len(), super::super::generate::subjects().len());
         let pairs = format!(" of {} combinations of a strategy and a fault\n", strategies * faults);
         assert!(text.contains(&pairs) && !text.contains("never: "), "{text}");
         assert!(text.contains("\n    never      "), "{text}");
         // Most pairs were met: those that were not are named.
         let all = |strategy: &str| Record {
             strategy: strategy.to_owned(),
-            faults: super::super::draw::faults().iter().map(|name| (*name).to_owned()).collect(),
+            faults: super::super::generate::faults().iter().map(|name| (*name).to_owned()).collect(),
             ..record(1, Outcome::Pass)
         };
-        let met = super::super::draw::subjects().into_iter().filter(|subject| *subject != "quoted");
+        let met = super::super::generate::subjects().into_iter().filter(|subject| *subject != "quoted");
         let records: Vec<Record> = met.map(all).collect();
         let most = summary(&Summary::new(place(), "3.5.30".to_owned(), &records), Screen::none());
         let most_pairs = format!("{} of {} combinations", (strategies - 1) * faults, strategies * faults);

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use ticketcd_judge::known_defects::KnownDefect;
+use ticketcd_judge::known_bugs::KnownBug;
 use tokio_util::sync::CancellationToken;
 use tracing::instrument::WithSubscriber;
 use tracing::subscriber::NoSubscriber;
@@ -36,9 +36,9 @@ const REPEATED: u32 = 4;
 const LOAD_MIN: Duration = Duration::from_secs(2);
 
 /// How long a load goes on after its last fault, at least.
-const AFTERMATH: Duration = Duration::from_secs(1);
+const FOLLOW_ON_TIME: Duration = Duration::from_secs(1);
 
-/// For each known defect of a hunt, and each kind of anomaly that resembles none, the directories of the runs that showed it. Those with
+/// For each known bug of a hunt, and each kind of anomaly that resembles none, the directories of the runs that showed it. Those with
 /// most anomalies come first: they are the likeliest to show it again.
 pub fn occurrences(records: &[Record]) -> Vec<Vec<(&str, &Found)>> {
     let kept = records.iter().filter_map(|record| Some((record.kept.as_deref()?, &record.findings)));
@@ -46,7 +46,7 @@ pub fn occurrences(records: &[Record]) -> Vec<Vec<(&str, &Found)>> {
     all.sort_by_key(|(_, found)| Reverse(found.count));
     let mut groups: Vec<Vec<(&str, &Found)>> = Vec::new();
     for (run, found) in all.into_iter().filter(|(_, found)| !found.is_waived) {
-        match groups.iter_mut().find(|group| group.iter().any(|(_, other)| other.defect() == found.defect() && other.is_like(found))) {
+        match groups.iter_mut().find(|group| group.iter().any(|(_, other)| other.bug() == found.bug() && other.is_like(found))) {
             Some(group) if group.iter().any(|(other, _)| *other == run) => {}
             Some(group) => group.push((run, found)),
             None => groups.push(vec![(run, found)]),
@@ -175,8 +175,8 @@ impl Suite for Repetitions<'_> {
         self.begun += 1;
         // Left by a run that was stopped because the ones beside it had decided.
         let _ = std::fs::remove_dir_all(&directory);
-        let checks = match wanted.defect().and_then(KnownDefect::named) {
-            Some(defect) => defect.checks.iter().map(ToString::to_string).collect(),
+        let checks = match wanted.bug().and_then(KnownBug::named) {
+            Some(bug) => bug.checks.iter().map(ToString::to_string).collect(),
             None => vec![wanted.check.clone()],
         };
         let whole = RunOptions::new(self.tried.scenario.clone(), *seed, Some(directory.clone()));
@@ -278,7 +278,7 @@ fn shorter(scenario: &Scenario) -> [Vec<Scenario>; 5] {
         with(&|shorter| shorter.load.housekeeping.defragment_every = Span::default()),
         with(&|shorter| shorter.load.housekeeping.compact_every = Span::default()),
         with(&|shorter| shorter.load.buyers = shorter.load.buyers.div_ceil(4)),
-        with(&|Scenario { load, .. }| (load.mix, load.queries, load.cancellations, load.boards) = Default::default()),
+        with(&|Scenario { load, .. }| (load.mix, load.queries, load.cancellations, load.watchers) = Default::default()),
         with(&|shorter| shorter.load.strategy = Load::default().strategy),
         with(&|shorter| shorter.dataset = Dataset { users: shorter.dataset.users, ..Dataset::default() }),
     ];
@@ -289,13 +289,13 @@ fn shorter(scenario: &Scenario) -> [Vec<Scenario>; 5] {
 
 /// How long the load of a scenario must last for its faults.
 fn needed(scenario: &Scenario) -> Duration {
-    let ends = scenario.faults.iter().map(|fault| fault.at.0 + fault.inject.lasts() + AFTERMATH);
+    let ends = scenario.faults.iter().map(|fault| fault.at.0 + fault.inject.lasts() + FOLLOW_ON_TIME);
     ends.max().unwrap_or_default().max(LOAD_MIN)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::draw::draw;
+    use super::super::generate::generate;
     use super::*;
 
     fn found(kind: &str, count: u64, resembles: Option<&str>) -> Found {
@@ -303,8 +303,9 @@ mod tests {
     }
 
     #[test]
-    fn each_defect_is_looked_for_in_its_own_runs() {
-        let record = |kept: &str, findings| Record { kept: Some(kept.to_owned()), findings, ..Record::planned(1, &draw(1, 1).unwrap()) };
+    fn each_bug_is_looked_for_in_its_own_runs() {
+        let record =
+            |kept: &str, findings| Record { kept: Some(kept.to_owned()), findings, ..Record::planned(1, &generate(1, 1).unwrap()) };
         let records = [
             record("a", vec![found("panic", 5, Some("one")), found("crashed", 4, Some("one"))]),
             record("b", vec![found("panic", 3, Some("other")), Found { is_waived: true, ..found("oversold", 99, None) }]),
@@ -339,8 +340,8 @@ mod tests {
     #[test]
     fn every_drawn_scenario_has_shorter_ones_until_little_is_left() {
         for index in 1..40 {
-            let drawn = draw(3, index).unwrap();
-            let (scenario, _) = shrunk(with_timetable(drawn.scenario, drawn.seed), |_| true);
+            let generated = generate(3, index).unwrap();
+            let (scenario, _) = shrunk(with_timetable(generated.scenario, generated.seed), |_| true);
             assert!(scenario.random_faults.is_none());
             assert!(scenario.faults.is_empty() && scenario.load.buyers == 1 && scenario.cluster.members == 1, "{}", scenario.to_toml());
         }

@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use itertools::Itertools as _;
 
-use super::draw::Drawn;
 use super::features::{compacts, defragments};
+use super::generate::GeneratedScenario;
 use crate::fault::{Inject, Plan};
-use crate::report::situations::Situation;
+use crate::report::coverage_points::CoveragePoint;
 use crate::scenario::suite::CATCH_UP;
 use crate::scenario::types::{Scenario, Workload};
 use crate::scenario::units::Target;
@@ -18,11 +18,11 @@ use crate::scenario::units::Target;
 /// With a threshold of up to so many entries, a run of a few seconds has snapshots.
 const FEW_ENTRIES: u32 = 100;
 
-pub(super) type Situations = BTreeSet<Situation>;
-type Pair = (Situation, Situation);
+pub(super) type CoveragePoints = BTreeSet<CoveragePoint>;
+type Pair = (CoveragePoint, CoveragePoint);
 
-pub(super) fn pairs(situations: &Situations) -> impl Iterator<Item = Pair> {
-    situations.iter().copied().tuple_combinations()
+pub(super) fn pairs(coverage_points: &CoveragePoints) -> impl Iterator<Item = Pair> {
+    coverage_points.iter().copied().tuple_combinations()
 }
 
 /// What the runs of a hunt have tried and reached.
@@ -32,7 +32,7 @@ pub(super) struct Steering {
     /// How many runs were started whose plans allow a pair.
     tried: BTreeMap<Pair, u32>,
     /// Of the finished runs whose plans allow a situation.
-    rates: BTreeMap<Situation, HitRate>,
+    rates: BTreeMap<CoveragePoint, HitRate>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -42,42 +42,42 @@ struct HitRate {
 }
 
 impl Steering {
-    pub(super) fn started(&mut self, allowed: &Situations) {
+    pub(super) fn started(&mut self, allowed: &CoveragePoints) {
         for pair in pairs(allowed) {
             *self.tried.entry(pair).or_default() += 1;
         }
     }
 
-    pub(super) fn ended(&mut self, allowed: &Situations, reached: &Situations) {
+    pub(super) fn ended(&mut self, allowed: &CoveragePoints, reached: &CoveragePoints) {
         self.reached.extend(pairs(reached));
-        for situation in allowed {
-            let rate = self.rates.entry(*situation).or_default();
+        for coverage_point in allowed {
+            let rate = self.rates.entry(*coverage_point).or_default();
             rate.runs += 1;
-            rate.hits += u32::from(reached.contains(situation));
+            rate.hits += u32::from(reached.contains(coverage_point));
         }
     }
 
     /// How many new pairs a plan is expected to reach. A pair counts less with each try, because it may be impossible.
-    pub(super) fn promise(&self, allowed: &Situations) -> f64 {
+    pub(super) fn promise(&self, allowed: &CoveragePoints) -> f64 {
         let tries = |pair| f64::from(self.tried.get(&pair).copied().unwrap_or_default());
         let new = pairs(allowed).filter(|pair| !self.reached.contains(pair));
         new.map(|pair| self.chance(pair.0) * self.chance(pair.1) / (1.0 + tries(pair))).sum()
     }
 
     /// By Laplace's rule of succession.
-    fn chance(&self, situation: Situation) -> f64 {
-        let HitRate { hits, runs } = self.rates.get(&situation).copied().unwrap_or_default();
+    fn chance(&self, coverage_point: CoveragePoint) -> f64 {
+        let HitRate { hits, runs } = self.rates.get(&coverage_point).copied().unwrap_or_default();
         f64::from(hits + 1) / f64::from(runs + 2)
     }
 }
 
 /// The situations for which a run has the settings and the faults.
-pub(super) fn allowed_by(Drawn { scenario, seed }: &Drawn) -> Situations {
+pub(super) fn allowed_by(GeneratedScenario { scenario, seed }: &GeneratedScenario) -> CoveragePoints {
     let plan = scenario.fault_plan(*seed);
-    Situation::all().filter(|situation| allows(scenario, &plan, *situation)).collect()
+    CoveragePoint::all().filter(|coverage_point| allows(scenario, &plan, *coverage_point)).collect()
 }
 
-fn allows(scenario: &Scenario, plan: &Plan, situation: Situation) -> bool {
+fn allows(scenario: &Scenario, plan: &Plan, coverage_point: CoveragePoint) -> bool {
     let Scenario { cluster, load, .. } = scenario;
     let injects = |is_it: fn(&Inject) -> bool| plan.faults.iter().any(|fault| is_it(&fault.inject));
     let crashes = || injects(|inject| matches!(inject, Inject::Kill(_) | Inject::CrashLoop(_) | Inject::PowerLoss(_)));
@@ -85,42 +85,44 @@ fn allows(scenario: &Scenario, plan: &Plan, situation: Situation) -> bool {
     let sends_snapshot = || is_low("--snapshot-count") && is_low(CATCH_UP) && injects(|inject| matches!(inject, Inject::Partition(_)));
     let watches = load.watches().is_some();
     let writes_much = matches!(&load.workload, Workload::Kv(kv) if kv.txn > 0 && kv.val_size * kv.txn_ops > 100_000);
-    match situation {
-        Situation::OneMember => cluster.members == 1,
-        Situation::FiveMembers => cluster.members >= 5,
-        Situation::CompetingCandidates => {
+    match coverage_point {
+        CoveragePoint::OneMember => cluster.members == 1,
+        CoveragePoint::FiveMembers => cluster.members >= 5,
+        CoveragePoint::CompetingCandidates => {
             cluster.members > 1 && cluster.flags.iter().any(|flag| flag == "--pre-vote=false") && injects(|_| true)
         }
         // It takes a trigger, which no drawn fault has.
-        Situation::VoterRestarted => false,
-        Situation::DeposedLeader => {
+        CoveragePoint::VoterRestarted => false,
+        CoveragePoint::DeposedLeader => {
             cluster.members > 1 && injects(|inject| matches!(inject, Inject::Pause(pause) if pause.target == Target::Leader))
         }
-        Situation::LogOverwritten => injects(|inject| matches!(inject, Inject::Partition(cut) if cut.isolate == Some(Target::Leader))),
-        Situation::InheritedBacklog => cluster.members > 1 && writes_much && injects(|_| true),
-        Situation::WalCut => writes_much,
-        Situation::WalRepaired => injects(|inject| matches!(inject, Inject::PowerLoss(_))),
+        CoveragePoint::LogOverwritten => injects(|inject| matches!(inject, Inject::Partition(cut) if cut.isolate == Some(Target::Leader))),
+        CoveragePoint::InheritedBacklog => cluster.members > 1 && writes_much && injects(|_| true),
+        CoveragePoint::WalCut => writes_much,
+        CoveragePoint::WalRepaired => injects(|inject| matches!(inject, Inject::PowerLoss(_))),
         // The audit restarts every member.
-        Situation::RestartFromSnapshot => is_low("--snapshot-count"),
-        Situation::SnapshotInstalled => sends_snapshot(),
-        Situation::SnapshotWithWatches => sends_snapshot() && watches,
-        Situation::SnapshotWithLeases => {
+        CoveragePoint::RestartFromSnapshot => is_low("--snapshot-count"),
+        CoveragePoint::SnapshotInstalled => sends_snapshot(),
+        CoveragePoint::SnapshotWithWatches => sends_snapshot() && watches,
+        CoveragePoint::SnapshotWithLeases => {
             sends_snapshot() && matches!(load.workload, Workload::Api(_) | Workload::Auth(_) | Workload::Coordination(_))
         }
-        Situation::SnapshotWithRoles | Situation::SnapshotWithAlarms => sends_snapshot() && load.workload.manages_users(),
+        CoveragePoint::SnapshotWithRoles | CoveragePoint::SnapshotWithAlarms => sends_snapshot() && load.workload.manages_users(),
         // It takes a partition during `new_disk`, which no drawn fault overlaps.
-        Situation::SnapshotWithMembers => false,
-        Situation::CompactionInterrupted => compacts(scenario) && is_low("--compaction-batch-limit") && crashes(),
-        Situation::DefragmentationInBatches => defragments(scenario) && !compacts(scenario) && scenario.dataset.users > 10_000,
-        Situation::DefragmentationInterrupted => {
+        CoveragePoint::SnapshotWithMembers => false,
+        CoveragePoint::CompactionInterrupted => compacts(scenario) && is_low("--compaction-batch-limit") && crashes(),
+        CoveragePoint::DefragmentationInBatches => defragments(scenario) && !compacts(scenario) && scenario.dataset.users > 10_000,
+        CoveragePoint::DefragmentationInterrupted => {
             defragments(scenario) && load.housekeeping.defragment_every.0.as_millis() <= 100 && crashes()
         }
-        Situation::WatchUnsynced | Situation::WatchInFuture => watches,
-        Situation::WatchFarBehind | Situation::WatchBlocked => matches!(&load.workload, Workload::Api(api) if api.watch_back_max > 1_000),
-        Situation::WatchCompacted => watches && compacts(scenario),
-        Situation::Learner => injects(|inject| matches!(inject, Inject::NewDisk(_))),
-        Situation::RemovedWhileRunning => injects(|inject| matches!(inject, Inject::NewDisk(new) if new.remove_running)),
-        Situation::WaiterGaveUp => matches!(load.workload, Workload::Coordination(_)),
+        CoveragePoint::WatchUnsynced | CoveragePoint::WatchInFuture => watches,
+        CoveragePoint::WatchFarBehind | CoveragePoint::WatchBlocked => {
+            matches!(&load.workload, Workload::Api(api) if api.watch_back_max > 1_000)
+        }
+        CoveragePoint::WatchCompacted => watches && compacts(scenario),
+        CoveragePoint::Learner => injects(|inject| matches!(inject, Inject::NewDisk(_))),
+        CoveragePoint::RemovedWhileRunning => injects(|inject| matches!(inject, Inject::NewDisk(new) if new.remove_running)),
+        CoveragePoint::WaiterGaveUp => matches!(load.workload, Workload::Coordination(_)),
     }
 }
 
@@ -130,10 +132,10 @@ fn number_of(flag: &str, name: &str) -> Option<u32> {
 
 #[cfg(test)]
 mod tests {
-    use Situation::{FiveMembers, Learner, OneMember, WalCut};
+    use CoveragePoint::{FiveMembers, Learner, OneMember, WalCut};
 
     use super::*;
-    use crate::hunt::draw::draw;
+    use crate::hunt::generate::generate;
 
     #[test]
     fn a_pair_promises_less_once_it_was_tried_and_nothing_once_it_was_reached() {
@@ -155,8 +157,8 @@ mod tests {
 
     #[test]
     fn every_situation_that_needs_no_directed_faults_is_allowed_by_some_drawn_scenario() {
-        let allowed: Situations = (1..=500).flat_map(|run| allowed_by(&draw(1, run).unwrap())).collect();
-        let directed = [Situation::SnapshotWithMembers, Situation::VoterRestarted];
-        assert_eq!(allowed, Situation::all().filter(|situation| !directed.contains(situation)).collect());
+        let allowed: CoveragePoints = (1..=500).flat_map(|run| allowed_by(&generate(1, run).unwrap())).collect();
+        let directed = [CoveragePoint::SnapshotWithMembers, CoveragePoint::VoterRestarted];
+        assert_eq!(allowed, CoveragePoint::all().filter(|coverage_point| !directed.contains(coverage_point)).collect());
     }
 }

@@ -4,11 +4,11 @@ use itertools::Itertools;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::draw::{MEMBERS, faults, subjects};
+use super::generate::{MEMBERS, faults, subjects};
 use super::record::{Found, Outcome, Record};
 use super::{features, steering};
 use crate::printable::shell;
-use crate::report::situations::Situation;
+use crate::report::coverage_points::CoveragePoint;
 
 /// Version of the shape of the summary. It grows when a field changes its meaning or goes; new fields may come any time.
 pub const SCHEMA_VERSION: u32 = 1;
@@ -35,7 +35,8 @@ pub struct Summary {
     /// What is wrong and not known, by check and kind, the earliest first.
     pub findings: Vec<Group>,
     /// What is wrong and has the shape of a known bug of this release of etcd, but is not waived.
-    pub known_defects: Vec<Group>,
+    #[serde(rename = "known_defects")]
+    pub known_bugs: Vec<Group>,
     /// What is wrong, known and waived.
     pub waived: Vec<Group>,
     /// What was exercised.
@@ -98,10 +99,12 @@ pub struct Coverage {
     pub pairs_never: Vec<NeverMet>,
     /// Runs by situation.
     #[serde(default)]
-    pub situations: Vec<Count>,
+    #[serde(rename = "situations")]
+    pub coverage_points: Vec<Count>,
     /// How many different pairs of situations were reached within one run.
     #[serde(default)]
-    pub situation_pairs: u64,
+    #[serde(rename = "situation_pairs")]
+    pub coverage_point_pairs: u64,
 }
 
 /// How many runs exercised something.
@@ -126,7 +129,7 @@ impl Summary {
     pub fn new(place: Place, etcd_version: String, records: &[Record]) -> Self {
         let outcomes = records.iter().map(|record| record.outcome).sorted().dedup_with_count();
         let (waived, counting): (Vec<Group>, Vec<Group>) = groups(records, &place).into_iter().partition(|group| group.is_waived);
-        let (known_defects, findings) = counting.into_iter().partition(|group| group.issue.is_some());
+        let (known_bugs, findings) = counting.into_iter().partition(|group| group.issue.is_some());
         Self {
             schema_version: SCHEMA_VERSION,
             seed: place.seed,
@@ -134,7 +137,7 @@ impl Summary {
             seconds: records.iter().map(|record| record.seconds).sum(),
             outcomes: outcomes.map(|(runs, outcome)| OutcomeCount { outcome, runs: runs as u64 }).collect(),
             findings,
-            known_defects,
+            known_bugs,
             waived,
             coverage: Coverage::new(records),
             runs: records.to_vec(),
@@ -163,13 +166,13 @@ impl Place {
     pub fn again(&self, record: &Record) -> String {
         match &record.kept {
             Some(kept) => format!("ticketcd rerun {}", shell::word(&format!("{}/{kept}", self.directory))),
-            None => draw_again(self.seed, &self.etcd, &record.run.to_string()),
+            None => generate_again(self.seed, &self.etcd, &record.run.to_string()),
         }
     }
 }
 
 /// The command that draws a run again and runs it.
-pub fn draw_again(seed: u64, etcd: &str, run: &str) -> String {
+pub fn generate_again(seed: u64, etcd: &str, run: &str) -> String {
     format!("ticketcd hunt --seed {seed} {} --only {run}", shell::option("etcd", etcd))
 }
 
@@ -184,7 +187,7 @@ fn exit_code(records: &[Record]) -> u8 {
     }
 }
 
-/// Findings by check, kind and defect, in the order in which they were first found.
+/// Findings by check, kind and bug, in the order in which they were first found.
 fn groups(records: &[Record], place: &Place) -> Vec<Group> {
     let mut groups: Vec<Group> = Vec::new();
     for record in records {
@@ -231,8 +234,9 @@ impl Coverage {
             pairs,
             pairs_seen: pairs - pairs_never.iter().map(|never| never.faults.len() as u64).sum::<u64>(),
             pairs_never,
-            situations: Situation::all().map(|one| count(one.name(), &|record| record.situations.contains(&one))).collect(),
-            situation_pairs: records.iter().flat_map(|record| steering::pairs(&record.situations)).sorted().dedup().count() as u64,
+            coverage_points: CoveragePoint::all().map(|one| count(one.name(), &|record| record.coverage_points.contains(&one))).collect(),
+            coverage_point_pairs: records.iter().flat_map(|record| steering::pairs(&record.coverage_points)).sorted().dedup().count()
+                as u64,
         }
     }
 }
@@ -244,7 +248,7 @@ pub fn hunt_schema() -> serde_json::Value {
 
 #[cfg(test)]
 mod tests {
-    use super::super::draw::draw;
+    use super::super::generate::generate;
     use super::*;
 
     fn record(run: u32, outcome: Outcome, findings: &[(&str, &str, Option<&str>)]) -> Record {
@@ -262,7 +266,7 @@ mod tests {
             findings: findings.iter().map(found).collect(),
             seconds: 10.0,
             kept,
-            ..Record::planned(run, &draw(1, run).unwrap())
+            ..Record::planned(run, &generate(1, run).unwrap())
         }
     }
 
@@ -297,7 +301,7 @@ mod tests {
             groups.iter().map(|group| (format!("{} {}", group.check, group.kind), group.runs, group.count, group.first_run)).collect()
         };
         assert_eq!(shown(&summary.findings), [("ledger lost_order".to_owned(), 2, 4, 3), ("replicas differs".to_owned(), 1, 2, 3)]);
-        assert_eq!(shown(&summary.known_defects), [("watch starved".to_owned(), 1, 2, 4)]);
+        assert_eq!(shown(&summary.known_bugs), [("watch starved".to_owned(), 1, 2, 4)]);
         assert_eq!(shown(&summary.waived), [("ledger lost_order".to_owned(), 1, 2, 2)]);
         assert_eq!(summary.findings[0].again, "ticketcd rerun reports/h/run-3");
         assert_eq!(summary.waived[0].again, "ticketcd hunt --seed 1 --etcd 3.5.30 --only 2", "it was not kept");

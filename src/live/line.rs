@@ -108,7 +108,7 @@ impl Progress {
             self.outcomes.add(ended.sample.outcome);
         }
         match event {
-            Event::Phase(began) if began.phase == Phase::Steady => {
+            Event::Phase(began) if began.phase == Phase::Measurement => {
                 (self.counting_since, self.outcomes) = (Some(began.at), OutcomeCounts::default())
             }
             Event::Phase(began) if matches!(began.phase, Phase::Calibration | Phase::WarmUp) => {
@@ -187,10 +187,10 @@ mod tests {
     #[test]
     fn the_line_shows_what_timed_out_or_was_shed_but_no_housekeeping() {
         let mut progress = Progress::of_one_of_many();
-        let unanswered = |purpose| Event::QueryClosed(QueryClosed { worker: 1, purpose, due: 5, sent: 5, done: 9, answered: false });
+        let without_response = |purpose| Event::QueryClosed(QueryClosed { worker: 1, purpose, due: 5, sent: 5, done: 9, responded: false });
         let shed = Event::Load(LoadSample { at: 10, shed: 3, ..LoadSample::default() });
-        let steady = Event::Phase(PhaseBegan { phase: Phase::Steady, at: 1 });
-        for event in [steady, unanswered(Purpose::Put), unanswered(Purpose::Defragment), shed] {
+        let measured = Event::Phase(PhaseBegan { phase: Phase::Measurement, at: 1 });
+        for event in [measured, without_response(Purpose::Put), without_response(Purpose::Defragment), shed] {
             progress.observe(&event).unwrap();
         }
         assert!(progress.describe(10).ends_with(&["all operations: 1 timed out, 3 shed".to_owned()]));

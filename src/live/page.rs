@@ -41,13 +41,13 @@ const ASKED_MAX: usize = 16;
 #[derive(Clone, Debug)]
 pub struct Page {
     url: String,
-    board: Arc<Mutex<Board>>,
+    state: Arc<Mutex<PageState>>,
     pub(super) over: CancellationToken,
 }
 
 /// What the page shows, and who looks at it.
 #[derive(Debug, Default)]
-struct Board {
+struct PageState {
     title: String,
     description: String,
     is_lesson: bool,
@@ -103,7 +103,7 @@ pub(super) enum InterventionError {
 
 impl Page {
     pub(super) fn new(url: String) -> Self {
-        Self { url, board: Arc::default(), over: CancellationToken::new() }
+        Self { url, state: Arc::default(), over: CancellationToken::new() }
     }
 
     /// Where a browser finds it.
@@ -120,39 +120,39 @@ impl Page {
             }
             None => (&scenario.name, scenario.description.clone()),
         };
-        let mut board = self.board();
-        *board = Board {
+        let mut state = self.state();
+        *state = PageState {
             title: printable::text(title).into_owned(),
             description: printable::text(&description).into_owned(),
             is_lesson: scenario.lesson.is_some(),
             is_shop: scenario.load.workload == Workload::Shop,
-            viewers: std::mem::take(&mut board.viewers),
-            ..Board::default()
+            viewers: std::mem::take(&mut state.viewers),
+            ..PageState::default()
         };
     }
 
     /// Shows a run that begins. The reader keeps the picture up to date.
     pub fn begin(&self, scenario: &Scenario, plan: &Plan, is_shop: bool) -> Viewer {
         self.introduce(scenario);
-        self.board().is_shop = is_shop;
-        self.board().lasts = (0..).zip(&plan.faults).map(|(number, planned)| (number, planned.inject.lasts())).collect();
+        self.state().is_shop = is_shop;
+        self.state().lasts = (0..).zip(&plan.faults).map(|(number, planned)| (number, planned.inject.lasts())).collect();
         Viewer { painter: Painter::default(), began: Instant::now(), drawn: Instant::now(), page: self.clone() }
     }
 
     /// Shows what is on sale.
     pub fn sells(&self, catalogue: &Catalogue) {
-        self.board().on_sale = OnSale::all_of(catalogue);
+        self.state().on_sale = OnSale::all_of(catalogue);
     }
 
     /// Shows a violation that was found while the load runs.
     pub fn accuse(&self, violation: &str) {
-        self.board().violation = Some(printable::text(violation).into_owned());
+        self.state().violation = Some(printable::text(violation).into_owned());
     }
 
     /// Enables the buttons until the load ends, and returns the receiver of their requests.
     pub fn interventions(&self, capabilities: Capabilities, members: u8) -> mpsc::Receiver<Intervention> {
         let (asked, interventions) = mpsc::channel(ASKED_MAX);
-        self.board().controls = Some(Controls { asked, capabilities, members });
+        self.state().controls = Some(Controls { asked, capabilities, members });
         interventions
     }
 
@@ -163,12 +163,12 @@ impl Page {
 
     /// Shows the answer of a lesson in place of the verdict.
     pub fn answer(&self, answer: String, explanation: &str) {
-        self.board().verdict = Some([answer.as_str(), explanation].map(|text| printable::text(text).into_owned()));
+        self.state().verdict = Some([answer.as_str(), explanation].map(|text| printable::text(text).into_owned()));
     }
 
     /// Hands the report of the last run to everyone who looks at the page, and closes it.
     pub async fn close(self, server: JoinHandle<()>, run_directory: &Path) {
-        self.board().report = Some(run_directory.to_owned());
+        self.state().report = Some(run_directory.to_owned());
         let since = Instant::now();
         while self.has_viewers() && since.elapsed() < REPORT_TIMEOUT {
             tokio::time::sleep(INTERVAL / 4).await;
@@ -180,43 +180,43 @@ impl Page {
 
     /// Whether somebody looks at the page who does not have the report yet.
     fn has_viewers(&self) -> bool {
-        self.board().viewers.values().any(|asked| asked.elapsed() < GONE_AFTER)
+        self.state().viewers.values().any(|asked| asked.elapsed() < GONE_AFTER)
     }
 
     /// The picture as JSON, for a browser that has this name.
     pub(super) fn show(&self, viewer: Option<&str>) -> String {
-        let mut board = self.board();
-        board.viewers.retain(|_, asked| asked.elapsed() < GONE_AFTER);
-        board.viewers.extend(viewer.map(|viewer| (viewer.to_owned(), Instant::now())));
+        let mut state = self.state();
+        state.viewers.retain(|_, asked| asked.elapsed() < GONE_AFTER);
+        state.viewers.extend(viewer.map(|viewer| (viewer.to_owned(), Instant::now())));
         let shown = json!({
-            "title": board.title,
-            "description": board.description,
-            "picture": board.picture,
-            "violation": board.violation,
-            "verdict": board.verdict,
+            "title": state.title,
+            "description": state.description,
+            "picture": state.picture,
+            "violation": state.violation,
+            "verdict": state.verdict,
             // Whether faults can be injected now.
-            "is_open": board.controls.as_ref().is_some_and(|controls| !controls.asked.is_closed()),
+            "is_open": state.controls.as_ref().is_some_and(|controls| !controls.asked.is_closed()),
             // Whether the report of the last run can be fetched.
-            "is_over": board.report.is_some(),
-            "is_lesson": board.is_lesson,
-            "is_shop": board.is_shop,
+            "is_over": state.report.is_some(),
+            "is_lesson": state.is_lesson,
+            "is_shop": state.is_shop,
         });
         shown.to_string()
     }
 
     /// The figures in Prometheus' text format.
     pub(super) fn metrics(&self) -> String {
-        let board = self.board();
-        metrics::text(&board.picture, board.violation.is_some())
+        let state = self.state();
+        metrics::text(&state.picture, state.violation.is_some())
     }
 
     /// The directory of the last run, for a browser that fetches its report and leaves.
     pub(super) fn leave(&self, viewer: Option<&str>) -> Option<PathBuf> {
-        let mut board = self.board();
+        let mut state = self.state();
         if let Some(viewer) = viewer {
-            board.viewers.remove(viewer);
+            state.viewers.remove(viewer);
         }
-        board.report.clone()
+        state.report.clone()
     }
 
     /// Injects a fault now. It is JSON, in the form of `inject` in a scenario.
@@ -226,10 +226,10 @@ impl Page {
         check_fault("inject", &inject, controls.members).map_err(InterventionError::Invalid)?;
         inject.available(&controls.capabilities)?;
         let lasts = inject.lasts();
-        let (answer, answered) = oneshot::channel();
-        controls.send(Intervention::Inject { inject, answer })?;
-        let number = answered.await.map_err(|_| InterventionError::LoadOver)?.map_err(InterventionError::NoTarget)?;
-        self.board().lasts.insert(number, lasts);
+        let (response, responded) = oneshot::channel();
+        controls.send(Intervention::Inject { inject, response })?;
+        let number = responded.await.map_err(|_| InterventionError::LoadOver)?.map_err(InterventionError::NoTarget)?;
+        self.state().lasts.insert(number, lasts);
         Ok(())
     }
 
@@ -239,12 +239,12 @@ impl Page {
     }
 
     fn controls(&self) -> Result<Controls, InterventionError> {
-        self.board().controls.clone().ok_or(InterventionError::NotBegun)
+        self.state().controls.clone().ok_or(InterventionError::NotBegun)
     }
 
-    fn board(&self) -> MutexGuard<'_, Board> {
+    fn state(&self) -> MutexGuard<'_, PageState> {
         // Whatever panicked under it, the next picture is whole again.
-        self.board.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -258,8 +258,8 @@ pub struct Viewer {
 
 impl Viewer {
     fn draw(&mut self) {
-        let mut board = self.page.board();
-        board.picture = self.painter.picture(self.began.elapsed(), &board.on_sale, &board.lasts);
+        let mut state = self.page.state();
+        state.picture = self.painter.picture(self.began.elapsed(), &state.on_sale, &state.lasts);
         self.drawn = Instant::now();
     }
 }

@@ -50,7 +50,8 @@ pub(super) struct Picture {
 pub(super) struct Second {
     /// Seconds since the run began.
     at: u64,
-    pub(super) answered: u64,
+    #[serde(rename = "answered")]
+    pub(super) responded: u64,
     pub(super) failed: u64,
     /// Response times, in milliseconds. Operations that timed out or were shed count with their lower bounds.
     pub(super) median: f64,
@@ -172,7 +173,7 @@ impl Painter {
 
     fn count_operation(&mut self, sample: &Sample) {
         self.begin_second(sample.done() / nanos(Duration::from_secs(1)));
-        self.second.answered += u64::from(sample.outcome.is_success());
+        self.second.responded += u64::from(sample.outcome.is_success());
         self.second.failed += u64::from(sample.outcome.is_failure());
         self.response_times.extend(sample.microseconds(Clock::Response).map(|microseconds| Nanos::from(microseconds) * 1_000));
     }

@@ -122,14 +122,14 @@ async fn report(State(page): State<Page>, uri: Uri) -> Response {
 }
 
 async fn inject(State(page): State<Page>, fault: Bytes) -> Response {
-    answer(page.inject(&fault).await)
+    respond(page.inject(&fault).await)
 }
 
 async fn heal(State(page): State<Page>) -> Response {
-    answer(page.heal())
+    respond(page.heal())
 }
 
-fn answer(done: Result<(), InterventionError>) -> Response {
+fn respond(done: Result<(), InterventionError>) -> Response {
     match done {
         Ok(()) => StatusCode::NO_CONTENT.into_response(),
         Err(reason) => (StatusCode::CONFLICT, reason.to_string()).into_response(),

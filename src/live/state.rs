@@ -96,7 +96,7 @@ impl State {
         match event {
             Event::Phase(began) => {
                 self.phase = Some(began.phase);
-                if began.phase == Phase::Steady {
+                if began.phase == Phase::Measurement {
                     self.counted_from = Some(began.at);
                 }
                 return Some((began.at, self.describe_phase(began.phase)?));
@@ -179,7 +179,7 @@ impl State {
         Some(match phase {
             // Most loads end at once: what came of it is said when the drain begins.
             Phase::LoadOver => return None,
-            Phase::Steady if !self.before.is_empty() => {
+            Phase::Measurement if !self.before.is_empty() => {
                 format!("{name}: the counts restart at 0 (the warm-up sold {})", counted(self.before.sold, "order"))
             }
             Phase::Drain if self.counted_from.is_some() && !(self.before.is_empty() && self.counted.is_empty()) => {
@@ -274,7 +274,7 @@ fn name(phase: Phase) -> &'static str {
         Phase::Seed => "writing the dataset",
         Phase::Calibration => "calibrating the load",
         Phase::WarmUp => "warming up",
-        Phase::Steady => "measuring",
+        Phase::Measurement => "measuring",
         Phase::Recovery => "recovery: all faults healed",
         Phase::LoadOver => "finishing operations in flight",
         Phase::Drain => "waiting for in-flight requests",
@@ -319,7 +319,7 @@ mod tests {
         assert_eq!(phase(&mut state, Phase::WarmUp, 1), "warming up");
         order(&mut state, 1, 2, OrderOutcome::Sold { revision: 7 });
         assert_eq!(state.describe(2.0).join(" · "), "warming up: 1 order sold (2.0/s) · 0 not sold · 0 unknown");
-        assert_eq!(phase(&mut state, Phase::Steady, 10), "measuring: the counts restart at 0 (the warm-up sold 1 order)");
+        assert_eq!(phase(&mut state, Phase::Measurement, 10), "measuring: the counts restart at 0 (the warm-up sold 1 order)");
         // It was due before.
         order(&mut state, 2, 9, OrderOutcome::Sold { revision: 8 });
         order(&mut state, 3, 10, OrderOutcome::Sold { revision: 9 });
@@ -342,16 +342,16 @@ mod tests {
     #[test]
     fn an_answer_that_arrives_after_the_process_ended_does_not_bring_it_back() {
         let mut state = State::default();
-        let answered = Event::Sample(MemberSample { member: MemberIndex(0), at: 21, status: Some(MemberStatus::default()), took: 0 });
+        let responded = Event::Sample(MemberSample { member: MemberIndex(0), at: 21, status: Some(MemberStatus::default()), took: 0 });
         let mut after = |event: &Event| {
             state.observe(event);
             state.members().next()
         };
-        assert_eq!(after(&answered), Some(MemberState::Leads));
+        assert_eq!(after(&responded), Some(MemberState::Leads));
         assert_eq!(after(&exited(0)), Some(MemberState::Down));
-        assert_eq!(after(&answered), Some(MemberState::Down));
+        assert_eq!(after(&responded), Some(MemberState::Down));
         assert_eq!(after(&started(0)), Some(MemberState::Down));
-        assert_eq!(after(&answered), Some(MemberState::Leads));
+        assert_eq!(after(&responded), Some(MemberState::Leads));
     }
 
     #[test]

@@ -160,7 +160,7 @@ mod tests {
         };
         let stop = CancellationToken::new();
         let mut abort = Abort::new(&[objective], stop.clone()).unwrap();
-        abort.observe(&Event::Phase(PhaseBegan { phase: Phase::Steady, at: 0 })).unwrap();
+        abort.observe(&Event::Phase(PhaseBegan { phase: Phase::Measurement, at: 0 })).unwrap();
         for sequence in 0..orders {
             let (order, due) = (OrderKey { buyer: 1, sequence }, Nanos::from(sequence) * 10 * MILLISECOND);
             let (user, event) = ("ann".into(), "e1".into());
@@ -188,11 +188,11 @@ mod tests {
         let objective = toml::from_str(&format!("metric = \"{objective}\"\nbelow = \"{below}\"\nabort = true")).unwrap();
         let stop = CancellationToken::new();
         let mut abort = Abort::new(&[objective], stop.clone()).unwrap();
-        abort.observe(&Event::Phase(PhaseBegan { phase: Phase::Steady, at: 0 })).unwrap();
+        abort.observe(&Event::Phase(PhaseBegan { phase: Phase::Measurement, at: 0 })).unwrap();
         for number in 0..1_000 {
-            let (due, answered) = (number * 10 * MILLISECOND, number % 10 != 0);
+            let (due, responded) = (number * 10 * MILLISECOND, number % 10 != 0);
             let done = due + 5 * MILLISECOND;
-            abort.observe(&Event::QueryClosed(QueryClosed { worker: 1, purpose: Purpose::Put, due, sent: due, done, answered })).unwrap();
+            abort.observe(&Event::QueryClosed(QueryClosed { worker: 1, purpose: Purpose::Put, due, sent: due, done, responded })).unwrap();
         }
         stop.is_cancelled()
     }
@@ -202,9 +202,9 @@ mod tests {
         let objective = toml::from_str("metric = \"put.response.p90\"\nbelow = \"500ms\"\nabort = true").unwrap();
         let stop = CancellationToken::new();
         let mut abort = Abort::new(&[objective], stop.clone()).unwrap();
-        abort.observe(&Event::Phase(PhaseBegan { phase: Phase::Steady, at: 0 })).unwrap();
+        abort.observe(&Event::Phase(PhaseBegan { phase: Phase::Measurement, at: 0 })).unwrap();
         for due in (0..200).map(|number| number * 10 * MILLISECOND) {
-            let closed = QueryClosed { worker: 1, purpose: Purpose::Put, due, sent: due, done: due + MILLISECOND, answered: true };
+            let closed = QueryClosed { worker: 1, purpose: Purpose::Put, due, sent: due, done: due + MILLISECOND, responded: true };
             abort.observe(&Event::QueryClosed(closed)).unwrap();
         }
         assert!(!stop.is_cancelled());

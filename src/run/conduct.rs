@@ -34,7 +34,7 @@ pub(super) async fn conduct(setup: &Setup, is_alone: bool, interrupted: Option<C
     let (steps, outcomes) = capacity::judge(&setup.options.scenario);
     let mut readers = readers::readers(setup, progress, &stop).map_err(unrecordable)?;
     readers.extend(steps);
-    let (sink, lanes, recorder) = Recorder::with_drivers(readers, setup.info.drivers.len()).map_err(unrecordable)?;
+    let (sink, queues, recorder) = Recorder::with_drivers(readers, setup.info.drivers.len()).map_err(unrecordable)?;
     let watch = || interrupt::watch(interrupted.clone(), "healing faults, stopping the load and checking what was recorded");
     let watching = watches_ctrl_c.then(watch).transpose();
     let watching = watching.map_err(|error| RunError::Internal(format!("cannot watch for Ctrl-C: {}", io_reason(&error))))?;
@@ -47,7 +47,7 @@ pub(super) async fn conduct(setup: &Setup, is_alone: bool, interrupted: Option<C
     let mut cleaners = None;
     // Everything between an empty directory and a stopped testbed.
     let running = async {
-        let drivers = start_drivers(setup, lanes, &sink).await?;
+        let drivers = start_drivers(setup, queues, &sink).await?;
         let context = start_testbed(setup, &control, sink.clone(), drivers, stop.clone()).await?;
         cleaners = setup.prepared.removes_keys().then(|| context.direct.clone());
         if let Some(in_pod) = setup.in_pod.as_ref().filter(|_| cleaners.is_some()) {

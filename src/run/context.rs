@@ -26,7 +26,7 @@ use crate::etcd::metrics::{MetricsReader, Source};
 use crate::etcd::sampler::{NotInTime, Sampler};
 use crate::etcd::{Client, ClientError, CollectedRange, RecordingClient, Watches};
 use crate::load::workload::{SeedError, WorkloadPlan};
-use crate::record::{Lane, Sink};
+use crate::record::{DriverQueue, Sink};
 use crate::scenario::Scenario;
 use crate::testbed::{Route, StartOptions, Testbed, TestbedError};
 
@@ -96,15 +96,15 @@ pub(super) fn target(clients: Vec<Client>, sink: Sink, stop: CancellationToken) 
 }
 
 /// Starts the drivers of a run, or connects to their pods, if it has any. Each has a lane in the record.
-pub(super) async fn start_drivers(setup: &Setup, lanes: Vec<Lane>, sink: &Sink) -> Result<Option<Arc<Drivers>>, InvalidReason> {
-    if lanes.is_empty() {
+pub(super) async fn start_drivers(setup: &Setup, queues: Vec<DriverQueue>, sink: &Sink) -> Result<Option<Arc<Drivers>>, InvalidReason> {
+    if queues.is_empty() {
         return Ok(None);
     }
     let placement = match &setup.in_pod {
         Some(in_pod) => Placement::Pods { addresses: in_pod.drivers.clone(), token: in_pod.token.clone() },
         None => Placement::Processes { program: setup.supervisor.clone() },
     };
-    let drivers = Drivers::start(placement, lanes, sink).await.map_err(failed(RunStep::Start))?;
+    let drivers = Drivers::start(placement, queues, sink).await.map_err(failed(RunStep::Start))?;
     Ok(Some(Arc::new(drivers)))
 }
 

@@ -8,7 +8,7 @@ use itertools::Itertools;
 use ticketcd_history::audit::AuditStage;
 use ticketcd_history::event::Phase;
 use ticketcd_history::invalid::{InvalidReason, RunStep};
-use ticketcd_history::request::{Answer, AnswerBody, Range};
+use ticketcd_history::request::{Range, Response, ResponseBody};
 use ticketcd_history::snapshot::SnapshotStage;
 use ticketcd_history::{Blob, MemberIndex, Nanos};
 use ticketcd_judge::explain::all_missing;
@@ -19,7 +19,7 @@ use super::context::{HEALTH_TIMEOUT, RunContext, failed};
 use crate::etcd::Client;
 use crate::etcd::audit::{audit, audit_under_prefix};
 use crate::etcd::barrier::barrier;
-use crate::record::unanswered::{GivenUp, LastWrite};
+use crate::record::outstanding::{GivenUp, LastWrite};
 use crate::shop::Shop;
 
 /// What etcd gives a request, beside two election timeouts, before it gives it up itself. A write that was sent before
@@ -32,7 +32,7 @@ const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long one request may take that brings stock back: a write may wait for an election, and etcd gives up after 7 s.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(8);
 /// How long client watches may take to receive it.
-const BOARDS_TIMEOUT: Duration = Duration::from_secs(15);
+const WATCHERS_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long any of these may still take once Ctrl-C was pressed.
 const INTERRUPTED_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long each step waits for members that did not recover from a fault: they have had their minute.
@@ -59,20 +59,20 @@ pub(super) struct OpenShop {
 pub(super) async fn drain_and_audit(context: &RunContext<'_>, opened: Option<&OpenShop>) -> Result<(), InvalidReason> {
     context.enter(Phase::Drain).await;
     context.testbed.links().heal_all();
-    outlast_unanswered(context).await;
+    outlast_outstanding(context).await;
     let Some(in_pod) = &context.setup.in_pod else { return settle_and_audit(context, opened).await };
     // Nobody would receive the audit, and it would delay the removal of the run's keys.
     if let Some(audited) = in_pod.abandoned().run_until_cancelled(settle_and_audit(context, opened)).await {
         return audited;
     }
-    outlast_unanswered(context).await;
+    outlast_outstanding(context).await;
     Ok(())
 }
 
 async fn settle_and_audit(context: &RunContext<'_>, opened: Option<&OpenShop>) -> Result<(), InvalidReason> {
     if let Some(opened) = opened {
         warn("the stock was not restored to the tickets", restore_stock(context, opened).await);
-        outlast_unanswered(context).await;
+        outlast_outstanding(context).await;
     }
     warn("after healing all faults", settle(context).await);
     // Those that are still open without a barrier that holds. All members are about to be stopped.
@@ -131,7 +131,7 @@ async fn settle(context: &RunContext<'_>) -> Result<(), NotAtRest> {
     let late = |members| format!("revision {revision} was not delivered by {}", names(members));
     let delivered = async { context.collectors.await_revision(revision, DELIVERY_TIMEOUT).await.map_err(late) };
     worth_waiting(context, delivered).await?;
-    let grace = if context.stop.is_cancelled() { INTERRUPTED_TIMEOUT } else { BOARDS_TIMEOUT };
+    let grace = if context.stop.is_cancelled() { INTERRUPTED_TIMEOUT } else { WATCHERS_TIMEOUT };
     context.close_watches(revision, grace).await;
     Ok(())
 }
@@ -171,15 +171,15 @@ async fn after_interrupt(context: &RunContext<'_>) {
     tokio::time::sleep(INTERRUPTED_TIMEOUT).await;
 }
 
-/// Waits until no request without an answer can be carried out any more: etcd itself gives it up after a time.
+/// Waits until no request without a response can be carried out any more: etcd itself gives it up after a time.
 ///
 /// There is no need to wait for a transaction that writes only while a key is unchanged when the key has changed meanwhile. A revision
-/// never comes again, so that its guard fails from then on: if it was applied at all, then before that change, and the barrier that
+/// never comes again, so that its compare fails from then on: if it was applied at all, then before that change, and the barrier that
 /// follows is behind both.
-async fn outlast_unanswered(context: &RunContext<'_>) {
-    let carried_out_until = ETCD_REQUEST_TIMEOUT + 2 * context.scenario.cluster.election_timeout.0;
-    let over = |given_up: Nanos| Instant::from(context.sink.instant(given_up) + carried_out_until);
-    let GivenUp { unconditional, while_unchanged } = context.sink.unanswered().given_up();
+async fn outlast_outstanding(context: &RunContext<'_>) {
+    let executed_until = ETCD_REQUEST_TIMEOUT + 2 * context.scenario.cluster.election_timeout.0;
+    let over = |given_up: Nanos| Instant::from(context.sink.instant(given_up) + executed_until);
+    let GivenUp { unconditional, while_unchanged } = context.sink.outstanding().given_up();
     if unconditional > 0 {
         tokio::time::sleep_until(over(unconditional)).await;
     }
@@ -201,7 +201,7 @@ async fn outlast_unanswered(context: &RunContext<'_>) {
 async fn is_unchanged(clients: &[Client], write: &LastWrite) -> bool {
     let range = Range { key: write.key.clone(), keys_only: true, ..Range::default() };
     for client in clients {
-        if let Ok(Answer { body: AnswerBody::Range(found), .. }) = client.range(&range, LAST_WRITE_TIMEOUT).await {
+        if let Ok(Response { body: ResponseBody::Range(found), .. }) = client.range(&range, LAST_WRITE_TIMEOUT).await {
             return found.kvs.iter().any(|kv| kv.mod_revision == write.revision);
         }
     }

@@ -16,7 +16,7 @@ pub(super) trait LoadSource {
     const MAY_END_EARLY: bool;
 
     /// When the steady phase began. The duration of the load and the times of faults count from then.
-    fn steady_began(&self) -> Nanos;
+    fn measurement_began(&self) -> Nanos;
 
     /// What the faults of instances act on, if it has any.
     fn instances(&self) -> Option<Arc<dyn Instances>> {

@@ -32,7 +32,7 @@ use std::path::PathBuf;
 
 use ticketcd_history::MemberIndex;
 use ticketcd_judge::explain;
-use ticketcd_judge::known_defects::outdated_table_remark;
+use ticketcd_judge::known_bugs::outdated_table_remark;
 use ticketcd_model::Keyspace;
 use tokio_util::sync::CancellationToken;
 
@@ -228,8 +228,8 @@ async fn record(
     let is_alone = in_pod.as_ref().map_or(!options.is_quiet, |in_pod| in_pod.is_alone);
     note_left_out(&options.leave_out(&prepared.capabilities()));
     let etcd = prepared.etcd();
-    if let Some(defect) = etcd.known_bad.as_ref().filter(|_| is_alone) {
-        tracing::warn!("etcd {} {defect}. Choose another release with --etcd, unless you want to reproduce it", etcd.version);
+    if let Some(bug) = etcd.known_bad.as_ref().filter(|_| is_alone) {
+        tracing::warn!("etcd {} {bug}. Choose another release with --etcd, unless you want to reproduce it", etcd.version);
     }
     if let Some(remark) = etcd.release().and_then(outdated_table_remark).filter(|_| is_alone) {
         note(remark);

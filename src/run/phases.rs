@@ -41,7 +41,7 @@ async fn run_load<Source: LoadSource>(
     let Some(mut source) = source else { return Ok(None) };
     let settings = &context.scenario.load;
     let housekeeping = Housekeeping::new(&settings.housekeeping, clients, context.collectors.collector_progress(), &context.sink);
-    let began = source.steady_began();
+    let began = source.measurement_began();
     let load_over = CancellationToken::new();
     let ends = Ends { cancel: context.stop.clone(), load_over: load_over.clone() };
     let seed = context.setup.options.seed;

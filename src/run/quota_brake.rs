@@ -12,8 +12,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::etcd::sampler::View;
 use crate::record::Reader;
+use crate::report::environment_failures::EnvironmentFailures;
 use crate::report::numbers::mebibytes;
-use crate::report::obstacles::Obstacles;
 use crate::report::windows::Timeline;
 use crate::terminal::{Screen, note};
 use crate::testbed::external::FoundMember;
@@ -73,21 +73,21 @@ pub(super) async fn watch(found: Vec<FoundMember>, mut view: watch::Receiver<Vie
 /// Stops the load at the first write that etcd rejects for its quota, by the rule that makes the run invalid afterwards.
 pub(super) struct NoSpaceStop {
     timeline: Timeline,
-    obstacles: Obstacles,
+    environment_failures: EnvironmentFailures,
     stop: CancellationToken,
 }
 
 impl NoSpaceStop {
     pub(super) fn new(stop: CancellationToken) -> Self {
-        Self { timeline: Timeline::default(), obstacles: Obstacles::default(), stop }
+        Self { timeline: Timeline::default(), environment_failures: EnvironmentFailures::default(), stop }
     }
 }
 
 impl Reader for NoSpaceStop {
     fn observe(&mut self, event: &Event) -> io::Result<()> {
         self.timeline.observe(event);
-        self.obstacles.observe(event, &self.timeline);
-        if self.obstacles.has_reached_quota() && !self.stop.is_cancelled() {
+        self.environment_failures.observe(event, &self.timeline);
+        if self.environment_failures.has_reached_quota() && !self.stop.is_cancelled() {
             note(Screen::of_stderr().message("\nThe database has reached its quota, and etcd rejects writes. Stopping the load."));
             self.stop.cancel();
         }

@@ -88,8 +88,7 @@ impl OnlineJudge {
         let is_wanted = |name: &str| only_checks.as_ref().is_none_or(|only| only.iter().any(|check| check == name));
         let is_run = |name: &str| is_wanted(name) && !is_waived(name);
         let checks = online_checks(info).into_iter().filter(|check| is_run(check.info().name)).collect();
-        let shows_waived_bug =
-            scenario.canary.as_ref().is_some_and(|canary| scenario.known.iter().any(|known| known.issue == canary.defect));
+        let shows_waived_bug = scenario.canary.as_ref().is_some_and(|canary| scenario.known.iter().any(|known| known.issue == canary.bug));
         let is_news = only_checks.is_none() && !shows_waived_bug;
         Some(Self { judge: Some(Judge::new(info, checks)), stop, is_news, page: page.clone() })
     }

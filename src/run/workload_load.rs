@@ -28,7 +28,7 @@ pub(super) struct WorkloadLoad<'run> {
     base_rate: f64,
     /// How the steps of a search for the highest rate went.
     outcomes: Outcomes,
-    steady_began: Nanos,
+    measurement_began: Nanos,
     sale: Option<Sale>,
 }
 
@@ -55,23 +55,23 @@ impl<'run> WorkloadLoad<'run> {
         }
         context.enter(Phase::WarmUp).await;
         load.drive(Phase::WarmUp, settings.warm_up.0, base_rate, &context.stop).await;
-        context.enter(Phase::Steady).await;
-        Ok(Some(Self { settings, load, base_rate, outcomes, steady_began: context.sink.now(), sale }))
+        context.enter(Phase::Measurement).await;
+        Ok(Some(Self { settings, load, base_rate, outcomes, measurement_began: context.sink.now(), sale }))
     }
 }
 
 impl LoadSource for WorkloadLoad<'_> {
     const MAY_END_EARLY: bool = false;
 
-    fn steady_began(&self) -> Nanos {
-        self.steady_began
+    fn measurement_began(&self) -> Nanos {
+        self.measurement_began
     }
 
     async fn generate(&mut self, over: &CancellationToken) {
         if let Arrivals::Search(search) = &self.settings.arrivals {
             capacity::search(&mut self.load, self.base_rate, search.step.0, &mut self.outcomes, over).await;
         } else {
-            self.load.drive(Phase::Steady, self.settings.duration.0, self.base_rate, over).await;
+            self.load.drive(Phase::Measurement, self.settings.duration.0, self.base_rate, over).await;
         }
     }
 

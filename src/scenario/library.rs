@@ -31,7 +31,7 @@ pub const LESSONS: &[Embedded] = embed!(
     ["oversell", "guard", "lock", "fence", "purchase", "quorum", "stale", "retry", "defect", "upgrade"]
 );
 
-/// The canaries: each shows a known defect of etcd on releases that have it.
+/// The canaries: each shows a known bug of etcd on releases that have it.
 pub const CANARIES: &[Embedded] = embed!(
     "scenarios/canaries/",
     "canary-",

@@ -2,7 +2,7 @@
 
 use itertools::Itertools as _;
 use ticketcd_history::run_info::EtcdInfo;
-use ticketcd_judge::known_defects::{DIVERGES_ON_OLD_READS, KnownDefect, serious_defects};
+use ticketcd_judge::known_bugs::{DIVERGES_ON_OLD_READS, KnownBug, serious_bugs};
 
 use super::library::SUITE_PREFIX;
 use super::types::{Scenario, Workload};
@@ -18,7 +18,7 @@ const CATCH_UP_SINCE: Version = Version::new(3, 5, 14);
 pub struct Target<'verify> {
     pub capabilities: Capabilities,
     pub etcd: &'verify EtcdInfo,
-    pub open_bugs: &'verify [&'static KnownDefect],
+    pub open_bugs: &'verify [&'static KnownBug],
 }
 
 /// `sale` for `verify-sale`.
@@ -79,14 +79,14 @@ pub fn adapt(scenarios: &mut Vec<Scenario>, target: &Target<'_>) -> Vec<String> 
 }
 
 fn reproduces_serious_bug(scenario: &Scenario, etcd: &EtcdInfo) -> bool {
-    let bugs = etcd.release().map(serious_defects).unwrap_or_default();
-    scenario.canary.as_ref().is_some_and(|canary| bugs.iter().any(|bug| bug.name == canary.defect))
+    let bugs = etcd.release().map(serious_bugs).unwrap_or_default();
+    scenario.canary.as_ref().is_some_and(|canary| bugs.iter().any(|bug| bug.name == canary.bug))
 }
 
 /// Whether a scenario is no canary, or one whose faults the testbed has and whose bug is fixed in the release's line or can be waived.
 fn is_expected_to_pass(scenario: &Scenario, target: &Target<'_>) -> bool {
     let Some(canary) = &scenario.canary else { return true };
-    let would_fail = target.open_bugs.iter().any(|bug| bug.name == canary.defect && !bug.has_signature());
+    let would_fail = target.open_bugs.iter().any(|bug| bug.name == canary.bug && !bug.has_signature());
     !would_fail && scenario.faults.iter().all(|fault| fault.inject.available(&target.capabilities).is_ok())
 }
 
@@ -98,7 +98,7 @@ impl Scenario {
             self.cluster.flags.retain(|flag| !flag.starts_with(CATCH_UP));
         }
         if let Workload::Api(settings) = &mut self.load.workload
-            && KnownDefect::named(DIVERGES_ON_OLD_READS).is_some_and(|bug| bug.is_in(version))
+            && KnownBug::named(DIVERGES_ON_OLD_READS).is_some_and(|bug| bug.is_in(version))
         {
             settings.old_reads_in_writes = false;
         }
@@ -114,7 +114,7 @@ mod tests {
 
     fn adapted(version: &str, capabilities: Capabilities) -> (Vec<Scenario>, Vec<String>) {
         let mut scenarios: Vec<Scenario> = SUITE.iter().map(|file| load(file.name, &[]).unwrap()).collect();
-        let open_bugs = ["etcd#22294", DIVERGES_ON_OLD_READS].map(|name| KnownDefect::named(name).unwrap());
+        let open_bugs = ["etcd#22294", DIVERGES_ON_OLD_READS].map(|name| KnownBug::named(name).unwrap());
         let etcd = &EtcdInfo { version: version.to_owned(), ..EtcdInfo::default() };
         let notes = adapt(&mut scenarios, &Target { capabilities, etcd, open_bugs: &open_bugs });
         (scenarios, notes)
@@ -129,7 +129,7 @@ mod tests {
     #[test]
     fn the_canary_of_an_open_bug_runs_if_the_bug_has_a_signature() {
         let mut scenarios = ["canary-18667", "canary-13766"].map(|name| load(name, &[]).unwrap()).to_vec();
-        let open_bugs = [DIVERGES_ON_OLD_READS, "etcd#13766"].map(|name| KnownDefect::named(name).unwrap());
+        let open_bugs = [DIVERGES_ON_OLD_READS, "etcd#13766"].map(|name| KnownBug::named(name).unwrap());
         adapt(&mut scenarios, &Target { capabilities: local::CAPABILITIES, etcd: &EtcdInfo::default(), open_bugs: &open_bugs });
         assert_eq!(scenarios.iter().map(short_name).collect_vec(), ["canary-18667"]);
     }

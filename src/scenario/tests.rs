@@ -1,7 +1,7 @@
 use std::fmt::Write;
 
 use proptest::prelude::*;
-use ticketcd_judge::known_defects::KNOWN_DEFECTS;
+use ticketcd_judge::known_bugs::KNOWN_BUGS;
 
 use super::units::{Rate, Span};
 use super::{CANARIES, LESSONS, LOCAL_SUITE, RUSH_SUITE, STORE_SUITE, SUITE, Scenario, library, load, parse};
@@ -40,20 +40,20 @@ fn every_lesson_has_a_question_and_ends_as_it_says() {
     }
 }
 
-/// Each known defect has a canary, or a reason why it has none.
+/// Each known bug has a canary, or a reason why it has none.
 #[test]
-fn every_known_defect_has_one_canary_or_a_reason() {
+fn every_known_bug_has_one_canary_or_a_reason() {
     let shown: Vec<String> = CANARIES
         .iter()
         .map(|embedded| {
             let scenario = parse(embedded.name, embedded.text).unwrap_or_else(|error| panic!("{error}"));
             assert!(scenario.name == embedded.name && !scenario.description.is_empty(), "{}", embedded.name);
-            scenario.canary.unwrap().defect
+            scenario.canary.unwrap().bug
         })
         .collect();
-    for defect in &KNOWN_DEFECTS {
-        let canaries = shown.iter().filter(|name| *name == defect.name).count();
-        assert_eq!(canaries, usize::from(defect.no_canary.is_none()), "{}", defect.name);
+    for bug in &KNOWN_BUGS {
+        let canaries = shown.iter().filter(|name| *name == bug.name).count();
+        assert_eq!(canaries, usize::from(bug.no_canary.is_none()), "{}", bug.name);
     }
 }
 
@@ -219,7 +219,7 @@ fn a_heal_may_come_after_the_load() {
 }
 
 #[test]
-fn objectives_and_known_defects_are_read() {
+fn objectives_and_known_bugs_are_read() {
     let text = "objective = [{ metric = \"purchase.response.p99\", phase = \"after fault 1\", below = \"250ms\" }]\n\
                 known = [{ issue = \"etcd#18667\", check = \"ledger\", until = \"2026-12-31\" }]\n\
                 fault = [{ at = \"1s\", inject.restart = { target = \"any\" } }]";

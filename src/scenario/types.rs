@@ -11,7 +11,7 @@ pub use crate::fault::{Direction, Inject, LinkSet};
 pub use crate::load::settings::Load;
 pub use crate::load::table::*;
 use crate::load::workload::WorkloadPlan;
-use crate::report::situations::Situation;
+use crate::report::coverage_points::CoveragePoint;
 pub use crate::settings::types::*;
 pub use crate::shop::purchase::{
     Alternatives, BatchedSettings, CommandSettings, FencedLockSettings, HoldSettings, LockSettings, NaiveSettings, OptimisticSettings,
@@ -34,7 +34,7 @@ pub struct Scenario {
     pub expect: Option<String>,
     /// The situations (coverage targets) that the scenario is meant to reach. `ticketcd verify` lists any that none of its runs reached.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub reaches: Vec<Situation>,
+    pub reaches: Vec<CoveragePoint>,
     /// A question that `ticketcd lesson` asks a class before the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lesson: Option<Lesson>,
@@ -85,7 +85,7 @@ impl Scenario {
 
     /// What breaks in a run with this seed, and when.
     pub fn fault_plan(&self, seed: u64) -> Plan {
-        let draw = if self.load.ends_with_faults { Plan::draw_for_timetable } else { Plan::draw };
-        draw(&self.faults, self.random_faults.as_ref(), self.load.duration, seed)
+        let generate = if self.load.ends_with_faults { Plan::generate_for_timetable } else { Plan::generate };
+        generate(&self.faults, self.random_faults.as_ref(), self.load.duration, seed)
     }
 }

@@ -1,16 +1,16 @@
 //! The entries of `[[known]]` that waive a known bug of etcd for good.
 
-use ticketcd_judge::known_defects::KnownDefect;
+use ticketcd_judge::known_bugs::KnownBug;
 
 use super::types::Known;
 
 /// For whatever the checks report that may find the bug, and for its aftermath.
-pub fn of_checks(bug: &KnownDefect) -> Vec<Known> {
-    let aftermath = bug.aftermath.map(|_| Known::ANY_CHECK);
-    bug.checks.iter().copied().chain(aftermath).map(|check| Known::forever(bug.name, check)).collect()
+pub fn of_checks(bug: &KnownBug) -> Vec<Known> {
+    let follow_on = bug.follow_on.map(|_| Known::ANY_CHECK);
+    bug.checks.iter().copied().chain(follow_on).map(|check| Known::forever(bug.name, check)).collect()
 }
 
 /// Only for what has its signature, so that no new bug is waived with it.
-pub fn of_signature(bug: &KnownDefect) -> Vec<Known> {
+pub fn of_signature(bug: &KnownBug) -> Vec<Known> {
     of_checks(bug).into_iter().filter(|known| bug.kind.is_some() || known.check == Known::ANY_CHECK).collect()
 }

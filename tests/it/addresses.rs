@@ -15,7 +15,7 @@ use ticketcd::record::Sink;
 use ticketcd::testbed::{Route, Testbed, local};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::request::{AnswerBody, Put, Range, Request};
+use ticketcd_history::request::{Put, Range, Request, ResponseBody};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
@@ -93,8 +93,8 @@ impl Cluster {
     /// Every key of the cluster.
     async fn keys(&self) -> Vec<String> {
         let everything = Range { key: [0][..].into(), range_end: [0][..].into(), ..Range::default() };
-        let answer = self.client(0).await.range(&everything, TIMEOUT).await.unwrap();
-        let AnswerBody::Range(found) = answer.body else { panic!() };
+        let response = self.client(0).await.range(&everything, TIMEOUT).await.unwrap();
+        let ResponseBody::Range(found) = response.body else { panic!() };
         found.kvs.iter().map(|kv| format!("{}={}", kv.key.to_text(), kv.value.to_text())).collect()
     }
 

@@ -42,7 +42,7 @@ pub fn end(browser: &mut Child) {
 pub struct OpenPage {
     browser: Child,
     commands: File,
-    answers: BufReader<File>,
+    responses: BufReader<File>,
     session: Value,
     next: u64,
     _directory: tempfile::TempDir,
@@ -52,8 +52,8 @@ impl OpenPage {
     /// Opens a page in a window of this size.
     pub fn open(chromium: &Path, url: &str, (width, height): (u32, u32), is_dark: bool) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let [commands, answers] = ["commands", "answers"].map(|name| directory.path().join(name));
-        for pipe in [&commands, &answers] {
+        let [commands, responses] = ["commands", "answers"].map(|name| directory.path().join(name));
+        for pipe in [&commands, &responses] {
             mkfifo(pipe, Mode::S_IRUSR | Mode::S_IWUSR).unwrap();
         }
         let browser = headless(chromium, directory.path());
@@ -67,8 +67,8 @@ impl OpenPage {
         let browser = command.spawn().unwrap();
         // Each waits for the other end.
         let commands = File::options().write(true).open(commands).unwrap();
-        let answers = BufReader::new(File::open(answers).unwrap());
-        let mut page = Self { browser, commands, answers, session: Value::Null, next: 0, _directory: directory };
+        let responses = BufReader::new(File::open(responses).unwrap());
+        let mut page = Self { browser, commands, responses, session: Value::Null, next: 0, _directory: directory };
         let target = page.call("Target.createTarget", &json!({ "url": "about:blank" }))["targetId"].clone();
         page.session = page.call("Target.attachToTarget", &json!({ "targetId": target, "flatten": true }))["sessionId"].clone();
         let scheme = if is_dark { "dark" } else { "light" };
@@ -89,13 +89,13 @@ impl OpenPage {
         }
         self.commands.write_all(format!("{message}\0").as_bytes()).unwrap();
         loop {
-            let mut answer = Vec::new();
-            self.answers.read_until(0, &mut answer).unwrap();
-            answer.pop().expect("the browser has ended");
-            let answer: Value = serde_json::from_slice(&answer).unwrap();
-            if answer["id"] == self.next {
-                assert!(answer["error"].is_null(), "{method}: {answer}");
-                return answer["result"].clone();
+            let mut response = Vec::new();
+            self.responses.read_until(0, &mut response).unwrap();
+            response.pop().expect("the browser has ended");
+            let response: Value = serde_json::from_slice(&response).unwrap();
+            if response["id"] == self.next {
+                assert!(response["error"].is_null(), "{method}: {response}");
+                return response["result"].clone();
             }
         }
     }

@@ -11,7 +11,7 @@ use ticketcd::shop::{Cancel, Cancelling, Order, RetryPolicy, Shop, StockCache, S
 use ticketcd_history::annotation::{OrderOutcome, Purpose};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::{Event, Phase};
-use ticketcd_history::request::{AnswerBody, Delete, GuardTarget, Put, Range, Relation, Request, TxnOp};
+use ticketcd_history::request::{CompareTarget, Delete, Put, Range, Relation, Request, ResponseBody, TxnOp};
 use ticketcd_history::{Blob, MemberIndex, OrderKey};
 use ticketcd_model::keys::prefix_end;
 use ticketcd_model::records::{EventRecord, Purchase, Shard, Ticket, parse_purchases};
@@ -47,9 +47,9 @@ impl Fixture {
         fixture
     }
 
-    async fn send(&self, request: Request) -> AnswerBody {
+    async fn send(&self, request: Request) -> ResponseBody {
         match self.client.call(&request, TIMEOUT).await {
-            CallOutcome::Ok(answer) => answer.body,
+            CallOutcome::Ok(response) => response.body,
             other => panic!("{other:?}"),
         }
     }
@@ -60,7 +60,7 @@ impl Fixture {
 
     async fn values(&self, prefix: Blob) -> Vec<Blob> {
         let range = Range { range_end: prefix_end(prefix.as_bytes()), key: prefix, ..Range::default() };
-        let AnswerBody::Range(found) = self.send(Request::Range(range)).await else { panic!("no range") };
+        let ResponseBody::Range(found) = self.send(Request::Range(range)).await else { panic!("no range") };
         found.kvs.into_iter().map(|kv| kv.value).collect()
     }
 
@@ -90,7 +90,7 @@ fn cancel(sequence: u32, order: Order) -> Cancel {
     Cancel { key: OrderKey { buyer: 0, sequence }, order, due: 0 }
 }
 
-/// How many writing transactions of cancellations there are; each guards every key it writes by the key's last write.
+/// How many writing transactions of cancellations there are; each compares every key it writes by the key's last write.
 fn guarded_writes(events: &[Event]) -> usize {
     let mut count = 0;
     for event in events {
@@ -103,10 +103,10 @@ fn guarded_writes(events: &[Event]) -> usize {
             TxnOp::Put(put) => &put.key,
             other => panic!("{other:?}"),
         });
-        let guarded = txn.guards.iter().map(|guard| {
-            assert!(matches!(guard.target, GuardTarget::ModRevision(revision) if revision > 0) && guard.relation == Relation::Equal);
-            assert!(guard.range_end.is_empty());
-            &guard.key
+        let guarded = txn.compares.iter().map(|compare| {
+            assert!(matches!(compare.target, CompareTarget::ModRevision(revision) if revision > 0) && compare.relation == Relation::Equal);
+            assert!(compare.range_end.is_empty());
+            &compare.key
         });
         assert_eq!(written.collect::<Vec<_>>(), guarded.collect::<Vec<_>>());
         count += 1;
@@ -196,22 +196,22 @@ async fn buyers_who_meet_give_back_exactly_what_they_bought() {
         std::slice::from_ref(&fixture.client),
         sink,
     );
-    let carried_out = |events: &[Event]| {
+    let executed = |events: &[Event]| {
         let cancels: HashSet<_> =
             events.iter().filter_map(|event| if let Event::CancelPlaced(c) = event { Some(c.order) } else { None }).collect();
         let sold = |event: &&Event| matches!(event, Event::OrderClosed(c) if cancels.contains(&c.order) && matches!(c.outcome, OrderOutcome::Sold { .. }));
         events.iter().filter(sold).count()
     };
     for _ in 0..60 {
-        load.drive(Phase::Steady, Duration::from_millis(300), 0.0, &CancellationToken::new()).await;
-        if carried_out(&kept.events()) >= 30 {
+        load.drive(Phase::Measurement, Duration::from_millis(300), 0.0, &CancellationToken::new()).await;
+        if executed(&kept.events()) >= 30 {
             break;
         }
     }
     load.close().await;
     recorder.finish().unwrap();
     let events = kept.events();
-    assert!(carried_out(&events) >= 30);
+    assert!(executed(&events) >= 30);
     assert!(guarded_writes(&events) >= 30);
 
     // The receipts of both kinds, signed, are what is missing from the stock.

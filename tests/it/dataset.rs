@@ -6,7 +6,7 @@ use ticketcd::dataset::{Dataset, DatasetError, LoadOptions, RETRY_TIMEOUT, Targe
 use ticketcd::record::Sink;
 use ticketcd::scenario::types;
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::request::{AnswerBody, Put, Range, Request};
+use ticketcd_history::request::{Put, Range, Request, ResponseBody};
 use ticketcd_model::Keyspace;
 use tokio_util::sync::CancellationToken;
 
@@ -39,7 +39,7 @@ async fn put(target: &Target, key: &str, value: &str) {
 async fn everything(target: &Target) -> Vec<(String, String, i64)> {
     let zero = ticketcd_history::Blob::from(&[0_u8][..]);
     let range = Range { key: zero.clone(), range_end: zero, ..Range::default() };
-    let AnswerBody::Range(found) = target.clients[0].range(&range, TIMEOUT).await.unwrap().body else { panic!() };
+    let ResponseBody::Range(found) = target.clients[0].range(&range, TIMEOUT).await.unwrap().body else { panic!() };
     found.kvs.iter().map(|kv| (kv.key.to_text(), kv.value.to_text(), kv.mod_revision)).collect()
 }
 
@@ -157,7 +157,7 @@ async fn a_loader_that_was_killed_is_continued_by_the_next() {
     };
     let everything = Range { key: "ticketcd/".into(), range_end: "ticketcd0".into(), count_only: true, ..Range::default() };
     let count = async || match target.clients[0].range(&everything, TIMEOUT).await.unwrap().body {
-        AnswerBody::Range(found) => found.count,
+        ResponseBody::Range(found) => found.count,
         other => panic!("{other:?}"),
     };
     let mut loader = program("load").stdout(std::process::Stdio::null()).spawn().unwrap();

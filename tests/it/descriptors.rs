@@ -78,12 +78,12 @@ fn a_run_without_spare_descriptors_is_invalid_although_no_request_fails() {
     let mut viewer = TcpStream::connect(&address).unwrap();
     let mut shows = |path: &str, part: &str| {
         write!(viewer, "GET {path} HTTP/1.1\r\nhost: localhost\r\n\r\n").unwrap();
-        let mut answer = vec![0; 1 << 20];
-        let length = viewer.read(&mut answer).unwrap();
-        String::from_utf8_lossy(&answer[..length]).contains(part)
+        let mut response = vec![0; 1 << 20];
+        let length = viewer.read(&mut response).unwrap();
+        String::from_utf8_lossy(&response[..length]).contains(part)
     };
-    let answered = |digit| format!("\nticketcd_answered_per_second {digit}");
-    wait_for("the load", || (1..=9).any(|digit| shows("/metrics", &answered(digit))).then_some(()));
+    let responded = |digit| format!("\nticketcd_answered_per_second {digit}");
+    wait_for("the load", || (1..=9).any(|digit| shows("/metrics", &responded(digit))).then_some(()));
     let idle: Vec<_> = (0..LIMIT).map(|_| TcpStream::connect(&address).unwrap()).collect();
     wait_for("the notice", || shows("/picture", "limit of open files").then_some(()));
     drop((idle, viewer));

@@ -268,9 +268,9 @@ fn copy_for_comparison(directory: &Path, names: &[String]) {
 fn get(address: &str) -> String {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.write_all(format!("GET / HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n").as_bytes()).unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    answer
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    response
 }
 
 #[test]
@@ -316,9 +316,9 @@ fn every_documented_command_works() {
         if command.starts_with("ticketcd serve") {
             // Any free port, so that no other program is in the way.
             let (mut server, address) = start(at, &format!("{command} --listen 127.0.0.1:0"), "http://");
-            let answer = get(address.trim_start_matches("http://").split('/').next().unwrap());
+            let response = get(address.trim_start_matches("http://").split('/').next().unwrap());
             server.interrupt();
-            assert!(answer.starts_with("HTTP/1.1 200") && answer.contains("sale/report.html"), "{answer}");
+            assert!(response.starts_with("HTTP/1.1 200") && response.contains("sale/report.html"), "{response}");
             continue;
         }
         if command.starts_with("ticketcd compare --gate") {

@@ -69,7 +69,7 @@ impl Provoked {
         let (found, code, message) = match errors::classify(request, error) {
             CallOutcome::Refused { code, message } => (Effect::None, code, message),
             CallOutcome::Unknown { code, message } => (Effect::Unknown, code, message),
-            CallOutcome::Ok(answer) => panic!("{answer:?}"),
+            CallOutcome::Ok(response) => panic!("{response:?}"),
         };
         assert!(message.contains(text), "{}: wanted {text:?}, got {code}: {message}", self.binary);
         assert_eq!(found, effect, "{}: {code}: {message}", self.binary);
@@ -93,8 +93,8 @@ impl Provoked {
 }
 
 async fn revision(client: &mut Client) -> i64 {
-    let answer = tokio::time::timeout(TIMEOUT, client.get("none", None)).await.unwrap().unwrap();
-    answer.header().unwrap().revision()
+    let response = tokio::time::timeout(TIMEOUT, client.get("none", None)).await.unwrap().unwrap();
+    response.header().unwrap().revision()
 }
 
 fn put(key: &str) -> TxnOp {
@@ -420,15 +420,15 @@ fn every_text_of_the_table_is_in_the_newest_binary() {
 #[test]
 fn errors_of_auth_and_quota_invalidate_a_run_and_those_of_a_request_do_not() {
     use ticketcd::etcd::errors::{Cause, cause, etcd_texts};
-    use ticketcd::report::obstacles::Obstacle;
+    use ticketcd::report::environment_failures::EnvironmentFailure;
 
     for text in etcd_texts() {
         let Some(cause) = cause("Unknown", text) else { continue };
         let expected = match cause {
-            Cause::TokenNotAccepted | Cause::WrongPassword | Cause::NotPermitted => Some(Obstacle::Auth),
-            Cause::NoSpace => Some(Obstacle::Quota),
+            Cause::TokenNotAccepted | Cause::WrongPassword | Cause::NotPermitted => Some(EnvironmentFailure::Auth),
+            Cause::NoSpace => Some(EnvironmentFailure::Quota),
             _ => None,
         };
-        assert_eq!(Obstacle::of(text), expected, "{text}");
+        assert_eq!(EnvironmentFailure::of(text), expected, "{text}");
     }
 }

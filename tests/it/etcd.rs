@@ -9,7 +9,9 @@ use ticketcd_history::annotation::Purpose;
 use ticketcd_history::audit::AuditStage;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
-use ticketcd_history::request::{Answer, AnswerBody, Delete, Guard, GuardTarget, Put, Range, Relation, Request, Txn, TxnAnswerBody, TxnOp};
+use ticketcd_history::request::{
+    Compare, CompareTarget, Delete, Put, Range, Relation, Request, Response, ResponseBody, ResponseOp, Txn, TxnOp,
+};
 use ticketcd_history::watch::WatchBody;
 use ticketcd_history::{Blob, MemberIndex, Revision};
 use ticketcd_model::Keyspace;
@@ -24,9 +26,9 @@ fn get(key: &str) -> Range {
     Range { key: key.into(), ..Range::default() }
 }
 
-async fn ok(client: &Client, request: Request) -> Answer {
+async fn ok(client: &Client, request: Request) -> Response {
     match client.call(&request, TIMEOUT).await {
-        CallOutcome::Ok(answer) => answer,
+        CallOutcome::Ok(response) => response,
         other => panic!("{request:?} ended as {other:?}"),
     }
 }
@@ -38,32 +40,32 @@ async fn every_kind_of_request_makes_the_round_trip() {
     let status = client.status(TIMEOUT).await.unwrap();
 
     let first = ok(&client, Request::Put(put("a", "1"))).await;
-    assert_eq!((first.member_id, first.body), (status.member_id, AnswerBody::Put { prev_kv: None }));
+    assert_eq!((first.member_id, first.body), (status.member_id, ResponseBody::Put { prev_kv: None }));
     ok(&client, Request::Put(put("b", "2"))).await;
 
     let range = Range { key: "a".into(), range_end: "c".into(), limit: 1, ..Range::default() };
-    let AnswerBody::Range(page) = ok(&client, Request::Range(range)).await.body else { panic!() };
+    let ResponseBody::Range(page) = ok(&client, Request::Range(range)).await.body else { panic!() };
     assert_eq!((page.kvs.len(), page.more, page.count), (1, true, 2));
     assert_eq!((page.kvs[0].value.as_bytes(), page.kvs[0].mod_revision), (&b"1"[..], first.revision));
 
     let old = Range { revision: first.revision, range_end: "c".into(), serializable: true, keys_only: true, ..get("a") };
-    let AnswerBody::Range(page) = ok(&client, Request::Range(old)).await.body else { panic!() };
+    let ResponseBody::Range(page) = ok(&client, Request::Range(old)).await.body else { panic!() };
     assert_eq!((page.count, page.kvs[0].value.is_empty()), (1, true));
 
     let lease = ok(&client, Request::LeaseGrant { id: 77, ttl: 60 }).await;
-    assert_eq!(lease.body, AnswerBody::Lease { id: 77, ttl: 60 });
+    assert_eq!(lease.body, ResponseBody::Lease { id: 77, ttl: 60 });
     let kept = ok(&client, Request::LeaseKeepAlive { id: 77 }).await;
-    assert_eq!(kept.body, AnswerBody::Lease { id: 77, ttl: 60 });
+    assert_eq!(kept.body, ResponseBody::Lease { id: 77, ttl: 60 });
     ok(&client, Request::Put(Put { lease: 77, ..put("leased", "x") })).await;
     assert_eq!(client.leases(TIMEOUT).await.unwrap(), [77]);
     ok(&client, Request::LeaseRevoke { id: 77 }).await;
-    let AnswerBody::Range(gone) = ok(&client, Request::Range(get("leased"))).await.body else { panic!() };
+    let ResponseBody::Range(gone) = ok(&client, Request::Range(get("leased"))).await.body else { panic!() };
     assert_eq!(gone.count, 0);
 
     let deleted = ok(&client, Request::Delete(Delete { key: "a".into(), range_end: "c".into(), ..Delete::default() })).await;
-    assert_eq!(deleted.body, AnswerBody::Delete { deleted: 2, prev_kvs: Vec::new() });
+    assert_eq!(deleted.body, ResponseBody::Delete { deleted: 2, prev_kvs: Vec::new() });
     let compacted = ok(&client, Request::compact(deleted.revision)).await;
-    assert_eq!(compacted.body, AnswerBody::Compact);
+    assert_eq!(compacted.body, ResponseBody::Compact);
     assert!(client.server(TIMEOUT).await.unwrap().version.starts_with("3."));
     assert_eq!(client.member_list(TIMEOUT).await.unwrap()[0].name, "m1");
     let hash = client.hash_kv(0, TIMEOUT).await.unwrap();
@@ -76,14 +78,14 @@ async fn guards_choose_the_branch_and_each_operation_is_answered() {
     let client = member.client().await;
     let written = ok(&client, Request::Put(put("k/1", "v"))).await.revision;
 
-    let guard = |key: &str, target, relation| Guard { key: key.into(), range_end: Blob::default(), target, relation };
+    let compare = |key: &str, target, relation| Compare { key: key.into(), range_end: Blob::default(), target, relation };
     let txn = Txn {
-        guards: vec![
-            guard("k/1", GuardTarget::ModRevision(written), Relation::Equal),
-            guard("k/1", GuardTarget::Value("v".into()), Relation::Equal),
-            guard("k/1", GuardTarget::Version(2), Relation::Less),
-            guard("k/1", GuardTarget::Lease(0), Relation::Equal),
-            Guard { range_end: "k0".into(), ..guard("k/", GuardTarget::CreateRevision(0), Relation::Greater) },
+        compares: vec![
+            compare("k/1", CompareTarget::ModRevision(written), Relation::Equal),
+            compare("k/1", CompareTarget::Value("v".into()), Relation::Equal),
+            compare("k/1", CompareTarget::Version(2), Relation::Less),
+            compare("k/1", CompareTarget::Lease(0), Relation::Equal),
+            Compare { range_end: "k0".into(), ..compare("k/", CompareTarget::CreateRevision(0), Relation::Greater) },
         ],
         success: vec![
             TxnOp::Range(get("k/1")),
@@ -92,18 +94,18 @@ async fn guards_choose_the_branch_and_each_operation_is_answered() {
         ],
         failure: vec![TxnOp::Range(get("k/2"))],
     };
-    let answer = ok(&client, Request::Txn(txn.clone())).await;
-    assert!(answer.wrote());
-    let AnswerBody::Txn { succeeded: true, responses } = answer.body else { panic!("{answer:?}") };
+    let response = ok(&client, Request::Txn(txn.clone())).await;
+    assert!(response.wrote());
+    let ResponseBody::Txn { succeeded: true, responses } = response.body else { panic!("{response:?}") };
     // A read before the first write of its transaction is made at the revision before.
     assert_eq!(responses[0].revision, written);
-    assert!(matches!(&responses[0].body, TxnAnswerBody::Range(range) if range.count == 1));
-    assert_eq!(responses[2].body, TxnAnswerBody::Delete { deleted: 1, prev_kvs: Vec::new() });
+    assert!(matches!(&responses[0].body, ResponseOp::Range(range) if range.count == 1));
+    assert_eq!(responses[2].body, ResponseOp::Delete { deleted: 1, prev_kvs: Vec::new() });
 
     let again = ok(&client, Request::Txn(txn)).await;
     assert!(!again.wrote());
-    let AnswerBody::Txn { succeeded: false, responses } = again.body else { panic!("{again:?}") };
-    let TxnAnswerBody::Range(fresh) = &responses[0].body else { panic!() };
+    let ResponseBody::Txn { succeeded: false, responses } = again.body else { panic!("{again:?}") };
+    let ResponseOp::Range(fresh) = &responses[0].body else { panic!() };
     assert_eq!(fresh.kvs[0].value.as_str(), Some("w"));
 }
 

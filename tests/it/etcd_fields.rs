@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use ticketcd::etcd::watches::{Delivery, Start, WatchRequest};
 use ticketcd::etcd::{Collectors, RecordingClient, Watches};
 use ticketcd::record::{Recorder, Sink};
-use ticketcd::scenario::types::Boards;
+use ticketcd::scenario::types::Watchers;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::api_error::ApiError;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::{Ended, Event};
 use ticketcd_history::request::{
-    Answer, AnswerBody, Delete, Guard, GuardTarget, Put, Range, Relation, Request, RevisionFilter, Sort, SortOrder, SortTarget, Txn, TxnOp,
+    Compare, CompareTarget, Delete, Put, Range, Relation, Request, Response, ResponseBody, RevisionFilter, Sort, SortOrder, SortTarget,
+    Txn, TxnOp,
 };
 use ticketcd_history::run_info::{RunInfo, TestbedInfo};
 use ticketcd_history::{Blob, MemberIndex, Revision};
@@ -29,12 +30,12 @@ fn all() -> Range {
     Range { key: "a".into(), range_end: "z".into(), ..Range::default() }
 }
 
-fn has_version(key: &str, version: i64) -> Guard {
-    Guard { key: key.into(), range_end: Blob::default(), target: GuardTarget::Version(version), relation: Relation::Equal }
+fn has_version(key: &str, version: i64) -> Compare {
+    Compare { key: key.into(), range_end: Blob::default(), target: CompareTarget::Version(version), relation: Relation::Equal }
 }
 
-fn nested(guards: Vec<Guard>, success: Vec<TxnOp>, failure: Vec<TxnOp>) -> TxnOp {
-    TxnOp::Txn(Box::new(Txn { guards, success, failure }))
+fn nested(compares: Vec<Compare>, success: Vec<TxnOp>, failure: Vec<TxnOp>) -> TxnOp {
+    TxnOp::Txn(Box::new(Txn { compares, success, failure }))
 }
 
 /// Some keys with a past, then everything that can be asked of them.
@@ -75,10 +76,10 @@ fn requests() -> Vec<Request> {
         Request::LeaseTimeToLive { id: 7, keys: true },
         Request::Leases,
     ]);
-    // The guards of a nested transaction see nothing of what is written before it; its reads do.
-    let count_twice = |guard: Guard| {
+    // The compares of a nested transaction see nothing of what is written before it; its reads do.
+    let count_twice = |compare: Compare| {
         let (yes, no) = (vec![TxnOp::Put(put("yes", "1")), TxnOp::Range(all())], vec![TxnOp::Put(put("no", "1")), TxnOp::Range(all())]);
-        let operations = vec![TxnOp::Range(all()), TxnOp::Put(put("f", "1")), nested(vec![guard], yes, no), TxnOp::Range(all())];
+        let operations = vec![TxnOp::Range(all()), TxnOp::Put(put("f", "1")), nested(vec![compare], yes, no), TxnOp::Range(all())];
         Request::Txn(Txn { success: operations, ..Txn::default() })
     };
     requests.extend([count_twice(has_version("f", 0)), count_twice(has_version("f", 2)), count_twice(has_version("f", 2))]);
@@ -108,7 +109,7 @@ impl Recording {
         let clients = vec![member.client().await];
         let (kept, sink, recorder) = Kept::start();
         let collectors = Collectors::start(&clients, &sink, 1);
-        let watches = Watches::start(&clients, &Boards::default(), TIMEOUT, collectors.collector_progress(), &sink);
+        let watches = Watches::start(&clients, &Watchers::default(), TIMEOUT, collectors.collector_progress(), &sink);
         let caller = RecordingClient::new(clients, MemberIndex(0), TIMEOUT, sink.clone());
         Self { member, kept, sink, recorder, collectors, watches, caller, newest: 0 }
     }
@@ -118,11 +119,11 @@ impl Recording {
     }
 
     /// Sends a request that must succeed.
-    async fn call(&mut self, request: Request) -> Answer {
+    async fn call(&mut self, request: Request) -> Response {
         match self.send(request.clone()).await {
-            CallOutcome::Ok(answer) => {
-                self.newest = answer.revision.max(self.newest);
-                answer
+            CallOutcome::Ok(response) => {
+                self.newest = response.revision.max(self.newest);
+                response
             }
             outcome => panic!("{request:?} ended as {outcome:?}"),
         }
@@ -172,7 +173,7 @@ impl Findings {
         let mut all = Vec::new();
         for finding in &self.0 {
             for group in &finding.anomalies {
-                let bug = group.known_defect.as_deref().unwrap_or("no known bug");
+                let bug = group.known_bug.as_deref().unwrap_or("no known bug");
                 all.push(format!("{}: {} ×{} ({bug})", finding.name, group.kind, group.count));
             }
         }
@@ -196,7 +197,7 @@ async fn every_field_of_a_request_is_judged_as_etcd_means_it() {
     assert_eq!(findings.anomalies(), NONE, "{findings:#?}");
     findings.passed("authorship");
     assert!(findings.passed("reads")["ranges"] > 240, "{findings:#?}");
-    // Three with a nested guard each, and two whose guard is two transactions deep.
+    // Three with a nested guard each, and two whose compare is two transactions deep.
     let branch = findings.passed("branch");
     assert_eq!((branch["compares"], branch["failed"]), (5, 2), "{branch:?}");
 }
@@ -273,8 +274,8 @@ async fn a_negative_revision_is_the_newest_unless_a_transaction_rejects_it() {
 #[tokio::test]
 async fn a_member_grants_the_lease_of_a_lock_that_has_none() {
     let mut recording = Recording::start().await;
-    let AnswerBody::Lock { key } = recording.call(Request::Lock { name: "lock".into(), lease: 0 }).await.body else { panic!("no key") };
-    let AnswerBody::Leases(ids) = recording.call(Request::Leases).await.body else { panic!("no leases") };
+    let ResponseBody::Lock { key } = recording.call(Request::Lock { name: "lock".into(), lease: 0 }).await.body else { panic!("no key") };
+    let ResponseBody::Leases(ids) = recording.call(Request::Leases).await.body else { panic!("no leases") };
     let id = ids[0];
     recording.call(Request::LeaseTimeToLive { id, keys: true }).await;
     recording.call(Request::LeaseKeepAlive { id }).await;

@@ -218,10 +218,10 @@ async fn what_somebody_breaks_is_a_fault_of_the_run_until_it_is_healed() {
     let injector = Injector::new(1, &bench.testbed, bench.sampler.view(), &bench.sink, bench.sink.now(), ends.clone());
     let (asked, wishes) = mpsc::channel(1);
     let kill = async || {
-        let (answer, answered) = oneshot::channel();
+        let (response, responded) = oneshot::channel();
         let inject = Inject::Kill(Kill { target: Target::Member(1), restart_after: FOR_EVER });
-        asked.send(Intervention::Inject { inject, answer }).await.unwrap();
-        answered.await.unwrap()
+        asked.send(Intervention::Inject { inject, response }).await.unwrap();
+        responded.await.unwrap()
     };
     let somebody = async {
         assert_eq!(kill().await, Ok(7));

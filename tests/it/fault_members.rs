@@ -5,7 +5,7 @@ use ticketcd::fault::{Congestion, Direction, HoldMessages, Inject, LinkSet, Move
 use ticketcd::settings::units::{Span, Target};
 use ticketcd::testbed::Route;
 use ticketcd_history::fault::{FaultEffect, RaftMessage};
-use ticketcd_judge::known_defects::KnownDefect;
+use ticketcd_judge::known_bugs::KnownBug;
 use tokio_util::sync::CancellationToken;
 
 use crate::fault::{Bench, FOR_EVER, PATIENCE, elected, put};
@@ -34,8 +34,8 @@ async fn a_member_that_lost_its_disk_joins_again_as_another_and_has_all_data() {
     bench.inject(vec![Inject::NewDisk(fault)], &CancellationToken::new()).await;
     assert!(bench.record.is_healed(0));
     let has_vote = bench.record.effects(0).iter().any(|effect| matches!(effect, FaultEffect::VoteWithoutPromotion { .. }));
-    let defect = KnownDefect::named("etcd/learner-promotion").unwrap();
-    assert_eq!(has_vote, defect.is_in(&etcd().version.to_string()), "the update gives a vote in the releases that have this defect");
+    let bug = KnownBug::named("etcd/learner-promotion").unwrap();
+    assert_eq!(has_vote, bug.is_in(&etcd().version.to_string()), "the update gives a vote in the releases that have this defect");
     let replaced = bench.record.effects(0).into_iter().find_map(|effect| match effect {
         FaultEffect::MemberReplaced { member, id } => Some((member, id)),
         _ => None,

@@ -75,13 +75,13 @@ fn grade(directory: &Path, export: &str) -> Output {
 }
 
 /// Asserts that the table has these rows and no other: those whose script answered orders, and those with a reason instead.
-fn assert_rows(directory: &Path, output: &Output, answered: &[&str], not_run: &[(&str, &str)]) {
+fn assert_rows(directory: &Path, output: &Output, responded: &[&str], not_run: &[(&str, &str)]) {
     let table = String::from_utf8_lossy(&output.stdout);
     let context = format!("{table}{}", String::from_utf8_lossy(&output.stderr));
     let rows: BTreeMap<&str, &str> = table.lines().skip(1).filter_map(|line| line.split_once("  ")).collect();
-    assert_eq!(rows.len(), answered.len() + not_run.len(), "{context}");
+    assert_eq!(rows.len(), responded.len() + not_run.len(), "{context}");
     let matrix: Value = serde_json::from_slice(&fs::read(directory.join("out/matrix.json")).unwrap()).unwrap();
-    for name in answered {
+    for name in responded {
         let run = matrix["rows"].as_array().unwrap().iter().find(|run| run["variant"] == *name);
         assert!(rows.contains_key(name) && run.is_some_and(|run| run["conflict"].as_u64() > Some(0)), "{name}: {context}");
     }
@@ -125,14 +125,14 @@ fn scripts_are_run_as_students_save_them_and_keep_their_names() {
     symlink("..", class.join("late/circle")).unwrap();
     let output = grade(directory.path(), "class");
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
-    let answered = ["e\u{301}le\u{300}ve \"1\"", "अनन्या", "张伟", "Müller", "Student A_4711", "two/first.sh", "two/second.sh"];
+    let responded = ["e\u{301}le\u{300}ve \"1\"", "अनन्या", "张伟", "Müller", "Student A_4711", "two/first.sh", "two/second.sh"];
     let not_run = [
         ("many", "it has 4 scripts"),
         ("essay", "no script, only essay.pdf"),
         ("exotic", "it needs no-such-language"),
         ("late", "it has no files"),
     ];
-    assert_rows(directory.path(), &output, &answered, &not_run);
+    assert_rows(directory.path(), &output, &responded, &not_run);
     assert_eq!(fs::read_to_string(class.join("अनन्या.sh")).unwrap(), bash);
     assert!(directory.path().join("out/张伟-1/report.html").is_file());
 }

@@ -52,12 +52,12 @@ async fn against(wrong: Wrong, command: &[&str]) -> (i32, String) {
     (output.status.code().unwrap_or_else(|| panic!("{wrong:?} {command:?} was killed: {text}")), text)
 }
 
-/// What a command ends with. `Wrong::Nothing` has only the answers of a shop that is never written to.
+/// What a command ends with. `Wrong::Nothing` has only the responses of a shop that is never written to.
 fn expected(wrong: Wrong, command: &[&str]) -> (i32, &'static str) {
     let is_dataset = command[0] == "dataset";
     let slow = if is_dataset { "tried for 1s" } else { "no response within 400 ms" };
     match (wrong, command) {
-        // Its marker was not written by this program, and so on: what the answer is made of does not matter, or not yet.
+        // Its marker was not written by this program, and so on: what the response is made of does not matter, or not yet.
         (
             Wrong::Nothing | Wrong::FewerParts | Wrong::EmptyParts | Wrong::DeepValues | Wrong::SilenceAboutWrites | Wrong::OldRevision,
             ["dataset", "load", ..],
@@ -77,12 +77,12 @@ fn expected(wrong: Wrong, command: &[&str]) -> (i32, &'static str) {
         (Wrong::EndlessKeys, _) => (6, "the command did not end within 2s"),
         (Wrong::EmptyPages, _) => (6, "it announces more keys and contains none"),
         (Wrong::OtherKeys, _) => (6, "it has a key outside the requested range"),
-        (Wrong::OtherAnswer, ["query" | "buy", ..]) => (6, "failed to decode"),
-        (Wrong::OtherAnswer, _) if is_dataset => (6, "failed to decode"),
+        (Wrong::OtherResponse, ["query" | "buy", ..]) => (6, "failed to decode"),
+        (Wrong::OtherResponse, _) if is_dataset => (6, "failed to decode"),
         (Wrong::EmptyParts, _) => (6, "the response has an operation without a response"),
-        (Wrong::OtherAnswer | Wrong::FewerParts, _) => (6, "it belongs to another kind of request"),
+        (Wrong::OtherResponse | Wrong::FewerParts, _) => (6, "it belongs to another kind of request"),
         (Wrong::NegativeCount, _) => (6, "its number of keys contradicts the keys"),
-        // All answers are of one cluster: with a single endpoint there is no other to compare it with.
+        // All responses are of one cluster: with a single endpoint there is no other to compare it with.
         (Wrong::OtherCluster, ["query" | "buy", ..]) => (0, ""),
         (Wrong::OtherCluster, ["dataset", "clean"]) => (6, "it still has a key whose deletion was acknowledged"),
         (Wrong::OtherCluster, ["dataset", "load", ..]) => (6, "not written by this program"),

@@ -44,66 +44,66 @@ const TOKENS: [&str; 30] = [
     "101%",
 ];
 
-struct Draw(ChaCha8Rng);
+struct Random(ChaCha8Rng);
 
-impl Draw {
+impl Random {
     fn below(&mut self, bound: usize) -> usize {
         (self.0.next_u64() % bound.max(1) as u64) as usize
     }
 }
 
 /// Damages bytes in one to four ways.
-fn damaged(draw: &mut Draw, text: &str) -> Vec<u8> {
+fn damaged(random: &mut Random, text: &str) -> Vec<u8> {
     let mut bytes = text.as_bytes().to_vec();
-    for _ in 0..1 + draw.below(4) {
-        let place = draw.below(bytes.len() + 1);
-        match draw.below(10) {
-            0 if place < bytes.len() => bytes[place] = draw.below(256) as u8,
-            1 if place < bytes.len() => bytes[place] ^= 1 << draw.below(8),
-            2 => bytes.insert(place, draw.below(256) as u8),
-            3 => drop(bytes.drain(place..(place + 1 + draw.below(20)).min(bytes.len()).max(place))),
+    for _ in 0..1 + random.below(4) {
+        let place = random.below(bytes.len() + 1);
+        match random.below(10) {
+            0 if place < bytes.len() => bytes[place] = random.below(256) as u8,
+            1 if place < bytes.len() => bytes[place] ^= 1 << random.below(8),
+            2 => bytes.insert(place, random.below(256) as u8),
+            3 => drop(bytes.drain(place..(place + 1 + random.below(20)).min(bytes.len()).max(place))),
             // Half of what is cut off is cut off near the end, where more is right before it.
-            4 => bytes.truncate(if draw.below(2) == 0 { place } else { bytes.len() - draw.below(30).min(bytes.len()) }),
-            5 => bytes = with_token(draw, bytes, place),
-            6 | 7 => bytes = with_lines_of_others(draw, &bytes),
-            8 => bytes = with_number_replaced(draw, bytes, place),
-            _ => bytes = with_lines_moved(draw, &bytes),
+            4 => bytes.truncate(if random.below(2) == 0 { place } else { bytes.len() - random.below(30).min(bytes.len()) }),
+            5 => bytes = with_token(random, bytes, place),
+            6 | 7 => bytes = with_lines_of_others(random, &bytes),
+            8 => bytes = with_number_replaced(random, bytes, place),
+            _ => bytes = with_lines_moved(random, &bytes),
         }
     }
     bytes
 }
 
-fn with_token(draw: &mut Draw, mut bytes: Vec<u8>, place: usize) -> Vec<u8> {
-    bytes.splice(place..place, TOKENS[draw.below(TOKENS.len())].bytes());
+fn with_token(random: &mut Random, mut bytes: Vec<u8>, place: usize) -> Vec<u8> {
+    bytes.splice(place..place, TOKENS[random.below(TOKENS.len())].bytes());
     bytes
 }
 
 /// The first number at or behind a place becomes another.
-fn with_number_replaced(draw: &mut Draw, mut bytes: Vec<u8>, place: usize) -> Vec<u8> {
+fn with_number_replaced(random: &mut Random, mut bytes: Vec<u8>, place: usize) -> Vec<u8> {
     if let Some(from) = bytes[place..].iter().position(u8::is_ascii_digit).map(|from| place + from) {
         let to = bytes[from..].iter().position(|byte| !byte.is_ascii_digit()).map_or(bytes.len(), |length| from + length);
-        bytes.splice(from..to, TOKENS[18 + draw.below(TOKENS.len() - 18)].bytes());
+        bytes.splice(from..to, TOKENS[18 + random.below(TOKENS.len() - 18)].bytes());
     }
     bytes
 }
 
 /// Lines of another scenario stand between its own.
-fn with_lines_of_others(draw: &mut Draw, bytes: &[u8]) -> Vec<u8> {
-    let other: Vec<&[u8]> = library()[draw.below(library().len())].text.as_bytes().split_inclusive(|byte| *byte == b'\n').collect();
-    let from = draw.below(other.len());
-    let some = &other[from..(from + 1 + draw.below(4)).min(other.len())];
+fn with_lines_of_others(random: &mut Random, bytes: &[u8]) -> Vec<u8> {
+    let other: Vec<&[u8]> = library()[random.below(library().len())].text.as_bytes().split_inclusive(|byte| *byte == b'\n').collect();
+    let from = random.below(other.len());
+    let some = &other[from..(from + 1 + random.below(4)).min(other.len())];
     let mut lines: Vec<&[u8]> = bytes.split_inclusive(|byte| *byte == b'\n').collect();
-    let place = draw.below(lines.len() + 1);
+    let place = random.below(lines.len() + 1);
     lines.splice(place..place, some.iter().copied());
     lines.concat()
 }
 
 /// One line is at the place of another, or there twice.
-fn with_lines_moved(draw: &mut Draw, bytes: &[u8]) -> Vec<u8> {
+fn with_lines_moved(random: &mut Random, bytes: &[u8]) -> Vec<u8> {
     let mut lines: Vec<&[u8]> = bytes.split_inclusive(|byte| *byte == b'\n').collect();
-    let (first, second) = (draw.below(lines.len()), draw.below(lines.len()));
+    let (first, second) = (random.below(lines.len()), random.below(lines.len()));
     match lines.get(first).copied() {
-        Some(line) if draw.below(2) == 0 => lines.insert(second, line),
+        Some(line) if random.below(2) == 0 => lines.insert(second, line),
         Some(_) => lines.swap(first, second),
         None => {}
     }
@@ -113,11 +113,11 @@ fn with_lines_moved(draw: &mut Draw, bytes: &[u8]) -> Vec<u8> {
 /// Every copy of every scenario, the same ones every time, with its number.
 fn on_damaged(stream: u64, copies: u64, mut test: impl FnMut(&Embedded, u64, &[u8])) {
     for (number, embedded) in library().iter().enumerate() {
-        let mut random = ChaCha8Rng::seed_from_u64(number as u64);
-        random.set_stream(stream);
-        let mut draw = Draw(random);
+        let mut stream_random = ChaCha8Rng::seed_from_u64(number as u64);
+        stream_random.set_stream(stream);
+        let mut random = Random(stream_random);
         for copy in 0..copies {
-            test(embedded, copy, &damaged(&mut draw, embedded.text));
+            test(embedded, copy, &damaged(&mut random, embedded.text));
         }
     }
 }
@@ -198,12 +198,12 @@ fn a_damaged_file_is_read_or_refused_by_its_name() {
 fn a_damaged_override_is_applied_or_refused() {
     let overrides =
         ["load.buyers=500", "name=\"mine\"", "fault.0.at=\"3s\"", "load.arrivals.constant={ rate = \"50%\" }", "cluster.flags=[\"--x=1\"]"];
-    let mut draw = Draw(ChaCha8Rng::seed_from_u64(3));
+    let mut random = Random(ChaCha8Rng::seed_from_u64(3));
     let (mut applied, mut refused) = (0, 0);
     for number in 0..6_000 {
-        let bytes = damaged(&mut draw, overrides[number % overrides.len()]);
+        let bytes = damaged(&mut random, overrides[number % overrides.len()]);
         let text = String::from_utf8_lossy(&bytes).into_owned();
-        let embedded = &library()[draw.below(library().len())];
+        let embedded = &library()[random.below(library().len())];
         match scenario::load(embedded.name, std::slice::from_ref(&text)) {
             Ok(scenario) => {
                 applied += 1;

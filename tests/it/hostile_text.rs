@@ -99,8 +99,8 @@ async fn a_query_of_hostile_and_huge_values_shows_them_cut() {
     let text = String::from_utf8(output.stdout).unwrap();
     assert!(text.contains('…') && text.len() < 10_000, "{} bytes", text.len());
     let output = ticketcd(&[&query[..], &["--json"]].concat());
-    let answer: Value = serde_json::from_slice(&output.stdout).unwrap();
-    assert!(answer["events"].as_array().unwrap().iter().any(|event| event["name"] == HOSTILE));
+    let response: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert!(response["events"].as_array().unwrap().iter().any(|event| event["name"] == HOSTILE));
 }
 
 #[test]

@@ -24,7 +24,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 async fn write(client: &Client, number: u32) -> Revision {
     let request = Request::Put(Put { key: format!("a:{}", number % 5).into(), value: number.to_string().into(), ..Put::default() });
     match client.call(&request, TIMEOUT).await {
-        CallOutcome::Ok(answer) => answer.revision,
+        CallOutcome::Ok(response) => response.revision,
         other => panic!("{other:?}"),
     }
 }
@@ -34,10 +34,10 @@ fn compactions(events: &[Event]) -> Vec<Revision> {
     let mut compactions = Vec::new();
     for event in events {
         let Event::Invoke(invoke) = event else { continue };
-        let answered =
+        let responded =
             |event: &Event| matches!(event, Event::Return(done) if done.id == invoke.id && matches!(done.outcome, CallOutcome::Ok(_)));
         if let Request::Compact(Compact { revision, .. }) = invoke.request
-            && events.iter().any(answered)
+            && events.iter().any(responded)
         {
             assert_eq!(invoke.purpose, Purpose::Housekeeping);
             compactions.push(revision);
@@ -47,7 +47,7 @@ fn compactions(events: &[Event]) -> Vec<Revision> {
 }
 
 fn closed(events: &[Event], purpose: Purpose) -> usize {
-    events.iter().filter(|event| matches!(event, Event::QueryClosed(query) if query.purpose == purpose && query.answered)).count()
+    events.iter().filter(|event| matches!(event, Event::QueryClosed(query) if query.purpose == purpose && query.responded)).count()
 }
 
 fn housekeeping(client: &Client, collectors: &Collectors, sink: &Sink) -> Housekeeping {

@@ -87,7 +87,7 @@ fn a_machine_without_fuse_hunts_without_faults_of_disks() {
         return;
     }
     let loses_only_power = |seed: &u64| {
-        let faults = ticketcd::hunt::draw::draw(*seed, 1).unwrap().scenario.faults;
+        let faults = ticketcd::hunt::generate::generate(*seed, 1).unwrap().scenario.faults;
         faults.iter().map(|fault| fault.inject.name()).eq(["power_loss"])
     };
     let seed = (1..10_000).find(loses_only_power).unwrap().to_string();
@@ -102,8 +102,8 @@ fn a_machine_without_fuse_hunts_without_faults_of_disks() {
 #[test]
 fn a_directory_of_another_hunt_is_refused_before_anything_runs() {
     let directory = tempfile::tempdir().unwrap();
-    let draw_version = ticketcd::hunt::draw::DRAW_VERSION;
-    let foreign = format!(r#"{{"format_version":1,"draw_version":{draw_version},"seed":2,"etcd_version":"3.5.30","etcd_sha256":""}}"#);
+    let generator_version = ticketcd::hunt::generate::GENERATOR_VERSION;
+    let foreign = format!(r#"{{"format_version":1,"draw_version":{generator_version},"seed":2,"etcd_version":"3.5.30","etcd_sha256":""}}"#);
     fs::create_dir(directory.path().join("h")).unwrap();
     fs::write(directory.path().join("h/hunt.jsonl"), format!("{foreign}\n")).unwrap();
     let output = hunt(directory.path(), &["--runs", "1", "--out", "h"]).output().unwrap();
@@ -113,7 +113,7 @@ fn a_directory_of_another_hunt_is_refused_before_anything_runs() {
 }
 
 #[test]
-fn a_release_that_is_newer_than_the_table_of_defects_gets_its_date() {
+fn a_release_that_is_newer_than_the_table_of_bugs_gets_its_date() {
     let directory = tempfile::tempdir().unwrap();
     let etcd = directory.path().join("etcd");
     fs::write(&etcd, "#!/bin/sh\necho etcd Version: 3.7.99\necho Git SHA: abc\necho Go Version: go1.26\n").unwrap();

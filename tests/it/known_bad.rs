@@ -19,7 +19,7 @@ fn etcd_3_5_1_is_convicted_of_letting_members_drift_apart() {
             .unwrap();
         let said = String::from_utf8_lossy(&output.stderr);
         let result: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {said}"));
-        assert!(result["etcd"]["known_bad"].as_str().is_some_and(|defect| defect.contains("13766")), "the run says what it ran on");
+        assert!(result["etcd"]["known_bad"].as_str().is_some_and(|bug| bug.contains("13766")), "the run says what it ran on");
         match output.status.code() {
             Some(1) => return convicted_of_divergence(&result),
             Some(0) => {}

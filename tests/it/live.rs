@@ -55,9 +55,9 @@ impl Run {
         let mut stream = TcpStream::connect(address).unwrap();
         let host = host.unwrap_or(address);
         write!(stream, "{head} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\ncontent-length: 0\r\n\r\n").unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).unwrap();
-        (answer.split(' ').nth(1).unwrap().parse().unwrap(), answer)
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        (response.split(' ').nth(1).unwrap().parse().unwrap(), response)
     }
 
     /// Ends the load, as Ctrl-C does.

@@ -15,7 +15,7 @@ use ticketcd::shop::{Order, Shop, StockCache, StrategyContext};
 use ticketcd_history::annotation::{OrderOutcome, Purpose};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::{Event, Phase};
-use ticketcd_history::request::{AnswerBody, Put, Range, Request};
+use ticketcd_history::request::{Put, Range, Request, ResponseBody};
 use ticketcd_history::{Blob, MemberIndex, OrderKey};
 use ticketcd_model::records::{EventRecord, Ticket};
 use ticketcd_model::{Cents, Keyspace};
@@ -100,8 +100,8 @@ impl Fixture {
     async fn get<T: serde::de::DeserializeOwned>(&self, key: Blob) -> T {
         let range = Request::Range(Range { key, ..Range::default() });
         match self.client.call(&range, TIMEOUT).await {
-            CallOutcome::Ok(answer) => match answer.body {
-                AnswerBody::Range(range) => serde_json::from_slice(range.kvs[0].value.as_bytes()).unwrap(),
+            CallOutcome::Ok(response) => match response.body {
+                ResponseBody::Range(range) => serde_json::from_slice(range.kvs[0].value.as_bytes()).unwrap(),
                 other => panic!("{other:?}"),
             },
             other => panic!("{other:?}"),
@@ -138,7 +138,7 @@ impl Fixture {
         let mut load = self.load(load, sink);
         let mut counts = Counts::default();
         for _ in 0..40 {
-            counts = load.drive(Phase::Steady, span, 0.0, &CancellationToken::new()).await;
+            counts = load.drive(Phase::Measurement, span, 0.0, &CancellationToken::new()).await;
             if enough(&Recorded { events: everything.0.lock().unwrap().clone() }) {
                 break;
             }
@@ -201,20 +201,20 @@ async fn what_is_offered_is_started_or_shed_and_sampled() {
     let load = types::Load {
         buyers: 8,
         arrivals: Arrivals::Poisson(Constant { rate: Rate::PerSecond(300.0) }),
-        mix: Mix { purchase: 4, search: 2, orders: 1, revenue: 1, range_guard: 1, ..Mix::default() },
+        mix: Mix { purchase: 4, search: 2, orders: 1, revenue: 1, range_compare: 1, ..Mix::default() },
         ..types::Load::default()
     };
     let (recorded, counts) = fixture.drive(load, Duration::from_millis(1500), |_| true).await;
     assert!(counts.started > 0);
     assert_eq!(counts.offered, counts.started + counts.shed);
-    assert_eq!(counts.answered, counts.started);
+    assert_eq!(counts.responded, counts.started);
     let samples = recorded.events.iter().filter_map(|event| match event {
         Event::Load(sample) => Some((sample.offered, sample.started, sample.shed)),
         _ => None,
     });
     let sum = samples.fold((0, 0, 0), |sum, sample| (sum.0 + sample.0, sum.1 + sample.1, sum.2 + sample.2));
     assert_eq!(sum, (counts.offered, counts.started, counts.shed));
-    for purpose in [Purpose::Purchase, Purpose::Search, Purpose::Orders, Purpose::Revenue, Purpose::RangeGuard] {
+    for purpose in [Purpose::Purchase, Purpose::Search, Purpose::Orders, Purpose::Revenue, Purpose::RangeCompare] {
         assert!(recorded.calls(purpose) > 0, "{purpose:?}");
     }
 }
@@ -286,7 +286,7 @@ async fn a_member_that_hangs_does_not_hold_the_load_up() {
     let load = types::Load { buyers: 4, timeout: Span::milliseconds(200), ..types::Load::default() };
     let (recorded, counts) = fixture.drive(load, Duration::from_millis(300), |_| true).await;
     let outcomes = recorded.outcomes();
-    assert_eq!((outcomes.len() as u64, counts.answered), (counts.started, 0));
+    assert_eq!((outcomes.len() as u64, counts.responded), (counts.started, 0));
     assert!(outcomes.iter().all(|(outcome, ..)| matches!(outcome, OrderOutcome::Rejected { .. } | OrderOutcome::Unknown)));
     assert!(counts.started >= 4);
 }

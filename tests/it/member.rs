@@ -13,7 +13,7 @@ use ticketcd_history::event::Event;
 
 use crate::support::etcd_binary;
 
-/// How long one answer may take.
+/// How long one response may take.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
 /// How long anything may take to come about.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -72,8 +72,8 @@ impl Member {
             .process_group(0);
         self.process = Some(command.spawn().unwrap_or_else(|error| panic!("{}: {error}", binary.display())));
         let client = self.client().await;
-        let answers = eventually(async || client.status(Duration::from_secs(1)).await.is_ok_and(|status| status.leader_id != 0)).await;
-        assert!(answers, "etcd did not start: {}", std::fs::read_to_string(self.directory.path().join("log")).unwrap_or_default());
+        let responses = eventually(async || client.status(Duration::from_secs(1)).await.is_ok_and(|status| status.leader_id != 0)).await;
+        assert!(responses, "etcd did not start: {}", std::fs::read_to_string(self.directory.path().join("log")).unwrap_or_default());
     }
 
     /// SIGKILL, and waits until it is gone.

@@ -291,6 +291,6 @@ async fn a_connection_of_another_user_is_refused() {
     let (mut member, _) = tokio::time::timeout(Duration::from_secs(30), bench.member.accept()).await.expect("ours arrives").unwrap();
     assert_eq!(read_exactly(&mut member, 5).await, b"hello");
     member.write_all(b"x").await.unwrap();
-    let answered = tokio::time::timeout(Duration::from_secs(30), ours.wait_with_output()).await.expect("it is answered").unwrap();
-    assert_eq!(answered.stdout, b"x");
+    let responded = tokio::time::timeout(Duration::from_secs(30), ours.wait_with_output()).await.expect("it is answered").unwrap();
+    assert_eq!(responded.stdout, b"x");
 }

@@ -60,11 +60,11 @@ fn members_that_never_sync_are_a_violation_without_any_fault() {
     if !require(Prerequisite::Fuse) {
         return;
     }
-    for (members, kind, drawn) in [(3, "ack_before_sync", "MsgAppResp term"), (1, "response_before_sync", "response: OK")] {
+    for (members, kind, generated) in [(3, "ack_before_sync", "MsgAppResp term"), (1, "response_before_sync", "response: OK")] {
         let run = Run::of(&format!("{RECORDED}\nmembers = {members}\nflags = [\"--unsafe-no-fsync\"]"), "1s", "");
         assert_eq!(run.code, Some(1), "{}", run.text);
         assert!(run.check("durability")["anomalies"].as_array().unwrap().iter().any(|group| group["kind"] == kind), "{}", run.text);
-        assert!(run.text.contains(drawn) && run.file("report.html").contains(drawn), "{}", run.text);
+        assert!(run.text.contains(generated) && run.file("report.html").contains(generated), "{}", run.text);
     }
 }
 

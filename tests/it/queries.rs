@@ -1,5 +1,5 @@
-//! The queries against a shop that is being changed: every answer must be what a straight recomputation from everything
-//! under the prefix says, at the revision the answer names.
+//! The queries against a shop that is being changed: every response must be what a straight recomputation from everything
+//! under the prefix says, at the revision the response names.
 
 mod hand;
 mod naive;
@@ -22,7 +22,7 @@ use ticketcd::shop::{Order, Shop, StockCache, StrategyContext};
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
-use ticketcd_history::request::{AnswerBody, Delete, KeyValue, Put, Request, TxnAnswerBody};
+use ticketcd_history::request::{Delete, KeyValue, Put, Request, ResponseBody, ResponseOp};
 use ticketcd_history::{MemberIndex, OrderKey};
 use ticketcd_model::Keyspace;
 use tokio::task::JoinSet;
@@ -94,28 +94,28 @@ impl Fixture {
     async fn compare_revenue(&self, caller: &mut RecordingClient, turn: usize) -> i64 {
         let types = &self.catalogue().types;
         let named: Vec<String> = if turn.is_multiple_of(2) { Vec::new() } else { types.iter().take(2).cloned().collect() };
-        let answer = revenue_of_all(&self.keys(), caller, &named).await.unwrap();
-        let all = Everything::at(&self.client, answer.revision).await;
+        let response = revenue_of_all(&self.keys(), caller, &named).await.unwrap();
+        let all = Everything::at(&self.client, response.revision).await;
         let wanted = if named.is_empty() { types.clone() } else { named };
         let expected: BTreeMap<String, _> = wanted.into_iter().map(|kind| (kind.clone(), all.revenue(&kind))).collect();
         let got: BTreeMap<String, _> =
-            answer.types.into_iter().map(|(kind, revenue)| (kind, (revenue.events, i128::from(revenue.sold), revenue.cents))).collect();
-        assert_eq!(got, expected, "at revision {}", answer.revision);
+            response.types.into_iter().map(|(kind, revenue)| (kind, (revenue.events, i128::from(revenue.sold), revenue.cents))).collect();
+        assert_eq!(got, expected, "at revision {}", response.revision);
         for kind in types {
             let of_purchases = all.index(&format!("search:type:{kind}")).iter().map(|event| all.purchased(event)).collect::<Vec<_>>();
             let (sold, paid) = of_purchases.iter().fold((0, 0), |(sold, paid), one| (sold + one.0, paid + one.1));
             assert_eq!((sold, paid), (all.revenue(kind).1, all.revenue(kind).2), "the shop itself is wrong");
         }
-        answer.revision
+        response.revision
     }
 
     async fn compare_one_revenue(&self, caller: &mut RecordingClient, turn: usize) -> i64 {
         let types = &self.catalogue().types;
         let kind = &types[turn % types.len()];
-        let answer = revenue_of(&self.keys(), caller, kind).await.unwrap();
-        let all = Everything::at(&self.client, answer.revision).await;
-        assert_eq!((answer.events, i128::from(answer.sold), answer.cents), all.revenue(kind));
-        answer.revision
+        let response = revenue_of(&self.keys(), caller, kind).await.unwrap();
+        let all = Everything::at(&self.client, response.revision).await;
+        assert_eq!((response.events, i128::from(response.sold), response.cents), all.revenue(kind));
+        response.revision
     }
 
     async fn compare_search(&self, caller: &mut RecordingClient, turn: usize) -> i64 {
@@ -123,23 +123,23 @@ impl Fixture {
         let kind = catalogue.types[turn % catalogue.types.len()].clone();
         let beginning: String = catalogue.words[turn % catalogue.words.len()].chars().take(1 + turn % 2).collect();
         let wanted = Search { kind: Some(kind.clone()), location: None, text: Some(beginning.to_uppercase()) };
-        let answer = events_of(&self.keys(), caller, &wanted).await.unwrap();
-        let all = Everything::at(&self.client, answer.revision).await;
-        assert_eq!(answer.events.iter().map(|event| event.id.clone()).collect::<Vec<_>>(), all.search(&kind, &beginning));
-        answer.events.iter().for_each(|event| same_event(event, &all));
+        let response = events_of(&self.keys(), caller, &wanted).await.unwrap();
+        let all = Everything::at(&self.client, response.revision).await;
+        assert_eq!(response.events.iter().map(|event| event.id.clone()).collect::<Vec<_>>(), all.search(&kind, &beginning));
+        response.events.iter().for_each(|event| same_event(event, &all));
         let one = &catalogue.events[turn % catalogue.events.len()].id;
-        let answer = event_of(&self.keys(), caller, one).await.unwrap();
-        same_event(&answer.events[0], &Everything::at(&self.client, answer.revision).await);
-        answer.revision
+        let response = event_of(&self.keys(), caller, one).await.unwrap();
+        same_event(&response.events[0], &Everything::at(&self.client, response.revision).await);
+        response.revision
     }
 
     async fn compare_purchases(&self, caller: &mut RecordingClient, turn: usize) -> i64 {
         let catalogue = self.catalogue();
         let user = &catalogue.users[turn % catalogue.users.len()];
-        let answer = account_of(&self.keys(), caller, user).await.unwrap();
-        let all = Everything::at(&self.client, answer.revision).await;
+        let response = account_of(&self.keys(), caller, user).await.unwrap();
+        let all = Everything::at(&self.client, response.revision).await;
         let mut got = Vec::new();
-        for event in answer.events {
+        for event in response.events {
             let value = all.value(&format!("event:{}", event.id)).unwrap();
             assert_eq!(event.record.unwrap().name, value["name"].as_str().unwrap());
             for purchase in event.purchases {
@@ -147,11 +147,11 @@ impl Fixture {
                 got.push((event.id.clone(), purchase.id, lines));
             }
         }
-        assert_eq!(got, all.purchases(user), "at revision {}", answer.revision);
-        answer.revision
+        assert_eq!(got, all.purchases(user), "at revision {}", response.revision);
+        response.revision
     }
 
-    /// The buyer's own answer: the revision it names holds that order and nothing else, and what was paid is its price.
+    /// The buyer's own response: the revision it names holds that order and nothing else, and what was paid is its price.
     async fn compare_purchase(&self, order: &Order, id: &str, revision: i64, paid: i128) {
         let (before, after) = (Everything::at(&self.client, revision - 1).await, Everything::at(&self.client, revision).await);
         let mut keys = vec![format!("event:{}", order.event), format!("purchase:{}:{}", order.user, order.event)];
@@ -269,19 +269,19 @@ async fn reserved_stock_is_not_sold() {
     compare_layout(hand::hold_step).await;
 }
 
-/// Keys and bytes of every answer, the largest of each.
-fn largest_answer(events: &[Event]) -> (usize, usize) {
+/// Keys and bytes of every response, the largest of each.
+fn largest_response(events: &[Event]) -> (usize, usize) {
     let weigh = |kvs: &[KeyValue]| (kvs.len(), kvs.iter().map(|kv| kv.key.len() + kv.value.len()).sum::<usize>());
     let mut largest = (0, 0);
     for event in events {
         let Event::Return(returned) = event else { continue };
-        let CallOutcome::Ok(answer) = &returned.outcome else { continue };
-        let weighed = match &answer.body {
-            AnswerBody::Range(range) => vec![weigh(&range.kvs)],
-            AnswerBody::Txn { responses, .. } => responses
+        let CallOutcome::Ok(response) = &returned.outcome else { continue };
+        let weighed = match &response.body {
+            ResponseBody::Range(range) => vec![weigh(&range.kvs)],
+            ResponseBody::Txn { responses, .. } => responses
                 .iter()
-                .filter_map(|response| match &response.body {
-                    TxnAnswerBody::Range(range) => Some(weigh(&range.kvs)),
+                .filter_map(|result| match &result.body {
+                    ResponseOp::Range(range) => Some(weigh(&range.kvs)),
                     _ => None,
                 })
                 .collect(),
@@ -316,7 +316,7 @@ async fn no_answer_is_huge_however_large_the_shop() {
     assert_eq!(account.events.len(), 700);
     assert!(account.events.iter().all(|event| event.purchases[0].tickets[0].price.is_some()), "prices come from the tickets");
     assert!(is_recorded(&kept, caller).await);
-    let (most_keys, most_bytes) = largest_answer(&kept.events());
+    let (most_keys, most_bytes) = largest_response(&kept.events());
     assert!(most_keys > 100, "the answers were not found");
     assert!(most_keys <= PAGE_KEYS_MAX && most_bytes <= 1 << 20, "{most_keys} keys, {most_bytes} bytes in one answer");
 }
@@ -341,8 +341,8 @@ async fn a_query_whose_revision_is_compacted_begins_again() {
         loop {
             // A key outside of the shop: its content stays what it was.
             let put = Request::Put(Put { key: "elsewhere".into(), value: "x".into(), ..Put::default() });
-            if let CallOutcome::Ok(answer) = client.call(&put, TIMEOUT).await {
-                client.call(&Request::compact(answer.revision), TIMEOUT).await;
+            if let CallOutcome::Ok(response) = client.call(&put, TIMEOUT).await {
+                client.call(&Request::compact(response.revision), TIMEOUT).await;
             }
             tokio::time::sleep(pause).await;
             pause = pause.mul_f64(1.05);
@@ -357,9 +357,9 @@ async fn a_query_whose_revision_is_compacted_begins_again() {
     while right < 5 || !kept.events().iter().any(was_compacted) {
         assert!(std::time::Instant::now() < deadline, "{right} answers, {given_up} given up");
         match revenue_of_all(&fixture.keys(), &mut caller, &[]).await {
-            Ok(answer) => {
+            Ok(response) => {
                 right += 1;
-                for (kind, revenue) in answer.types {
+                for (kind, revenue) in response.types {
                     assert_eq!((revenue.events, i128::from(revenue.sold), revenue.cents), expected.revenue(&kind));
                 }
             }

@@ -26,7 +26,7 @@ use crate::support::{start_testbed, ticketcd_binary};
 const RESET_EVERY: usize = 10;
 
 /// What such a connection carries before that, so that requests are in flight.
-const ANSWER_BYTES: usize = 16 << 10;
+const RESPONSE_BYTES: usize = 16 << 10;
 
 /// What the proxies of a cluster have done.
 #[derive(Default)]
@@ -58,15 +58,15 @@ impl ResettingProxy {
 
 async fn carry(mut client: TcpStream, mut member: TcpStream, counts: Arc<Counts>) {
     let number = counts.connections.fetch_add(1, Ordering::Relaxed) + 1;
-    let answer_bytes_max = if number.is_multiple_of(RESET_EVERY) { ANSWER_BYTES } else { usize::MAX };
+    let response_bytes_max = if number.is_multiple_of(RESET_EVERY) { RESPONSE_BYTES } else { usize::MAX };
     let is_over_limit = {
         let ((mut from_client, mut to_client), (mut from_member, mut to_member)) = (client.split(), member.split());
-        let answers = async {
+        let responses = async {
             let (mut buffer, mut carried) = ([0; 4096], 0);
             loop {
                 let read = from_member.read(&mut buffer).await?;
                 carried += read;
-                if read == 0 || carried > answer_bytes_max {
+                if read == 0 || carried > response_bytes_max {
                     return Ok::<_, io::Error>(read > 0);
                 }
                 to_client.write_all(&buffer[..read]).await?;
@@ -74,7 +74,7 @@ async fn carry(mut client: TcpStream, mut member: TcpStream, counts: Arc<Counts>
         };
         tokio::select! {
             _ = tokio::io::copy(&mut from_client, &mut to_member) => false,
-            is_over_limit = answers => is_over_limit.unwrap_or(false),
+            is_over_limit = responses => is_over_limit.unwrap_or(false),
         }
     };
     if is_over_limit {
@@ -90,7 +90,7 @@ async fn an_audit_whose_connection_is_reset_is_repeated() {
     testbed.await_healthy(Duration::from_secs(60)).await.unwrap();
     let url = testbed.advertised_url(MemberIndex(0)).unwrap();
     let mut writer = Client::connect([&url], None).await.unwrap();
-    writer.put("run/key", "x".repeat(2 * ANSWER_BYTES), None).await.unwrap();
+    writer.put("run/key", "x".repeat(2 * RESPONSE_BYTES), None).await.unwrap();
     // The next one is reset.
     let counts = Arc::new(Counts { connections: AtomicUsize::new(RESET_EVERY - 1), ..Counts::default() });
     let proxy = ResettingProxy::start(url, Arc::clone(&counts)).await;

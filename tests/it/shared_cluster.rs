@@ -99,7 +99,7 @@ impl Run {
         };
         dataset::load(&dataset, &target, LoadOptions::default(), |_| {}).await.unwrap();
 
-        enter(&sink, Phase::Steady).await;
+        enter(&sink, Phase::Measurement).await;
         if let Some(key) = disturbance {
             assert!(written(&clients[0], Request::Put(put(keys.key(key), "not of the run"))).await);
         }
@@ -113,7 +113,7 @@ impl Run {
         let workload = ShopWorkload::new(&scenario.load, 7, shop, generator, None);
         let mut load = Load::new(&scenario.load, 7, Box::new(workload), clients, sink.clone());
         for _ in 0..ROUNDS_MAX {
-            load.drive(Phase::Steady, Duration::from_millis(500), 0.0, &CancellationToken::new()).await;
+            load.drive(Phase::Measurement, Duration::from_millis(500), 0.0, &CancellationToken::new()).await;
             if sold(&kept.events()) >= 50 {
                 break;
             }

@@ -5,7 +5,7 @@ use std::process::{Command, Output};
 use serde_json::{Value, json};
 use ticketcd::etcd::Client;
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::request::{AnswerBody, Put, Range, Request};
+use ticketcd_history::request::{Put, Range, Request, ResponseBody};
 
 use crate::member::{Member, TIMEOUT};
 
@@ -46,7 +46,7 @@ impl Shop {
 
     async fn get(&self, key: &str) -> String {
         let range = Range { key: format!("{}{key}", self.prefix).into(), ..Range::default() };
-        let AnswerBody::Range(found) = self.client.range(&range, TIMEOUT).await.unwrap().body else { panic!() };
+        let ResponseBody::Range(found) = self.client.range(&range, TIMEOUT).await.unwrap().body else { panic!() };
         found.kvs[0].value.to_text()
     }
 

@@ -183,7 +183,7 @@ async fn a_batch_keeps_to_the_operations_it_is_given() {
     let mut largest = 0;
     for event in &events {
         if let Event::Invoke(Invoke { request: Request::Txn(txn), .. }) = event {
-            assert!(txn.guards.len() <= 8 && txn.success.len() <= 8 && txn.failure.len() <= 8, "{txn:?}");
+            assert!(txn.compares.len() <= 8 && txn.success.len() <= 8 && txn.failure.len() <= 8, "{txn:?}");
             largest = largest.max(txn.success.iter().filter(|operation| matches!(operation, TxnOp::Put(_))).count());
         }
     }

@@ -6,7 +6,7 @@ use ticketcd::scenario::types::{self, FencedLockSettings, LockSettings, Stall, S
 use ticketcd::scenario::units::Span;
 use ticketcd_history::Blob;
 use ticketcd_history::annotation::OrderOutcome;
-use ticketcd_history::request::{Answer, AnswerBody, Delete, Request};
+use ticketcd_history::request::{Delete, Request, Response, ResponseBody};
 
 use crate::fixtures::contention::{ContentionFixture, Contents, memory, order};
 use crate::member::{Kept, TIMEOUT};
@@ -61,11 +61,11 @@ async fn a_fence_keeps_those_out_who_stalled() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_does_not_get_the_lock_in_time_leaves_the_queue() {
     let fixture = ContentionFixture::new(5).await;
-    let Answer { body: AnswerBody::Lease { id: other, .. }, .. } = fixture.call(Request::LeaseGrant { id: 0, ttl: 60 }).await else {
+    let Response { body: ResponseBody::Lease { id: other, .. }, .. } = fixture.call(Request::LeaseGrant { id: 0, ttl: 60 }).await else {
         panic!()
     };
     let lock = Request::Lock { name: fixture.keys.lock("e1"), lease: other };
-    let Answer { body: AnswerBody::Lock { key }, .. } = fixture.call(lock).await else { panic!() };
+    let Response { body: ResponseBody::Lock { key }, .. } = fixture.call(lock).await else { panic!() };
 
     let (_, sink, recorder) = Kept::start();
     let (mut caller, mut memory) = (fixture.caller(&sink), memory(0));
@@ -99,11 +99,11 @@ async fn who_does_not_get_the_lock_in_time_leaves_the_queue() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lease_is_kept_alive_while_its_buyer_waits_for_the_lock() {
     let fixture = ContentionFixture::new(5).await;
-    let Answer { body: AnswerBody::Lease { id: other, .. }, .. } = fixture.call(Request::LeaseGrant { id: 0, ttl: 60 }).await else {
+    let Response { body: ResponseBody::Lease { id: other, .. }, .. } = fixture.call(Request::LeaseGrant { id: 0, ttl: 60 }).await else {
         panic!()
     };
     let lock = Request::Lock { name: fixture.keys.lock("e1"), lease: other };
-    let Answer { body: AnswerBody::Lock { key }, .. } = fixture.call(lock).await else { panic!() };
+    let Response { body: ResponseBody::Lock { key }, .. } = fixture.call(lock).await else { panic!() };
     let (kept, sink, recorder) = Kept::start();
     let (mut caller, mut memory) = (fixture.caller(&sink), memory(0));
     let shop = fixture.shop(&load(

@@ -1,4 +1,4 @@
-//! What `optimistic` does when an answer is lost on its way back.
+//! What `optimistic` does when a response is lost on its way back.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
@@ -17,9 +17,9 @@ use crate::fixtures::shop::{ShopFixture, is_sold, memory, order, purchases};
 use crate::member::Kept;
 use crate::support::eventually;
 
-/// Buys once undisturbed and once so that the order is written and its answer lost. Returns the outcomes of
+/// Buys once undisturbed and once so that the order is written and its response lost. Returns the outcomes of
 /// the second order, how often it is in the purchases, and what was recorded.
-async fn with_a_lost_answer(retry: Retry) -> (PurchaseResult, usize, Vec<Event>) {
+async fn with_a_lost_response(retry: Retry) -> (PurchaseResult, usize, Vec<Event>) {
     let strategy = Strategy::Optimistic(OptimisticSettings { retry, ..OptimisticSettings::default() });
     let load = Load { strategy, ..Load::default() };
     let fixture = ShopFixture::new(&[], &[("pink", 9)], &load).await;
@@ -38,9 +38,9 @@ async fn with_a_lost_answer(retry: Retry) -> (PurchaseResult, usize, Vec<Event>)
     back(Flow::Held);
     let second = order(0, 2, "ann", &[("pink", 1)]);
     let healing = async {
-        let unanswered = |event: &Event| matches!(event, Event::Return(call) if matches!(call.outcome, CallOutcome::Unknown { .. }));
+        let outstanding = |event: &Event| matches!(event, Event::Return(call) if matches!(call.outcome, CallOutcome::Unknown { .. }));
         eventually("the order is written", async || fixture.purchases("ann").await.len() == 2).await;
-        eventually("its buyer has given up waiting", async || kept.events().iter().any(unanswered)).await;
+        eventually("its buyer has given up waiting", async || kept.events().iter().any(outstanding)).await;
         back(Flow::Open);
     };
     let (bought, ()) = tokio::join!(fixture.shop.buy(&mut caller, &mut memory, &second), healing);
@@ -55,18 +55,18 @@ async fn with_a_lost_answer(retry: Retry) -> (PurchaseResult, usize, Vec<Event>)
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_retry_the_order_is_unknown() {
-    let (bought, entries, events) = with_a_lost_answer(Retry::Never).await;
+    let (bought, entries, events) = with_a_lost_response(Retry::Never).await;
     assert_eq!((bought.outcome, bought.attempts, entries, purchases(&events).len()), (OrderOutcome::Unknown, 1, 1, 2));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_same_guards_find_the_order_and_do_not_sell_twice() {
-    let (bought, entries, events) = with_a_lost_answer(Retry::SameGuard).await;
+    let (bought, entries, events) = with_a_lost_response(Retry::SameCompare).await;
     assert_eq!(entries, 1);
     let sent = purchases(&events);
     let revision = events.iter().find_map(|event| match event {
         Event::Return(call) if call.id == sent[0].0.id => match &call.outcome {
-            CallOutcome::Ok(answer) => Some(answer.revision),
+            CallOutcome::Ok(response) => Some(response.revision),
             _ => None,
         },
         _ => None,
@@ -79,7 +79,7 @@ async fn the_same_guards_find_the_order_and_do_not_sell_twice() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_blind_retry_sells_twice() {
-    let (bought, entries, _) = with_a_lost_answer(Retry::Blind).await;
+    let (bought, entries, _) = with_a_lost_response(Retry::Blind).await;
     assert_eq!((is_sold(&bought), entries), (true, 2), "{bought:?}");
 }
 

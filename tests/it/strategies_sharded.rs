@@ -93,7 +93,7 @@ async fn a_purchase_touches_its_own_part_and_nothing_shared() {
     recorder.finish().unwrap();
     let events = kept.events();
     for (_, txn) in purchases(&events) {
-        let keys: Vec<String> = txn.guards.iter().map(|guard| guard.key.to_text()).collect();
+        let keys: Vec<String> = txn.compares.iter().map(|compare| compare.key.to_text()).collect();
         assert!(keys.len() == 3 && keys[0].starts_with("t/shard:e1:pink:"), "{keys:?}");
         assert_eq!(keys[1..], ["t/purchase:ann:e1", "t/ticket:e1:pink"]);
         assert_eq!(txn.success.len(), 2);

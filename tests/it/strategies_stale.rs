@@ -8,7 +8,7 @@ use ticketcd::testbed::{Route, Testbed};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::request::{AnswerBody, Put, Range, Request};
+use ticketcd_history::request::{Put, Range, Request, ResponseBody};
 use ticketcd_model::Keyspace;
 
 use crate::fixtures::shop::{EVENT, memory, order};
@@ -42,7 +42,7 @@ impl Remote {
         }
         let own = Request::Range(Range { key: keys.ticket(EVENT, "pink"), serializable: true, ..Range::default() });
         let has = |outcome| match outcome {
-            CallOutcome::Ok(answer) => matches!(answer.body, AnswerBody::Range(range) if range.kvs.len() == 1),
+            CallOutcome::Ok(response) => matches!(response.body, ResponseBody::Range(range) if range.kvs.len() == 1),
             _ => false,
         };
         eventually("the member has it too", async || has(client.call(&own, TIMEOUT).await)).await;
@@ -67,7 +67,7 @@ impl Remote {
 async fn who_is_safe_refuses_nobody_for_what_one_member_says() {
     let (_, sink, recorder) = Kept::start();
     let remote = Remote::start(&sink).await;
-    // It has no guard and asks nobody: this is what it would say of tickets that have come back meanwhile.
+    // It has no compare and asks nobody: this is what it would say of tickets that have come back meanwhile.
     assert_eq!(remote.tells(&sink, "naive").await, OrderOutcome::SoldOut);
     for name in ["optimistic", "batched", "sharded", "hold", "quoted"] {
         match remote.tells(&sink, name).await {

@@ -10,11 +10,11 @@ use serde_json::Value;
 use tempfile::TempDir;
 use ticketcd::etcd::watches::{Start, WatchRequest, Watches};
 use ticketcd::etcd::{Client, Collectors, Endpoint, Security};
-use ticketcd::scenario::types::Boards;
+use ticketcd::scenario::types::Watchers;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::maintenance::MaintenanceRequest;
-use ticketcd_history::request::{Answer, AnswerBody, Compact, Delete, Put, Range, Request, Txn, TxnOp};
+use ticketcd_history::request::{Compact, Delete, Put, Range, Request, Response, ResponseBody, Txn, TxnOp};
 use tokio::process::Command;
 use tokio::task::JoinHandle;
 
@@ -104,9 +104,9 @@ impl Etcd {
     }
 }
 
-async fn answer(client: &Client, request: Request) -> Answer {
+async fn response(client: &Client, request: Request) -> Response {
     match client.call(&request, PATIENCE).await {
-        CallOutcome::Ok(answer) => answer,
+        CallOutcome::Ok(response) => response,
         failed => panic!("{request:?}: {failed:?}"),
     }
 }
@@ -116,13 +116,13 @@ fn key() -> Range {
 }
 
 /// Requests the lock `held` with a new client, and returns when it is in the queue.
-async fn queue_for_lock(etcd: &Etcd, lease: i64) -> JoinHandle<Answer> {
+async fn queue_for_lock(etcd: &Etcd, lease: i64) -> JoinHandle<Response> {
     let waiter = etcd.client().await;
-    let waiting = tokio::spawn(async move { answer(&waiter, Request::Lock { name: "held".into(), lease }).await });
+    let waiting = tokio::spawn(async move { response(&waiter, Request::Lock { name: "held".into(), lease }).await });
     let queued = Request::Range(Range { key: format!("held/{lease}").as_str().into(), ..Range::default() });
-    let is_found = |answer: Answer| matches!(answer.body, AnswerBody::Range(found) if found.count == 1);
+    let is_found = |response: Response| matches!(response.body, ResponseBody::Range(found) if found.count == 1);
     let observer = etcd.client().await;
-    eventually("the lock is queued", async || is_found(answer(&observer, queued.clone()).await)).await;
+    eventually("the lock is queued", async || is_found(response(&observer, queued.clone()).await)).await;
     waiting
 }
 
@@ -151,15 +151,16 @@ async fn every_request_succeeds(binary: PathBuf, tokens: Tokens, by_expiry: bool
     let etcd = Etcd::start(binary, tokens, if by_expiry { SHORT } else { LONG }).await;
     let holder = etcd.client().await;
     for id in [1, 3, 4] {
-        answer(&holder, Request::LeaseGrant { id, ttl: 600 }).await;
+        response(&holder, Request::LeaseGrant { id, ttl: 600 }).await;
     }
-    answer(&holder, Request::Lock { name: "held".into(), lease: 1 }).await;
+    response(&holder, Request::Lock { name: "held".into(), lease: 1 }).await;
     let second = queue_for_lock(&etcd, 3).await;
 
     let (_kept, sink, _recorder) = Kept::start();
     let watcher = [etcd.client().await];
     let collectors = Collectors::start(&watcher, &sink, 1);
-    let watches = Watches::start(&watcher, &Boards { streams: 1, ..Boards::default() }, PATIENCE, collectors.collector_progress(), &sink);
+    let watches =
+        Watches::start(&watcher, &Watchers { streams: 1, ..Watchers::default() }, PATIENCE, collectors.collector_progress(), &sink);
     let watch = || WatchRequest { key: "key".into(), range_end: "".into(), start: Start::Now, previous: false, progress: false };
     assert!(watches.open(watch(), MemberIndex(0)).await);
     let mut clients = Vec::new();
@@ -170,7 +171,7 @@ async fn every_request_succeeds(binary: PathBuf, tokens: Tokens, by_expiry: bool
     etcd.invalidate(by_expiry).await;
     let mut next = || clients.pop().unwrap();
     for request in requests() {
-        answer(&next(), request).await;
+        response(&next(), request).await;
     }
     // What the harness asks for itself.
     next().range(&key(), PATIENCE).await.unwrap();
@@ -181,10 +182,10 @@ async fn every_request_succeeds(binary: PathBuf, tokens: Tokens, by_expiry: bool
     assert!(watches.open(watch(), MemberIndex(0)).await);
     // Its token is new, but within the member it needs the watch stream of the second.
     let third = queue_for_lock(&etcd, 4).await;
-    answer(&holder, Request::Unlock { key: "held/1".into() }).await;
-    assert_eq!(second.await.unwrap().body, AnswerBody::Lock { key: "held/3".into() });
-    let unlocked = answer(&holder, Request::Unlock { key: "held/3".into() }).await;
-    assert_eq!(third.await.unwrap().body, AnswerBody::Lock { key: "held/4".into() });
+    response(&holder, Request::Unlock { key: "held/1".into() }).await;
+    assert_eq!(second.await.unwrap().body, ResponseBody::Lock { key: "held/3".into() });
+    let unlocked = response(&holder, Request::Unlock { key: "held/3".into() }).await;
+    assert_eq!(third.await.unwrap().body, ResponseBody::Lock { key: "held/4".into() });
     collectors.await_revision(unlocked.revision, PATIENCE).await.unwrap();
 }
 
@@ -207,7 +208,7 @@ async fn a_client_authenticates_when_authentication_is_enabled_later() {
     let etcd = Etcd::start_without_users(etcd_binary(), Tokens::Simple, LONG).await;
     let client = etcd.client().await;
     client.enable_authentication("root", PASSWORD, PATIENCE).await.unwrap();
-    answer(&client, Request::Range(key())).await;
+    response(&client, Request::Range(key())).await;
 }
 
 #[tokio::test]

@@ -11,7 +11,7 @@ use ticketcd::report::matrix::MatrixResult;
 use ticketcd::report::verification::Verification;
 use ticketcd::testbed::Route;
 use ticketcd_history::MemberIndex;
-use ticketcd_history::request::{AnswerBody, Range};
+use ticketcd_history::request::{Range, ResponseBody};
 
 use crate::fault::PATIENCE;
 use crate::support::{Prerequisite, etcd_binary, require, start_testbed, ticketcd_binary};
@@ -79,7 +79,7 @@ async fn an_existing_cluster_gets_no_fault_and_keeps_no_key() {
 
     let client = &testbed.clients(Route::Harness, 1).await.unwrap()[0];
     let everything = Range { key: [0].into(), range_end: [0].into(), keys_only: true, ..Range::default() };
-    let AnswerBody::Range(left) = client.range(&everything, PATIENCE).await.unwrap().body else { panic!("no range") };
+    let ResponseBody::Range(left) = client.range(&everything, PATIENCE).await.unwrap().body else { panic!("no range") };
     assert_eq!(left.kvs, []);
     testbed.stop().await;
 }
@@ -162,12 +162,12 @@ fn a_run_without_a_verdict_gets_a_second_try_even_with_one_job() {
 fn a_backlog_and_a_missed_change_of_membership_are_reached_and_pass() {
     let directory = tempfile::tempdir().unwrap();
     let at = directory.path();
-    for (name, situation) in [("verify-backlog", "inherited_backlog"), ("verify-missed-membership", "snapshot_with_members")] {
+    for (name, coverage_point) in [("verify-backlog", "inherited_backlog"), ("verify-missed-membership", "snapshot_with_members")] {
         let output = ticketcd(at, &["run", name, "--set", "cluster.record_protocol=true", "--json", "--out", name]);
         assert_eq!(output.status.code(), Some(0), "{output:?}");
         let result: Value = serde_json::from_slice(&output.stdout).unwrap();
         let reached = &result["coverage"]["situations"];
-        assert!(reached.as_array().unwrap().contains(&situation.into()), "{name} reached only {reached}");
+        assert!(reached.as_array().unwrap().contains(&coverage_point.into()), "{name} reached only {reached}");
     }
 }
 

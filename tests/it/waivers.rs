@@ -32,12 +32,12 @@ fn checked(occurs: bool, mutation: Option<Mutation>) -> Value {
 
     let step = |step| Event::Protocol(ProtocolEvent { member: M3, at: 0, step });
     let stage = FaultStage::Effect(FaultEffect::NameChangesLost { member: M3, changes: 1 });
-    let onset = [
+    let trigger = [
         step(Step::SnapshotReceived { index: 1 }),
         step(Step::BackendCommitted { index: Some(1) }),
         Event::Fault(FaultEvent { fault: 0, at: 0, stage }),
     ];
-    let (info, mut events) = (run.read_info().unwrap(), Vec::from(onset));
+    let (info, mut events) = (run.read_info().unwrap(), Vec::from(trigger));
     generate_run(&info, &Size { operations: 600, tickets: 3, buyers: 12, seed: 3 }, mutation, &mut |event| {
         events.push(event.clone());
         Ok(())

@@ -22,8 +22,8 @@ use crate::support::{eventually, start_testbed};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
-fn settings() -> types::Boards {
-    types::Boards { open_max: 100, streams: 2, progress_every: Span::milliseconds(100) }
+fn settings() -> types::Watchers {
+    types::Watchers { open_max: 100, streams: 2, progress_every: Span::milliseconds(100) }
 }
 
 /// A watch for all keys that begin with a prefix.
@@ -36,8 +36,8 @@ async fn put(client: &Client, key: &str, value: &str) -> Revision {
     let request = Request::Put(Put { key: key.into(), value: value.into(), ..Put::default() });
     let mut revision = 0;
     eventually("a write is acknowledged", async || {
-        if let CallOutcome::Ok(answer) = client.call(&request, Duration::from_secs(2)).await {
-            revision = answer.revision;
+        if let CallOutcome::Ok(response) = client.call(&request, Duration::from_secs(2)).await {
+            revision = response.revision;
         }
         revision > 0
     })
@@ -141,7 +141,7 @@ struct Single {
 }
 
 impl Single {
-    async fn start(settings: &types::Boards) -> Self {
+    async fn start(settings: &types::Watchers) -> Self {
         let etcd = Member::start(&[]).await;
         let client = etcd.client().await;
         let (kept, sink, _recorder) = Kept::start();
@@ -222,7 +222,7 @@ async fn a_watch_from_a_future_revision_receives_nothing_before_it() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn progress_is_requested_and_answered_for_the_whole_stream() {
-    let single = Single::start(&types::Boards { streams: 1, ..settings() }).await;
+    let single = Single::start(&types::Watchers { streams: 1, ..settings() }).await;
     let last = single.write(5).await;
     single.open(below("b:", Start::Now)).await;
     single.open(below("c:", Start::Now)).await;
@@ -245,7 +245,7 @@ async fn progress_is_requested_and_answered_for_the_whole_stream() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stream_without_a_due_answer_is_not_closed() {
-    let single = Single::start(&types::Boards { streams: 1, ..settings() }).await;
+    let single = Single::start(&types::Watchers { streams: 1, ..settings() }).await;
     single.write(5).await;
     single.open(below("a:", Start::Now)).await;
     single.open(below("a:", Start::Ahead(1000))).await;
@@ -261,7 +261,7 @@ async fn a_stream_without_a_due_answer_is_not_closed() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_oldest_watch_is_closed_first() {
-    let single = Single::start(&types::Boards { open_max: 3, ..settings() }).await;
+    let single = Single::start(&types::Watchers { open_max: 3, ..settings() }).await;
     for _ in 0..5 {
         single.open(below("a:", Start::Now)).await;
     }
@@ -367,7 +367,7 @@ async fn a_watch_gets_a_new_token_and_fails_only_without_permission() {
     let (kept, sink, _recorder) = Kept::start();
     let collectors = Collectors::start(&[Client::connect(&endpoint, &user("root"), 1).await.unwrap()], &sink, 1);
     let reader = Client::connect(&endpoint, &user("reader"), 1).await.unwrap();
-    let one_stream = types::Boards { streams: 1, ..settings() };
+    let one_stream = types::Watchers { streams: 1, ..settings() };
     let watches = Watches::start(&[reader], &one_stream, PATIENCE, collectors.collector_progress(), &sink);
     assert!(watches.open(below("a:", Start::Now), MemberIndex(0)).await);
     // A new password revokes the tokens of its user, even if it is the old one.

@@ -9,7 +9,7 @@ use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
 use ticketcd_history::reader::HistoryReader;
-use ticketcd_history::request::{AnswerBody, Request, TxnOp};
+use ticketcd_history::request::{Request, ResponseBody, TxnOp};
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::writer::HistoryWriter;
 use ticketcd_judge::checks::check_run;
@@ -99,13 +99,13 @@ fn plain_keys_are_written_and_read_as_asked_for_and_judged_without_a_shop() {
 fn assert_stale_read_is_detected(run: &Path) {
     let mut events: Vec<Event> = HistoryReader::open(&RunDir::new(run).history()).unwrap().map(Result::unwrap).collect();
     let is_read = |event: &Event| {
-        matches!(event, Event::Return(returned) if matches!(&returned.outcome, CallOutcome::Ok(answer)
-            if answer.revision > 100 && matches!(&answer.body, AnswerBody::Range(range) if !range.kvs.is_empty())))
+        matches!(event, Event::Return(returned) if matches!(&returned.outcome, CallOutcome::Ok(response)
+            if response.revision > 100 && matches!(&response.body, ResponseBody::Range(range) if !range.kvs.is_empty())))
     };
     let place = events.iter().rposition(is_read).expect("a read after many writes");
     let Event::Return(returned) = &mut events[place] else { unreachable!("it is a read") };
-    let CallOutcome::Ok(answer) = &mut returned.outcome else { unreachable!("it was answered") };
-    answer.revision = 60;
+    let CallOutcome::Ok(response) = &mut returned.outcome else { unreachable!("it was answered") };
+    response.revision = 60;
     let stale = run.with_file_name("stale");
     fs::create_dir_all(stale.join("members")).unwrap();
     fs::copy(run.join("run.json"), stale.join("run.json")).unwrap();
@@ -132,7 +132,7 @@ fn the_storage_of_an_api_server_guards_its_writes_and_shares_leases() {
         match (purpose, request) {
             (Purpose::Event, Request::LeaseGrant { .. }) => leases += 1,
             (Purpose::Update | Purpose::Create | Purpose::Delete | Purpose::Event, Request::Txn(txn)) => {
-                assert_eq!((txn.guards.len(), txn.success.len()), (1, 1));
+                assert_eq!((txn.compares.len(), txn.success.len()), (1, 1));
                 let has_lease = matches!(&txn.success[0], TxnOp::Put(put) if put.lease != 0);
                 assert_eq!(has_lease, purpose == Purpose::Event);
                 events += u32::from(has_lease);

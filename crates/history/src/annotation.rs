@@ -25,7 +25,8 @@ pub enum Purpose {
     /// Cancelling an order.
     Cancel,
     /// Traffic of the scenario that is no shop business: the transactions guarded by a range compare.
-    RangeGuard,
+    #[serde(rename = "range_guard")]
+    RangeCompare,
     /// Writing or verifying the dataset.
     Seed,
     /// The write through each member that ends the drain.
@@ -33,7 +34,8 @@ pub enum Purpose {
     /// Compaction.
     Housekeeping,
     /// Opening a stock board: a watch.
-    Board,
+    #[serde(rename = "board")]
+    Watcher,
     /// Defragmentation.
     Defragment,
     /// Returning what an expired hold had reserved.
@@ -73,8 +75,8 @@ pub enum Purpose {
 }
 
 recorded!(number Purpose {
-    0 => Unstated, 1 => Purchase, 2 => Search, 3 => Orders, 4 => Revenue, 5 => Cancel, 6 => RangeGuard, 7 => Seed, 8 => Barrier,
-    9 => Housekeeping, 10 => Board, 11 => Defragment, 12 => Release, 13 => Settle, 14 => Put, 15 => Range, 16 => Txn, 17 => Update,
+    0 => Unstated, 1 => Purchase, 2 => Search, 3 => Orders, 4 => Revenue, 5 => Cancel, 6 => RangeCompare, 7 => Seed, 8 => Barrier,
+    9 => Housekeeping, 10 => Watcher, 11 => Defragment, 12 => Release, 13 => Settle, 14 => Put, 15 => Range, 16 => Txn, 17 => Update,
     18 => Create, 19 => Delete, 20 => Event, 21 => Get, 22 => List, 23 => Watch, 24 => Lease, 25 => Invalid, 26 => Lock, 27 => Election,
     28 => Admin,
 });
@@ -203,7 +205,8 @@ pub struct QueryClosed {
     pub sent: Nanos,
     /// When it ended.
     pub done: Nanos,
-    pub answered: bool,
+    #[serde(rename = "answered")]
+    pub responded: bool,
 }
 
-recorded!(QueryClosed { worker, purpose, due, sent, done, answered });
+recorded!(QueryClosed { worker, purpose, due, sent, done, responded });

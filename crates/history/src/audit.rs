@@ -56,10 +56,11 @@ pub enum AuditFailure {
     NotAtRest { before: AuditStatus, after: AuditStatus },
     /// It did not answer the last attempt.
     #[error("{detail}")]
-    NotAnswered { detail: String },
+    #[serde(rename = "not_answered")]
+    NoResponse { detail: String },
 }
 
-recorded!(enum AuditFailure { 0 => NotAtRest { before, after }, 1 => NotAnswered { detail } });
+recorded!(enum AuditFailure { 0 => NotAtRest { before, after }, 1 => NoResponse { detail } });
 
 impl Recorded for Result<Box<AuditFacts>, AuditFailure> {
     fn encode(&self, output: &mut Output) {
@@ -76,7 +77,7 @@ impl Recorded for Result<Box<AuditFacts>, AuditFailure> {
             (2, 0) => Box::decode(input).map(Ok),
             // Early runs of format 3 contain a failure as text.
             (2, 1) => match String::decode(input) {
-                Some(detail) => Some(Err(AuditFailure::NotAnswered { detail })),
+                Some(detail) => Some(Err(AuditFailure::NoResponse { detail })),
                 None => AuditFailure::decode(input).map(Err),
             },
             _ => None,
@@ -157,7 +158,7 @@ mod tests {
         early.head(ARRAY, 2);
         early.head(UNSIGNED, 1);
         detail.encode(&mut early);
-        let closed = AuditClosed { stage, member, at, outcome: Err(AuditFailure::NotAnswered { detail }) };
+        let closed = AuditClosed { stage, member, at, outcome: Err(AuditFailure::NoResponse { detail }) };
         assert_eq!(decode(early).as_ref(), Some(&closed));
         let mut now = Output::default();
         closed.encode(&mut now);

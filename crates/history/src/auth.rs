@@ -102,7 +102,7 @@ recorded!(number Access { 0 => Read, 1 => Write, 2 => ReadWrite });
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum AuthAnswer {
+pub enum AuthResponse {
     /// To a request that changes something.
     Done,
     /// Whether authentication is required, and the revision of the auth store.
@@ -113,4 +113,7 @@ pub enum AuthAnswer {
     Permissions(Vec<Permission>),
 }
 
-recorded!(enum AuthAnswer { 0 => Done, 1 => Status { enabled, auth_revision }, 2 => Names(value), 3 => Permissions(value) });
+recorded!(enum AuthResponse { 0 => Done, 1 => Status { enabled, auth_revision }, 2 => Names(value), 3 => Permissions(value) });
+
+#[deprecated(note = "renamed to `AuthResponse`")]
+pub type AuthAnswer = AuthResponse;

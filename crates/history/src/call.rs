@@ -6,7 +6,7 @@ use crate::annotation::Purpose;
 use crate::api_error::ApiError;
 use crate::code::Code;
 use crate::coding::recorded;
-use crate::request::{Answer, Request};
+use crate::request::{Request, Response};
 use crate::{MemberIndex, Nanos, OrderKey, error_table};
 
 /// A call within a run: the worker that made it, and its sequence number there, from 1. A worker is one task:
@@ -54,7 +54,7 @@ recorded!(Return { id, done, outcome; retried });
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CallOutcome {
     /// etcd carried the request out.
-    Ok(Answer),
+    Ok(Response),
     /// Refused, and by the table of errors nothing was written. The ledger checks that on every member all the same.
     Refused { code: String, message: String },
     /// It may or may not have happened.

@@ -39,7 +39,7 @@ recorded!(LeaderKey { name, key, created, lease });
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum ElectionAnswer {
+pub enum ElectionResponse {
     /// To a campaign. The header has the revision at which the candidate queued, not that at which it was elected.
     Elected(LeaderKey),
     /// The oldest key.
@@ -48,4 +48,7 @@ pub enum ElectionAnswer {
     Done,
 }
 
-recorded!(enum ElectionAnswer { 0 => Elected(value), 1 => Leader(value), 2 => Done });
+recorded!(enum ElectionResponse { 0 => Elected(value), 1 => Leader(value), 2 => Done });
+
+#[deprecated(note = "renamed to `ElectionResponse`")]
+pub type ElectionAnswer = ElectionResponse;

@@ -240,7 +240,7 @@ static TABLE: &[Row] = &[
     prefix(Code::Unknown, "election: no leader").because(Cause::NoCandidate),
     // The server has no such method, so nothing ran.
     prefix(Code::Unimplemented, "").because(Cause::Unimplemented),
-    // A keep-alive writes nothing, and its answer had no time to live.
+    // A keep-alive writes nothing, and its response had no time to live.
     prefix(Code::NotFound, ApiError::LEASE_GONE).means(ApiError::LeaseNotFound).because(Cause::LeaseNotFound),
     // Errors of the client's operating system. Go does not capitalise them, so a member's own do not match.
     fragment("Too many open files", Cause::OpenFiles),

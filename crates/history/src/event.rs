@@ -138,7 +138,8 @@ pub enum Phase {
     /// Load that is not counted.
     WarmUp,
     /// Load.
-    Steady,
+    #[serde(rename = "steady")]
+    Measurement,
     /// After the last fault was healed, still under load.
     Recovery,
     /// No new load; everything healed; requests in flight end.
@@ -149,7 +150,7 @@ pub enum Phase {
     LoadOver,
 }
 
-recorded!(number Phase { 0 => Seed, 1 => Calibration, 2 => WarmUp, 3 => Steady, 4 => Recovery, 5 => Drain, 6 => Audit, 7 => LoadOver });
+recorded!(number Phase { 0 => Seed, 1 => Calibration, 2 => WarmUp, 3 => Measurement, 4 => Recovery, 5 => Drain, 6 => Audit, 7 => LoadOver });
 
 /// A phase began; the one before it ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -165,7 +166,7 @@ pub struct MemberSample {
     pub member: MemberIndex,
     /// When it answered, or was given up.
     pub at: Nanos,
-    /// Its answer; `None` when it did not answer.
+    /// Its response; `None` when it did not answer.
     pub status: Option<MemberStatus>,
     /// How long it took to answer; 0 in records of earlier builds of the tool.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -282,11 +283,12 @@ pub struct RateStep {
     /// Operations that were due but not started: every buyer was busy.
     pub shed: u64,
     pub started: u64,
-    /// Operations that ended with an answer.
-    pub answered: u64,
+    /// Operations that ended with a response.
+    #[serde(rename = "answered")]
+    pub responded: u64,
 }
 
-recorded!(RateStep { from, until, millihertz, offered, shed, started, answered });
+recorded!(RateStep { from, until, millihertz, offered, shed, started, responded });
 
 /// Clients authenticated again, because their tokens had expired or were revoked. What was refused for that was sent again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

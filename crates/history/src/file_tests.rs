@@ -10,7 +10,7 @@ use crate::event::{Ended, Event};
 use crate::frame::{Closing, FRAME_HEADER_BYTES};
 use crate::integrity::{ChainBreak, Tail};
 use crate::reader::{HistoryError, HistoryReader};
-use crate::request::{Answer, AnswerBody, KeyValue, Put, RangeAnswer, Request};
+use crate::request::{KeyValue, Put, RangeResponse, Request, Response, ResponseBody};
 use crate::run_info::FORMAT_VERSION;
 use crate::writer::HistoryWriter;
 use crate::{Blob, MemberIndex};
@@ -23,8 +23,8 @@ fn events() -> Vec<Event> {
         let (key, value) = (Blob::from(format!("key {number}")), Blob::from("x".repeat(number as usize)));
         let request = Request::Put(Put { key, value, ..Put::default() });
         let invoke = Invoke { id, member, sent, purpose: Purpose::Purchase, orders: Vec::new(), request };
-        let answer = Answer { member_id: 1, revision: i64::from(number) + 2, raft_term: 2, body: AnswerBody::Put { prev_kv: None } };
-        [Event::Invoke(invoke), Event::Return(Return { id, done, outcome: CallOutcome::Ok(answer), retried: false })]
+        let response = Response { member_id: 1, revision: i64::from(number) + 2, raft_term: 2, body: ResponseBody::Put { prev_kv: None } };
+        [Event::Invoke(invoke), Event::Return(Return { id, done, outcome: CallOutcome::Ok(response), retried: false })]
     };
     let ended = Event::Ended(Ended { at: 1_000, interrupted: false, stopped: None });
     (0..26).flat_map(call).chain([ended]).collect()
@@ -106,9 +106,9 @@ fn what_is_written_is_read() {
 
 /// A read that returned this key-value so often.
 fn found(key_value: &KeyValue, times: usize) -> Event {
-    let body = AnswerBody::Range(RangeAnswer { kvs: vec![key_value.clone(); times], more: false, count: times as i64 });
-    let answer = Answer { member_id: 1, revision: 9, raft_term: 2, body };
-    Event::Return(Return { id: CallId { worker: 0, sequence: 1 }, done: 5, outcome: CallOutcome::Ok(answer), retried: false })
+    let body = ResponseBody::Range(RangeResponse { kvs: vec![key_value.clone(); times], more: false, count: times as i64 });
+    let response = Response { member_id: 1, revision: 9, raft_term: 2, body };
+    Event::Return(Return { id: CallId { worker: 0, sequence: 1 }, done: 5, outcome: CallOutcome::Ok(response), retried: false })
 }
 
 #[test]
@@ -137,9 +137,10 @@ fn a_key_value_is_written_once_in_a_frame_and_read_wherever_it_was() {
 fn an_event_that_ends_its_frame_refers_to_nothing_in_it() {
     let big = KeyValue { key: "a".into(), value: "v".repeat(200 << 10).as_str().into(), mod_revision: 3, ..KeyValue::default() };
     let large = KeyValue { key: "b".into(), value: "w".repeat(900 << 10).as_str().into(), mod_revision: 3, ..KeyValue::default() };
-    let body = AnswerBody::Range(RangeAnswer { kvs: vec![big.clone(), large, big.clone()], more: false, count: 3 });
-    let answer = Answer { member_id: 1, revision: 9, raft_term: 2, body };
-    let second = Event::Return(Return { id: CallId { worker: 0, sequence: 1 }, done: 5, outcome: CallOutcome::Ok(answer), retried: false });
+    let body = ResponseBody::Range(RangeResponse { kvs: vec![big.clone(), large, big.clone()], more: false, count: 3 });
+    let response = Response { member_id: 1, revision: 9, raft_term: 2, body };
+    let second =
+        Event::Return(Return { id: CallId { worker: 0, sequence: 1 }, done: 5, outcome: CallOutcome::Ok(response), retried: false });
     let events = vec![found(&big, 1), second, found(&big, 1)];
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("history.zst");

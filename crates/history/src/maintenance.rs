@@ -90,7 +90,7 @@ recorded!(number DowngradeAction { 0 => Validate, 1 => Enable, 2 => Cancel });
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum MaintenanceAnswer {
+pub enum MaintenanceResponse {
     /// The alarms that are raised.
     Alarms(Vec<Alarm>),
     /// How the member is.
@@ -115,7 +115,7 @@ pub enum MaintenanceAnswer {
     Downgrade { version: String },
 }
 
-recorded!(enum MaintenanceAnswer {
+recorded!(enum MaintenanceResponse {
     0 => Alarms(value), 1 => Status(value), 2 => Defragmented, 3 => Hash { hash }, 4 => HashKv { hash, compact_revision, revision },
     5 => Snapshot { bytes }, 6 => LeaderMoved, 7 => Downgrade { version },
 });
@@ -149,3 +149,6 @@ recorded!(MaintenanceStatus {
     is_learner,
     errors,
 });
+
+#[deprecated(note = "renamed to `MaintenanceResponse`")]
+pub type MaintenanceAnswer = MaintenanceResponse;

@@ -40,11 +40,14 @@ recorded!(ClusterMember { id, name, peer_urls, client_urls, is_learner });
 
 /// What the cluster service answered.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MembershipAnswer {
+pub struct MembershipResponse {
     /// The id of the member that was added; none when none was.
     pub added: Option<u64>,
     /// All members, after the change.
     pub members: Vec<ClusterMember>,
 }
 
-recorded!(MembershipAnswer { added, members });
+recorded!(MembershipResponse { added, members });
+
+#[deprecated(note = "renamed to `MembershipResponse`")]
+pub type MembershipAnswer = MembershipResponse;

@@ -2,11 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::auth::{AuthAnswer, AuthRequest};
+use crate::auth::{AuthRequest, AuthResponse};
 use crate::coding::{is_default, recorded};
-use crate::election::{ElectionAnswer, ElectionRequest};
-use crate::maintenance::{MaintenanceAnswer, MaintenanceRequest};
-use crate::membership::{MembershipAnswer, MembershipRequest};
+use crate::election::{ElectionRequest, ElectionResponse};
+use crate::maintenance::{MaintenanceRequest, MaintenanceResponse};
+use crate::membership::{MembershipRequest, MembershipResponse};
 use crate::{Blob, Revision};
 
 pub use crate::known::KeyValue;
@@ -191,16 +191,17 @@ pub struct Delete {
 
 recorded!(Delete { key, range_end, prev_kv });
 
-/// A transaction: when every guard holds the `success` operations are carried out, else the `failure` ones.
+/// A transaction: when every compare holds the `success` operations are carried out, else the `failure` ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Txn {
-    pub guards: Vec<Guard>,
+    #[serde(rename = "guards")]
+    pub compares: Vec<Compare>,
     /// What is done when all of them hold.
     pub success: Vec<TxnOp>,
     pub failure: Vec<TxnOp>,
 }
 
-recorded!(Txn { guards, success, failure });
+recorded!(Txn { compares, success, failure });
 
 /// One operation of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -208,7 +209,7 @@ pub enum TxnOp {
     Range(Range),
     Put(Put),
     Delete(Delete),
-    /// A transaction of its own. Its guards are evaluated before anything of the outer one is carried out; its reads see what
+    /// A transaction of its own. Its compares are evaluated before anything of the outer one is carried out; its reads see what
     /// the operations before it wrote (`compareToPath` and `applyTxn` in etcd's `apply.go`).
     Txn(Box<Txn>),
 }
@@ -217,20 +218,20 @@ recorded!(enum TxnOp { 0 => Range(value), 1 => Put(value), 2 => Delete(value), 3
 
 /// A condition of a transaction. With a `range_end` it must hold for every key of the range.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Guard {
+pub struct Compare {
     /// First key.
     pub key: Blob,
     /// First key behind the range; empty for a single key.
     pub range_end: Blob,
-    pub target: GuardTarget,
+    pub target: CompareTarget,
     pub relation: Relation,
 }
 
-recorded!(Guard { key, range_end, target, relation });
+recorded!(Compare { key, range_end, target, relation });
 
-/// What a guard compares, with the value it is compared to.
+/// What a compare compares, with the value it is compared to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum GuardTarget {
+pub enum CompareTarget {
     /// Times the key was written since it was created; 0 when it does not exist.
     Version(i64),
     /// Revision of its creation; 0 when it does not exist.
@@ -241,7 +242,7 @@ pub enum GuardTarget {
     Lease(i64),
 }
 
-recorded!(enum GuardTarget {
+recorded!(enum CompareTarget {
     0 => Version(value), 1 => CreateRevision(value), 2 => ModRevision(value), 3 => Value(value), 4 => Lease(value),
 });
 
@@ -257,24 +258,24 @@ pub enum Relation {
 
 recorded!(number Relation { 0 => Equal, 1 => NotEqual, 2 => Greater, 3 => Less });
 
-/// An answer, with the header every answer of etcd carries.
+/// A response, with the header every response of etcd carries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Answer {
+pub struct Response {
     /// The id of the member that answered, as it reports.
     pub member_id: u64,
-    /// The revision of the key space when the answer was made; for a write, the write's own.
+    /// The revision of the key space when the response was made; for a write, the write's own.
     pub revision: Revision,
     pub raft_term: u64,
-    pub body: AnswerBody,
+    pub body: ResponseBody,
 }
 
-recorded!(Answer { member_id, revision, raft_term, body });
+recorded!(Response { member_id, revision, raft_term, body });
 
-/// The content of an answer, without its header.
+/// The content of a response, without its header.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum AnswerBody {
+pub enum ResponseBody {
     /// To a read.
-    Range(RangeAnswer),
+    Range(RangeResponse),
     /// To a write of one key.
     Put {
         /// The key as it was before, where that was requested and the key existed.
@@ -289,8 +290,8 @@ pub enum AnswerBody {
         #[serde(default, skip_serializing_if = "is_default")]
         prev_kvs: Vec<KeyValue>,
     },
-    /// To a transaction: one answer for each operation of the branch that was taken.
-    Txn { succeeded: bool, responses: Vec<TxnAnswer> },
+    /// To a transaction: one response for each operation of the branch that was taken.
+    Txn { succeeded: bool, responses: Vec<TxnResponse> },
     /// To a compaction.
     Compact,
     /// To a lease call: the lease, and the seconds granted or left. 0 or less from a keep-alive means that the lease is gone.
@@ -312,39 +313,39 @@ pub enum AnswerBody {
     /// The ids of all leases.
     Leases(Vec<i64>),
     /// Of the maintenance service.
-    Maintenance(MaintenanceAnswer),
+    Maintenance(MaintenanceResponse),
     /// Of the cluster service.
-    Membership(MembershipAnswer),
+    Membership(MembershipResponse),
     /// Of the auth service.
-    Auth(AuthAnswer),
+    Auth(AuthResponse),
     /// Of the election service.
-    Election(Box<ElectionAnswer>),
+    Election(Box<ElectionResponse>),
     /// To a trial watch.
     WatchCreated,
 }
 
-recorded!(enum AnswerBody {
+recorded!(enum ResponseBody {
     0 => Range(value), 1 => Put { ; prev_kv }, 2 => Delete { deleted, prev_kvs }, 3 => Txn { succeeded, responses }, 4 => Compact,
     5 => Lease { id, ttl }, 6 => Lock { key }, 7 => Unlock, 8 => LeaseTimeToLive { id, ttl, granted, keys }, 9 => Leases(value),
     10 => Maintenance(value), 11 => Membership(value), 12 => Auth(value), 13 => Election(value), 14 => WatchCreated,
 });
 
-/// The answer to one operation of a transaction, with its own header revision: a read before a put in the same
+/// The response to one operation of a transaction, with its own header revision: a read before a put in the same
 /// transaction names the revision before the put.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TxnAnswer {
+pub struct TxnResponse {
     /// The sub-header's revision.
     pub revision: Revision,
-    pub body: TxnAnswerBody,
+    pub body: ResponseOp,
 }
 
-recorded!(TxnAnswer { revision, body });
+recorded!(TxnResponse { revision, body });
 
-/// The content of the answer to one operation of a transaction.
+/// The content of the response to one operation of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum TxnAnswerBody {
+pub enum ResponseOp {
     /// To a read.
-    Range(RangeAnswer),
+    Range(RangeResponse),
     /// To a write of one key.
     Put {
         /// The key as it was before, where that was requested and the key existed.
@@ -359,16 +360,16 @@ pub enum TxnAnswerBody {
         #[serde(default, skip_serializing_if = "is_default")]
         prev_kvs: Vec<KeyValue>,
     },
-    /// To a transaction of its own: one answer for each operation of the branch that was taken.
-    Txn { succeeded: bool, responses: Vec<TxnAnswer> },
+    /// To a transaction of its own: one response for each operation of the branch that was taken.
+    Txn { succeeded: bool, responses: Vec<TxnResponse> },
 }
 
-recorded!(enum TxnAnswerBody {
+recorded!(enum ResponseOp {
     0 => Range(value), 1 => Put { ; prev_kv }, 2 => Delete { deleted, prev_kvs }, 3 => Txn { succeeded, responses },
 });
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RangeAnswer {
+pub struct RangeResponse {
     /// The keys, in order.
     pub kvs: Vec<KeyValue>,
     /// Whether there are more behind the limit.
@@ -377,7 +378,7 @@ pub struct RangeAnswer {
     pub count: i64,
 }
 
-recorded!(RangeAnswer { kvs, more, count });
+recorded!(RangeResponse { kvs, more, count });
 
 /// The end of the range of all keys that begin with `prefix`, as etcd counts ranges: the first key after them, or the single
 /// byte 0 ("to the end of the key space") if there is none.
@@ -426,7 +427,7 @@ impl Request {
         }
     }
 
-    /// Whether the answer comes through consensus: a serializable range may be stale, and a transaction of serializable
+    /// Whether the response comes through consensus: a serializable range may be stale, and a transaction of serializable
     /// ranges only is one too. So is one without any operation: etcd decides by each operation whether consensus is needed.
     pub fn is_linearizable(&self) -> bool {
         match self {
@@ -446,12 +447,16 @@ impl Txn {
 
     /// A put or a deletion of a key that was last written at a revision, and otherwise a read of it, as a Kubernetes API server sends it.
     pub fn change(key: &Blob, seen: Revision, operation: TxnOp) -> Self {
-        let guard =
-            Guard { key: key.clone(), range_end: Blob::default(), target: GuardTarget::ModRevision(seen), relation: Relation::Equal };
-        Self { guards: vec![guard], success: vec![operation], failure: vec![TxnOp::Range(Range { key: key.clone(), ..Range::default() })] }
+        let compare =
+            Compare { key: key.clone(), range_end: Blob::default(), target: CompareTarget::ModRevision(seen), relation: Relation::Equal };
+        Self {
+            compares: vec![compare],
+            success: vec![operation],
+            failure: vec![TxnOp::Range(Range { key: key.clone(), ..Range::default() })],
+        }
     }
 
-    /// The operations that are carried out when the guards hold, or do not hold.
+    /// The operations that are carried out when the compares hold, or do not hold.
     pub fn branch(&self, succeeded: bool) -> &[TxnOp] {
         if succeeded { &self.success } else { &self.failure }
     }
@@ -478,9 +483,9 @@ impl Txn {
     }
 }
 
-/// The operations that an answered transaction carried out, each with its answer; those of nested transactions in their place.
+/// The operations that an answered transaction carried out, each with its response; those of nested transactions in their place.
 /// Stops where there are more operations than answers.
-pub fn carried_out<'call>(txn: &'call Txn, succeeded: bool, responses: &'call [TxnAnswer]) -> CarriedOut<'call> {
+pub fn executed<'call>(txn: &'call Txn, succeeded: bool, responses: &'call [TxnResponse]) -> CarriedOut<'call> {
     CarriedOut { innermost: (txn.branch(succeeded).iter(), responses.iter()), outer: Vec::new() }
 }
 
@@ -490,34 +495,34 @@ pub struct CarriedOut<'call> {
     outer: Vec<Left<'call>>,
 }
 
-/// What is left of a branch: its operations, and their answers.
-type Left<'call> = (std::slice::Iter<'call, TxnOp>, std::slice::Iter<'call, TxnAnswer>);
+/// What is left of a branch: its operations, and their responses.
+type Left<'call> = (std::slice::Iter<'call, TxnOp>, std::slice::Iter<'call, TxnResponse>);
 
 impl<'call> Iterator for CarriedOut<'call> {
-    type Item = (&'call TxnOp, &'call TxnAnswer);
+    type Item = (&'call TxnOp, &'call TxnResponse);
 
     #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         loop {
             match (self.innermost.0.next(), self.innermost.1.next()) {
-                (Some(TxnOp::Txn(txn)), Some(TxnAnswer { body: TxnAnswerBody::Txn { succeeded, responses }, .. })) => {
+                (Some(TxnOp::Txn(txn)), Some(TxnResponse { body: ResponseOp::Txn { succeeded, responses }, .. })) => {
                     let nested = (txn.branch(*succeeded).iter(), responses.iter());
                     self.outer.push(std::mem::replace(&mut self.innermost, nested));
                 }
-                (Some(operation), Some(answer)) => return Some((operation, answer)),
+                (Some(operation), Some(response)) => return Some((operation, response)),
                 _ => self.innermost = self.outer.pop()?,
             }
         }
     }
 }
 
-impl Answer {
+impl Response {
     /// Whether the answered request wrote: it then is the author of the revision its header names.
     pub fn wrote(&self) -> bool {
         match &self.body {
-            AnswerBody::Put { .. } => true,
-            AnswerBody::Delete { deleted, .. } => *deleted > 0,
-            AnswerBody::Txn { responses, .. } => responses.iter().any(TxnAnswer::wrote),
+            ResponseBody::Put { .. } => true,
+            ResponseBody::Delete { deleted, .. } => *deleted > 0,
+            ResponseBody::Txn { responses, .. } => responses.iter().any(TxnResponse::wrote),
             // A lock writes its key, but answers with the revision at which it came to hold it. The end of a lock deletes its key,
             // if there was one.
             _ => false,
@@ -525,14 +530,14 @@ impl Answer {
     }
 }
 
-impl TxnAnswer {
+impl TxnResponse {
     #[inline]
     pub fn wrote(&self) -> bool {
         match &self.body {
-            TxnAnswerBody::Put { .. } => true,
-            TxnAnswerBody::Delete { deleted, .. } => *deleted > 0,
-            TxnAnswerBody::Range(_) => false,
-            TxnAnswerBody::Txn { responses, .. } => Self::any_wrote(responses),
+            ResponseOp::Put { .. } => true,
+            ResponseOp::Delete { deleted, .. } => *deleted > 0,
+            ResponseOp::Range(_) => false,
+            ResponseOp::Txn { responses, .. } => Self::any_wrote(responses),
         }
     }
 
@@ -541,6 +546,27 @@ impl TxnAnswer {
         responses.iter().any(Self::wrote)
     }
 }
+
+#[deprecated(note = "renamed to `Response`")]
+pub type Answer = Response;
+
+#[deprecated(note = "renamed to `ResponseBody`")]
+pub type AnswerBody = ResponseBody;
+
+#[deprecated(note = "renamed to `TxnResponse`")]
+pub type TxnAnswer = TxnResponse;
+
+#[deprecated(note = "renamed to `ResponseOp`")]
+pub type TxnAnswerBody = ResponseOp;
+
+#[deprecated(note = "renamed to `RangeResponse`")]
+pub type RangeAnswer = RangeResponse;
+
+#[deprecated(note = "renamed to `Compare`")]
+pub type Guard = Compare;
+
+#[deprecated(note = "renamed to `CompareTarget`")]
+pub type GuardTarget = CompareTarget;
 
 #[cfg(test)]
 mod tests {

@@ -233,7 +233,7 @@ pub struct Restored {
 pub enum Gateway {
     /// A load balancer or a Kubernetes service: each connection leads to a member of its choice.
     Balancer,
-    /// etcd's own `grpc-proxy`: it answers serializable reads from a cache, with the headers that the answers had when they were new.
+    /// etcd's own `grpc-proxy`: it answers serializable reads from a cache, with the headers that the responses had when they were new.
     Proxy,
 }
 

@@ -11,14 +11,14 @@
 //! * [`shop`]: the replay of the shop, and the checks of its rules.
 //! * [`program`]: what a user's program did that is unsafe, as warnings.
 //! * [`explain`]: recorded facts in words.
-//! * [`known_defects`]: known defects of etcd, and how they are recognised.
+//! * [`known_bugs`]: known bugs of etcd, and how they are recognised.
 //! * [`linearizability`]: the general search, for any history of any object, and the histories of other tools.
 
 pub mod checks;
 pub mod core;
 pub mod etcd;
 pub mod explain;
-pub mod known_defects;
+pub mod known_bugs;
 pub mod linearizability;
 pub mod not_checked;
 pub mod program;
@@ -46,4 +46,9 @@ pub(crate) mod testing {
     pub fn anomalies_of(record: &Record, check: &str) -> Vec<String> {
         finding_of(record, check).into_iter().flat_map(|finding| finding.anomalies).map(|group| group.kind).collect()
     }
+}
+
+#[deprecated(note = "renamed to `known_bugs`")]
+pub mod known_defects {
+    pub use super::known_bugs::*;
 }

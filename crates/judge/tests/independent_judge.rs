@@ -14,7 +14,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use ticketcd_history::call::{CallId, CallOutcome};
 use ticketcd_history::event::Event;
-use ticketcd_history::request::{AnswerBody, Guard, GuardTarget, Put, Range, Relation, Request, Txn, TxnAnswer, TxnAnswerBody, TxnOp};
+use ticketcd_history::request::{Compare, CompareTarget, Put, Range, Relation, Request, ResponseBody, ResponseOp, Txn, TxnOp, TxnResponse};
 use ticketcd_history::{Blob, Nanos, Revision};
 use ticketcd_judge::core::check::Check;
 use ticketcd_judge::core::engine::Judge;
@@ -25,15 +25,15 @@ use ticketcd_judge::etcd::reads::Reads;
 use ticketcd_judge::etcd::real_time::RealTime;
 use ticketcd_judge::linearizability::import::{jepsen, json_lines};
 use ticketcd_judge::linearizability::register::{Action, NOTHING, Register, Value, judge};
-use ticketcd_judge::linearizability::{Answer, History, Limits, Operation, check_within};
+use ticketcd_judge::linearizability::{Decision, History, Limits, Operation, check_within};
 use ticketcd_synth::testing::{Etcd, Record};
 
 /// Far longer than any search of these histories.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-struct Draw(ChaCha8Rng);
+struct Random(ChaCha8Rng);
 
-impl Draw {
+impl Random {
     fn new(seed: u64) -> Self {
         Self(ChaCha8Rng::seed_from_u64(seed))
     }
@@ -79,7 +79,7 @@ impl porcupine_rs::Model for Registers {
 
     fn step(state: &Value, (_, did): &Self::Op) -> (bool, Value) {
         match *did {
-            Did::Read(answer) => (answer.is_none_or(|answer| answer == *state), *state),
+            Did::Read(response) => (response.is_none_or(|response| response == *state), *state),
             Did::Wrote(value) => (true, value),
             Did::Compared { from, to, succeeded } => {
                 let is_there = from == *state;
@@ -150,7 +150,7 @@ struct Size {
 }
 
 /// A history that is linearizable, because every operation takes effect at one time between its call and return.
-fn linearizable(draw: &mut Draw, size: &Size) -> MadeUp {
+fn linearizable(random: &mut Random, size: &Size) -> MadeUp {
     let mut made = MadeUp::default();
     let mut registers = vec![NOTHING; size.keys];
     let mut processes = vec![Doing::Nothing; size.processes];
@@ -174,42 +174,42 @@ fn linearizable(draw: &mut Draw, size: &Size) -> MadeUp {
         }
     };
     while made.calls.len() < size.calls || processes.iter().any(|doing| !matches!(doing, Doing::Nothing)) {
-        if !lost.is_empty() && draw.percent(10) {
-            let call = lost.swap_remove(draw.below(lost.len()));
+        if !lost.is_empty() && random.percent(10) {
+            let call = lost.swap_remove(random.below(lost.len()));
             happen(&made.calls[call], &mut registers);
         }
-        let number = draw.below(size.processes);
+        let number = random.below(size.processes);
         processes[number] = match processes[number] {
             Doing::Nothing if made.calls.len() == size.calls => Doing::Nothing,
             Doing::Nothing => {
-                let key = draw.below(size.keys);
-                let mut value = || draw.below(size.values) as Value + 1;
+                let key = random.below(size.keys);
+                let mut value = || random.below(size.values) as Value + 1;
                 let (first, second) = (value(), value());
-                let ask = match draw.below(5) {
+                let ask = match random.below(5) {
                     0 | 1 => Ask::Read,
                     2 => Ask::Write(first),
                     // Half of them succeed, unless another write comes first.
-                    _ if draw.percent(50) && registers[key] != NOTHING => Ask::CompareAndSet(registers[key], second),
+                    _ if random.percent(50) && registers[key] != NOTHING => Ask::CompareAndSet(registers[key], second),
                     _ => Ask::CompareAndSet(first, second),
                 };
                 made.calls.push(Call { process: number as u32, key, ask, outcome: Outcome::NeverEnded });
                 made.ends.push((made.calls.len() - 1, true));
                 Doing::Waiting(made.calls.len() - 1)
             }
-            Doing::Waiting(call) if draw.percent(size.unknown) => {
+            Doing::Waiting(call) if random.percent(size.unknown) => {
                 lost.push(call);
                 end(&mut made, call, Outcome::Unknown);
                 Doing::Nothing
             }
-            Doing::Waiting(call) if draw.percent(4) => {
+            Doing::Waiting(call) if random.percent(4) => {
                 end(&mut made, call, Outcome::NotDone);
                 Doing::Nothing
             }
             Doing::Waiting(call) => Doing::Happened(call, happen(&made.calls[call], &mut registers)),
             // At the end of the record some calls are still in flight.
-            Doing::Happened(..) if made.calls.len() == size.calls && draw.percent(size.unknown) => Doing::Nothing,
+            Doing::Happened(..) if made.calls.len() == size.calls && random.percent(size.unknown) => Doing::Nothing,
             Doing::Happened(call, outcome) => {
-                end(&mut made, call, if draw.percent(size.unknown) { Outcome::Unknown } else { outcome });
+                end(&mut made, call, if random.percent(size.unknown) { Outcome::Unknown } else { outcome });
                 Doing::Nothing
             }
         };
@@ -223,29 +223,29 @@ fn end(made: &mut MadeUp, call: usize, outcome: Outcome) {
 }
 
 /// Changes a history so that it is often no longer linearizable.
-fn damage(draw: &mut Draw, size: &Size, made: &mut MadeUp) {
-    let call = draw.below(made.calls.len());
-    match draw.below(6) {
+fn damage(random: &mut Random, size: &Size, made: &mut MadeUp) {
+    let call = random.below(made.calls.len());
+    match random.below(6) {
         0 | 1 => {
             // The response.
-            let answered = |call: &&mut Call| matches!(call.outcome, Outcome::Read(_) | Outcome::Compared(_));
-            if let Some(call) = made.calls[call..].iter_mut().find(answered) {
+            let responded = |call: &&mut Call| matches!(call.outcome, Outcome::Read(_) | Outcome::Compared(_));
+            if let Some(call) = made.calls[call..].iter_mut().find(responded) {
                 call.outcome = match call.outcome {
                     Outcome::Compared(succeeded) => Outcome::Compared(!succeeded),
-                    _ => Outcome::Read(draw.below(size.values + 1) as Value),
+                    _ => Outcome::Read(random.below(size.values + 1) as Value),
                 };
             }
         }
         2 | 3 => {
             // The times of calls and returns: far enough that some operations no longer overlap.
-            let mut place = draw.below(made.ends.len());
-            for _ in 0..1 + draw.below(2 * size.processes) {
+            let mut place = random.below(made.ends.len());
+            for _ in 0..1 + random.below(2 * size.processes) {
                 let [(first, _), (second, _)] = made.ends.get(place..place + 2).map_or([(0, true); 2], |ends| [ends[0], ends[1]]);
                 if made.calls[first].process == made.calls[second].process {
                     break;
                 }
                 made.ends.swap(place, place + 1);
-                place = if draw.percent(80) { place + 1 } else { draw.below(made.ends.len()) };
+                place = if random.percent(80) { place + 1 } else { random.below(made.ends.len()) };
             }
         }
         4 => {
@@ -256,7 +256,7 @@ fn damage(draw: &mut Draw, size: &Size, made: &mut MadeUp) {
         _ => {
             // Another value was written.
             if let Ask::Write(value) = &mut made.calls[call].ask {
-                *value = draw.below(size.values) as Value + 1;
+                *value = random.below(size.values) as Value + 1;
             }
         }
     }
@@ -334,27 +334,27 @@ impl MadeUp {
     }
 
     /// The verdict of the general search on its text.
-    fn judged(&self, text: &str) -> Answer {
+    fn judged(&self, text: &str) -> Decision {
         let is_log = text.starts_with("INFO");
         let parsed = if is_log { jepsen::read(text.as_bytes()) } else { json_lines::read(text.as_bytes()) };
-        judge(&parsed.unwrap_or_else(|error| panic!("{error}: {text}")), TIMEOUT).answer
+        judge(&parsed.unwrap_or_else(|error| panic!("{error}: {text}")), TIMEOUT).decision
     }
 }
 
 /// Judges a number of histories of a size with both. Returns how many are linearizable, and how many are not.
-fn both_judge(seed: u64, histories: u32, size_of: impl Fn(&mut Draw) -> Size) -> (u32, u32) {
-    let mut draw = Draw::new(seed);
+fn both_judge(seed: u64, histories: u32, size_of: impl Fn(&mut Random) -> Size) -> (u32, u32) {
+    let mut random = Random::new(seed);
     let (mut with, mut without) = (0, 0);
     for number in 0..histories {
-        let size = size_of(&mut draw);
-        let mut made = linearizable(&mut draw, &size);
-        let damages = if number % 4 == 0 { 0 } else { 1 + draw.below(3) };
-        (0..damages).for_each(|_| damage(&mut draw, &size, &mut made));
+        let size = size_of(&mut random);
+        let mut made = linearizable(&mut random, &size);
+        let damages = if number % 4 == 0 { 0 } else { 1 + random.below(3) };
+        (0..damages).for_each(|_| damage(&mut random, &size, &mut made));
         let text = if size.keys == 1 && number % 2 == 0 { made.to_jepsen() } else { made.to_jsonl() };
         let expected = check_operations::<Registers>(&made.to_theirs());
         assert!(damages > 0 || expected, "made to be linearizable:\n{text}");
-        let answer = if expected { Answer::Linearizable } else { Answer::NotLinearizable };
-        assert_eq!(made.judged(&text), answer, "history {number} of seed {seed}:\n{text}");
+        let decision = if expected { Decision::Linearizable } else { Decision::NotLinearizable };
+        assert_eq!(made.judged(&text), decision, "history {number} of seed {seed}:\n{text}");
         if expected { with += 1 } else { without += 1 }
     }
     (with, without)
@@ -362,12 +362,12 @@ fn both_judge(seed: u64, histories: u32, size_of: impl Fn(&mut Draw) -> Size) ->
 
 #[test]
 fn small_histories_are_judged_as_by_others() {
-    let (with, without) = both_judge(1, 6_000, |draw| Size {
-        calls: 3 + draw.below(10),
-        processes: 2 + draw.below(3),
-        keys: if draw.percent(70) { 1 } else { 2 },
-        values: 2 + draw.below(2),
-        unknown: draw.below(30),
+    let (with, without) = both_judge(1, 6_000, |random| Size {
+        calls: 3 + random.below(10),
+        processes: 2 + random.below(3),
+        keys: if random.percent(70) { 1 } else { 2 },
+        values: 2 + random.below(2),
+        unknown: random.below(30),
     });
     println!("{with} are linearizable, {without} are not");
     assert!(with > 1_500 && without > 1_500, "{with} are linearizable, {without} are not");
@@ -375,12 +375,12 @@ fn small_histories_are_judged_as_by_others() {
 
 #[test]
 fn middle_sized_histories_are_judged_as_by_others() {
-    let (with, without) = both_judge(2, 1_500, |draw| Size {
-        calls: 30 + draw.below(120),
-        processes: 3 + draw.below(5),
-        keys: 1 + draw.below(4),
-        values: 2 + draw.below(4),
-        unknown: draw.below(6),
+    let (with, without) = both_judge(2, 1_500, |random| Size {
+        calls: 30 + random.below(120),
+        processes: 3 + random.below(5),
+        keys: 1 + random.below(4),
+        values: 2 + random.below(4),
+        unknown: random.below(6),
     });
     println!("{with} are linearizable, {without} are not");
     assert!(with > 400 && without > 400, "{with} are linearizable, {without} are not");
@@ -404,25 +404,25 @@ enum Planted {
 
 /// A history as etcd would have recorded it, with sequential calls, and whether the mutation is visible: whether a read
 /// returned another value than the key then had.
-fn recorded(draw: &mut Draw, calls: usize, planted: Planted, certain: bool) -> (Record, bool) {
+fn recorded(random: &mut Random, calls: usize, planted: Planted, certain: bool) -> (Record, bool) {
     let mut etcd = Etcd::default();
-    let keys = 1 + draw.below(KEYS.len());
-    let workers = 2 + draw.below(4);
+    let keys = 1 + random.below(KEYS.len());
+    let workers = 2 + random.below(4);
     // Half of the histories have unique values; in the others many calls may have written an unacknowledged revision.
-    let values = if draw.percent(50) { 3 } else { usize::MAX };
-    let plant_at = calls / 2 + draw.below(calls / 2);
+    let values = if random.percent(50) { 3 } else { usize::MAX };
+    let plant_at = calls / 2 + random.below(calls / 2);
     let (mut written, mut is_planted, mut shows) = (0, planted == Planted::Nothing, false);
     for number in 0..calls {
-        let (worker, key) = (draw.below(workers) as u32, KEYS[draw.below(keys)]);
+        let (worker, key) = (random.below(workers) as u32, KEYS[random.below(keys)]);
         let mut value = || {
             written += 1;
-            Blob::from(if values == usize::MAX { written + 1 } else { draw.below(values) + 1 }.to_string())
+            Blob::from(if values == usize::MAX { written + 1 } else { random.below(values) + 1 }.to_string())
         };
         let put = Put { key: key.into(), value: value(), ..Put::default() };
         let is_due = !is_planted && number >= plant_at;
         if is_due && planted != Planted::WrongBranch {
             let newest = etcd.revision();
-            let old = 1 + draw.below(newest as usize) as Revision;
+            let old = 1 + random.below(newest as usize) as Revision;
             let (now, then) = (etcd.key(key, newest), etcd.key(key, old));
             let is_other = now.as_ref().map(|kv| &kv.value) != then.as_ref().map(|kv| &kv.value);
             if old < newest {
@@ -431,35 +431,36 @@ fn recorded(draw: &mut Draw, calls: usize, planted: Planted, certain: bool) -> (
                     etcd.call_at(worker, range, old);
                 } else if is_other {
                     etcd.call_at(worker, range, old);
-                    etcd.edit_answer(|answer| answer.revision = newest);
+                    etcd.edit_response(|response| response.revision = newest);
                 }
                 (is_planted, shows) = (planted == Planted::StaleRead || is_other, is_other);
                 continue;
             }
         }
-        let is_read = draw.percent(45);
+        let is_read = random.percent(45);
         let request = if is_read {
             Request::Range(Range { key: key.into(), ..Range::default() })
-        } else if draw.percent(40) {
+        } else if random.percent(40) {
             Request::Put(put)
         } else {
             let there = etcd.key(key, etcd.revision()).map(|kv| kv.value);
             let from =
-                if draw.percent(70) { there.unwrap_or_else(|| Blob::from("1")) } else { Blob::from((1 + draw.below(3)).to_string()) };
-            let guard = Guard { key: key.into(), range_end: Blob::default(), target: GuardTarget::Value(from), relation: Relation::Equal };
-            Request::Txn(Txn { guards: vec![guard], success: vec![TxnOp::Put(put)], failure: Vec::new() })
+                if random.percent(70) { there.unwrap_or_else(|| Blob::from("1")) } else { Blob::from((1 + random.below(3)).to_string()) };
+            let compare =
+                Compare { key: key.into(), range_end: Blob::default(), target: CompareTarget::Value(from), relation: Relation::Equal };
+            Request::Txn(Txn { compares: vec![compare], success: vec![TxnOp::Put(put)], failure: Vec::new() })
         };
         let is_opposite = is_due && planted == Planted::WrongBranch && matches!(request, Request::Txn(_));
-        match draw.below(20) {
-            0 if !certain => etcd.unanswered(worker, request, true),
-            1 if !certain => etcd.unanswered(worker, request, false),
+        match random.below(20) {
+            0 if !certain => etcd.without_response(worker, request, true),
+            1 if !certain => etcd.without_response(worker, request, false),
             2 if !certain => etcd.refused(worker, request, false),
             _ if is_opposite => {
-                let answer = etcd.call(worker, request);
-                let AnswerBody::Txn { succeeded, .. } = answer.body else { unreachable!() };
+                let response = etcd.call(worker, request);
+                let ResponseBody::Txn { succeeded, .. } = response.body else { unreachable!() };
                 // A compare-and-set that succeeded has a response for its put, and one that failed has none.
-                let opposite = if succeeded { Vec::new() } else { vec![put_answer(answer.revision)] };
-                etcd.edit_answer(|answer| answer.body = AnswerBody::Txn { succeeded: !succeeded, responses: opposite });
+                let opposite = if succeeded { Vec::new() } else { vec![put_response(response.revision)] };
+                etcd.edit_response(|response| response.body = ResponseBody::Txn { succeeded: !succeeded, responses: opposite });
                 (is_planted, shows) = (true, true);
             }
             _ => drop(etcd.call(worker, request)),
@@ -468,13 +469,13 @@ fn recorded(draw: &mut Draw, calls: usize, planted: Planted, certain: bool) -> (
     (etcd.finish(), shows)
 }
 
-fn put_answer(revision: Revision) -> TxnAnswer {
-    TxnAnswer { revision, body: TxnAnswerBody::Put { prev_kv: None } }
+fn put_response(revision: Revision) -> TxnResponse {
+    TxnResponse { revision, body: ResponseOp::Put { prev_kv: None } }
 }
 
 /// Calls are moved to be sent earlier and to return later, as far as the calls of their own worker allow, so that they
 /// overlap. Each still takes effect where it did.
-fn stretched(draw: &mut Draw, record: &mut Record) {
+fn stretched(random: &mut Random, record: &mut Record) {
     let time_of = |place: usize| (place as Nanos + 1) * 1_000_000;
     let mut times: Vec<Nanos> = (0..record.events.len()).map(time_of).collect();
     let mut last: BTreeMap<u32, usize> = BTreeMap::new();
@@ -486,11 +487,11 @@ fn stretched(draw: &mut Draw, record: &mut Record) {
             Event::Invoke(invoke) => {
                 let from = last.get(&invoke.id.worker).copied();
                 let reach = (time_of(place) - from.map_or(3_500_000, time_of)) as usize / 2;
-                if let Some(from) = from.filter(|_| draw.percent(70)) {
-                    times[from] += draw.below(reach) as Nanos;
+                if let Some(from) = from.filter(|_| random.percent(70)) {
+                    times[from] += random.below(reach) as Nanos;
                 }
-                if draw.percent(70) {
-                    times[place] -= draw.below(reach) as Nanos;
+                if random.percent(70) {
+                    times[place] -= random.below(reach) as Nanos;
                 }
             }
             _ => {}
@@ -525,26 +526,26 @@ fn operations(record: &Record) -> Vec<Timed> {
         }
         let Event::Return(returned) = event else { continue };
         let invoke = open[&returned.id];
-        let answer = match &returned.outcome {
-            CallOutcome::Ok(answer) => Some(&answer.body),
+        let response = match &returned.outcome {
+            CallOutcome::Ok(response) => Some(&response.body),
             CallOutcome::Unknown { .. } => None,
             CallOutcome::Refused { .. } => continue,
         };
-        let (key, did) = match (&invoke.request, answer) {
-            (Request::Range(range), Some(AnswerBody::Range(found))) => {
+        let (key, did) = match (&invoke.request, response) {
+            (Request::Range(range), Some(ResponseBody::Range(found))) => {
                 (&range.key, Did::Read(Some(found.kvs.first().map_or(NOTHING, |kv| number(&kv.value)))))
             }
             (Request::Range(range), _) => (&range.key, Did::Read(None)),
             (Request::Put(put), _) => (&put.key, Did::Wrote(number(&put.value))),
-            (Request::Txn(txn), answer) => {
-                let (GuardTarget::Value(from), TxnOp::Put(put)) = (&txn.guards[0].target, &txn.success[0]) else { unreachable!() };
-                let succeeded = answer.map(|body| matches!(body, AnswerBody::Txn { succeeded: true, .. }));
+            (Request::Txn(txn), response) => {
+                let (CompareTarget::Value(from), TxnOp::Put(put)) = (&txn.compares[0].target, &txn.success[0]) else { unreachable!() };
+                let succeeded = response.map(|body| matches!(body, ResponseBody::Txn { succeeded: true, .. }));
                 (&put.key, Did::Compared { from: number(from), to: number(&put.value), succeeded })
             }
             (request, _) => panic!("{request:?}"),
         };
         let key = KEYS.iter().position(|name| name.as_bytes() == key.as_bytes()).unwrap();
-        operations.push((key, invoke.id.worker, did, invoke.sent, answer.map(|_| returned.done)));
+        operations.push((key, invoke.id.worker, did, invoke.sent, response.map(|_| returned.done)));
     }
     operations
 }
@@ -569,7 +570,7 @@ fn searched(operations: &[Timed]) -> bool {
     let ours = check_within(&Register::default(), &histories, &Limits::of_time(TIMEOUT));
     let history: Vec<_> = operations.iter().map(|(key, worker, did, call, done)| theirs(*worker, *key, *did, *call, *done)).collect();
     let expected = check_operations::<Registers>(&history);
-    assert_eq!(ours, if expected { Answer::Linearizable } else { Answer::NotLinearizable }, "{operations:?}");
+    assert_eq!(ours, if expected { Decision::Linearizable } else { Decision::NotLinearizable }, "{operations:?}");
     expected
 }
 
@@ -586,13 +587,13 @@ fn rejecting(record: &Record) -> BTreeSet<String> {
 
 #[test]
 fn what_the_checks_of_revisions_accept_is_linearizable() {
-    let mut draw = Draw::new(3);
+    let mut random = Random::new(3);
     let mut counts: BTreeMap<(bool, bool), u32> = BTreeMap::new();
     for number in 0..3_000 {
         let planted = [Planted::Nothing, Planted::StaleRead, Planted::OldValue, Planted::WrongBranch][number % 4];
-        let calls = 6 + draw.below(50);
-        let (mut record, _) = recorded(&mut draw, calls, planted, false);
-        stretched(&mut draw, &mut record);
+        let calls = 6 + random.below(50);
+        let (mut record, _) = recorded(&mut random, calls, planted, false);
+        stretched(&mut random, &mut record);
         let rejecting = rejecting(&record);
         let is_linearizable = searched(&operations(&record));
         assert!(!rejecting.is_empty() || is_linearizable, "history {number}, {planted:?}: {:?}", operations(&record));
@@ -608,13 +609,13 @@ fn what_the_checks_of_revisions_accept_is_linearizable() {
 
 #[test]
 fn a_stale_read_that_shows_is_rejected_by_all() {
-    let mut draw = Draw::new(4);
+    let mut random = Random::new(4);
     let (mut showing, mut hidden) = (0, 0);
     for number in 0..2_000 {
         let planted = [Planted::StaleRead, Planted::OldValue][number % 2];
-        let calls = 6 + draw.below(40);
+        let calls = 6 + random.below(40);
         // The calls are sequential and each completes, so there is one order, and one correct value for each read.
-        let (record, shows) = recorded(&mut draw, calls, planted, true);
+        let (record, shows) = recorded(&mut random, calls, planted, true);
         let expected = if planted == Planted::StaleRead { "real_time" } else { "reads" };
         let is_linearizable = searched(&operations(&record));
         assert_eq!(is_linearizable, !shows, "history {number}, {planted:?}: {:?}", operations(&record));

@@ -16,7 +16,7 @@ pub fn position(length: usize, random: &mut ChaCha8Rng) -> Option<usize> {
 pub struct Weights(pub Vec<(Purpose, u32)>);
 
 impl Weights {
-    pub fn draw(&self, random: &mut ChaCha8Rng) -> Purpose {
+    pub fn sample(&self, random: &mut ChaCha8Rng) -> Purpose {
         let total: u64 = self.0.iter().map(|(_, weight)| u64::from(*weight)).sum();
         let mut left = if total == 0 { 0 } else { random.random_range(0..total) };
         for &(choice, weight) in &self.0 {
@@ -48,7 +48,7 @@ impl Popularity {
     }
 
     /// Draws a position, from 0; `None` of an empty list.
-    pub fn draw(&self, random: &mut ChaCha8Rng) -> Option<usize> {
+    pub fn sample(&self, random: &mut ChaCha8Rng) -> Option<usize> {
         let Some(zipf) = &self.zipf else { return position(self.length, random) };
         let last = self.length.checked_sub(1)?;
         Some((zipf.sample(random) as usize).saturating_sub(1).min(last))
@@ -61,37 +61,37 @@ mod tests {
 
     use super::*;
 
-    fn draws(settings: PopularitySettings, length: usize, count: usize) -> Vec<usize> {
+    fn generator(settings: PopularitySettings, length: usize, count: usize) -> Vec<usize> {
         let popularity = Popularity::new(settings, length);
         let mut random = stream(1, "popularity", 0);
-        (0..count).map(|_| popularity.draw(&mut random).unwrap()).collect()
+        (0..count).map(|_| popularity.sample(&mut random).unwrap()).collect()
     }
 
     #[test]
     fn the_first_is_hottest() {
-        let draws = draws(PopularitySettings::Zipf(1.1), 50, 20_000);
-        let count = |wanted| draws.iter().filter(|drawn| **drawn == wanted).count() as f64;
+        let generator = generator(PopularitySettings::Zipf(1.1), 50, 20_000);
+        let count = |wanted| generator.iter().filter(|sampled| **sampled == wanted).count() as f64;
         let weight = |rank: f64| rank.powf(-1.1);
         let whole: f64 = (1..=50).map(|rank| weight(f64::from(rank))).sum();
         for rank in [1_u32, 2, 10] {
             let expected = 20_000.0 * weight(f64::from(rank)) / whole;
             assert!((count(rank as usize - 1) - expected).abs() < 5.0 * expected.sqrt(), "rank {rank}");
         }
-        assert!(draws.iter().all(|drawn| *drawn < 50));
+        assert!(generator.iter().all(|sampled| *sampled < 50));
     }
 
     #[test]
     fn uniform_draws_favour_no_event() {
-        let draws = draws(PopularitySettings::Uniform, 4, 8000);
+        let generator = generator(PopularitySettings::Uniform, 4, 8000);
         for wanted in 0..4 {
-            assert!(draws.iter().filter(|drawn| **drawn == wanted).count().abs_diff(2000) < 200);
+            assert!(generator.iter().filter(|sampled| **sampled == wanted).count().abs_diff(2000) < 200);
         }
     }
 
     #[test]
     fn the_plan_of_a_seed_does_not_change() {
-        assert_eq!(draws(PopularitySettings::Zipf(1.1), 50, 10), PINNED);
-        assert_eq!(Popularity::new(PopularitySettings::Uniform, 0).draw(&mut stream(1, "popularity", 0)), None);
+        assert_eq!(generator(PopularitySettings::Zipf(1.1), 50, 10), PINNED);
+        assert_eq!(Popularity::new(PopularitySettings::Uniform, 0).sample(&mut stream(1, "popularity", 0)), None);
     }
 
     /// Changing these changes what every seed means.

@@ -72,8 +72,8 @@ impl Load {
             if cancel.is_cancelled() {
                 break;
             }
-            if counts.answered > 0 {
-                let rate = counts.answered as f64 / seconds(at - began).max(MEASURE.as_secs_f64());
+            if counts.responded > 0 {
+                let rate = counts.responded as f64 / seconds(at - began).max(MEASURE.as_secs_f64());
                 self.sink.record(Event::Calibrated(Calibrated { at, millihertz: (rate * 1000.0) as u64 })).await;
                 return Some(rate);
             }
@@ -102,11 +102,11 @@ impl Load {
         let first_stream = STREAMS_BEFORE + 2 * number;
         self.run(&arrivals, first_stream, SETTLE, cancel).await;
         let from = self.sink.now();
-        let Counts { offered, shed, started, answered, .. } = self.run(&arrivals, first_stream + 1, length, cancel).await;
+        let Counts { offered, shed, started, responded, .. } = self.run(&arrivals, first_stream + 1, length, cancel).await;
         if cancel.is_cancelled() {
             return false;
         }
-        let step = RateStep { from, until: from + nanos(length), millihertz: (rate * 1e3) as u64, offered, shed, started, answered };
+        let step = RateStep { from, until: from + nanos(length), millihertz: (rate * 1e3) as u64, offered, shed, started, responded };
         self.sink.record(Event::RateStep(step)).await;
         true
     }

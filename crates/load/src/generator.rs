@@ -66,8 +66,9 @@ pub struct Counts {
     pub waited_for_buyer: u64,
     /// Operations that are not in flight any more.
     pub ended: u64,
-    /// Operations that ended with an answer: not rejected, not unknown.
-    pub answered: u64,
+    /// Operations that ended with a response: not rejected, not unknown.
+    #[serde(rename = "answered")]
+    pub responded: u64,
     /// How long producers of events waited for the recorder.
     pub recorder_wait: Nanos,
 }
@@ -80,7 +81,7 @@ impl Counts {
             shed: each(self.shed, other.shed),
             waited_for_buyer: each(self.waited_for_buyer, other.waited_for_buyer),
             ended: each(self.ended, other.ended),
-            answered: each(self.answered, other.answered),
+            responded: each(self.responded, other.responded),
             recorder_wait: each(self.recorder_wait, other.recorder_wait),
         }
     }

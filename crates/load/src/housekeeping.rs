@@ -84,8 +84,8 @@ impl Housekeeping {
     /// Makes a call that is measured like a buyer's operation. Returns whether it succeeded.
     async fn ask(&self, caller: &mut RecordingClient, purpose: Purpose, request: Request, due: Nanos) -> bool {
         let sent = self.sink.now();
-        let answered = matches!(caller.call(purpose, &[], request).await, CallOutcome::Ok(_));
-        close_operation(caller, purpose, due, sent, answered).await
+        let responded = matches!(caller.call(purpose, &[], request).await, CallOutcome::Ok(_));
+        close_operation(caller, purpose, due, sent, responded).await
     }
 }
 

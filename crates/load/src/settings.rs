@@ -2,7 +2,7 @@
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
-use ticketcd_base::settings::types::{Arrivals, Boards, Cancellations, Closed, Housekeeping, KeepAlive, Mix, Pinning, Queries};
+use ticketcd_base::settings::types::{Arrivals, Cancellations, Closed, Housekeeping, KeepAlive, Mix, Pinning, Queries, Watchers};
 use ticketcd_base::settings::units::Span;
 use ticketcd_shop::shop::purchase::{Alternatives, OptimisticSettings, Strategy};
 
@@ -60,7 +60,8 @@ pub struct Load {
     /// Settings for cancellations. Allowed only if `mix` includes cancellations.
     pub cancellations: Cancellations,
     /// Settings for stock boards (watches). Allowed only if `mix` includes them.
-    pub boards: Boards,
+    #[serde(rename = "boards")]
+    pub watchers: Watchers,
     /// Compaction and defragmentation during the load.
     pub housekeeping: Housekeeping,
     /// Number of connections to each member.
@@ -88,7 +89,7 @@ impl Default for Load {
             timeout: Span::milliseconds(2000),
             queries: Queries::default(),
             cancellations: Cancellations::default(),
-            boards: Boards::default(),
+            watchers: Watchers::default(),
             housekeeping: Housekeeping::default(),
             channels: 1,
         }
@@ -106,15 +107,15 @@ impl Load {
 
     /// The weights of the mix, each with its key.
     pub fn weights(&self) -> [(&'static str, u32); 7] {
-        let Mix { purchase, search, orders, revenue, range_guard, cancel, board } = self.mix;
+        let Mix { purchase, search, orders, revenue, range_compare, cancel, watcher } = self.mix;
         [
             ("purchase", purchase),
             ("search", search),
             ("orders", orders),
             ("revenue", revenue),
-            ("range_guard", range_guard),
+            ("range_guard", range_compare),
             ("cancel", cancel),
-            ("board", board),
+            ("board", watcher),
         ]
     }
 
@@ -124,7 +125,7 @@ impl Load {
     }
 
     /// The settings of the watches that clients open; none if they open none.
-    pub fn watches(&self) -> Option<Boards> {
+    pub fn watches(&self) -> Option<Watchers> {
         self.workload.watches(self)
     }
 }

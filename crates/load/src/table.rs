@@ -4,7 +4,7 @@ use std::ops::Deref;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_base::settings::draws::Draws;
+use ticketcd_base::settings::generator::Generator;
 
 use super::shop::ShopSettings;
 use super::workload::WorkloadSettings;
@@ -30,7 +30,7 @@ macro_rules! workloads {
 
         impl Workload {
             /// The names of the workloads that hunts draw beside the shop.
-            pub fn drawn() -> impl Iterator<Item = &'static str> {
+            pub fn generated() -> impl Iterator<Item = &'static str> {
                 [$(($name, $percent)),*].into_iter().filter(|(_, percent)| *percent > 0).map(|(name, _)| name)
             }
 
@@ -41,14 +41,14 @@ macro_rules! workloads {
                 }
             }
 
-            /// A random workload with random settings: see [`WorkloadSettings::draw`].
-            pub fn draw(draws: &mut Draws<'_>, weights: [u32; 7]) -> Self {
-                let drawn = draws.number(0..100_u32);
+            /// A random workload with random settings: see [`WorkloadSettings::generate`].
+            pub fn generate(generator: &mut Generator<'_>, weights: [u32; 7]) -> Self {
+                let generated = generator.number(0..100_u32);
                 let mut percent = 0;
                 $(
                     percent += $percent;
-                    if drawn < percent {
-                        return Self::$workload($settings::draw(draws, weights));
+                    if generated < percent {
+                        return Self::$workload($settings::generate(generator, weights));
                     }
                 )*
                 Self::Shop

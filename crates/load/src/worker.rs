@@ -21,11 +21,11 @@ pub trait Worker: Send + Sync {
 }
 
 /// Records the end of an operation that is no order. Returns whether it was answered.
-pub async fn close_operation(client: &RecordingClient, purpose: Purpose, due: Nanos, sent: Nanos, answered: bool) -> bool {
+pub async fn close_operation(client: &RecordingClient, purpose: Purpose, due: Nanos, sent: Nanos, responded: bool) -> bool {
     let sink = client.sink();
-    let closed = QueryClosed { worker: client.worker(), purpose, due, sent, done: sink.now(), answered };
+    let closed = QueryClosed { worker: client.worker(), purpose, due, sent, done: sink.now(), responded };
     sink.record(Event::QueryClosed(closed)).await;
-    answered
+    responded
 }
 
 /// Bits of the number of a worker in an id; 31 are left for its count.

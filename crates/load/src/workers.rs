@@ -28,9 +28,9 @@ use super::settings::Load as LoadSettings;
 use super::worker::{Pending, Worker};
 use super::workload::ActiveWorkload;
 
-/// Pause after an operation without an answer. A member that is down refuses at once: workers that retry at once
+/// Pause after an operation without a response. A member that is down refuses at once: workers that retry at once
 /// would fill the record with refusals and take processor time from the members that are up.
-const UNANSWERED_PAUSE: Duration = Duration::from_millis(50);
+const NO_RESPONSE_PAUSE: Duration = Duration::from_millis(50);
 
 /// How long an operation that finds every worker busy waits for one before it is shed. Response time counts from when it
 /// was due, so the wait is not hidden.
@@ -206,11 +206,11 @@ impl Running {
             self.worker.client().rotate();
         }
         self.counters.lock().started += 1;
-        let answered = self.worker.operate(due).await;
+        let responded = self.worker.operate(due).await;
         let mut counts = self.counters.lock();
         counts.ended += 1;
-        counts.answered += u64::from(answered);
-        answered
+        counts.responded += u64::from(responded);
+        responded
     }
 
     /// The closed model: works until `over`; the in-flight operation completes.
@@ -228,9 +228,9 @@ impl Running {
                 return self;
             }
             self.counters.lock().offered += 1;
-            let answered = self.operate(clock.now()).await;
+            let responded = self.operate(clock.now()).await;
             thought = if think_mean.is_zero() { 0.0 } else { self.thoughts.sample(Exp1) };
-            rest = if answered { Duration::ZERO } else { UNANSWERED_PAUSE };
+            rest = if responded { Duration::ZERO } else { NO_RESPONSE_PAUSE };
         }
     }
 }

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use ticketcd_base::settings::draws::Draws;
+use ticketcd_base::settings::generator::Generator;
 use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, Problem, between};
-use ticketcd_base::settings::types::{Boards, Dataset};
+use ticketcd_base::settings::types::{Dataset, Watchers};
 use ticketcd_client::etcd::{CallError, CollectorProgress, RecordingClient, Watches};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::run_info::EtcdInfo;
@@ -41,7 +41,7 @@ pub trait WorkloadSettings: Sync {
     }
 
     /// The settings of the watches that its clients open, if they open any.
-    fn watches(&self, _load: &Load) -> Option<Boards> {
+    fn watches(&self, _load: &Load) -> Option<Watchers> {
         None
     }
 
@@ -55,7 +55,7 @@ pub trait WorkloadSettings: Sync {
     fn seed<'a>(&'a self, context: &'a WorkloadContext<'a>, target: &'a Target) -> Pending<'a, Result<Seeded, SeedError>>;
 
     /// Random settings, for `hunt`. `weights` are random weights for its operations, of which some are 0.
-    fn draw(draws: &mut Draws<'_>, weights: [u32; 7]) -> Self
+    fn generate(generator: &mut Generator<'_>, weights: [u32; 7]) -> Self
     where
         Self: Sized;
 }

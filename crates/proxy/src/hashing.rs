@@ -8,10 +8,10 @@ use std::io;
 use ticketcd_client::record::Reader;
 use ticketcd_history::Blob;
 use ticketcd_history::call::{CallOutcome, Return};
-use ticketcd_history::election::{ElectionAnswer, ElectionRequest};
+use ticketcd_history::election::{ElectionRequest, ElectionResponse};
 use ticketcd_history::event::Event;
 use ticketcd_history::program::{HASHED, HASHED_BYTES};
-use ticketcd_history::request::{AnswerBody, GuardTarget, KeyValue, Request, Txn, TxnAnswer, TxnAnswerBody, TxnOp};
+use ticketcd_history::request::{CompareTarget, KeyValue, Request, ResponseBody, ResponseOp, Txn, TxnOp, TxnResponse};
 use ticketcd_history::watch::{WatchBatch, WatchBody};
 use ticketcd_model::{Keyspace, ShopKey};
 
@@ -112,13 +112,13 @@ fn each_value(event: &mut Event, visit: Visit<'_>) {
             },
             _ => {}
         },
-        Event::Return(Return { outcome: CallOutcome::Ok(answer), .. }) => match &mut answer.body {
-            AnswerBody::Range(found) => in_kvs(&mut found.kvs, visit),
-            AnswerBody::Put { prev_kv } => in_kvs(prev_kv.as_deref_mut(), visit),
-            AnswerBody::Delete { prev_kvs, .. } => in_kvs(prev_kvs, visit),
-            AnswerBody::Txn { responses, .. } => in_responses(responses, visit),
-            AnswerBody::Election(answer) => {
-                if let ElectionAnswer::Leader(oldest) = &mut **answer {
+        Event::Return(Return { outcome: CallOutcome::Ok(response), .. }) => match &mut response.body {
+            ResponseBody::Range(found) => in_kvs(&mut found.kvs, visit),
+            ResponseBody::Put { prev_kv } => in_kvs(prev_kv.as_deref_mut(), visit),
+            ResponseBody::Delete { prev_kvs, .. } => in_kvs(prev_kvs, visit),
+            ResponseBody::Txn { responses, .. } => in_responses(responses, visit),
+            ResponseBody::Election(response) => {
+                if let ElectionResponse::Leader(oldest) = &mut **response {
                     in_kvs([oldest], visit);
                 }
             }
@@ -137,9 +137,9 @@ fn in_kvs<'kv>(kvs: impl IntoIterator<Item = &'kv mut KeyValue>, visit: Visit<'_
 }
 
 fn in_txn(txn: &mut Txn, visit: Visit<'_>) {
-    for guard in &mut txn.guards {
-        if let GuardTarget::Value(value) = &mut guard.target {
-            visit(guard.range_end.is_empty().then_some(&guard.key), value);
+    for compare in &mut txn.compares {
+        if let CompareTarget::Value(value) = &mut compare.target {
+            visit(compare.range_end.is_empty().then_some(&compare.key), value);
         }
     }
     for operation in txn.success.iter_mut().chain(&mut txn.failure) {
@@ -151,13 +151,13 @@ fn in_txn(txn: &mut Txn, visit: Visit<'_>) {
     }
 }
 
-fn in_responses(responses: &mut [TxnAnswer], visit: Visit<'_>) {
+fn in_responses(responses: &mut [TxnResponse], visit: Visit<'_>) {
     for response in responses {
         match &mut response.body {
-            TxnAnswerBody::Range(found) => in_kvs(&mut found.kvs, visit),
-            TxnAnswerBody::Put { prev_kv } => in_kvs(prev_kv.as_deref_mut(), visit),
-            TxnAnswerBody::Delete { prev_kvs, .. } => in_kvs(prev_kvs, visit),
-            TxnAnswerBody::Txn { responses, .. } => in_responses(responses, visit),
+            ResponseOp::Range(found) => in_kvs(&mut found.kvs, visit),
+            ResponseOp::Put { prev_kv } => in_kvs(prev_kv.as_deref_mut(), visit),
+            ResponseOp::Delete { prev_kvs, .. } => in_kvs(prev_kvs, visit),
+            ResponseOp::Txn { responses, .. } => in_responses(responses, visit),
         }
     }
 }

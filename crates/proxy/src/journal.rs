@@ -15,7 +15,7 @@ use ticketcd_history::annotation::{Purpose, QueryClosed};
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Event, LoadSample, Phase, PhaseBegan, WorkerClosed};
 use ticketcd_history::program::{Instance, OTHER_METHODS, ProgramChange, ProgramEvent};
-use ticketcd_history::request::{Answer, AnswerBody, Put, Request, TxnOp};
+use ticketcd_history::request::{Put, Request, Response, ResponseBody, TxnOp};
 use ticketcd_history::{Blob, MemberIndex, Nanos, Revision};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
@@ -205,20 +205,20 @@ impl Journal {
 
     pub(crate) fn finish(&mut self, Call { id, sent, request }: Call, mut outcome: CallOutcome) {
         match &outcome {
-            CallOutcome::Ok(Answer { body: AnswerBody::Lease { id, ttl }, .. }) => self.traffic.gates.lease(self.instance, *id, *ttl),
-            CallOutcome::Ok(answer) if answer.wrote() && self.traffic.gates.of(self.instance).loses_response() => {
+            CallOutcome::Ok(Response { body: ResponseBody::Lease { id, ttl }, .. }) => self.traffic.gates.lease(self.instance, *id, *ttl),
+            CallOutcome::Ok(response) if response.wrote() && self.traffic.gates.of(self.instance).loses_response() => {
                 self.has_lost_response = true;
                 outcome = CallOutcome::Unknown { code: "Unavailable".to_owned(), message: "a fault dropped the response".to_owned() };
             }
             _ => {}
         }
         if matches!(outcome, CallOutcome::Unknown { .. }) {
-            self.traffic.sink.unanswered().note(&request, self.now);
+            self.traffic.sink.outstanding().note(&request, self.now);
         }
         self.traffic.in_flight.fetch_sub(1, Ordering::Relaxed);
-        let answered = matches!(outcome, CallOutcome::Ok(_)) || outcome.api_error().is_some();
+        let responded = matches!(outcome, CallOutcome::Ok(_)) || outcome.api_error().is_some();
         self.push(Event::Return(Return { id, done: self.now, outcome, retried: false }));
-        self.close_operation(id, purpose(&request), sent, answered);
+        self.close_operation(id, purpose(&request), sent, responded);
     }
 
     /// Counts an operation of the load: a request, or else a watch.
@@ -228,7 +228,7 @@ impl Journal {
             let begins = prefix.is_empty() || request.is_some_and(|request| has_put(request, |put| put.key.as_bytes().starts_with(prefix)));
             let now = self.now;
             if begins && self.traffic.began.send_if_modified(|began| began.is_none() && began.replace(now).is_none()) {
-                self.push(Event::Phase(PhaseBegan { at: now, phase: Phase::Steady }));
+                self.push(Event::Phase(PhaseBegan { at: now, phase: Phase::Measurement }));
             }
             self.is_counted = self.traffic.began.borrow().is_some();
         }
@@ -236,9 +236,9 @@ impl Journal {
     }
 
     /// A watch that was requested at `sent` was created, or not.
-    pub(crate) fn finish_watch(&mut self, sent: Nanos, answered: bool) {
+    pub(crate) fn finish_watch(&mut self, sent: Nanos, responded: bool) {
         let worker = self.take_worker();
-        self.close_operation(worker, Purpose::Watch, sent, answered);
+        self.close_operation(worker, Purpose::Watch, sent, responded);
     }
 
     /// Records the events so far. It returns when the bytes that caused them may go on.
@@ -292,8 +292,8 @@ impl Journal {
         })
     }
 
-    fn close_operation(&mut self, last: CallId, purpose: Purpose, sent: Nanos, answered: bool) {
-        self.push(Event::QueryClosed(QueryClosed { worker: last.worker, purpose, due: sent, sent, done: self.now, answered }));
+    fn close_operation(&mut self, last: CallId, purpose: Purpose, sent: Nanos, responded: bool) {
+        self.push(Event::QueryClosed(QueryClosed { worker: last.worker, purpose, due: sent, sent, done: self.now, responded }));
         self.freed.push(last);
     }
 }

@@ -12,10 +12,10 @@ use etcd_client::proto::{
 use etcd_client::{CompareOp, WatchFilterType};
 use prost::Message;
 use ticketcd_history::Blob;
-use ticketcd_history::election::{ElectionAnswer, ElectionRequest, LeaderKey};
+use ticketcd_history::election::{ElectionRequest, ElectionResponse, LeaderKey};
 use ticketcd_history::request::{
-    Answer, AnswerBody, Compact, Delete, Guard, GuardTarget, Put, Range, Relation, Request, RevisionFilter, Sort, SortOrder, SortTarget,
-    Txn, TxnAnswer, TxnAnswerBody, TxnOp,
+    Compact, Compare, CompareTarget, Delete, Put, Range, Relation, Request, Response, ResponseBody, ResponseOp, RevisionFilter, Sort,
+    SortOrder, SortTarget, Txn, TxnOp, TxnResponse,
 };
 use ticketcd_history::watch::WatchOptions;
 use ticketcd_wire::decode::{self, Decoded, Reply};
@@ -111,7 +111,7 @@ fn range_stream(message: Bytes) -> Option<Request> {
 fn txn(request: PbTxnRequest, nesting_left: u32) -> Option<Txn> {
     let branch = |branch: Vec<PbTxnRequestOp>| branch.into_iter().map(|op| operation(op.request?, nesting_left)).collect::<Option<_>>();
     Some(Txn {
-        guards: request.compare.into_iter().map(guard).collect::<Option<_>>()?,
+        compares: request.compare.into_iter().map(compare).collect::<Option<_>>()?,
         success: branch(request.success)?,
         failure: branch(request.failure)?,
     })
@@ -170,7 +170,7 @@ fn sort(order: i32, target: i32) -> Option<Sort> {
     Some(Sort { order, target })
 }
 
-fn guard(compare: PbCompare) -> Option<Guard> {
+fn compare(compare: PbCompare) -> Option<Compare> {
     let relation = match compare.result.try_into().ok()? {
         CompareOp::Equal => Relation::Equal,
         CompareOp::Greater => Relation::Greater,
@@ -178,19 +178,19 @@ fn guard(compare: PbCompare) -> Option<Guard> {
         CompareOp::NotEqual => Relation::NotEqual,
     };
     let target = match (compare.target.try_into().ok()?, compare.target_union) {
-        (PbCompareTarget::Version, Some(PbTargetUnion::Version(version))) => GuardTarget::Version(version),
-        (PbCompareTarget::Create, Some(PbTargetUnion::CreateRevision(revision))) => GuardTarget::CreateRevision(revision),
-        (PbCompareTarget::Mod, Some(PbTargetUnion::ModRevision(revision))) => GuardTarget::ModRevision(revision),
-        (PbCompareTarget::Value, Some(PbTargetUnion::Value(value))) => GuardTarget::Value(value.into()),
-        (PbCompareTarget::Lease, Some(PbTargetUnion::Lease(lease))) => GuardTarget::Lease(lease),
+        (PbCompareTarget::Version, Some(PbTargetUnion::Version(version))) => CompareTarget::Version(version),
+        (PbCompareTarget::Create, Some(PbTargetUnion::CreateRevision(revision))) => CompareTarget::CreateRevision(revision),
+        (PbCompareTarget::Mod, Some(PbTargetUnion::ModRevision(revision))) => CompareTarget::ModRevision(revision),
+        (PbCompareTarget::Value, Some(PbTargetUnion::Value(value))) => CompareTarget::Value(value.into()),
+        (PbCompareTarget::Lease, Some(PbTargetUnion::Lease(lease))) => CompareTarget::Lease(lease),
         // etcd reads only the target's own operand, and one that is not set is zero (`compareKV`).
-        (PbCompareTarget::Version, _) => GuardTarget::Version(0),
-        (PbCompareTarget::Create, _) => GuardTarget::CreateRevision(0),
-        (PbCompareTarget::Mod, _) => GuardTarget::ModRevision(0),
-        (PbCompareTarget::Value, _) => GuardTarget::Value(Blob::default()),
-        (PbCompareTarget::Lease, _) => GuardTarget::Lease(0),
+        (PbCompareTarget::Version, _) => CompareTarget::Version(0),
+        (PbCompareTarget::Create, _) => CompareTarget::CreateRevision(0),
+        (PbCompareTarget::Mod, _) => CompareTarget::ModRevision(0),
+        (PbCompareTarget::Value, _) => CompareTarget::Value(Blob::default()),
+        (PbCompareTarget::Lease, _) => CompareTarget::Lease(0),
     };
-    Some(Guard { key: compare.key.into(), range_end: compare.range_end.into(), target, relation })
+    Some(Compare { key: compare.key.into(), range_end: compare.range_end.into(), target, relation })
 }
 
 pub(crate) fn keep_alive(message: Bytes) -> Option<Request> {
@@ -198,83 +198,83 @@ pub(crate) fn keep_alive(message: Bytes) -> Option<Request> {
 }
 
 /// The response to a request; of `RangeStream`, one chunk.
-pub(crate) fn answer(request: &Request, message: Bytes) -> Option<Answer> {
+pub(crate) fn response(request: &Request, message: Bytes) -> Option<Response> {
     let (header, body) = match request {
-        Request::Range(range) if range.stream => kv_answer(decode::range_chunk(&message))?,
-        Request::Range(_) => kv_answer(decode::range(&message))?,
-        Request::Put(_) => kv_answer(decode::put(&message))?,
-        Request::Delete(_) => kv_answer(decode::delete(&message))?,
-        Request::Txn(_) => kv_answer(decode::txn(&message))?,
-        Request::Compact(_) => (decode::<PbCompactionResponse>(message)?.header, AnswerBody::Compact),
+        Request::Range(range) if range.stream => kv_response(decode::range_chunk(&message))?,
+        Request::Range(_) => kv_response(decode::range(&message))?,
+        Request::Put(_) => kv_response(decode::put(&message))?,
+        Request::Delete(_) => kv_response(decode::delete(&message))?,
+        Request::Txn(_) => kv_response(decode::txn(&message))?,
+        Request::Compact(_) => (decode::<PbCompactionResponse>(message)?.header, ResponseBody::Compact),
         Request::LeaseGrant { .. } => {
             let PbLeaseGrantResponse { header, id, ttl, .. } = decode(message)?;
-            (header, AnswerBody::Lease { id, ttl })
+            (header, ResponseBody::Lease { id, ttl })
         }
         Request::LeaseKeepAlive { .. } => {
             let PbLeaseKeepAliveResponse { header, id, ttl } = decode(message)?;
-            (header, AnswerBody::Lease { id, ttl })
+            (header, ResponseBody::Lease { id, ttl })
         }
-        Request::LeaseRevoke { id } => (decode::<PbLeaseRevokeResponse>(message)?.header, AnswerBody::Lease { id: *id, ttl: 0 }),
+        Request::LeaseRevoke { id } => (decode::<PbLeaseRevokeResponse>(message)?.header, ResponseBody::Lease { id: *id, ttl: 0 }),
         Request::LeaseTimeToLive { .. } => {
             let PbLeaseTimeToLiveResponse { header, id, ttl, granted_ttl, keys } = decode(message)?;
-            (header, AnswerBody::LeaseTimeToLive { id, ttl, granted: granted_ttl, keys: keys.into_iter().map(Blob::from).collect() })
+            (header, ResponseBody::LeaseTimeToLive { id, ttl, granted: granted_ttl, keys: keys.into_iter().map(Blob::from).collect() })
         }
         Request::Leases => {
             let PbLeaseLeasesResponse { header, leases } = decode(message)?;
-            (header, AnswerBody::Leases(leases.iter().map(|lease| lease.id).collect()))
+            (header, ResponseBody::Leases(leases.iter().map(|lease| lease.id).collect()))
         }
         Request::Lock { .. } => {
             let PbLockResponse { header, key } = decode(message)?;
-            (header, AnswerBody::Lock { key: key.into() })
+            (header, ResponseBody::Lock { key: key.into() })
         }
-        Request::Unlock { .. } => (decode::<PbUnlockResponse>(message)?.header, AnswerBody::Unlock),
+        Request::Unlock { .. } => (decode::<PbUnlockResponse>(message)?.header, ResponseBody::Unlock),
         Request::Election(request) => {
-            let (header, answer) = election_answer(request, message)?;
-            (header, AnswerBody::Election(Box::new(answer)))
+            let (header, response) = election_response(request, message)?;
+            (header, ResponseBody::Election(Box::new(response)))
         }
         Request::Maintenance(_) | Request::Membership(_) | Request::Auth(_) | Request::TrialWatch { .. } => {
             return None;
         }
     };
     let PbResponseHeader { member_id, revision, raft_term, .. } = header.unwrap_or_default();
-    Some(Answer { member_id, revision, raft_term, body })
+    Some(Response { member_id, revision, raft_term, body })
 }
 
-fn kv_answer(decoded: Decoded<Reply>) -> Option<(Option<PbResponseHeader>, AnswerBody)> {
+fn kv_response(decoded: Decoded<Reply>) -> Option<(Option<PbResponseHeader>, ResponseBody)> {
     let Reply { header, body } = decoded.ok()?;
-    let is_too_deep = matches!(&body, AnswerBody::Txn { responses, .. } if nesting(responses) > NESTING_MAX);
+    let is_too_deep = matches!(&body, ResponseBody::Txn { responses, .. } if nesting(responses) > NESTING_MAX);
     (!is_too_deep).then(|| (header.map(|header| header.0), body))
 }
 
-fn election_answer(request: &ElectionRequest, message: Bytes) -> Option<(Option<PbResponseHeader>, ElectionAnswer)> {
+fn election_response(request: &ElectionRequest, message: Bytes) -> Option<(Option<PbResponseHeader>, ElectionResponse)> {
     Some(match request {
         ElectionRequest::Campaign { .. } => {
             let PbCampaignResponse { header, leader } = decode(message)?;
-            (header, ElectionAnswer::Elected(leader_key(leader?)))
+            (header, ElectionResponse::Elected(leader_key(leader?)))
         }
         ElectionRequest::Leader { .. } => {
             let PbLeaderResponse { header, kv } = decode(message)?;
-            (header, ElectionAnswer::Leader(decode::key_value_of(kv?)))
+            (header, ElectionResponse::Leader(decode::key_value_of(kv?)))
         }
         // Both have only a header.
         ElectionRequest::Proclaim { .. } | ElectionRequest::Resign { .. } => {
-            (decode::<PbProclaimResponse>(message)?.header, ElectionAnswer::Done)
+            (decode::<PbProclaimResponse>(message)?.header, ElectionResponse::Done)
         }
     })
 }
 
 /// How deep transactions are nested in these responses.
-fn nesting(responses: &[TxnAnswer]) -> u32 {
-    let depth = |response: &TxnAnswer| match &response.body {
-        TxnAnswerBody::Txn { responses, .. } => 1 + nesting(responses),
+fn nesting(responses: &[TxnResponse]) -> u32 {
+    let depth = |response: &TxnResponse| match &response.body {
+        ResponseOp::Txn { responses, .. } => 1 + nesting(responses),
         _ => 0,
     };
     responses.iter().map(depth).max().unwrap_or(0)
 }
 
 /// Adds a chunk of `RangeStream` to those before it. Only the last one has a header, `more` and `count`.
-pub(crate) fn join(before: Answer, mut chunk: Answer) -> Answer {
-    if let (AnswerBody::Range(mut before), AnswerBody::Range(found)) = (before.body, &mut chunk.body) {
+pub(crate) fn join(before: Response, mut chunk: Response) -> Response {
+    if let (ResponseBody::Range(mut before), ResponseBody::Range(found)) = (before.body, &mut chunk.body) {
         before.kvs.append(&mut found.kvs);
         found.kvs = before.kvs;
     }

@@ -1,6 +1,6 @@
 //! The calls and watches in the bytes of one connection.
 //!
-//! A call has an answer only with its final status. Whatever ends it before leaves its outcome unknown: the member may have applied it.
+//! A call has a response only with its final status. Whatever ends it before leaves its outcome unknown: the member may have applied it.
 //! What cannot be read is counted and not recorded, and is passed on all the same.
 
 use std::collections::VecDeque;
@@ -11,7 +11,7 @@ use rustc_hash::FxHashMap;
 use ticketcd_client::etcd::errors::classify_status;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::program::UNREADABLE_CONNECTION;
-use ticketcd_history::request::{Answer, Request};
+use ticketcd_history::request::{Request, Response};
 use ticketcd_history::watch::WatchEnd;
 
 use crate::frames::{Frame, Frames, Messages, PREFACE, Side};
@@ -69,7 +69,7 @@ enum Exchange {
     Expected(ReadRequest),
     Unary {
         call: Call,
-        answer: Option<Answer>,
+        response: Option<Response>,
     },
     /// Its responses come in the order of its requests.
     KeepAlive(VecDeque<Call>),
@@ -165,7 +165,7 @@ impl Tap {
 impl Exchange {
     fn request(&mut self, message: Bytes, journal: &mut Journal) -> Option<()> {
         match self {
-            Self::Expected(read) => *self = Self::Unary { call: journal.invoke(read(message)?), answer: None },
+            Self::Expected(read) => *self = Self::Unary { call: journal.invoke(read(message)?), response: None },
             Self::Unary { .. } => return None,
             Self::KeepAlive(calls) => calls.push_back(journal.invoke(messages::keep_alive(message)?)),
             Self::Watch(watches) => watches.request(message, journal)?,
@@ -176,13 +176,13 @@ impl Exchange {
     fn response(&mut self, message: Bytes, journal: &mut Journal) -> Option<()> {
         match self {
             Self::Expected(_) => return None,
-            Self::Unary { call, answer } => {
-                let next = messages::answer(&call.request, message)?;
-                *answer = Some(if let Some(before) = answer.take() { messages::join(before, next) } else { next });
+            Self::Unary { call, response } => {
+                let next = messages::response(&call.request, message)?;
+                *response = Some(if let Some(before) = response.take() { messages::join(before, next) } else { next });
             }
             Self::KeepAlive(calls) => {
-                let answer = messages::answer(&calls.front()?.request, message)?;
-                journal.finish(calls.pop_front()?, CallOutcome::Ok(answer));
+                let response = messages::response(&calls.front()?.request, message)?;
+                journal.finish(calls.pop_front()?, CallOutcome::Ok(response));
             }
             Self::Watch(watches) => watches.response(message, journal)?,
         }
@@ -192,8 +192,8 @@ impl Exchange {
     fn end(self, end: &End, journal: &mut Journal) {
         match self {
             Self::Expected(_) => {}
-            Self::Unary { call, answer } => {
-                let outcome = end.outcome(&call.request, answer);
+            Self::Unary { call, response } => {
+                let outcome = end.outcome(&call.request, response);
                 journal.finish(call, outcome);
             }
             // Which of them an error belongs to is not known.
@@ -204,9 +204,9 @@ impl Exchange {
 }
 
 impl End {
-    fn outcome(&self, request: &Request, answer: Option<Answer>) -> CallOutcome {
-        match (self, answer) {
-            (Self::Status { code: OK, .. }, Some(answer)) if answer.revision > 0 => CallOutcome::Ok(answer),
+    fn outcome(&self, request: &Request, response: Option<Response>) -> CallOutcome {
+        match (self, response) {
+            (Self::Status { code: OK, .. }, Some(response)) if response.revision > 0 => CallOutcome::Ok(response),
             (Self::Status { code: OK, .. }, _) => {
                 CallOutcome::Unknown { code: CallOutcome::MALFORMED.to_owned(), message: "the response has no header".to_owned() }
             }

@@ -12,7 +12,7 @@ use ticketcd_history::call::CallOutcome;
 use ticketcd_history::driver::DriverIndex;
 use ticketcd_history::event::Event;
 use ticketcd_history::program::{ProgramChange, ProgramEvent};
-use ticketcd_history::request::{GuardTarget, Request};
+use ticketcd_history::request::{CompareTarget, Request};
 use ticketcd_history::watch::WatchBody;
 
 use crate::frames::tests::frame;
@@ -111,11 +111,11 @@ fn a_compare_has_only_the_operand_of_its_target() {
         let compare = PbCompare { target: PbCompareTarget::Mod.into(), target_union, ..PbCompare::default() };
         let events = record(TXN, [(Side::Program, PbTxnRequest { compare: vec![compare], ..PbTxnRequest::default() }.encode_to_vec())]);
         let Some(Request::Txn(txn)) = request(&events) else { panic!("{events:?}") };
-        txn.guards[0].target.clone()
+        txn.compares[0].target.clone()
     };
-    assert_eq!(recorded(Some(PbTargetUnion::ModRevision(-5))), GuardTarget::ModRevision(-5));
-    assert_eq!(recorded(Some(PbTargetUnion::Version(5))), GuardTarget::ModRevision(0));
-    assert_eq!(recorded(None), GuardTarget::ModRevision(0));
+    assert_eq!(recorded(Some(PbTargetUnion::ModRevision(-5))), CompareTarget::ModRevision(-5));
+    assert_eq!(recorded(Some(PbTargetUnion::Version(5))), CompareTarget::ModRevision(0));
+    assert_eq!(recorded(None), CompareTarget::ModRevision(0));
 }
 
 #[test]
@@ -312,13 +312,13 @@ fn record_json(path: &str, request: &str, status: u16, chunks: &[&str], piece: u
 fn a_transaction_through_the_gateway_is_recorded_in_whatever_pieces_it_comes() {
     let txn =
         r#"{"compare":[{"key":"YQ","target":"MOD","modRevision":7,"unknown":1}],"success":[{"request_put":{"key":"YQ==","lease":"-3"}}]}"#;
-    let response = [r#"{"header":{"revision":"8"}"#, r#","succeeded":true,"responses":[{"response_put":{"header":{"revision":"8"}}}]}"#];
+    let pieces = [r#"{"header":{"revision":"8"}"#, r#","succeeded":true,"responses":[{"response_put":{"header":{"revision":"8"}}}]}"#];
     for piece in [2, 7, 1_000] {
-        let events = record_json("/v3/kv/txn", txn, 200, &response, piece);
+        let events = record_json("/v3/kv/txn", txn, 200, &pieces, piece);
         let Some(Request::Txn(txn)) = request(&events) else { panic!("{events:?}") };
-        assert_eq!((txn.guards[0].key.as_bytes(), &txn.guards[0].target), (&b"a"[..], &GuardTarget::ModRevision(7)));
+        assert_eq!((txn.compares[0].key.as_bytes(), &txn.compares[0].target), (&b"a"[..], &CompareTarget::ModRevision(7)));
         assert!(matches!(&txn.success[..], [ticketcd_history::request::TxnOp::Put(put)] if put.lease == -3));
-        assert!(matches!(outcome(&events), Some(CallOutcome::Ok(answer)) if answer.revision == 8 && answer.wrote()), "{events:?}");
+        assert!(matches!(outcome(&events), Some(CallOutcome::Ok(response)) if response.revision == 8 && response.wrote()), "{events:?}");
         assert_eq!(unrecorded(&events), 0);
     }
 }

@@ -17,17 +17,27 @@ mod testing;
 
 pub use deciding::{capacity, decide, expectation, flaws, objectives, program, result, spread, terms, verification, waivers};
 pub use measuring::{
-    availability, bottleneck, coverage, distribution, failure_causes, failures, in_flight, latency, leadership, member_outages, obstacles,
-    operations, rate_search, resources, rollback, series, situations, statistics, upgrade, windows,
+    availability, bottleneck, coverage, coverage_points, distribution, environment_failures, failure_causes, failures, in_flight, latency,
+    leadership, member_outages, operations, rate_search, resources, rollback, series, statistics, upgrade, windows,
 };
 pub use rendering::{canary, comparison, drawing, export, index, matrix, matrix_page, summary, synthetic, verification_text};
 // The module, and the function of the same name.
 pub use deciding::build;
 
 pub use deciding::build::{Report, ReportError, build};
-pub use deciding::result::{RunResult, RunVerdict, for_people, result_schema};
+pub use deciding::result::{RunResult, RunVerdict, result_schema, with_escaped_text};
 pub use rendering::conclusion::{self, headline};
 pub use rendering::files::{PAGE, is_plain_name, write};
 pub use rendering::html::STYLE;
 pub use rendering::markdown::markdown;
 pub use rendering::matrix::matrix_schema;
+
+#[deprecated(note = "renamed to `environment_failures`")]
+pub mod obstacles {
+    pub use super::environment_failures::*;
+}
+
+#[deprecated(note = "renamed to `coverage_points`")]
+pub mod situations {
+    pub use super::coverage_points::*;
+}

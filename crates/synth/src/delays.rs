@@ -4,8 +4,8 @@
 //! In the input everything happens one after the other. In the output responses are later: a later response promises less, so a
 //! valid record stays valid.
 
-use crate::draw::Draw;
 use crate::event_writer::EventWriter;
+use crate::random::Random;
 use ticketcd_history::Nanos;
 use ticketcd_history::call::{CallOutcome, Return};
 use ticketcd_history::event::Event;
@@ -17,7 +17,7 @@ const HELD_EVENTS_MAX: u64 = 7;
 /// Events that are held back.
 pub(crate) struct Delays {
     held: Vec<Held>,
-    draw: Draw,
+    random: Random,
     now: Nanos,
 }
 
@@ -37,7 +37,7 @@ enum Line {
 
 impl Delays {
     pub(crate) fn new(seed: u64) -> Self {
-        Self { held: Vec::new(), draw: Draw::new(seed, 4), now: 0 }
+        Self { held: Vec::new(), random: Random::new(seed, 4), now: 0 }
     }
 
     /// Takes in an event; writes those that arrive now.
@@ -51,7 +51,7 @@ impl Delays {
         if matches!(&event, Event::WatchBatch(_) | Event::Return(Return { outcome: CallOutcome::Ok(_), .. })) {
             // It does not overtake an earlier one of its line.
             let earlier = self.held.iter().rfind(|held| held.line == line).map_or(0, |held| held.left);
-            let left = self.draw.between(1, HELD_EVENTS_MAX).max(earlier);
+            let left = self.random.between(1, HELD_EVENTS_MAX).max(earlier);
             return self.held.push(Held { line, left, event });
         }
         self.release(|held| held.line == line, writer);

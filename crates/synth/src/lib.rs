@@ -21,11 +21,11 @@
 mod client_watches;
 mod cluster;
 mod delays;
-mod draw;
 mod event_writer;
 mod generate;
 pub mod guide;
 mod mutation;
+mod random;
 mod run;
 mod sale;
 mod simulation;

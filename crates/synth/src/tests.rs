@@ -86,7 +86,7 @@ fn every_mutation_is_detected_by_its_check() {
 fn a_run_has_what_hot_sales_have() {
     use ticketcd_history::annotation::OrderOutcome;
     use ticketcd_history::call::CallOutcome;
-    use ticketcd_history::request::AnswerBody;
+    use ticketcd_history::request::ResponseBody;
     let size = size(50_000, 1);
     let (generated, events) = events(&size, None);
     assert_eq!(generated.operations, size.operations);
@@ -100,7 +100,7 @@ fn a_run_has_what_hot_sales_have() {
     assert!(outcome(|outcome| matches!(outcome, OrderOutcome::Rejected { .. })) > 5);
     let lost_races = events.iter().filter(|event| {
         matches!(event, Event::Return(returned)
-            if matches!(&returned.outcome, CallOutcome::Ok(answer) if matches!(answer.body, AnswerBody::Txn { succeeded: false, .. })))
+            if matches!(&returned.outcome, CallOutcome::Ok(response) if matches!(response.body, ResponseBody::Txn { succeeded: false, .. })))
     });
     assert!(lost_races.count() > 300);
 }

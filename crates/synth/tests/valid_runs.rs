@@ -64,7 +64,7 @@ fn end_hold(shop: &mut Simulation, number: u32, held: &HeldOrder) {
         }
         1 => {
             shop.expire(held.lease);
-            shop.confirm(held, RequestOutcome::Answered);
+            shop.confirm(held, RequestOutcome::Responded);
             shop.release(held);
         }
         2 => {
@@ -72,7 +72,7 @@ fn end_hold(shop: &mut Simulation, number: u32, held: &HeldOrder) {
             shop.confirm(held, RequestOutcome::UnknownApplied);
         }
         _ => {
-            shop.confirm(held, RequestOutcome::Answered);
+            shop.confirm(held, RequestOutcome::Responded);
             shop.revoke(held.order.buyer, held.lease);
         }
     }
@@ -90,7 +90,7 @@ fn locked_sale(orders: u32, fenced: bool) -> Record {
             if fenced && number % 13 == 0 {
                 shop.expire(lock.lease);
             }
-            let outcome = if number % 97 == 0 { RequestOutcome::UnknownApplied } else { RequestOutcome::Answered };
+            let outcome = if number % 97 == 0 { RequestOutcome::UnknownApplied } else { RequestOutcome::Responded };
             shop.commit(if fenced { basket.fenced_by(&lock) } else { basket }, false, outcome);
         }
         shop.unlock(buyer, &lock);
@@ -121,7 +121,7 @@ fn outcome(number: u32) -> RequestOutcome {
         0 => RequestOutcome::UnknownApplied,
         1 => RequestOutcome::UnknownNotApplied,
         2 => RequestOutcome::Refused,
-        _ => RequestOutcome::Answered,
+        _ => RequestOutcome::Responded,
     }
 }
 

@@ -7,7 +7,7 @@ use etcd_client::ResponseHeader;
 use etcd_client::proto::{PbKeyValue, PbResponseHeader};
 use ticketcd_history::Blob;
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::request::{AnswerBody, KeyValue, RangeAnswer, TxnAnswer, TxnAnswerBody};
+use ticketcd_history::request::{KeyValue, RangeResponse, ResponseBody, ResponseOp, TxnResponse};
 use ticketcd_history::watch::{WatchBody, WatchEvent};
 
 use crate::protobuf::Value::{Bytes, Number};
@@ -17,7 +17,7 @@ use crate::watch::WatchResponse;
 /// Transactions within a transaction, at most: the history holds no deeper ones, and each takes room on the stack.
 const NESTING_MAX: u8 = 48;
 
-/// An answer of etcd that the protocol does not allow: it has no header, or does not fit the request.
+/// A response of etcd that the protocol does not allow: it has no header, or does not fit the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the response {0}")]
 pub struct Malformed(&'static str);
@@ -40,7 +40,7 @@ pub type Decoded<T> = Result<T, Malformed>;
 #[derive(Debug)]
 pub struct Reply {
     pub header: Option<ResponseHeader>,
-    pub body: AnswerBody,
+    pub body: ResponseBody,
 }
 
 pub fn range(message: &[u8]) -> Decoded<Reply> {
@@ -75,13 +75,13 @@ pub fn key_value_of(PbKeyValue { key, create_revision, mod_revision, version, va
 }
 
 /// The response to an operation is the same message, whether it was sent alone or in a transaction.
-fn reply(message: &[u8], operation: impl FnOnce(&Message, &[u8]) -> Decoded<TxnAnswerBody>) -> Decoded<Reply> {
+fn reply(message: &[u8], operation: impl FnOnce(&Message, &[u8]) -> Decoded<ResponseOp>) -> Decoded<Reply> {
     let whole = Message(Blob::shareable(message));
     let body = match operation(&whole, whole.0.as_bytes())? {
-        TxnAnswerBody::Range(range) => AnswerBody::Range(range),
-        TxnAnswerBody::Put { prev_kv } => AnswerBody::Put { prev_kv },
-        TxnAnswerBody::Delete { deleted, prev_kvs } => AnswerBody::Delete { deleted, prev_kvs },
-        TxnAnswerBody::Txn { succeeded, responses } => AnswerBody::Txn { succeeded, responses },
+        ResponseOp::Range(range) => ResponseBody::Range(range),
+        ResponseOp::Put { prev_kv } => ResponseBody::Put { prev_kv },
+        ResponseOp::Delete { deleted, prev_kvs } => ResponseBody::Delete { deleted, prev_kvs },
+        ResponseOp::Txn { succeeded, responses } => ResponseBody::Txn { succeeded, responses },
     };
     Ok(Reply { header: header(message)?, body })
 }
@@ -118,8 +118,8 @@ fn header(response: &[u8]) -> Decoded<Option<ResponseHeader>> {
 struct Message(Blob);
 
 impl Message {
-    fn range(&self, part: &[u8]) -> Decoded<TxnAnswerBody> {
-        let mut range = RangeAnswer::default();
+    fn range(&self, part: &[u8]) -> Decoded<ResponseOp> {
+        let mut range = RangeResponse::default();
         for field in fields(part) {
             match field? {
                 (2, Bytes(kv)) => range.kvs.push(self.key_value(kv)?),
@@ -129,10 +129,10 @@ impl Message {
                 _ => {}
             }
         }
-        Ok(TxnAnswerBody::Range(range))
+        Ok(ResponseOp::Range(range))
     }
 
-    fn put(&self, part: &[u8]) -> Decoded<TxnAnswerBody> {
+    fn put(&self, part: &[u8]) -> Decoded<ResponseOp> {
         let mut prev_kv = None;
         for field in fields(part) {
             match field? {
@@ -141,10 +141,10 @@ impl Message {
                 _ => {}
             }
         }
-        Ok(TxnAnswerBody::Put { prev_kv })
+        Ok(ResponseOp::Put { prev_kv })
     }
 
-    fn delete(&self, part: &[u8]) -> Decoded<TxnAnswerBody> {
+    fn delete(&self, part: &[u8]) -> Decoded<ResponseOp> {
         let mut deleted = 0;
         let mut prev_kvs = Vec::new();
         for field in fields(part) {
@@ -155,11 +155,11 @@ impl Message {
                 _ => {}
             }
         }
-        Ok(TxnAnswerBody::Delete { deleted, prev_kvs })
+        Ok(ResponseOp::Delete { deleted, prev_kvs })
     }
 
     /// `levels` more transactions may be nested in it.
-    fn txn(&self, part: &[u8], levels: u8) -> Decoded<TxnAnswerBody> {
+    fn txn(&self, part: &[u8], levels: u8) -> Decoded<ResponseOp> {
         let mut succeeded = false;
         let mut responses = Vec::new();
         for field in fields(part) {
@@ -170,10 +170,10 @@ impl Message {
                 _ => {}
             }
         }
-        Ok(TxnAnswerBody::Txn { succeeded, responses })
+        Ok(ResponseOp::Txn { succeeded, responses })
     }
 
-    fn operation(&self, part: &[u8], levels: u8) -> Decoded<TxnAnswer> {
+    fn operation(&self, part: &[u8], levels: u8) -> Decoded<TxnResponse> {
         for field in fields(part) {
             let (number, Bytes(response)) = field? else { continue };
             let body = match number {
@@ -184,7 +184,7 @@ impl Message {
                 _ => continue,
             };
             // A sub-header carries a revision and nothing else; protobuf leaves out what is zero.
-            return Ok(TxnAnswer { revision: header(response)?.map_or(0, |header| header.revision()), body });
+            return Ok(TxnResponse { revision: header(response)?.map_or(0, |header| header.revision()), body });
         }
         Err(Malformed::NO_RESPONSE)
     }
@@ -297,13 +297,13 @@ mod tests {
         let Reply { header, body } = txn(&every_operation()).unwrap();
         assert_eq!(header.unwrap().0, HEADER);
         let responses = [
-            (300, TxnAnswerBody::Range(RangeAnswer { kvs: vec![expected(1), expected(2)], more: true, count: 9 })),
-            (0, TxnAnswerBody::Put { prev_kv: Some(Box::new(expected(3))) }),
-            (300, TxnAnswerBody::Delete { deleted: 5, prev_kvs: vec![expected(4)] }),
-            (0, TxnAnswerBody::Txn { succeeded: false, responses: Vec::new() }),
+            (300, ResponseOp::Range(RangeResponse { kvs: vec![expected(1), expected(2)], more: true, count: 9 })),
+            (0, ResponseOp::Put { prev_kv: Some(Box::new(expected(3))) }),
+            (300, ResponseOp::Delete { deleted: 5, prev_kvs: vec![expected(4)] }),
+            (0, ResponseOp::Txn { succeeded: false, responses: Vec::new() }),
         ];
-        let responses = responses.map(|(revision, body)| TxnAnswer { revision, body }).into();
-        assert_eq!(body, AnswerBody::Txn { succeeded: true, responses });
+        let responses = responses.map(|(revision, body)| TxnResponse { revision, body }).into();
+        assert_eq!(body, ResponseBody::Txn { succeeded: true, responses });
     }
 
     #[test]

@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use ticketcd_history::Blob;
-use ticketcd_history::request::{Delete, Guard, GuardTarget, Put, Range, Relation, SortOrder, SortTarget, Txn, TxnOp};
+use ticketcd_history::request::{Compare, CompareTarget, Delete, Put, Range, Relation, SortOrder, SortTarget, Txn, TxnOp};
 
 use crate::protobuf::{Encode, Fields};
 use crate::transport::MESSAGE_PREFIX_BYTES;
@@ -78,7 +78,7 @@ impl Encode for Delete {
 
 impl Encode for Txn {
     fn encode(&self, fields: &mut Fields) {
-        self.guards.iter().for_each(|guard| fields.message(1, guard));
+        self.compares.iter().for_each(|compare| fields.message(1, compare));
         self.success.iter().for_each(|operation| fields.message(2, operation));
         self.failure.iter().for_each(|operation| fields.message(3, operation));
     }
@@ -95,7 +95,7 @@ impl Encode for TxnOp {
     }
 }
 
-impl Encode for Guard {
+impl Encode for Compare {
     fn encode(&self, fields: &mut Fields) {
         let result = match self.relation {
             Relation::Equal => 0,
@@ -104,21 +104,21 @@ impl Encode for Guard {
             Relation::NotEqual => 3,
         };
         let target = match self.target {
-            GuardTarget::Version(_) => 0,
-            GuardTarget::CreateRevision(_) => 1,
-            GuardTarget::ModRevision(_) => 2,
-            GuardTarget::Value(_) => 3,
-            GuardTarget::Lease(_) => 4,
+            CompareTarget::Version(_) => 0,
+            CompareTarget::CreateRevision(_) => 1,
+            CompareTarget::ModRevision(_) => 2,
+            CompareTarget::Value(_) => 3,
+            CompareTarget::Lease(_) => 4,
         };
         fields.number(1, result);
         fields.number(2, target);
         fields.bytes(3, &self.key);
         match &self.target {
-            GuardTarget::Version(version) => fields.oneof_number(4, *version),
-            GuardTarget::CreateRevision(revision) => fields.oneof_number(5, *revision),
-            GuardTarget::ModRevision(revision) => fields.oneof_number(6, *revision),
-            GuardTarget::Value(value) => fields.oneof_bytes(7, value),
-            GuardTarget::Lease(lease) => fields.oneof_number(8, *lease),
+            CompareTarget::Version(version) => fields.oneof_number(4, *version),
+            CompareTarget::CreateRevision(revision) => fields.oneof_number(5, *revision),
+            CompareTarget::ModRevision(revision) => fields.oneof_number(6, *revision),
+            CompareTarget::Value(value) => fields.oneof_bytes(7, value),
+            CompareTarget::Lease(lease) => fields.oneof_number(8, *lease),
         }
         fields.bytes(64, &self.range_end);
     }
@@ -162,7 +162,7 @@ impl Encode for NewWatch {
 #[cfg(test)]
 mod tests {
     use etcd_client::proto::PbTxnRequest;
-    use etcd_client::{self as library, Compare, CompareOp, DeleteOptions, GetOptions, PutOptions};
+    use etcd_client::{self as library, Compare as PbCompare, CompareOp, DeleteOptions, GetOptions, PutOptions};
     use prost::Message as _;
     use ticketcd_history::request::{RevisionFilter, Sort};
 
@@ -184,14 +184,14 @@ mod tests {
     #[test]
     fn compares_are_encoded_as_by_etcd_client() {
         for (relation, target, theirs) in [
-            (Relation::Equal, GuardTarget::Version(0), Compare::version("a", CompareOp::Equal, 0)),
-            (Relation::Greater, GuardTarget::CreateRevision(128), Compare::create_revision("a", CompareOp::Greater, 128)),
-            (Relation::Less, GuardTarget::ModRevision(127), Compare::mod_revision("a", CompareOp::Less, 127)),
-            (Relation::NotEqual, GuardTarget::Value("".into()), Compare::value("a", CompareOp::NotEqual, "")),
-            (Relation::Equal, GuardTarget::Lease(-1), Compare::lease("a", CompareOp::Equal, -1)),
+            (Relation::Equal, CompareTarget::Version(0), PbCompare::version("a", CompareOp::Equal, 0)),
+            (Relation::Greater, CompareTarget::CreateRevision(128), PbCompare::create_revision("a", CompareOp::Greater, 128)),
+            (Relation::Less, CompareTarget::ModRevision(127), PbCompare::mod_revision("a", CompareOp::Less, 127)),
+            (Relation::NotEqual, CompareTarget::Value("".into()), PbCompare::value("a", CompareOp::NotEqual, "")),
+            (Relation::Equal, CompareTarget::Lease(-1), PbCompare::lease("a", CompareOp::Equal, -1)),
         ] {
-            let guard = Guard { key: "a".into(), range_end: "b".into(), target, relation };
-            assert_same(&Txn { guards: vec![guard], ..Txn::default() }, library::Txn::new().when([theirs.with_range("b")]));
+            let compare = Compare { key: "a".into(), range_end: "b".into(), target, relation };
+            assert_same(&Txn { compares: vec![compare], ..Txn::default() }, library::Txn::new().when([theirs.with_range("b")]));
         }
     }
 

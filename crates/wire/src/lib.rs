@@ -12,7 +12,7 @@ pub mod watch;
 use std::pin::Pin;
 
 use bytes::Bytes;
-use ticketcd_history::request::{AnswerBody, Delete, Put, Range, RangeAnswer, Txn};
+use ticketcd_history::request::{Delete, Put, Range, RangeResponse, ResponseBody, Txn};
 
 use crate::decode::{Decoded, Reply};
 use crate::transport::Transport;
@@ -49,10 +49,12 @@ pub fn range_stream<'call>(transport: &'call Transport, range: &'call Range) -> 
     Box::pin(async {
         let mut chunks = transport.call("/etcdserverpb.KV/RangeStream", encode::message(range)).await?;
         let mut header = None;
-        let mut whole = RangeAnswer::default();
+        let mut whole = RangeResponse::default();
         while !chunks.is_empty() {
             let chunk = decode::range_chunk(&chunks.take()?);
-            let Ok(Reply { header: of_chunk, body: AnswerBody::Range(RangeAnswer { kvs, more, count }) }) = chunk else { return Ok(chunk) };
+            let Ok(Reply { header: of_chunk, body: ResponseBody::Range(RangeResponse { kvs, more, count }) }) = chunk else {
+                return Ok(chunk);
+            };
             header = of_chunk.or(header);
             whole.kvs.extend(kvs);
             whole.more |= more;
@@ -60,6 +62,6 @@ pub fn range_stream<'call>(transport: &'call Transport, range: &'call Range) -> 
                 whole.count = count;
             }
         }
-        Ok(Ok(Reply { header, body: AnswerBody::Range(whole) }))
+        Ok(Ok(Reply { header, body: ResponseBody::Range(whole) }))
     })
 }

@@ -8,7 +8,7 @@ use serde_json::json;
 use ticketcd_history::text::TextReader;
 use ticketcd_judge::linearizability::import::{jepsen, json_lines};
 use ticketcd_judge::linearizability::register::{Judgement, judge};
-use ticketcd_judge::linearizability::{Answer, Limit};
+use ticketcd_judge::linearizability::{Decision, Limit};
 
 use super::{Args, Format};
 use crate::cli::{Exit, Failure, cannot, print_as};
@@ -43,14 +43,14 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
     let began = Instant::now();
     let mut judgement = judge(&registers, timeout.0);
     let seconds = began.elapsed().as_secs_f64();
-    let (verdict, undecided_by) = match judgement.answer {
+    let (verdict, undecided_by) = match judgement.decision {
         // Every order is possible, so this shows nothing.
-        Answer::Linearizable if judgement.operations == judgement.unknown => (RunVerdict::Unknown, Some("nothing_answered")),
-        Answer::Linearizable => (RunVerdict::Pass, None),
-        Answer::NotLinearizable => (RunVerdict::Violation, None),
-        Answer::Unknown(Limit::Time) => (RunVerdict::Unknown, Some("time")),
-        Answer::Unknown(Limit::Memory) => (RunVerdict::Unknown, Some("memory")),
-        Answer::Unknown(Limit::Steps) => (RunVerdict::Unknown, Some("steps")),
+        Decision::Linearizable if judgement.operations == judgement.unknown => (RunVerdict::Unknown, Some("nothing_answered")),
+        Decision::Linearizable => (RunVerdict::Pass, None),
+        Decision::NotLinearizable => (RunVerdict::Violation, None),
+        Decision::Unknown(Limit::Time) => (RunVerdict::Unknown, Some("time")),
+        Decision::Unknown(Limit::Memory) => (RunVerdict::Unknown, Some("memory")),
+        Decision::Unknown(Limit::Steps) => (RunVerdict::Unknown, Some("steps")),
     };
     judgement.explanation.extend(next_step(&judgement, timeout, args.initial.as_deref()));
     let json = json!({
@@ -72,19 +72,19 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
 
 /// What a user can do about an outcome, in a sentence.
 fn next_step(judgement: &Judgement, timeout: Span, initial: Option<&str>) -> Option<String> {
-    match judgement.answer {
-        Answer::Unknown(Limit::Time) => {
+    match judgement.decision {
+        Decision::Unknown(Limit::Time) => {
             Some(format!("The time limit of {timeout} was reached: raise it with --timeout, or check a shorter history."))
         }
-        Answer::Unknown(Limit::Memory | Limit::Steps) => Some(
+        Decision::Unknown(Limit::Memory | Limit::Steps) => Some(
             "More time does not help: check a shorter history, or one with less concurrency or fewer unknown outcomes. A history without \
              compare-and-set in which every value is written once needs no search."
                 .to_owned(),
         ),
-        Answer::Linearizable if judgement.operations == judgement.unknown => {
+        Decision::Linearizable if judgement.operations == judgement.unknown => {
             Some("No operation has a known outcome, so there is nothing to check.".to_owned())
         }
-        Answer::NotLinearizable => judgement.linearizable_from.as_ref().map(|value| {
+        Decision::NotLinearizable => judgement.linearizable_from.as_ref().map(|value| {
             let assumed = initial.unwrap_or("nil");
             let other = if judgement.keys > 1 { "; if registers held different values, put a write for each before the first line" } else { "" };
             format!(
@@ -92,7 +92,7 @@ fn next_step(judgement: &Judgement, timeout: Span, initial: Option<&str>) -> Opt
                  pass --initial {value}{other}."
             )
         }),
-        Answer::Linearizable => None,
+        Decision::Linearizable => None,
     }
 }
 

@@ -92,13 +92,13 @@ impl Action {
 pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
     let pid = match running().into_iter().filter(|pid| args.cluster.is_none_or(|wanted| wanted == *pid)).at_most_one() {
         Ok(Some(pid)) => pid,
-        Ok(None) => return Err(Failure::not_carried_out("no such cluster is up: start one with `ticketcd cluster up`")),
+        Ok(None) => return Err(Failure::not_executed("no such cluster is up: start one with `ticketcd cluster up`")),
         Err(mut pids) => return Err(Failure::Usage(format!("several clusters are up: name one with --cluster, of {}", pids.join(", ")))),
     };
     match ask(&socket_of(pid), args.action) {
         Ok(Ok(())) => print(&format!("{}\n", args.action.done())),
         Ok(Err(reason)) => Err(Failure::NotCarriedOut(reason)),
-        Err(error) if error.kind() == ErrorKind::UnexpectedEof => Err(Failure::not_carried_out("the cluster ended before it replied")),
+        Err(error) if error.kind() == ErrorKind::UnexpectedEof => Err(Failure::not_executed("the cluster ended before it replied")),
         Err(error) => Err(Failure::NotCarriedOut(format!("the cluster does not respond: {}", io_reason(&error)))),
     }
 }
@@ -181,22 +181,22 @@ async fn serve(listener: UnixListener, testbed: Arc<Testbed>) {
     loop {
         match listener.accept().await {
             Ok((stream, _)) => {
-                tokio::spawn(answer(stream, Arc::clone(&testbed)));
+                tokio::spawn(response(stream, Arc::clone(&testbed)));
             }
             Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
         }
     }
 }
 
-/// Answers one request. A client that is gone needs no answer.
-async fn answer(mut stream: UnixStream, testbed: Arc<Testbed>) {
+/// Answers one request. A client that is gone needs no response.
+async fn response(mut stream: UnixStream, testbed: Arc<Testbed>) {
     let mut line = String::new();
     let (reader, mut writer) = stream.split();
     if tokio::io::BufReader::new(reader.take(REQUEST_BYTES_MAX)).read_line(&mut line).await.is_err() {
         return;
     }
     let reply = match serde_json::from_str(&line) {
-        Ok(action) => carry_out(action, &testbed).await.map_err(|error| error.to_string()),
+        Ok(action) => apply(action, &testbed).await.map_err(|error| error.to_string()),
         Err(error) => Err(format!("the request cannot be read: {error}")),
     };
     if let Ok(text) = serde_json::to_string(&reply) {
@@ -204,7 +204,7 @@ async fn answer(mut stream: UnixStream, testbed: Arc<Testbed>) {
     }
 }
 
-async fn carry_out(action: Action, testbed: &Testbed) -> Result<(), Box<dyn Error + Send + Sync>> {
+async fn apply(action: Action, testbed: &Testbed) -> Result<(), Box<dyn Error + Send + Sync>> {
     match action {
         Action::Kill(Member { member }) => testbed.member(member)?.kill().await?,
         Action::Start(Member { member }) => testbed.member(member)?.start().await?,

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use itertools::Itertools as _;
 
 use super::listing::{self, Content, Entry};
-use super::obstacle::Obstacle;
 use super::script::{Script, interpreter_by_extension};
+use super::ungradable::Ungradable;
 use super::unpack::Unpacker;
 use crate::cli::matrix::distinct;
 use crate::cli::{Failure, cannot};
@@ -31,7 +31,7 @@ pub(super) struct Submission {
     pub(super) name: String,
     /// The same, fit for a directory.
     pub(super) directory: String,
-    pub(super) command: Result<Vec<String>, Obstacle>,
+    pub(super) command: Result<Vec<String>, Ungradable>,
 }
 
 /// The files of all students.
@@ -45,7 +45,7 @@ impl Class {
     pub(super) fn open(export: &Path) -> Result<Self, Failure> {
         let unreadable = &cannot(Failure::Usage, format!("read {}", export.display()));
         let entries = if export.is_file() {
-            let refused = |obstacle| Failure::Usage(format!("cannot grade {}: {obstacle}; pass a folder or a zip", export.display()));
+            let refused = |ungradable| Failure::Usage(format!("cannot grade {}: {ungradable}; pass a folder or a zip", export.display()));
             listing::of_zip(File::open(export).map_err(unreadable)?).map_err(refused)?
         } else {
             std::path::absolute(export).and_then(|folder| listing::of_folder(&folder)).map_err(unreadable)?
@@ -76,7 +76,7 @@ impl Class {
     /// Every file, folder and zip of the class is a submission. What cannot run where it is, is copied below `folder`.
     pub(super) fn submissions(mut self, folder: &Path) -> Vec<Submission> {
         let mut directories: Vec<(String, ())> = Vec::new();
-        let mut found: Vec<(String, Result<Vec<String>, Obstacle>)> = Vec::new();
+        let mut found: Vec<(String, Result<Vec<String>, Ungradable>)> = Vec::new();
         for entries in self.entries.chunk_by(|left, right| left.path[0] == right.path[0]) {
             let student = student(entries);
             let copy = folder.join(claim(&student, &mut directories));
@@ -86,7 +86,7 @@ impl Class {
                 let _ = fs::remove_dir_all(&copy);
             }
             let rows = match scripts.as_deref() {
-                Err(obstacle) => vec![(student, Err(obstacle.clone()))],
+                Err(ungradable) => vec![(student, Err(ungradable.clone()))],
                 Ok([only]) => vec![(student, only.command())],
                 Ok(several) => several.iter().map(|script| (format!("{student}/{}", relative(script, &copy)), script.command())).collect(),
             };
@@ -127,7 +127,7 @@ fn claim(name: &str, taken: &mut Vec<(String, ())>) -> String {
 }
 
 /// The scripts of a submission that are graded, ready to run.
-fn scripts(entries: &[Entry], copy: &Path, unpacker: &mut Unpacker) -> Result<Vec<Script>, Obstacle> {
+fn scripts(entries: &[Entry], copy: &Path, unpacker: &mut Unpacker) -> Result<Vec<Script>, Ungradable> {
     // It may need the files beside it.
     if let [Entry { content: Content::File(path), .. }] = entries
         && let Some(script) = Script::at(path).filter(Script::is_ready)
@@ -139,10 +139,10 @@ fn scripts(entries: &[Entry], copy: &Path, unpacker: &mut Unpacker) -> Result<Ve
     scripts.iter().try_for_each(Script::repair)?;
     let chosen = choose(scripts);
     match chosen.len() {
-        0 if files.is_empty() => Err(Obstacle::Empty),
-        0 => Err(Obstacle::NoScript(some_names(&files))),
+        0 if files.is_empty() => Err(Ungradable::Empty),
+        0 => Err(Ungradable::NoScript(some_names(&files))),
         1..=SCRIPTS_MAX => Ok(chosen),
-        count => Err(Obstacle::Ambiguous(count)),
+        count => Err(Ungradable::Ambiguous(count)),
     }
 }
 

@@ -6,7 +6,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use super::encoding;
-use super::obstacle::Obstacle;
+use super::ungradable::Ungradable;
 use crate::release::zip::{self, ZipEntry};
 
 /// What operating systems and Python leave in folders, besides hidden files.
@@ -28,7 +28,7 @@ pub(super) enum Content {
     None,
     File(PathBuf),
     Zipped(ZipEntry),
-    Unreadable(Obstacle),
+    Unreadable(Ungradable),
 }
 
 impl Entry {
@@ -40,12 +40,12 @@ impl Entry {
 
 impl Content {
     /// Its bytes, and how many they are. A zip may lie about that: reading fails then.
-    pub(super) fn open(&self) -> Result<(Box<dyn Read + '_>, u64), Obstacle> {
+    pub(super) fn open(&self) -> Result<(Box<dyn Read + '_>, u64), Ungradable> {
         match self {
             Self::None => Ok((Box::new(io::empty()), 0)),
             Self::File(path) => Ok((Box::new(File::open(path)?), fs::metadata(path)?.len())),
             Self::Zipped(entry) => Ok((Box::new(entry.open()?), entry.size())),
-            Self::Unreadable(obstacle) => Err(obstacle.clone()),
+            Self::Unreadable(ungradable) => Err(ungradable.clone()),
         }
     }
 }
@@ -75,7 +75,7 @@ fn walk(folder: &Path, depth: usize, found: &mut Vec<(PathBuf, Content)>) -> io:
     Ok(())
 }
 
-pub(super) fn of_zip(file: File) -> Result<Vec<Entry>, Obstacle> {
+pub(super) fn of_zip(file: File) -> Result<Vec<Entry>, Ungradable> {
     let named = |entry: ZipEntry| (entry.path.clone(), if entry.is_file { Content::Zipped(entry) } else { Content::None });
     Ok(entries(zip::entries(file)?.into_iter().map(named).collect()))
 }

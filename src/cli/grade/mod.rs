@@ -3,8 +3,8 @@
 mod class;
 mod encoding;
 mod listing;
-mod obstacle;
 mod script;
+mod ungradable;
 mod unpack;
 
 use std::cmp::Reverse;
@@ -28,7 +28,7 @@ use crate::scenario::{self, Override, Scenario};
 use crate::terminal::{Screen, Table, note};
 
 use self::class::{Class, Submission};
-use self::obstacle::Obstacle;
+use self::ungradable::Ungradable;
 use super::load_flags::LoadFlags;
 use super::output::create_directory;
 use super::series::{note_run, record_interruption, save};
@@ -103,7 +103,7 @@ pub(super) async fn execute(mut args: Args) -> Result<Exit, Failure> {
     if matrix.interrupted {
         return Ok(Exit::INTERRUPTED);
     }
-    match submissions.iter().filter(|submission| matches!(submission.command, Err(Obstacle::Run(_)))).count() {
+    match submissions.iter().filter(|submission| matches!(submission.command, Err(Ungradable::Run(_)))).count() {
         0 => Ok(Exit::PASS),
         failed => Err(Failure::NotCarriedOut(format!("the runs of {failed} of the submissions failed; their rows have the reasons"))),
     }
@@ -148,7 +148,7 @@ impl Suite for Grading<'_> {
                 note_run(&finished, true);
                 self.matrix.finish(&submission.name, &finished.result, submission.name.clone(), name);
             }
-            Err(error) => submission.command = Err(Obstacle::Run(error.to_string())),
+            Err(error) => submission.command = Err(Ungradable::Run(error.to_string())),
         }
         self.matrix.not_run = not_run(self.submissions, &self.args.seeds, &self.matrix.rows);
         save(self.matrix, self.directory)?;
@@ -161,7 +161,7 @@ fn not_run(submissions: &[Submission], seeds: &[u64], rows: &[MatrixRow]) -> Vec
     let made = rows.iter().counts_by(|row| row.variant.as_str());
     let missing = |Submission { name, command, .. }: &Submission| match command {
         Ok(_) => seeds.iter().skip(made.get(name.as_str()).copied().unwrap_or(0)).map(|seed| format!("{name}, seed {seed}")).collect(),
-        Err(obstacle) => vec![format!("{name}: {obstacle}")],
+        Err(ungradable) => vec![format!("{name}: {ungradable}")],
     };
     submissions.iter().flat_map(missing).collect()
 }
@@ -197,7 +197,7 @@ fn render(matrix: &MatrixResult, submissions: &[Submission], screen: Screen) -> 
     }
     for Submission { name, command, .. } in submissions {
         let reason = match command {
-            Err(obstacle) => obstacle.to_string(),
+            Err(ungradable) => ungradable.to_string(),
             Ok(_) if matrix.rows.iter().all(|row| row.variant != *name) => "interrupted before its turn".to_owned(),
             Ok(_) => continue,
         };

@@ -8,7 +8,7 @@ use encoding_rs::{Encoding, UTF_8};
 use itertools::Itertools;
 use nix::unistd::{AccessFlags, access};
 
-use super::obstacle::Obstacle;
+use super::ungradable::Ungradable;
 
 /// What runs a script that names no interpreter, or one that this machine lacks.
 const INTERPRETERS: [(&str, &str); 5] = [("py", "python3"), ("js", "node"), ("rb", "ruby"), ("pl", "perl"), ("sh", "sh")];
@@ -72,13 +72,13 @@ impl Script {
         fs::write(&self.path, Itertools::intersperse(lines, b"\n").flatten().copied().collect_vec())
     }
 
-    pub(super) fn command(&self) -> Result<Vec<String>, Obstacle> {
+    pub(super) fn command(&self) -> Result<Vec<String>, Ungradable> {
         let interpreter = if self.is_binary { Vec::new() } else { self.interpreter()? };
         Ok(interpreter.into_iter().chain([self.path.to_string_lossy().into_owned()]).collect())
     }
 
     /// A shebang names a program of the student's machine: here it may be elsewhere, or of another version.
-    fn interpreter(&self) -> Result<Vec<String>, Obstacle> {
+    fn interpreter(&self) -> Result<Vec<String>, Ungradable> {
         let mut candidates = Vec::new();
         if let Some((program, arguments)) = self.shebang.split_first() {
             let name = program.rsplit(['/', '\\']).next().unwrap_or(program);
@@ -90,7 +90,7 @@ impl Script {
         // `sh` is no substitute for another shell.
         let substitute = self.by_extension.filter(|program| *program != "sh" || self.shebang.is_empty());
         candidates.extend(substitute.map(|program| (program, &[][..])));
-        let missing = || Obstacle::NoInterpreter(candidates.last().map(|(program, _)| (*program).to_owned()).unwrap_or_default());
+        let missing = || Ungradable::NoInterpreter(candidates.last().map(|(program, _)| (*program).to_owned()).unwrap_or_default());
         let (program, arguments) = candidates.iter().find(|(program, _)| is_installed(program)).ok_or_else(missing)?;
         Ok([&[(*program).to_owned()], *arguments].concat())
     }

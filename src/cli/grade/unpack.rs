@@ -6,7 +6,7 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use super::listing::{self, Content, DEPTH_MAX, Entry};
-use super::obstacle::Obstacle;
+use super::ungradable::Ungradable;
 
 // docs/reference/grade.md states these limits.
 const SUBMISSION_BYTES_MAX: u64 = 100 << 20;
@@ -30,24 +30,24 @@ pub(super) struct Unpacker {
 
 impl Unpacker {
     /// Writes the entries of one submission below a folder, each zip as a folder of its name. Returns the files.
-    pub(super) fn unpack(&mut self, entries: &[Entry], folder: &Path) -> Result<Vec<PathBuf>, Obstacle> {
+    pub(super) fn unpack(&mut self, entries: &[Entry], folder: &Path) -> Result<Vec<PathBuf>, Ungradable> {
         self.bytes = 0;
         self.files = 0;
         self.unpack_nested(entries, folder, 0)
     }
 
-    fn unpack_nested(&mut self, entries: &[Entry], folder: &Path, nesting: usize) -> Result<Vec<PathBuf>, Obstacle> {
+    fn unpack_nested(&mut self, entries: &[Entry], folder: &Path, nesting: usize) -> Result<Vec<PathBuf>, Ungradable> {
         self.files += entries.len();
         if self.files > SUBMISSION_FILES_MAX {
-            return Err(Obstacle::TooManyFiles(SUBMISSION_FILES_MAX));
+            return Err(Ungradable::TooManyFiles(SUBMISSION_FILES_MAX));
         }
         let mut files = Vec::new();
         for entry in entries.iter().filter(|entry| !matches!(entry.content, Content::None)) {
             if entry.path.iter().any(|part| part == "..") {
-                return Err(Obstacle::Escapes(entry.path.join("/")));
+                return Err(Ungradable::Escapes(entry.path.join("/")));
             }
             if entry.path.len() > DEPTH_MAX || (entry.is_zip() && nesting == NESTING_MAX) {
-                return Err(Obstacle::TooDeep);
+                return Err(Ungradable::TooDeep);
             }
             let path = folder.join(entry.path.join("/"));
             if entry.is_zip() {
@@ -64,11 +64,11 @@ impl Unpacker {
     }
 
     /// The entries of a zip that may hold the whole class.
-    pub(super) fn list_class(&mut self, zip: &Content) -> Result<Vec<Entry>, Obstacle> {
+    pub(super) fn list_class(&mut self, zip: &Content) -> Result<Vec<Entry>, Ungradable> {
         self.list_zip(zip, CLASS_BYTES_MAX)
     }
 
-    fn list_zip(&mut self, zip: &Content, bytes_max: u64) -> Result<Vec<Entry>, Obstacle> {
+    fn list_zip(&mut self, zip: &Content, bytes_max: u64) -> Result<Vec<Entry>, Ungradable> {
         if let Content::File(path) = zip {
             return listing::of_zip(File::open(path)?);
         }
@@ -79,16 +79,16 @@ impl Unpacker {
     }
 
     /// Refuses by the announced size, before it writes, and never writes more than that.
-    fn copy(&mut self, content: &Content, destination: &mut impl Write, bytes_max: u64) -> Result<(), Obstacle> {
+    fn copy(&mut self, content: &Content, destination: &mut impl Write, bytes_max: u64) -> Result<(), Ungradable> {
         let (mut source, bytes) = content.open()?;
         self.bytes = self.bytes.saturating_add(bytes);
         if self.bytes > bytes_max {
-            return Err(Obstacle::TooLarge(bytes_max));
+            return Err(Ungradable::TooLarge(bytes_max));
         }
         if let Content::Zipped(_) = content {
             self.class_bytes += bytes;
             if self.class_bytes > CLASS_BYTES_MAX {
-                return Err(Obstacle::ClassTooLarge(CLASS_BYTES_MAX));
+                return Err(Ungradable::ClassTooLarge(CLASS_BYTES_MAX));
             }
         }
         io::copy(&mut source.by_ref().take(bytes), destination)?;

@@ -91,7 +91,7 @@ fn print_guide() -> Result<Exit, Failure> {
         Ok(page) => print(&page),
         // A check that does not find what it is for: the page would teach something wrong.
         Err(error @ GuideError::NotFound { .. }) => Err(Failure::Internal(error.to_string())),
-        Err(error) => Err(Failure::not_carried_out(error)),
+        Err(error) => Err(Failure::not_executed(error)),
     }
 }
 

@@ -39,7 +39,7 @@ pub(super) fn execute(args: &Args) -> Result<Exit, Failure> {
         Box::new(BufReader::with_capacity(1 << 16, file))
     };
     let run = RunDir::new(directory::create(&args.out).map_err(Failure::usage)?);
-    run.write_info(&info).map_err(Failure::not_carried_out)?;
+    run.write_info(&info).map_err(Failure::not_executed)?;
     let events = pack(lines, &args.lines, &run)?;
     let out = args.out.display().to_string();
     print(&format!("{} packed into {out}\nCheck it with: ticketcd check {}\n", counted(events, "event"), shell::word(&out)))

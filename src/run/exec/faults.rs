@@ -10,7 +10,7 @@ use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::fault::{FaultAction, FaultEffect, InstanceOperation, InstanceRole};
 use ticketcd_history::program::{Instance, queue_of};
-use ticketcd_history::request::{Answer, AnswerBody, Range, Request, Sort, SortOrder, SortTarget, prefix_end};
+use ticketcd_history::request::{Range, Request, Response, ResponseBody, Sort, SortOrder, SortTarget, prefix_end};
 use ticketcd_history::{Blob, MemberIndex, Revision};
 use ticketcd_proxy::{Closed, Gates, Losing};
 use tokio::time::{Instant, sleep, timeout};
@@ -57,9 +57,9 @@ enum Undo {
 }
 
 impl fault::Instances for InstanceFaults {
-    fn inject(&self, operation: InstanceOperation, on: OnInstances, draw: u64) -> Pending<'_, Injection> {
+    fn inject(&self, operation: InstanceOperation, on: OnInstances, generate: u64) -> Pending<'_, Injection> {
         Box::pin(async move {
-            let (targets, closed) = self.choose(on.target.0, operation, draw).await;
+            let (targets, closed) = self.choose(on.target.0, operation, generate).await;
             let mut undo = Vec::new();
             for instance in &targets {
                 undo.push(self.apply(operation, *instance).await);
@@ -76,7 +76,7 @@ impl fault::Instances for InstanceFaults {
 
 impl InstanceFaults {
     /// The instances to hit, and the gate of one that is already cut off in front of a write. Without a holder, it is any that runs.
-    async fn choose(&self, role: InstanceRole, operation: InstanceOperation, draw: u64) -> (Vec<Instance>, Option<Closed>) {
+    async fn choose(&self, role: InstanceRole, operation: InstanceOperation, generate: u64) -> (Vec<Instance>, Option<Closed>) {
         let holders = match role {
             InstanceRole::All => return (self.instances.all().collect(), None),
             InstanceRole::Instance(instance) => return (vec![instance], None),
@@ -93,8 +93,8 @@ impl InstanceFaults {
             }
         };
         let candidates = if holders.is_empty() { self.instances.running().await } else { holders };
-        let drawn = draw.checked_rem(candidates.len() as u64).map(|position| candidates[position as usize]);
-        (vec![drawn.unwrap_or_default()], None)
+        let generated = generate.checked_rem(candidates.len() as u64).map(|position| candidates[position as usize]);
+        (vec![generated.unwrap_or_default()], None)
     }
 
     async fn await_holders(&self) -> Vec<Instance> {
@@ -121,7 +121,7 @@ impl InstanceFaults {
     async fn holders(&self) -> Vec<Instance> {
         let mut held: BTreeMap<Instance, usize> = BTreeMap::new();
         for lease in self.gates.leases().into_iter().filter(|lease| lease.ttl <= OnInstances::LEASE_TTL_MAX) {
-            let Some(AnswerBody::LeaseTimeToLive { keys, .. }) = self.ask(Request::LeaseTimeToLive { id: lease.id, keys: true }).await
+            let Some(ResponseBody::LeaseTimeToLive { keys, .. }) = self.ask(Request::LeaseTimeToLive { id: lease.id, keys: true }).await
             else {
                 continue;
             };
@@ -139,14 +139,14 @@ impl InstanceFaults {
         let sort = Sort { order: SortOrder::Ascend, target: SortTarget::CreateRevision };
         let oldest =
             Range { key: queue.to_vec().into(), range_end: prefix_end(queue), limit: 1, keys_only: true, sort, ..Range::default() };
-        !matches!(self.ask(Request::Range(oldest)).await, Some(AnswerBody::Range(found)) if found.kvs.iter().any(|kv| kv.key == *key))
+        !matches!(self.ask(Request::Range(oldest)).await, Some(ResponseBody::Range(found)) if found.kvs.iter().any(|kv| kv.key == *key))
     }
 
     /// A read, from the first member that responds.
-    async fn ask(&self, request: Request) -> Option<AnswerBody> {
+    async fn ask(&self, request: Request) -> Option<ResponseBody> {
         for client in &self.clients {
-            if let CallOutcome::Ok(answer) = client.call(&request, REQUEST_TIMEOUT).await {
-                return Some(answer.body);
+            if let CallOutcome::Ok(response) = client.call(&request, REQUEST_TIMEOUT).await {
+                return Some(response.body);
             }
         }
         None
@@ -207,7 +207,7 @@ impl InstanceFaults {
 
     async fn compact_by(&self, caller: &mut RecordingClient) -> Option<Revision> {
         let mut call = async |request| match caller.call(Purpose::Housekeeping, &[], request).await {
-            CallOutcome::Ok(Answer { revision, .. }) => Some(revision),
+            CallOutcome::Ok(Response { revision, .. }) => Some(revision),
             _ => None,
         };
         call(Request::Put(put(FILLER_KEY.into(), Blob::default()))).await?;

@@ -109,7 +109,7 @@ pub(super) struct ProgramLoad<'context> {
     faults: Arc<InstanceFaults>,
     /// The tasks of the instances, and their proxy, until the program has ended.
     running: Option<(JoinSet<()>, Proxy)>,
-    steady_began: Nanos,
+    measurement_began: Nanos,
 }
 
 impl<'context> ProgramLoad<'context> {
@@ -137,11 +137,11 @@ impl<'context> ProgramLoad<'context> {
             () = sleep(settings.start_timeout.0) => {}
             () = context.stop.cancelled() => {}
         }
-        if let Some(steady_began) = proxy.began() {
+        if let Some(measurement_began) = proxy.began() {
             let collected = context.collectors.collector_progress();
             let faults =
                 Arc::new(InstanceFaults { instances, gates, clients: context.direct.clone(), collected, sink: context.sink.clone() });
-            return Ok(Some(Self { context, faults, running: Some((tasks, proxy)), steady_began }));
+            return Ok(Some(Self { context, faults, running: Some((tasks, proxy)), measurement_began }));
         }
         instances.stop(ProgramStop::RunStopped).await;
         all_ended(&mut tasks).await;
@@ -159,8 +159,8 @@ impl<'context> ProgramLoad<'context> {
 impl LoadSource for ProgramLoad<'_> {
     const MAY_END_EARLY: bool = true;
 
-    fn steady_began(&self) -> Nanos {
-        self.steady_began
+    fn measurement_began(&self) -> Nanos {
+        self.measurement_began
     }
 
     fn instances(&self) -> Option<Arc<dyn fault::Instances>> {

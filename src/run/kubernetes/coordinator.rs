@@ -135,7 +135,7 @@ pub async fn coordinate() -> io::Result<()> {
         let original = Original::new(directory.clone());
         move || mirror(original, &launcher, &run_ended)
     });
-    let outcome = carry_out(*order, directory, Arc::clone(&api), &launcher, interrupted).await;
+    let outcome = execute(*order, directory, Arc::clone(&api), &launcher, interrupted).await;
     if api.disconnected.is_cancelled() {
         // Other threads may be blocked on the broken stream for ever.
         std::process::exit(0);
@@ -172,7 +172,7 @@ fn mirror(mut original: Original, launcher: &Outbox, run_ended: &mpsc::Receiver<
     }
 }
 
-async fn carry_out(
+async fn execute(
     order: Order,
     directory: PathBuf,
     api: Arc<ApiClient>,

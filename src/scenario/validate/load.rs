@@ -3,7 +3,7 @@
 use ticketcd_history::driver::DRIVERS_MAX;
 
 use super::super::limits;
-use super::super::types::{Arrivals, Boards, Cancellations, Dataset, Housekeeping, Load, Pinning, Queries, Scenario, Strategy, Workload};
+use super::super::types::{Arrivals, Cancellations, Dataset, Housekeeping, Load, Pinning, Queries, Scenario, Strategy, Watchers, Workload};
 use super::super::units::Rate;
 use super::{Checked, Problem, between};
 use crate::load::workload::check_weights;
@@ -119,17 +119,17 @@ fn alternatives(load: &Load, txn_operations_max: u32) -> Checked {
 
 /// The settings of operations other than purchases. They have no effect when the mix has no such operations.
 fn operations(load: &Load) -> Checked {
-    let Load { mix, queries, cancellations, boards, .. } = load;
+    let Load { mix, queries, cancellations, watchers, .. } = load;
     between("load.cancellations.attempts", cancellations.attempts, 1, limits::ATTEMPTS_MAX)?;
     span_or_none("load.cancellations.back_off", cancellations.back_off, limits::TIMEOUT_MAX)?;
-    between("load.boards.open_max", boards.open_max, 1, limits::BOARDS_MAX)?;
-    between("load.boards.streams", boards.streams.into(), 1, limits::BOARD_STREAMS_MAX.into())?;
-    span_or_none("load.boards.progress_every", boards.progress_every, limits::SPAN_MAX)?;
+    between("load.boards.open_max", watchers.open_max, 1, limits::WATCHERS_MAX)?;
+    between("load.boards.streams", watchers.streams.into(), 1, limits::WATCH_STREAMS_MAX.into())?;
+    span_or_none("load.boards.progress_every", watchers.progress_every, limits::SPAN_MAX)?;
     let queried = mix.search + mix.orders + mix.revenue;
     for (path, name, weight, is_set, instead) in [
         ("load.queries", "queries", queried, *queries != Queries::default(), "load.mix.search, load.mix.orders or load.mix.revenue"),
         ("load.cancellations", "cancellations", mix.cancel, *cancellations != Cancellations::default(), "load.mix.cancel"),
-        ("load.boards", "stock boards", mix.board, *boards != Boards::default(), "load.mix.board"),
+        ("load.boards", "stock boards", mix.watcher, *watchers != Watchers::default(), "load.mix.board"),
     ] {
         if weight == 0 && is_set {
             return Err(Problem::new(path, format!("these settings have no effect, because the mix has no {name}"))

@@ -1,9 +1,9 @@
-//! Objectives, and known defects.
+//! Objectives, and known bugs.
 
 use chrono::NaiveDate;
 use itertools::Itertools;
 use ticketcd_judge::checks::{check_infos, check_names};
-use ticketcd_judge::known_defects::{KNOWN_DEFECTS, KnownDefect};
+use ticketcd_judge::known_bugs::{KNOWN_BUGS, KnownBug};
 
 use super::super::metric::{Metric, Unit};
 use super::super::suggestions::metric_like;
@@ -99,8 +99,8 @@ pub(super) fn known(known: &[Known]) -> Checked {
         }
         if entry.check != Known::ANY_CHECK {
             check_name(&format!("{path}.check"), &entry.check)?;
-        } else if !KnownDefect::named(&entry.issue).is_some_and(KnownDefect::has_signature) {
-            let recognised = KNOWN_DEFECTS.iter().filter(|defect| defect.has_signature()).map(|defect| defect.name).join(", ");
+        } else if !KnownBug::named(&entry.issue).is_some_and(KnownBug::has_signature) {
+            let recognised = KNOWN_BUGS.iter().filter(|bug| bug.has_signature()).map(|bug| bug.name).join(", ");
             let message = format!(
                 "\"any\" only works for bugs that ticketcd recognises by their signature, and {:?} is not one of them",
                 entry.issue
@@ -116,19 +116,19 @@ pub(super) fn known(known: &[Known]) -> Checked {
     Ok(())
 }
 
-/// Whether there is such a defect, and whether the checks that may find it report such anomalies.
+/// Whether there is such a bug, and whether the checks that may find it report such anomalies.
 pub(super) fn canary(canary: &Canary) -> Checked {
-    let Some(defect) = KnownDefect::named(&canary.defect) else {
-        let help = format!("the known bugs are {}", KNOWN_DEFECTS.iter().map(|defect| defect.name).join(", "));
-        return Err(Problem::new("canary.defect", format!("{:?} is not a known etcd bug", canary.defect)).help(help));
+    let Some(bug) = KnownBug::named(&canary.bug) else {
+        let help = format!("the known bugs are {}", KNOWN_BUGS.iter().map(|bug| bug.name).join(", "));
+        return Err(Problem::new("canary.defect", format!("{:?} is not a known etcd bug", canary.bug)).help(help));
     };
-    let checks = check_infos().into_iter().filter(|info| defect.checks.contains(&info.name));
+    let checks = check_infos().into_iter().filter(|info| bug.checks.contains(&info.name));
     let kinds: Vec<&str> = checks.flat_map(|info| info.kinds).map(|kind| kind.name).collect();
     if canary.anomalies.is_empty() {
         return Err(Problem::new("canary.anomalies", "the list is empty, so the bug could never be detected"));
     }
     let Some((index, kind)) = canary.anomalies.iter().find_position(|kind| !kinds.contains(&kind.as_str())) else { return Ok(()) };
-    let message = format!("{kind:?} is not an anomaly that reveals {}", defect.name);
+    let message = format!("{kind:?} is not an anomaly that reveals {}", bug.name);
     Err(Problem::new(format!("canary.anomalies.{index}"), message).help(format!("use one of {}", kinds.join(", "))))
 }
 

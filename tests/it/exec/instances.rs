@@ -24,7 +24,7 @@ fn the_default_scenario_brings_out_a_stale_leader_a_lost_registration_and_a_lost
     let Some(ended) = service(&[], &["-buggy", "leader", "registration", "cache"]) else { return };
     assert_eq!(ended.code, Some(7));
     assert_eq!(ended.warnings(), ["registration_lost", "stale_holder", "watch_lost"]);
-    assert_eq!(ended.program().lanes.iter().map(|lane| lane.name.as_str()).collect::<Vec<_>>(), ["i1", "i2", "i3"]);
+    assert_eq!(ended.program().swimlanes.iter().map(|swimlane| swimlane.name.as_str()).collect::<Vec<_>>(), ["i1", "i2", "i3"]);
     assert!(ended.run.read("run/report.html").contains("holds /election/"));
 }
 

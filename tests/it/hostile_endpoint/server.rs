@@ -25,8 +25,8 @@ pub enum Wrong {
     EmptyPages,
     /// Keys that were not asked for.
     OtherKeys,
-    /// The answer to a request of another kind.
-    OtherAnswer,
+    /// The response to a request of another kind.
+    OtherResponse,
     /// A transaction whose parts are fewer than its operations.
     FewerParts,
     /// A transaction whose parts answer nothing.
@@ -50,11 +50,11 @@ pub enum Wrong {
     Hangup,
     /// An error whose text a terminal would obey, and is long.
     HostileError,
-    /// No answer.
+    /// No response.
     Silence,
     /// Half a message, and silence.
     HalfAndSilence,
-    /// No answer to a transaction that writes.
+    /// No response to a transaction that writes.
     SilenceAboutWrites,
 }
 
@@ -63,7 +63,7 @@ pub const EVERY: [Wrong; 20] = [
     Wrong::EndlessKeys,
     Wrong::EmptyPages,
     Wrong::OtherKeys,
-    Wrong::OtherAnswer,
+    Wrong::OtherResponse,
     Wrong::FewerParts,
     Wrong::EmptyParts,
     Wrong::NegativeCount,
@@ -120,14 +120,14 @@ async fn serve(stream: TcpStream, wrong: Wrong, cluster: i64) {
         tokio::select! {
             accepted = connection.accept() => {
                 let Some(Ok((request, respond))) = accepted else { return };
-                tokio::spawn(answer(request, respond, wrong, cluster, hang_up.clone()));
+                tokio::spawn(response(request, respond, wrong, cluster, hang_up.clone()));
             }
             _ = hung_up.recv() => return,
         }
     }
 }
 
-async fn answer(
+async fn response(
     request: Request<h2::RecvStream>,
     mut respond: SendResponse<Bytes>,
     wrong: Wrong,
@@ -196,7 +196,7 @@ fn reply(method: &str, asked: &[u8], wrong: Wrong, cluster: i64) -> Message {
     match (method, wrong) {
         (_, Wrong::Garbage) => Message(vec![0xff; 300]),
         ("Status", _) => headed.bytes(2, b"3.5.30").number(4, 1),
-        ("Range", Wrong::OtherAnswer) => headed.number(2, 5),
+        ("Range", Wrong::OtherResponse) => headed.number(2, 5),
         ("Range", _) => range(headed, &asked, wrong),
         ("DeleteRange", _) => headed.number(2, if wrong == Wrong::NegativeCount { -4 } else { 3 }),
         ("Txn", _) => {
@@ -215,7 +215,7 @@ fn part(operation: &[(u64, super::protobuf::Field)], wrong: Wrong) -> Message {
     let header = Message::default().message(1, &Message::default().number(3, REVISION));
     match all(operation, 1).first() {
         _ if wrong == Wrong::EmptyParts => Message::default(),
-        Some(_) if wrong == Wrong::OtherAnswer => Message::default().message(2, &header),
+        Some(_) if wrong == Wrong::OtherResponse => Message::default().message(2, &header),
         Some(asked) => Message::default().message(1, &range(header, &fields(asked), wrong)),
         None => Message::default().message(2, &header),
     }
@@ -269,8 +269,8 @@ fn range(headed: Message, asked: &[(u64, super::protobuf::Field)], wrong: Wrong)
         let pair = Message::default().bytes(1, key).number(2, 5).number(3, 5).number(4, 1);
         if keys_only { pair } else { pair.bytes(5, value) }
     });
-    let answer = pairs.fold(headed, |message, pair| message.message(2, &pair));
-    answer.number(3, more.into()).number(4, count)
+    let response = pairs.fold(headed, |message, pair| message.message(2, &pair));
+    response.number(3, more.into()).number(4, count)
 }
 
 fn shop() -> BTreeMap<Vec<u8>, Vec<u8>> {

@@ -4,7 +4,9 @@ use serde_json::{Value, json};
 use ticketcd::etcd::Client;
 use ticketcd_history::Blob;
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::request::{Answer, AnswerBody, Delete, Guard, GuardTarget, Put, Range, Relation, Request, Txn, TxnAnswerBody, TxnOp};
+use ticketcd_history::request::{
+    Compare, CompareTarget, Delete, Put, Range, Relation, Request, Response, ResponseBody, ResponseOp, Txn, TxnOp,
+};
 
 use super::PREFIX;
 use super::naive::number;
@@ -15,18 +17,18 @@ use crate::member::TIMEOUT;
 pub async fn rewrite(client: &Client, keys: &[String], change: impl FnOnce(&mut [Value]) -> bool) -> bool {
     let full: Vec<Blob> = keys.iter().map(|key| format!("{PREFIX}{key}").into()).collect();
     let reads = full.iter().map(|key| TxnOp::Range(Range { key: key.clone(), ..Range::default() })).collect();
-    let CallOutcome::Ok(Answer { body: AnswerBody::Txn { responses, .. }, .. }) =
+    let CallOutcome::Ok(Response { body: ResponseBody::Txn { responses, .. }, .. }) =
         client.call(&Request::Txn(Txn { success: reads, ..Txn::default() }), TIMEOUT).await
     else {
         panic!("not read")
     };
-    let (mut values, mut guards) = (Vec::new(), Vec::new());
+    let (mut values, mut compares) = (Vec::new(), Vec::new());
     for (key, response) in full.iter().zip(responses) {
-        let TxnAnswerBody::Range(found) = response.body else { panic!() };
+        let ResponseOp::Range(found) = response.body else { panic!() };
         let kv = found.kvs.first();
         values.push(kv.map_or(Value::Null, |kv| serde_json::from_slice(kv.value.as_bytes()).unwrap()));
-        let target = GuardTarget::ModRevision(kv.map_or(0, |kv| kv.mod_revision));
-        guards.push(Guard { key: key.clone(), range_end: Blob::default(), target, relation: Relation::Equal });
+        let target = CompareTarget::ModRevision(kv.map_or(0, |kv| kv.mod_revision));
+        compares.push(Compare { key: key.clone(), range_end: Blob::default(), target, relation: Relation::Equal });
     }
     let before = values.clone();
     if !change(&mut values) {
@@ -38,8 +40,8 @@ pub async fn rewrite(client: &Client, keys: &[String], change: impl FnOnce(&mut 
         (value != before).then_some(if value.is_null() { TxnOp::Delete(delete) } else { TxnOp::Put(put) })
     };
     let success = full.iter().zip(&values).zip(&before).filter_map(write).collect();
-    match client.call(&Request::Txn(Txn { guards, success, failure: Vec::new() }), TIMEOUT).await {
-        CallOutcome::Ok(Answer { body: AnswerBody::Txn { succeeded, .. }, .. }) => succeeded,
+    match client.call(&Request::Txn(Txn { compares, success, failure: Vec::new() }), TIMEOUT).await {
+        CallOutcome::Ok(Response { body: ResponseBody::Txn { succeeded, .. }, .. }) => succeeded,
         other => panic!("{other:?}"),
     }
 }

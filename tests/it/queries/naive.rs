@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 use ticketcd::etcd::Client;
-use ticketcd_history::request::{AnswerBody, Range};
+use ticketcd_history::request::{Range, ResponseBody};
 use ticketcd_model::keys::prefix_end;
 
 use super::PREFIX;
@@ -39,10 +39,10 @@ pub fn cents(value: &Value) -> i128 {
 }
 
 impl Everything {
-    /// Reads it all in one answer.
+    /// Reads it all in one response.
     pub async fn at(client: &Client, revision: i64) -> Self {
         let range = Range { key: PREFIX.into(), range_end: prefix_end(PREFIX.as_bytes()), revision, ..Range::default() };
-        let AnswerBody::Range(found) = client.range(&range, TIMEOUT).await.unwrap().body else { panic!() };
+        let ResponseBody::Range(found) = client.range(&range, TIMEOUT).await.unwrap().body else { panic!() };
         let (mut values, mut written_at) = (BTreeMap::new(), BTreeMap::new());
         for kv in found.kvs {
             let key = kv.key.to_text().strip_prefix(PREFIX).unwrap().to_owned();

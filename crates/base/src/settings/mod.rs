@@ -1,6 +1,6 @@
 //! The settings of each part of a run, as plain data: types, units, bounds, and random streams. A scenario is made of them.
 
-pub mod draws;
+pub mod generator;
 pub mod limits;
 pub mod metric;
 pub mod problem;
@@ -10,3 +10,8 @@ pub mod types;
 pub mod units;
 
 pub use suggest::{did_you_mean, nearest};
+
+#[deprecated(note = "renamed to `generator`")]
+pub mod draws {
+    pub use super::generator::*;
+}

@@ -108,7 +108,8 @@ impl Default for Cancellations {
 /// A stock board is a watch on the tickets of one event. Several boards share each watch stream.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
-pub struct Boards {
+#[schemars(rename = "Boards")]
+pub struct Watchers {
     /// Maximum number of open boards. At the limit, opening a board closes the oldest one.
     pub open_max: u32,
     /// Number of watch streams per member. The boards share these streams.
@@ -117,7 +118,7 @@ pub struct Boards {
     pub progress_every: Span,
 }
 
-impl Default for Boards {
+impl Default for Watchers {
     fn default() -> Self {
         Self { open_max: 100, streams: 2, progress_every: Span::seconds(1) }
     }
@@ -208,7 +209,7 @@ pub struct Lesson {
 }
 
 impl Lesson {
-    /// Whether the answer is one of the guesses.
+    /// Whether the response is one of the guesses.
     pub fn check(&self) -> Checked {
         if (1..=self.guesses.len()).contains(&usize::from(self.answer)) {
             return Ok(());
@@ -223,7 +224,8 @@ impl Lesson {
 #[serde(deny_unknown_fields)]
 pub struct Canary {
     /// The name of the bug, written as in `[[known]]`, such as `etcd#18667`.
-    pub defect: String,
+    #[serde(rename = "defect")]
+    pub bug: String,
     /// The kinds of anomaly that indicate the bug. They count only when reported by a check that can detect this bug.
     pub anomalies: Vec<String>,
 }
@@ -340,16 +342,18 @@ pub struct Mix {
     pub revenue: u32,
     /// Write a key in a transaction with a *range* compare. This is unrelated to ticket sales: it exposes a bug in etcd 3.5.0 and 3.5.1
     /// (etcd#13766) that purchases rarely trigger.
-    pub range_guard: u32,
+    #[serde(rename = "range_guard")]
+    pub range_compare: u32,
     /// Cancel one of the buyer's own purchases. A buyer who has nothing to cancel buys tickets instead.
     pub cancel: u32,
     /// Open a stock board, which is a watch that starts at a past, current or future revision.
-    pub board: u32,
+    #[serde(rename = "board")]
+    pub watcher: u32,
 }
 
 impl Default for Mix {
     fn default() -> Self {
-        Self { purchase: 100, search: 0, orders: 0, revenue: 0, range_guard: 0, cancel: 0, board: 0 }
+        Self { purchase: 100, search: 0, orders: 0, revenue: 0, range_compare: 0, cancel: 0, watcher: 0 }
     }
 }
 
@@ -389,3 +393,6 @@ impl KeepAlive {
         *self == Self::default()
     }
 }
+
+#[deprecated(note = "renamed to `Watchers`")]
+pub type Boards = Watchers;

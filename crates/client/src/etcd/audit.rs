@@ -23,13 +23,13 @@ const PAGE_KEYS: i64 = 1000;
 const ATTEMPTS: u32 = 20;
 /// Attempts to find all members at the same applied index.
 const ROUNDS: u32 = 3;
-/// No further attempt begins after this time: each may take as long as an answer.
+/// No further attempt begins after this time: each may take as long as a response.
 const ATTEMPTING_MAX: Duration = Duration::from_secs(20);
 /// The pause between attempts. A member is not at rest while others still send it entries, which cannot be awaited.
 const PAUSE: Duration = Duration::from_millis(250);
-/// Longest time for one answer.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a member may take to reach the common revision, and to be read without a lost answer, on a cluster that others use too.
+/// Longest time for one response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a member may take to reach the common revision, and to be read without a lost response, on a cluster that others use too.
 const READING_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The content of a member, in pages.
@@ -73,7 +73,7 @@ async fn at_one_index<Readings: Future<Output = Vec<Reading>>>(read_all: impl Fn
 pub async fn audit_under_prefix(prefix: &str, clients: &[Client], sink: &Sink) {
     let mut attempts = 1;
     let readings = loop {
-        let statuses = ask_all(clients, |_, client| async move { client.status(ANSWER_TIMEOUT).await });
+        let statuses = ask_all(clients, |_, client| async move { client.status(RESPONSE_TIMEOUT).await });
         let newest = statuses.await.into_iter().filter_map(|(_, status)| Some(status.ok()?.revision)).max().unwrap_or(0);
         let readings = ask_all(clients, |_, client| facts_at(client, range_of(prefix), newest)).await;
         // When the revision was compacted meanwhile, every member must be read at a newer one.
@@ -83,12 +83,12 @@ pub async fn audit_under_prefix(prefix: &str, clients: &[Client], sink: &Sink) {
         attempts += 1;
     };
     let at = sink.now();
-    let readings = readings.into_iter().map(|(member, read)| (member, (at, read.map_err(|error| not_answered(&error)))));
+    let readings = readings.into_iter().map(|(member, read)| (member, (at, read.map_err(|error| no_response(&error)))));
     record(AuditStage::Healed, readings.collect(), sink).await;
 }
 
-fn not_answered(error: &ClientError) -> AuditFailure {
-    AuditFailure::NotAnswered { detail: error.to_string() }
+fn no_response(error: &ClientError) -> AuditFailure {
+    AuditFailure::NoResponse { detail: error.to_string() }
 }
 
 fn is_compacted(error: &ClientError) -> bool {
@@ -122,7 +122,7 @@ async fn facts(client: &Client) -> Result<(AuditFacts, Pages), AuditFailure> {
         let failure = match attempt_facts(client).await {
             Ok((facts, pages)) if facts.before == facts.after => return Ok((facts, pages)),
             Ok((AuditFacts { before, after, .. }, _)) => AuditFailure::NotAtRest { before, after },
-            Err(error) => not_answered(&error),
+            Err(error) => no_response(&error),
         };
         attempts += 1;
         if attempts >= ATTEMPTS || began.elapsed() > ATTEMPTING_MAX {
@@ -135,8 +135,8 @@ async fn facts(client: &Client) -> Result<(AuditFacts, Pages), AuditFailure> {
 async fn attempt_facts(client: &Client) -> Result<(AuditFacts, Pages), ClientError> {
     let before = status(client).await?;
     let pages = pages(client, range_of(""), before.revision).await?;
-    let leases = client.leases(ANSWER_TIMEOUT).await?;
-    let listed = client.member_list(ANSWER_TIMEOUT).await?;
+    let leases = client.leases(RESPONSE_TIMEOUT).await?;
+    let listed = client.member_list(RESPONSE_TIMEOUT).await?;
     let ids = |is_learner| listed.iter().filter(|member| member.is_learner == is_learner).map(|member| member.id).sorted().collect();
     let members = Some(MemberList { voters: ids(false), learners: ids(true) });
     let after = status(client).await?;
@@ -145,13 +145,13 @@ async fn attempt_facts(client: &Client) -> Result<(AuditFacts, Pages), ClientErr
 
 async fn status(client: &Client) -> Result<AuditStatus, ClientError> {
     let position = position(client).await?;
-    let hash = client.hash_kv(position.revision, ANSWER_TIMEOUT).await?;
+    let hash = client.hash_kv(position.revision, RESPONSE_TIMEOUT).await?;
     Ok(AuditStatus { hash: hash.hash, compact_revision: hash.compact_revision, ..position })
 }
 
 /// A member's status without the hash of its key space: that covers the keys of all clients, and computing it reads the whole database.
 async fn position(client: &Client) -> Result<AuditStatus, ClientError> {
-    let status = client.status(ANSWER_TIMEOUT).await?;
+    let status = client.status(RESPONSE_TIMEOUT).await?;
     Ok(AuditStatus { applied_index: status.applied_index, revision: status.revision, hash: 0, compact_revision: 0 })
 }
 
@@ -193,7 +193,7 @@ pub async fn read_snapshot(
     // One that all of them have: what expires while they are read is no difference between them.
     let mut revision = Revision::MAX;
     for client in clients {
-        revision = revision.min(client.status(ANSWER_TIMEOUT).await?.revision);
+        revision = revision.min(client.status(RESPONSE_TIMEOUT).await?.revision);
     }
     for (index, client) in clients.iter().enumerate() {
         for (part, range) in parts(boundaries).enumerate() {
@@ -244,8 +244,8 @@ impl<'client> PageReader<'client> {
 
     async fn next(&mut self) -> Result<Option<Vec<KeyValue>>, ClientError> {
         let Some(range) = self.next.take() else { return Ok(None) };
-        let (_, page) = self.client.fitting_range(&range, ANSWER_TIMEOUT).await?;
-        self.guard.take(&page).map_err(|misfit| self.client.misfit(misfit))?;
+        let (_, page) = self.client.fitting_range(&range, RESPONSE_TIMEOUT).await?;
+        self.guard.take(&page).map_err(|invalid| self.client.invalid(invalid))?;
         self.next = page.kvs.last().filter(|_| page.more).map(|kv| Range { key: successor(&kv.key), ..range });
         Ok(Some(page.kvs))
     }

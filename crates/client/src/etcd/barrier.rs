@@ -17,8 +17,8 @@ use super::errors::{CallError, Cause};
 use super::recording_client::RecordingClient;
 use crate::record::Sink;
 
-/// Longest time for one answer: a write may wait for an election, and etcd gives up after 7 s.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(8);
+/// Longest time for one response: a write may wait for an election, and etcd gives up after 7 s.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(8);
 /// The pause before a member is asked again.
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -39,7 +39,7 @@ pub struct BarrierError {
 pub async fn barrier(clients: &[Client], sink: &Sink, keys: &Keyspace, name: &str, timeout: Duration) -> Result<Revision, BarrierError> {
     let deadline = Instant::now() + timeout;
     let written = ask_all(clients, |member, _| {
-        let caller = RecordingClient::new(clients.to_vec(), member, ANSWER_TIMEOUT.min(timeout), sink.clone());
+        let caller = RecordingClient::new(clients.to_vec(), member, RESPONSE_TIMEOUT.min(timeout), sink.clone());
         write(caller, keys.meta(format_args!("barrier:{name}:{}", member.name())), deadline)
     });
     let written = written.await;
@@ -61,7 +61,7 @@ pub async fn barrier(clients: &[Client], sink: &Sink, keys: &Keyspace, name: &st
 }
 
 /// Writes through one member until it is acknowledged, or the database has reached its quota: it takes writes again only once someone has
-/// made room. Each attempt has a value of its own, so that an attempt whose answer was lost can still be found in the log.
+/// made room. Each attempt has a value of its own, so that an attempt whose response was lost can still be found in the log.
 ///
 /// # Errors
 /// The cause of the last attempt's failure, if there is one to act upon.
@@ -78,9 +78,9 @@ async fn write(mut caller: RecordingClient, key: Blob, deadline: Instant) -> Res
         // A store that takes only transactions creates a key for each attempt.
         let created = |put| Txn::create(Put { key: format!("{}:{attempt}", key.to_text()).into(), ..put });
         let request = if has_put { Request::Put(put) } else { Request::Txn(created(put)) };
-        let answer = CallError::answer(caller.call(Purpose::Barrier, &[], request).await);
-        has_put &= !answer.as_ref().is_err_and(CallError::is_unsupported);
-        written = answer.map(|answer| answer.revision).map_err(|error| error.cause());
+        let response = CallError::response(caller.call(Purpose::Barrier, &[], request).await);
+        has_put &= !response.as_ref().is_err_and(CallError::is_unsupported);
+        written = response.map(|response| response.revision).map_err(|error| error.cause());
     }
     caller.close().await;
     written

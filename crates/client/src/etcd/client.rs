@@ -13,8 +13,8 @@ use ticketcd_history::auth::ANONYMOUS;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::code::Code;
 use ticketcd_history::event::{MemberStatus, MemberVersions};
-use ticketcd_history::maintenance::{MaintenanceAnswer, MaintenanceRequest};
-use ticketcd_history::request::{Answer, AnswerBody, Range, RangeAnswer, Request};
+use ticketcd_history::maintenance::{MaintenanceRequest, MaintenanceResponse};
+use ticketcd_history::request::{Range, RangeResponse, Request, Response, ResponseBody};
 use ticketcd_wire as wire;
 use ticketcd_wire::decode::{Decoded, Malformed, Reply};
 use tokio::time::{Instant, timeout_at};
@@ -25,7 +25,7 @@ use super::cluster_version;
 use super::connection::{self, Remote};
 use super::endpoint::{Endpoint, Security};
 use super::errors::{self, Cause};
-use super::fit::{self, Misfit};
+use super::fit::{self, InvalidResponse};
 use super::{lock_queue, services};
 use crate::settings::units::ReleaseLine;
 
@@ -195,56 +195,56 @@ impl Client {
     /// Sends a request that a load does not send all the time.
     async fn send_other(&self, channel: &Channel, request: &Request) -> Result<CallOutcome, etcd_client::Error> {
         let connection = &channel.etcd;
-        let answer = match request {
+        let received = match request {
             Request::Compact(compact) => {
                 let options = CompactionOptions::new().with_if(compact.physical, CompactionOptions::with_physical);
                 let response = connection.kv_client().compact(compact.revision, Some(options)).await?;
-                self.answer(response.header(), AnswerBody::Compact)
+                self.response(response.header(), ResponseBody::Compact)
             }
             Request::LeaseGrant { id, ttl } => {
                 let options = Some(LeaseGrantOptions::new().with_id(*id));
                 let response = connection.lease_client().grant(*ttl, options).await?;
-                self.answer(response.header(), AnswerBody::Lease { id: response.id(), ttl: response.ttl() })
+                self.response(response.header(), ResponseBody::Lease { id: response.id(), ttl: response.ttl() })
             }
             Request::LeaseKeepAlive { id } => {
-                // A lease is kept alive by its stream's second message: `etcd-client` keeps the first answer, and its header, to itself.
-                let (mut keeper, mut answers) = connection.lease_client().keep_alive(*id).await?;
+                // A lease is kept alive by its stream's second message: `etcd-client` keeps the first response, and its header, to itself.
+                let (mut keeper, mut responses) = connection.lease_client().keep_alive(*id).await?;
                 keeper.keep_alive().await?;
-                let response = answers.message().await?.ok_or(Malformed::NO_HEADER);
-                response.and_then(|lease| self.answer(lease.header(), AnswerBody::Lease { id: lease.id(), ttl: lease.ttl() }))
+                let response = responses.message().await?.ok_or(Malformed::NO_HEADER);
+                response.and_then(|lease| self.response(lease.header(), ResponseBody::Lease { id: lease.id(), ttl: lease.ttl() }))
             }
             Request::LeaseRevoke { id } => {
                 let response = connection.lease_client().revoke(*id).await?;
-                self.answer(response.header(), AnswerBody::Lease { id: *id, ttl: 0 })
+                self.response(response.header(), ResponseBody::Lease { id: *id, ttl: 0 })
             }
             Request::Lock { name, lease } => {
                 let options = Some(LockOptions::new().with_lease(*lease));
                 let response = connection.lock_client().lock(name.as_bytes(), options).await?;
-                self.answer(response.header(), AnswerBody::Lock { key: response.key().into() })
+                self.response(response.header(), ResponseBody::Lock { key: response.key().into() })
             }
             Request::Unlock { key } => {
                 let response = connection.lock_client().unlock(key.as_bytes()).await?;
-                self.answer(response.header(), AnswerBody::Unlock)
+                self.response(response.header(), ResponseBody::Unlock)
             }
             Request::LeaseTimeToLive { id, keys } => {
                 let options = LeaseTimeToLiveOptions::new().with_if(*keys, LeaseTimeToLiveOptions::with_keys);
                 let response = connection.lease_client().time_to_live(*id, Some(options)).await?;
                 let keys = response.keys().iter().map(|key| key.as_slice().into()).collect();
                 let (ttl, granted) = (response.ttl(), response.granted_ttl());
-                self.answer(response.header(), AnswerBody::LeaseTimeToLive { id: response.id(), ttl, granted, keys })
+                self.response(response.header(), ResponseBody::LeaseTimeToLive { id: response.id(), ttl, granted, keys })
             }
             Request::Leases => {
                 let response = connection.lease_client().leases().await?;
-                self.answer(response.header(), AnswerBody::Leases(response.leases().iter().map(etcd_client::LeaseStatus::id).collect()))
+                self.response(response.header(), ResponseBody::Leases(response.leases().iter().map(etcd_client::LeaseStatus::id).collect()))
             }
             Request::Maintenance(MaintenanceRequest::Defragment) => {
                 connection.maintenance_client().defragment().await?;
-                // The one answer of etcd without a header.
-                let body = AnswerBody::Maintenance(MaintenanceAnswer::Defragmented);
-                Ok(Answer { member_id: 0, revision: 0, raft_term: 0, body })
+                // The one response of etcd without a header.
+                let body = ResponseBody::Maintenance(MaintenanceResponse::Defragmented);
+                Ok(Response { member_id: 0, revision: 0, raft_term: 0, body })
             }
             _ => match services::send(channel, request, self.password()).await? {
-                Some((header, body)) => self.answer(header.as_ref(), body),
+                Some((header, body)) => self.response(header.as_ref(), body),
                 None => {
                     // Only other clients send the rest; a history may hold them.
                     let message = "this client sends no such request".to_owned();
@@ -252,11 +252,11 @@ impl Client {
                 }
             },
         };
-        Ok(outcome_of(answer))
+        Ok(outcome_of(received))
     }
 
     /// Reads a range without a record of it, as the harness does for itself. A store without serializable reads gets a linearizable one.
-    pub async fn range(&self, range: &Range, timeout: Duration) -> Result<Answer, ClientError> {
+    pub async fn range(&self, range: &Range, timeout: Duration) -> Result<Response, ClientError> {
         let reply = match self.ask_range(range, timeout).await {
             Err(ClientError::Call { code, message, .. }) if range.serializable && errors::is_unsupported(&code, &message) => {
                 let linearizable = Range { serializable: false, ..range.clone() };
@@ -267,10 +267,10 @@ impl Client {
         self.checked(reply).map_err(|error| self.malformed(error))
     }
 
-    /// The same with an answer that fits the range: the revision in its header, and its keys.
-    pub(super) async fn fitting_range(&self, range: &Range, timeout: Duration) -> Result<(Revision, RangeAnswer), ClientError> {
-        let Answer { revision, body, .. } = self.range(range, timeout).await?;
-        Ok((revision, fit::range_answer(range, revision, body).map_err(|misfit| self.misfit(misfit))?))
+    /// The same with a response that fits the range: the revision in its header, and its keys.
+    pub(super) async fn fitting_range(&self, range: &Range, timeout: Duration) -> Result<(Revision, RangeResponse), ClientError> {
+        let Response { revision, body, .. } = self.range(range, timeout).await?;
+        Ok((revision, fit::range_response(range, revision, body).map_err(|invalid| self.invalid(invalid))?))
     }
 
     /// The member's status. Where the user has no right to it, it is what the member shows to everybody.
@@ -422,22 +422,22 @@ impl Client {
         self.ask(timeout, enable).await.map(drop)
     }
 
-    /// The id of the cluster that the endpoint belongs to; 0 before its first answer.
+    /// The id of the cluster that the endpoint belongs to; 0 before its first response.
     pub fn cluster_id(&self) -> u64 {
         self.remote.cluster.load(Ordering::Relaxed)
     }
 
-    fn checked(&self, reply: Decoded<Reply>) -> Result<Answer, Malformed> {
+    fn checked(&self, reply: Decoded<Reply>) -> Result<Response, Malformed> {
         let Reply { header, body } = reply?;
-        self.answer(header.as_ref(), body)
+        self.response(header.as_ref(), body)
     }
 
-    fn answer(&self, header: Option<&ResponseHeader>, body: AnswerBody) -> Result<Answer, Malformed> {
+    fn response(&self, header: Option<&ResponseHeader>, body: ResponseBody) -> Result<Response, Malformed> {
         let header = self.header(header)?;
-        Ok(Answer { member_id: header.member_id(), revision: header.revision(), raft_term: header.raft_term(), body })
+        Ok(Response { member_id: header.member_id(), revision: header.revision(), raft_term: header.raft_term(), body })
     }
 
-    /// The first answer tells which cluster it is. An answer of another one is no answer to what was asked.
+    /// The first response tells which cluster it is. A response of another one is no response to what was asked.
     fn header<'response>(&self, header: Option<&'response ResponseHeader>) -> Result<&'response ResponseHeader, Malformed> {
         let header = header.ok_or(Malformed::NO_HEADER)?;
         let id = header.cluster_id();
@@ -447,9 +447,9 @@ impl Client {
         }
     }
 
-    /// The error for an answer that does not fit its request.
-    pub(super) fn misfit(&self, misfit: Misfit) -> ClientError {
-        ClientError::Misfit { endpoint: self.endpoint().clone(), misfit }
+    /// The error for a response that does not fit its request.
+    pub(super) fn invalid(&self, invalid: InvalidResponse) -> ClientError {
+        ClientError::InvalidResponse { endpoint: self.endpoint().clone(), invalid }
     }
 
     fn malformed(&self, error: Malformed) -> ClientError {
@@ -467,6 +467,6 @@ trait WithIf: Sized {
 impl<Options> WithIf for Options {}
 
 /// A malformed response leaves open whether the request was applied.
-fn outcome_of(answer: Result<Answer, Malformed>) -> CallOutcome {
-    answer.map_or_else(|error| CallOutcome::Unknown { code: Malformed::CODE.to_owned(), message: error.to_string() }, CallOutcome::Ok)
+fn outcome_of(response: Result<Response, Malformed>) -> CallOutcome {
+    response.map_or_else(|error| CallOutcome::Unknown { code: Malformed::CODE.to_owned(), message: error.to_string() }, CallOutcome::Ok)
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::connect_failure::ConnectFailure;
 use super::endpoint::Endpoint;
 use super::errors::{self, Cause};
-use super::fit::Misfit;
+use super::fit::InvalidResponse;
 use super::tls::CredentialError;
 use crate::printable;
 
@@ -22,8 +22,8 @@ pub enum ClientError {
     /// The member answered with an error, or the connection broke. `code` is the name of the gRPC code.
     #[error("{endpoint} returned {}: {}", printable::cell(code), printable::cell(message))]
     Call { endpoint: Endpoint, code: String, message: String },
-    #[error("the response of {endpoint} does not fit the request: {misfit}")]
-    Misfit { endpoint: Endpoint, misfit: Misfit },
+    #[error("the response of {endpoint} does not fit the request: {invalid}")]
+    InvalidResponse { endpoint: Endpoint, invalid: InvalidResponse },
     #[error("{endpoint} did not respond within {} ms", after.as_millis())]
     Timeout { endpoint: Endpoint, after: Duration },
 }

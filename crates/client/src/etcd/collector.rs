@@ -158,7 +158,7 @@ impl Collectors {
         for (member, client) in (0..).map(MemberIndex).zip(clients.iter().cloned()) {
             let progress = watch::Sender::new(0);
             collectors.push(progress.subscribe());
-            let worker = Worker { client, sink: sink.clone(), remaining: collected.clone(), answers_progress: false, progress };
+            let worker = Worker { client, sink: sink.clone(), remaining: collected.clone(), responds_to_progress: false, progress };
             tasks.push(tokio::spawn(worker.collect(member, stop.clone())));
         }
         Self { progress: CollectorProgress { collectors, compacted: Arc::default() }, tasks, stop: stop.drop_guard() }
@@ -201,7 +201,7 @@ struct Worker {
     remaining: CollectedRange,
     /// Whether a bookmark was ever answered: etcd's `grpc-proxy` answers none, so that its silence means nothing. A dead connection is
     /// then noticed by its keep-alive.
-    answers_progress: bool,
+    responds_to_progress: bool,
     progress: watch::Sender<Revision>,
 }
 
@@ -241,7 +241,7 @@ impl Worker {
         loop {
             let (revision, body) = tokio::select! {
                 message = watch.message() => message?,
-                () = &mut silence, if self.answers_progress => return Err(WatchEnd::Silent),
+                () = &mut silence, if self.responds_to_progress => return Err(WatchEnd::Silent),
                 _ = ticks.tick() => {
                     watch.request_progress();
                     continue;
@@ -253,7 +253,7 @@ impl Worker {
             let mut last_event = 0;
             match &body {
                 WatchBody::Created => {}
-                WatchBody::Progress => self.answers_progress = true,
+                WatchBody::Progress => self.responds_to_progress = true,
                 WatchBody::Events(events) => {
                     last_event = super::last_revision(events);
                     *next_revision = (last_event + 1).max(*next_revision);

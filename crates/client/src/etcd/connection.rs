@@ -71,8 +71,8 @@ pub(super) struct Remote {
     tcp_user_timeout: Option<Duration>,
     /// Whether its connection takes requests, if a balancer needs to know.
     readiness: Option<Arc<Readiness>>,
-    has_answered: AtomicBool,
-    /// Why the last connection ended without an answer, if it did.
+    has_responded: AtomicBool,
+    /// Why the last connection ended without a response, if it did.
     failure: Mutex<Option<ConnectFailure>>,
 }
 
@@ -105,15 +105,15 @@ impl Remote {
             stream_window: transport::STREAM_WINDOW_BYTES,
             tcp_user_timeout: None,
             readiness: None,
-            has_answered: AtomicBool::new(false),
+            has_responded: AtomicBool::new(false),
             failure: Mutex::new(None),
         }
     }
 
-    /// Waits for the answer to a call that is not part of the record.
+    /// Waits for the response to a call that is not part of the record.
     pub(super) async fn ask<T>(&self, limit: Duration, call: impl Future<Output = Result<T, Error>>) -> Result<T, ClientError> {
         match timeout(limit, call).await {
-            Ok(Ok(answer)) => Ok(answer),
+            Ok(Ok(response)) => Ok(response),
             Ok(Err(error)) => Err(explain(self, &error).await),
             Err(_) => Err(ClientError::Timeout { endpoint: self.endpoint.clone(), after: limit }),
         }
@@ -176,18 +176,18 @@ fn origin(endpoint: &Endpoint, with_tls: bool) -> Uri {
 }
 
 /// Connects once.
-async fn connect(remote: Arc<Remote>) -> Result<FirstAnswer, ConnectFailure> {
+async fn connect(remote: Arc<Remote>) -> Result<FirstResponse, ConnectFailure> {
     let Remote { endpoint, security, .. } = &*remote;
     let stream = reach(endpoint, remote.tcp_user_timeout).await?;
     if !uses_tls(endpoint, security) {
-        return Ok(FirstAnswer::new(stream, remote, None));
+        return Ok(FirstResponse::new(stream, remote, None));
     }
     let tls = Tls::of(security, endpoint).map_err(|error| ConnectFailure::Credentials(error.to_string()))?;
     let connecting = tls.grpc.connect(server_name(endpoint, security)?, stream);
     let silent = || ConnectFailure::Handshake(format!("no response within {} s", HANDSHAKE_TIMEOUT.as_secs()));
     let stream = timeout(HANDSHAKE_TIMEOUT, connecting).await.map_err(|_| silent())?;
     let stream = stream.map_err(|error| connect_failure::of_tls(&error, &tls, security))?;
-    Ok(FirstAnswer::new(Box::new(stream), remote, Some(tls)))
+    Ok(FirstResponse::new(Box::new(stream), remote, Some(tls)))
 }
 
 pub(super) fn host(endpoint: &Endpoint) -> &str {
@@ -223,7 +223,7 @@ async fn tcp(host: &str, port: u16, user_timeout: Option<Duration>) -> Result<Bo
         let share = CONNECT_TIMEOUT / u32::try_from(addresses.len()).unwrap_or(u32::MAX);
         match timeout(share, TcpStream::connect(address)).await {
             Ok(Ok(stream)) => {
-                // Without it small requests wait for the answer to the one before; a connection that has just ended reports itself.
+                // Without it small requests wait for the response to the one before; a connection that has just ended reports itself.
                 let _ = stream.set_nodelay(true);
                 if let Some(limit) = user_timeout {
                     // Where the system lacks the option, pings still find a dead peer.
@@ -238,13 +238,13 @@ async fn tcp(host: &str, port: u16, user_timeout: Option<Duration>) -> Result<Bo
     Err(failure)
 }
 
-/// What an error means: the member's answer, or why there is no connection to it.
+/// What an error means: the member's response, or why there is no connection to it.
 async fn explain(remote: &Remote, error: &Error) -> ClientError {
     let Remote { endpoint, security, .. } = remote;
     let failure = errors::connect_failure(error).cloned().or_else(|| remote.failure().take());
     let Some(mut failure) = failure else { return ClientError::from_etcd(endpoint, error) };
     // A member that has served before does so still: it has ended, or something between it and this machine has cut the connection.
-    if failure.may_be_other_scheme() && !remote.has_answered.load(Ordering::Relaxed) {
+    if failure.may_be_other_scheme() && !remote.has_responded.load(Ordering::Relaxed) {
         failure = timeout(PROBE_TIMEOUT, other_scheme(endpoint, security)).await.ok().flatten().unwrap_or(failure);
     }
     ClientError::NotConnected { endpoint: endpoint.clone(), failure }
@@ -266,17 +266,17 @@ async fn other_scheme(endpoint: &Endpoint, security: &Security) -> Option<Connec
     handshake.err().is_none_or(|error| connect_failure::is_alert(&error)).then_some(ConnectFailure::ServesWithTls)
 }
 
-/// What an HTTP/1 server begins its answers with.
+/// What an HTTP/1 server begins its responses with.
 const HTTP_1: &[u8] = b"HTTP/1";
 
 /// A connection, with what it takes to say why it ends until it answers.
-struct FirstAnswer {
+struct FirstResponse {
     stream: Box<dyn Stream>,
     waiting: Option<Arc<Remote>>,
     tls: Option<Arc<Tls>>,
 }
 
-impl FirstAnswer {
+impl FirstResponse {
     fn new(mut stream: Box<dyn Stream>, remote: Arc<Remote>, tls: Option<Arc<Tls>>) -> Self {
         if let Some(mut observer) = remote.readiness.clone().map(FrameObserver::new) {
             stream = Box::new(InspectReader::new(stream, move |bytes| observer.observe(bytes)));
@@ -284,7 +284,7 @@ impl FirstAnswer {
         Self { stream, waiting: Some(remote), tls }
     }
 
-    /// Notes an error that comes before the first answer, and passes it on.
+    /// Notes an error that comes before the first response, and passes it on.
     fn noted(&self, error: io::Error) -> io::Error {
         let Some(remote) = &self.waiting else { return error };
         let failure = self.tls.as_ref().map_or(ConnectFailure::Closed, |tls| connect_failure::of_tls(&error, tls, &remote.security));
@@ -297,7 +297,7 @@ impl FirstAnswer {
     }
 }
 
-impl AsyncRead for FirstAnswer {
+impl AsyncRead for FirstResponse {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
         ready!(Pin::new(&mut self.stream).poll_read(context, buffer)).map_err(|error| self.noted(error))?;
@@ -306,13 +306,13 @@ impl AsyncRead for FirstAnswer {
         } else if let Some(remote) = self.waiting.take() {
             let is_http_1 = buffer.filled()[before..].starts_with(HTTP_1);
             *remote.failure() = is_http_1.then_some(ConnectFailure::OtherProtocol);
-            remote.has_answered.fetch_or(!is_http_1, Ordering::Relaxed);
+            remote.has_responded.fetch_or(!is_http_1, Ordering::Relaxed);
         }
         Poll::Ready(Ok(()))
     }
 }
 
-impl AsyncWrite for FirstAnswer {
+impl AsyncWrite for FirstResponse {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.stream).poll_write(context, bytes).map_err(|error| self.noted(error))
     }

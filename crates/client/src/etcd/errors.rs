@@ -8,7 +8,7 @@ use ticketcd_history::call::CallOutcome;
 use ticketcd_history::code::Code;
 use ticketcd_history::error_table;
 pub use ticketcd_history::error_table::{Cause, Effect, etcd_texts};
-use ticketcd_history::request::{Answer, Request};
+use ticketcd_history::request::{Request, Response};
 use ticketcd_wire::transport::TransportError;
 use tonic::Status;
 
@@ -106,7 +106,7 @@ pub(super) fn connect_failure(error: &Error) -> Option<&ConnectFailure> {
     cause.downcast_ref()
 }
 
-/// etcd refused a request, or its answer was lost. For a read the two are the same: nothing was written. Its text is one line, whatever
+/// etcd refused a request, or its response was lost. For a read the two are the same: nothing was written. Its text is one line, whatever
 /// the endpoint wrote.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}: {}", printable::cell(code), printable::cell(message))]
@@ -117,13 +117,13 @@ pub struct CallError {
 }
 
 impl CallError {
-    /// The answer to a request that writes nothing.
+    /// The response to a request that writes nothing.
     ///
     /// # Errors
     /// When it was refused, or not answered.
-    pub fn answer(outcome: CallOutcome) -> Result<Answer, Self> {
+    pub fn response(outcome: CallOutcome) -> Result<Response, Self> {
         match outcome {
-            CallOutcome::Ok(answer) => Ok(answer),
+            CallOutcome::Ok(response) => Ok(response),
             CallOutcome::Refused { code, message } | CallOutcome::Unknown { code, message } => Err(Self { code, message }),
         }
     }

@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use ticketcd_history::Blob;
-use ticketcd_history::request::{AnswerBody, Range, Sort, SortOrder, SortTarget, prefix_end};
+use ticketcd_history::request::{Range, ResponseBody, Sort, SortOrder, SortTarget, prefix_end};
 use ticketcd_wire as wire;
 use ticketcd_wire::decode::Reply;
 
@@ -25,7 +25,7 @@ pub(super) async fn await_turn(channel: &Channel, name: &Blob, lease: i64) {
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let read = channel.send(|channel| wire::range(&channel.transport, &head)).await.result;
-        let Ok(Ok(Reply { body: AnswerBody::Range(queue), .. })) = read else { return };
+        let Ok(Ok(Reply { body: ResponseBody::Range(queue), .. })) = read else { return };
         if queue.kvs.first().is_none_or(|first| first.lease == lease) {
             return;
         }

@@ -36,7 +36,7 @@ pub use collector::{CollectedRange, CollectorProgress, Collectors};
 pub use connect_failure::ConnectFailure;
 pub use endpoint::{Endpoint, EndpointError, Security};
 pub use errors::CallError;
-pub use fit::Misfit;
+pub use fit::InvalidResponse;
 pub use recording_client::RecordingClient;
 pub use tls::{CertificateFault, CredentialError};
 pub use watch::{Watch, WatchRange, uses_requested_watch_id};
@@ -58,7 +58,7 @@ pub fn member_of_worker(worker: usize, clients: &[Client]) -> MemberIndex {
     member_at(worker % clients.len().max(1))
 }
 
-/// Asks every member at once. The answers are in the order of the members.
+/// Asks every member at once. The responses are in the order of the members.
 async fn ask_all<T, F>(clients: &[Client], ask: impl Fn(MemberIndex, Client) -> F) -> Vec<(MemberIndex, T)>
 where
     T: Send + 'static,
@@ -66,12 +66,12 @@ where
 {
     let members = (0..clients.len()).map(member_at).zip(clients.iter().cloned());
     let asked = members.map(|(member, client)| {
-        let answer = ask(member, client);
-        async move { (member, answer.await) }
+        let response = ask(member, client);
+        async move { (member, response.await) }
     });
-    let mut answers = asked.collect::<JoinSet<_>>().join_all().await;
-    answers.sort_unstable_by_key(|(member, _)| *member);
-    answers
+    let mut responses = asked.collect::<JoinSet<_>>().join_all().await;
+    responses.sort_unstable_by_key(|(member, _)| *member);
+    responses
 }
 
 /// The highest revision of a message's events; 0, which changes nothing, if it had none.
@@ -79,3 +79,6 @@ fn last_revision(events: &[WatchEvent]) -> Revision {
     debug_assert!(!events.is_empty(), "a message without events is a progress notification");
     events.iter().map(|event| event.kv.mod_revision).max().unwrap_or(0)
 }
+
+#[deprecated(note = "renamed to `InvalidResponse`")]
+pub type Misfit = InvalidResponse;

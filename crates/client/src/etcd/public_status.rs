@@ -34,15 +34,15 @@ impl PublicStatus {
         let key = if readable.is_empty() { "\0" } else { readable }.into();
         let range = Range { key, serializable: true, count_only: true, ..Range::default() };
         let both = async { tokio::join!(RaftState::read(client), client.range(&range, limit), self.database_bytes(client)) };
-        let (raft, answer, database_bytes) = timeout(limit, both).await.ok()?;
-        let (raft, answer) = (raft?, answer.ok()?);
+        let (raft, response, database_bytes) = timeout(limit, both).await.ok()?;
+        let (raft, response) = (raft?, response.ok()?);
         Some(MemberStatus {
-            member_id: answer.member_id,
+            member_id: response.member_id,
             leader_id: raft.leader_id,
             raft_term: raft.term,
             leader_term: Some(raft.term),
             applied_index: raft.applied_index,
-            revision: answer.revision,
+            revision: response.revision,
             database_bytes,
             // Alarms are in the status alone; a write reports that of a full database.
             errors: Vec::new(),

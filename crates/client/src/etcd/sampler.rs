@@ -1,6 +1,6 @@
 //! Samples the status of every member several times a second, independently of the others.
 //!
-//! Each answer, and each missing answer, goes into the record and into the [`View`], which resolves the targets of
+//! Each response, and each missing response, goes into the record and into the [`View`], which resolves the targets of
 //! faults and which health gates wait on. Requests bypass the link proxies, so that a member behind a partition still reports
 //! whom it follows.
 
@@ -52,12 +52,12 @@ impl Sampler {
         Self { view, sink, hurry, tasks }
     }
 
-    /// How the cluster is, as of the latest answers.
+    /// How the cluster is, as of the latest responses.
     pub fn view(&self) -> watch::Receiver<View> {
         self.view.clone()
     }
 
-    /// Waits until all members answer and follow the same leader, by answers to questions asked from now on.
+    /// Waits until all members answer and follow the same leader, by responses to questions asked from now on.
     ///
     /// # Errors
     /// When that is not so in time; the error has what is missing.
@@ -133,13 +133,13 @@ pub struct MemberView {
     pub status: Option<MemberStatus>,
     /// When the latest request was sent whose outcome is known.
     pub asked_at: Option<Nanos>,
-    pub answering: bool,
+    pub responding: bool,
 }
 
 impl MemberView {
     /// Its status, unless it has stopped responding.
     pub fn current(&self) -> Option<&MemberStatus> {
-        self.status.as_ref().filter(|_| self.answering)
+        self.status.as_ref().filter(|_| self.responding)
     }
 
     /// Whether its latest request was sent at or after that moment.
@@ -148,7 +148,7 @@ impl MemberView {
     }
 }
 
-/// The state of the cluster, as of the latest answers of its members.
+/// The state of the cluster, as of the latest responses of its members.
 #[derive(Clone, Debug)]
 pub struct View {
     members: Vec<MemberView>,
@@ -165,7 +165,7 @@ impl View {
     pub fn note(&mut self, member: MemberIndex, asked: Nanos, status: Option<MemberStatus>) {
         let Some(entry) = self.members.get_mut(member.index()) else { return };
         self.leaders.observe(member, status.as_ref());
-        *entry = MemberView { asked_at: Some(asked), answering: status.is_some(), status: status.or(entry.status.take()) };
+        *entry = MemberView { asked_at: Some(asked), responding: status.is_some(), status: status.or(entry.status.take()) };
     }
 
     /// The state of a member; `None` for one that does not exist.
@@ -189,13 +189,13 @@ impl View {
         self.leaders.current()
     }
 
-    /// Whether all members follow one leader, by answers to requests sent since that moment.
+    /// Whether all members follow one leader, by responses to requests sent since that moment.
     pub fn all_healthy(&self, since: Nanos) -> Result<(), Vec<HealthGap>> {
         let everyone: Vec<_> = self.each().map(|(index, _)| index).collect();
         self.healthy(&everyone, since)
     }
 
-    /// Whether these members follow one leader, by answers to requests sent since that moment. On a cluster that exists already it may be
+    /// Whether these members follow one leader, by responses to requests sent since that moment. On a cluster that exists already it may be
     /// a member that is not among those here.
     pub fn healthy(&self, members: &[MemberIndex], since: Nanos) -> Result<(), Vec<HealthGap>> {
         let leadership = self.leadership();
@@ -334,7 +334,7 @@ mod tests {
     fn a_silent_leader_is_not_the_leader_although_others_still_follow_it() {
         let paused = view(&[None, Some((1, 2)), Some((1, 2))]);
         assert_eq!(paused.leader(), None);
-        assert_eq!([M1, M2, M3].map(|member| paused.member(member).unwrap().answering), [false, true, true]);
+        assert_eq!([M1, M2, M3].map(|member| paused.member(member).unwrap().responding), [false, true, true]);
         assert_eq!(paused.index_of(10), Some(M1), "its id is remembered");
     }
 

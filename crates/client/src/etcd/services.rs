@@ -4,12 +4,12 @@ use etcd_client::{
     AlarmOptions, AlarmType, Client, Error, PermissionType, ProclaimOptions, ResignOptions, ResponseHeader, RoleRevokePermissionOptions,
 };
 use ticketcd_history::Blob;
-use ticketcd_history::auth::{Access, AuthAnswer, AuthRequest};
-use ticketcd_history::election::{ElectionAnswer, ElectionRequest, LeaderKey};
+use ticketcd_history::auth::{Access, AuthRequest, AuthResponse};
+use ticketcd_history::election::{ElectionRequest, ElectionResponse, LeaderKey};
 use ticketcd_history::error_table::etcd_texts;
-use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceAnswer, MaintenanceRequest};
-use ticketcd_history::membership::{MembershipAnswer, MembershipRequest};
-use ticketcd_history::request::{AnswerBody, Request};
+use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceRequest, MaintenanceResponse};
+use ticketcd_history::membership::{MembershipRequest, MembershipResponse};
+use ticketcd_history::request::{Request, ResponseBody};
 use ticketcd_history::watch::WatchBody;
 use ticketcd_wire::decode::key_value_of;
 use ticketcd_wire::watch::{NewWatch, WatchStream};
@@ -18,10 +18,10 @@ use tonic::Status;
 use super::channel::Channel;
 
 /// The header and the rest of a response.
-type Response = (Option<ResponseHeader>, AnswerBody);
+type HeaderAndBody = (Option<ResponseHeader>, ResponseBody);
 
 /// Sends a request; `None` if it is none of these. Every user that is added gets `password`.
-pub(super) async fn send(channel: &Channel, request: &Request, password: &str) -> Result<Option<Response>, Error> {
+pub(super) async fn send(channel: &Channel, request: &Request, password: &str) -> Result<Option<HeaderAndBody>, Error> {
     let etcd = &channel.etcd;
     match request {
         Request::Auth(request) => auth(channel, request, password).await,
@@ -33,7 +33,7 @@ pub(super) async fn send(channel: &Channel, request: &Request, password: &str) -
     }
 }
 
-async fn auth(channel: &Channel, request: &AuthRequest, password: &str) -> Result<Option<Response>, Error> {
+async fn auth(channel: &Channel, request: &AuthRequest, password: &str) -> Result<Option<HeaderAndBody>, Error> {
     let mut auth = channel.etcd.auth_client();
     let header = match request {
         AuthRequest::Authenticate { user } => channel.authenticate_as(user, password).await?,
@@ -43,11 +43,11 @@ async fn auth(channel: &Channel, request: &AuthRequest, password: &str) -> Resul
         AuthRequest::UserChangePassword { user } => auth.user_change_password(user, password).await?.take_header(),
         AuthRequest::UserList => {
             let mut response = auth.user_list().await?;
-            return Ok(Some((response.take_header(), AnswerBody::Auth(AuthAnswer::Names(response.users().to_vec())))));
+            return Ok(Some((response.take_header(), ResponseBody::Auth(AuthResponse::Names(response.users().to_vec())))));
         }
         AuthRequest::RoleList => {
             let mut response = auth.role_list().await?;
-            return Ok(Some((response.take_header(), AnswerBody::Auth(AuthAnswer::Names(response.roles().to_vec())))));
+            return Ok(Some((response.take_header(), ResponseBody::Auth(AuthResponse::Names(response.roles().to_vec())))));
         }
         AuthRequest::UserGrantRole { user, role } => auth.user_grant_role(user, role).await?.take_header(),
         AuthRequest::UserRevokeRole { user, role } => auth.user_revoke_role(user, role).await?.take_header(),
@@ -68,12 +68,12 @@ async fn auth(channel: &Channel, request: &AuthRequest, password: &str) -> Resul
         }
         _ => return Ok(None),
     };
-    Ok(Some((header, AnswerBody::Auth(AuthAnswer::Done))))
+    Ok(Some((header, ResponseBody::Auth(AuthResponse::Done))))
 }
 
-async fn election(etcd: &Client, request: &ElectionRequest) -> Result<Response, Error> {
+async fn election(etcd: &Client, request: &ElectionRequest) -> Result<HeaderAndBody, Error> {
     let mut elections = etcd.election_client();
-    let (header, answer) = match request {
+    let (header, body) = match request {
         ElectionRequest::Campaign { name, lease, value } => {
             let mut response = elections.campaign(name.as_bytes(), value.as_bytes(), *lease).await?;
             let leader = response.leader().map(|sent| LeaderKey {
@@ -82,41 +82,41 @@ async fn election(etcd: &Client, request: &ElectionRequest) -> Result<Response, 
                 created: sent.rev(),
                 lease: sent.lease(),
             });
-            (response.take_header(), ElectionAnswer::Elected(leader.unwrap_or_default()))
+            (response.take_header(), ElectionResponse::Elected(leader.unwrap_or_default()))
         }
         ElectionRequest::Proclaim { leader, value } => {
             let options = ProclaimOptions::new().with_leader(leader_key(leader));
-            (elections.proclaim(value.as_bytes(), Some(options)).await?.take_header(), ElectionAnswer::Done)
+            (elections.proclaim(value.as_bytes(), Some(options)).await?.take_header(), ElectionResponse::Done)
         }
         ElectionRequest::Leader { name } => {
             let mut response = elections.leader(name.as_bytes()).await?;
             let oldest = response.0.kv.take().map(key_value_of).unwrap_or_default();
-            (response.take_header(), ElectionAnswer::Leader(oldest))
+            (response.take_header(), ElectionResponse::Leader(oldest))
         }
         ElectionRequest::Resign { leader } => {
             let options = ResignOptions::new().with_leader(leader_key(leader));
-            (elections.resign(Some(options)).await?.take_header(), ElectionAnswer::Done)
+            (elections.resign(Some(options)).await?.take_header(), ElectionResponse::Done)
         }
     };
-    Ok((header, AnswerBody::Election(Box::new(answer))))
+    Ok((header, ResponseBody::Election(Box::new(body))))
 }
 
 fn leader_key(LeaderKey { name, key, created, lease }: &LeaderKey) -> etcd_client::LeaderKey {
     etcd_client::LeaderKey::new().with_name(name.as_bytes()).with_key(key.as_bytes()).with_rev(*created).with_lease(*lease)
 }
 
-async fn maintenance(etcd: &Client, request: &MaintenanceRequest) -> Result<Option<Response>, Error> {
+async fn maintenance(etcd: &Client, request: &MaintenanceRequest) -> Result<Option<HeaderAndBody>, Error> {
     let mut maintenance = etcd.maintenance_client();
-    let (header, answer) = match request {
+    let (header, body) = match request {
         MaintenanceRequest::Alarm(request) => return alarm(etcd, request).await.map(Some),
         MaintenanceRequest::Hash => {
             let mut response = maintenance.hash().await?;
-            (response.take_header(), MaintenanceAnswer::Hash { hash: response.hash() })
+            (response.take_header(), MaintenanceResponse::Hash { hash: response.hash() })
         }
         MaintenanceRequest::HashKv { revision } => {
             let mut response = maintenance.hash_kv(*revision).await?;
-            let answer = MaintenanceAnswer::HashKv { hash: response.hash(), compact_revision: response.compact_version(), revision: 0 };
-            (response.take_header(), answer)
+            let body = MaintenanceResponse::HashKv { hash: response.hash(), compact_revision: response.compact_version(), revision: 0 };
+            (response.take_header(), body)
         }
         MaintenanceRequest::Snapshot => {
             let mut parts = maintenance.snapshot().await?;
@@ -124,24 +124,24 @@ async fn maintenance(etcd: &Client, request: &MaintenanceRequest) -> Result<Opti
             while let Some(part) = parts.message().await? {
                 bytes += part.blob().len() as u64;
             }
-            (None, MaintenanceAnswer::Snapshot { bytes })
+            (None, MaintenanceResponse::Snapshot { bytes })
         }
         _ => return Ok(None),
     };
-    Ok(Some((header, AnswerBody::Maintenance(answer))))
+    Ok(Some((header, ResponseBody::Maintenance(body))))
 }
 
 /// The members of the response are not recorded: the workload names only one that does not exist.
-async fn membership(etcd: &Client, request: &MembershipRequest) -> Result<Option<Response>, Error> {
+async fn membership(etcd: &Client, request: &MembershipRequest) -> Result<Option<HeaderAndBody>, Error> {
     let header = match request {
         MembershipRequest::Remove { id } => etcd.cluster_client().member_remove(*id).await?.take_header(),
         MembershipRequest::Promote { id } => etcd.cluster_client().member_promote(*id).await?.take_header(),
         _ => return Ok(None),
     };
-    Ok(Some((header, AnswerBody::Membership(MembershipAnswer::default()))))
+    Ok(Some((header, ResponseBody::Membership(MembershipResponse::default()))))
 }
 
-async fn alarm(etcd: &Client, request: &AlarmRequest) -> Result<Response, Error> {
+async fn alarm(etcd: &Client, request: &AlarmRequest) -> Result<HeaderAndBody, Error> {
     let action = match request.action {
         AlarmAction::List => etcd_client::AlarmAction::Get,
         AlarmAction::Raise => etcd_client::AlarmAction::Activate,
@@ -164,15 +164,15 @@ async fn alarm(etcd: &Client, request: &AlarmRequest) -> Result<Response, Error>
         Alarm { member_id: raised.member_id(), kind }
     };
     let alarms = response.alarms().iter().map(recorded).collect();
-    Ok((response.take_header(), AnswerBody::Maintenance(MaintenanceAnswer::Alarms(alarms))))
+    Ok((response.take_header(), ResponseBody::Maintenance(MaintenanceResponse::Alarms(alarms))))
 }
 
 /// A member rejects a watch within the stream, with a gRPC error as Go prints it. That becomes the error of the call.
-async fn trial_watch(channel: &Channel, key: &Blob, range_end: &Blob) -> Result<Response, Error> {
+async fn trial_watch(channel: &Channel, key: &Blob, range_end: &Blob) -> Result<HeaderAndBody, Error> {
     let watch = NewWatch { key: key.clone(), range_end: range_end.clone(), ..NewWatch::default() };
     let mut stream = WatchStream::open(&channel.transport, watch).await?;
     let response = stream.responses.receive().await?.ok_or_else(|| Status::unavailable("the stream ended without a response"))?;
     let response = response.map_err(|malformed| Status::internal(malformed.to_string()))?;
-    let WatchBody::Cancelled { reason, .. } = response.body else { return Ok((response.header, AnswerBody::WatchCreated)) };
+    let WatchBody::Cancelled { reason, .. } = response.body else { return Ok((response.header, ResponseBody::WatchCreated)) };
     Err(Status::unknown(etcd_texts().find(|text| reason.ends_with(text)).unwrap_or(&reason)).into())
 }

@@ -13,12 +13,12 @@ use ticketcd_history::{Nanos, nanos};
 use tokio::sync::mpsc;
 
 pub mod clock;
+pub mod outstanding;
 mod recorder;
-pub mod unanswered;
 
 pub use clock::Clock;
-pub use recorder::{Lane, Reader, Recorder, RecorderError};
-pub use unanswered::Unanswered;
+pub use outstanding::OutstandingCalls;
+pub use recorder::{DriverQueue, Reader, Recorder, RecorderError};
 
 /// Events that may wait for the recorder before producers have to.
 const QUEUE_LENGTH: usize = 65_536;
@@ -48,7 +48,7 @@ struct Shared {
     waiting: AtomicU32,
     /// They line up here, and only the first one looks for room.
     line: tokio::sync::Mutex<()>,
-    unanswered: Unanswered,
+    outstanding: OutstandingCalls,
     /// Whether the events are merged with those of other processes.
     is_merged: bool,
 }
@@ -159,11 +159,17 @@ impl Sink {
         self.shared.subscriptions.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// The requests that were given up without an answer: the drain has to outlast them.
-    pub fn unanswered(&self) -> &Unanswered {
-        &self.shared.unanswered
+    /// The requests that were given up without a response: the drain has to outlast them.
+    pub fn outstanding(&self) -> &OutstandingCalls {
+        &self.shared.outstanding
     }
 }
+
+#[deprecated(note = "renamed to `OutstandingCalls`")]
+pub type Unanswered = OutstandingCalls;
+
+#[deprecated(note = "renamed to `DriverQueue`")]
+pub type Lane = DriverQueue;
 
 #[cfg(test)]
 mod tests {
@@ -203,7 +209,7 @@ mod tests {
         assert_eq!((clone.next_worker(), sink.next_worker()), (0, 0), "two sinks share nothing");
         let clone = sink.clone();
         assert_eq!((clone.next_worker(), sink.next_worker(), clone.next_subscription()), (1, 2, 0));
-        clone.unanswered().note(&Request::Unlock { key: "lock".into() }, 7);
-        assert_eq!(sink.unanswered().given_up().unconditional, 7);
+        clone.outstanding().note(&Request::Unlock { key: "lock".into() }, 7);
+        assert_eq!(sink.outstanding().given_up().unconditional, 7);
     }
 }

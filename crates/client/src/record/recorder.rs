@@ -16,7 +16,7 @@ use super::{Clock, QUEUE_LENGTH, QUEUE_RESERVE, Sink};
 /// Batches of all drivers that may wait for the recorder before their polls have to.
 const DELIVERIES_MAX: usize = 256;
 /// The lane of this process in a merge; those of the drivers follow.
-const OWN_LANE: usize = 0;
+const OWN_QUEUE: usize = 0;
 /// Events handed out between two looks at the clock.
 const BATCH_LENGTH: usize = 1024;
 /// Pause when the queue is empty. Producers never wake the recorder: under load that would be a system call for nearly every event.
@@ -67,23 +67,23 @@ impl Recorder {
 
     /// The same for a run with so many drivers, whose events are merged with those of the sink. Each has a lane; the thread ends when
     /// these are gone too.
-    pub fn with_drivers(readers: Vec<Box<dyn Reader>>, drivers: usize) -> std::io::Result<(Sink, Vec<Lane>, Self)> {
+    pub fn with_drivers(readers: Vec<Box<dyn Reader>>, drivers: usize) -> std::io::Result<(Sink, Vec<DriverQueue>, Self)> {
         let (sender, own) = mpsc::channel(QUEUE_LENGTH + QUEUE_RESERVE);
         let sink = Sink::new(Some(sender), drivers > 0);
         let (deliver, deliveries) = sync_channel(DELIVERIES_MAX);
-        let lanes = (1..=drivers).map(|number| Lane { index: OWN_LANE + number, deliver: deliver.clone() }).collect();
+        let queues = (1..=drivers).map(|number| DriverQueue { index: OWN_QUEUE + number, deliver: deliver.clone() }).collect();
         let source = match drivers {
             0 => Source::Own(own),
             _ => Source::Merged(Merged { own, clock: sink.clock(), deliveries, merge: Merge::new(1 + drivers) }),
         };
         let ended = CancellationToken::new();
-        // A guard, so that a reader that panics ends the run too.
+        // A compare, so that a reader that panics ends the run too.
         let at_end = ended.clone().drop_guard();
         let thread = std::thread::Builder::new().name("recorder".to_owned()).spawn(move || {
             let _at_end = at_end;
             hand_out(source, readers)
         })?;
-        Ok((sink, lanes, Self { thread, ended }))
+        Ok((sink, queues, Self { thread, ended }))
     }
 
     /// Cancelled when the recorder has ended, which before the sinks are gone means that it failed.
@@ -99,27 +99,27 @@ impl Recorder {
 
 /// The way of one driver's events into the record. Nothing is recorded beyond the time up to which it is complete. Dropping it ends it.
 #[derive(Debug)]
-pub struct Lane {
+pub struct DriverQueue {
     index: usize,
     deliver: SyncSender<Delivery>,
 }
 
 #[derive(Debug)]
 struct Delivery {
-    lane: usize,
+    queue: usize,
     events: Vec<Placed>,
     complete_until: Nanos,
 }
 
-impl Lane {
+impl DriverQueue {
     /// Adds the next events, as for [`Merge::add`]. Blocks while the recorder is behind.
     pub fn add(&self, events: Vec<Placed>, complete_until: Nanos) {
         // The recorder has failed, which ends the run.
-        let _ = self.deliver.send(Delivery { lane: self.index, events, complete_until });
+        let _ = self.deliver.send(Delivery { queue: self.index, events, complete_until });
     }
 }
 
-impl Drop for Lane {
+impl Drop for DriverQueue {
     fn drop(&mut self) {
         self.add(Vec::new(), Nanos::MAX);
     }
@@ -171,10 +171,10 @@ impl Merged {
         let complete_until = if is_closed { Nanos::MAX } else { self.clock.now() };
         let queued = self.own.len();
         let own = std::iter::from_fn(|| self.own.try_recv().ok()).take(queued).map(Placed::from).collect();
-        self.merge.add(OWN_LANE, own, complete_until);
+        self.merge.add(OWN_QUEUE, own, complete_until);
         for _ in 0..DELIVERIES_MAX {
             match self.deliveries.try_recv() {
-                Ok(Delivery { lane, events, complete_until }) => self.merge.add(lane, events, complete_until),
+                Ok(Delivery { queue, events, complete_until }) => self.merge.add(queue, events, complete_until),
                 Err(TryRecvError::Empty) => break,
                 Err(TryRecvError::Disconnected) => return !is_closed,
             }

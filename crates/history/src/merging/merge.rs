@@ -28,14 +28,14 @@ impl From<Event> for Placed {
 
 /// The events of one process that wait for their turn.
 #[derive(Default)]
-struct Lane {
+struct Stream {
     /// None of them is empty.
     batches: VecDeque<vec::IntoIter<Placed>>,
     /// No later event is placed before this time.
     complete_until: Nanos,
 }
 
-impl Lane {
+impl Stream {
     fn next_time(&self) -> Option<Nanos> {
         Some(self.batches.front()?.as_slice().first()?.at)
     }
@@ -52,7 +52,7 @@ impl Lane {
 
 /// Merges the events of several processes, each in a lane.
 pub struct Merge {
-    lanes: Vec<Lane>,
+    streams: Vec<Stream>,
     /// The lanes that have an event, by its time.
     turns: BinaryHeap<Reverse<(Nanos, usize)>>,
     /// The time up to which all lanes are complete.
@@ -60,26 +60,26 @@ pub struct Merge {
 }
 
 impl Merge {
-    pub fn new(lanes: usize) -> Self {
-        Self { lanes: (0..lanes).map(|_| Lane::default()).collect(), turns: BinaryHeap::new(), complete_until: 0 }
+    pub fn new(streams: usize) -> Self {
+        Self { streams: (0..streams).map(|_| Stream::default()).collect(), turns: BinaryHeap::new(), complete_until: 0 }
     }
 
     /// Adds the next events of a lane. With them it has all that its process recorded before `complete_until`: [`Nanos::MAX`] ends it.
     pub fn add(&mut self, index: usize, mut events: Vec<Placed>, complete_until: Nanos) {
-        let Some(lane) = self.lanes.get_mut(index) else { return };
+        let Some(stream) = self.streams.get_mut(index) else { return };
         // Time passes between reading a clock and recording. A request is sent after both, so the later time still precedes it.
         for placed in &mut events {
-            placed.at = placed.at.max(lane.complete_until);
-            lane.complete_until = placed.at;
+            placed.at = placed.at.max(stream.complete_until);
+            stream.complete_until = placed.at;
         }
-        lane.complete_until = lane.complete_until.max(complete_until);
+        stream.complete_until = stream.complete_until.max(complete_until);
         if let Some(first) = events.first() {
-            if lane.batches.is_empty() {
+            if stream.batches.is_empty() {
                 self.turns.push(Reverse((first.at, index)));
             }
-            lane.batches.push_back(events.into_iter());
+            stream.batches.push_back(events.into_iter());
         }
-        self.complete_until = self.lanes.iter().map(|lane| lane.complete_until).min().unwrap_or(Nanos::MAX);
+        self.complete_until = self.streams.iter().map(|stream| stream.complete_until).min().unwrap_or(Nanos::MAX);
     }
 
     /// The next event, unless an earlier one may still come.
@@ -89,9 +89,9 @@ impl Merge {
         if at > self.complete_until {
             return None;
         }
-        let lane = self.lanes.get_mut(index)?;
-        let event = lane.pop();
-        match lane.next_time() {
+        let stream = self.streams.get_mut(index)?;
+        let event = stream.pop();
+        match stream.next_time() {
             Some(next) => *turn = Reverse((next, index)),
             None => drop(PeekMut::pop(turn)),
         }
@@ -105,9 +105,9 @@ mod tests {
     use crate::event::Calibrated;
 
     /// Events at these times, each marked with its lane.
-    fn add(merge: &mut Merge, lane: usize, times: &[Nanos], complete_until: Nanos) {
-        let event = |at: &Nanos| Event::Calibrated(Calibrated { at: *at, millihertz: lane as u64 }).into();
-        merge.add(lane, times.iter().map(event).collect(), complete_until);
+    fn add(merge: &mut Merge, stream: usize, times: &[Nanos], complete_until: Nanos) {
+        let event = |at: &Nanos| Event::Calibrated(Calibrated { at: *at, millihertz: stream as u64 }).into();
+        merge.add(stream, times.iter().map(event).collect(), complete_until);
     }
 
     fn ready(merge: &mut Merge) -> Vec<Nanos> {

@@ -10,7 +10,7 @@ use itertools::Itertools;
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{CheckInfo, FaultWindow};
 use crate::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
-use crate::known_defects::KnownDefect;
+use crate::known_bugs::KnownBug;
 use ticketcd_history::Nanos;
 
 /// Anomalies by kind, in memory bounded by the number of kinds. They may come in any order.
@@ -70,12 +70,12 @@ impl Anomalies {
     /// The groups, each counted as a violation: the kind that occurred first comes first.
     pub fn into_groups(mut self, check: &'static CheckInfo) -> Vec<AnomalyGroup> {
         self.groups.sort_by(|(_, one), (_, other)| by_time(&one.first, &other.first));
-        let with_defect = |(kind, group): (&AnomalyKind, AnomalyGroup)| {
+        let with_bug = |(kind, group): (&AnomalyKind, AnomalyGroup)| {
             debug_assert!(check.kinds.contains(&kind), "{} reports a kind that it does not declare", check.name);
-            let known_defect = KnownDefect::of(check.name, kind.name).map(|defect| defect.name.to_owned());
-            AnomalyGroup { known_defect, ..group }
+            let known_bug = KnownBug::of(check.name, kind.name).map(|bug| bug.name.to_owned());
+            AnomalyGroup { known_bug, ..group }
         };
-        self.groups.into_iter().map(with_defect).collect()
+        self.groups.into_iter().map(with_bug).collect()
     }
 
     /// The same for anomalies that belong to no check, with the faults in force at each.

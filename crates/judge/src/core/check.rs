@@ -12,7 +12,7 @@ use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::Finding;
 use ticketcd_history::call::{Invoke, Return};
 use ticketcd_history::event::Event;
-use ticketcd_history::request::{Answer, Request};
+use ticketcd_history::request::{Request, Response};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::watch::WatchEvent;
 use ticketcd_history::{MemberIndex, Nanos, Revision};
@@ -181,7 +181,7 @@ pub struct SequencedRevision<'run> {
 pub struct ReplayedCall<'run> {
     pub invoke: &'run Invoke,
     pub returned: &'run Return,
-    pub answer: &'run Answer,
+    pub response: &'run Response,
     /// The key space. Check first whether it covers a revision: a response may be older than what is kept.
     pub versions: &'run Versions,
 }

@@ -132,7 +132,8 @@ pub struct AnomalyGroup {
     /// The defect of etcd that they match, on a release that has it: `etcd#22294`. They still count as violations; a
     /// `[[known]]` entry of that name waives them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub known_defect: Option<String>,
+    #[serde(rename = "known_defect")]
+    pub known_bug: Option<String>,
     /// The first in time.
     pub first: Anomaly,
     /// The worst, by the measure of its kind.

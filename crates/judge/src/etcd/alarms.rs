@@ -14,8 +14,8 @@ use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::Finding;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::error_table::Cause;
-use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceAnswer, MaintenanceRequest};
-use ticketcd_history::request::{Answer, AnswerBody, Request, TxnOp};
+use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceRequest, MaintenanceResponse};
+use ticketcd_history::request::{Request, Response, ResponseBody, TxnOp};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Nanos, seconds};
 
@@ -61,7 +61,7 @@ impl Check for Alarms {
         let Observation::Call(invoke, returned) = *observation else { return };
         match (&invoke.request, returned) {
             (Request::Maintenance(MaintenanceRequest::Alarm(request)), _) => self.alarm_call(request, invoke, returned),
-            (request, Some(Return { done, outcome: CallOutcome::Ok(answer), .. })) if self.raised > 0 && has_put(request, answer) => {
+            (request, Some(Return { done, outcome: CallOutcome::Ok(response), .. })) if self.raised > 0 && has_put(request, response) => {
                 self.puts.push((Call::new(invoke), invoke.sent..*done));
             }
             (_, Some(returned)) if self.raised > 0 && returned.outcome.cause() == Some(Cause::NoSpace) => self.puts_rejected += 1,
@@ -97,8 +97,8 @@ impl Alarms {
 
     fn alarm_call(&mut self, request: &AlarmRequest, invoke: &Invoke, returned: Option<&Return>) {
         if request.action == AlarmAction::List {
-            if let Some(Return { done, outcome: CallOutcome::Ok(Answer { body, .. }), .. }) = returned
-                && let AnswerBody::Maintenance(MaintenanceAnswer::Alarms(listed)) = body
+            if let Some(Return { done, outcome: CallOutcome::Ok(Response { body, .. }), .. }) = returned
+                && let ResponseBody::Maintenance(MaintenanceResponse::Alarms(listed)) = body
             {
                 self.lists.push((Call::new(invoke), invoke.sent..*done, listed.clone()));
             }
@@ -116,28 +116,28 @@ impl Alarms {
             Some(format!("The alarm NOSPACE had been raised at {:.3} s, and was not disarmed.", seconds(period.must.start)))
         };
         for (call, during) in &self.puts {
-            if let Some(however) = raised_before(during) {
-                anomalies.add(&PUT_DESPITE_ALARM, during.end, call.contradicted(&self.run_tag, during.end, "put a key", however));
+            if let Some(contradiction) = raised_before(during) {
+                anomalies.add(&PUT_DESPITE_ALARM, during.end, call.contradicted(&self.run_tag, during.end, "put a key", contradiction));
             }
         }
         for (call, during, listed) in &self.lists {
-            let (response, however) = if listed.contains(&Alarm { member_id, kind: AlarmKind::NoSpace }) {
+            let (response, contradiction) = if listed.contains(&Alarm { member_id, kind: AlarmKind::NoSpace }) {
                 let is_possible = periods.iter().any(|period| period.may_hold_in(during));
                 ("listed the alarm NOSPACE", (!is_possible).then(|| "It had been disarmed before the call was sent.".to_owned()))
             } else {
                 ("listed no alarm NOSPACE", raised_before(during))
             };
-            if let Some(however) = however {
-                anomalies.add(&WRONG_ALARMS, during.end, call.contradicted(&self.run_tag, during.end, response, however));
+            if let Some(contradiction) = contradiction {
+                anomalies.add(&WRONG_ALARMS, during.end, call.contradicted(&self.run_tag, during.end, response, contradiction));
             }
         }
     }
 }
 
 /// A put in a nested transaction does not count: not every release charges it to the quota.
-fn has_put(request: &Request, answer: &Answer) -> bool {
-    match (request, &answer.body) {
-        (Request::Txn(txn), AnswerBody::Txn { succeeded, .. }) => {
+fn has_put(request: &Request, response: &Response) -> bool {
+    match (request, &response.body) {
+        (Request::Txn(txn), ResponseBody::Txn { succeeded, .. }) => {
             let branch = if *succeeded { &txn.success } else { &txn.failure };
             branch.iter().any(|operation| matches!(operation, TxnOp::Put(_)))
         }
@@ -156,7 +156,7 @@ mod tests {
 
     fn call(etcd: &mut Etcd, action: AlarmAction, listed: &[Alarm]) {
         let request = Request::Maintenance(MaintenanceRequest::Alarm(AlarmRequest { action, alarm: ALARM }));
-        etcd.answered(1, request, AnswerBody::Maintenance(MaintenanceAnswer::Alarms(listed.to_vec())));
+        etcd.responded(1, request, ResponseBody::Maintenance(MaintenanceResponse::Alarms(listed.to_vec())));
     }
 
     /// What is found in a list and a put after the alarm was raised, and perhaps disarmed.
@@ -196,7 +196,7 @@ mod tests {
     fn an_alarm_that_nothing_shows_is_unknown() {
         let mut etcd = Etcd::default();
         let raise = Request::Maintenance(MaintenanceRequest::Alarm(AlarmRequest { action: AlarmAction::Raise, alarm: ALARM }));
-        etcd.unanswered(1, raise, false);
+        etcd.without_response(1, raise, false);
         assert_eq!(finding_of(&etcd.finish(), "alarms").unwrap().verdict, Verdict::Unknown);
 
         let mut etcd = Etcd::default();

@@ -3,7 +3,7 @@
 use crate::core::verdict::Anomaly;
 use crate::explain::{call_name, order_names};
 use ticketcd_history::call::{CallId, Invoke};
-use ticketcd_history::request::{Answer, AnswerBody, Delete, Put, Range, Request, Txn, TxnAnswerBody, TxnOp, carried_out};
+use ticketcd_history::request::{Delete, Put, Range, Request, Response, ResponseBody, ResponseOp, Txn, TxnOp, executed};
 use ticketcd_history::{MemberIndex, Nanos, OrderKey, Revision, seconds};
 
 /// A call, the member that it was sent to, and the first order that it was made for.
@@ -25,9 +25,9 @@ impl Call {
     }
 
     /// The anomaly that its response is wrong: what the response was, as a predicate, and a sentence that contradicts it.
-    pub(super) fn contradicted(&self, run_tag: &str, done: Nanos, response: &str, however: String) -> Anomaly {
+    pub(super) fn contradicted(&self, run_tag: &str, done: Nanos, response: &str, contradiction: String) -> Anomaly {
         let received = format!("At {:.3} s call {} {response}.", seconds(done), self.describe(run_tag));
-        Anomaly { orders: order_names(run_tag, self.order.as_slice()), ..Anomaly::of_member(self.member, vec![received, however]) }
+        Anomaly { orders: order_names(run_tag, self.order.as_slice()), ..Anomaly::of_member(self.member, vec![received, contradiction]) }
     }
 
     pub(super) fn anomaly(&self, run_tag: &str, revision: Revision, explanation: Vec<String>) -> Anomaly {
@@ -61,12 +61,12 @@ fn operations(request: &Request) -> impl Iterator<Item = &TxnOp> {
 }
 
 /// The explicit revisions that a completed call read.
-pub(super) fn revisions_requested(request: &Request, answer: &Answer) -> Vec<Revision> {
-    match (request, &answer.body) {
+pub(super) fn revisions_requested(request: &Request, response: &Response) -> Vec<Revision> {
+    match (request, &response.body) {
         (Request::Range(range), _) if range.revision > 0 => vec![range.revision],
-        (Request::Txn(txn), AnswerBody::Txn { succeeded, responses }) => {
+        (Request::Txn(txn), ResponseBody::Txn { succeeded, responses }) => {
             let requested = |(operation, _): (&TxnOp, _)| if let TxnOp::Range(range) = operation { Some(range.revision) } else { None };
-            carried_out(txn, *succeeded, responses).filter_map(requested).filter(|revision| *revision > 0).collect()
+            executed(txn, *succeeded, responses).filter_map(requested).filter(|revision| *revision > 0).collect()
         }
         _ => Vec::new(),
     }
@@ -90,18 +90,18 @@ pub(super) fn is_ordered(request: &Request) -> bool {
 
 /// The lowest revision at which a call read the newest state: a range within a transaction counts with its own sub-header. `None` if it
 /// only wrote, or read only at explicit revisions: those are as old as requested.
-pub(super) fn revision_read(request: &Request, answer: &Answer, wrote: bool) -> Option<Revision> {
-    let (Request::Txn(txn), AnswerBody::Txn { succeeded, responses }) = (request, &answer.body) else {
+pub(super) fn revision_read(request: &Request, response: &Response, wrote: bool) -> Option<Revision> {
+    let (Request::Txn(txn), ResponseBody::Txn { succeeded, responses }) = (request, &response.body) else {
         let is_explicit = matches!(request, Request::Range(range) if range.revision > 0);
-        return (!wrote && !is_explicit).then_some(answer.revision);
+        return (!wrote && !is_explicit).then_some(response.revision);
     };
-    let operations = || carried_out(txn, *succeeded, responses);
-    let ranges = operations().filter_map(|(operation, response)| match (operation, &response.body) {
+    let operations = || executed(txn, *succeeded, responses);
+    let ranges = operations().filter_map(|(operation, result)| match (operation, &result.body) {
         // A sub-header without a revision is ignored.
-        (TxnOp::Range(range), TxnAnswerBody::Range(_)) if range.revision <= 0 && response.revision > 0 => Some(response.revision),
+        (TxnOp::Range(range), ResponseOp::Range(_)) if range.revision <= 0 && result.revision > 0 => Some(result.revision),
         _ => None,
     });
     let is_explicit = |(operation, _): (&TxnOp, _)| matches!(operation, TxnOp::Range(range) if range.revision > 0);
     let is_header_read = !wrote && (!operations().all(is_explicit) || operations().next().is_none());
-    ranges.chain(is_header_read.then_some(answer.revision)).min()
+    ranges.chain(is_header_read.then_some(response.revision)).min()
 }

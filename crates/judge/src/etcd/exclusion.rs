@@ -12,9 +12,9 @@ use crate::core::key_space::{KeyRange, Versions};
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::Finding;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
-use ticketcd_history::election::{ElectionAnswer, ElectionRequest, LeaderKey};
+use ticketcd_history::election::{ElectionRequest, ElectionResponse, LeaderKey};
 use ticketcd_history::error_table::Cause;
-use ticketcd_history::request::{AnswerBody, KeyValue, Request, prefix_end};
+use ticketcd_history::request::{KeyValue, Request, ResponseBody, prefix_end};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, Nanos, Revision};
 
@@ -86,7 +86,7 @@ impl Check for Exclusion {
                     self.ended(invoke, returned);
                 }
             }
-            Observation::Replayed(call) if self.is_used && call.versions.covers(call.answer.revision) => self.replayed(call),
+            Observation::Replayed(call) if self.is_used && call.versions.covers(call.response.revision) => self.replayed(call),
             _ => {}
         }
     }
@@ -110,10 +110,10 @@ impl Exclusion {
         let claim =
             |leader: &LeaderKey, is_elected| Claim { call: Call::new(invoke), done: returned.done, leader: leader.clone(), is_elected };
         match (&invoke.request, &returned.outcome) {
-            (_, CallOutcome::Ok(answer)) => {
-                self.bounds.note(returned.done, answer.revision);
-                if let AnswerBody::Election(answer) = &answer.body
-                    && let ElectionAnswer::Elected(leader) = &**answer
+            (_, CallOutcome::Ok(response)) => {
+                self.bounds.note(returned.done, response.revision);
+                if let ResponseBody::Election(response) = &response.body
+                    && let ElectionResponse::Elected(leader) = &**response
                 {
                     self.bounds.wait(invoke, returned.done, claim(leader, true));
                 }
@@ -128,15 +128,15 @@ impl Exclusion {
     }
 
     fn replayed(&mut self, replayed: &ReplayedCall<'_>) {
-        let ReplayedCall { invoke, returned, answer, versions } = *replayed;
-        let state = State { versions, revision: answer.revision };
-        while let Some((revisions, claim)) = self.bounds.next_bounded_by(invoke, answer) {
+        let ReplayedCall { invoke, returned, response, versions } = *replayed;
+        let state = State { versions, revision: response.revision };
+        while let Some((revisions, claim)) = self.bounds.next_bounded_by(invoke, response) {
             self.conclude(claim.call, claim.done, state.revision, state.against_claim(&claim, *revisions.start()));
         }
-        let contradiction = match (&invoke.request, &answer.body) {
-            (Request::Lock { name, .. }, AnswerBody::Lock { key }) => state.against_lock(name, key, self.bounds.lowest(invoke)),
+        let contradiction = match (&invoke.request, &response.body) {
+            (Request::Lock { name, .. }, ResponseBody::Lock { key }) => state.against_lock(name, key, self.bounds.lowest(invoke)),
             (Request::Unlock { key }, _) => state.key(key).map(|kept| state.not_released(kept)),
-            (Request::Election(request), AnswerBody::Election(answer)) => state.against_election(request, answer),
+            (Request::Election(request), ResponseBody::Election(response)) => state.against_election(request, response),
             _ => return,
         };
         self.conclude(Call::new(invoke), returned.done, state.revision, contradiction);
@@ -145,8 +145,8 @@ impl Exclusion {
     /// The revision lets a gap in the log before it excuse the anomaly.
     fn conclude(&mut self, call: Call, done: Nanos, revision: Revision, contradiction: Option<Contradiction>) {
         self.judged += 1;
-        if let Some((kind, response, however)) = contradiction {
-            let mut anomaly = call.contradicted(&self.run_tag, done, &response, however);
+        if let Some((kind, response, explanation)) = contradiction {
+            let mut anomaly = call.contradicted(&self.run_tag, done, &response, explanation);
             anomaly.revision = Some(revision);
             self.anomalies.add(kind, done, anomaly);
         }
@@ -192,12 +192,12 @@ impl<'run> State<'run> {
         (holder.create_revision < queued).then(|| (&TWO_HOLDERS, response, self.still_holds(&holder)))
     }
 
-    fn against_election(self, request: &ElectionRequest, answer: &ElectionAnswer) -> Option<Contradiction> {
+    fn against_election(self, request: &ElectionRequest, response: &ElectionResponse) -> Option<Contradiction> {
         let revision = self.revision;
-        match (request, answer) {
-            (ElectionRequest::Leader { name }, ElectionAnswer::Leader(named)) => {
+        match (request, response) {
+            (ElectionRequest::Leader { name }, ElectionResponse::Leader(named)) => {
                 let oldest = self.oldest(name);
-                let however = match &oldest {
+                let contradiction = match &oldest {
                     Some(oldest) if oldest == named => return None,
                     Some(oldest) => {
                         format!("At revision {revision} the oldest key was {}, written at {}.", oldest.key.to_text(), oldest.mod_revision)
@@ -207,12 +207,12 @@ impl<'run> State<'run> {
                 Some((
                     &WRONG_ELECTION_RESPONSE,
                     format!("found the leader {}, written at {}", named.key.to_text(), named.mod_revision),
-                    however,
+                    contradiction,
                 ))
             }
             (ElectionRequest::Proclaim { leader, .. }, _) if self.candidacy(leader).is_none_or(|found| found.mod_revision != revision) => {
-                let however = format!("Revision {revision} did not write the key that was created at revision {}.", leader.created);
-                Some((&WRONG_ELECTION_RESPONSE, format!("proclaimed a value for {}", leader.key.to_text()), however))
+                let contradiction = format!("Revision {revision} did not write the key that was created at revision {}.", leader.created);
+                Some((&WRONG_ELECTION_RESPONSE, format!("proclaimed a value for {}", leader.key.to_text()), contradiction))
             }
             (ElectionRequest::Resign { leader }, _) => self.candidacy(leader).map(|kept| self.not_released(kept)),
             _ => None,
@@ -227,8 +227,8 @@ impl<'run> State<'run> {
             return Some((&TWO_HOLDERS, response, self.still_holds(&holder)));
         }
         self.candidacy(leader).filter(|_| leader.created <= known)?;
-        let however = format!("Its key {} still existed at revision {}.", leader.key.to_text(), self.revision);
-        Some((&WRONG_ELECTION_RESPONSE, "failed with \"not leader\"".to_owned(), however))
+        let contradiction = format!("Its key {} still existed at revision {}.", leader.key.to_text(), self.revision);
+        Some((&WRONG_ELECTION_RESPONSE, "failed with \"not leader\"".to_owned(), contradiction))
     }
 
     fn still_holds(self, holder: &KeyValue) -> String {
@@ -237,8 +237,8 @@ impl<'run> State<'run> {
     }
 
     fn not_released(self, kept: &KeyValue) -> Contradiction {
-        let however = format!("At revision {}, that of the response, the key still existed.", self.revision);
-        (&NOT_RELEASED, format!("released {}", kept.key.to_text()), however)
+        let contradiction = format!("At revision {}, that of the response, the key still existed.", self.revision);
+        (&NOT_RELEASED, format!("released {}", kept.key.to_text()), contradiction)
     }
 }
 
@@ -250,18 +250,18 @@ mod tests {
     use ticketcd_history::request::Put;
 
     /// What is found in a response while `q/1` (revision 2) and `q/2` (revision 3) are queued.
-    fn found(request: Request, body: AnswerBody) -> Vec<String> {
+    fn found(request: Request, body: ResponseBody) -> Vec<String> {
         let mut etcd = Etcd::default();
         let put = |key: &str| Request::Put(Put { key: key.into(), ..Put::default() });
         etcd.call(1, put("q/1"));
         etcd.call(1, put("q/2"));
-        etcd.answered(2, request, body);
+        etcd.responded(2, request, body);
         etcd.call(1, put("later"));
         anomalies_of(&etcd.finish(), "exclusion")
     }
 
-    fn of_election(request: ElectionRequest, answer: ElectionAnswer) -> Vec<String> {
-        found(Request::Election(Box::new(request)), AnswerBody::Election(Box::new(answer)))
+    fn of_election(request: ElectionRequest, response: ElectionResponse) -> Vec<String> {
+        found(Request::Election(Box::new(request)), ResponseBody::Election(Box::new(response)))
     }
 
     fn leader(key: &str, created: Revision) -> LeaderKey {
@@ -270,31 +270,34 @@ mod tests {
 
     #[test]
     fn only_the_oldest_key_holds_a_lock_and_an_unlock_deletes_it() {
-        let locked = |key: &str| found(Request::Lock { name: "q".into(), lease: 1 }, AnswerBody::Lock { key: key.into() });
+        let locked = |key: &str| found(Request::Lock { name: "q".into(), lease: 1 }, ResponseBody::Lock { key: key.into() });
         assert_eq!(locked("q/1"), [""; 0]);
         assert_eq!(locked("q/2"), ["two_holders"]);
         assert_eq!(locked("q/3"), ["holder_without_key"]);
-        assert_eq!(found(Request::Unlock { key: "q/1".into() }, AnswerBody::Unlock), ["not_released"]);
+        assert_eq!(found(Request::Unlock { key: "q/1".into() }, ResponseBody::Unlock), ["not_released"]);
     }
 
     #[test]
     fn only_the_oldest_key_leads_and_only_its_own_candidacy_counts() {
         let campaign = || ElectionRequest::Campaign { name: "q".into(), lease: 1, value: Blob::default() };
-        assert_eq!(of_election(campaign(), ElectionAnswer::Elected(leader("q/1", 2))), [""; 0]);
-        assert_eq!(of_election(campaign(), ElectionAnswer::Elected(leader("q/2", 3))), ["two_holders"]);
-        let resigned = |created| of_election(ElectionRequest::Resign { leader: leader("q/2", created) }, ElectionAnswer::Done);
+        assert_eq!(of_election(campaign(), ElectionResponse::Elected(leader("q/1", 2))), [""; 0]);
+        assert_eq!(of_election(campaign(), ElectionResponse::Elected(leader("q/2", 3))), ["two_holders"]);
+        let resigned = |created| of_election(ElectionRequest::Resign { leader: leader("q/2", created) }, ElectionResponse::Done);
         assert_eq!(resigned(1), [""; 0]);
         assert_eq!(resigned(3), ["not_released"]);
         let proclaim = ElectionRequest::Proclaim { leader: leader("q/2", 1), value: Blob::default() };
-        assert_eq!(of_election(proclaim, ElectionAnswer::Done), ["wrong_election_response"]);
+        assert_eq!(of_election(proclaim, ElectionResponse::Done), ["wrong_election_response"]);
         let second = KeyValue { key: "q/2".into(), create_revision: 3, mod_revision: 3, version: 1, ..KeyValue::default() };
-        assert_eq!(of_election(ElectionRequest::Leader { name: "q".into() }, ElectionAnswer::Leader(second)), ["wrong_election_response"]);
+        assert_eq!(
+            of_election(ElectionRequest::Leader { name: "q".into() }, ElectionResponse::Leader(second)),
+            ["wrong_election_response"]
+        );
     }
 
     #[test]
     fn locks_without_any_response_are_unknown() {
         let mut etcd = Etcd::default();
-        etcd.unanswered(1, Request::Lock { name: "q".into(), lease: 1 }, false);
+        etcd.without_response(1, Request::Lock { name: "q".into(), lease: 1 }, false);
         assert_eq!(finding_of(&etcd.finish(), "exclusion").unwrap().verdict, Verdict::Unknown);
         assert_eq!(finding_of(&Etcd::default().finish(), "exclusion"), None);
     }

@@ -4,7 +4,7 @@ use rustc_hash::FxHashMap;
 
 use ticketcd_history::call::Invoke;
 use ticketcd_history::event::MemberEvent;
-use ticketcd_history::request::Answer;
+use ticketcd_history::request::Response;
 use ticketcd_history::run_info::{Gateway, RunInfo};
 use ticketcd_history::{MemberIndex, Nanos};
 
@@ -30,10 +30,10 @@ impl Responders {
 
     /// A number that is the same for all responses of one member, and since when its process has run. `None` if the response may be from
     /// the process before, or from the cache of a proxy.
-    pub(super) fn of(&self, invoke: &Invoke, answer: &Answer) -> Option<(u64, Nanos)> {
+    pub(super) fn of(&self, invoke: &Invoke, response: &Response) -> Option<(u64, Nanos)> {
         let member = match self.gateway {
             None => invoke.member.0.into(),
-            Some(Gateway::Balancer) => answer.member_id,
+            Some(Gateway::Balancer) => response.member_id,
             Some(Gateway::Proxy) => return None,
         };
         let since = self.replaced.get(&invoke.member).copied().unwrap_or(0);

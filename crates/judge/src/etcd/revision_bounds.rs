@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 
 use crate::core::reached::Reached;
 use ticketcd_history::call::Invoke;
-use ticketcd_history::request::Answer;
+use ticketcd_history::request::Response;
 use ticketcd_history::{Nanos, Revision};
 
 /// Revisions whose time is remembered. For a call that outlasts them the lower bound is 0.
@@ -45,8 +45,8 @@ impl<Claim> RevisionBounds<Claim> {
     }
 
     /// The next waiting call that this one bounds, with its revisions.
-    pub(super) fn next_bounded_by(&mut self, invoke: &Invoke, answer: &Answer) -> Option<(RangeInclusive<Revision>, Claim)> {
+    pub(super) fn next_bounded_by(&mut self, invoke: &Invoke, response: &Response) -> Option<(RangeInclusive<Revision>, Claim)> {
         let (_, lowest, claim) = self.waiting.pop_front_if(|(done, ..)| *done < invoke.sent && invoke.request.is_linearizable())?;
-        Some((lowest..=answer.revision, claim))
+        Some((lowest..=response.revision, claim))
     }
 }

@@ -6,7 +6,7 @@ use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
 use super::import::jepsen;
 use super::register::{Action, Register, Value, judge};
-use super::{Answer, History, Limits, Model, Operation, check_within};
+use super::{Decision, History, Limits, Model, Operation, check_within};
 
 /// A register without its shortcut, so that every history is searched.
 #[derive(Default)]
@@ -24,12 +24,12 @@ impl Model for Searched {
         self.0.step(state, action)
     }
 
-    fn without_answer(&self, action: &Action) -> Option<Action> {
-        self.0.without_answer(action)
+    fn without_response(&self, action: &Action) -> Option<Action> {
+        self.0.without_response(action)
     }
 }
 
-fn searched(operations: Vec<Operation<Action>>) -> Answer {
+fn searched(operations: Vec<Operation<Action>>) -> Decision {
     let limits = Limits::of_time(std::time::Duration::from_secs(120));
     check_within(&Searched::default(), &[History { key: String::new(), operations }], &limits)
 }
@@ -94,8 +94,8 @@ fn the_search_agrees_with_trying_every_order() {
         let operations = &parsed.histories[0].operations;
         let expected = has_an_order(operations, Register::default().initial());
         let found = searched(operations.clone());
-        prop_assert_eq!(found == Answer::Linearizable, expected, "{}", log);
-        prop_assert!(!matches!(found, Answer::Unknown(_)));
+        prop_assert_eq!(found == Decision::Linearizable, expected, "{}", log);
+        prop_assert!(!matches!(found, Decision::Unknown(_)));
         // The explanation is rendered without a panic, and only for histories without an order.
         let judgement = judge(&parsed, std::time::Duration::from_secs(60));
         prop_assert_eq!(judgement.explanation.is_empty(), expected, "{}", log);
@@ -168,7 +168,7 @@ fn ticket_operations(plant: Option<ticketcd_synth::Mutation>) -> Vec<Operation<A
     use rustc_hash::FxHashMap;
     use ticketcd_history::call::{CallOutcome, Invoke};
     use ticketcd_history::event::Event;
-    use ticketcd_history::request::{AnswerBody, Request, TxnOp};
+    use ticketcd_history::request::{Request, ResponseBody, TxnOp};
     use ticketcd_synth::{Size, generate};
 
     let mut values = super::register::Values::default();
@@ -193,12 +193,12 @@ fn ticket_operations(plant: Option<ticketcd_synth::Mutation>) -> Vec<Operation<A
                     _ => None,
                 };
                 let (action, done) = match &returned.outcome {
-                    CallOutcome::Ok(answer) => match &answer.body {
-                        AnswerBody::Range(range) => {
+                    CallOutcome::Ok(response) => match &response.body {
+                        ResponseBody::Range(range) => {
                             let read = range.kvs.first().map(|kv| Action::Read(values.number(&kv.value.to_text())));
                             (read, Some(clock))
                         }
-                        AnswerBody::Txn { succeeded: true, .. } => (written(), Some(clock)),
+                        ResponseBody::Txn { succeeded: true, .. } => (written(), Some(clock)),
                         _ => (None, None),
                     },
                     CallOutcome::Unknown { .. } => (written(), None),
@@ -220,6 +220,6 @@ fn ticket_operations(plant: Option<ticketcd_synth::Mutation>) -> Vec<Operation<A
 #[test]
 fn the_search_agrees_with_the_checks_that_trust_revisions() {
     use ticketcd_synth::Mutation;
-    assert_eq!(searched(ticket_operations(None)), Answer::Linearizable);
-    assert_eq!(searched(ticket_operations(Some(Mutation::StaleRead))), Answer::NotLinearizable);
+    assert_eq!(searched(ticket_operations(None)), Decision::Linearizable);
+    assert_eq!(searched(ticket_operations(Some(Mutation::StaleRead))), Decision::NotLinearizable);
 }

@@ -2,12 +2,12 @@
 
 const BITS: usize = 64;
 
-/// The set of operations that have been placed. Operations with an answer are numbered apart from those without: the former are
+/// The set of operations that have been placed. Operations with a response are numbered apart from those without: the former are
 /// nearly always a prefix of the history with few gaps, of which only the words from the first gap on are remembered.
 pub(super) struct Placed {
     words: Vec<u64>,
-    /// The first word of operations with an answer.
-    answered_from: usize,
+    /// The first word of operations with a response.
+    responded_from: usize,
     /// Words from there on and before this one are full.
     full: usize,
     /// Words from this one on are empty.
@@ -15,18 +15,18 @@ pub(super) struct Placed {
 }
 
 impl Placed {
-    pub(super) fn new(answered: usize, unanswered: usize) -> Self {
-        let answered_from = unanswered.div_ceil(BITS);
-        let words = vec![0; answered_from + answered.div_ceil(BITS)];
-        Self { words, answered_from, full: answered_from, empty_from: answered_from }
+    pub(super) fn new(responded: usize, without_response: usize) -> Self {
+        let responded_from = without_response.div_ceil(BITS);
+        let words = vec![0; responded_from + responded.div_ceil(BITS)];
+        Self { words, responded_from, full: responded_from, empty_from: responded_from }
     }
 
-    fn word_of(&self, is_answered: bool, number: usize) -> usize {
-        number / BITS + if is_answered { self.answered_from } else { 0 }
+    fn word_of(&self, has_response: bool, number: usize) -> usize {
+        number / BITS + if has_response { self.responded_from } else { 0 }
     }
 
-    pub(super) fn insert(&mut self, is_answered: bool, number: usize) {
-        let word = self.word_of(is_answered, number);
+    pub(super) fn insert(&mut self, has_response: bool, number: usize) {
+        let word = self.word_of(has_response, number);
         self.words[word] |= 1 << (number % BITS);
         self.empty_from = self.empty_from.max(word + 1);
         while self.words.get(self.full) == Some(&u64::MAX) {
@@ -34,19 +34,19 @@ impl Placed {
         }
     }
 
-    pub(super) fn remove(&mut self, is_answered: bool, number: usize) {
-        let word = self.word_of(is_answered, number);
+    pub(super) fn remove(&mut self, has_response: bool, number: usize) {
+        let word = self.word_of(has_response, number);
         self.words[word] &= !(1 << (number % BITS));
-        self.full = if is_answered { self.full.min(word) } else { self.full };
-        while self.empty_from > self.answered_from && self.words[self.empty_from - 1] == 0 {
+        self.full = if has_response { self.full.min(word) } else { self.full };
+        while self.empty_from > self.responded_from && self.words[self.empty_from - 1] == 0 {
             self.empty_from -= 1;
         }
     }
 
     /// The set in few machine words. Different sets have different words.
     pub(super) fn words(&self) -> Box<[u64]> {
-        let (unanswered, window) = (&self.words[..self.answered_from], &self.words[self.full..self.empty_from.max(self.full)]);
-        [&[self.full as u64][..], unanswered, window].concat().into()
+        let (without_response, window) = (&self.words[..self.responded_from], &self.words[self.full..self.empty_from.max(self.full)]);
+        [&[self.full as u64][..], without_response, window].concat().into()
     }
 }
 

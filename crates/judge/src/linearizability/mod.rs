@@ -66,7 +66,7 @@
 //!     fn without_answer(&self, action: &Action) -> Option<Action> {
 //!         match action {
 //!             Action::Buy { .. } => Some(Action::Buy { left: None }),
-//!             // A look without an answer states nothing about the stock.
+//!             // A look without a response states nothing about the stock.
 //!             Action::Look { .. } => None,
 //!         }
 //!     }
@@ -126,13 +126,13 @@ pub struct Operation<Action> {
 }
 
 impl<Action> Operation<Action> {
-    /// An operation with an answer, from call to return.
-    pub fn answered(process: impl Into<String>, action: Action, call: u64, done: u64) -> Self {
+    /// An operation with a response, from call to return.
+    pub fn responded(process: impl Into<String>, action: Action, call: u64, done: u64) -> Self {
         Self { process: process.into(), action, call, done: Some(done) }
     }
 
     /// An operation of unknown outcome: it takes effect at any moment after its call, or never.
-    pub fn unanswered(process: impl Into<String>, action: Action, call: u64) -> Self {
+    pub fn without_response(process: impl Into<String>, action: Action, call: u64) -> Self {
         Self { process: process.into(), action, call, done: None }
     }
 }
@@ -149,17 +149,17 @@ pub struct History<Action> {
 pub trait Model {
     /// A state of the object. Many are kept in memory, so it should be small.
     type State: Clone + Eq + std::hash::Hash + std::fmt::Debug;
-    /// A request to the object, with its answer.
+    /// A request to the object, with its response.
     type Action: Clone + std::fmt::Debug;
 
     /// The state before the first operation.
     fn initial(&self) -> Self::State;
 
-    /// The state after an action; `None` if the object cannot give this answer in this state.
+    /// The state after an action; `None` if the object cannot give this response in this state.
     fn step(&self, state: &Self::State, action: &Self::Action) -> Option<Self::State>;
 
-    /// The action with its answer removed; `None` if the request alone changes nothing, so that it constrains no other operation.
-    fn without_answer(&self, action: &Self::Action) -> Option<Self::Action>;
+    /// The action with its response removed; `None` if the request alone changes nothing, so that it constrains no other operation.
+    fn without_response(&self, action: &Self::Action) -> Option<Self::Action>;
 
     /// Decides a history without a search, if the model knows how; `None` starts the search. It must agree with the search.
     fn shortcut(&self, _operations: &[Operation<Self::Action>]) -> Option<bool> {
@@ -169,8 +169,8 @@ pub trait Model {
 
 /// Whether a history is linearizable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Answer {
-    /// Some order of the operations explains every answer.
+pub enum Decision {
+    /// Some order of the operations explains every response.
     Linearizable,
     /// No order does.
     NotLinearizable,
@@ -178,33 +178,36 @@ pub enum Answer {
     Unknown(Limit),
 }
 
-/// An answer with what it is based on.
+/// A response with what it is based on.
 #[derive(Debug)]
 pub struct Outcome<M: Model> {
-    /// The answer. One history that is not linearizable decides it, otherwise one whose answer is unknown.
-    pub answer: Answer,
+    /// The response. One history that is not linearizable decides it, otherwise one whose response is unknown.
+    pub decision: Decision,
     /// Index of the history that decided it; `None` if all are linearizable.
     pub history: Option<usize>,
-    /// Operations tried until the answer was known, each as often as it was. A history decided by a shortcut counts each once.
+    /// Operations tried until the response was known, each as often as it was. A history decided by a shortcut counts each once.
     pub steps: u64,
-    /// Why that history is not linearizable; `None` for other answers, and if the search for it reached a limit.
+    /// Why that history is not linearizable; `None` for other responses, and if the search for it reached a limit.
     pub evidence: Option<Evidence<M>>,
 }
 
 /// Whether the histories, one for each object, are linearizable. Takes as much time and memory as the search needs.
 pub fn is_linearizable<M: Model>(model: &M, histories: &[History<M::Action>]) -> bool {
-    check_within(model, histories, &Limits::NONE) == Answer::Linearizable
+    check_within(model, histories, &Limits::NONE) == Decision::Linearizable
 }
 
 /// Whether the histories, one for each object, are linearizable, or unknown if that is not decided within the limits.
-pub fn check_within<M: Model>(model: &M, histories: &[History<M::Action>], limits: &Limits) -> Answer {
-    evidence::decide_all(model, histories, limits).answer
+pub fn check_within<M: Model>(model: &M, histories: &[History<M::Action>], limits: &Limits) -> Decision {
+    evidence::decide_all(model, histories, limits).decision
 }
 
-/// As [`check_within`], with evidence if a history is not linearizable. Looking for the evidence starts after the answer is known
+/// As [`check_within`], with evidence if a history is not linearizable. Looking for the evidence starts after the response is known
 /// and has the same limits again.
 pub fn check_with_evidence<M: Model>(model: &M, histories: &[History<M::Action>], limits: &Limits) -> Outcome<M> {
     let outcome = evidence::decide_all(model, histories, limits);
-    let broken = outcome.history.filter(|_| outcome.answer == Answer::NotLinearizable);
+    let broken = outcome.history.filter(|_| outcome.decision == Decision::NotLinearizable);
     Outcome { evidence: broken.and_then(|history| Evidence::find(model, &histories[history].operations, limits)), ..outcome }
 }
+
+#[deprecated(note = "renamed to `Decision`")]
+pub type Answer = Decision;

@@ -6,7 +6,7 @@ use rustc_hash::FxHashSet;
 
 use super::call_list::{CallList, HEAD, call_of, called_at};
 use super::memo::Placed;
-use super::{Answer, Model, Operation};
+use super::{Decision, Model, Operation};
 
 /// Steps between two readings of the clock.
 const STEPS_BETWEEN_CLOCK_READINGS: u64 = 4_096;
@@ -49,7 +49,7 @@ impl Limits {
     }
 }
 
-/// The limit that ended a search without an answer.
+/// The limit that ended a search without a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Limit {
     /// [`Limits::time_max`].
@@ -62,7 +62,7 @@ pub enum Limit {
 
 /// The result of a search.
 pub(super) struct Found<State> {
-    pub(super) answer: Answer,
+    pub(super) decision: Decision,
     /// Operations tried, each as often as it was.
     pub(super) steps: u64,
     /// The states in which the watched operation was tried and could not be answered as recorded.
@@ -78,51 +78,51 @@ pub(super) fn search<M: Model>(
     watched: Option<usize>,
 ) -> Found<M::State> {
     let numbers = numbers(operations);
-    let answered = operations.iter().filter(|operation| operation.done.is_some()).count();
+    let responded = operations.iter().filter(|operation| operation.done.is_some()).count();
     let mut list = CallList::new(operations);
-    let mut placed = Placed::new(answered, operations.len() - answered);
+    let mut placed = Placed::new(responded, operations.len() - responded);
     // The sets of operations that were tried, each with the state that it led to.
     let mut memo = FxHashSet::default();
     let mut memo_words = 0;
     let mut path: Vec<(usize, M::State)> = Vec::new();
     let mut state = model.initial();
-    let mut left = answered;
-    let mut found = Found { answer: Answer::Linearizable, steps: 0, refused_in: FxHashSet::default() };
+    let mut left = responded;
+    let mut found = Found { decision: Decision::Linearizable, steps: 0, refused_in: FxHashSet::default() };
     let mut position = list.after(HEAD);
     while left > 0 {
         found.steps += 1;
         if memo_words > limits.memory_bytes_max / size_of::<u64>() {
-            return Found { answer: Answer::Unknown(Limit::Memory), ..found };
+            return Found { decision: Decision::Unknown(Limit::Memory), ..found };
         } else if found.steps > limits.steps_max {
-            return Found { answer: Answer::Unknown(Limit::Steps), ..found };
+            return Found { decision: Decision::Unknown(Limit::Steps), ..found };
         } else if found.steps.is_multiple_of(STEPS_BETWEEN_CLOCK_READINGS) && deadline.is_some_and(|deadline| Instant::now() >= deadline) {
-            return Found { answer: Answer::Unknown(Limit::Time), ..found };
+            return Found { decision: Decision::Unknown(Limit::Time), ..found };
         }
         let Some(operation) = called_at(position) else {
             // A return, or the end: the operation that returns here has not been placed, so the last choice was wrong.
-            let Some((operation, before)) = path.pop() else { return Found { answer: Answer::NotLinearizable, ..found } };
-            let is_answered = operations[operation].done.is_some();
+            let Some((operation, before)) = path.pop() else { return Found { decision: Decision::NotLinearizable, ..found } };
+            let has_response = operations[operation].done.is_some();
             state = before;
             list.put_back(operation);
-            placed.remove(is_answered, numbers[operation]);
-            left += usize::from(is_answered);
+            placed.remove(has_response, numbers[operation]);
+            left += usize::from(has_response);
             position = list.after(call_of(operation));
             continue;
         };
         position = list.after(position);
         if let Some(next) = model.step(&state, &operations[operation].action) {
-            let is_answered = operations[operation].done.is_some();
-            placed.insert(is_answered, numbers[operation]);
+            let has_response = operations[operation].done.is_some();
+            placed.insert(has_response, numbers[operation]);
             let set = placed.words();
             let words = set.len() + MEMO_ENTRY_WORDS;
             if memo.insert((set, next.clone())) {
                 memo_words += words;
                 path.push((operation, std::mem::replace(&mut state, next)));
                 list.lift(operation);
-                left -= usize::from(is_answered);
+                left -= usize::from(has_response);
                 position = list.after(HEAD);
             } else {
-                placed.remove(is_answered, numbers[operation]);
+                placed.remove(has_response, numbers[operation]);
             }
         } else if watched == Some(operation) {
             found.refused_in.insert(state.clone());
@@ -131,11 +131,11 @@ pub(super) fn search<M: Model>(
     found
 }
 
-/// The number of each operation among those with an answer, or among those without.
+/// The number of each operation among those with a response, or among those without.
 fn numbers<Action>(operations: &[Operation<Action>]) -> Vec<usize> {
-    let (mut answered, mut unanswered) = (0, 0);
+    let (mut responded, mut without_response) = (0, 0);
     let number = |operation: &Operation<Action>| {
-        let counter = if operation.done.is_some() { &mut answered } else { &mut unanswered };
+        let counter = if operation.done.is_some() { &mut responded } else { &mut without_response };
         *counter += 1;
         *counter - 1
     };

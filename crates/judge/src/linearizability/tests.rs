@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use super::import::{jepsen, json_lines};
 use super::register::{Judgement, Registers, judge};
-use super::{Answer, Limit, Limits, check_with_evidence, check_within, is_linearizable};
+use super::{Decision, Limit, Limits, check_with_evidence, check_within, is_linearizable};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -20,10 +20,10 @@ fn a_read_may_come_before_or_after_a_write_it_overlaps() {
     let history = |value: &str| {
         format!("0 :invoke :write 1\n0 :ok :write 1\n1 :invoke :write 2\n2 :invoke :read nil\n2 :ok :read {value}\n1 :ok :write 2")
     };
-    assert_eq!(judged(&history("1")).answer, Answer::Linearizable);
-    assert_eq!(judged(&history("2")).answer, Answer::Linearizable);
+    assert_eq!(judged(&history("1")).decision, Decision::Linearizable);
+    assert_eq!(judged(&history("2")).decision, Decision::Linearizable);
     let judgement = judged(&history("3"));
-    assert_eq!(judgement.answer, Answer::NotLinearizable);
+    assert_eq!(judgement.decision, Decision::NotLinearizable);
     let explanation = judgement.explanation.join("\n");
     assert!(explanation.contains("process 2: read 3 (lines 4 to 5)"), "{explanation}");
     assert!(explanation.contains("holds 1 or 2"), "{explanation}");
@@ -34,7 +34,7 @@ fn a_read_may_come_before_or_after_a_write_it_overlaps() {
 fn a_read_may_not_go_back() {
     let lines = "0 :invoke :write 1\n0 :ok :write 1\n0 :invoke :write 2\n0 :ok :write 2\n1 :invoke :read nil\n1 :ok :read 1";
     let judgement = judged(lines);
-    assert_eq!(judgement.answer, Answer::NotLinearizable);
+    assert_eq!(judgement.decision, Decision::NotLinearizable);
     assert!(judgement.explanation[0].contains("line 6"), "{:?}", judgement.explanation);
 }
 
@@ -42,12 +42,12 @@ fn a_read_may_not_go_back() {
 fn compare_and_set_agrees_with_what_is_there() {
     let start = "0 :invoke :write 1\n0 :ok :write 1\n";
     let end = |stage: &str| format!("{start}0 :invoke :cas [1 2]\n0 {stage} :cas [1 2]\n1 :invoke :read nil\n1 :ok :read 2");
-    assert_eq!(judged(&end(":ok")).answer, Answer::Linearizable);
-    assert_eq!(judged(&end(":fail")).answer, Answer::NotLinearizable);
-    assert_eq!(judged(&end(":info")).answer, Answer::Linearizable);
+    assert_eq!(judged(&end(":ok")).decision, Decision::Linearizable);
+    assert_eq!(judged(&end(":fail")).decision, Decision::NotLinearizable);
+    assert_eq!(judged(&end(":info")).decision, Decision::Linearizable);
     assert_eq!(
-        judged(&format!("{start}0 :invoke :cas [1 2]\n0 :fail :cas :timed-out\n1 :invoke :read nil\n1 :ok :read 1")).answer,
-        Answer::Linearizable
+        judged(&format!("{start}0 :invoke :cas [1 2]\n0 :fail :cas :timed-out\n1 :invoke :read nil\n1 :ok :read 1")).decision,
+        Decision::Linearizable
     );
 }
 
@@ -56,11 +56,11 @@ fn what_nobody_knows_the_end_of_may_happen_late_or_never() {
     let start = "0 :invoke :write 1\n0 :ok :write 1\n1 :invoke :write 2\n1 :info :write :timed-out\n";
     for reads in [&["1", "1"][..], &["1", "2"], &["2", "2"]] {
         let reads: String = reads.iter().map(|value| format!("0 :invoke :read nil\n0 :ok :read {value}\n")).collect();
-        assert_eq!(judged(&format!("{start}{reads}")).answer, Answer::Linearizable, "{reads}");
+        assert_eq!(judged(&format!("{start}{reads}")).decision, Decision::Linearizable, "{reads}");
     }
     assert_eq!(
-        judged(&format!("{start}0 :invoke :read nil\n0 :ok :read 2\n0 :invoke :read nil\n0 :ok :read 1")).answer,
-        Answer::NotLinearizable
+        judged(&format!("{start}0 :invoke :read nil\n0 :ok :read 2\n0 :invoke :read nil\n0 :ok :read 1")).decision,
+        Decision::NotLinearizable
     );
 }
 
@@ -68,7 +68,7 @@ fn what_nobody_knows_the_end_of_may_happen_late_or_never() {
 fn a_history_of_an_older_write_order_is_found_out() {
     // As a register that lost a write that had been read.
     let lines = "4 :invoke :read nil\n4 :ok :read nil\n1 :invoke :write 1\n3 :invoke :cas [1 2]\n1 :ok :write 1\n3 :ok :cas [1 2]\n4 :invoke :read nil\n4 :ok :read 1";
-    assert_eq!(judged(lines).answer, Answer::NotLinearizable);
+    assert_eq!(judged(lines).decision, Decision::NotLinearizable);
 }
 
 /// 60 writes of 30 values, all at once.
@@ -94,7 +94,7 @@ fn hard() -> Registers {
 #[test]
 fn the_bound_that_ended_a_search_is_named() {
     let judgement = judge(&hard(), Duration::ZERO);
-    assert_eq!(judgement.answer, Answer::Unknown(Limit::Time));
+    assert_eq!(judgement.decision, Decision::Unknown(Limit::Time));
     let explanation = judgement.explanation.join("\n");
     assert!(
         explanation.contains("62 operations") && explanation.contains("time limit") && !explanation.contains("memory"),
@@ -103,10 +103,10 @@ fn the_bound_that_ended_a_search_is_named() {
 
     let hard = hard();
     let limits = Limits { memory_bytes_max: 1 << 20, ..Limits::NONE };
-    assert_eq!(check_within(&hard.model(), &hard.histories, &limits), Answer::Unknown(Limit::Memory));
+    assert_eq!(check_within(&hard.model(), &hard.histories, &limits), Decision::Unknown(Limit::Memory));
     let limits = Limits { steps_max: 1_000, ..Limits::NONE };
     let outcome = check_with_evidence(&hard.model(), &hard.histories, &limits);
-    assert_eq!((outcome.answer, outcome.steps), (Answer::Unknown(Limit::Steps), 1_001));
+    assert_eq!((outcome.decision, outcome.steps), (Decision::Unknown(Limit::Steps), 1_001));
     assert!(outcome.evidence.is_none() && outcome.history == Some(0));
 }
 
@@ -124,11 +124,11 @@ fn one_history_that_is_not_linearizable_decides_for_all() {
     let registers = log(&(hard.clone() + &stale.replace('x', "8")));
     let limits = Limits { steps_max: 1_000, ..Limits::NONE };
     let outcome = check_with_evidence(&registers.model(), &registers.histories, &limits);
-    assert_eq!((outcome.answer, outcome.history), (Answer::NotLinearizable, Some(1)));
+    assert_eq!((outcome.decision, outcome.history), (Decision::NotLinearizable, Some(1)));
     let evidence = outcome.evidence.unwrap();
-    assert_eq!((evidence.prefix.len(), evidence.misfit), (2, 1));
+    assert_eq!((evidence.prefix.len(), evidence.invalid), (2, 1));
     let registers = log(&(hard + &stale.replace('x', "8").replace("2]", "1]")));
-    assert_eq!(check_within(&registers.model(), &registers.histories, &limits), Answer::Unknown(Limit::Steps));
+    assert_eq!(check_within(&registers.model(), &registers.histories, &limits), Decision::Unknown(Limit::Steps));
     assert!(is_linearizable(&registers.model(), &registers.histories[1..]));
 }
 
@@ -145,9 +145,9 @@ fn unique_values_need_no_search() {
     let with_reads =
         |first, second| format!("{lines}0 :invoke :read nil\n0 :ok :read {first}\n0 :invoke :read nil\n0 :ok :read {second}\n");
     let judged = |first, second| judge(&log(&with_reads(first, second)), Duration::ZERO);
-    assert_eq!(judged(7, 7).answer, Answer::Linearizable);
+    assert_eq!(judged(7, 7).decision, Decision::Linearizable);
     let judgement = judged(7, 8);
-    assert_eq!(judgement.answer, Answer::NotLinearizable);
+    assert_eq!(judgement.decision, Decision::NotLinearizable);
     let explanation = judgement.explanation.join("\n");
     assert!(
         explanation.contains("7 precedes 8, because process 7: write 7 (lines 8 to 48) returned before process 0: read 8 (lines 83 to 84)"),
@@ -166,57 +166,57 @@ fn unique_values_need_no_search() {
 fn a_register_may_hold_a_value_from_the_start() {
     let parsed = log("1 :invoke :read nil\n1 :ok :read 95\n0 :invoke :write 34\n0 :ok :write 34\n1 :invoke :read nil\n1 :ok :read 34");
     let judgement = judge(&parsed, TIMEOUT);
-    assert_eq!((judgement.answer, judgement.linearizable_from.as_deref()), (Answer::NotLinearizable, Some("95")));
+    assert_eq!((judgement.decision, judgement.linearizable_from.as_deref()), (Decision::NotLinearizable, Some("95")));
     assert!(
         judgement.explanation.join("\n").contains("No operation writes 95, and the register initially held nil."),
         "{:?}",
         judgement.explanation
     );
-    assert_eq!(judge(&parsed.clone().starting_with("95"), TIMEOUT).answer, Answer::Linearizable);
-    assert_eq!(judge(&parsed.starting_with("34"), TIMEOUT).answer, Answer::NotLinearizable);
+    assert_eq!(judge(&parsed.clone().starting_with("95"), TIMEOUT).decision, Decision::Linearizable);
+    assert_eq!(judge(&parsed.starting_with("34"), TIMEOUT).decision, Decision::NotLinearizable);
     // No initial value explains two values that nobody writes, or one that is read too late.
     for read in ["0 :invoke :read nil\n0 :ok :read 96", "0 :invoke :write 1\n0 :ok :write 1\n0 :invoke :read nil\n0 :ok :read 95"] {
         let judgement = judged(&format!("1 :invoke :read nil\n1 :ok :read 95\n{read}"));
-        assert_eq!((judgement.answer, judgement.linearizable_from), (Answer::NotLinearizable, None), "{read}");
+        assert_eq!((judgement.decision, judgement.linearizable_from), (Decision::NotLinearizable, None), "{read}");
     }
     // With a compare-and-set, which takes a search.
     let parsed = log("0 :invoke :cas [95 1]\n0 :ok :cas [95 1]");
     let judgement = judge(&parsed, TIMEOUT);
-    assert_eq!((judgement.answer, judgement.linearizable_from.as_deref()), (Answer::NotLinearizable, Some("95")));
-    assert_eq!(judge(&parsed.starting_with("95"), TIMEOUT).answer, Answer::Linearizable);
+    assert_eq!((judgement.decision, judgement.linearizable_from.as_deref()), (Decision::NotLinearizable, Some("95")));
+    assert_eq!(judge(&parsed.starting_with("95"), TIMEOUT).decision, Decision::Linearizable);
 }
 
 /// Nothing was sent, so the register may have held what the compare-and-set compares.
 #[test]
 fn a_failure_with_a_reason_constrains_nothing() {
     let refused = "1 :invoke :write 4\n1 :ok :write 4\n2 :invoke :cas [4 5]\n2 :fail :cas [4 5]REASON\n3 :invoke :read nil\n3 :ok :read 4";
-    let judged = |reason: &str| judged(&refused.replace("REASON", reason)).answer;
+    let judged = |reason: &str| judged(&refused.replace("REASON", reason)).decision;
     for reason in [" :conn-not-ready", " \"connection refused\"", " {:status 503}", " java.net.ConnectException: refused"] {
-        assert_eq!(judged(reason), Answer::Linearizable, "{reason}");
+        assert_eq!(judged(reason), Decision::Linearizable, "{reason}");
     }
     for none in ["", " ", " nil"] {
-        assert_eq!(judged(none), Answer::NotLinearizable, "{none:?}");
+        assert_eq!(judged(none), Decision::NotLinearizable, "{none:?}");
     }
 
     let maps = "{:process 1, :type :invoke, :f :write, :value 4}\n{:process 1, :type :ok, :f :write, :value 4}\n\
                 {:process 2, :type :invoke, :f :cas, :value [4 5]}\n{:process 2, :type :fail, :f :cas, :value [4 5]REASON}\n";
-    let judged = |reason: &str| judge(&jepsen::read(maps.replace("REASON", reason).as_bytes()).unwrap(), TIMEOUT).answer;
+    let judged = |reason: &str| judge(&jepsen::read(maps.replace("REASON", reason).as_bytes()).unwrap(), TIMEOUT).decision;
     for reason in [", :error :conn-not-ready", ", :error [:http 503]", ", :exception {:via []}"] {
-        assert_eq!(judged(reason), Answer::Linearizable, "{reason}");
+        assert_eq!(judged(reason), Decision::Linearizable, "{reason}");
     }
     for none in ["", ", :error nil", ", :index 3, :time 99"] {
-        assert_eq!(judged(none), Answer::NotLinearizable, "{none:?}");
+        assert_eq!(judged(none), Decision::NotLinearizable, "{none:?}");
     }
 
     let lines = r#"{"process":1,"type":"invoke","f":"write","value":4}
         {"process":1,"type":"ok","f":"write"}
         {"process":2,"type":"invoke","f":"cas","value":[4,5]}
         {"process":2,"type":"fail","f":"cas"REASON}"#;
-    let judged = |reason: &str| judge(&json_lines::read(lines.replace("REASON", reason).as_bytes()).unwrap(), TIMEOUT).answer;
-    assert_eq!(judged(r#","error":"refused""#), Answer::Linearizable);
-    assert_eq!(judged(r#","error":["http",503]"#), Answer::Linearizable);
-    assert_eq!(judged(r#","error":null"#), Answer::NotLinearizable);
-    assert_eq!(judged(""), Answer::NotLinearizable);
+    let judged = |reason: &str| judge(&json_lines::read(lines.replace("REASON", reason).as_bytes()).unwrap(), TIMEOUT).decision;
+    assert_eq!(judged(r#","error":"refused""#), Decision::Linearizable);
+    assert_eq!(judged(r#","error":["http",503]"#), Decision::Linearizable);
+    assert_eq!(judged(r#","error":null"#), Decision::NotLinearizable);
+    assert_eq!(judged(""), Decision::NotLinearizable);
 }
 
 /// One history in every form in which Jepsen writes it.
@@ -233,10 +233,10 @@ fn every_form_of_jepsen_is_read() {
                 {:type :invoke, :f :read, :value nil, :time 3, :process 1, :index 2}\n\
                 {:type :ok, :f :read, :value 6, :time 4, :process 1, :index 3}\n";
     for text in [plain, &prefixed("INFO  jepsen.util - "), &modern, &tutorial, maps] {
-        for (text, answer) in [(text.to_owned(), Answer::NotLinearizable), (text.replace('6', "7"), Answer::Linearizable)] {
+        for (text, decision) in [(text.to_owned(), Decision::NotLinearizable), (text.replace('6', "7"), Decision::Linearizable)] {
             let parsed = jepsen::read(text.as_bytes()).unwrap_or_else(|error| panic!("{error}: {text}"));
             assert_eq!(parsed.histories[0].operations.len(), 2, "{text}");
-            assert_eq!(judge(&parsed, TIMEOUT).answer, answer, "{text}");
+            assert_eq!(judge(&parsed, TIMEOUT).decision, decision, "{text}");
         }
     }
 }
@@ -250,8 +250,8 @@ fn lines_of_the_nemesis_are_skipped_whatever_their_fields_are() {
         {"process":1,"type":"invoke","f":"read","time":5}
         {"process":1,"type":"ok","f":"read","value":6,"time":6}"#;
     let judged = |text: &str| judge(&json_lines::read(text.as_bytes()).unwrap(), TIMEOUT);
-    assert_eq!((judged(text).answer, judged(text).operations), (Answer::NotLinearizable, 2));
-    assert_eq!(judged(&text.replace("\"value\":6", "\"value\":7")).answer, Answer::Linearizable);
+    assert_eq!((judged(text).decision, judged(text).operations), (Decision::NotLinearizable, 2));
+    assert_eq!(judged(&text.replace("\"value\":6", "\"value\":7")).decision, Decision::Linearizable);
     let other = json_lines::read(text.replace("nemesis", "nobody").as_bytes()).unwrap_err().to_string();
     assert!(other.contains("line 2") && other.contains("start-partition"), "{other}");
 }
@@ -263,8 +263,8 @@ fn registers_of_jepsen_independent_are_judged_apart() {
     let parsed = log(&text);
     let keys: Vec<&str> = parsed.histories.iter().map(|history| history.key.as_str()).collect();
     assert_eq!(keys, ["3", "4"]);
-    assert_eq!(judge(&parsed, TIMEOUT).answer, Answer::Linearizable);
-    assert_eq!(judge(&log(&text.replace("[4 2]\n", "[4 1]\n")), TIMEOUT).answer, Answer::NotLinearizable);
+    assert_eq!(judge(&parsed, TIMEOUT).decision, Decision::Linearizable);
+    assert_eq!(judge(&log(&text.replace("[4 2]\n", "[4 1]\n")), TIMEOUT).decision, Decision::NotLinearizable);
 }
 
 #[test]
@@ -335,9 +335,9 @@ fn lines_of_json_have_keys_that_are_judged_apart() {
         {"process":0,"type":"ok","f":"read","value":VALUE}
     "#;
     let judged = |value: &str| judge(&json_lines::read(text.replace("VALUE", value).as_bytes()).unwrap(), TIMEOUT);
-    assert_eq!((judged("\"one\"").answer, judged("\"one\"").keys), (Answer::Linearizable, 2));
+    assert_eq!((judged("\"one\"").decision, judged("\"one\"").keys), (Decision::Linearizable, 2));
     let judgement = judged("1");
-    assert_eq!(judgement.answer, Answer::NotLinearizable);
+    assert_eq!(judgement.decision, Decision::NotLinearizable);
     assert!(judgement.explanation[0].contains("key \"y\""), "{:?}", judgement.explanation);
     assert!(judgement.explanation[2].contains("holds one"), "{:?}", judgement.explanation);
 }

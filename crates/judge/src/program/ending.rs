@@ -27,7 +27,7 @@ impl Ending<'_> {
     }
 
     /// Why no process at all can be said not to have recovered.
-    pub(super) fn obstacle(&self) -> Option<Unchecked> {
+    pub(super) fn hindrance(&self) -> Option<Unchecked> {
         let calm = self.at.saturating_sub(self.healed());
         if self.running.is_empty() {
             return Some(Unchecked::Exited);

@@ -11,7 +11,7 @@ use super::watches::Watches;
 use super::{Process, SECOND, Sent};
 use crate::core::key_space::Versions;
 use ticketcd_history::program::queue_of;
-use ticketcd_history::request::{Answer, AnswerBody, Put, Request, Txn, TxnOp, lock_key};
+use ticketcd_history::request::{Put, Request, Response, ResponseBody, Txn, TxnOp, lock_key};
 use ticketcd_history::watch::WatchEvent;
 use ticketcd_history::{Blob, Nanos, Revision};
 
@@ -93,7 +93,7 @@ impl Entry {
 
 /// Whether a put of a transaction competes for a lock or an election: its key is leased, and compared first.
 pub(super) fn is_contest(txn: &Txn, put: &Put) -> bool {
-    put.lease != 0 && txn.guards.iter().any(|guard| guard.key == put.key)
+    put.lease != 0 && txn.compares.iter().any(|compare| compare.key == put.key)
 }
 
 impl Holdings {
@@ -123,11 +123,11 @@ impl Holdings {
         }
     }
 
-    pub(super) fn answered(&mut self, call: Sent, done: Nanos, request: &Request, answer: &Answer) {
-        if let (Request::Txn(txn), AnswerBody::Txn { succeeded, .. }) = (request, &answer.body) {
+    pub(super) fn responded(&mut self, call: Sent, done: Nanos, request: &Request, response: &Response) {
+        if let (Request::Txn(txn), ResponseBody::Txn { succeeded, .. }) = (request, &response.body) {
             self.note_attempts(call.process, txn, *succeeded);
         }
-        let AnswerBody::Lease { id, ttl } = answer.body else { return };
+        let ResponseBody::Lease { id, ttl } = response.body else { return };
         match (request, self.leases.get_mut(&id)) {
             (Request::LeaseGrant { .. }, _) => {
                 let ttl = ttl.unsigned_abs().saturating_mul(SECOND);

@@ -1,4 +1,4 @@
-//! A lost update: a process reads a key, puts it without a guard, and the put replaces a version that the process had not seen.
+//! A lost update: a process reads a key, puts it without a compare, and the put replaces a version that the process had not seen.
 //!
 //! A put counts as computed from a read while the process has read the key more often than it has put it, since one of its puts of the
 //! key last ended. A put without such a read is blind, as that of a heartbeat is, and the last writer is meant to win. A process has seen
@@ -15,7 +15,7 @@ use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::key_space::{KeyRange, Versions};
 use crate::core::verdict::Anomaly;
 use ticketcd_history::call::{CallId, CallOutcome, Return};
-use ticketcd_history::request::{Guard, KeyValue, Put, Range, RangeAnswer, Relation, Request, Txn, TxnOp};
+use ticketcd_history::request::{Compare, KeyValue, Put, Range, RangeResponse, Relation, Request, Txn, TxnOp};
 use ticketcd_history::{Blob, Revision, seconds};
 
 pub(super) static KIND: AnomalyKind = AnomalyKind::new(
@@ -64,7 +64,7 @@ struct Update {
 }
 
 impl LostUpdates {
-    pub(super) fn read(&mut self, call: Sent, range: &Range, found: &RangeAnswer) {
+    pub(super) fn read(&mut self, call: Sent, range: &Range, found: &RangeResponse) {
         if range.keys_only {
             return found.kvs.iter().for_each(|kv| self.notified(call.process, kv));
         }
@@ -101,10 +101,10 @@ impl LostUpdates {
         for (put, _) in puts(request) {
             self.reads.remove(&(call.process, put.key.clone()));
         }
-        if let (Some(updates), CallOutcome::Ok(answer)) = (self.sent.remove(&call.id), &returned.outcome)
-            && answer.wrote()
+        if let (Some(updates), CallOutcome::Ok(response)) = (self.sent.remove(&call.id), &returned.outcome)
+            && response.wrote()
         {
-            self.acknowledged.insert(answer.revision, updates);
+            self.acknowledged.insert(response.revision, updates);
         }
     }
 
@@ -162,7 +162,7 @@ impl Update {
     }
 }
 
-/// The puts of a request, each with whether a guard can keep it from replacing a newer version of its key.
+/// The puts of a request, each with whether a compare can keep it from replacing a newer version of its key.
 fn puts(request: &Request) -> Vec<(&Put, bool)> {
     let mut found = Vec::new();
     match request {
@@ -173,18 +173,18 @@ fn puts(request: &Request) -> Vec<(&Put, bool)> {
     found
 }
 
-fn add_puts<'call>(txn: &'call Txn, outer: &[&'call Guard], found: &mut Vec<(&'call Put, bool)>) {
-    let guards: Vec<&Guard> = outer.iter().copied().chain(&txn.guards).collect();
+fn add_puts<'call>(txn: &'call Txn, outer: &[&'call Compare], found: &mut Vec<(&'call Put, bool)>) {
+    let compares: Vec<&Compare> = outer.iter().copied().chain(&txn.compares).collect();
     for (succeeded, relations) in [(true, [Relation::Equal, Relation::Less]), (false, [Relation::NotEqual, Relation::Greater])] {
-        let protects = |guard: &Guard, put: &Put| {
+        let protects = |compare: &Compare, put: &Put| {
             // Which branch of an outer transaction leads here is not looked at: in doubt a put is guarded.
-            let is_tight = !outer.is_empty() || relations.contains(&guard.relation);
-            is_tight && KeyRange::new(&guard.key, &guard.range_end).contains(put.key.as_bytes())
+            let is_tight = !outer.is_empty() || relations.contains(&compare.relation);
+            is_tight && KeyRange::new(&compare.key, &compare.range_end).contains(put.key.as_bytes())
         };
         for operation in txn.branch(succeeded) {
             match operation {
-                TxnOp::Put(put) => found.push((put, guards.iter().any(|guard| protects(guard, put)))),
-                TxnOp::Txn(nested) => add_puts(nested, &guards, found),
+                TxnOp::Put(put) => found.push((put, compares.iter().any(|compare| protects(compare, put)))),
+                TxnOp::Txn(nested) => add_puts(nested, &compares, found),
                 TxnOp::Range(_) | TxnOp::Delete(_) => {}
             }
         }

@@ -9,7 +9,6 @@
 
 mod ending;
 mod holdings;
-pub mod lanes;
 mod lost_update;
 mod reads;
 mod registration_lost;
@@ -17,6 +16,7 @@ mod repeated_write;
 mod stale_holder;
 mod stalled;
 mod steps;
+pub mod swimlanes;
 #[cfg(test)]
 mod tests;
 mod unchecked;
@@ -31,7 +31,6 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use self::ending::Ending;
 use self::holdings::Holdings;
-use self::lanes::Lane;
 use self::lost_update::LostUpdates;
 use self::reads::{Read, Reads};
 use self::registration_lost::LostRegistrations;
@@ -39,6 +38,7 @@ use self::repeated_write::RepeatedWrites;
 use self::stale_holder::StaleHolders;
 use self::stalled::Stalls;
 use self::steps::Commits;
+use self::swimlanes::Swimlane;
 pub use self::unchecked::{NotChecked, NotCheckedCause, Unchecked};
 pub use self::warnings::Acceptance;
 use self::warnings::Warnings;
@@ -52,7 +52,7 @@ use crate::core::verdict::AnomalyGroup;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Event, Phase, PhaseBegan};
 use ticketcd_history::program::{Instance, ProgramChange, ProgramEvent};
-use ticketcd_history::request::{Answer, AnswerBody, Range, RangeAnswer, Request, TxnAnswerBody, TxnOp, carried_out};
+use ticketcd_history::request::{Range, RangeResponse, Request, Response, ResponseBody, ResponseOp, TxnOp, executed};
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchEvent, WatchRole};
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 
@@ -118,7 +118,7 @@ pub struct Conclusion {
     pub accepted: Vec<(Acceptance, u64)>,
     /// The kinds that could not have been raised.
     pub not_checked: Vec<NotChecked>,
-    pub lanes: Vec<Lane>,
+    pub swimlanes: Vec<Swimlane>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -193,10 +193,10 @@ impl Conduct {
 
     pub fn finish(mut self, faults: &[FaultWindow]) -> Conclusion {
         let (at, last_revision) = self.load_over.unwrap_or((0, self.log_end()));
-        let lanes = lanes::lanes(&self.holdings, &self.watches, at);
+        let swimlanes = swimlanes::swimlanes(&self.holdings, &self.watches, at);
         if self.has_unrecorded {
             let not_checked = WARNINGS.iter().map(|kind| Unchecked::Unrecorded.for_warning(kind)).collect();
-            return Conclusion { lanes, not_checked, ..Conclusion::default() };
+            return Conclusion { swimlanes, not_checked, ..Conclusion::default() };
         }
         let incomplete = self.unchecked();
         let unrecorded_leases = self.has_unrecorded_leases.then_some(Unchecked::UnrecordedLeases);
@@ -215,7 +215,7 @@ impl Conduct {
                 self.lost_registrations.judge(holdings, versions, &ending, warnings),
                 self.stalls.judge(holdings, is_waiting, &ending, warnings),
             ]
-            .map(|own| unless_not_applicable(own, ending.obstacle()));
+            .map(|own| unless_not_applicable(own, ending.hindrance()));
         }
         let [watch_lost, registration_lost, stalled] = liveness;
         let (watch_gap, list_watch_gap) = self.watch_gaps.finish(watches, reads, commits, warnings);
@@ -241,7 +241,7 @@ impl Conduct {
             warnings.note_unchecked(kind, incomplete.or(reason));
         }
         let (warnings, accepted, not_checked) = self.warnings.finish(faults);
-        Conclusion { warnings, accepted, not_checked, lanes }
+        Conclusion { warnings, accepted, not_checked, swimlanes }
     }
 
     /// A new cluster is at revision 1, which has no event.
@@ -286,10 +286,10 @@ impl Conduct {
 
     fn returned(&mut self, returned: &Return) {
         self.has_unknown_process |= matches!(returned.outcome, CallOutcome::Ok(_)) && self.unknown_workers.contains(&returned.id.worker);
-        if let CallOutcome::Ok(answer) = &returned.outcome
-            && answer.wrote()
+        if let CallOutcome::Ok(response) = &returned.outcome
+            && response.wrote()
         {
-            self.repeated_writes.acknowledged(answer.revision);
+            self.repeated_writes.acknowledged(response.revision);
         }
         let Some(invoke) = self.open.remove(&returned.id) else { return };
         let Some(process) = self.workers.get(&invoke.id.worker) else { return };
@@ -302,22 +302,22 @@ impl Conduct {
         if self.load_over.is_none() {
             self.stalls.returned(call, &invoke.request, returned);
         }
-        if let CallOutcome::Ok(answer) = &returned.outcome {
-            self.answered(call, returned.done, &invoke.request, answer);
+        if let CallOutcome::Ok(response) = &returned.outcome {
+            self.responded(call, returned.done, &invoke.request, response);
         }
     }
 
-    fn answered(&mut self, call: Sent, done: Nanos, request: &Request, answer: &Answer) {
-        self.newest_seen = self.newest_seen.max(answer.revision);
-        self.holdings.answered(call, done, request, answer);
-        if answer.wrote() {
-            self.last_writes.insert(call.process, answer.revision);
-            self.commits.acknowledge(answer.revision, call.process);
+    fn responded(&mut self, call: Sent, done: Nanos, request: &Request, response: &Response) {
+        self.newest_seen = self.newest_seen.max(response.revision);
+        self.holdings.responded(call, done, request, response);
+        if response.wrote() {
+            self.last_writes.insert(call.process, response.revision);
+            self.commits.acknowledge(response.revision, call.process);
         }
-        for guard in if let Request::Txn(txn) = request { txn.guards.as_slice() } else { &[] } {
-            self.reads.note(&guard.key, &guard.range_end, Read { call, revision: answer.revision, is_list: false });
+        for compare in if let Request::Txn(txn) = request { txn.compares.as_slice() } else { &[] } {
+            self.reads.note(&compare.key, &compare.range_end, Read { call, revision: response.revision, is_list: false });
         }
-        for (range, found, revision) in reads(request, answer) {
+        for (range, found, revision) in reads(request, response) {
             self.lost_updates.read(call, range, found);
             self.reads.note(&range.key, &range.range_end, Read { call, revision, is_list: !found.more });
         }
@@ -356,23 +356,28 @@ impl Conduct {
 }
 
 /// An obstacle in the run takes precedence over a rule's own reason, unless the rule does not apply to the program anyway.
-fn unless_not_applicable(own: Option<Unchecked>, obstacle: Option<Unchecked>) -> Option<Unchecked> {
-    own.filter(|own| own.cause() == NotCheckedCause::NotApplicable).or(obstacle).or(own)
+fn unless_not_applicable(own: Option<Unchecked>, hindrance: Option<Unchecked>) -> Option<Unchecked> {
+    own.filter(|own| own.cause() == NotCheckedCause::NotApplicable).or(hindrance).or(own)
 }
 
-/// The ranges that a call read the keys of, each with its answer and the revision that it shows.
-fn reads<'call>(request: &'call Request, answer: &'call Answer) -> Vec<(&'call Range, &'call RangeAnswer, Revision)> {
-    let read = |range: &'call Range, found: &'call RangeAnswer| {
-        (!range.count_only).then_some((range, found, if range.revision > 0 { range.revision } else { answer.revision }))
+/// The ranges that a call read the keys of, each with its response and the revision that it shows.
+fn reads<'call>(request: &'call Request, response: &'call Response) -> Vec<(&'call Range, &'call RangeResponse, Revision)> {
+    let read = |range: &'call Range, found: &'call RangeResponse| {
+        (!range.count_only).then_some((range, found, if range.revision > 0 { range.revision } else { response.revision }))
     };
-    match (request, &answer.body) {
-        (Request::Range(range), AnswerBody::Range(found)) => Vec::from_iter(read(range, found)),
-        (Request::Txn(txn), AnswerBody::Txn { succeeded, responses }) => carried_out(txn, *succeeded, responses)
-            .filter_map(|(operation, response)| match (operation, &response.body) {
-                (TxnOp::Range(range), TxnAnswerBody::Range(found)) => read(range, found),
+    match (request, &response.body) {
+        (Request::Range(range), ResponseBody::Range(found)) => Vec::from_iter(read(range, found)),
+        (Request::Txn(txn), ResponseBody::Txn { succeeded, responses }) => executed(txn, *succeeded, responses)
+            .filter_map(|(operation, result)| match (operation, &result.body) {
+                (TxnOp::Range(range), ResponseOp::Range(found)) => read(range, found),
                 _ => None,
             })
             .collect(),
         _ => Vec::new(),
     }
+}
+
+#[deprecated(note = "renamed to `swimlanes`")]
+pub mod lanes {
+    pub use super::swimlanes::*;
 }

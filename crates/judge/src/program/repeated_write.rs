@@ -20,7 +20,7 @@ use crate::core::excerpt::first_few;
 use crate::core::key_space::{KeyRange, Versions};
 use crate::core::verdict::Anomaly;
 use ticketcd_history::call::{CallOutcome, Return};
-use ticketcd_history::request::{GuardTarget, Put, Request, TxnOp};
+use ticketcd_history::request::{CompareTarget, Put, Request, TxnOp};
 use ticketcd_history::watch::WatchEvent;
 use ticketcd_history::{Blob, Nanos, Revision, seconds};
 
@@ -43,7 +43,7 @@ pub(super) struct RepeatedWrites {
     acknowledged_early: FxHashSet<Revision>,
     newest: Revision,
     /// How many attempts without a response have the puts with each hash.
-    unanswered: FxHashMap<u64, usize>,
+    without_response: FxHashMap<u64, usize>,
     /// By the hash of process and request.
     lost: FxHashMap<u64, Attempts>,
     /// The same hashes of the writes that were acknowledged.
@@ -54,19 +54,19 @@ pub(super) struct RepeatedWrites {
 struct Attempts {
     keys: Vec<Blob>,
     content: u64,
-    unanswered: Vec<Unanswered>,
+    without_response: Vec<WithoutResponse>,
     /// The last attempt, if it was acknowledged, and its revision.
     acknowledged: Option<(Sent, Revision)>,
 }
 
-struct Unanswered {
+struct WithoutResponse {
     call: Sent,
     done: Nanos,
     error: String,
     was_given_up: bool,
 }
 
-impl Unanswered {
+impl WithoutResponse {
     fn precedes(&self, retry: Sent) -> bool {
         let overtaking = if self.was_given_up { OVERTAKING_MAX.min(self.done.saturating_sub(self.call.at) / 2) } else { 0 };
         retry.at + overtaking >= self.done
@@ -93,18 +93,19 @@ impl RepeatedWrites {
         let Some(content) = content_of(request) else { return };
         let write = fingerprint(call.process, content, request);
         match &returned.outcome {
-            CallOutcome::Ok(answer) if answer.wrote() => self.succeeded(write, call, answer.revision),
+            CallOutcome::Ok(response) if response.wrote() => self.succeeded(write, call, response.revision),
             CallOutcome::Unknown { message, .. } => {
-                *self.unanswered.entry(content).or_default() += 1;
+                *self.without_response.entry(content).or_default() += 1;
                 if self.completed.contains(&write) || takes_lock(request) {
                     self.lost.remove(&write);
                     return;
                 }
                 let keys = puts(request).iter().map(|put| put.key.clone()).collect();
-                let attempts = self.lost.entry(write).or_insert(Attempts { keys, content, unanswered: Vec::new(), acknowledged: None });
-                if attempts.unanswered.last().is_none_or(|last| last.precedes(call)) {
+                let attempts =
+                    self.lost.entry(write).or_insert(Attempts { keys, content, without_response: Vec::new(), acknowledged: None });
+                if attempts.without_response.last().is_none_or(|last| last.precedes(call)) {
                     let was_given_up = returned.outcome.is_timeout();
-                    attempts.unanswered.push(Unanswered { call, done: returned.done, error: message.clone(), was_given_up });
+                    attempts.without_response.push(WithoutResponse { call, done: returned.done, error: message.clone(), was_given_up });
                 }
             }
             CallOutcome::Ok(_) | CallOutcome::Refused { .. } => {}
@@ -115,7 +116,7 @@ impl RepeatedWrites {
         if !self.completed.insert(write) {
             self.lost.remove(&write);
         } else if let Some(attempts) = self.lost.get_mut(&write)
-            && attempts.unanswered.last().is_some_and(|last| last.precedes(call))
+            && attempts.without_response.last().is_some_and(|last| last.precedes(call))
         {
             attempts.acknowledged = Some((call, revision));
         }
@@ -128,24 +129,25 @@ impl RepeatedWrites {
 
     /// Those of them that only one attempt without a response can have written.
     pub(super) fn sole_revisions(&self) -> FxHashMap<u64, Revision> {
-        let is_sole = |(content, revisions): &(u64, Vec<Revision>)| revisions.len() == 1 && self.unanswered.get(content) == Some(&1);
+        let is_sole = |(content, revisions): &(u64, Vec<Revision>)| revisions.len() == 1 && self.without_response.get(content) == Some(&1);
         self.by_content().into_iter().filter(is_sole).map(|(content, revisions)| (content, revisions[0])).collect()
     }
 
     /// An instance is warned only of a retry that undid another write, because its default scenario loses responses on purpose.
     /// Returns why no write could have been applied twice, if none could.
     pub(super) fn finish(self, versions: &Versions, commits: &Commits, warnings: &mut Warnings) -> Option<Unchecked> {
-        if self.completed.is_empty() && self.unanswered.is_empty() {
+        if self.completed.is_empty() && self.without_response.is_empty() {
             return Some(Unchecked::NoPuts);
         }
         let by_content = self.by_content();
-        let mut unchecked = (!self.unanswered.keys().any(|content| by_content.contains_key(content))).then_some(Unchecked::NoLostResponse);
-        for attempts in self.lost.values().sorted_by_key(|attempts| attempts.unanswered.first().map(|first| first.call.id)) {
-            let own = attempts.unanswered.len();
-            let others = self.unanswered.get(&attempts.content).map_or(0, |all| all - own);
+        let mut unchecked =
+            (!self.without_response.keys().any(|content| by_content.contains_key(content))).then_some(Unchecked::NoLostResponse);
+        for attempts in self.lost.values().sorted_by_key(|attempts| attempts.without_response.first().map(|first| first.call.id)) {
+            let own = attempts.without_response.len();
+            let others = self.without_response.get(&attempts.content).map_or(0, |all| all - own);
             let unacknowledged = by_content.get(&attempts.content).into_iter().flatten().skip(others).take(own).copied();
             let revisions = unacknowledged.chain(attempts.acknowledged.map(|(_, revision)| revision)).sorted_unstable().collect_vec();
-            let (Some(first), 2..) = (attempts.unanswered.first(), revisions.len()) else { continue };
+            let (Some(first), 2..) = (attempts.without_response.first(), revisions.len()) else { continue };
             let undone = attempts.undone(&revisions, versions);
             if undone.is_some() || first.call.process.instance.is_none() {
                 let table = Some(attempts.table(first.call.process, &revisions, undone, commits));
@@ -170,7 +172,8 @@ impl Attempts {
     fn table(&self, process: Process, revisions: &[Revision], undone: Option<Revision>, commits: &Commits) -> AnomalyTable {
         let keys = first_few(&self.keys.iter().map(Blob::to_text).collect_vec(), 1);
         let mut steps = Steps::new(commits);
-        let attempts = self.unanswered.iter().map(|attempt| attempt.call).take(SHOWN_MAX).chain(self.acknowledged.map(|(call, _)| call));
+        let attempts =
+            self.without_response.iter().map(|attempt| attempt.call).take(SHOWN_MAX).chain(self.acknowledged.map(|(call, _)| call));
         for (number, call) in attempts.enumerate() {
             let action = if number == 0 { format!("sends a write of {keys}") } else { "has no response, sends it again".to_owned() };
             steps.step(call.at, process, action);
@@ -189,7 +192,7 @@ impl Attempts {
     fn describe(&self, first: Sent, revisions: &[Revision], undone: Option<Revision>) -> Anomaly {
         let keys = self.keys.iter().map(Blob::to_text).collect_vec();
         let mut explanation = Vec::new();
-        for (number, Unanswered { call, done, error, .. }) in self.unanswered.iter().take(SHOWN_MAX).enumerate() {
+        for (number, WithoutResponse { call, done, error, .. }) in self.without_response.iter().take(SHOWN_MAX).enumerate() {
             let what = match number {
                 0 => format!("{} put {}", first.process, first_few(&keys, 3)),
                 _ => "it sent the same request again".to_owned(),
@@ -208,7 +211,7 @@ impl Attempts {
     }
 }
 
-/// What a request puts when its guards hold.
+/// What a request puts when its compares hold.
 fn puts(request: &Request) -> Vec<&Put> {
     match request {
         Request::Put(put) => vec![put],
@@ -234,19 +237,19 @@ fn content<'put>(puts: impl Iterator<Item = (&'put Blob, &'put Blob)>) -> u64 {
     hasher.finish()
 }
 
-/// The same puts under other guards or leases are another write: its process has read again.
+/// The same puts under other compares or leases are another write: its process has read again.
 fn fingerprint(process: Process, content: u64, request: &Request) -> u64 {
     let mut hasher = FxBuildHasher.build_hasher();
     (process, content).hash(&mut hasher);
     puts(request).iter().for_each(|put| put.lease.hash(&mut hasher));
-    let guards = if let Request::Txn(txn) = request { txn.guards.as_slice() } else { &[] };
-    for guard in guards {
-        match &guard.target {
-            GuardTarget::Value(value) => value.hash(&mut hasher),
-            GuardTarget::Version(number)
-            | GuardTarget::CreateRevision(number)
-            | GuardTarget::ModRevision(number)
-            | GuardTarget::Lease(number) => {
+    let compares = if let Request::Txn(txn) = request { txn.compares.as_slice() } else { &[] };
+    for compare in compares {
+        match &compare.target {
+            CompareTarget::Value(value) => value.hash(&mut hasher),
+            CompareTarget::Version(number)
+            | CompareTarget::CreateRevision(number)
+            | CompareTarget::ModRevision(number)
+            | CompareTarget::Lease(number) => {
                 number.hash(&mut hasher);
             }
         }

@@ -17,7 +17,7 @@ use super::{Process, Sent, Unchecked};
 use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::verdict::Anomaly;
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::request::{AnswerBody, Request, TxnOp};
+use ticketcd_history::request::{Request, ResponseBody, TxnOp};
 use ticketcd_history::{Blob, Revision, seconds};
 
 pub(super) static KIND: AnomalyKind = AnomalyKind::new(
@@ -32,7 +32,7 @@ const STALE_WRITES_MAX: usize = 1_000;
 pub(super) struct StaleHolders {
     writes: Vec<Write>,
     /// Writes without a response, each with the hash of its puts.
-    unanswered: Vec<(u64, Write)>,
+    without_response: Vec<(u64, Write)>,
 }
 
 /// A request that changed keys without attaching them to a lease.
@@ -57,11 +57,11 @@ enum Standing {
 impl StaleHolders {
     pub(super) fn returned(&mut self, call: Sent, request: &Request, outcome: &CallOutcome) {
         match outcome {
-            CallOutcome::Ok(answer) if answer.wrote() => {
-                let succeeded = !matches!(answer.body, AnswerBody::Txn { succeeded: false, .. });
-                self.writes.extend(Write::of(call, request, succeeded, answer.revision));
+            CallOutcome::Ok(response) if response.wrote() => {
+                let succeeded = !matches!(response.body, ResponseBody::Txn { succeeded: false, .. });
+                self.writes.extend(Write::of(call, request, succeeded, response.revision));
             }
-            CallOutcome::Unknown { .. } => self.unanswered.extend(content_of(request).zip(Write::of(call, request, true, 0))),
+            CallOutcome::Unknown { .. } => self.without_response.extend(content_of(request).zip(Write::of(call, request, true, 0))),
             CallOutcome::Ok(_) | CallOutcome::Refused { .. } => {}
         }
     }
@@ -81,7 +81,7 @@ impl StaleHolders {
         let mut is_provoked = false;
         let committed = attempts.sole_revisions();
         let resolved = |(content, write): (u64, Write)| Some(Write { revision: *committed.get(&content)?, ..write });
-        self.writes.extend(self.unanswered.into_iter().filter_map(resolved));
+        self.writes.extend(self.without_response.into_iter().filter_map(resolved));
         self.writes.retain(|write| write.revision <= last);
         self.writes.sort_by_key(|write| write.revision);
         let by_process = self.writes.iter().into_group_map_by(|write| write.call.process);
@@ -117,9 +117,10 @@ impl Write {
         let (keys, compared): (Vec<_>, _) = match request {
             Request::Put(put) => (changed(&TxnOp::Put(put.clone())).into_iter().collect(), Vec::new()),
             Request::Delete(delete) => (vec![delete.key.clone()], Vec::new()),
-            Request::Txn(txn) => {
-                (txn.branch(succeeded).iter().filter_map(changed).collect(), txn.guards.iter().map(|guard| guard.key.clone()).collect())
-            }
+            Request::Txn(txn) => (
+                txn.branch(succeeded).iter().filter_map(changed).collect(),
+                txn.compares.iter().map(|compare| compare.key.clone()).collect(),
+            ),
             _ => return None,
         };
         (!keys.is_empty()).then_some(Self { call, revision, keys, compared })

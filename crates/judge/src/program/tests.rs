@@ -8,7 +8,8 @@ use ticketcd_history::event::{Event, Phase, PhaseBegan};
 use ticketcd_history::member::ProcessExit;
 use ticketcd_history::program::{Instance, OTHER_METHODS, ProgramChange, ProgramEvent, UNREADABLE_CONNECTION};
 use ticketcd_history::request::{
-    Answer, AnswerBody, Guard, GuardTarget, KeyValue, Put, Range, RangeAnswer, Relation, Request, Txn, TxnAnswer, TxnAnswerBody, TxnOp,
+    Compare, CompareTarget, KeyValue, Put, Range, RangeResponse, Relation, Request, Response, ResponseBody, ResponseOp, Txn, TxnOp,
+    TxnResponse,
 };
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchClosed, WatchEnd, WatchEvent, WatchOpened, WatchRole};
 use ticketcd_history::{Blob, MemberIndex, Nanos, Revision};
@@ -50,12 +51,12 @@ impl History {
         self.now
     }
 
-    fn call(&mut self, process: u32, request: Request, body: Option<AnswerBody>) -> &mut Self {
+    fn call(&mut self, process: u32, request: Request, body: Option<ResponseBody>) -> &mut Self {
         let id = CallId { worker: process, sequence: 1 };
         let invoke = Invoke { id, member: MemberIndex(0), sent: self.tick(), purpose: Purpose::Unstated, orders: Vec::new(), request };
         self.conduct.observe(&Event::Invoke(invoke));
         let outcome = match body {
-            Some(body) => CallOutcome::Ok(Answer { member_id: 1, revision: self.stored.mod_revision, raft_term: 1, body }),
+            Some(body) => CallOutcome::Ok(Response { member_id: 1, revision: self.stored.mod_revision, raft_term: 1, body }),
             None => CallOutcome::Unknown { code: "Unavailable".to_owned(), message: "lost".to_owned() },
         };
         let returned = Return { id, done: self.tick(), outcome, retried: false };
@@ -80,22 +81,22 @@ impl History {
     }
 
     fn get(&mut self, process: u32) -> &mut Self {
-        let found = RangeAnswer { kvs: vec![self.stored.clone()], more: false, count: 1 };
-        self.call(process, Request::Range(Range { key: "k".into(), ..Range::default() }), Some(AnswerBody::Range(found)))
+        let found = RangeResponse { kvs: vec![self.stored.clone()], more: false, count: 1 };
+        self.call(process, Request::Range(Range { key: "k".into(), ..Range::default() }), Some(ResponseBody::Range(found)))
     }
 
     fn put(&mut self, process: u32, value: &str) -> &mut Self {
-        self.commit(value).call(process, Request::Put(put(value)), Some(AnswerBody::Put { prev_kv: None }))
+        self.commit(value).call(process, Request::Put(put(value)), Some(ResponseBody::Put { prev_kv: None }))
     }
 
     fn put_if(&mut self, process: u32, key: &str, relation: Relation) -> &mut Self {
-        let guard = Guard { key: key.into(), range_end: Blob::default(), target: GuardTarget::Version(0), relation };
-        let txn = Txn { guards: vec![guard], success: vec![TxnOp::Put(put("guarded"))], failure: Vec::new() };
-        let responses = vec![TxnAnswer { revision: 0, body: TxnAnswerBody::Put { prev_kv: None } }];
-        self.commit("guarded").call(process, Request::Txn(txn), Some(AnswerBody::Txn { succeeded: true, responses }))
+        let compare = Compare { key: key.into(), range_end: Blob::default(), target: CompareTarget::Version(0), relation };
+        let txn = Txn { compares: vec![compare], success: vec![TxnOp::Put(put("guarded"))], failure: Vec::new() };
+        let responses = vec![TxnResponse { revision: 0, body: ResponseOp::Put { prev_kv: None } }];
+        self.commit("guarded").call(process, Request::Txn(txn), Some(ResponseBody::Txn { succeeded: true, responses }))
     }
 
-    fn unanswered(&mut self, process: u32, value: &str) -> &mut Self {
+    fn without_response(&mut self, process: u32, value: &str) -> &mut Self {
         self.call(process, Request::Put(put(value)), None)
     }
 
@@ -128,13 +129,13 @@ impl History {
     }
 
     fn write(&mut self, process: u32, key: &str) -> &mut Self {
-        self.change(key, Some(0)).call(process, Request::Put(Put { key: key.into(), ..put("") }), Some(AnswerBody::Put { prev_kv: None }))
+        self.change(key, Some(0)).call(process, Request::Put(Put { key: key.into(), ..put("") }), Some(ResponseBody::Put { prev_kv: None }))
     }
 
     /// Puts a key with a new lease of 2 s, and renews that once.
     fn register(&mut self, process: u32, key: &str, id: i64) -> &mut Self {
-        self.call(process, Request::LeaseGrant { id, ttl: 2 }, Some(AnswerBody::Lease { id, ttl: 2 })).change(key, Some(id));
-        self.call(process, Request::LeaseKeepAlive { id }, Some(AnswerBody::Lease { id, ttl: 2 }))
+        self.call(process, Request::LeaseGrant { id, ttl: 2 }, Some(ResponseBody::Lease { id, ttl: 2 })).change(key, Some(id));
+        self.call(process, Request::LeaseKeepAlive { id }, Some(ResponseBody::Lease { id, ttl: 2 }))
     }
 
     fn queue(&mut self, process: u32, lease: i64) -> &mut Self {
@@ -216,15 +217,15 @@ fn an_update_is_lost_only_under_an_unguarded_put_after_a_read() {
 fn a_write_is_applied_twice_only_if_both_attempts_were_committed() {
     let lost = || {
         let mut history = History::new();
-        history.commit("a").unanswered(1, "a");
+        history.commit("a").without_response(1, "a");
         history
     };
     assert_eq!(lost().put(1, "a").warnings(), ["applied_twice"]);
-    assert_eq!(lost().commit("a").unanswered(1, "a").warnings(), ["applied_twice"]);
-    assert_eq!(lost().unanswered(1, "a").warnings(), NONE, "the retry was not committed");
-    assert_eq!(History::new().unanswered(1, "a").put(1, "a").warnings(), NONE, "the first attempt was not committed");
+    assert_eq!(lost().commit("a").without_response(1, "a").warnings(), ["applied_twice"]);
+    assert_eq!(lost().without_response(1, "a").warnings(), NONE, "the retry was not committed");
+    assert_eq!(History::new().without_response(1, "a").put(1, "a").warnings(), NONE, "the first attempt was not committed");
     assert_eq!(lost().put(2, "a").warnings(), NONE, "another process");
-    assert_eq!(lost().unanswered(2, "a").put(1, "a").warnings(), NONE, "the revision may be that of the other process");
+    assert_eq!(lost().without_response(2, "a").put(1, "a").warnings(), NONE, "the revision may be that of the other process");
     assert_eq!(lost().put(1, "a").put(1, "a").warnings(), NONE, "a heartbeat");
 }
 
@@ -313,7 +314,7 @@ fn a_stale_holder_writes_what_only_holders_write() {
         history
     };
     assert_eq!(succeeded().put(1, "c").warnings(), ["stale_holder"]);
-    assert_eq!(succeeded().commit("c").unanswered(1, "c").warnings(), ["stale_holder"], "it had given up on the write");
+    assert_eq!(succeeded().commit("c").without_response(1, "c").warnings(), ["stale_holder"], "it had given up on the write");
     assert_eq!(succeeded().put_if(1, "lock/2", Relation::Greater).warnings(), ["stale_holder"], "the compare fenced nothing");
     assert_eq!(succeeded().put_if(1, "k", Relation::Equal).warnings(), NONE);
     assert_eq!(succeeded().write(1, "jobs/3").write(1, "jobs/4").warnings(), ["stale_holder"]);
@@ -328,13 +329,13 @@ fn a_stale_holder_writes_what_only_holders_write() {
 #[test]
 fn a_process_has_stalled_if_a_fault_ended_its_steady_work() {
     let working = || after(|history| history.get(1).get(1).get(1).get(1).get(1));
-    assert_eq!(working().fault().unanswered(1, "a").over(5, &[1]).warnings(), ["stalled"]);
+    assert_eq!(working().fault().without_response(1, "a").over(5, &[1]).warnings(), ["stalled"]);
     assert_eq!(working().fault().note(ProgramChange::Disconnected { process: 1 }).over(5, &[1]).warnings(), ["stalled"]);
     assert_eq!(working().fault().over(5, &[1]).warnings(), NONE, "the fault did not touch it");
-    assert_eq!(working().fault().unanswered(1, "a").get(1).over(5, &[1]).warnings(), NONE);
-    assert_eq!(working().fault().unanswered(1, "a").over(5, &[]).warnings(), NONE, "it has exited");
-    assert_eq!(working().queue(2, 2).queue(1, 1).fault().unanswered(1, "a").over(5, &[1]).warnings(), NONE, "it waits for a lock");
-    assert_eq!(History::new().get(1).fault().unanswered(1, "a").over(5, &[1]).warnings(), NONE, "it never worked steadily");
+    assert_eq!(working().fault().without_response(1, "a").get(1).over(5, &[1]).warnings(), NONE);
+    assert_eq!(working().fault().without_response(1, "a").over(5, &[]).warnings(), NONE, "it has exited");
+    assert_eq!(working().queue(2, 2).queue(1, 1).fault().without_response(1, "a").over(5, &[1]).warnings(), NONE, "it waits for a lock");
+    assert_eq!(History::new().get(1).fault().without_response(1, "a").over(5, &[1]).warnings(), NONE, "it never worked steadily");
 }
 
 #[test]
@@ -344,7 +345,7 @@ fn an_instance_is_warned_only_of_a_retry_that_undid_a_write() {
         history
             .note(ProgramChange::Belongs { process: 1, instance: Instance::default() })
             .note(ProgramChange::Worker { worker: 1, process: 1 });
-        history.commit("a").unanswered(1, "a");
+        history.commit("a").without_response(1, "a");
         history
     };
     assert_eq!(lost().put(1, "a").warnings(), NONE);
@@ -371,7 +372,7 @@ fn a_key_that_is_left_to_expire_is_no_lost_registration() {
     assert_eq!(warnings(marked().wait(2).fault()), NONE, "the renewals had ended before the fault");
     assert_eq!(warnings(marked().call(1, Request::LeaseKeepAlive { id: 7 }, None).wait(3)), ["registration_lost"], "a renewal failed");
 
-    let lease = || Some(AnswerBody::Lease { id: 7, ttl: 10 });
+    let lease = || Some(ResponseBody::Lease { id: 7, ttl: 10 });
     let mut refreshed_once = History::new();
     refreshed_once.call(1, Request::LeaseGrant { id: 7, ttl: 10 }, lease()).change("marker", Some(7));
     refreshed_once.call(1, Request::LeaseKeepAlive { id: 7 }, lease()).fault().wait(8);
@@ -383,15 +384,15 @@ fn a_service_that_only_watches_after_its_start_has_not_stalled() {
     let started = || after(|history| history.get(1).get(1).get(1).wait(2).get(1).get(1).watch(0).fault());
     let disconnected = || ProgramChange::Disconnected { process: 1 };
     assert_eq!(started().note(disconnected()).over(20, &[1]).warnings(), NONE);
-    assert_eq!(started().note(disconnected()).unanswered(1, "a").over(20, &[1]).warnings(), ["stalled"], "it had more to do");
+    assert_eq!(started().note(disconnected()).without_response(1, "a").over(20, &[1]).warnings(), ["stalled"], "it had more to do");
 }
 
 #[test]
 fn a_standby_that_watches_the_leaders_key_has_not_stalled() {
     let refused = || {
-        let absent = Guard { key: "k".into(), range_end: Blob::default(), target: GuardTarget::Version(0), relation: Relation::Equal };
-        let txn = Txn { guards: vec![absent], success: vec![TxnOp::Put(Put { lease: 7, ..put("me") })], failure: Vec::new() };
-        let failed = AnswerBody::Txn { succeeded: false, responses: Vec::new() };
+        let absent = Compare { key: "k".into(), range_end: Blob::default(), target: CompareTarget::Version(0), relation: Relation::Equal };
+        let txn = Txn { compares: vec![absent], success: vec![TxnOp::Put(Put { lease: 7, ..put("me") })], failure: Vec::new() };
+        let failed = ResponseBody::Txn { succeeded: false, responses: Vec::new() };
         after(|history| history.get(1).get(1).get(1).get(1).get(1).call(1, Request::Txn(txn), Some(failed)))
     };
     let hit = |history: &mut History| history.fault().note(ProgramChange::Disconnected { process: 1 }).over(5, &[1]).warnings();
@@ -410,8 +411,8 @@ fn a_kind_that_does_not_apply_to_the_program_is_listed_as_not_checked() {
 fn a_safety_warning_is_checked_only_if_its_situation_arose() {
     History::new().get(2).put(2, "a").assert_unchecked("lost_update", Some(Unchecked::NoCompetingWrite));
     History::new().get(1).put_if(1, "k", Relation::Equal).assert_unchecked("lost_update", None);
-    History::new().unanswered(1, "a").assert_unchecked("applied_twice", Some(Unchecked::NoLostResponse));
-    History::new().commit("a").unanswered(1, "a").assert_unchecked("applied_twice", None);
+    History::new().without_response(1, "a").assert_unchecked("applied_twice", Some(Unchecked::NoLostResponse));
+    History::new().commit("a").without_response(1, "a").assert_unchecked("applied_twice", None);
     History::new().watch(0).assert_unchecked("watch_gap", Some(Unchecked::NoBrokenWatch));
     let broken = || after(|history| history.watch(0).end(WatchEnd::EndedByMember));
     broken().watch(0).assert_unchecked("watch_gap", Some(Unchecked::NoChangeWhileReconnecting));
@@ -428,7 +429,7 @@ fn a_liveness_warning_is_checked_only_if_the_program_had_time_to_recover() {
     let hit = || {
         let mut history = History::new();
         history.register(1, "service/a", 7).watch(0).get(1).get(1).get(1).end(WatchEnd::EndedByMember).fault();
-        history.unanswered(1, "a").change("service/a", None).register(1, "service/a", 8).watch(3).fault();
+        history.without_response(1, "a").change("service/a", None).register(1, "service/a", 8).watch(3).fault();
         history
     };
     for kind in ["watch_lost", "registration_lost", "stalled"] {
@@ -484,8 +485,9 @@ fn a_delayed_write_of_a_stale_holder_is_dated_when_it_was_applied() {
     history.conduct.observe(&Event::Invoke(invoke));
     history.fault().change("lock/1", None).put(2, "b").commit("late");
     let applied = history.now;
-    let answer = Answer { member_id: 1, revision: history.stored.mod_revision, raft_term: 1, body: AnswerBody::Put { prev_kv: None } };
-    history.conduct.observe(&Event::Return(Return { id, done: applied + SECOND, outcome: CallOutcome::Ok(answer), retried: false }));
+    let response =
+        Response { member_id: 1, revision: history.stored.mod_revision, raft_term: 1, body: ResponseBody::Put { prev_kv: None } };
+    history.conduct.observe(&Event::Return(Return { id, done: applied + SECOND, outcome: CallOutcome::Ok(response), retried: false }));
     let (at, rows) = history.table();
     assert_eq!((at * 1e9).round() as Nanos, applied);
     let expected = [

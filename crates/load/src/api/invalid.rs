@@ -8,12 +8,12 @@ use super::leases::unknown_lease;
 use super::requests::Requests;
 
 pub(super) fn request(requests: &mut Requests<'_>) -> Request {
-    let key = requests.keys.shared_key(&mut requests.draws);
+    let key = requests.keys.shared_key(&mut requests.generator);
     let valid = put(key.clone(), requests.values.fresh());
-    let other = put(requests.keys.shared_key(&mut requests.draws), requests.values.fresh());
-    let lease = unknown_lease(&mut requests.draws);
+    let other = put(requests.keys.shared_key(&mut requests.generator), requests.values.fresh());
+    let lease = unknown_lease(&mut requests.generator);
     let absent = requests.keys.absent();
-    let invalid = match requests.draws.number(0..12_u8) {
+    let invalid = match requests.generator.number(0..12_u8) {
         0 => return both(valid, TxnOp::Put(Put { key, ..other })),
         1 => return both(valid, TxnOp::Delete(delete(get(key)))),
         2 => return Request::LeaseRevoke { id: lease },
@@ -27,7 +27,7 @@ pub(super) fn request(requests: &mut Requests<'_>) -> Request {
         _ => Put { lease, ..other },
     };
     // Behind a valid put, which must not be applied either.
-    if requests.draws.percent(40) { both(valid, TxnOp::Put(invalid)) } else { Request::Put(invalid) }
+    if requests.generator.percent(40) { both(valid, TxnOp::Put(invalid)) } else { Request::Put(invalid) }
 }
 
 fn both(first: Put, second: TxnOp) -> Request {

@@ -1,6 +1,6 @@
 //! The keys of the workload, in three areas: large values, the keys of leases, and the keys that all clients share.
 
-use ticketcd_base::settings::draws::Draws;
+use ticketcd_base::settings::generator::Generator;
 use ticketcd_history::Blob;
 use ticketcd_history::request::Range;
 use ticketcd_model::Keyspace;
@@ -63,8 +63,8 @@ impl Keys {
         scan(self.root.clone())
     }
 
-    pub(super) fn shared_key(&self, draws: &mut Draws<'_>) -> Blob {
-        self.shared[draws.number(0..self.shared.len())].clone()
+    pub(super) fn shared_key(&self, generator: &mut Generator<'_>) -> Blob {
+        self.shared[generator.number(0..self.shared.len())].clone()
     }
 
     /// The last shared key, as a range that is open-ended where the run owns the key space.
@@ -73,27 +73,27 @@ impl Keys {
     }
 
     /// Up to five shared keys.
-    pub(super) fn narrow_range(&self, draws: &mut Draws<'_>) -> Range {
-        self.between(draws.number(0..self.shared.len()), draws.number(1..=5))
+    pub(super) fn narrow_range(&self, generator: &mut Generator<'_>) -> Range {
+        self.between(generator.number(0..self.shared.len()), generator.number(1..=5))
     }
 
     /// The shared keys of a read: one, some, all, or none because the range is empty.
-    pub(super) fn any_range(&self, draws: &mut Draws<'_>) -> Range {
-        let first = draws.number(0..self.shared.len());
-        match draws.number(0..100_u32) {
+    pub(super) fn any_range(&self, generator: &mut Generator<'_>) -> Range {
+        let first = generator.number(0..self.shared.len());
+        match generator.number(0..100_u32) {
             0..15 => get(self.shared[first].clone()),
             15..18 => self.between(first, 0),
             18..30 => self.between(first, self.shared.len()),
             30..55 => scan(self.below_root("shared/")),
-            _ => self.between(first, draws.number(1..=24)),
+            _ => self.between(first, generator.number(1..=24)),
         }
     }
 
     /// The range of a watch. There are few different ones, because the check keeps the changes of each.
-    pub(super) fn watched_range(&self, draws: &mut Draws<'_>) -> Range {
+    pub(super) fn watched_range(&self, generator: &mut Generator<'_>) -> Range {
         let quarter = self.shared.len() / 4;
-        let first = quarter * draws.number(0..4_usize);
-        match draws.number(0..100_u32) {
+        let first = quarter * generator.number(0..4_usize);
+        match generator.number(0..100_u32) {
             0..15 => get(self.shared[first].clone()),
             15..25 => scan(self.below_root("lease/")),
             25..35 => self.large_range(),

@@ -2,11 +2,11 @@
 
 use std::collections::VecDeque;
 
-use ticketcd_base::settings::draws::Draws;
+use ticketcd_base::settings::generator::Generator;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::api_error::ApiError;
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::request::{Answer, AnswerBody, Put, Request};
+use ticketcd_history::request::{Put, Request, Response, ResponseBody};
 use ticketcd_shop::shop::put;
 
 use super::{ApiWorker, is_response};
@@ -32,9 +32,9 @@ pub(super) struct Leases {
 
 impl Leases {
     /// One to attach a key to; 0 if there is none.
-    pub(super) fn any(&self, draws: &mut Draws<'_>) -> i64 {
+    pub(super) fn any(&self, generator: &mut Generator<'_>) -> i64 {
         let long = self.long.unwrap_or(0);
-        if draws.percent(30) { long } else { draws.one_of(&self.in_use, long) }
+        if generator.percent(30) { long } else { generator.one_of(&self.in_use, long) }
     }
 
     fn abandon(&mut self, id: i64) {
@@ -47,8 +47,8 @@ impl Leases {
 }
 
 /// An id that no lease has, as good as certainly.
-pub(super) fn unknown_lease(draws: &mut Draws<'_>) -> i64 {
-    draws.number(1 << 32..i64::MAX)
+pub(super) fn unknown_lease(generator: &mut Generator<'_>) -> i64 {
+    generator.number(1 << 32..i64::MAX)
 }
 
 impl ApiWorker {
@@ -58,16 +58,16 @@ impl ApiWorker {
             return self.leases.long.is_some();
         }
         if self.leases.in_use.len() < IN_USE_MAX {
-            let ttl = self.draws().one_of(&SHORT_TTLS, 1);
+            let ttl = self.generator().one_of(&SHORT_TTLS, 1);
             let granted = self.grant(ttl).await;
             self.leases.in_use.extend(granted);
             return granted.is_some();
         }
-        let mut draws = Draws::new(&mut self.random);
-        let short = draws.one_of(&self.leases.in_use, 0);
-        let any = self.leases.any(&mut draws);
-        let old = draws.one_of(self.leases.abandoned.make_contiguous(), any);
-        match draws.number(0..100_u32) {
+        let mut generator = Generator::new(&mut self.random);
+        let short = generator.one_of(&self.leases.in_use, 0);
+        let any = self.leases.any(&mut generator);
+        let old = generator.one_of(self.leases.abandoned.make_contiguous(), any);
+        match generator.number(0..100_u32) {
             0..8 => self.revoke(short).await,
             8..16 => {
                 self.leases.abandon(short);
@@ -99,11 +99,11 @@ impl ApiWorker {
 
     /// Grants a lease, with an id of etcd's choice or of ours, and attaches keys to it.
     async fn grant(&mut self, ttl: i64) -> Option<i64> {
-        let mut draws = self.draws();
-        let id = if draws.percent(50) { 0 } else { unknown_lease(&mut draws) };
-        let keys = draws.number(1..=3_u8);
+        let mut generator = self.generator();
+        let id = if generator.percent(50) { 0 } else { unknown_lease(&mut generator) };
+        let keys = generator.number(1..=3_u8);
         let outcome = self.call(Purpose::Lease, Request::LeaseGrant { id, ttl }).await;
-        let CallOutcome::Ok(Answer { body: AnswerBody::Lease { id, .. }, .. }) = outcome else { return None };
+        let CallOutcome::Ok(Response { body: ResponseBody::Lease { id, .. }, .. }) = outcome else { return None };
         for _ in 0..keys {
             self.attach(id).await;
         }
@@ -111,13 +111,13 @@ impl ApiWorker {
     }
 
     async fn attach(&mut self, lease: i64) -> bool {
-        let number = self.draws().number(0..8);
+        let number = self.generator().number(0..8);
         let attached = Put { lease, ..put(self.shared.keys.of_lease(lease, number), self.values.fresh()) };
         self.ask(Request::Put(attached)).await
     }
 
     async fn inspect(&mut self, id: i64) -> bool {
-        let keys = self.draws().percent(70);
+        let keys = self.generator().percent(70);
         self.ask(Request::LeaseTimeToLive { id, keys }).await
     }
 
@@ -138,7 +138,7 @@ impl ApiWorker {
             return false;
         }
         self.leases.in_use.retain(|other| *other != id);
-        match self.draws().number(0..4_u8) {
+        match self.generator().number(0..4_u8) {
             0 => self.attach(id).await,
             1 => self.ask(Request::LeaseRevoke { id }).await,
             2 => self.ask(Request::Leases).await,

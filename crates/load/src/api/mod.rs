@@ -17,14 +17,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use rand_chacha::ChaCha8Rng;
-use ticketcd_base::settings::draws::Draws;
+use ticketcd_base::settings::generator::Generator;
 use ticketcd_base::settings::streams::stream;
 use ticketcd_client::etcd::errors::Cause;
 use ticketcd_client::etcd::{CallError, CollectorProgress, RecordingClient, Watches};
 use ticketcd_history::Nanos;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::request::{AnswerBody, Compact, Delete, KeyValue, Range, Request, Txn, TxnOp};
+use ticketcd_history::request::{Compact, Delete, KeyValue, Range, Request, ResponseBody, Txn, TxnOp};
 use ticketcd_model::Keyspace;
 use ticketcd_shop::shop::{delete, put};
 
@@ -108,7 +108,7 @@ impl ApiWorkload {
         let mut values = Values::new(client.worker(), VALUE_BYTES);
         for keys in self.keys.shared().chunks(SEEDED_TOGETHER) {
             let success = keys.iter().map(|key| TxnOp::Put(put(key.clone(), values.fresh()))).collect();
-            CallError::answer(client.call(Purpose::Seed, &[], Request::Txn(Txn { success, ..Txn::default() })).await)?;
+            CallError::response(client.call(Purpose::Seed, &[], Request::Txn(Txn { success, ..Txn::default() })).await)?;
         }
         client.close().await;
         Ok(())
@@ -135,9 +135,9 @@ impl ActiveWorkload for ApiWorkload {
 
 impl ApiWorker {
     async fn run_one(&mut self, due: Nanos) -> bool {
-        let purpose = self.shared.mix.draw(&mut self.random);
+        let purpose = self.shared.mix.sample(&mut self.random);
         let sent = self.client.sink().now();
-        let answered = match purpose {
+        let responded = match purpose {
             Purpose::Put if self.shared.take_large_turn() => self.write_large().await,
             Purpose::Put => self.send(purpose, |requests| Request::Put(requests.put())).await,
             Purpose::Delete if self.shared.recreates_keys() => self.recreate_and_compact().await,
@@ -145,21 +145,21 @@ impl ApiWorker {
             Purpose::Txn => self.look(purpose).await && self.send(purpose, |requests| Request::Txn(requests.txn())).await,
             Purpose::Lease => self.use_lease().await,
             Purpose::Watch => self.watch().await,
-            Purpose::Invalid if self.shared.surroundings.compacts && self.draws().percent(30) => self.compact().await,
+            Purpose::Invalid if self.shared.surroundings.compacts && self.generator().percent(30) => self.compact().await,
             Purpose::Invalid => self.send(purpose, invalid::request).await,
             _ => self.read().await,
         };
-        close_operation(&self.client, purpose, due, sent, answered).await
+        close_operation(&self.client, purpose, due, sent, responded).await
     }
 
-    fn draws(&mut self) -> Draws<'_> {
-        Draws::new(&mut self.random)
+    fn generator(&mut self) -> Generator<'_> {
+        Generator::new(&mut self.random)
     }
 
     fn requests(&mut self) -> Requests<'_> {
         let progress = &self.shared.surroundings.progress;
         Requests {
-            draws: Draws::new(&mut self.random),
+            generator: Generator::new(&mut self.random),
             values: &mut self.values,
             keys: &self.shared.keys,
             seen: &self.seen,
@@ -183,21 +183,21 @@ impl ApiWorker {
 
     /// Reads a few neighbouring keys, for the compares and filters of the next request.
     async fn look(&mut self, purpose: Purpose) -> bool {
-        let range = self.shared.keys.narrow_range(&mut Draws::new(&mut self.random));
-        let CallOutcome::Ok(answer) = self.call(purpose, Request::Range(range)).await else { return false };
-        if let AnswerBody::Range(found) = answer.body {
+        let range = self.shared.keys.narrow_range(&mut Generator::new(&mut self.random));
+        let CallOutcome::Ok(response) = self.call(purpose, Request::Range(range)).await else { return false };
+        if let ResponseBody::Range(found) = response.body {
             self.seen = found.kvs;
         }
         true
     }
 
     async fn read(&mut self) -> bool {
-        if self.shared.has_range_stream.load(Ordering::Relaxed) && self.draws().percent(25) {
+        if self.shared.has_range_stream.load(Ordering::Relaxed) && self.generator().percent(25) {
             let range = self.requests().range_stream();
             let outcome = self.call(Purpose::Range, Request::Range(range)).await;
-            let is_answered = is_response(&outcome);
-            if CallError::answer(outcome).err().and_then(|error| error.cause()) != Some(Cause::Unimplemented) {
-                return is_answered;
+            let has_response = is_response(&outcome);
+            if CallError::response(outcome).err().and_then(|error| error.cause()) != Some(Cause::Unimplemented) {
+                return has_response;
             }
             self.shared.has_range_stream.store(false, Ordering::Relaxed);
         }
@@ -218,7 +218,7 @@ impl ApiWorker {
         self.watch_in_fragments(all.clone()).await;
         let stream = shared.has_range_stream.load(Ordering::Relaxed);
         self.call(Purpose::Put, Request::Range(Range { stream, ..all.clone() })).await;
-        let prev_kv = self.draws().percent(30);
+        let prev_kv = self.generator().percent(30);
         is_response(&self.call(Purpose::Put, Request::Delete(Delete { prev_kv, ..delete(all) })).await)
     }
 
@@ -228,12 +228,12 @@ impl ApiWorker {
         let compacted = progress.compacted();
         // A revision that a collector has yet to store is evidence.
         let has_room = progress.of_each().into_iter().all(|stored| stored > compacted + 1);
-        let revision = match self.draws().number(0..3_u8) {
+        let revision = match self.generator().number(0..3_u8) {
             0 if compacted > 0 => compacted,
             1 if compacted > 0 && has_room => compacted + 1,
             _ => progress.newest() + requests::FAR_AHEAD,
         };
-        let physical = self.draws().percent(50);
+        let physical = self.generator().percent(50);
         let outcome = self.call(Purpose::Invalid, Request::Compact(Compact { revision, physical })).await;
         if revision == compacted + 1 && matches!(outcome, CallOutcome::Ok(_)) {
             progress.note_compaction(revision);

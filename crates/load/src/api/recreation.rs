@@ -28,7 +28,7 @@ impl ApiWorker {
         let range = self.shared.keys.tail();
         let success = vec![TxnOp::Delete(delete(range.clone())), TxnOp::Put(put(range.key.clone(), self.values.fresh()))];
         let revision = match self.call(Purpose::Delete, Request::Txn(Txn { success, ..Txn::default() })).await {
-            CallOutcome::Ok(answer) => answer.revision,
+            CallOutcome::Ok(response) => response.revision,
             outcome => return is_response(&outcome),
         };
         let progress = self.shared.surroundings.progress.clone();

@@ -1,9 +1,9 @@
 //! Random requests of the KV service.
 
-use ticketcd_base::settings::draws::Draws;
+use ticketcd_base::settings::generator::Generator;
 use ticketcd_history::KeyRange;
 use ticketcd_history::request::{
-    Delete, Guard, GuardTarget, KeyValue, Put, Range, Relation, RevisionFilter, Sort, SortOrder, SortTarget, Txn, TxnOp,
+    Compare, CompareTarget, Delete, KeyValue, Put, Range, Relation, RevisionFilter, Sort, SortOrder, SortTarget, Txn, TxnOp,
 };
 use ticketcd_history::{Blob, Revision};
 use ticketcd_shop::shop::{delete, get, put};
@@ -20,7 +20,7 @@ const NESTED_MAX: u8 = 2;
 
 /// What one request is generated from.
 pub(super) struct Requests<'worker> {
-    pub(super) draws: Draws<'worker>,
+    pub(super) generator: Generator<'worker>,
     pub(super) values: &'worker mut Values,
     pub(super) keys: &'worker Keys,
     /// Neighbouring shared keys as they were a moment ago.
@@ -67,13 +67,13 @@ impl Written {
 impl Requests<'_> {
     pub(super) fn put(&mut self) -> Put {
         let plain = put(self.key(), self.value());
-        let lease = if self.draws.percent(25) { self.leases.any(&mut self.draws) } else { 0 };
-        let ignore_value = self.draws.percent(12);
-        let ignore_lease = self.draws.percent(15);
+        let lease = if self.generator.percent(25) { self.leases.any(&mut self.generator) } else { 0 };
+        let ignore_value = self.generator.percent(12);
+        let ignore_lease = self.generator.percent(15);
         Put {
             value: if ignore_value { Blob::default() } else { plain.value },
             lease: if ignore_lease { 0 } else { lease },
-            prev_kv: self.draws.percent(50),
+            prev_kv: self.generator.percent(50),
             ignore_value,
             ignore_lease,
             key: plain.key,
@@ -81,8 +81,8 @@ impl Requests<'_> {
     }
 
     pub(super) fn delete(&mut self) -> Delete {
-        let range = if self.draws.percent(50) { get(self.key()) } else { self.keys.narrow_range(&mut self.draws) };
-        Delete { prev_kv: self.draws.percent(50), ..delete(range) }
+        let range = if self.generator.percent(50) { get(self.key()) } else { self.keys.narrow_range(&mut self.generator) };
+        Delete { prev_kv: self.generator.percent(50), ..delete(range) }
     }
 
     pub(super) fn range(&mut self) -> Range {
@@ -95,13 +95,13 @@ impl Requests<'_> {
     }
 
     pub(super) fn txn(&mut self) -> Txn {
-        let access = match self.draws.number(0..100_u32) {
+        let access = match self.generator.number(0..100_u32) {
             0..5 => Access::Local,
             5..25 => Access::Read,
             _ => Access::Write,
         };
         Txn {
-            guards: self.guards(),
+            compares: self.compares(),
             success: self.branch(access, NESTED_MAX, &mut Written::default()),
             failure: self.branch(access, NESTED_MAX, &mut Written::default()),
         }
@@ -109,7 +109,7 @@ impl Requests<'_> {
 
     fn branch(&mut self, access: Access, levels: u8, written: &mut Written) -> Vec<TxnOp> {
         let mut operations = Vec::new();
-        for _ in 0..self.draws.one_of(&[0, 1, 2, 2, 3, 4], 1) {
+        for _ in 0..self.generator.one_of(&[0, 1, 2, 2, 3, 4], 1) {
             let operation = self.operation(access, levels, written);
             if written.admit(&operation) {
                 operations.push(operation);
@@ -119,13 +119,13 @@ impl Requests<'_> {
     }
 
     fn operation(&mut self, access: Access, levels: u8, written: &mut Written) -> TxnOp {
-        match (self.draws.number(0..100_u32), access) {
+        match (self.generator.number(0..100_u32), access) {
             (_, Access::Local) => TxnOp::Range(Range { serializable: true, ..self.range() }),
             (0..18, _) if levels > 0 => {
-                let guards = self.guards();
+                let compares = self.compares();
                 let success = self.branch(access, levels - 1, written);
                 let failure = self.branch(access, levels - 1, written);
-                TxnOp::Txn(Box::new(Txn { guards, success, failure }))
+                TxnOp::Txn(Box::new(Txn { compares, success, failure }))
             }
             (_, Access::Read) => TxnOp::Range(self.range()),
             (..55, Access::Write) => TxnOp::Put(self.put()),
@@ -137,43 +137,43 @@ impl Requests<'_> {
         }
     }
 
-    fn guards(&mut self) -> Vec<Guard> {
-        (0..self.draws.one_of(&[0, 1, 1, 1, 2, 2, 3], 1)).map(|_| self.guard()).collect()
+    fn compares(&mut self) -> Vec<Compare> {
+        (0..self.generator.one_of(&[0, 1, 1, 1, 2, 2, 3], 1)).map(|_| self.compare()).collect()
     }
 
     /// A compare with what a key is, or with one more or less: only there do `>` and `≥` differ.
-    fn guard(&mut self) -> Guard {
+    fn compare(&mut self) -> Compare {
         let kv = match self.seen_key() {
-            Some(kv) if self.draws.percent(85) => kv,
-            _ if self.draws.percent(50) => KeyValue { key: self.keys.absent(), ..KeyValue::default() },
+            Some(kv) if self.generator.percent(85) => kv,
+            _ if self.generator.percent(50) => KeyValue { key: self.keys.absent(), ..KeyValue::default() },
             _ => KeyValue { key: self.key(), ..KeyValue::default() },
         };
-        let offset = self.draws.one_of(&[-1, 0, 0, 1], 0);
-        let target = match self.draws.number(0..5_u8) {
-            0 => GuardTarget::Version(kv.version + offset),
-            1 => GuardTarget::CreateRevision(kv.create_revision + offset),
-            2 => GuardTarget::ModRevision(kv.mod_revision + offset),
-            3 => GuardTarget::Lease(kv.lease.saturating_add(offset)),
-            _ => GuardTarget::Value(beside(&kv.value, offset)),
+        let offset = self.generator.one_of(&[-1, 0, 0, 1], 0);
+        let target = match self.generator.number(0..5_u8) {
+            0 => CompareTarget::Version(kv.version + offset),
+            1 => CompareTarget::CreateRevision(kv.create_revision + offset),
+            2 => CompareTarget::ModRevision(kv.mod_revision + offset),
+            3 => CompareTarget::Lease(kv.lease.saturating_add(offset)),
+            _ => CompareTarget::Value(beside(&kv.value, offset)),
         };
-        let relation = self.draws.one_of(&[Relation::Equal, Relation::NotEqual, Relation::Greater, Relation::Less], Relation::Equal);
+        let relation = self.generator.one_of(&[Relation::Equal, Relation::NotEqual, Relation::Greater, Relation::Less], Relation::Equal);
         let range_end = match self.seen.last() {
-            Some(last) if kv.version > 0 && self.draws.percent(25) => last.key.clone(),
+            Some(last) if kv.version > 0 && self.generator.percent(25) => last.key.clone(),
             _ => Blob::default(),
         };
-        Guard { key: kv.key, range_end, target, relation }
+        Compare { key: kv.key, range_end, target, relation }
     }
 
     fn newest_range(&mut self) -> Range {
-        let sort = if self.draws.percent(45) { self.sort() } else { Sort::default() };
+        let sort = if self.generator.percent(45) { self.sort() } else { Sort::default() };
         Range {
-            limit: if self.draws.percent(50) { self.draws.one_of(&[1, 2, 3, 5, 10, 11, 25], 1) } else { 0 },
-            serializable: self.draws.percent(15),
-            keys_only: self.draws.percent(15),
-            count_only: self.draws.percent(10),
+            limit: if self.generator.percent(50) { self.generator.one_of(&[1, 2, 3, 5, 10, 11, 25], 1) } else { 0 },
+            serializable: self.generator.percent(15),
+            keys_only: self.generator.percent(15),
+            count_only: self.generator.percent(10),
             sort,
-            filter: self.draws.percent(30).then(|| Box::new(self.filter())),
-            ..self.keys.any_range(&mut self.draws)
+            filter: self.generator.percent(30).then(|| Box::new(self.filter())),
+            ..self.keys.any_range(&mut self.generator)
         }
     }
 
@@ -181,17 +181,17 @@ impl Requests<'_> {
         use SortOrder::{Ascend, Descend, None};
         use SortTarget::{CreateRevision, Key, ModRevision, Value, Version};
         Sort {
-            order: self.draws.one_of(&[None, Ascend, Ascend, Descend, Descend], None),
-            target: self.draws.one_of(&[Key, Version, CreateRevision, ModRevision, Value], Key),
+            order: self.generator.one_of(&[None, Ascend, Ascend, Descend, Descend], None),
+            target: self.generator.one_of(&[Key, Version, CreateRevision, ModRevision, Value], Key),
         }
     }
 
     /// Bounds that a key lies on, unless it has changed.
     fn filter(&mut self) -> RevisionFilter {
         let mut filter = RevisionFilter::default();
-        for _ in 0..self.draws.one_of(&[1, 1, 2], 1) {
+        for _ in 0..self.generator.one_of(&[1, 1, 2], 1) {
             let kv = self.seen_key().unwrap_or_default();
-            match self.draws.number(0..4_u8) {
+            match self.generator.number(0..4_u8) {
                 0 => filter.min_mod = kv.mod_revision,
                 1 => filter.max_mod = kv.mod_revision,
                 2 => filter.min_create = kv.create_revision,
@@ -203,30 +203,30 @@ impl Requests<'_> {
 
     /// The newest revision, an old one, one at the edge of the compaction, one that does not exist yet, or a negative one.
     fn revision(&mut self) -> Revision {
-        match self.draws.number(0..100_u32) {
-            0..18 => (self.newest - Revision::from(self.draws.magnitude(1, 500)) + 1).max(1),
-            18..27 if self.compacted > 1 => self.compacted + self.draws.number(-1..=1),
-            27..30 => self.newest + self.draws.one_of(&[1, 3, 10, FAR_AHEAD], 1),
-            30..50 if self.negative_revisions => -self.draws.number(1..=3),
+        match self.generator.number(0..100_u32) {
+            0..18 => (self.newest - Revision::from(self.generator.magnitude(1, 500)) + 1).max(1),
+            18..27 if self.compacted > 1 => self.compacted + self.generator.number(-1..=1),
+            27..30 => self.newest + self.generator.one_of(&[1, 3, 10, FAR_AHEAD], 1),
+            30..50 if self.negative_revisions => -self.generator.number(1..=3),
             _ => 0,
         }
     }
 
     fn seen_key(&mut self) -> Option<KeyValue> {
-        (!self.seen.is_empty()).then(|| self.seen[self.draws.number(0..self.seen.len())].clone())
+        (!self.seen.is_empty()).then(|| self.seen[self.generator.number(0..self.seen.len())].clone())
     }
 
     /// Often one that compares refer to.
     fn key(&mut self) -> Blob {
         match self.seen_key() {
-            Some(kv) if self.draws.percent(30) => kv.key,
-            _ => self.keys.shared_key(&mut self.draws),
+            Some(kv) if self.generator.percent(30) => kv.key,
+            _ => self.keys.shared_key(&mut self.generator),
         }
     }
 
     /// Now and then an empty one, or one that is no text.
     fn value(&mut self) -> Blob {
-        match self.draws.number(0..100_u32) {
+        match self.generator.number(0..100_u32) {
             0..3 => Blob::default(),
             3..15 => [self.values.fresh().as_bytes(), b"\0\xff "].concat().into(),
             _ => self.values.fresh(),

@@ -2,10 +2,10 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_base::settings::draws::Draws;
+use ticketcd_base::settings::generator::Generator;
 use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, between};
-use ticketcd_base::settings::types::Boards;
+use ticketcd_base::settings::types::Watchers;
 use ticketcd_base::settings::units::Span;
 use ticketcd_history::store::Feature;
 use ticketcd_shop::dataset::{DatasetError, Target};
@@ -117,8 +117,8 @@ impl WorkloadSettings for ApiSettings {
     }
 
     /// Few watches share a stream, because one that is behind keeps etcd from sending progress notifications for all of them.
-    fn watches(&self, _: &Load) -> Option<Boards> {
-        (self.watch > 0).then_some(Boards { open_max: 24, streams: 3, progress_every: Span::milliseconds(250) })
+    fn watches(&self, _: &Load) -> Option<Watchers> {
+        (self.watch > 0).then_some(Watchers { open_max: 24, streams: 3, progress_every: Span::milliseconds(250) })
     }
 
     fn footprint(&self, plan: &WorkloadPlan<'_>, operations: f64) -> Result<Footprint, DatasetError> {
@@ -141,10 +141,10 @@ impl WorkloadSettings for ApiSettings {
         })
     }
 
-    fn draw(draws: &mut Draws<'_>, [put, range, txn, delete, lease, watch, invalid]: [u32; 7]) -> Self {
+    fn generate(generator: &mut Generator<'_>, [put, range, txn, delete, lease, watch, invalid]: [u32; 7]) -> Self {
         // Without writes, reads and compares the checks have nothing to judge.
         Self {
-            keys: draws.magnitude(8, 500),
+            keys: generator.magnitude(8, 500),
             put: put.max(5),
             range: range.max(5),
             txn: txn.max(5),
@@ -152,8 +152,8 @@ impl WorkloadSettings for ApiSettings {
             lease,
             watch: watch.div_ceil(10),
             invalid: invalid.div_ceil(4),
-            large_value_size: draws.one_of(&[8, 65_536], 8),
-            old_reads_in_writes: draws.percent(50),
+            large_value_size: generator.one_of(&[8, 65_536], 8),
+            old_reads_in_writes: generator.percent(50),
             ..Self::default()
         }
     }

@@ -1,6 +1,6 @@
 //! Random watches.
 
-use ticketcd_base::settings::draws::Draws;
+use ticketcd_base::settings::generator::Generator;
 use ticketcd_client::etcd::watches::{Delivery, Start, WatchRequest};
 use ticketcd_history::request::Range;
 
@@ -10,20 +10,21 @@ impl ApiWorker {
     pub(super) async fn watch(&mut self) -> bool {
         let Some(watches) = &self.shared.surroundings.watches else { return false };
         let keys = &self.shared.keys;
-        let mut draws = Draws::new(&mut self.random);
+        let mut generator = Generator::new(&mut self.random);
         // A slow watch has the large values too: they fill the buffers between the member and this program.
-        let is_slow = draws.percent(self.shared.settings.slow_watch_percent);
-        let Range { key, range_end, .. } = if is_slow { keys.all() } else { keys.watched_range(&mut draws) };
+        let is_slow = generator.percent(self.shared.settings.slow_watch_percent);
+        let Range { key, range_end, .. } = if is_slow { keys.all() } else { keys.watched_range(&mut generator) };
         let compacted = self.shared.surroundings.progress.compacted();
-        let start = match draws.number(0..100_u32) {
-            0..35 => Start::Back(draws.magnitude(1, self.shared.settings.watch_back_max)),
-            35..45 => Start::Ahead(draws.magnitude(1, 30)),
+        let start = match generator.number(0..100_u32) {
+            0..35 => Start::Back(generator.magnitude(1, self.shared.settings.watch_back_max)),
+            35..45 => Start::Ahead(generator.magnitude(1, 30)),
             45..55 => Start::AtCompaction,
             55..63 if compacted > 1 => Start::At(compacted - 1),
             _ => Start::Now,
         };
-        let request = WatchRequest { key, range_end, start, previous: draws.percent(55), progress: draws.percent(50) };
-        let delivery = Delivery { no_put: draws.percent(15), no_delete: draws.percent(15), fragment: draws.percent(60), is_slow };
+        let request = WatchRequest { key, range_end, start, previous: generator.percent(55), progress: generator.percent(50) };
+        let delivery =
+            Delivery { no_put: generator.percent(15), no_delete: generator.percent(15), fragment: generator.percent(60), is_slow };
         watches.open_with(request, delivery, self.client.member()).await
     }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rand_chacha::ChaCha8Rng;
-use ticketcd_base::settings::draws::Draws;
+use ticketcd_base::settings::generator::Generator;
 use ticketcd_client::etcd::RecordingClient;
 use ticketcd_history::Nanos;
 use ticketcd_history::annotation::Purpose;
@@ -119,15 +119,15 @@ impl Administrator {
             self.may_lack_user = true;
             return self.send(auth(AuthRequest::UserDelete { user: TRANSIENT_USER.to_owned() })).await;
         }
-        let mut draws = Draws::new(&mut self.random);
+        let mut generator = Generator::new(&mut self.random);
         if self.changes.is_multiple_of(PASSWORD_EVERY) {
-            let user = draws.one_of(&USERS, "").to_owned();
+            let user = generator.one_of(&USERS, "").to_owned();
             return self.send(auth(AuthRequest::UserChangePassword { user })).await;
         }
         if self.roles.len() < ROLES {
             return self.add_role().await;
         }
-        let index = draws.number(0..ROLES);
+        let index = generator.number(0..ROLES);
         let role = self.roles[index].clone();
         let request = if role.is_revoked { role.deletion() } else { self.revocation(&role) };
         let is_deletion = request == role.deletion();
@@ -180,19 +180,19 @@ impl Administrator {
     }
 
     async fn add_role(&mut self) -> bool {
-        let mut draws = Draws::new(&mut self.random);
-        let Range { key, range_end, .. } = self.shared.range(&mut draws);
-        let range_end = if draws.percent(5) { [0].into() } else { range_end };
-        let access = draws.one_of(&[Access::Read, Access::Write, Access::ReadWrite], Access::Read);
+        let mut generator = Generator::new(&mut self.random);
+        let Range { key, range_end, .. } = self.shared.range(&mut generator);
+        let range_end = if generator.percent(5) { [0].into() } else { range_end };
+        let access = generator.one_of(&[Access::Read, Access::Write, Access::ReadWrite], Access::Read);
         let permission = Permission { access, key, range_end };
-        let user = draws.one_of(&USERS, "").to_owned();
+        let user = generator.one_of(&USERS, "").to_owned();
         let name = format!("role{}", self.changes);
         let mut grants = [
             AuthRequest::RoleGrantPermission { role: name.clone(), permission: permission.clone() },
             AuthRequest::UserGrantRole { user: user.clone(), role: name.clone() },
         ];
         // Either of them may be the one that takes effect.
-        if draws.percent(50) {
+        if generator.percent(50) {
             grants.reverse();
         }
         self.roles.push_back(Role { name: name.clone(), user, permission, is_revoked: false });
@@ -211,26 +211,26 @@ impl Administrator {
 
     /// Raises or disarms the alarm, and tries its effect.
     async fn switch_alarm(&mut self, is_raised: bool) -> bool {
-        let is_answered = self.send(alarm(if is_raised { AlarmAction::Raise } else { AlarmAction::Disarm }, ALARM_ID)).await;
-        self.may_be_alarmed = is_raised || !is_answered;
-        let written = put(self.shared.key(&mut Draws::new(&mut self.random)), self.values.fresh());
+        let has_response = self.send(alarm(if is_raised { AlarmAction::Raise } else { AlarmAction::Disarm }, ALARM_ID)).await;
+        self.may_be_alarmed = is_raised || !has_response;
+        let written = put(self.shared.key(&mut Generator::new(&mut self.random)), self.values.fresh());
         self.client.call(Purpose::Admin, &[], Request::Put(written)).await;
-        is_answered && self.send(alarm(AlarmAction::List, 0)).await
+        has_response && self.send(alarm(AlarmAction::List, 0)).await
     }
 
     /// Returns whether there was a definite response. Without one, the next request goes to another member.
     async fn send(&mut self, request: Request) -> bool {
         let outcome = self.client.call(Purpose::Admin, &[], request).await;
-        let is_answered = match &outcome {
+        let has_response = match &outcome {
             CallOutcome::Ok(_) => true,
             // Such as a role that an earlier request has deleted.
             CallOutcome::Refused { .. } => outcome.cause() == Some(Cause::AuthStateDiffers),
             CallOutcome::Unknown { .. } => false,
         };
-        if !is_answered {
+        if !has_response {
             self.client.rotate();
         }
-        is_answered
+        has_response
     }
 }
 
@@ -246,10 +246,10 @@ impl Worker for Administrator {
                 return true;
             }
             let sent = self.client.sink().now();
-            let answered = self.change().await;
-            close_operation(&self.client, Purpose::Admin, due, sent, answered).await;
+            let responded = self.change().await;
+            close_operation(&self.client, Purpose::Admin, due, sent, responded).await;
             tokio::time::sleep(PAUSE).await;
-            answered
+            responded
         })
     }
 

@@ -10,7 +10,7 @@ mod user;
 
 use std::sync::Arc;
 
-use ticketcd_base::settings::draws::Draws;
+use ticketcd_base::settings::generator::Generator;
 use ticketcd_base::settings::streams::stream;
 use ticketcd_client::etcd::{CallError, RecordingClient};
 use ticketcd_history::Blob;
@@ -87,7 +87,7 @@ impl AuthWorkload {
             requests.push(Request::Put(Put { lease, ..put(key, values.fresh()) }));
         }
         for request in requests {
-            CallError::answer(client.call(Purpose::Seed, &[], request).await)?;
+            CallError::response(client.call(Purpose::Seed, &[], request).await)?;
         }
         client.close().await;
         Ok(())
@@ -110,16 +110,16 @@ impl AuthWorkload {
         Permission { access: Access::Read, key: self.public_key(), range_end: Blob::default() }
     }
 
-    fn key(&self, draws: &mut Draws<'_>) -> Blob {
-        self.keys.key(format_args!("auth/{}/{}", draws.number(1..=AREAS), draws.number(0..KEYS_IN_AREA)))
+    fn key(&self, generator: &mut Generator<'_>) -> Blob {
+        self.keys.key(format_args!("auth/{}/{}", generator.number(1..=AREAS), generator.number(0..KEYS_IN_AREA)))
     }
 
     /// One key, an area, or an area with those after it. Requests and permissions have the same few bounds, so that they often just fit.
-    fn range(&self, draws: &mut Draws<'_>) -> Range {
-        let area = draws.number(1..=AREAS);
+    fn range(&self, generator: &mut Generator<'_>) -> Range {
+        let area = generator.number(1..=AREAS);
         let start = |area: u8| self.keys.key(format_args!("auth/{area}/"));
-        match draws.number(0..10_u8) {
-            0..4 => get(self.key(draws)),
+        match generator.number(0..10_u8) {
+            0..4 => get(self.key(generator)),
             4..8 => Range { range_end: start(area + 1), ..get(start(area)) },
             _ => Range { range_end: start(area + 2), ..get(start(area)) },
         }

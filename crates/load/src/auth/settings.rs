@@ -2,7 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_base::settings::draws::Draws;
+use ticketcd_base::settings::generator::Generator;
 use ticketcd_base::settings::problem::Checked;
 use ticketcd_history::store::Feature;
 use ticketcd_shop::dataset::{DatasetError, Target};
@@ -96,7 +96,7 @@ impl WorkloadSettings for AuthSettings {
         })
     }
 
-    fn draw(_: &mut Draws<'_>, _: [u32; 7]) -> Self {
+    fn generate(_: &mut Generator<'_>, _: [u32; 7]) -> Self {
         Self::default()
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rand_chacha::ChaCha8Rng;
-use ticketcd_base::settings::draws::Draws;
+use ticketcd_base::settings::generator::Generator;
 use ticketcd_client::etcd::RecordingClient;
 use ticketcd_client::etcd::errors::Cause;
 use ticketcd_history::Nanos;
@@ -12,7 +12,9 @@ use ticketcd_history::auth::{ANONYMOUS, AuthRequest};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::maintenance::{AlarmAction, MaintenanceRequest};
 use ticketcd_history::membership::MembershipRequest;
-use ticketcd_history::request::{Answer, AnswerBody, Compact, Delete, Guard, GuardTarget, Put, Range, Relation, Request, Txn, TxnOp};
+use ticketcd_history::request::{
+    Compact, Compare, CompareTarget, Delete, Put, Range, Relation, Request, Response, ResponseBody, Txn, TxnOp,
+};
 use ticketcd_shop::shop::{delete, get, put};
 
 use super::administrator::alarm;
@@ -37,7 +39,7 @@ impl User {
             self.is_authenticated = self.client.authenticate_as(self.name).await;
             return self.is_authenticated;
         }
-        if purpose == Purpose::Lease && self.name != ANONYMOUS && self.draws().percent(15) {
+        if purpose == Purpose::Lease && self.name != ANONYMOUS && self.generator().percent(15) {
             return self.revoke_own_lease().await;
         }
         let request = self.request(purpose);
@@ -51,7 +53,9 @@ impl User {
     /// Grants a lease, attaches a shared key to it, and revokes it: the only revocation that a user is permitted.
     async fn revoke_own_lease(&mut self) -> bool {
         let granted = self.client.call(Purpose::Lease, &[], Request::LeaseGrant { id: 0, ttl: LEASE_TTL }).await;
-        let CallOutcome::Ok(Answer { body: AnswerBody::Lease { id, .. }, .. }) = granted else { return self.is_response(&granted, false) };
+        let CallOutcome::Ok(Response { body: ResponseBody::Lease { id, .. }, .. }) = granted else {
+            return self.is_response(&granted, false);
+        };
         let attach = Put { lease: id, ..put(self.shared.shared_key("revoked"), self.values.fresh()) };
         self.send(Purpose::Lease, Request::Put(attach)).await && self.send(Purpose::Lease, Request::LeaseRevoke { id }).await
     }
@@ -72,8 +76,8 @@ impl User {
         }
     }
 
-    fn draws(&mut self) -> Draws<'_> {
-        Draws::new(&mut self.random)
+    fn generator(&mut self) -> Generator<'_> {
+        Generator::new(&mut self.random)
     }
 
     fn request(&mut self, purpose: Purpose) -> Request {
@@ -87,58 +91,58 @@ impl User {
                 let Range { key, range_end, .. } = self.read();
                 Request::TrialWatch { key, range_end }
             }
-            _ => Request::Range(Range { serializable: self.draws().percent(30), ..self.read() }),
+            _ => Request::Range(Range { serializable: self.generator().percent(30), ..self.read() }),
         }
     }
 
     fn read(&mut self) -> Range {
-        let mut draws = Draws::new(&mut self.random);
-        let range = if draws.percent(10) { get(self.shared.public_key()) } else { self.shared.range(&mut draws) };
-        if draws.percent(20) { Range { range_end: [0].into(), ..range } } else { range }
+        let mut generator = Generator::new(&mut self.random);
+        let range = if generator.percent(10) { get(self.shared.public_key()) } else { self.shared.range(&mut generator) };
+        if generator.percent(20) { Range { range_end: [0].into(), ..range } } else { range }
     }
 
     fn put(&mut self) -> Put {
-        let mut draws = Draws::new(&mut self.random);
-        if draws.percent(5) {
+        let mut generator = Generator::new(&mut self.random);
+        if generator.percent(5) {
             return Put { lease: SHARED_LEASE, ..put(self.shared.shared_key("kept"), self.values.fresh()) };
         }
-        let lease = if draws.percent(15) { draws.one_of(&LEASES, 0) } else { 0 };
-        let key = if draws.percent(20) { self.shared.write_only_key() } else { self.shared.key(&mut draws) };
-        Put { lease, prev_kv: draws.percent(35), ..put(key, self.values.fresh()) }
+        let lease = if generator.percent(15) { generator.one_of(&LEASES, 0) } else { 0 };
+        let key = if generator.percent(20) { self.shared.write_only_key() } else { self.shared.key(&mut generator) };
+        Put { lease, prev_kv: generator.percent(35), ..put(key, self.values.fresh()) }
     }
 
     fn delete(&mut self) -> Delete {
-        let mut draws = Draws::new(&mut self.random);
-        let range = if draws.percent(30) { get(self.shared.write_only_key()) } else { self.shared.range(&mut draws) };
-        Delete { prev_kv: draws.percent(40), ..delete(range) }
+        let mut generator = Generator::new(&mut self.random);
+        let range = if generator.percent(30) { get(self.shared.write_only_key()) } else { self.shared.range(&mut generator) };
+        Delete { prev_kv: generator.percent(40), ..delete(range) }
     }
 
     /// A transaction in which a single missing permission decides: that of its compare, or of its operation in either branch.
     fn txn(&mut self, levels: u8) -> Txn {
-        let operation = match self.draws().number(0..10_u8) {
+        let operation = match self.generator().number(0..10_u8) {
             0..3 if levels > 0 => TxnOp::Txn(Box::new(self.txn(levels - 1))),
             0..7 => TxnOp::Put(self.put()),
             7 => TxnOp::Delete(self.delete()),
             _ => TxnOp::Range(self.read()),
         };
-        if self.draws().percent(60) {
+        if self.generator().percent(60) {
             return Txn { success: vec![operation], ..Txn::default() };
         }
         let public = get(self.shared.public_key());
-        let (compared, operation) = if self.draws().percent(50) { (public, operation) } else { (self.read(), TxnOp::Range(public)) };
+        let (compared, operation) = if self.generator().percent(50) { (public, operation) } else { (self.read(), TxnOp::Range(public)) };
         let Range { key, range_end, .. } = compared;
-        let guards = vec![Guard { key, range_end, target: GuardTarget::Version(0), relation: Relation::Equal }];
-        if self.draws().percent(50) {
-            Txn { guards, success: vec![operation], failure: Vec::new() }
+        let compares = vec![Compare { key, range_end, target: CompareTarget::Version(0), relation: Relation::Equal }];
+        if self.generator().percent(50) {
+            Txn { compares, success: vec![operation], failure: Vec::new() }
         } else {
-            Txn { guards, success: Vec::new(), failure: vec![operation] }
+            Txn { compares, success: Vec::new(), failure: vec![operation] }
         }
     }
 
     fn lease_request(&mut self) -> Request {
-        let id = self.draws().one_of(&LEASES, 0);
-        let any_id = if self.draws().percent(35) { SHARED_LEASE } else { id };
-        match self.draws().number(0..4_u8) {
+        let id = self.generator().one_of(&LEASES, 0);
+        let any_id = if self.generator().percent(35) { SHARED_LEASE } else { id };
+        match self.generator().number(0..4_u8) {
             0 => Request::LeaseKeepAlive { id: any_id },
             1 => Request::LeaseTimeToLive { id: any_id, keys: true },
             2 => Request::LeaseRevoke { id },
@@ -148,7 +152,7 @@ impl User {
 
     /// None of them does harm if it is allowed.
     fn admin_request(&mut self) -> Request {
-        match self.draws().number(0..19_u8) {
+        match self.generator().number(0..19_u8) {
             0 => Request::Maintenance(MaintenanceRequest::Hash),
             1 => Request::Maintenance(MaintenanceRequest::Defragment),
             2 => alarm(AlarmAction::Disarm, NO_MEMBER),
@@ -166,7 +170,7 @@ impl User {
         let user = SPARE.to_owned();
         let role = SPARE.to_owned();
         let permission = self.shared.public_permission();
-        match self.draws().number(0..11_u8) {
+        match self.generator().number(0..11_u8) {
             0 => AuthRequest::UserAdd { user: format!("of-{}", self.name), no_password: false },
             1 => AuthRequest::UserDelete { user },
             2 => AuthRequest::UserChangePassword { user },
@@ -189,10 +193,10 @@ impl Worker for User {
 
     fn operate(&mut self, due: Nanos) -> Pending<'_, bool> {
         Box::pin(async move {
-            let purpose = self.shared.mix.draw(&mut self.random);
+            let purpose = self.shared.mix.sample(&mut self.random);
             let sent = self.client.sink().now();
-            let answered = self.attempt(purpose).await;
-            close_operation(&self.client, purpose, due, sent, answered).await
+            let responded = self.attempt(purpose).await;
+            close_operation(&self.client, purpose, due, sent, responded).await
         })
     }
 

@@ -9,13 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
-use ticketcd_base::settings::draws::Draws;
+use ticketcd_base::settings::generator::Generator;
 use ticketcd_base::settings::streams::stream;
 use ticketcd_client::etcd::RecordingClient;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::election::{ElectionAnswer, ElectionRequest, LeaderKey};
-use ticketcd_history::request::{Answer, AnswerBody, Put, Request};
+use ticketcd_history::election::{ElectionRequest, ElectionResponse, LeaderKey};
+use ticketcd_history::request::{Put, Request, Response, ResponseBody};
 use ticketcd_history::{Blob, Nanos};
 use ticketcd_model::Keyspace;
 use ticketcd_shop::shop::{get, put};
@@ -54,7 +54,7 @@ struct Participant {
 
 /// How a wait in a queue ended.
 enum Turn {
-    Reached(AnswerBody),
+    Reached(ResponseBody),
     /// It gave up, or revoked its lease.
     Left,
     Failed,
@@ -78,7 +78,7 @@ impl Participant {
     /// Returns whether etcd responded as far as the client waited.
     async fn take_part(&mut self, purpose: Purpose) -> bool {
         let Some(lease) = self.live_lease().await else { return false };
-        let number = Draws::new(&mut self.random).number(0..self.shared.names);
+        let number = Generator::new(&mut self.random).number(0..self.shared.names);
         let request = if purpose == Purpose::Lock {
             Request::Lock { name: self.shared.keys.key(format_args!("mutex{number}")), lease }
         } else {
@@ -89,8 +89,8 @@ impl Participant {
             })
         };
         let is_released = match self.queue(purpose, request, lease).await {
-            Turn::Reached(AnswerBody::Lock { key }) => self.hold(key, number).await,
-            Turn::Reached(AnswerBody::Election(answer)) => self.lead(*answer).await,
+            Turn::Reached(ResponseBody::Lock { key }) => self.hold(key, number).await,
+            Turn::Reached(ResponseBody::Election(response)) => self.lead(*response).await,
             Turn::Left => return true,
             Turn::Reached(_) | Turn::Failed => false,
         };
@@ -111,16 +111,16 @@ impl Participant {
         }
         self.resigned = None;
         self.lease = None;
-        let AnswerBody::Lease { id, .. } = self.call(Purpose::Lease, Request::LeaseGrant { id: 0, ttl: TTL }).await? else { return None };
+        let ResponseBody::Lease { id, .. } = self.call(Purpose::Lease, Request::LeaseGrant { id: 0, ttl: TTL }).await? else { return None };
         self.lease = Some(id);
         let presence = Put { lease: id, ..put(self.shared.keys.key(format_args!("session/{id:x}")), self.values.fresh()) };
         self.call(Purpose::Lease, Request::Put(presence)).await.map(|_| id)
     }
 
     async fn queue(&mut self, purpose: Purpose, request: Request, lease: i64) -> Turn {
-        let mut draws = Draws::new(&mut self.random);
-        let patience = if draws.percent(25) { IMPATIENT } else { PATIENT };
-        let mut revoker = (patience == PATIENT && draws.percent(6)).then(|| self.client.fork());
+        let mut generator = Generator::new(&mut self.random);
+        let patience = if generator.percent(25) { IMPATIENT } else { PATIENT };
+        let mut revoker = (patience == PATIENT && generator.percent(6)).then(|| self.client.fork());
         let revoking = async {
             let Some(client) = &mut revoker else { return };
             sleep(IMPATIENT).await;
@@ -133,7 +133,7 @@ impl Participant {
             return Turn::Left;
         }
         match outcome {
-            CallOutcome::Ok(answer) => Turn::Reached(answer.body),
+            CallOutcome::Ok(response) => Turn::Reached(response.body),
             outcome if outcome.is_timeout() && patience == IMPATIENT => Turn::Left,
             _ => Turn::Failed,
         }
@@ -147,8 +147,8 @@ impl Participant {
         self.call(Purpose::Lock, Request::Put(guarded)).await.is_some() && self.call(Purpose::Lock, Request::Unlock { key }).await.is_some()
     }
 
-    async fn lead(&mut self, answer: ElectionAnswer) -> bool {
-        let ElectionAnswer::Elected(leader) = answer else { return false };
+    async fn lead(&mut self, response: ElectionResponse) -> bool {
+        let ElectionResponse::Elected(leader) = response else { return false };
         // An earlier candidacy may have the same key. It must neither write nor delete that of this one.
         if let Some(earlier) = self.resigned.take() {
             let value = self.values.fresh();
@@ -164,7 +164,7 @@ impl Participant {
     }
 
     async fn stall(&mut self) {
-        sleep(Draws::new(&mut self.random).milliseconds(&HOLDS_MS).0).await;
+        sleep(Generator::new(&mut self.random).milliseconds(&HOLDS_MS).0).await;
     }
 
     async fn revoke(&mut self) {
@@ -173,8 +173,8 @@ impl Participant {
         }
     }
 
-    async fn call(&mut self, purpose: Purpose, request: Request) -> Option<AnswerBody> {
-        let CallOutcome::Ok(Answer { body, .. }) = self.client.call(purpose, &[], request).await else { return None };
+    async fn call(&mut self, purpose: Purpose, request: Request) -> Option<ResponseBody> {
+        let CallOutcome::Ok(Response { body, .. }) = self.client.call(purpose, &[], request).await else { return None };
         Some(body)
     }
 }
@@ -190,10 +190,10 @@ impl Worker for Participant {
 
     fn operate(&mut self, due: Nanos) -> Pending<'_, bool> {
         Box::pin(async move {
-            let purpose = self.shared.mix.draw(&mut self.random);
+            let purpose = self.shared.mix.sample(&mut self.random);
             let sent = self.client.sink().now();
-            let answered = self.take_part(purpose).await;
-            close_operation(&self.client, purpose, due, sent, answered).await
+            let responded = self.take_part(purpose).await;
+            close_operation(&self.client, purpose, due, sent, responded).await
         })
     }
 

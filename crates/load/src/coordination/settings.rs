@@ -2,7 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_base::settings::draws::Draws;
+use ticketcd_base::settings::generator::Generator;
 use ticketcd_base::settings::problem::{Checked, between};
 use ticketcd_history::store::Feature;
 use ticketcd_shop::dataset::{DatasetError, Target};
@@ -70,7 +70,7 @@ impl WorkloadSettings for CoordinationSettings {
         Box::pin(async move { Ok(Seeded::without_sale(CoordinationWorkload::new(self, &context.plan))) })
     }
 
-    fn draw(draws: &mut Draws<'_>, _: [u32; 7]) -> Self {
-        Self { names: draws.magnitude(1, 20), ..Self::default() }
+    fn generate(generator: &mut Generator<'_>, _: [u32; 7]) -> Self {
+        Self { names: generator.magnitude(1, 20), ..Self::default() }
     }
 }

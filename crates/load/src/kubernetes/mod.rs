@@ -16,7 +16,7 @@ use ticketcd_client::etcd::audit::successor;
 use ticketcd_client::etcd::watches::{Start, WatchRequest, Watches};
 use ticketcd_client::etcd::{CallError, RecordingClient};
 use ticketcd_history::annotation::Purpose;
-use ticketcd_history::request::{Answer, AnswerBody, Put, Range, Request, Txn, TxnAnswer, TxnAnswerBody, TxnOp};
+use ticketcd_history::request::{Put, Range, Request, Response, ResponseBody, ResponseOp, Txn, TxnOp, TxnResponse};
 use ticketcd_history::run_info::EtcdInfo;
 use ticketcd_history::store::Feature;
 use ticketcd_history::{Blob, Nanos, Revision};
@@ -89,9 +89,9 @@ impl KubernetesWorkload {
                 [only] => Txn::create(write(only)),
                 several => Txn { success: several.iter().map(write).map(TxnOp::Put).collect(), ..Txn::default() },
             });
-            let answer = CallError::answer(client.call(Purpose::Seed, &[], request).await)?;
+            let response = CallError::response(client.call(Purpose::Seed, &[], request).await)?;
             for (namespace, key) in objects {
-                self.namespaces[*namespace].learn(key, answer.revision);
+                self.namespaces[*namespace].learn(key, response.revision);
             }
         }
         client.close().await;
@@ -137,19 +137,19 @@ impl KubernetesWorker {
         let shared = Arc::clone(&self.shared);
         let namespace = (self.number / WORKERS_OF_NAMESPACE) as usize % shared.namespaces.len();
         let objects = &shared.namespaces[namespace];
-        let drawn = shared.mix.draw(&mut self.choices);
+        let sampled = shared.mix.sample(&mut self.choices);
         // Where no object is known, one is created instead of changed.
-        let object = match drawn {
-            Purpose::Update | Purpose::Delete | Purpose::Get => objects.draw(&mut self.choices),
+        let object = match sampled {
+            Purpose::Update | Purpose::Delete | Purpose::Get => objects.sample(&mut self.choices),
             _ => None,
         };
         let sent = self.client.sink().now();
-        let mut purpose = drawn;
-        let answered = match (drawn, object) {
-            (Purpose::Update | Purpose::Delete, Some((key, seen))) => self.write(drawn, objects, key, seen).await,
-            (Purpose::Get, Some((key, _))) => self.call(drawn, Request::Range(get(key))).await.is_some(),
+        let mut purpose = sampled;
+        let responded = match (sampled, object) {
+            (Purpose::Update | Purpose::Delete, Some((key, seen))) => self.write(sampled, objects, key, seen).await,
+            (Purpose::Get, Some((key, _))) => self.call(sampled, Request::Range(get(key))).await.is_some(),
             (Purpose::Event, _) => self.create_event(&shared, namespace).await,
-            (Purpose::List, _) => self.list(drawn, shared.listed_prefix(namespace)).await.is_some(),
+            (Purpose::List, _) => self.list(sampled, shared.listed_prefix(namespace)).await.is_some(),
             (Purpose::Watch, _) => self.watch(&shared, namespace).await,
             _ => {
                 purpose = Purpose::Create;
@@ -157,11 +157,11 @@ impl KubernetesWorker {
                 self.put_new(purpose, &key, 0).await.inspect(|revision| objects.learn(&key, *revision)).is_some()
             }
         };
-        close_operation(&self.client, purpose, due, sent, answered).await
+        close_operation(&self.client, purpose, due, sent, responded).await
     }
 
-    async fn call(&mut self, purpose: Purpose, request: Request) -> Option<Answer> {
-        CallError::answer(self.client.call(purpose, &[], request).await).ok()
+    async fn call(&mut self, purpose: Purpose, request: Request) -> Option<Response> {
+        CallError::response(self.client.call(purpose, &[], request).await).ok()
     }
 
     /// Updates or deletes an object that was last seen at a revision. After a conflict it is tried again on what the
@@ -171,11 +171,11 @@ impl KubernetesWorker {
         let operation = if is_update { TxnOp::Put(put(key.clone(), self.values.fresh())) } else { TxnOp::Delete(delete(get(key.clone()))) };
         for _ in 0..ATTEMPTS {
             let request = Request::Txn(Txn::change(&key, seen, operation.clone()));
-            let Some(answer) = self.call(purpose, request).await else { return false };
+            let Some(response) = self.call(purpose, request).await else { return false };
             // The revision of the object now, if it exists.
-            let (is_conflict, now) = match &answer.body {
-                AnswerBody::Txn { succeeded: false, responses } => (true, responses.iter().find_map(revision_of)),
-                _ => (false, is_update.then_some(answer.revision)),
+            let (is_conflict, now) = match &response.body {
+                ResponseBody::Txn { succeeded: false, responses } => (true, responses.iter().find_map(revision_of)),
+                _ => (false, is_update.then_some(response.revision)),
             };
             match now {
                 Some(revision) => objects.learn(&key, revision),
@@ -195,22 +195,22 @@ impl KubernetesWorker {
         self.put_new(Purpose::Event, &key, lease).await.is_some()
     }
 
-    /// Writes a key that does not exist. Returns the revision of the answer, if there is one.
+    /// Writes a key that does not exist. Returns the revision of the response, if there is one.
     async fn put_new(&mut self, purpose: Purpose, key: &Blob, lease: i64) -> Option<Revision> {
         let put = Put { key: key.clone(), value: self.values.fresh(), lease, ..Put::default() };
-        self.call(purpose, Request::Txn(Txn::create(put))).await.map(|answer| answer.revision)
+        self.call(purpose, Request::Txn(Txn::create(put))).await.map(|response| response.revision)
     }
 
     /// Reads all objects below a prefix in pages, all at the revision of the first one. Returns it; none if a page was not answered.
     async fn list(&mut self, purpose: Purpose, prefix: Blob) -> Option<Revision> {
         let mut range = Range { limit: self.shared.settings.page_size.into(), ..scan(prefix) };
         loop {
-            let answer = self.call(purpose, Request::Range(range.clone())).await?;
+            let response = self.call(purpose, Request::Range(range.clone())).await?;
             if range.revision == 0 {
-                range.revision = answer.revision;
+                range.revision = response.revision;
             }
-            match answer.body {
-                AnswerBody::Range(page) if page.more => range.key = successor(&page.kvs.last()?.key),
+            match response.body {
+                ResponseBody::Range(page) if page.more => range.key = successor(&page.kvs.last()?.key),
                 _ => return Some(range.revision),
             }
         }
@@ -232,8 +232,8 @@ impl KubernetesWorker {
 }
 
 /// The last write of the object that a read has found.
-fn revision_of(response: &TxnAnswer) -> Option<Revision> {
-    let TxnAnswerBody::Range(range) = &response.body else { return None };
+fn revision_of(response: &TxnResponse) -> Option<Revision> {
+    let ResponseOp::Range(range) = &response.body else { return None };
     range.kvs.first().map(|object| object.mod_revision)
 }
 
@@ -286,7 +286,7 @@ impl Cache {
     }
 
     /// Draws an object; none when none is known.
-    fn draw(&self, random: &mut ChaCha8Rng) -> Option<(Blob, Revision)> {
+    fn sample(&self, random: &mut ChaCha8Rng) -> Option<(Blob, Revision)> {
         let objects = self.objects();
         objects.seen.get(position(objects.seen.len(), random)?).cloned()
     }
@@ -321,8 +321,8 @@ impl KubernetesWorkload {
         }
         let since = Instant::now();
         let request = Request::LeaseGrant { id: 0, ttl: TTL_SECONDS + REUSE.as_secs() as i64 };
-        let answer = CallError::answer(client.call(Purpose::Event, &[], request).await).ok()?;
-        let AnswerBody::Lease { id, .. } = answer.body else { return None };
+        let response = CallError::response(client.call(Purpose::Event, &[], request).await).ok()?;
+        let ResponseBody::Lease { id, .. } = response.body else { return None };
         Some(last.insert(SharedLease { id, since, objects: 1 }).id)
     }
 }
@@ -336,7 +336,7 @@ mod tests {
     #[test]
     fn an_object_is_drawn_with_its_last_revision_until_it_is_deleted() {
         let (cache, mut random) = (Cache::default(), stream(1, "choices", 0));
-        assert_eq!(cache.draw(&mut random), None);
+        assert_eq!(cache.sample(&mut random), None);
         let keys: [Blob; 3] = ["a".into(), "b".into(), "c".into()];
         for (key, revision) in keys.iter().zip(1..) {
             cache.learn(key, revision);
@@ -345,13 +345,13 @@ mod tests {
         cache.learn(&keys[2], 5);
         cache.forget(&keys[0]);
         cache.forget(&keys[0]);
-        let mut drawn: Vec<_> = (0..50).filter_map(|_| cache.draw(&mut random)).collect();
-        drawn.sort();
-        drawn.dedup();
-        assert_eq!(drawn, [(keys[1].clone(), 2), (keys[2].clone(), 9)]);
+        let mut sampled: Vec<_> = (0..50).filter_map(|_| cache.sample(&mut random)).collect();
+        sampled.sort();
+        sampled.dedup();
+        assert_eq!(sampled, [(keys[1].clone(), 2), (keys[2].clone(), 9)]);
         cache.forget(&keys[2]);
         cache.forget(&keys[1]);
-        assert_eq!(cache.draw(&mut random), None);
+        assert_eq!(cache.sample(&mut random), None);
     }
 
     #[test]

@@ -2,10 +2,10 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_base::settings::draws::Draws;
+use ticketcd_base::settings::generator::Generator;
 use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, between, span_or_none};
-use ticketcd_base::settings::types::Boards;
+use ticketcd_base::settings::types::Watchers;
 use ticketcd_base::settings::units::Span;
 use ticketcd_history::store::Feature;
 use ticketcd_shop::dataset::{DatasetError, Target};
@@ -95,7 +95,7 @@ impl WorkloadSettings for KubernetesSettings {
         check_weights(path, self.mix())?;
         between(&at("page_size"), self.page_size, 1, limits::KEYS_MAX)?;
         span_or_none(&at("progress_every"), self.progress_every, limits::SPAN_MAX)?;
-        between(&at("watches_max"), self.watches_max, 1, limits::BOARDS_MAX)
+        between(&at("watches_max"), self.watches_max, 1, limits::WATCHERS_MAX)
     }
 
     fn weights(&self, _: &Load) -> Vec<(&'static str, u32)> {
@@ -111,8 +111,8 @@ impl WorkloadSettings for KubernetesSettings {
         Vec::new()
     }
 
-    fn watches(&self, _: &Load) -> Option<Boards> {
-        (self.watch > 0).then(|| Boards { open_max: self.watches_max, progress_every: self.progress_every, ..Boards::default() })
+    fn watches(&self, _: &Load) -> Option<Watchers> {
+        (self.watch > 0).then(|| Watchers { open_max: self.watches_max, progress_every: self.progress_every, ..Watchers::default() })
     }
 
     fn footprint(&self, _: &WorkloadPlan<'_>, operations: f64) -> Result<Footprint, DatasetError> {
@@ -134,10 +134,10 @@ impl WorkloadSettings for KubernetesSettings {
         })
     }
 
-    fn draw(draws: &mut Draws<'_>, [create, delete, update, event, get, list, watch]: [u32; 7]) -> Self {
+    fn generate(generator: &mut Generator<'_>, [create, delete, update, event, get, list, watch]: [u32; 7]) -> Self {
         Self {
-            objects: draws.magnitude(1, 5_000),
-            object_size: draws.one_of(&[64, 1_024, 4_096], 1_024),
+            objects: generator.magnitude(1, 5_000),
+            object_size: generator.one_of(&[64, 1_024, 4_096], 1_024),
             create: create.max(1),
             delete,
             update,
@@ -145,8 +145,8 @@ impl WorkloadSettings for KubernetesSettings {
             get,
             list,
             watch,
-            page_size: draws.one_of(&[10, 500], 500),
-            watches_max: draws.magnitude(1, 1_000),
+            page_size: generator.one_of(&[10, 500], 500),
+            watches_max: generator.magnitude(1, 1_000),
             ..Self::default()
         }
     }

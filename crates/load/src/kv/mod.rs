@@ -68,7 +68,7 @@ impl KvWorkload {
             let keys = first..first.saturating_add(together).min(key_space_size);
             let puts = keys.map(|number| TxnOp::Put(self.put(u64::from(number), &mut values))).collect();
             let request = Request::Txn(Txn { success: puts, ..Txn::default() });
-            CallError::answer(client.call(Purpose::Seed, &[], request).await)?;
+            CallError::response(client.call(Purpose::Seed, &[], request).await)?;
         }
         client.close().await;
         Ok(())
@@ -91,10 +91,10 @@ impl KvWorkload {
     }
 
     /// The number of the first of `count` keys.
-    fn draw(&self, count: u32, random: &mut ChaCha8Rng) -> u64 {
+    fn sample(&self, count: u32, random: &mut ChaCha8Rng) -> u64 {
         let size = u64::from(self.settings.key_space_size);
         if let Some(popularity) = &self.popularity {
-            return popularity.draw(random).unwrap_or(0) as u64;
+            return popularity.sample(random).unwrap_or(0) as u64;
         }
         match self.settings.sequential_keys {
             true => self.next.fetch_add(u64::from(count), Ordering::Relaxed) % size,
@@ -122,18 +122,18 @@ impl KvWorker {
         let settings = &shared.settings;
         match purpose {
             Purpose::Range => {
-                let first = range_start(shared.draw(1, choices), settings);
+                let first = range_start(shared.sample(1, choices), settings);
                 let range_end = shared.range_end(first + u64::from(settings.limit));
                 Request::Range(Range { key: shared.key(first), range_end, limit: settings.limit.into(), ..Range::default() })
             }
             Purpose::Txn => {
-                let (first, size) = (shared.draw(settings.txn_ops, choices), u64::from(settings.key_space_size));
+                let (first, size) = (shared.sample(settings.txn_ops, choices), u64::from(settings.key_space_size));
                 let numbers = (0..u64::from(settings.txn_ops)).map(|offset| (first + offset) % size);
                 let puts = numbers.map(|number| TxnOp::Put(shared.put(number, values))).collect();
                 Request::Txn(Txn { success: puts, ..Txn::default() })
             }
             _ => {
-                let put = shared.put(shared.draw(1, choices), values);
+                let put = shared.put(shared.sample(1, choices), values);
                 *written = Some(put.key.clone());
                 Request::Put(put)
             }
@@ -148,7 +148,7 @@ impl Worker for KvWorker {
 
     fn operate(&mut self, due: Nanos) -> Pending<'_, bool> {
         Box::pin(async move {
-            let purpose = self.shared.mix.draw(&mut self.choices);
+            let purpose = self.shared.mix.sample(&mut self.choices);
             let request = self.request(purpose);
             let sent = self.client.sink().now();
             let outcome = match purpose {
@@ -190,18 +190,18 @@ mod tests {
         let mut random = stream(1, "choices", 0);
         let settings = KvSettings { key_space_size: 5, ..KvSettings::default() };
         let in_turn = shared(KvSettings { sequential_keys: true, ..settings.clone() });
-        let drawn: Vec<u64> = (0..7).map(|_| in_turn.draw(1, &mut random)).collect();
-        assert_eq!(drawn, [0, 1, 2, 3, 4, 0, 1]);
+        let sampled: Vec<u64> = (0..7).map(|_| in_turn.sample(1, &mut random)).collect();
+        assert_eq!(sampled, [0, 1, 2, 3, 4, 0, 1]);
         let hot = shared(KvSettings { popularity: PopularitySettings::Zipf(1.0), ..settings.clone() });
-        let first = (0..1_000).filter(|_| hot.draw(1, &mut random) == 0).count();
+        let first = (0..1_000).filter(|_| hot.sample(1, &mut random) == 0).count();
         // A weight of 1 of 1 + 1/2 + 1/3 + 1/4 + 1/5.
         assert!(first.abs_diff(438) < 80, "{first}");
         let at_random = shared(settings);
-        let mut drawn: Vec<u64> = (0..100).map(|_| at_random.draw(1, &mut random)).collect();
-        assert!(!drawn.is_sorted());
-        drawn.sort_unstable();
-        drawn.dedup();
-        assert_eq!(drawn, [0, 1, 2, 3, 4]);
+        let mut sampled: Vec<u64> = (0..100).map(|_| at_random.sample(1, &mut random)).collect();
+        assert!(!sampled.is_sorted());
+        sampled.sort_unstable();
+        sampled.dedup();
+        assert_eq!(sampled, [0, 1, 2, 3, 4]);
     }
 
     #[test]

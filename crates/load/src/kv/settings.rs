@@ -2,7 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_base::settings::draws::Draws;
+use ticketcd_base::settings::generator::Generator;
 use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, Problem, between};
 use ticketcd_base::settings::types::{Popularity, ReadMode};
@@ -150,16 +150,16 @@ impl WorkloadSettings for KvSettings {
         })
     }
 
-    fn draw(draws: &mut Draws<'_>, [put, range, txn, ..]: [u32; 7]) -> Self {
-        let key_space_size = draws.magnitude(32, 20_000);
+    fn generate(generator: &mut Generator<'_>, [put, range, txn, ..]: [u32; 7]) -> Self {
+        let key_space_size = generator.magnitude(32, 20_000);
         Self {
             put: put.max(1),
             range,
             txn,
-            val_size: draws.one_of(&[8, 1_024, 16_384], 8),
+            val_size: generator.one_of(&[8, 1_024, 16_384], 8),
             key_space_size,
-            txn_ops: draws.one_of(&[1, 4, 32], 1),
-            limit: draws.one_of(&[1, 10, 1_000], 1),
+            txn_ops: generator.one_of(&[1, 4, 32], 1),
+            limit: generator.one_of(&[1, 10, 1_000], 1),
             ..Self::default()
         }
     }

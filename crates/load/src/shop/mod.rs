@@ -16,7 +16,7 @@ use ticketcd_client::etcd::RecordingClient;
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
-use ticketcd_history::request::{Guard, GuardTarget, Range, Relation, Request, Txn, TxnOp};
+use ticketcd_history::request::{Compare, CompareTarget, Range, Relation, Request, Txn, TxnOp};
 use ticketcd_history::{Nanos, OrderKey};
 use ticketcd_shop::shop::{Cancel, Cancelling, Order, PurchaseResult, RetryPolicy, Shop, StockCache, put, queries, scan};
 pub use watch_workload::WatchWorkload;
@@ -68,9 +68,9 @@ fn weights(mix: &Mix) -> Weights {
         (Purpose::Search, mix.search),
         (Purpose::Orders, mix.orders),
         (Purpose::Revenue, mix.revenue),
-        (Purpose::RangeGuard, mix.range_guard),
+        (Purpose::RangeCompare, mix.range_compare),
         (Purpose::Cancel, mix.cancel),
-        (Purpose::Board, mix.board),
+        (Purpose::Watcher, mix.watcher),
     ])
 }
 
@@ -84,7 +84,7 @@ impl ActiveWorkload for ShopWorkload {
             cancellable: CancellableOrders::default(),
             choices: stream(self.seed, "choices", number),
             orders: 0,
-            range_guards: 0,
+            range_compares: 0,
         })
     }
 
@@ -104,38 +104,38 @@ struct Buyer {
     /// Draws what to do.
     choices: ChaCha8Rng,
     orders: u32,
-    range_guards: u32,
+    range_compares: u32,
 }
 
 impl Buyer {
     async fn run_one(&mut self, due: Nanos) -> bool {
         let common = Arc::clone(&self.common);
         let (keys, orders) = (&common.shop.keys, &common.orders);
-        let drawn = common.mix.draw(&mut self.choices);
-        let is_query = matches!(drawn, Purpose::Search | Purpose::Orders | Purpose::Revenue);
+        let sampled = common.mix.sample(&mut self.choices);
+        let is_query = matches!(sampled, Purpose::Search | Purpose::Orders | Purpose::Revenue);
         self.caller.set_read_mode(if is_query { common.query_reads } else { common.purchase_reads });
         let sent = self.caller.sink().now();
-        let answered = match drawn {
-            Purpose::Search => queries::search(keys, &mut self.caller, &orders.draw_search(&mut self.choices)).await.is_ok(),
+        let responded = match sampled {
+            Purpose::Search => queries::search(keys, &mut self.caller, &orders.generate_search(&mut self.choices)).await.is_ok(),
             Purpose::Orders => queries::orders_of(keys, &mut self.caller, orders.user_of_order(self.number, self.orders)).await.is_ok(),
             Purpose::Revenue => {
                 // Without events there is no type, and the revenue of no type is zero.
-                let kind = orders.draw_type(&mut self.choices).unwrap_or_default();
+                let kind = orders.sample_type(&mut self.choices).unwrap_or_default();
                 queries::revenue_of(keys, &mut self.caller, kind).await.is_ok()
             }
-            Purpose::Board => match &common.watches {
+            Purpose::Watcher => match &common.watches {
                 Some(watches) => watches.open(orders, keys, self.number, self.caller.member(), &mut self.choices).await,
                 None => false,
             },
-            Purpose::RangeGuard => self.write_range_guard(&common.shop).await,
+            Purpose::RangeCompare => self.write_range_compare(&common.shop).await,
             Purpose::Cancel => return self.cancel(&common, due).await,
             _ => return self.purchase(&common, due).await,
         };
-        close_operation(&self.caller, drawn, due, sent, answered).await
+        close_operation(&self.caller, sampled, due, sent, responded).await
     }
 
     async fn purchase(&mut self, common: &ShopWorkload, due: Nanos) -> bool {
-        let Some((event, items)) = common.orders.draw_order(&mut self.choices) else { return false };
+        let Some((event, items)) = common.orders.generate_order(&mut self.choices) else { return false };
         let key = self.next_order();
         let user = common.orders.user_of_order(self.number, key.sequence).to_owned();
         let order = Order { key, user, event: event.to_owned(), items, due };
@@ -169,25 +169,25 @@ impl Buyer {
 
     async fn close_order(&self, order: OrderKey, bought: PurchaseResult) -> bool {
         let sink = self.caller.sink();
-        let answered = !matches!(bought.outcome, OrderOutcome::Unknown | OrderOutcome::Rejected { .. });
+        let responded = !matches!(bought.outcome, OrderOutcome::Unknown | OrderOutcome::Rejected { .. });
         let closed = OrderClosed { order, done: sink.now(), outcome: bought.outcome, paid_cents: bought.paid.0, attempts: bought.attempts };
         sink.record(Event::OrderClosed(closed)).await;
-        answered
+        responded
     }
 
-    /// Writes the buyer's own guard key if every user of the shop exists, which they do. No shop business: comparing a *range* of keys
-    /// meets a defect of etcd 3.5.0 and 3.5.1 (etcd issue 13766) that leaves members with different data after a crash. There are many
+    /// Writes the buyer's own compare key if every user of the shop exists, which they do. No shop business: comparing a *range* of keys
+    /// meets a bug of etcd 3.5.0 and 3.5.1 (etcd issue 13766) that leaves members with different data after a crash. There are many
     /// users, and the longer the comparison takes, the more often a crash hits it. Returns whether it was answered.
-    async fn write_range_guard(&mut self, shop: &Shop) -> bool {
-        self.range_guards += 1;
+    async fn write_range_compare(&mut self, shop: &Shop) -> bool {
+        self.range_compares += 1;
         let Range { key, range_end, .. } = scan(shop.keys.key("user:"));
-        let guard = Guard { key, range_end, target: GuardTarget::CreateRevision(0), relation: Relation::Greater };
+        let compare = Compare { key, range_end, target: CompareTarget::CreateRevision(0), relation: Relation::Greater };
         let worker = self.caller.worker();
         // No value is written twice.
-        let value = format!("{}-{worker}-{}", shop.run_tag, self.range_guards).into();
+        let value = format!("{}-{worker}-{}", shop.run_tag, self.range_compares).into();
         let put = put(shop.keys.meta(format_args!("guard:{worker}")), value);
-        let txn = Txn { guards: vec![guard], success: vec![TxnOp::Put(put)], failure: Vec::new() };
-        matches!(self.caller.call(Purpose::RangeGuard, &[], Request::Txn(txn)).await, CallOutcome::Ok(_))
+        let txn = Txn { compares: vec![compare], success: vec![TxnOp::Put(put)], failure: Vec::new() };
+        matches!(self.caller.call(Purpose::RangeCompare, &[], Request::Txn(txn)).await, CallOutcome::Ok(_))
     }
 }
 
@@ -235,21 +235,21 @@ mod tests {
 
     #[test]
     fn operations_come_by_their_weight() {
-        let mix = weights(&Mix { purchase: 80, search: 15, orders: 4, revenue: 1, range_guard: 0, ..Mix::default() });
+        let mix = weights(&Mix { purchase: 80, search: 15, orders: 4, revenue: 1, range_compare: 0, ..Mix::default() });
         let mut random = stream(1, "mix", 0);
-        let draws: Vec<_> = (0..10_000).map(|_| mix.draw(&mut random)).collect();
-        let count = |wanted| draws.iter().filter(|drawn| **drawn == wanted).count() as i64;
+        let generator: Vec<_> = (0..10_000).map(|_| mix.sample(&mut random)).collect();
+        let count = |wanted| generator.iter().filter(|sampled| **sampled == wanted).count() as i64;
         for (operation, expected) in [(Purpose::Purchase, 8000), (Purpose::Search, 1500), (Purpose::Orders, 400), (Purpose::Revenue, 100)] {
             assert!((count(operation) - expected).abs() < 200, "{operation:?}: {}", count(operation));
         }
-        assert_eq!(count(Purpose::RangeGuard), 0);
+        assert_eq!(count(Purpose::RangeCompare), 0);
         assert!(count(Purpose::Revenue) > 0);
     }
 
     #[test]
     fn without_weights_everything_is_a_purchase() {
-        let none = Mix { purchase: 0, search: 0, orders: 0, revenue: 0, range_guard: 0, ..Mix::default() };
-        assert_eq!(weights(&none).draw(&mut stream(1, "mix", 0)), Purpose::Purchase);
+        let none = Mix { purchase: 0, search: 0, orders: 0, revenue: 0, range_compare: 0, ..Mix::default() };
+        assert_eq!(weights(&none).sample(&mut stream(1, "mix", 0)), Purpose::Purchase);
     }
 
     #[test]

@@ -55,8 +55,8 @@ impl OrderGenerator {
     }
 
     /// Draws the event and the items of an order; `None` when there are no events.
-    pub fn draw_order(&self, random: &mut ChaCha8Rng) -> Option<(&str, Vec<(String, i64)>)> {
-        let event = self.catalogue.events.get(self.popularity.draw(random)?)?;
+    pub fn generate_order(&self, random: &mut ChaCha8Rng) -> Option<(&str, Vec<(String, i64)>)> {
+        let event = self.catalogue.events.get(self.popularity.sample(random)?)?;
         let count = random.random_range(1..=self.types_max) as usize;
         // The beginning of a shuffle: distinct types, all alike.
         let mut kinds: Vec<&String> = event.kinds.iter().map(|ticket| &ticket.kind).collect();
@@ -70,24 +70,24 @@ impl OrderGenerator {
         (!items.is_empty()).then_some((event.id.as_str(), items))
     }
 
-    pub fn draw_type(&self, random: &mut ChaCha8Rng) -> Option<&str> {
-        draw(&self.catalogue.types, random)
+    pub fn sample_type(&self, random: &mut ChaCha8Rng) -> Option<&str> {
+        sample(&self.catalogue.types, random)
     }
 
     /// Draws something to search for: a type, a location, the beginning of a word, or a type at a location.
-    pub fn draw_search(&self, random: &mut ChaCha8Rng) -> Search {
+    pub fn generate_search(&self, random: &mut ChaCha8Rng) -> Search {
         let form = random.random_range(0..4_u8);
         let (by_type, by_location, by_text) = (matches!(form, 0 | 3), matches!(form, 1 | 3), form == 2);
         let beginning = |word: &str| word.chars().take(WORD_BEGINNING_LETTERS).collect::<String>();
         Search {
-            kind: by_type.then(|| draw(&self.catalogue.types, random)).flatten().map(str::to_owned),
-            location: by_location.then(|| draw(&self.catalogue.locations, random)).flatten().map(str::to_owned),
-            text: by_text.then(|| draw(&self.catalogue.words, random)).flatten().map(beginning),
+            kind: by_type.then(|| sample(&self.catalogue.types, random)).flatten().map(str::to_owned),
+            location: by_location.then(|| sample(&self.catalogue.locations, random)).flatten().map(str::to_owned),
+            text: by_text.then(|| sample(&self.catalogue.words, random)).flatten().map(beginning),
         }
     }
 }
 
-fn draw<'list>(list: &'list [String], random: &mut ChaCha8Rng) -> Option<&'list str> {
+fn sample<'list>(list: &'list [String], random: &mut ChaCha8Rng) -> Option<&'list str> {
     list.get(position(list.len(), random)?).map(String::as_str)
 }
 
@@ -116,7 +116,7 @@ mod tests {
     fn orders_name_each_type_once_and_keep_to_their_limits() {
         let (generator, mut random) = (generator(4, 9), stream(1, "orders", 0));
         for _ in 0..500 {
-            let (_, items) = generator.draw_order(&mut random).unwrap();
+            let (_, items) = generator.generate_order(&mut random).unwrap();
             let mut kinds: Vec<_> = items.iter().map(|(kind, _)| kind).collect();
             kinds.sort();
             kinds.dedup();
@@ -129,7 +129,7 @@ mod tests {
     #[test]
     fn the_plan_of_a_seed_does_not_change() {
         let (generator, mut random) = (generator(2, 2), stream(1, "orders", 0));
-        let orders: Vec<_> = (0..3).map(|_| generator.draw_order(&mut random).unwrap()).collect();
+        let orders: Vec<_> = (0..3).map(|_| generator.generate_order(&mut random).unwrap()).collect();
         assert_eq!(format!("{orders:?}"), PINNED);
     }
 

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use ticketcd_base::settings::draws::Draws;
+use ticketcd_base::settings::generator::Generator;
 use ticketcd_base::settings::problem::Checked;
-use ticketcd_base::settings::types::{Boards, ReadMode};
+use ticketcd_base::settings::types::{ReadMode, Watchers};
 use ticketcd_history::run_info::StockLayout;
 use ticketcd_history::store::Feature;
 use ticketcd_shop::dataset::{self, Catalogue, Dataset, DatasetError, LoadOptions, Target};
@@ -47,13 +47,13 @@ impl WorkloadSettings for ShopSettings {
         wanted.into_iter().filter_map(|(feature, is_needed)| is_needed.then_some(feature)).collect()
     }
 
-    fn watches(&self, load: &Load) -> Option<Boards> {
-        (load.mix.board > 0).then(|| load.boards.clone())
+    fn watches(&self, load: &Load) -> Option<Watchers> {
+        (load.mix.watcher > 0).then(|| load.watchers.clone())
     }
 
     fn footprint(&self, plan: &WorkloadPlan<'_>, operations: f64) -> Result<Footprint, DatasetError> {
         let mix = &plan.load.mix;
-        let writes = operations * share(mix.purchase + mix.range_guard + mix.cancel, &plan.load.weights());
+        let writes = operations * share(mix.purchase + mix.range_compare + mix.cancel, &plan.load.weights());
         let dataset = generate(plan)?;
         let bytes = dataset.entries.iter().map(|entry| (entry.key.len() + entry.value.len()) as u64 + OVERHEAD_BYTES).sum();
         // No more is sold than is for sale.
@@ -77,7 +77,7 @@ impl WorkloadSettings for ShopSettings {
         })
     }
 
-    fn draw(_: &mut Draws<'_>, _: [u32; 7]) -> Self {
+    fn generate(_: &mut Generator<'_>, _: [u32; 7]) -> Self {
         Self
     }
 }

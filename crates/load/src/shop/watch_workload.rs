@@ -33,7 +33,7 @@ impl WatchWorkload {
     /// Draws a watch of a buyer: mostly on an event's tickets, sometimes on one ticket, its user's purchases or the whole shop. Opens it
     /// at `member`, or at another one. Returns whether that was answered.
     pub async fn open(&self, orders: &OrderGenerator, keys: &Keyspace, buyer: u32, member: MemberIndex, random: &mut ChaCha8Rng) -> bool {
-        let Some((event, items)) = orders.draw_order(random) else { return false };
+        let Some((event, items)) = orders.generate_order(random) else { return false };
         let Some((kind, _)) = items.first() else { return false };
         let at_compaction = self.kept_revisions.is_some() && random.random_ratio(1, 10);
         let Range { key, range_end, .. } = match at_compaction {
@@ -48,11 +48,11 @@ impl WatchWorkload {
                 _ => scan(keys.tickets_of(event)),
             },
         };
-        let start = if at_compaction { Start::AtCompaction } else { self.draw_start(random) };
+        let start = if at_compaction { Start::AtCompaction } else { self.sample_start(random) };
         self.watches.open(WatchRequest { key, range_end, start, previous: random.random(), progress: random.random() }, member).await
     }
 
-    fn draw_start(&self, random: &mut ChaCha8Rng) -> Start {
+    fn sample_start(&self, random: &mut ChaCha8Rng) -> Start {
         let form = random.random_range(0..10_u8);
         match (form, self.kept_revisions) {
             (0, Some(kept)) => Start::Back(kept.saturating_add(random.random_range(0..=kept))),

@@ -33,7 +33,7 @@ pub(crate) struct Gateway {
     bodies: [Body; 2],
     /// The request that is being read, and those whose response is not complete.
     request: Option<Exchange>,
-    unanswered: VecDeque<Exchange>,
+    outstanding: VecDeque<Exchange>,
     streams: u32,
     /// Of the response that is being read.
     status: u16,
@@ -69,13 +69,13 @@ impl Gateway {
         let body = &mut self.bodies[Side::Program as usize];
         match (part, self.request) {
             (Part::Request { path, is_head }, _) => {
-                self.streams = self.streams.checked_add(1).filter(|_| self.unanswered.len() < PIPELINE_MAX)?;
+                self.streams = self.streams.checked_add(1).filter(|_| self.outstanding.len() < PIPELINE_MAX)?;
                 let exchange = Exchange { stream: self.streams, route: Route::of(&path), is_head };
                 let path = exchange.route.map_or(path.as_str(), |route| route.method).as_bytes().into();
                 let fields = Fields { path: Some(path), ..Fields::default() };
                 each(Side::Program, Frame::Headers { stream: exchange.stream, fields, is_last: false });
                 self.request = Some(exchange);
-                self.unanswered.push_back(exchange);
+                self.outstanding.push_back(exchange);
                 *body = Body::default();
             }
             (Part::Body(bytes), Some(Exchange { stream, route: Some(route), .. })) => {
@@ -94,7 +94,7 @@ impl Gateway {
     }
 
     fn response(&mut self, part: Part, each: &mut Each<'_>) -> Option<()> {
-        let Exchange { stream, route, is_head } = *self.unanswered.front()?;
+        let Exchange { stream, route, is_head } = *self.outstanding.front()?;
         let body = &mut self.bodies[Side::Member as usize];
         match (part, route) {
             // A WebSocket.
@@ -125,7 +125,7 @@ impl Gateway {
                     200 => each(Side::Member, Frame::Data { stream, bytes: &UNREADABLE }),
                     status => end(stream, GRPC_UNKNOWN, &format!("HTTP status {status}"), each),
                 }
-                self.unanswered.pop_front();
+                self.outstanding.pop_front();
             }
             (Part::Body(_) | Part::Request { .. }, _) => {}
         }

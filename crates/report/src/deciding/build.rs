@@ -31,10 +31,10 @@ use crate::deciding::waivers::{WaiverResult, WaiverState};
 use crate::deciding::{capacity, flaws, objectives};
 use crate::measuring::bottleneck::{self, Pressure};
 use crate::measuring::coverage::Reliance;
+use crate::measuring::coverage_points::CoveragePoints;
 use crate::measuring::latency::{self, Clock};
 use crate::measuring::list_sizes::ListSizes;
 use crate::measuring::member_outages::MemberOutages;
-use crate::measuring::situations::Situations;
 use crate::measuring::statistics::{LoadModel, Statistics};
 use crate::measuring::windows::{FaultHistory, FaultResult, Timeline};
 use crate::measuring::{series, upgrade};
@@ -83,7 +83,7 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
     let mut judge = Judge::in_parallel(&info, standard_checks(&info));
     let mut statistics = Statistics::default();
     let mut reliance = Reliance::default();
-    let mut situations = Situations::new(&info, directory);
+    let mut coverage_points = CoveragePoints::new(&info, directory);
     let mut revisions = Revisions::new(&info);
     let mut list_sizes = ListSizes::new(&info);
     let mut member_outages = MemberOutages::default();
@@ -95,14 +95,14 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
     let model = terms.map(|terms| if terms.arrivals.is_closed() { LoadModel::ClosedLoop } else { LoadModel::OpenLoop });
     statistics.model = if program.is_some() { Some(LoadModel::Program) } else { model };
     let members: Vec<u64> = info.members.iter().map(|member| member.member_id).collect();
-    let (mut has_own_answers, mut has_foreign_answers) = (false, false);
+    let (mut has_own_responses, mut has_foreign_responses) = (false, false);
     let mut reader = ReadAhead::new(HistoryReader::open(&run.history())?);
     for events in reader.by_ref() {
         let events = events?;
         for event in events.iter() {
             statistics.observe(event);
             reliance.observe(event);
-            situations.observe(event);
+            coverage_points.observe(event);
             revisions.observe(event);
             list_sizes.observe(event);
             member_outages.observe(event);
@@ -110,8 +110,8 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
             if let Some(program) = &mut program {
                 program.observe(event);
             }
-            if let Event::Return(Return { outcome: CallOutcome::Ok(answer), .. }) = event {
-                *if members.contains(&answer.member_id) { &mut has_own_answers } else { &mut has_foreign_answers } = true;
+            if let Event::Return(Return { outcome: CallOutcome::Ok(response), .. }) = event {
+                *if members.contains(&response.member_id) { &mut has_own_responses } else { &mut has_foreign_responses } = true;
             }
         }
         judge.take(&events);
@@ -119,7 +119,7 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
     // Judged by another run's description, all orders would be lost. Members may be replaced in a run, but not all of them at once.
     // Behind a gateway, `run.json` has the id of whichever member happened to respond first.
     let knows_members = !members.is_empty() && !members.contains(&0) && info.testbed.gateway.is_none();
-    if knows_members && has_foreign_answers && !has_own_answers {
+    if knows_members && has_foreign_responses && !has_own_responses {
         return Err(ReportError::TwoRuns);
     }
     let mut judgement = judge.finish_flawed(Some(directory), reader.tail().flaws(directory));
@@ -144,7 +144,7 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
     statistics.finish(sales.map(|sales| sales.sold_out_at).unwrap_or_default());
     result.checks = judgement.findings;
     result.lease_expiry = LeaseExpiry::extract(&mut result.checks);
-    result.coverage.situations = situations.into_reached();
+    result.coverage.coverage_points = coverage_points.into_reached();
     result.member_outages = statistics.timeline.load().map(|load| member_outages.finish(result.members.len(), &load)).unwrap_or_default();
     result.walkthroughs = walkthroughs.finish();
     result.load = statistics.load();
@@ -152,7 +152,7 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
     result.faults = faults(&statistics);
     result.availability = statistics.outages.of_load(&statistics.timeline);
     let measure = if program.is_some() { latency::measure_by_frequency } else { latency::measure };
-    (result.latency, result.spectra) = measure(&statistics.samples, &statistics.timeline.windows());
+    (result.latency, result.distributions) = measure(&statistics.samples, &statistics.timeline.windows());
     result.latency.extend(statistics.deliveries.lines(result.load.seconds));
     if let Some(terms) = terms {
         if terms.scenario_sha256 != result.scenario_sha256 {
@@ -297,7 +297,7 @@ fn pressure(result: &RunResult, statistics: &Statistics, terms: Option<&Terms>, 
         waiting_share: in_flight.zip(buyers).map(|(waiting, buyers)| f64::from(waiting) / f64::from(buyers)),
         recorder_wait_share: if buyers_waited > 0.0 { load.recorder_wait_seconds / buyers_waited } else { 0.0 },
         attempts_lost_share: statistics.attempts_lost_share(),
-        purchase_ms: result.steady_main(Clock::Service).map(|line| line.p50_ms),
+        purchase_ms: result.measured_main(Clock::Service).map(|line| line.p50_ms),
         members_on_this_host,
         members: statistics.resources.members().count(),
     }

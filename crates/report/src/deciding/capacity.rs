@@ -143,11 +143,11 @@ pub(crate) fn result(
     let mut search = Search::from_first(steps.first()?.offered_per_second);
     steps.iter().for_each(|step| search.observe_at(step.offered_per_second, outcome(step)));
     let highest_met = steps.iter().filter(|step| step.missed.is_empty()).map(|step| step.offered_per_second).reduce(f64::max);
-    // The estimate may lie above every rate that was met, most of all after few steps. The answer is a measurement.
+    // The estimate may lie above every rate that was met, most of all after few steps. The response is a measurement.
     let estimate = search.quantile(0.5);
     let per_second = highest_met.map(|met| met.min(estimate));
     let is_cut_short = !search.is_over && highest_met.is_some_and(|met| met < estimate);
-    // Where something was missed just above the answer.
+    // Where something was missed just above the response.
     let above = steps.iter().enumerate().filter(|(_, step)| !step.missed.is_empty() && step.offered_per_second > per_second.unwrap_or(0.0));
     let there = above.min_by(|(_, one), (_, other)| one.offered_per_second.total_cmp(&other.offered_per_second));
     let limited_by = there.and_then(|(index, _)| {
@@ -164,7 +164,7 @@ pub(crate) fn result(
     let limited_by = limited_by.unwrap_or_default();
     Some(CapacityResult {
         per_second,
-        interval_per_second: per_second.and_then(|answer| interval(&search, &steps, answer)),
+        interval_per_second: per_second.and_then(|response| interval(&search, &steps, response)),
         missed_at_per_second: there.map(|(_, step)| step.offered_per_second),
         is_confirmed: search.is_over,
         is_lower_bound: there.is_none() || is_cut_short || matches!(limited_by.by, LimitKind::OwnClient | LimitKind::OtherPrograms),
@@ -174,17 +174,17 @@ pub(crate) fn result(
     })
 }
 
-/// The interval around the answer, if steps bound it: above the highest rate that was missed, the search has only its assumptions.
-fn interval(search: &Search, steps: &[CapacityStep], answer: f64) -> Option<(f64, f64)> {
+/// The interval around the response, if steps bound it: above the highest rate that was missed, the search has only its assumptions.
+fn interval(search: &Search, steps: &[CapacityStep], response: f64) -> Option<(f64, f64)> {
     let highest_missed = steps.iter().filter(|step| !step.missed.is_empty()).map(|step| step.offered_per_second).reduce(f64::max)?;
     let high = search.quantile(0.95);
-    (high <= highest_missed).then(|| (search.quantile(0.05).min(answer), high))
+    (high <= highest_missed).then(|| (search.quantile(0.05).min(response), high))
 }
 
 impl CapacityResult {
-    /// The answer: `812/s; at 870/s purchase.response.p99 was 61 ms`.
+    /// The response: `812/s; at 870/s purchase.response.p99 was 61 ms`.
     pub(crate) fn sentence(&self) -> String {
-        let answer = match (self.per_second, self.is_lower_bound) {
+        let response = match (self.per_second, self.is_lower_bound) {
             (None, _) => "no rate was held".to_owned(),
             (Some(held), true) => format!("at least {}", rate(held)),
             (Some(held), false) => rate(held),
@@ -192,7 +192,7 @@ impl CapacityResult {
         let interval = self.interval_per_second.map(|(low, high)| format!(" ({} to {})", whole(low), rate(high))).unwrap_or_default();
         let confirmed = if self.is_confirmed || self.per_second.is_none() { "" } else { " (the load ended before that was confirmed)" };
         let above = self.missed_at_per_second.map(|missed| format!("; missed at {}: {}", rate(missed), self.missed.join(", ")));
-        format!("{answer}{interval}{confirmed}{}", above.unwrap_or_default())
+        format!("{response}{interval}{confirmed}{}", above.unwrap_or_default())
     }
 
     /// The steps by their rates: latency and failures against what was offered.
@@ -231,7 +231,7 @@ mod tests {
             let started = offered - shed;
             let from = second * SECOND;
             let millihertz = (rate * 1e3) as u64;
-            statistics.timeline.steps.push(RateStep { from, until: from + SECOND, millihertz, offered, shed, started, answered: started });
+            statistics.timeline.steps.push(RateStep { from, until: from + SECOND, millihertz, offered, shed, started, responded: started });
             statistics.samples.extend((0..started).map(|_| Sample::new(Purpose::Put, from, from, from + 1_000, false)));
             search.observe(judge_last(&[], &statistics).unwrap());
         }
@@ -248,7 +248,7 @@ mod tests {
     fn no_figure_of_the_answer_exceeds_what_was_measured() {
         for (limit, steps) in [300.0, 720.0, 1_500.0].into_iter().cartesian_product(1..=20) {
             let capacity = searched(limit, steps);
-            assert!(capacity.per_second.is_none_or(|answer| answer <= limit), "{capacity:?}");
+            assert!(capacity.per_second.is_none_or(|response| response <= limit), "{capacity:?}");
             if let Some((low, high)) = capacity.interval_per_second {
                 assert!((low..=high).contains(&capacity.per_second.unwrap()), "{capacity:?}");
                 assert!(capacity.steps.iter().any(|step| step.offered_per_second >= high), "{capacity:?}");

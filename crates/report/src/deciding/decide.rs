@@ -5,7 +5,7 @@ use itertools::Itertools as _;
 use ticketcd_judge::checks::check_infos;
 use ticketcd_judge::core::cause::{Cause, Standing};
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, Verdict};
-use ticketcd_judge::known_defects::{Aftermath, KnownDefect};
+use ticketcd_judge::known_bugs::{FollowOnFailures, KnownBug};
 
 use crate::deciding::objectives::ObjectiveOutcome;
 use crate::deciding::program::ProgramResult;
@@ -44,7 +44,7 @@ pub fn decide(result: &mut RunResult, statistics: &Statistics, is_to_sell: bool,
     open.extend(findings.is_empty().then(|| "No check ran.".to_owned()));
     open.extend(not_reached(statistics).filter(|_| waived_bug.is_none()));
     open.extend(is_to_sell.then(|| nothing_sold(&statistics.load())).flatten());
-    open.extend(most_failed(statistics).filter(|_| waived_bug.is_none_or(|bug| bug.aftermath != Some(Aftermath::MemberDown))));
+    open.extend(most_failed(statistics).filter(|_| waived_bug.is_none_or(|bug| bug.follow_on != Some(FollowOnFailures::MemberDown))));
     let by_precedence = [
         (RunVerdict::Violation, violations(findings, known)),
         (RunVerdict::ProgramFailed, result.program.iter().flat_map(ProgramResult::failures).collect()),
@@ -96,7 +96,7 @@ pub(crate) fn describe_violation(finding: &Finding, group: &AnomalyGroup, known:
     let meaning = kinds.into_iter().find(|kind| kind.name == group.kind).map_or("A guarantee was violated.", |kind| kind.meaning);
     let times = if group.count == 1 { "once".to_owned() } else { format!("{} times", count(group.count)) };
     let expired = known.iter().find(|waiver| waiver.state == WaiverState::Expired && waiver.covers(finding, group));
-    let remark = match (expired, &group.known_defect) {
+    let remark = match (expired, &group.known_bug) {
         (Some(WaiverResult { issue, until, .. }), _) => {
             format!(" It is known as {issue}, but its waiver expired after {until}: upgrade etcd, or extend the date in [[known]].")
         }
@@ -107,12 +107,12 @@ pub(crate) fn describe_violation(finding: &Finding, group: &AnomalyGroup, known:
 }
 
 /// Whether a check leaves the run without a verdict. A lack of evidence that the `waived_bug` explains does not.
-fn is_inconclusive(finding: &Finding, known: &[WaiverResult], waived_bug: Option<&KnownDefect>) -> bool {
+fn is_inconclusive(finding: &Finding, known: &[WaiverResult], waived_bug: Option<&KnownBug>) -> bool {
     let mut doubtful = finding.anomalies.iter().filter(|group| group.standing == Some(Standing::Inconclusive)).peekable();
     let is_open = finding.verdict == Verdict::Unknown || is_waived(known, finding) && doubtful.peek().is_some();
     let is_explained = waived_bug.is_some_and(|bug| {
         let is_its_doing =
-            |group: &AnomalyGroup| group.cause.as_ref().is_none_or(Cause::is_violation) && group.known_defect.as_deref() == Some(bug.name);
+            |group: &AnomalyGroup| group.cause.as_ref().is_none_or(Cause::is_violation) && group.known_bug.as_deref() == Some(bug.name);
         bug.can_starve(&finding.name) && !finding.has_internal_error() && doubtful.all(is_its_doing)
     });
     is_open && !is_explained
@@ -131,7 +131,7 @@ fn describe_inconclusive(finding: &Finding) -> String {
 /// Why the run is invalid. A truncated record is not judged here: the checks report the missing evidence.
 fn reasons_invalid(statistics: &Statistics) -> Vec<String> {
     // An obstacle comes first: it may be why a step failed or a fault was not injected.
-    let mut reasons = statistics.obstacles.reasons();
+    let mut reasons = statistics.environment_failures.reasons();
     reasons.extend_from_slice(&statistics.invalid);
     if !statistics.ended || statistics.interrupted {
         return reasons;
@@ -358,7 +358,7 @@ mod tests {
             Event::Phase(PhaseBegan { phase: Phase::WarmUp, at: 0 }),
             Event::OrderPlaced(placed(1)),
             Event::OrderClosed(closed(2, sold)),
-            Event::Phase(PhaseBegan { phase: Phase::Steady, at: 10 }),
+            Event::Phase(PhaseBegan { phase: Phase::Measurement, at: 10 }),
             Event::OrderPlaced(placed(11)),
             Event::OrderClosed(closed(12, outcome)),
             Event::Ended(Ended { at: 20, interrupted: false, stopped: None }),

@@ -335,7 +335,7 @@ mod tests {
 
     /// Ten seconds of load, an order each: sold after 100 ms, the last two lost to conflicts. A fault from 4 s to 6 s.
     fn statistics() -> Statistics {
-        let mut events = vec![Event::Phase(PhaseBegan { at: 0, phase: Phase::Steady })];
+        let mut events = vec![Event::Phase(PhaseBegan { at: 0, phase: Phase::Measurement })];
         for number in 0..10 {
             let order = OrderKey { buyer: number, sequence: 1 };
             let due = u64::from(number) * SECOND;
@@ -422,7 +422,7 @@ mod tests {
     #[test]
     fn without_operations_there_is_no_share() {
         let mut idle = Statistics::default();
-        idle.observe(&Event::Phase(PhaseBegan { at: 0, phase: Phase::Steady }));
+        idle.observe(&Event::Phase(PhaseBegan { at: 0, phase: Phase::Measurement }));
         assert!(matches!(measure(Metric::ShedShare, "steady", &idle, &[]), Err(NotMeasured::NothingDue)));
     }
 

@@ -14,7 +14,7 @@ use ticketcd_judge::checks::is_of_shop;
 use ticketcd_judge::core::check::FaultWindow;
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, Verdict};
 use ticketcd_judge::explain::Explain as _;
-use ticketcd_judge::program::lanes::Lane;
+use ticketcd_judge::program::swimlanes::Swimlane;
 use ticketcd_judge::program::{Acceptance, Conclusion, Conduct, NotChecked, NotCheckedCause, WARNINGS};
 
 use crate::deciding::terms::ProgramTerms;
@@ -45,7 +45,8 @@ pub struct ProgramResult {
     pub accepted: Vec<AcceptedWarnings>,
     /// The leases, holdings and watches of its instances or processes over time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub lanes: Vec<Lane>,
+    #[serde(rename = "lanes")]
+    pub swimlanes: Vec<Swimlane>,
     /// The kinds of warning that this run could not have raised, each with the reason.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_checked: Vec<NotChecked>,
@@ -202,7 +203,7 @@ impl ProgramRecord {
         // A program that has failed over this would otherwise get the blame.
         let refused = self.is_of_other_user.then(|| InvalidReason::ProgramOfOtherUser.in_words());
         let flaw = refused.or_else(|| (!is_whole && self.conduct.unchecked().is_none()).then(|| "the record is incomplete".to_owned()));
-        let Conclusion { warnings, accepted, mut not_checked, lanes } = self.conduct.finish(faults);
+        let Conclusion { warnings, accepted, mut not_checked, swimlanes } = self.conduct.finish(faults);
         if let Some(reason) = flaw {
             let not_raised = WARNINGS.iter().filter(|kind| warnings.iter().all(|group| group.kind != kind.name));
             let cause = NotCheckedCause::MissingEvidence;
@@ -220,7 +221,7 @@ impl ProgramRecord {
             instances,
             warnings,
             accepted: accepted.into_iter().map(|(accept, count)| AcceptedWarnings { accept, count }).collect(),
-            lanes,
+            swimlanes,
             warnings_unchecked: missing_evidence.map(|kind| kind.reason.clone()),
             not_checked,
             fails_on_warnings: self.terms.fails_on_warnings,

@@ -20,7 +20,7 @@ use crate::measuring::availability::LoadAvailability;
 use crate::measuring::bottleneck::LimitResult;
 use crate::measuring::coverage::Coverage;
 use crate::measuring::drivers::DriverResult;
-use crate::measuring::latency::{Clock, LatencyLine, Spectrum, main_line};
+use crate::measuring::latency::{Clock, LatencyLine, PercentileDistribution, main_line};
 use crate::measuring::leadership::LeaderPeriod;
 use crate::measuring::member_outages::MemberOutage;
 use crate::measuring::rate_search::CapacityResult;
@@ -103,7 +103,8 @@ pub struct RunResult {
     pub latency: Vec<LatencyLine>,
     /// The same in full: for the steady phase of every kind of operation, and around each fault of the most important one.
     #[serde(default)]
-    pub spectra: Vec<Spectrum>,
+    #[serde(rename = "spectra")]
+    pub distributions: Vec<PercentileDistribution>,
     /// The counted load, second by second.
     #[serde(default)]
     pub series: Vec<SecondResult>,
@@ -169,7 +170,7 @@ impl RunResult {
     }
 
     /// The latency of the most important operation over the whole counted load, on one clock.
-    pub fn steady_main(&self, clock: Clock) -> Option<&LatencyLine> {
+    pub fn measured_main(&self, clock: Clock) -> Option<&LatencyLine> {
         main_line(&self.latency, "steady", clock)
     }
 }
@@ -269,7 +270,7 @@ pub struct ReleaseResult {
 
 /// The result as people read it: no text in it holds a character that a terminal or a browser obeys instead of showing it. Reporters
 /// for people read this one, and `result.json` is written from the exact one.
-pub fn for_people(result: &RunResult) -> RunResult {
+pub fn with_escaped_text(result: &RunResult) -> RunResult {
     // Only numbers that JSON does not have, such as infinity, do not come back; no figure of a result is one.
     printable::facts(result).unwrap_or_else(|| result.clone())
 }

@@ -8,13 +8,13 @@ use serde::{Deserialize, Serialize};
 use ticketcd_judge::core::cause::Standing;
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, LogLine};
 use ticketcd_judge::explain;
-use ticketcd_judge::known_defects::{KnownDefect, defects_of};
+use ticketcd_judge::known_bugs::{KnownBug, bugs_of};
 
 use crate::deciding::decide::describe_violation;
 use crate::deciding::result::{RunResult, RunVerdict, groups};
 use crate::deciding::waivers::{WaiverState, standing};
 use crate::measuring::coverage::Coverage;
-use crate::measuring::situations::Situation;
+use crate::measuring::coverage_points::CoveragePoint;
 use crate::numbers::seconds;
 
 /// What the runs of a suite show together.
@@ -34,7 +34,7 @@ pub struct Verification {
     pub notes: Vec<String>,
     /// The situations that its runs were to reach. Those that `coverage` lacks were missed.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub planned: BTreeSet<Situation>,
+    pub planned: BTreeSet<CoveragePoint>,
     /// The names of all runs that were planned, in their order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub runs: Vec<String>,
@@ -115,8 +115,8 @@ impl FailedRun {
         };
         let also_failed = violations.iter().map(|(finding, _)| finding.name.clone()).filter(|name| *name != shown.name).unique().collect();
         let known_bugs = result.etcd.release().map(|release| {
-            let signed = violations.iter().filter_map(|(_, group)| Some((group.known_defect.as_deref()?, true)));
-            let same_panic = defects_of(release).into_iter().filter(|bug| crash.is_some() && bug.has_panicked(&result.checks));
+            let signed = violations.iter().filter_map(|(_, group)| Some((group.known_bug.as_deref()?, true)));
+            let same_panic = bugs_of(release).into_iter().filter(|bug| crash.is_some() && bug.has_panicked(&result.checks));
             let matches = signed.chain(same_panic.map(|bug| (bug.name, false))).unique_by(|(name, _)| *name);
             matches.map(|(name, has_signature)| MatchedBug { name: name.to_owned(), has_signature }).collect()
         });
@@ -152,8 +152,8 @@ pub struct OpenBug {
 
 impl Verification {
     /// A suite of which nothing has been run yet.
-    pub fn new(open_bugs: &[&KnownDefect], notes: Vec<String>) -> Self {
-        let open = |bug: &&KnownDefect| OpenBug { name: bug.name.to_owned(), title: bug.title.to_owned(), was_seen: false };
+    pub fn new(open_bugs: &[&KnownBug], notes: Vec<String>) -> Self {
+        let open = |bug: &&KnownBug| OpenBug { name: bug.name.to_owned(), title: bug.title.to_owned(), was_seen: false };
         Self { open_bugs: open_bugs.iter().map(open).collect(), notes, ..Self::default() }
     }
 
@@ -184,7 +184,7 @@ impl Verification {
     }
 
     /// Adds the known bugs that the violations of a run look like.
-    pub fn add_resemblances(&mut self, run: &str, bugs: &[&KnownDefect]) {
+    pub fn add_resemblances(&mut self, run: &str, bugs: &[&KnownBug]) {
         let Some(matched) = self.failures.iter_mut().find(|failed| failed.run == run).and_then(|failed| failed.known_bugs.as_mut()) else {
             return;
         };

@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::types::Known;
 use ticketcd_judge::core::cause::{Cause, Standing};
 use ticketcd_judge::core::verdict::{AnomalyGroup, Finding, Verdict};
-use ticketcd_judge::known_defects::{Aftermath, KnownDefect};
+use ticketcd_judge::known_bugs::{FollowOnFailures, KnownBug};
 
 use crate::table::{BAD, DOUBTFUL, GOOD, Outcome, WAIVED};
 
@@ -103,7 +103,7 @@ impl WaiverResult {
 
     /// What can be verified of a known bug that has no signature.
     fn may_have_occurred(&self, findings: &[Finding], release: Option<&str>) -> bool {
-        let Some(bug) = KnownDefect::named(&self.issue).filter(|bug| !bug.has_signature()) else { return true };
+        let Some(bug) = KnownBug::named(&self.issue).filter(|bug| !bug.has_signature()) else { return true };
         let needs_panic = bug.panic.is_some() && ["logs", "recovery"].contains(&self.check.as_str());
         release.is_some_and(|release| bug.is_in(release)) && (!needs_panic || bug.has_panicked(findings))
     }
@@ -115,9 +115,9 @@ impl WaiverResult {
 
     pub(crate) fn covers(&self, finding: &Finding, group: &AnomalyGroup) -> bool {
         let is_named = self.check == finding.name;
-        let recognised = KnownDefect::of(&finding.name, &group.kind);
-        let bug = KnownDefect::named(&self.issue);
-        if let Some(bug) = bug.filter(|bug| group.known_defect.as_deref() == Some(bug.name)) {
+        let recognised = KnownBug::of(&finding.name, &group.kind);
+        let bug = KnownBug::named(&self.issue);
+        if let Some(bug) = bug.filter(|bug| group.known_bug.as_deref() == Some(bug.name)) {
             return (is_named || self.check == Known::ANY_CHECK) && (recognised == Some(bug) || !is_never_excused(finding, group));
         }
         let can_cause = bug.is_none_or(|bug| !bug.has_signature() && bug.checks.contains(&finding.name.as_str()));
@@ -126,8 +126,8 @@ impl WaiverResult {
 
     /// Whether this waiver of a divergence also covers a consequence of it. Of a bug with a signature, the judge has said that.
     fn covers_consequence(&self, finding: &Finding, group: &AnomalyGroup) -> bool {
-        let can_cause = match KnownDefect::named(&self.issue).filter(|bug| bug.has_signature()) {
-            Some(bug) => group.known_defect.as_deref() == Some(bug.name),
+        let can_cause = match KnownBug::named(&self.issue).filter(|bug| bug.has_signature()) {
+            Some(bug) => group.known_bug.as_deref() == Some(bug.name),
             None => !INDEPENDENT_OF_DATA.contains(&finding.name.as_str()),
         };
         can_cause && !is_never_excused(finding, group)
@@ -191,7 +191,7 @@ pub fn is_divergence_waived(waivers: &[WaiverResult]) -> bool {
 /// The waiver under which members differed: it names the check, or covers the aftermath of a known bug.
 fn divergence_waiver(waivers: &[WaiverResult]) -> Option<&WaiverResult> {
     let makes_members_differ =
-        |waiver| cut_short_by(std::slice::from_ref(waiver)).is_some_and(|bug| bug.aftermath == Some(Aftermath::MembersDiffer));
+        |waiver| cut_short_by(std::slice::from_ref(waiver)).is_some_and(|bug| bug.follow_on == Some(FollowOnFailures::MembersDiffer));
     waivers.iter().find(|waiver| waiver.check == "divergence" && waiver.state == WaiverState::Waived || makes_members_differ(*waiver))
 }
 
@@ -200,10 +200,10 @@ pub fn waiver_of<'run>(waivers: &'run [WaiverResult], finding: &Finding, group: 
     waivers.iter().find(|waiver| waiver.state == WaiverState::Waived && waiver.covers(finding, group))
 }
 
-/// The bug that was waived together with its aftermath. Some checks lack evidence from then on: see [`KnownDefect::can_starve`].
-pub fn cut_short_by(waivers: &[WaiverResult]) -> Option<&'static KnownDefect> {
+/// The bug that was waived together with its aftermath. Some checks lack evidence from then on: see [`KnownBug::can_starve`].
+pub fn cut_short_by(waivers: &[WaiverResult]) -> Option<&'static KnownBug> {
     let waived = waivers.iter().filter(|waiver| waiver.check == Known::ANY_CHECK && waiver.state == WaiverState::Waived);
-    waived.filter_map(|waiver| KnownDefect::named(&waiver.issue)).find(|defect| defect.aftermath.is_some())
+    waived.filter_map(|waiver| KnownBug::named(&waiver.issue)).find(|bug| bug.follow_on.is_some())
 }
 
 /// Whether a waiver until (and on) this day covers a run that began then, by UTC. Of a date that cannot be read it does not.
@@ -220,8 +220,8 @@ mod tests {
     const STARTED: &str = "2026-11-22T23:30:00Z";
     const DIVERGES: &str = "etcd#18667";
 
-    fn group(kind: &str, known_defect: Option<&str>) -> AnomalyGroup {
-        AnomalyGroup { kind: kind.to_owned(), count: 1, known_defect: known_defect.map(str::to_owned), ..AnomalyGroup::default() }
+    fn group(kind: &str, known_bug: Option<&str>) -> AnomalyGroup {
+        AnomalyGroup { kind: kind.to_owned(), count: 1, known_bug: known_bug.map(str::to_owned), ..AnomalyGroup::default() }
     }
 
     fn caused(cause: Cause, mut group: AnomalyGroup) -> AnomalyGroup {

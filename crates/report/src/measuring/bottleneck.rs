@@ -1,7 +1,7 @@
 //! What limited the run, decided from figures that were taken during the counted load.
 //!
 //! It is a diagnosis and no verdict: each threshold is a judgement, and is documented with its reason. When nothing was
-//! measured, the answer is that it is not known.
+//! measured, the response is that it is not known.
 
 use itertools::Itertools as _;
 use schemars::JsonSchema;
@@ -46,7 +46,7 @@ const QUOTA_SHARE: f64 = 0.95;
 /// An open load of which less than this is shed has been made: single operations are shed at the peaks of a Poisson process.
 const SHED_SHARE: f64 = 0.01;
 
-/// Buyers of a closed load of whom fewer than half are waiting for an answer spend most of their time thinking: the pace is theirs.
+/// Buyers of a closed load of whom fewer than half are waiting for a response spend most of their time thinking: the pace is theirs.
 const WAITING_SHARE: f64 = 0.5;
 
 /// Other programs with more than this share of the processor time change a run by more than what one compares. On an idle machine
@@ -76,7 +76,8 @@ pub enum LimitKind {
     /// Buyers that buy the same tickets.
     Conflicts,
     /// The time an answer takes, while nothing that was measured was near its limit.
-    AnswerTime,
+    #[serde(rename = "answer_time")]
+    ResponseTime,
     /// Not known: nothing was measured.
     NotKnown,
     /// The members' apply loop: entries are committed faster than they are applied.
@@ -140,7 +141,7 @@ pub fn decide(resources: &ResourcesResult, pressure: &Pressure) -> LimitResult {
     let mut near = near.into_iter().flatten();
     let (by, sentence) = match requested_and_reached(pressure) {
         Some(met) if quota(&resources.members).is_none() => (LimitKind::Nothing, format!("nothing: {met}")),
-        _ => near.next().unwrap_or_else(|| (LimitKind::AnswerTime, answer_time(resources, pressure))),
+        _ => near.next().unwrap_or_else(|| (LimitKind::ResponseTime, answer_time(resources, pressure))),
     };
     LimitResult { by, sentence, also: near.map(|(_, sentence)| sentence).collect() }
 }
@@ -370,7 +371,7 @@ mod tests {
         ResourcesResult { members: ["m1", "m2", "m3"].map(member).to_vec(), host: Some(host), proposal_ms: None }
     }
 
-    /// Buyers who do not think, and wait 10 ms for each answer.
+    /// Buyers who do not think, and wait 10 ms for each response.
     fn pressed() -> Pressure {
         Pressure { waiting_share: Some(1.0), purchase_ms: Some(10.0), members_on_this_host: true, ..Pressure::default() }
     }
@@ -391,7 +392,7 @@ mod tests {
 
     #[test]
     fn when_nothing_is_near_its_limit_it_is_the_answers() {
-        assert_limit(&calm(), &pressed(), LimitKind::AnswerTime, &["10 ms", "30% busy", "1.0 ms"]);
+        assert_limit(&calm(), &pressed(), LimitKind::ResponseTime, &["10 ms", "30% busy", "1.0 ms"]);
     }
 
     #[test]
@@ -401,7 +402,7 @@ mod tests {
         let open = Pressure { waiting_share: None, offered_and_shed: (1000, 10), ..pressed() };
         assert_limit(&calm(), &open, LimitKind::Nothing, &["10 of 1,000"]);
         let shed = Pressure { offered_and_shed: (1000, 11), ..open };
-        assert_limit(&calm(), &shed, LimitKind::AnswerTime, &[]);
+        assert_limit(&calm(), &shed, LimitKind::ResponseTime, &[]);
     }
 
     #[test]
@@ -428,7 +429,7 @@ mod tests {
             LimitKind::OneMember,
             &["m2, the leader", "a status request takes 40 ms on this member"],
         );
-        assert_limit(&slow(3.0, 1.5, true), &pressed(), LimitKind::AnswerTime, &[]);
+        assert_limit(&slow(3.0, 1.5, true), &pressed(), LimitKind::ResponseTime, &[]);
     }
 
     #[test]
@@ -468,7 +469,7 @@ mod tests {
     fn the_disk_limits_when_a_majority_waits_for_it() {
         let mut resources = calm();
         resources.members[0].fsync_share = 0.8;
-        assert_limit(&resources, &pressed(), LimitKind::AnswerTime, &[]);
+        assert_limit(&resources, &pressed(), LimitKind::ResponseTime, &[]);
         resources.members[2].fsync_share = 0.6;
         assert_limit(&resources, &pressed(), LimitKind::Disk, &["60% of the time in WAL fsync (1.0 ms per fsync)"]);
         let mut resources = calm();
@@ -487,11 +488,11 @@ mod tests {
         };
         assert_limit(&slow(60.0, 4.0), &pressed(), LimitKind::Network, &["takes 60 ms, of which only 5.0 ms", "takes 21 ms"]);
         // Busy members make proposals wait, too.
-        assert_limit(&slow(60.0, 40.0), &pressed(), LimitKind::AnswerTime, &[]);
-        assert_limit(&slow(4.0, 0.1), &pressed(), LimitKind::AnswerTime, &[]);
+        assert_limit(&slow(60.0, 40.0), &pressed(), LimitKind::ResponseTime, &[]);
+        assert_limit(&slow(4.0, 0.1), &pressed(), LimitKind::ResponseTime, &[]);
         let mut alone = slow(60.0, 4.0);
         alone.members.truncate(1);
-        assert_limit(&alone, &pressed(), LimitKind::AnswerTime, &[]);
+        assert_limit(&alone, &pressed(), LimitKind::ResponseTime, &[]);
     }
 
     #[test]
@@ -501,8 +502,8 @@ mod tests {
             ResourcesResult { proposal_ms: Some(60.0), members: vec![member; 3], ..calm() }
         };
         assert_limit(&slow(Some(0.4), Some(55.0)), &pressed(), LimitKind::Apply, &["waits 55 ms"]);
-        assert_limit(&slow(Some(0.4), Some(6.0)), &pressed(), LimitKind::AnswerTime, &[]);
-        assert_limit(&slow(None, None), &pressed(), LimitKind::AnswerTime, &[]);
+        assert_limit(&slow(Some(0.4), Some(6.0)), &pressed(), LimitKind::ResponseTime, &[]);
+        assert_limit(&slow(None, None), &pressed(), LimitKind::ResponseTime, &[]);
         assert_limit(&slow(Some(25.0), Some(6.0)), &pressed(), LimitKind::Network, &[]);
     }
 
@@ -515,10 +516,10 @@ mod tests {
             resources
         };
         assert_limit(&busy(Some(2)), &remote, LimitKind::ServerCpu, &["m2 used 95% of its 2 CPUs"]);
-        assert_limit(&busy(Some(8)), &remote, LimitKind::AnswerTime, &["no resource was near its limit"]);
-        assert_limit(&busy(None), &remote, LimitKind::AnswerTime, &["no measured resource", "m2 used 190% of a CPU"]);
+        assert_limit(&busy(Some(8)), &remote, LimitKind::ResponseTime, &["no resource was near its limit"]);
+        assert_limit(&busy(None), &remote, LimitKind::ResponseTime, &["no measured resource", "m2 used 190% of a CPU"]);
         let without_metrics = ResourcesResult { members: Vec::new(), ..calm() };
-        assert_limit(&without_metrics, &remote, LimitKind::AnswerTime, &["metrics were not available"]);
+        assert_limit(&without_metrics, &remote, LimitKind::ResponseTime, &["metrics were not available"]);
     }
 
     #[test]

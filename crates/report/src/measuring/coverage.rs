@@ -21,7 +21,7 @@ use ticketcd_history::watch::{WatchBatch, WatchBody, WatchRole};
 use ticketcd_judge::core::verdict::{Finding, Verdict};
 use ticketcd_judge::not_checked::{self, NotChecked};
 
-use crate::measuring::situations::Situation;
+use crate::measuring::coverage_points::CoveragePoint;
 use crate::measuring::windows::{FaultHistory, SECOND};
 use crate::table::{DOUBTFUL, GOOD, Table, plain};
 
@@ -128,7 +128,8 @@ pub struct Coverage {
     pub faults_not_injected: Vec<String>,
     /// The situations that the history or the members' logs prove.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub situations: BTreeSet<Situation>,
+    #[serde(rename = "situations")]
+    pub coverage_points: BTreeSet<CoveragePoint>,
     /// The checks that could not have found anything, each with the reason. They have no entry in `checks`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_checked: Vec<NotChecked>,
@@ -165,7 +166,7 @@ impl Coverage {
         for one in self.exercised.iter().chain(&other.exercised) {
             exercised.entry(one.guarantee).or_default().extend(one.faults.iter().cloned());
         }
-        Self { situations: &self.situations | &other.situations, ..Self::new(exercised, &self.faults | &other.faults) }
+        Self { coverage_points: &self.coverage_points | &other.coverage_points, ..Self::new(exercised, &self.faults | &other.faults) }
     }
 
     /// Two lines, each with its label: what was exercised, and what was not. None for a result that does not state its coverage.
@@ -212,9 +213,10 @@ impl Coverage {
     }
 
     /// The situations that were reached and those that were not, a line each with its label.
-    pub(crate) fn situation_lines(&self) -> Vec<(&'static str, String)> {
-        let names =
-            |is_reached: bool| Situation::all().filter(|one| self.situations.contains(one) == is_reached).map(Situation::name).join(", ");
+    pub(crate) fn coverage_point_lines(&self) -> Vec<(&'static str, String)> {
+        let names = |is_reached: bool| {
+            CoveragePoint::all().filter(|one| self.coverage_points.contains(one) == is_reached).map(CoveragePoint::name).join(", ")
+        };
         [("Reached", names(true)), ("Unreached", names(false))].into_iter().filter(|(_, names)| !names.is_empty()).collect()
     }
 
@@ -235,8 +237,8 @@ impl Coverage {
         if !self.faults_not_injected.is_empty() {
             table.row(DOUBTFUL.class, String::new(), ["any".to_owned(), "no".to_owned(), fault_names(&self.faults_not_injected)]);
         }
-        for situation in &self.situations {
-            table.row(GOOD.class, String::new(), [format!("situation: {}", situation.name()), "yes".to_owned(), String::new()]);
+        for coverage_point in &self.coverage_points {
+            table.row(GOOD.class, String::new(), [format!("situation: {}", coverage_point.name()), "yes".to_owned(), String::new()]);
         }
         table
     }
@@ -302,8 +304,8 @@ impl Reliance {
             }
             Event::Invoke(invoke) => drop(self.open.insert(invoke.id, relied_on(&invoke.request))),
             Event::Return(Return { id, done, outcome, .. }) => match (self.open.remove(id), outcome) {
-                (Some(relied_on), CallOutcome::Ok(answer)) => {
-                    self.note(*done, if answer.wrote() { relied_on | Guarantee::Writes.bit() } else { relied_on });
+                (Some(relied_on), CallOutcome::Ok(response)) => {
+                    self.note(*done, if response.wrote() { relied_on | Guarantee::Writes.bit() } else { relied_on });
                 }
                 (Some(_), failed) if failed.api_error().is_some() => self.note(*done, Guarantee::Errors.bit()),
                 _ => {}
@@ -368,7 +370,7 @@ fn relied_on(request: &Request) -> Guarantees {
         Request::Txn(txn) => {
             let is_local = !request.is_linearizable();
             let of_operation = |operation: &TxnOp| if let TxnOp::Range(range) = operation { read(range, is_local) } else { 0 };
-            let compares = if txn.guards.is_empty() { 0 } else { Guarantee::Compares.bit() };
+            let compares = if txn.compares.is_empty() { 0 } else { Guarantee::Compares.bit() };
             txn.success.iter().map(of_operation).fold(compares, |all, one| all | one)
         }
         Request::Compact(_) => Guarantee::Compaction.bit(),
@@ -393,26 +395,26 @@ fn read(range: &Range, is_local: bool) -> Guarantees {
 #[cfg(test)]
 mod tests {
     use ticketcd_history::MemberIndex;
-    use ticketcd_history::request::{Answer, AnswerBody, Put, RangeAnswer};
+    use ticketcd_history::request::{Put, RangeResponse, Response, ResponseBody};
 
     use super::*;
     use crate::measuring::windows::FaultResult;
     use crate::testing::found_by_ledger;
 
-    fn call(reliance: &mut Reliance, second: u64, purpose: Purpose, request: Request, body: AnswerBody) {
+    fn call(reliance: &mut Reliance, second: u64, purpose: Purpose, request: Request, body: ResponseBody) {
         let id = CallId { worker: 1, sequence: 1 };
         let at = second * SECOND;
         reliance.observe(&Event::Invoke(Invoke { id, member: MemberIndex(0), sent: at, purpose, orders: Vec::new(), request }));
-        let outcome = CallOutcome::Ok(Answer { member_id: 1, revision: 2, raft_term: 2, body });
+        let outcome = CallOutcome::Ok(Response { member_id: 1, revision: 2, raft_term: 2, body });
         reliance.observe(&Event::Return(Return { id, done: at, outcome, retried: false }));
     }
 
     /// Puts at 5 s, a read at 20 s, and a kill from 4 s to 6 s. The serializable read is of the harness.
     fn covered(reads: Verdict) -> Coverage {
         let mut reliance = Reliance::default();
-        let found = || AnswerBody::Range(RangeAnswer::default());
+        let found = || ResponseBody::Range(RangeResponse::default());
         call(&mut reliance, 1, Purpose::Seed, Request::Range(Range { serializable: true, ..Range::default() }), found());
-        call(&mut reliance, 5, Purpose::Put, Request::Put(Put::default()), AnswerBody::Put { prev_kv: None });
+        call(&mut reliance, 5, Purpose::Put, Request::Put(Put::default()), ResponseBody::Put { prev_kv: None });
         call(&mut reliance, 20, Purpose::Range, Request::Range(Range::default()), found());
         let finding = |(name, verdict): (&str, _)| Finding { name: name.to_owned(), verdict, ..found_by_ledger("", "") };
         let findings =

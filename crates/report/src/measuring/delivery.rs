@@ -32,7 +32,7 @@ pub(crate) struct Deliveries {
 impl Deliveries {
     pub(crate) fn observe(&mut self, event: &Event) {
         match event {
-            Event::Phase(began) => self.is_counted = matches!(began.phase, Phase::Steady | Phase::Recovery),
+            Event::Phase(began) => self.is_counted = matches!(began.phase, Phase::Measurement | Phase::Recovery),
             Event::Invoke(invoke)
                 if self.is_counted && matches!(invoke.request, Request::Put(_) | Request::Txn(_) | Request::Delete(_)) =>
             {
@@ -40,10 +40,10 @@ impl Deliveries {
             }
             Event::Return(returned) => {
                 if let Some(sent) = self.sent.remove(&returned.id)
-                    && let CallOutcome::Ok(answer) = &returned.outcome
-                    && answer.wrote()
+                    && let CallOutcome::Ok(response) = &returned.outcome
+                    && response.wrote()
                 {
-                    self.write(answer.revision, sent);
+                    self.write(response.revision, sent);
                 }
             }
             Event::WatchOpened(opened) if opened.role == WatchRole::Collector => {
@@ -109,7 +109,7 @@ mod tests {
     use ticketcd_history::Blob;
     use ticketcd_history::call::{Invoke, Return};
     use ticketcd_history::event::PhaseBegan;
-    use ticketcd_history::request::{Answer, AnswerBody, KeyValue, Put};
+    use ticketcd_history::request::{KeyValue, Put, Response, ResponseBody};
     use ticketcd_history::watch::{WatchBatch, WatchEvent, WatchOpened, WatchOptions};
 
     use super::*;
@@ -139,9 +139,9 @@ mod tests {
         Event::Invoke(Invoke { id, member: MemberIndex(0), sent, purpose: Default::default(), orders: Vec::new(), request })
     }
 
-    fn answered(sequence: u32, revision: Revision) -> Event {
-        let body = AnswerBody::Put { prev_kv: None };
-        let outcome = CallOutcome::Ok(Answer { member_id: 1, revision, raft_term: 1, body });
+    fn responded(sequence: u32, revision: Revision) -> Event {
+        let body = ResponseBody::Put { prev_kv: None };
+        let outcome = CallOutcome::Ok(Response { member_id: 1, revision, raft_term: 1, body });
         Event::Return(Return { id: CallId { worker: 1, sequence }, done: 0, outcome, retried: false })
     }
 
@@ -162,18 +162,18 @@ mod tests {
             opened(3, 1, WatchRole::Client),
             // Written before the counted load.
             write(1, 0),
-            answered(1, 2),
+            responded(1, 2),
             delivered(1, 2, 900 * MS),
-            began(Phase::Steady),
+            began(Phase::Measurement),
             write(2, 1_000 * MS),
             // Before its response, and after it.
             delivered(1, 3, 1_002 * MS),
-            answered(2, 3),
+            responded(2, 3),
             delivered(2, 3, 1_040 * MS),
             delivered(3, 3, 5_000 * MS),
             began(Phase::Drain),
             write(3, 2_000 * MS),
-            answered(3, 4),
+            responded(3, 4),
             delivered(1, 4, 9_000 * MS),
         ];
         events.iter().for_each(|event| deliveries.observe(event));

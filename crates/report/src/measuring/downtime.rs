@@ -41,7 +41,7 @@ impl Downtime {
 
     /// How long a member did not answer within a span; unknown when no sample fell into that time.
     pub(crate) fn silence(&self, member: MemberIndex, from: Nanos, until: Nanos) -> Option<Nanos> {
-        let within = |(since, answered): &(Nanos, Option<Nanos>)| answered.unwrap_or(until).min(until).saturating_sub((*since).max(from));
+        let within = |(since, responded): &(Nanos, Option<Nanos>)| responded.unwrap_or(until).min(until).saturating_sub((*since).max(from));
         let silence = self.silent.get(&member).into_iter().flatten().map(within).sum();
         (silence > 0).then_some(silence)
     }
@@ -56,8 +56,8 @@ mod tests {
     #[test]
     fn how_long_a_member_was_silent_is_unknown_when_nobody_asked() {
         let mut record = Downtime::default();
-        let mut asked = |at: Nanos, answers: bool| {
-            record.sample(&MemberSample { member: MemberIndex(0), at, status: answers.then(MemberStatus::default), took: 0 });
+        let mut asked = |at: Nanos, responses: bool| {
+            record.sample(&MemberSample { member: MemberIndex(0), at, status: responses.then(MemberStatus::default), took: 0 });
         };
         asked(100, true);
         asked(300, false);

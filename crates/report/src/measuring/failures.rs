@@ -117,7 +117,7 @@ impl LastCall {
 }
 
 impl FailedOperation {
-    const UNANSWERED: Self = Self { failure: Failure::NoResponse, timed_out: true, error: None, attempt: None };
+    const NO_RESPONSE: Self = Self { failure: Failure::NoResponse, timed_out: true, error: None, attempt: None };
 }
 
 /// Relates requests that failed to the operations that they belong to.
@@ -190,7 +190,7 @@ impl Failures {
     }
 
     /// The requests of operations other than orders that have not returned: what each is for, and when it was sent.
-    pub(crate) fn take_unanswered_queries(&mut self) -> Vec<(Purpose, Nanos)> {
+    pub(crate) fn take_outstanding_queries(&mut self) -> Vec<(Purpose, Nanos)> {
         let is_of_query = |call: &LastCall| !call.is_of_sale() && Metric::OPERATIONS.contains(&Timed::All(call.purpose));
         let calls = std::mem::take(&mut self.calls).into_values();
         calls.filter(|call| !call.has_returned && is_of_query(call)).map(|call| (call.purpose, call.sent)).collect()
@@ -202,14 +202,14 @@ impl Failures {
         match outcome {
             OrderOutcome::Sold { .. } | OrderOutcome::SoldOut | OrderOutcome::Conflict => None,
             OrderOutcome::Unknown => {
-                let failed = request.unwrap_or(FailedOperation::UNANSWERED);
+                let failed = request.unwrap_or(FailedOperation::NO_RESPONSE);
                 Some(FailedOperation { failure: if failed.failure.is_unknown() { failed.failure } else { Failure::NoResponse }, ..failed })
             }
             OrderOutcome::Rejected { cause: RejectionCause::NotPaid | RejectionCause::Cancelled, .. } => None,
             // Whatever cause the strategy gives, the order has failed if it was rejected after one of its requests did.
             OrderOutcome::Rejected { cause, reason } => {
                 let timed_out = *cause == RejectionCause::TimedOut || error_table::causes_in(reason).any(|cause| cause == Cause::Timeout);
-                let unattributed = || FailedOperation { error: Some(reason.clone()), timed_out, ..FailedOperation::UNANSWERED };
+                let unattributed = || FailedOperation { error: Some(reason.clone()), timed_out, ..FailedOperation::NO_RESPONSE };
                 let failed = request.or_else(|| self.claim(reason)).or_else(|| is_of_cluster(*cause).then(unattributed))?;
                 Some(FailedOperation { failure: Failure::Refused, timed_out: timed_out || failed.timed_out, ..failed })
             }
@@ -229,12 +229,12 @@ impl Failures {
 
     /// How an operation that is no order failed, if it did.
     pub fn of_query(&self, query: &QueryClosed) -> Option<FailedOperation> {
-        if query.answered {
+        if query.responded {
             return None;
         }
-        let watch = self.watch.as_ref().filter(|_| matches!(query.purpose, Purpose::Board | Purpose::Watch));
+        let watch = self.watch.as_ref().filter(|_| matches!(query.purpose, Purpose::Watcher | Purpose::Watch));
         let request = self.workers.get(&query.worker).into_iter().chain(watch).find(|(at, _)| *at >= query.sent);
-        let failed = request.map_or(FailedOperation::UNANSWERED, |(_, failed)| failed.clone());
+        let failed = request.map_or(FailedOperation::NO_RESPONSE, |(_, failed)| failed.clone());
         let timed_out = failed.timed_out || self.timeouts.get(&query.worker).is_some_and(|at| query.sent < *at && *at <= query.done);
         Some(FailedOperation { timed_out, ..failed })
     }
@@ -305,7 +305,7 @@ mod tests {
     use ticketcd_history::annotation::{OrderClosed, OrderPlaced};
     use ticketcd_history::call::{CallId, Return};
     use ticketcd_history::event::{Phase, PhaseBegan};
-    use ticketcd_history::request::{Answer, AnswerBody, Put, Request};
+    use ticketcd_history::request::{Put, Request, Response, ResponseBody};
     use ticketcd_history::watch::WatchOpened;
 
     use super::*;
@@ -316,7 +316,7 @@ mod tests {
     const FULL: &str = "etcdserver: mvcc: database space exceeded";
 
     fn ok() -> CallOutcome {
-        CallOutcome::Ok(Answer { revision: 7, body: AnswerBody::Put { prev_kv: None }, member_id: 1, raft_term: 2 })
+        CallOutcome::Ok(Response { revision: 7, body: ResponseBody::Put { prev_kv: None }, member_id: 1, raft_term: 2 })
     }
 
     fn full() -> CallOutcome {
@@ -334,7 +334,7 @@ mod tests {
     /// A second of load with an operation for each outcome, one after the other: plain writes, or orders.
     fn statistics(outcomes: &[CallOutcome], is_shop: bool) -> Statistics {
         let mut statistics = Statistics::default();
-        statistics.observe(&Event::Phase(PhaseBegan { phase: Phase::Steady, at: 0 }));
+        statistics.observe(&Event::Phase(PhaseBegan { phase: Phase::Measurement, at: 0 }));
         for (outcome, sequence) in outcomes.iter().zip(0..) {
             let (sent, id) = (Nanos::from(sequence) * MILLISECOND, CallId { worker: 3, sequence });
             let done = sent + if outcome.is_timeout() { 500 * MILLISECOND } else { MILLISECOND };
@@ -347,7 +347,7 @@ mod tests {
             let (purpose, request) = (Purpose::Put, Request::Put(Put::default()));
             statistics.observe(&Event::Invoke(Invoke { id, member: MemberIndex(0), sent, purpose, orders, request }));
             statistics.observe(&Event::Return(Return { id, done, outcome: outcome.clone(), retried: false }));
-            let answered = matches!(outcome, CallOutcome::Ok(_));
+            let responded = matches!(outcome, CallOutcome::Ok(_));
             statistics.observe(&if is_shop {
                 let outcome = match outcome {
                     CallOutcome::Ok(_) => OrderOutcome::Sold { revision: 7 },
@@ -356,7 +356,7 @@ mod tests {
                 };
                 Event::OrderClosed(OrderClosed { order, done, outcome, paid_cents: 0, attempts: 1 })
             } else {
-                Event::QueryClosed(QueryClosed { worker: 3, purpose, due: sent, sent, done, answered })
+                Event::QueryClosed(QueryClosed { worker: 3, purpose, due: sent, sent, done, responded })
             });
         }
         statistics.observe(&Event::Phase(PhaseBegan { phase: Phase::LoadOver, at: 1_000 * MILLISECOND }));
@@ -398,7 +398,7 @@ mod tests {
         // A request of no counted operation, and an operation without a request.
         let done = 900 * MILLISECOND;
         statistics.observe(&Event::Return(Return { id: CallId { worker: 9, sequence: 1 }, done, outcome: unreachable(), retried: false }));
-        let closed = QueryClosed { worker: 3, purpose: Purpose::Board, due: done, sent: done, done, answered: false };
+        let closed = QueryClosed { worker: 3, purpose: Purpose::Watcher, due: done, sent: done, done, responded: false };
         statistics.observe(&Event::QueryClosed(closed));
         let line = crate::rendering::load_lines::failed(&statistics.load(), &[]);
         assert_eq!(line[1..], [&format!("2 × m1: {FULL}"), "1 × a member did not respond in time", "1 × m1 did not respond in time"]);
@@ -414,11 +414,11 @@ mod tests {
         statistics.observe(&Event::WatchClosed(WatchClosed { subscription: 5, at, read_until: at, end }));
         statistics.observe(&Event::QueryClosed(QueryClosed {
             worker: 3,
-            purpose: Purpose::Board,
+            purpose: Purpose::Watcher,
             due: at,
             sent: at,
             done: at,
-            answered: false,
+            responded: false,
         }));
         assert_eq!(crate::rendering::load_lines::failed(&statistics.load(), &[])[1], "1 × the connection to m2 failed: h2 protocol error");
     }

@@ -127,12 +127,12 @@ impl LatencyFigure {
 
 /// All latency of a run: a line for every operation, window and clock that saw any. Beside them the spectra: of the first window every
 /// kind of operation on both clocks, and of the other windows the first kind of operation as its buyers saw it.
-pub fn measure(samples: &[Sample], windows: &[Window]) -> (Vec<LatencyLine>, Vec<Spectrum>) {
+pub fn measure(samples: &[Sample], windows: &[Window]) -> (Vec<LatencyLine>, Vec<PercentileDistribution>) {
     measure_in_order(samples, windows, &operations(samples))
 }
 
 /// The same for a user's program: its most important operation is the one that it sent most often.
-pub(crate) fn measure_by_frequency(samples: &[Sample], windows: &[Window]) -> (Vec<LatencyLine>, Vec<Spectrum>) {
+pub(crate) fn measure_by_frequency(samples: &[Sample], windows: &[Window]) -> (Vec<LatencyLine>, Vec<PercentileDistribution>) {
     let mut operations = operations(samples);
     operations.sort_by_cached_key(|operation| {
         (operation.is_housekeeping(), std::cmp::Reverse(samples.iter().filter(|sample| sample.is_of(*operation)).count()))
@@ -140,8 +140,8 @@ pub(crate) fn measure_by_frequency(samples: &[Sample], windows: &[Window]) -> (V
     measure_in_order(samples, windows, &operations)
 }
 
-fn measure_in_order(samples: &[Sample], windows: &[Window], operations: &[Timed]) -> (Vec<LatencyLine>, Vec<Spectrum>) {
-    let (mut lines, mut spectra) = (Vec::new(), Vec::new());
+fn measure_in_order(samples: &[Sample], windows: &[Window], operations: &[Timed]) -> (Vec<LatencyLine>, Vec<PercentileDistribution>) {
+    let (mut lines, mut distributions) = (Vec::new(), Vec::new());
     for (index, window) in windows.iter().enumerate() {
         for operation in operations.iter().copied() {
             let within: Vec<&Sample> = due_in(samples, window).filter(|sample| sample.is_of(operation)).collect();
@@ -162,12 +162,12 @@ fn measure_in_order(samples: &[Sample], windows: &[Window], operations: &[Timed]
                 let is_drawn = matches!(operation, Timed::All(_)) && (index == 0 || operations.first() == Some(&operation));
                 if is_drawn && (index == 0 || clock == Clock::Response) {
                     let (phase, count) = (window.name.clone(), histogram.len());
-                    spectra.push(Spectrum { operation, phase, clock, count, points: points(histogram) });
+                    distributions.push(PercentileDistribution { operation, phase, clock, count, points: points(histogram) });
                 }
             }
         }
     }
-    (lines, spectra)
+    (lines, distributions)
 }
 
 pub(crate) fn line_of<'lines>(lines: &'lines [LatencyLine], operation: Timed, phase: &str, clock: Clock) -> Option<&'lines LatencyLine> {
@@ -223,7 +223,8 @@ impl Seconds {
 
 /// The latencies of one kind of operation in one window on one clock, as far into the tail as there are operations.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Spectrum {
+#[schemars(rename = "Spectrum")]
+pub struct PercentileDistribution {
     /// What was timed.
     pub operation: Timed,
     /// `steady`, `before fault 1`, …
@@ -233,26 +234,28 @@ pub struct Spectrum {
     /// Operations.
     pub count: u64,
     /// Percentiles in ascending order: 0, 10, …, 90, 91, …, 99, 99.1, … as far as an operation lies beyond, then 100.
-    pub points: Vec<SpectrumPoint>,
+    pub points: Vec<PercentilePoint>,
 }
 
 /// A percentile of a spectrum.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct SpectrumPoint {
+#[schemars(rename = "SpectrumPoint")]
+pub struct PercentilePoint {
     /// Which, from 0 to 100.
     pub percentile: f64,
     /// The latency that so many operations did not exceed, milliseconds.
     pub ms: f64,
 }
 
-fn points(histogram: &Histogram<u64>) -> Vec<SpectrumPoint> {
+fn points(histogram: &Histogram<u64>) -> Vec<PercentilePoint> {
     // What lies beyond a percentile, in millionths of millionths, from a whole down by tenths of each power of ten.
     const WHOLE: u64 = 1_000_000_000_000;
     let powers = std::iter::successors(Some(WHOLE), |power| (*power > 10).then_some(power / 10));
     let beyond = powers.flat_map(|power| (2..=10).rev().map(move |tenths| power / 10 * tenths));
     let reached = beyond.take_while(|beyond| u128::from(*beyond) * u128::from(histogram.len()) >= u128::from(WHOLE));
-    let point = |below: f64| SpectrumPoint { percentile: below / (WHOLE / 100) as f64, ms: percentile_ms(histogram, below / WHOLE as f64) };
-    let longest = SpectrumPoint { percentile: 100.0, ms: histogram.max() as f64 / 1e3 };
+    let point =
+        |below: f64| PercentilePoint { percentile: below / (WHOLE / 100) as f64, ms: percentile_ms(histogram, below / WHOLE as f64) };
+    let longest = PercentilePoint { percentile: 100.0, ms: histogram.max() as f64 / 1e3 };
     reached.map(|beyond| point((WHOLE - beyond) as f64)).chain([longest]).collect()
 }
 
@@ -329,20 +332,26 @@ fn summarize(operation: Timed, phase: &str, clock: Clock, distribution: &Distrib
     }
 }
 
+#[deprecated(note = "renamed to `PercentileDistribution`")]
+pub type Spectrum = PercentileDistribution;
+
+#[deprecated(note = "renamed to `PercentilePoint`")]
+pub type SpectrumPoint = PercentilePoint;
+
 #[cfg(test)]
 mod tests {
     use ticketcd_history::annotation::Purpose;
 
     use super::*;
 
-    fn steady() -> Window {
+    fn measured() -> Window {
         Window { name: "steady".to_owned(), from: 0, until: 1_000_000_000, fault: None }
     }
 
     #[test]
     fn an_operation_that_started_late_is_slow_on_the_response_clock_only() {
         let samples = [Sample::new(Purpose::Purchase, 1_000_000, 9_000_000, 10_000_000, true)];
-        let (lines, _) = measure(&samples, &[steady()]);
+        let (lines, _) = measure(&samples, &[measured()]);
         let of = |clock| lines.iter().find(|line| line.clock == clock).unwrap();
         assert_eq!(of(Clock::Service).max_ms, 1.0);
         assert!((of(Clock::Response).max_ms - 9.0).abs() < 0.01);
@@ -353,10 +362,10 @@ mod tests {
     fn a_spectrum_reaches_as_far_into_the_tail_as_there_are_operations() {
         let purchase = |ms: Nanos| Sample::new(Purpose::Purchase, 0, 0, ms * 1_000_000, true);
         let samples: Vec<Sample> = (1..=1_000).map(purchase).collect();
-        let (_, spectra) = measure(&samples, &[steady(), Window { name: "before fault 1".to_owned(), ..steady() }]);
-        let which: Vec<_> = spectra.iter().map(|spectrum| (spectrum.phase.as_str(), spectrum.clock)).collect();
+        let (_, distributions) = measure(&samples, &[measured(), Window { name: "before fault 1".to_owned(), ..measured() }]);
+        let which: Vec<_> = distributions.iter().map(|distribution| (distribution.phase.as_str(), distribution.clock)).collect();
         assert_eq!(which, [("steady", Clock::Response), ("steady", Clock::Service), ("before fault 1", Clock::Response)]);
-        let points = &spectra[0].points;
+        let points = &distributions[0].points;
         let percentiles: Vec<f64> = points.iter().map(|point| point.percentile).collect();
         assert_eq!(percentiles[..3], [0.0, 10.0, 20.0]);
         assert_eq!(percentiles[percentiles.len() - 3..], [99.8, 99.9, 100.0]);
@@ -368,7 +377,7 @@ mod tests {
     #[test]
     fn operations_belong_to_the_window_they_were_due_in() {
         let samples = [Sample::new(Purpose::Search, 2_000_000_000, 2_000_000_000, 2_000_100_000, false)];
-        assert!(measure(&samples, &[Window { name: "before fault 1".to_owned(), ..steady() }]).0.is_empty());
+        assert!(measure(&samples, &[Window { name: "before fault 1".to_owned(), ..measured() }]).0.is_empty());
     }
 
     #[test]
@@ -377,7 +386,7 @@ mod tests {
         let purchase = |due| Sample::new(Purpose::Purchase, due, due, due + 5_000_000, true);
         let samples = [purchase(2_100_000_000), purchase(0), purchase(1), Sample::new(Purpose::Search, 3, 3, 4, false)];
         let mut log = Vec::new();
-        let load = Window { until: 2_500_000_000, ..steady() };
+        let load = Window { until: 2_500_000_000, ..measured() };
         write_log(&mut log, &samples, Some(&load)).unwrap();
         let intervals: Vec<_> = IntervalLogIterator::new(&log)
             .filter_map(|entry| match entry {

@@ -4,7 +4,7 @@ use rustc_hash::FxHashSet;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
-use ticketcd_history::request::{Answer, AnswerBody, Request};
+use ticketcd_history::request::{Request, Response, ResponseBody};
 use ticketcd_history::run_info::{RunInfo, WorkloadKind};
 
 use crate::numbers::{count, counted};
@@ -35,7 +35,7 @@ impl ListSizes {
             }
             Event::Return(Return { id, outcome, .. }) if !self.first_pages.is_empty() => {
                 if self.first_pages.remove(id)
-                    && let CallOutcome::Ok(Answer { body: AnswerBody::Range(page), .. }) = outcome
+                    && let CallOutcome::Ok(Response { body: ResponseBody::Range(page), .. }) = outcome
                 {
                     self.lists += 1;
                     self.objects = self.objects.saturating_add(page.count.unsigned_abs());

@@ -165,7 +165,7 @@ mod tests {
     #[test]
     fn each_second_has_what_was_due_in_it_and_what_ended_in_it() {
         let mut statistics = Statistics::default();
-        statistics.timeline.phases = vec![(Phase::Steady, 10 * SECOND), (Phase::Drain, 12 * SECOND + SECOND / 2)];
+        statistics.timeline.phases = vec![(Phase::Measurement, 10 * SECOND), (Phase::Drain, 12 * SECOND + SECOND / 2)];
         let purchase = |due: Nanos, milliseconds: Nanos| Sample::new(Purpose::Purchase, due, due, due + milliseconds * 1_000_000, true);
         statistics.samples = vec![purchase(10 * SECOND, 4), purchase(10 * SECOND + 1, 1_500), purchase(12 * SECOND, 8)];
         for (at, leader_id, raft_term) in [(0, 1, 2), (11 * SECOND + 5, 2, 3)] {

@@ -18,16 +18,16 @@ use ticketcd_judge::explain::Explain;
 use crate::measuring::concurrency::{Concurrency, ConcurrencyCurve};
 use crate::measuring::delivery::Deliveries;
 use crate::measuring::downtime::Downtime;
+use crate::measuring::environment_failures::EnvironmentFailures;
 use crate::measuring::failure_causes::{FailedAttempt, FailedOperations, FailureCause, FailureGroup};
 use crate::measuring::failures::{FailedOperation, FailedRequest, RequestError, RequestErrors};
 use crate::measuring::in_flight::InFlight;
 use crate::measuring::latency::{per_second, succeeded_in};
-use crate::measuring::obstacles::Obstacles;
 use crate::measuring::operations::{EndedOperation, Operations, Outcome, OutcomeCounts, Sample};
 use crate::measuring::outages::Outages;
 use crate::measuring::rate_search::CapacityResult;
 use crate::measuring::resources::Samples;
-use crate::measuring::windows::{AFTERMATH, SECOND, Timeline};
+use crate::measuring::windows::{FOLLOW_ON_TIME, SECOND, Timeline};
 use crate::numbers::{counted, milliseconds};
 
 /// From this share of operations on, what delayed them is what delays the 99th percentile.
@@ -317,7 +317,7 @@ pub struct Statistics {
     /// When ticket types sold out, once all events are observed. Ascending.
     sold_out_at: Vec<Nanos>,
     /// What kept the load from happening.
-    pub(crate) obstacles: Obstacles,
+    pub(crate) environment_failures: EnvironmentFailures,
     /// Operations by the seconds in which they were due and ended: a fault may hit one that was due long before it.
     ended_between: FxHashMap<(u64, u64), Ended>,
     /// Of the failed operations, those that may have been carried out.
@@ -358,9 +358,9 @@ impl Statistics {
         self.outages.observe(event, &self.timeline);
         self.concurrency.observe(event);
         self.deliveries.observe(event);
-        self.obstacles.observe(event, &self.timeline);
+        self.environment_failures.observe(event, &self.timeline);
         if let Some(request) = FailedRequest::of(event)
-            && self.timeline.began(Phase::Steady).is_some()
+            && self.timeline.began(Phase::Measurement).is_some()
             && self.timeline.began(Phase::Drain).is_none()
         {
             self.errors.count_request(&request);
@@ -377,7 +377,7 @@ impl Statistics {
             Event::OrderPlaced(placed) if self.operations.counts(placed.due) => {
                 self.orders_sold.entry(placed.order.buyer).or_default();
             }
-            Event::Load(sample) if self.timeline.began(Phase::Steady).is_some() => {
+            Event::Load(sample) if self.timeline.began(Phase::Measurement).is_some() => {
                 self.load.push(LoadSample { shed_operations: Vec::new(), ..*sample });
                 self.operations.take_shed().into_iter().for_each(|shed| self.add_sample(shed));
             }
@@ -447,7 +447,13 @@ impl Statistics {
     fn count_ended(&mut self, EndedOperation { sample, failed, .. }: EndedOperation) {
         let (purpose, due, done) = (sample.purpose, sample.due, sample.done());
         self.add_sample(sample);
-        self.obstacles.note_operation(purpose, due, done, failed.as_ref().and_then(|failed| failed.error.as_deref()), &self.timeline);
+        self.environment_failures.note_operation(
+            purpose,
+            due,
+            done,
+            failed.as_ref().and_then(|failed| failed.error.as_deref()),
+            &self.timeline,
+        );
         if !sample.is_load() {
             return;
         }
@@ -484,7 +490,7 @@ impl Statistics {
         let began = |second: u64| self.timeline.origin().saturating_add(second.saturating_mul(SECOND));
         let mut undisturbed = Ended::default();
         for ((due_in, ended_in), ended) in &self.ended_between {
-            if !self.timeline.disturbed(began(*due_in), began(ended_in + 1), AFTERMATH) {
+            if !self.timeline.disturbed(began(*due_in), began(ended_in + 1), FOLLOW_ON_TIME) {
                 undisturbed.all += ended.all;
                 undisturbed.failed += ended.failed;
             }
@@ -547,7 +553,7 @@ impl Statistics {
     /// Operations offered and shed while no fault was in force or had just been healed.
     pub fn undisturbed_offer(&self) -> (u64, u64) {
         let since = std::iter::once(self.timeline.origin()).chain(self.load.iter().map(|sample| sample.at));
-        let undisturbed = self.load.iter().zip(since).filter(|(sample, from)| !self.timeline.disturbed(*from, sample.at, AFTERMATH));
+        let undisturbed = self.load.iter().zip(since).filter(|(sample, from)| !self.timeline.disturbed(*from, sample.at, FOLLOW_ON_TIME));
         undisturbed.fold((0, 0), |(offered, shed), (sample, _)| (offered + sample.offered, shed + sample.shed))
     }
 }

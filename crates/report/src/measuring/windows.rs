@@ -16,7 +16,7 @@ use crate::measuring::leadership::LeadershipLog;
 pub(crate) const SECOND: Nanos = 1_000_000_000;
 
 /// How long after a fault was healed its aftermath may still keep buyers busy.
-pub(crate) const AFTERMATH: Nanos = 3 * SECOND;
+pub(crate) const FOLLOW_ON_TIME: Nanos = 3 * SECOND;
 
 /// A fault, and what really happened.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -197,7 +197,7 @@ impl Timeline {
 
     /// When the counted load began. Without a load, times count from the start of the run.
     pub(crate) fn origin(&self) -> Nanos {
-        self.began(Phase::Steady).unwrap_or(0)
+        self.began(Phase::Measurement).unwrap_or(0)
     }
 
     /// A moment in seconds since the origin: negative before it.
@@ -207,15 +207,15 @@ impl Timeline {
 
     /// The span of the counted load: from the steady phase until no operation begins any more, or as far as the record goes.
     pub fn load(&self) -> Option<Window> {
-        let from = self.began(Phase::Steady)?;
+        let from = self.began(Phase::Measurement)?;
         let until = self.began(Phase::LoadOver).or(self.began(Phase::Drain)).unwrap_or(self.last).max(from);
         Some(Window { name: "steady".to_owned(), from, until, fault: None })
     }
 
     /// Whether any fault was in force between two moments, with time for its aftermath.
-    pub fn disturbed(&self, from: Nanos, until: Nanos, aftermath: Nanos) -> bool {
+    pub fn disturbed(&self, from: Nanos, until: Nanos, follow_on: Nanos) -> bool {
         self.faults.iter().any(|fault| {
-            fault.from.is_some_and(|began| began < until && fault.until.is_none_or(|healed| from < healed.saturating_add(aftermath)))
+            fault.from.is_some_and(|began| began < until && fault.until.is_none_or(|healed| from < healed.saturating_add(follow_on)))
         })
     }
 
@@ -255,7 +255,7 @@ pub(crate) fn step_window(index: usize, step: &RateStep) -> Window {
 impl FaultHistory {
     /// Whether it or its aftermath overlaps a request. This is quicker to ask than which of all faults the request belongs to.
     pub(crate) fn is_near(&self, sent: Nanos, done: Nanos) -> bool {
-        self.from.is_some_and(|from| from <= done) && self.until.is_none_or(|until| sent < until.saturating_add(AFTERMATH))
+        self.from.is_some_and(|from| from <= done) && self.until.is_none_or(|until| sent < until.saturating_add(FOLLOW_ON_TIME))
     }
 
     /// Whether it was in force at any time between two moments.
@@ -365,7 +365,7 @@ mod tests {
     #[test]
     fn windows_reach_from_fault_to_fault() {
         let timeline = Timeline {
-            phases: vec![(Phase::WarmUp, 0), (Phase::Steady, 10), (Phase::Drain, 100)],
+            phases: vec![(Phase::WarmUp, 0), (Phase::Measurement, 10), (Phase::Drain, 100)],
             faults: vec![fault(30, 40), fault(60, 70)],
             last: 120,
             ..Timeline::default()
@@ -387,7 +387,7 @@ mod tests {
     #[test]
     fn overlapping_faults_have_no_calm_between_them() {
         let timeline = Timeline {
-            phases: vec![(Phase::Steady, 0), (Phase::Drain, 100)],
+            phases: vec![(Phase::Measurement, 0), (Phase::Drain, 100)],
             faults: vec![fault(20, 60), fault(40, 80)],
             ..Timeline::default()
         };

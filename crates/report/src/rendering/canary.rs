@@ -1,4 +1,4 @@
-//! Which known defects of etcd a release shows: the result of `ticketcd canary`.
+//! Which known bugs of etcd a release shows: the result of `ticketcd canary`.
 
 use itertools::Itertools as _;
 use schemars::JsonSchema;
@@ -7,7 +7,7 @@ use ticketcd_base::settings::types::Canary;
 use ticketcd_base::terminal::{Screen, Table};
 use ticketcd_judge::core::verdict::{Finding, Verdict};
 use ticketcd_judge::etcd::{logs, recovery};
-use ticketcd_judge::known_defects::{KnownDefect, outdated_table_remark};
+use ticketcd_judge::known_bugs::{KnownBug, outdated_table_remark};
 
 use crate::deciding::result::{RunResult, RunVerdict, causes};
 use crate::numbers::counted;
@@ -32,14 +32,17 @@ pub struct CanaryResult {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outdated_table: Option<String>,
     /// Every known bug that was asked for.
-    pub defects: Vec<DefectResult>,
+    #[serde(rename = "defects")]
+    pub bugs: Vec<BugResult>,
 }
 
 /// What is known of a defect, and what its canary showed.
 #[derive(Clone, Debug, Serialize, JsonSchema)]
-pub struct DefectResult {
+#[schemars(rename = "DefectResult")]
+pub struct BugResult {
     /// Its name: `etcd#18667`.
-    pub defect: String,
+    #[serde(rename = "defect")]
+    pub bug: String,
     /// What is wrong.
     pub title: String,
     /// Whether the release is known to have it.
@@ -90,31 +93,30 @@ pub enum Outcome {
     NoCanary,
 }
 
-/// Whether anomalies of this kind, found by this check, are how a canary shows its defect. `all` are the findings of the run.
-pub fn is_shown_by(canary: &Canary, defect: &KnownDefect, check: &str, kind: &str, all: &[Finding]) -> bool {
-    // Members that end look alike, whatever the defect. Only the message of the panic differs.
+/// Whether anomalies of this kind, found by this check, are how a canary shows its bug. `all` are the findings of the run.
+pub fn is_shown_by(canary: &Canary, bug: &KnownBug, check: &str, kind: &str, all: &[Finding]) -> bool {
+    // Members that end look alike, whatever the bug. Only the message of the panic differs.
     let is_about_an_end = [logs::CHECK.name, recovery::CHECK.name].contains(&check);
-    defect.checks.contains(&check)
+    bug.checks.contains(&check)
         && canary.anomalies.iter().any(|shown| shown == kind)
-        && (!is_about_an_end || defect.panic.is_none() || defect.has_panicked(all))
+        && (!is_about_an_end || bug.panic.is_none() || bug.has_panicked(all))
 }
 
 impl Outcome {
-    /// What a run of the canary of a defect showed.
-    pub fn of(result: &RunResult, canary: &Canary, defect: &KnownDefect) -> Self {
+    /// What a run of the canary of a bug showed.
+    pub fn of(result: &RunResult, canary: &Canary, bug: &KnownBug) -> Self {
         let violations = result.checks.iter().filter(|finding| finding.verdict == Verdict::Violation);
-        let shows =
-            |finding: &Finding| causes(finding).any(|group| is_shown_by(canary, defect, &finding.name, &group.kind, &result.checks));
+        let shows = |finding: &Finding| causes(finding).any(|group| is_shown_by(canary, bug, &finding.name, &group.kind, &result.checks));
         if violations.clone().any(shows) {
-            return if defect.is_in(&result.etcd.version) { Self::Shown } else { Self::Back };
+            return if bug.is_in(&result.etcd.version) { Self::Shown } else { Self::Back };
         }
-        if violations.flat_map(causes).any(|group| group.known_defect.is_none()) {
+        if violations.flat_map(causes).any(|group| group.known_bug.is_none()) {
             return Self::OtherViolation;
         }
         if result.interrupted {
             return Self::NotRun;
         }
-        let is_own = |finding: &&Finding| defect.checks.contains(&finding.name.as_str());
+        let is_own = |finding: &&Finding| bug.checks.contains(&finding.name.as_str());
         let has_evidence = result.checks.iter().filter(is_own).any(|finding| finding.verdict != Verdict::Unknown);
         if has_evidence && result.verdict != RunVerdict::Invalid { Self::NotShown } else { Self::NoEvidence }
     }
@@ -133,17 +135,17 @@ impl Outcome {
     }
 }
 
-impl DefectResult {
-    /// A defect whose canary has not run.
-    pub fn new(defect: &KnownDefect, version: &str) -> Self {
+impl BugResult {
+    /// A bug whose canary has not run.
+    pub fn new(bug: &KnownBug, version: &str) -> Self {
         Self {
-            defect: defect.name.to_owned(),
-            title: defect.title.to_owned(),
-            is_affected: defect.is_in(version),
-            is_open_in_line: defect.is_open_in_line(version),
-            fixed_in: defect.fixed_in(version).map(|(minor, patch)| format!("3.{minor}.{patch}")),
-            outcome: if defect.no_canary.is_some() { Outcome::NoCanary } else { Outcome::NotRun },
-            reason: defect.no_canary.map(str::to_owned),
+            bug: bug.name.to_owned(),
+            title: bug.title.to_owned(),
+            is_affected: bug.is_in(version),
+            is_open_in_line: bug.is_open_in_line(version),
+            fixed_in: bug.fixed_in(version).map(|(minor, patch)| format!("3.{minor}.{patch}")),
+            outcome: if bug.no_canary.is_some() { Outcome::NoCanary } else { Outcome::NotRun },
+            reason: bug.no_canary.map(str::to_owned),
             runs: Vec::new(),
         }
     }
@@ -153,7 +155,7 @@ impl DefectResult {
         self.runs.push(run);
     }
 
-    /// Whether this says that another release of its line is the better choice. A defect that all of them have says nothing about this one.
+    /// Whether this says that another release of its line is the better choice. A bug that all of them have says nothing about this one.
     fn is_against_release(&self) -> bool {
         matches!(self.outcome, Outcome::Back | Outcome::OtherViolation) || self.outcome == Outcome::Shown && !self.is_open_in_line
     }
@@ -162,40 +164,39 @@ impl DefectResult {
     fn cells(&self) -> [String; 4] {
         let affected = if self.is_affected { "yes" } else { "no" }.to_owned();
         let fixed_in = self.fixed_in.clone().unwrap_or_else(|| "open".to_owned());
-        [self.defect.clone(), self.reason.clone().unwrap_or_else(|| self.title.clone()), affected, fixed_in]
+        [self.bug.clone(), self.reason.clone().unwrap_or_else(|| self.title.clone()), affected, fixed_in]
     }
 }
 
 impl CanaryResult {
-    /// The result on a release, the defects that were shown first.
-    pub fn new(etcd_version: String, etcd: String, interrupted: bool, mut defects: Vec<DefectResult>) -> Self {
-        defects.sort_by_key(|defect| defect.outcome);
-        let exit_code = exit_code(&defects, interrupted);
+    /// The result on a release, the bugs that were shown first.
+    pub fn new(etcd_version: String, etcd: String, interrupted: bool, mut bugs: Vec<BugResult>) -> Self {
+        bugs.sort_by_key(|bug| bug.outcome);
+        let exit_code = exit_code(&bugs, interrupted);
         let outdated_table = outdated_table_remark(&etcd_version);
-        Self { schema_version: SCHEMA_VERSION, etcd_version, etcd, exit_code, interrupted, outdated_table, defects }
+        Self { schema_version: SCHEMA_VERSION, etcd_version, etcd, exit_code, interrupted, outdated_table, bugs }
     }
 
     /// What it comes to, in sentences.
     fn verdict(&self) -> String {
         let release = format!("etcd {}", self.etcd_version);
-        let of = |outcome: Outcome| self.defects.iter().filter(move |defect| defect.outcome == outcome);
-        let names = |outcome| Some(of(outcome).map(|defect| &defect.defect).join(", ")).filter(|names| !names.is_empty());
+        let of = |outcome: Outcome| self.bugs.iter().filter(move |bug| bug.outcome == outcome);
+        let names = |outcome| Some(of(outcome).map(|bug| &bug.bug).join(", ")).filter(|names| !names.is_empty());
         let mut sentences = Vec::new();
         sentences.extend(names(Outcome::Back).map(|names| format!("{release} shows {names} again, which it is known to be without.")));
         let unexplained = names(Outcome::OtherViolation);
         sentences.extend(unexplained.map(|names| format!("No known bug explains what the canary of {names} found: see its run.")));
         sentences.extend(names(Outcome::NoEvidence).map(|names| format!("There was not enough evidence for {names}.")));
-        let (open, fixed): (Vec<_>, Vec<_>) = of(Outcome::Shown).partition(|defect| defect.is_open_in_line);
+        let (open, fixed): (Vec<_>, Vec<_>) = of(Outcome::Shown).partition(|bug| bug.is_open_in_line);
         if !fixed.is_empty() {
-            sentences
-                .push(format!("{release} is affected: it shows {} that a later release of its line is without.", defects(fixed.len())));
+            sentences.push(format!("{release} is affected: it shows {} that a later release of its line is without.", bugs(fixed.len())));
         }
         if !open.is_empty() {
-            let names = open.iter().map(|defect| &defect.defect).join(", ");
-            sentences.push(format!("{release} shows {} that every release of its line has: {names}.", defects(open.len())));
+            let names = open.iter().map(|bug| &bug.bug).join(", ");
+            sentences.push(format!("{release} shows {} that every release of its line has: {names}.", bugs(open.len())));
         }
         if sentences.is_empty() {
-            sentences.push(format!("{release} shows none of {}.", defects(of(Outcome::NotShown).count())));
+            sentences.push(format!("{release} shows none of {}.", bugs(of(Outcome::NotShown).count())));
         }
         sentences.extend(names(Outcome::NotRun).map(|names| format!("Not looked for: {names}.")));
         sentences.extend(self.outdated_table.clone());
@@ -203,14 +204,14 @@ impl CanaryResult {
     }
 }
 
-fn defects(count: usize) -> String {
+fn bugs(count: usize) -> String {
     counted(count as u64, "known bug")
 }
 
 /// By the precedence of exit codes.
-fn exit_code(defects: &[DefectResult], interrupted: bool) -> u8 {
-    let any = |outcome: Outcome| defects.iter().any(|defect| defect.outcome == outcome);
-    if defects.iter().any(DefectResult::is_against_release) {
+fn exit_code(bugs: &[BugResult], interrupted: bool) -> u8 {
+    let any = |outcome: Outcome| bugs.iter().any(|bug| bug.outcome == outcome);
+    if bugs.iter().any(BugResult::is_against_release) {
         1
     } else if interrupted {
         130
@@ -221,14 +222,14 @@ fn exit_code(defects: &[DefectResult], interrupted: bool) -> u8 {
     }
 }
 
-/// The table of canaries, that of defects without one, and the verdict in a last line.
+/// The table of canaries, that of bugs without one, and the verdict in a last line.
 pub fn render(result: &CanaryResult, screen: Screen) -> String {
     let mut canaries = Table::new(&["defect", "what is wrong", "affected", "fixed in", "canary"]);
     let mut others = Table::new(&["no canary", "why", "affected", "fixed in"]);
-    for defect in &result.defects {
-        match defect.outcome {
-            Outcome::NoCanary => others.row(defect.cells()),
-            outcome => canaries.row(defect.cells().into_iter().chain([outcome.in_words().to_owned()])),
+    for bug in &result.bugs {
+        match bug.outcome {
+            Outcome::NoCanary => others.row(bug.cells()),
+            outcome => canaries.row(bug.cells().into_iter().chain([outcome.in_words().to_owned()])),
         }
     }
     let tables = [canaries, others].map(|table| table.render(screen));
@@ -241,18 +242,21 @@ pub fn canary_schema() -> serde_json::Value {
     schemars::schema_for!(CanaryResult).to_value()
 }
 
+#[deprecated(note = "renamed to `BugResult`")]
+pub type DefectResult = BugResult;
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     /// A result on a release, with these outcomes.
     fn result(version: &str, outcomes: &[(&str, Outcome)]) -> CanaryResult {
-        let defect = |(name, outcome): &(&str, Outcome)| {
-            let mut result = DefectResult::new(KnownDefect::named(name).unwrap(), version);
+        let bug = |(name, outcome): &(&str, Outcome)| {
+            let mut result = BugResult::new(KnownBug::named(name).unwrap(), version);
             result.add(CanaryRun { seed: 1, outcome: *outcome, seconds: 1.0, directory: String::new() });
             result
         };
-        CanaryResult::new(version.to_owned(), String::new(), false, outcomes.iter().map(defect).collect())
+        CanaryResult::new(version.to_owned(), String::new(), false, outcomes.iter().map(bug).collect())
     }
 
     #[test]
@@ -276,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn the_table_never_says_that_a_defect_is_absent() {
+    fn the_table_never_says_that_a_bug_is_absent() {
         let text = render(&result("3.7.4", &[("etcd#13766", Outcome::NotShown), ("etcd#18667", Outcome::NotShown)]), Screen::none());
         assert!(text.contains("no        3.6.0     not shown") && text.contains("no        3.7.0     not shown"), "{text}");
         assert!(text.ends_with("\netcd 3.7.4 shows none of 2 known bugs.\n"), "{text}");

@@ -10,13 +10,13 @@ use crate::deciding::result::RunResult;
 use crate::numbers::{count, milliseconds};
 use crate::rendering::conclusion::conclusion;
 use crate::rendering::sequence::{caption, diagram};
-use crate::rendering::surroundings::{CallFact, CallKind, Lane, Surroundings, gather};
+use crate::rendering::surroundings::{CallFact, CallKind, Surroundings, Swimlane, gather};
 
 /// Columns before a lane, for the name of its buyer.
 const NAME_COLUMNS: usize = 22;
 
 /// Lanes, at most: a class looks at two or three buyers.
-const LANES_MAX: usize = 5;
+const SWIMLANES_MAX: usize = 5;
 
 const BARS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
@@ -31,7 +31,7 @@ pub fn draw(directory: &Path, result: &RunResult, check: Option<&str>, screen: S
         |around: &&Surroundings| causes.iter().any(|cause| cause.finding.name == around.check && cause.group.kind == around.kind);
     let meant = drawable().find(is_cause).or_else(|| drawable().find(|around| check == Some(&around.check)));
     match (meant, result.walkthroughs.first()) {
-        (Some(around), _) => lanes(around, screen),
+        (Some(around), _) => swimlanes(around, screen),
         (None, Some(walkthrough)) => sequence(walkthrough, screen),
         (None, None) => sales(result, screen),
     }
@@ -43,7 +43,7 @@ fn sequence(walkthrough: &Walkthrough, screen: Screen) -> String {
 }
 
 /// A lane for each buyer, from left to right in time.
-fn lanes(around: &Surroundings, screen: Screen) -> String {
+fn swimlanes(around: &Surroundings, screen: Screen) -> String {
     let (from, until) = around.span();
     let columns = screen.columns().saturating_sub(NAME_COLUMNS + 2).max(20);
     let column = |at: Nanos| ((at - from) as f64 / (until - from) as f64 * (columns - 1) as f64) as usize;
@@ -51,16 +51,16 @@ fn lanes(around: &Surroundings, screen: Screen) -> String {
         "\n  The same requests over time, within {} (r reads the stock, W writes it):\n",
         milliseconds((until - from) as f64 / 1e6)
     );
-    for Lane { name, calls } in around.lanes().take(LANES_MAX) {
-        let mut lane = vec![' '; columns];
+    for Swimlane { name, calls } in around.swimlanes().take(SWIMLANES_MAX) {
+        let mut swimlane = vec![' '; columns];
         let mut draw = |from: &CallFact, until: &CallFact, mark: char| {
-            lane.iter_mut().take(column(until.ended()) + 1).skip(column(from.sent)).for_each(|place| *place = mark);
+            swimlane.iter_mut().take(column(until.ended()) + 1).skip(column(from.sent)).for_each(|place| *place = mark);
         };
         if let (Some(first), Some(last)) = (calls.first(), calls.last()) {
             draw(first, last, '·');
         }
         calls.iter().for_each(|call| draw(call, call, if call.kind == CallKind::Write { 'W' } else { 'r' }));
-        text.push_str(&format!("  {name:<NAME_COLUMNS$}{}\n", lane.into_iter().collect::<String>().trim_end()));
+        text.push_str(&format!("  {name:<NAME_COLUMNS$}{}\n", swimlane.into_iter().collect::<String>().trim_end()));
     }
     text
 }

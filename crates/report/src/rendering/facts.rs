@@ -6,7 +6,7 @@ use itertools::Itertools as _;
 use ticketcd_base::settings::types::Known;
 use ticketcd_base::terminal::Screen;
 use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
-use ticketcd_judge::known_defects::KnownDefect;
+use ticketcd_judge::known_bugs::KnownBug;
 
 use crate::deciding::result::{RunResult, groups};
 use crate::deciding::waivers;
@@ -69,9 +69,9 @@ pub(crate) fn explanations(findings: &[Finding], verbosity: Verbosity, screen: S
     for (finding, group) in groups(findings).filter(|(_, group)| is_verbose || !has_cause || group.consequence_of.is_none()) {
         let title = format!("{} · {}", finding.name, group_title(group));
         text.push_str(&format!("\n{}{}", screen.wrapped("  ", &title), explanation(&group.first, screen)));
-        match group.known_defect.as_deref().and_then(KnownDefect::named) {
-            Some(defect) if explained.insert(defect.name) => text.push_str(&known_bug(defect, finding, screen)),
-            Some(defect) => text.push_str(&screen.wrapped("    ", &format!("This is {} too.", defect.name))),
+        match group.known_bug.as_deref().and_then(KnownBug::named) {
+            Some(bug) if explained.insert(bug.name) => text.push_str(&known_bug(bug, finding, screen)),
+            Some(bug) => text.push_str(&screen.wrapped("    ", &format!("This is {} too.", bug.name))),
             None => {}
         }
         text.extend(worst_case(group).filter(|_| is_verbose).map(|worst| format!("    Worst case:\n{}", explanation(worst, screen))));
@@ -86,8 +86,8 @@ pub(crate) fn frequency(finding: &Finding, group: &AnomalyGroup) -> String {
 }
 
 /// What a known bug is, and how to waive it.
-pub(crate) fn known_bug(KnownDefect { name, title, aftermath, .. }: &KnownDefect, finding: &Finding, screen: Screen) -> String {
-    let check = if aftermath.is_some() { Known::ANY_CHECK } else { &finding.name };
+pub(crate) fn known_bug(KnownBug { name, title, follow_on, .. }: &KnownBug, finding: &Finding, screen: Screen) -> String {
+    let check = if follow_on.is_some() { Known::ANY_CHECK } else { &finding.name };
     let what = screen.wrapped("    ", &format!("This is a known bug of etcd, {name}: {title}."));
     format!(
         "{what}    To waive it, and nothing else, add this to the scenario:\n      [[known]]\n      issue = \"{name}\"\n      \

@@ -10,7 +10,7 @@ use ticketcd_base::printable;
 
 use crate::deciding::build::{Report, ReportError};
 use crate::deciding::capacity::CapacityFile;
-use crate::deciding::result::for_people;
+use crate::deciding::result::with_escaped_text;
 use crate::measuring::latency::write_log;
 use crate::rendering::html::Page;
 use crate::rendering::junit::JUnit;
@@ -25,7 +25,7 @@ pub const PAGE: &str = "report.html";
 /// When one cannot be written; those before it are.
 pub fn write(report: &Report, directory: &Path) -> Result<(), ReportError> {
     let Report { result: exact, statistics, .. } = report;
-    let result = &for_people(exact);
+    let result = &with_escaped_text(exact);
     let file = |name: &str, content: Content<'_>| write_file(&directory.join(name), content);
     file("result.json", &|output| write_json(exact, output))?;
     file("latency.hlog", &|output| write_log(output, &statistics.samples, statistics.timeline.load().as_ref()))?;
@@ -34,7 +34,7 @@ pub fn write(report: &Report, directory: &Path) -> Result<(), ReportError> {
     let surroundings = &surroundings::gather(&report.directory, &exact.checks).map_err(unreadable)?;
     write_html(directory.join(PAGE), &Page::new(result, surroundings))?;
     file("summary.md", &|output| output.write_all(markdown(result).as_bytes()))?;
-    CapacityFile::of(exact).map_or(Ok(()), |answer| file("capacity.json", &|output| write_json(&answer, output)))
+    CapacityFile::of(exact).map_or(Ok(()), |response| file("capacity.json", &|output| write_json(&response, output)))
 }
 
 /// Writes the content of a file.

@@ -99,7 +99,7 @@ fn read<Content: serde::de::DeserializeOwned>(directory: &Path, name: &str) -> O
 
 fn cells(name: &str, result: &RunResult) -> [String; 9] {
     let dash = || "–".to_owned();
-    let p99 = result.steady_main(Clock::Response).map(|line| line.figure(Statistic::P99).with_unit());
+    let p99 = result.measured_main(Clock::Response).map(|line| line.figure(Statistic::P99).with_unit());
     [
         name.to_owned(),
         verdict_word(result.verdict).to_owned(),

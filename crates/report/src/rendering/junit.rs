@@ -193,7 +193,7 @@ mod tests {
 
     use super::*;
     use crate::deciding::build::describe;
-    use crate::deciding::result::for_people;
+    use crate::deciding::result::with_escaped_text;
 
     fn finding(name: &str, verdict: Verdict) -> Finding {
         let reason = (verdict == Verdict::Unknown).then(|| "Nothing was \u{1b}[31mseen\u{1b}[0m.".to_owned());
@@ -214,7 +214,7 @@ mod tests {
         let shown = |verdict, checks: &[(&str, Verdict)]| {
             let checks = checks.iter().map(|(name, verdict)| finding(name, *verdict)).collect();
             let (scenario, reasons) = ("flash-sale".to_owned(), vec!["not one operation was made <&>\"\u{ffff}".to_owned()]);
-            let result = for_people(&RunResult { checks, verdict, reasons, scenario, ..describe(RunInfo::default()) });
+            let result = with_escaped_text(&RunResult { checks, verdict, reasons, scenario, ..describe(RunInfo::default()) });
             let text = JUnit::of(&result).to_string();
             // The schema that CI systems validate against (JUnit 10) has the number of skipped test cases on each suite only.
             let outermost = text.lines().find(|line| line.starts_with("<testsuites ")).unwrap();

@@ -68,7 +68,7 @@ pub(crate) fn details(result: &RunResult) -> Vec<Line> {
     lines.push(("Failures", failed(load, &result.faults).into_iter().skip(1).collect()));
     let rejections = load.rejected_by.iter().map(|rejected| format!("{} {}", count(rejected.orders), rejected.cause.in_words()));
     lines.push(("Rejected", rejections.collect()));
-    lines.extend((load.unknown > 0).then(|| ("Unknown", vec![unanswered(load.unknown, checks)])));
+    lines.extend((load.unknown > 0).then(|| ("Unknown", vec![without_response(load.unknown, checks)])));
     lines.extend(load.members.map(|mode| ("Clients", vec![clients(mode).to_owned()])));
     lines.extend(result.availability.as_ref().map(|availability| ("Outage", vec![availability.sentence()])));
     lines.extend(load.start_lateness.as_ref().map(|lateness| ("Starts", vec![lateness.sentence()])));
@@ -239,7 +239,7 @@ fn disturbed(result: &RunResult) -> Option<String> {
 
 /// The response time of the most important operation.
 fn latency(result: &RunResult) -> Vec<String> {
-    let Some(line) = result.steady_main(Clock::Response) else { return Vec::new() };
+    let Some(line) = result.measured_main(Clock::Response) else { return Vec::new() };
     let [p50, p95, p99, max] = [Statistic::P50, Statistic::P95, Statistic::P99, Statistic::Max].map(|of| line.figure(of).with_unit());
     let operation = line.operation.name().replace('_', " ");
     let figures = [format!("{operation}: p50 {p50}"), format!("p95 {p95}"), format!("p99 {p99}"), format!("max {max}")];
@@ -314,7 +314,7 @@ fn offered(load: &LoadResult) -> String {
 }
 
 /// The outcome of unanswered orders. The ledger resolves all orders of the run, those of the warm-up and cancellations included.
-fn unanswered(counted_unknown: u64, checks: &[Finding]) -> String {
+fn without_response(counted_unknown: u64, checks: &[Finding]) -> String {
     let evidence = |name: &str| of_ledger(checks, name);
     let sentence = format!("{} got no response", counted(counted_unknown, "order"));
     let (Some(all), Some(applied), Some(absent)) = (evidence("unknown"), evidence("unknown_applied"), evidence("unknown_absent")) else {
@@ -376,7 +376,7 @@ mod tests {
     #[test]
     fn unanswered_orders_are_resolved_for_the_counted_load_or_the_whole_run() {
         let shown = |counted, all, applied, absent| {
-            unanswered(counted, &[ledger(&[("unknown", all), ("unknown_applied", applied), ("unknown_absent", absent)])])
+            without_response(counted, &[ledger(&[("unknown", all), ("unknown_applied", applied), ("unknown_absent", absent)])])
         };
         assert_eq!(shown(1, 1, 0, 1), "1 order got no response; found by order id: 1 not applied");
         assert_eq!(shown(3, 3, 1, 1), "3 orders got no response; found by order id: 1 applied, 1 not applied, 1 cannot be resolved");
@@ -385,6 +385,6 @@ mod tests {
             whole.ends_with("(1,004 in the whole run, with warm-up and cancellations); found by order id: 1,000 applied, 4 not applied"),
             "{whole}"
         );
-        assert_eq!(unanswered(2, &[]), "2 orders got no response");
+        assert_eq!(without_response(2, &[]), "2 orders got no response");
     }
 }

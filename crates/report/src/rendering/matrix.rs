@@ -212,13 +212,13 @@ impl MatrixResult {
 
 impl MatrixRow {
     pub fn new(result: &RunResult, directory: String) -> Self {
-        let steady = result.steady_main(Clock::Response);
+        let measured = result.measured_main(Clock::Response);
         let shows_something = result.verdict != RunVerdict::Invalid && !result.interrupted;
         Self {
             variant: String::new(),
             figures: if shows_something { figures(result) } else { BTreeMap::new() },
             lower_bounds: if shows_something { lower_bounds(result) } else { BTreeSet::new() },
-            at_least: steady.map(|line| line.at_least.clone()).unwrap_or_default(),
+            at_least: measured.map(|line| line.at_least.clone()).unwrap_or_default(),
             strategy: result.strategy.clone(),
             etcd_version: result.etcd_version.clone(),
             seed: result.seed,
@@ -233,10 +233,10 @@ impl MatrixRow {
             buyers_tried: result.load.fairness.buyers_tried,
             buyers_served: result.load.fairness.buyers_served,
             largest_share: result.load.fairness.largest_share,
-            p50_ms: steady.map(|line| line.p50_ms),
-            p95_ms: steady.map(|line| line.p95_ms),
-            p99_ms: steady.map(|line| line.p99_ms),
-            too_few_for: steady.map(|line| line.too_few_for.clone()).unwrap_or_default(),
+            p50_ms: measured.map(|line| line.p50_ms),
+            p95_ms: measured.map(|line| line.p95_ms),
+            p99_ms: measured.map(|line| line.p99_ms),
+            too_few_for: measured.map(|line| line.too_few_for.clone()).unwrap_or_default(),
             oversold: anomalies(result, &["oversold", "negative_stock"]),
             lost_or_duplicated: anomalies(result, &["lost_order", "duplicate_order"]),
             reason: reason(result),

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use askama::Template;
 
 use crate::deciding::build::ReportError;
-use crate::deciding::result::{RunResult, for_people};
+use crate::deciding::result::{RunResult, with_escaped_text};
 use crate::deciding::verification::Verification;
 use crate::rendering::comparison::{SecondLatencies, charts, read_latencies};
 use crate::rendering::files::{PAGE, is_plain_name, write_file, write_html};
@@ -53,7 +53,7 @@ pub fn write_page(directory: &Path) -> Result<PathBuf, ReportError> {
 
 fn write_junit(directory: &Path, matrix: &MatrixResult) -> Result<(), ReportError> {
     let read = |row: &MatrixRow| read_result(&directory.join(&row.directory)).filter(|_| is_plain_name(&row.directory));
-    let results: Vec<Option<RunResult>> = matrix.rows.iter().map(|row| read(row).map(|result| for_people(&result))).collect();
+    let results: Vec<Option<RunResult>> = matrix.rows.iter().map(|row| read(row).map(|result| with_escaped_text(&result))).collect();
     let made = matrix.rows.iter().zip(&results).map(|(row, result)| (row.directory.as_str(), result.as_ref()));
     let junit = JUnit::of_several(made.chain(matrix.not_run.iter().map(|name| (name.as_str(), None))));
     write_file(&directory.join("junit.xml"), &|output| write!(output, "{junit}"))?;

@@ -16,7 +16,7 @@ pub(crate) fn is_benchmark(result: &RunResult) -> bool {
 pub(crate) fn operation_table(result: &RunResult) -> Table {
     let mut table = Table::new(&["Operation", "#succeeded", "#failed", "#throughput", "#p50", "#p95", "#p99", "#max"]);
     let (mut completed, mut failed) = (0, 0);
-    let (load, others): (Vec<_>, Vec<_>) = steady_lines(result).partition(|line| is_load(line.operation));
+    let (load, others): (Vec<_>, Vec<_>) = measured_lines(result).partition(|line| is_load(line.operation));
     let latencies = |line: &LatencyLine| STATISTICS.map(|statistic| line.figure(statistic).with_unit().replace("at least ", "≥"));
     for line in load {
         let unmeasured = &line.unmeasured;
@@ -42,7 +42,7 @@ pub(crate) fn operation_table(result: &RunResult) -> Table {
 
 /// What the marks in the table mean, for those that it has.
 pub(crate) fn legend(result: &RunResult) -> Vec<String> {
-    explain_marks(&steady_lines(result).flat_map(|line| STATISTICS.map(|statistic| line.figure(statistic))).collect::<Vec<_>>())
+    explain_marks(&measured_lines(result).flat_map(|line| STATISTICS.map(|statistic| line.figure(statistic))).collect::<Vec<_>>())
 }
 
 /// A line for each mark that any of these figures has.
@@ -66,7 +66,7 @@ fn is_load(operation: Timed) -> bool {
     matches!(operation, Timed::All(_)) && !operation.is_housekeeping()
 }
 
-fn steady_lines(result: &RunResult) -> impl Iterator<Item = &LatencyLine> {
+fn measured_lines(result: &RunResult) -> impl Iterator<Item = &LatencyLine> {
     result.latency.iter().filter(|line| line.phase == "steady").filter(|line| match line.operation {
         Timed::All(_) => line.clock == Clock::Response,
         Timed::Delivery(member) => member.is_none(),

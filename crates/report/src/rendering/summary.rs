@@ -6,7 +6,7 @@ use itertools::Itertools as _;
 use ticketcd_base::printable;
 use ticketcd_base::terminal::{Screen, TITLE};
 use ticketcd_judge::core::verdict::Verdict;
-use ticketcd_judge::known_defects::KnownDefect;
+use ticketcd_judge::known_bugs::KnownBug;
 
 use crate::deciding::result::{RunResult, RunVerdict};
 use crate::deciding::waivers;
@@ -255,8 +255,8 @@ impl<'run> Summary<'run> {
         let etcd = format!("etcd {}", result.etcd_version);
         let what = [result.scenario.clone(), result.strategy.clone(), etcd, members, format!("seed {}", result.seed)];
         self.text.push_str(&format!("{}\n", self.screen.wrapped_parts("", &what.iter().dedup().collect_vec(), " · ")));
-        if let Some(defect) = &result.etcd.known_bad {
-            let sentence = format!("This etcd build has a known bug: it {defect}");
+        if let Some(bug) = &result.etcd.known_bad {
+            let sentence = format!("This etcd build has a known bug: it {bug}");
             self.text.push_str(&format!("{}\n", self.screen.wrapped("  ", &sentence)));
         }
     }
@@ -292,7 +292,7 @@ impl<'run> Summary<'run> {
                 Some(location) => self.line("  ", &format!("See {location} in the run directory.")),
                 None => self.line("  ", &frequency(finding, group)),
             }
-            let bug = group.known_defect.as_deref().and_then(KnownDefect::named);
+            let bug = group.known_bug.as_deref().and_then(KnownBug::named);
             self.text.extend(bug.map(|bug| known_bug(bug, finding, self.screen)));
         }
         if conclusion.failed_checks.len() > 1 {

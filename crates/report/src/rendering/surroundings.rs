@@ -56,7 +56,7 @@ pub enum CallEnd {
     /// It is known to have written this revision.
     Wrote(Revision),
     /// It was answered otherwise: the revision that its header names.
-    Answered(Revision),
+    Responded(Revision),
     Refused,
     Unknown,
 }
@@ -132,7 +132,7 @@ pub struct Surroundings {
     pub deliveries: Option<WatchDeliveries>,
 }
 
-pub struct Lane<'calls> {
+pub struct Swimlane<'calls> {
     /// The buyer, where one of the calls is for an order.
     pub name: String,
     pub calls: Vec<&'calls CallFact>,
@@ -200,14 +200,14 @@ impl Surroundings {
     }
 
     /// The calls by client, the first client first.
-    pub fn lanes(&self) -> impl Iterator<Item = Lane<'_>> {
+    pub fn swimlanes(&self) -> impl Iterator<Item = Swimlane<'_>> {
         self.calls.iter().map(|call| call.id.worker).unique().map(|worker| {
             let calls: Vec<&CallFact> = self.calls.iter().filter(|call| call.id.worker == worker).collect();
             let name = match calls.iter().find_map(|call| call.order) {
                 Some(order) => format!("buyer {}, order {}", order.buyer, order.sequence),
                 None => format!("client {worker}"),
             };
-            Lane { name, calls }
+            Swimlane { name, calls }
         })
     }
 
@@ -370,8 +370,8 @@ impl CallFact {
     fn finish(&mut self, returned: &Return) {
         self.done = Some(returned.done);
         self.end = match &returned.outcome {
-            CallOutcome::Ok(answer) if answer.wrote() => CallEnd::Wrote(answer.revision),
-            CallOutcome::Ok(answer) => CallEnd::Answered(answer.revision),
+            CallOutcome::Ok(response) if response.wrote() => CallEnd::Wrote(response.revision),
+            CallOutcome::Ok(response) => CallEnd::Responded(response.revision),
             CallOutcome::Refused { .. } => CallEnd::Refused,
             CallOutcome::Unknown { .. } => CallEnd::Unknown,
         };

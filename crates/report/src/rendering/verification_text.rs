@@ -5,7 +5,7 @@ use std::path::Path;
 use itertools::Itertools as _;
 use ticketcd_base::printable::{self, shell};
 use ticketcd_base::terminal::Screen;
-use ticketcd_judge::known_defects::KnownDefect;
+use ticketcd_judge::known_bugs::KnownBug;
 
 use crate::deciding::result::RunVerdict;
 use crate::deciding::verification::{FailedRun, MatchedBug, OpenBug, Verification};
@@ -89,27 +89,27 @@ impl Verification {
         let lists = [list("Not run", &matrix.not_run), list("Skipped for lack of time", &self.left_out)];
         let repeated =
             self.repeated.iter().map(|run| format!("{} needed a second try (the first is in {}). {}", run.run, run.first_try, run.reason));
-        let missed = self.missed_situations(matrix).map(|missed| format!("Planned and not reached: {missed}."));
+        let missed = self.missed_coverage_points(matrix).map(|missed| format!("Planned and not reached: {missed}."));
         lists.into_iter().flatten().chain(repeated).chain(missed).collect()
     }
 
-    fn missed_situations(&self, matrix: &MatrixResult) -> Option<String> {
-        let missed = self.planned.difference(&self.coverage.situations).map(|situation| situation.name()).join(", ");
+    fn missed_coverage_points(&self, matrix: &MatrixResult) -> Option<String> {
+        let missed = self.planned.difference(&self.coverage.coverage_points).map(|coverage_point| coverage_point.name()).join(", ");
         (!missed.is_empty() && matrix.not_run.is_empty()).then_some(missed)
     }
 
     /// What limits a verdict that is not a violation, a label and a phrase each.
     fn scope(&self, matrix: &MatrixResult) -> Vec<(&'static str, String)> {
         let untested = self.coverage.lines().into_iter().filter(|(label, _)| *label == "Untested").map(|(_, line)| line).join(" ");
-        let missed = self.planned.difference(&self.coverage.situations).count() as u64;
-        let situations = self.missed_situations(matrix).map(|_| counted(missed, "planned situation"));
+        let missed = self.planned.difference(&self.coverage.coverage_points).count() as u64;
+        let coverage_points = self.missed_coverage_points(matrix).map(|_| counted(missed, "planned situation"));
         let skipped = (!self.left_out.is_empty())
             .then(|| format!("{}, for lack of time (raise --budget)", counted(self.left_out.len() as u64, "run")));
         let waived = self.open_bugs.iter().filter(|bug| bug.was_seen).map(|bug| &bug.name).join(", ");
         let repeated = self.repeated.iter().map(|repeated| &repeated.run).join(", ");
         let lines = [
             ("Untested", untested, ""),
-            ("Unreached", situations.unwrap_or_default(), " (--verbose lists them)"),
+            ("Unreached", coverage_points.unwrap_or_default(), " (--verbose lists them)"),
             ("Skipped", skipped.unwrap_or_default(), ""),
             ("Waived", waived, " (occurred here; not fixed in any patch release of this version)"),
             ("Repeated", repeated, " (the first try showed too little)"),
@@ -164,7 +164,7 @@ impl MatchedBug {
     /// What the bug is, and what that means for a user of this release.
     fn sentence(&self, version: &str) -> String {
         let relation = if self.has_signature { "has the signature of" } else { "resembles" };
-        let Some(bug) = KnownDefect::named(&self.name) else { return format!("This {relation} the known bug {}.", self.name) };
+        let Some(bug) = KnownBug::named(&self.name) else { return format!("This {relation} the known bug {}.", self.name) };
         let advice = match bug.fixed_by(version) {
             _ if !bug.is_in(version) => "This release should not have that bug, so it may have come back.".to_owned(),
             Some((minor, patch)) => format!("It is fixed in etcd 3.{minor}.{patch}."),
@@ -216,7 +216,7 @@ pub fn render(matrix: &MatrixResult, verification: &Verification, directory: &Pa
             text += &failed.on_terminal(matrix, directory, verbosity, screen);
         }
         text.extend((!verification.failures.is_empty()).then_some('\n'));
-        let coverage = [verification.coverage.lines(), verification.coverage.situation_lines()].concat();
+        let coverage = [verification.coverage.lines(), verification.coverage.coverage_point_lines()].concat();
         text.extend(coverage.iter().map(|(label, line)| labelled(label, line)));
         text.extend(verification.details(matrix).iter().chain(&verification.notes).map(|note| labelled("Note", note)));
         if !verification.open_bugs.is_empty() {
@@ -261,7 +261,7 @@ mod tests {
 
     fn after(verdicts: &[RunVerdict], planned: usize) -> MatrixResult {
         let mut matrix = MatrixResult::new("verify".to_owned(), 1, 1, (1..=planned).map(|number| format!("run-{number}")).collect());
-        let open_bugs = [KnownDefect::named("etcd#22294").unwrap()];
+        let open_bugs = [KnownBug::named("etcd#22294").unwrap()];
         matrix.verification = Some(Verification { runs: matrix.not_run.clone(), ..Verification::new(&open_bugs, Vec::new()) });
         for (verdict, number) in verdicts.iter().zip(1..) {
             let reasons = vec!["the reason".to_owned()];

@@ -1,10 +1,10 @@
 //! Removing everything under a prefix, and nothing else.
 
-use ticketcd_history::request::{Answer, AnswerBody, Delete, KeyValue, Range, Request, Txn, TxnOp};
+use ticketcd_history::request::{Delete, KeyValue, Range, Request, Response, ResponseBody, Txn, TxnOp};
 use ticketcd_model::Keyspace;
 
 use super::{DatasetError, Progress, READ, Seeder, Target};
-use crate::etcd::Misfit;
+use crate::etcd::InvalidResponse;
 use crate::etcd::audit::successor;
 
 /// Keys in a page: one deletion each, so that no single request holds the cluster up.
@@ -19,7 +19,7 @@ pub async fn clean(keys: &Keyspace, target: &Target, mut progress: impl FnMut(Pr
     if keys.prefix().is_empty() {
         return Err(DatasetError::NoPrefix);
     }
-    let count = |what, keys: i64| usize::try_from(keys).map_err(|_| DatasetError::Malformed { what, misfit: Misfit::Count });
+    let count = |what, keys: i64| usize::try_from(keys).map_err(|_| DatasetError::Malformed { what, invalid: InvalidResponse::Count });
     let mut seeder = Seeder::new(target, 0);
     let removing = async {
         let page = Range { limit: PAGE_KEYS, keys_only: true, ..keys.everything() };
@@ -32,7 +32,7 @@ pub async fn clean(keys: &Keyspace, target: &Target, mut progress: impl FnMut(Pr
             if let Some((key, revision)) = &deleted_to
                 && found.kvs.iter().any(|kv| kv.key <= *key && kv.mod_revision <= *revision)
             {
-                return Err(DatasetError::Malformed { what: REMOVE, misfit: Misfit::NotDeleted });
+                return Err(DatasetError::Malformed { what: REMOVE, invalid: InvalidResponse::NotDeleted });
             }
             let total = done.saturating_add(count(READ, found.count)?);
             if target.stop.is_cancelled() {
@@ -40,8 +40,8 @@ pub async fn clean(keys: &Keyspace, target: &Target, mut progress: impl FnMut(Pr
             }
             let delete = Delete { key: first.key.clone(), range_end: successor(&last.key), ..Delete::default() };
             let (deleted, revision) = match seeder.request(REMOVE, &Request::Delete(delete)).await {
-                Ok(Answer { body: AnswerBody::Delete { deleted, .. }, revision, .. }) => (count(REMOVE, deleted)?, revision),
-                Ok(_) => return Err(DatasetError::Malformed { what: REMOVE, misfit: Misfit::Kind }),
+                Ok(Response { body: ResponseBody::Delete { deleted, .. }, revision, .. }) => (count(REMOVE, deleted)?, revision),
+                Ok(_) => return Err(DatasetError::Malformed { what: REMOVE, invalid: InvalidResponse::Kind }),
                 Err(DatasetError::Unsupported { .. }) => (delete_each(&mut seeder, &found.kvs).await?, read_at),
                 Err(error) => return Err(error),
             };
@@ -61,8 +61,8 @@ async fn delete_each(seeder: &mut Seeder, found: &[KeyValue]) -> Result<usize, D
     let mut deleted = 0;
     for KeyValue { key, mod_revision, .. } in found {
         let delete = TxnOp::Delete(Delete { key: key.clone(), ..Delete::default() });
-        let answer = seeder.request(REMOVE, &Request::Txn(Txn::change(key, *mod_revision, delete))).await?;
-        deleted += usize::from(answer.wrote());
+        let response = seeder.request(REMOVE, &Request::Txn(Txn::change(key, *mod_revision, delete))).await?;
+        deleted += usize::from(response.wrote());
     }
     Ok(deleted)
 }

@@ -2,13 +2,13 @@
 
 use std::ops::Range;
 
-use ticketcd_history::request::{self, AnswerBody, Request, Txn, TxnAnswer, TxnAnswerBody, TxnOp};
+use ticketcd_history::request::{self, Request, ResponseBody, ResponseOp, Txn, TxnOp, TxnResponse};
 use ticketcd_history::{Blob, Revision};
 use tokio::task::JoinSet;
 
 use super::marker::{self, Marker};
 use super::{Dataset, DatasetError, Entry, Progress, Seeder, Target, clean};
-use crate::etcd::{Misfit, fit};
+use crate::etcd::{InvalidResponse, fit};
 use crate::shop::{created, get, put};
 
 /// Keys in a transaction: etcd's own limit (`--max-txn-ops`, 128) without the marker.
@@ -145,16 +145,16 @@ async fn write_batch(seeder: &mut Seeder, marker: &(Blob, Revision), batch: &[En
     let mut pending: Vec<&Entry> = batch.iter().collect();
     for _ in 0..ROUNDS {
         let txn = guarded(marker, &pending);
-        let malformed = |misfit| DatasetError::Malformed { what: WRITE, misfit };
-        let answer = seeder.request(WRITE, &Request::Txn(txn.clone())).await?;
-        let AnswerBody::Txn { succeeded, responses } = answer.body else { return Err(malformed(Misfit::Kind)) };
-        fit::txn(&txn, answer.revision, succeeded, &responses).map_err(malformed)?;
+        let malformed = |invalid| DatasetError::Malformed { what: WRITE, invalid };
+        let response = seeder.request(WRITE, &Request::Txn(txn.clone())).await?;
+        let ResponseBody::Txn { succeeded, responses } = response.body else { return Err(malformed(InvalidResponse::Kind)) };
+        fit::txn(&txn, response.revision, succeeded, &responses).map_err(malformed)?;
         if succeeded {
             return Ok(Loaded { written: pending.len(), skipped: batch.len() - pending.len() });
         }
-        let found = responses.last().map(|response| &response.body);
-        let is_there = |found: &request::RangeAnswer| found.kvs.first().is_some_and(|kv| kv.create_revision == marker.1);
-        if !matches!(found, Some(TxnAnswerBody::Range(found)) if is_there(found)) {
+        let found = responses.last().map(|result| &result.body);
+        let is_there = |found: &request::RangeResponse| found.kvs.first().is_some_and(|kv| kv.create_revision == marker.1);
+        if !matches!(found, Some(ResponseOp::Range(found)) if is_there(found)) {
             return Err(DatasetError::Removed);
         }
         pending = absent(&pending, &responses)?;
@@ -171,17 +171,17 @@ fn guarded((marker, created_at): &(Blob, Revision), entries: &[&Entry]) -> Txn {
     let absent = entries.iter().map(|entry| created(entry.key.clone(), 0));
     let keys = entries.iter().map(|entry| &entry.key);
     Txn {
-        guards: absent.chain([created(marker.clone(), *created_at)]).collect(),
+        compares: absent.chain([created(marker.clone(), *created_at)]).collect(),
         success: entries.iter().map(|entry| TxnOp::Put(put(entry.key.clone(), entry.value.clone()))).collect(),
         failure: keys.chain([marker]).map(|key| TxnOp::Range(get(key.clone()))).collect(),
     }
 }
 
-/// The entries that the answers say are not there.
-fn absent<'entry>(entries: &[&'entry Entry], responses: &[TxnAnswer]) -> Result<Vec<&'entry Entry>, DatasetError> {
+/// The entries that the responses say are not there.
+fn absent<'entry>(entries: &[&'entry Entry], responses: &[TxnResponse]) -> Result<Vec<&'entry Entry>, DatasetError> {
     let mut absent = Vec::new();
     for (&entry, response) in entries.iter().zip(responses) {
-        let TxnAnswerBody::Range(found) = &response.body else { continue };
+        let ResponseOp::Range(found) = &response.body else { continue };
         match found.kvs.first() {
             None => absent.push(entry),
             Some(kv) if kv.value == entry.value => {}
@@ -196,7 +196,7 @@ fn batches(entries: &[Entry]) -> Vec<Range<usize>> {
     let mut batches: Vec<Range<usize>> = Vec::new();
     let mut bytes = 0;
     for (index, entry) in entries.iter().enumerate() {
-        // The key is sent three times: in the guard and in both branches.
+        // The key is sent three times: in the compare and in both branches.
         let size = 3 * entry.key.len() + entry.value.len();
         bytes += size;
         match batches.last_mut() {
@@ -231,15 +231,15 @@ mod tests {
     fn a_key_with_another_value_is_never_overwritten() {
         let entries = [entry(1), entry(2)];
         let pending: Vec<&Entry> = entries.iter().collect();
-        let found = |value: &Blob| TxnAnswer {
+        let found = |value: &Blob| TxnResponse {
             revision: 1,
-            body: TxnAnswerBody::Range(request::RangeAnswer {
+            body: ResponseOp::Range(request::RangeResponse {
                 kvs: vec![request::KeyValue { value: value.clone(), ..request::KeyValue::default() }],
                 more: false,
                 count: 1,
             }),
         };
-        let missing = TxnAnswer { revision: 1, body: TxnAnswerBody::Range(request::RangeAnswer::default()) };
+        let missing = TxnResponse { revision: 1, body: ResponseOp::Range(request::RangeResponse::default()) };
         assert_eq!(absent(&pending, &[found(&entries[0].value), missing]).unwrap(), [&entries[1]]);
         assert!(absent(&pending, &[found(&entries[1].value)]).is_err());
     }

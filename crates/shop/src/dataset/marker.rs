@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use ticketcd_history::annotation::Purpose;
-use ticketcd_history::request::{AnswerBody, Request, Txn, TxnOp};
+use ticketcd_history::request::{Request, ResponseBody, Txn, TxnOp};
 use ticketcd_history::{Blob, Revision};
 use ticketcd_model::Keyspace;
 
@@ -49,9 +49,9 @@ impl Marker {
     /// Writes the marker if the one that is there was created at this revision; 0: if there is none. Returns whether it did.
     pub async fn put(&self, seeder: &mut Seeder, keys: &Keyspace, created: Revision) -> Result<bool, DatasetError> {
         let put = put(key(keys), json(self));
-        let txn = Txn { guards: vec![shop::created(key(keys), created)], success: vec![TxnOp::Put(put)], failure: Vec::new() };
-        let answer = seeder.request("write the dataset's marker", &Request::Txn(txn)).await?;
-        Ok(matches!(answer.body, AnswerBody::Txn { succeeded: true, .. }))
+        let txn = Txn { compares: vec![shop::created(key(keys), created)], success: vec![TxnOp::Put(put)], failure: Vec::new() };
+        let response = seeder.request("write the dataset's marker", &Request::Txn(txn)).await?;
+        Ok(matches!(response.body, ResponseBody::Txn { succeeded: true, .. }))
     }
 }
 
@@ -63,8 +63,8 @@ pub fn key(keys: &Keyspace) -> Blob {
 /// complete, when nothing is known of it (the original TickETCD leaves no marker), and when no member answers: the next request reports
 /// that.
 pub async fn unfinished(keys: &Keyspace, caller: &mut RecordingClient) -> Option<String> {
-    let answer = CallError::answer(caller.call(Purpose::Seed, &[], Request::Range(get(key(keys)))).await).ok()?;
-    let AnswerBody::Range(found) = answer.body else { return None };
+    let response = CallError::response(caller.call(Purpose::Seed, &[], Request::Range(get(key(keys)))).await).ok()?;
+    let ResponseBody::Range(found) = response.body else { return None };
     let marker =
         found.kvs.first().and_then(|kv| serde_json::from_slice::<Marker>(kv.value.as_bytes()).ok()).filter(|marker| !marker.complete)?;
     let Marker { seed, users, events, ticket_types, stock_min, stock_max, .. } = marker;

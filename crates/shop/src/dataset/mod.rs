@@ -17,12 +17,12 @@ use std::time::Duration;
 
 use ticketcd_history::Revision;
 use ticketcd_history::annotation::Purpose;
-use ticketcd_history::request::{Answer, Range, RangeAnswer, Request};
+use ticketcd_history::request::{Range, RangeResponse, Request, Response};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::etcd::errors::{Cause, is_refusal};
-use crate::etcd::{CallError, Client, Misfit, RecordingClient, fit, member_of_worker};
+use crate::etcd::{CallError, Client, InvalidResponse, RecordingClient, fit, member_of_worker};
 use crate::printable;
 use crate::record::Sink;
 
@@ -82,17 +82,17 @@ pub enum DatasetError {
     #[error("no member could {what}: {message}")]
     Unreachable {
         what: &'static str,
-        /// The message of the last answer.
+        /// The message of the last response.
         message: String,
     },
     #[error(
-        "the response to the request to {what} does not fit the request: {misfit}. \
+        "the response to the request to {what} does not fit the request: {invalid}. \
              Is this endpoint an etcd? Compare its response with etcdctl's"
     )]
     Malformed {
         what: &'static str,
         /// How it does not fit.
-        misfit: Misfit,
+        invalid: InvalidResponse,
     },
     /// The store is not etcd, and does not implement a request.
     #[error("this store does not support the request to {what} ({message}): the shop needs etcd, or a store with all of its transactions")]
@@ -146,13 +146,13 @@ impl Seeder {
         Self { caller, retry_timeout: target.retry_timeout, stop: target.stop.clone() }
     }
 
-    /// Makes a request that may be made twice: a read, or a write whose guard finds out.
-    async fn request(&mut self, what: &'static str, request: &Request) -> Result<Answer, DatasetError> {
+    /// Makes a request that may be made twice: a read, or a write whose compare finds out.
+    async fn request(&mut self, what: &'static str, request: &Request) -> Result<Response, DatasetError> {
         let deadline = Instant::now() + self.retry_timeout;
         loop {
             let outcome = self.caller.call(Purpose::Seed, &[], request.clone()).await;
-            let error = match CallError::answer(outcome) {
-                Ok(answer) => return Ok(answer),
+            let error = match CallError::response(outcome) {
+                Ok(response) => return Ok(response),
                 Err(error) => error,
             };
             // Every member refuses writes until space is freed.
@@ -177,10 +177,10 @@ impl Seeder {
     }
 
     /// Reads a range. Returns the header's revision too.
-    async fn range(&mut self, range: Range) -> Result<(Revision, RangeAnswer), DatasetError> {
-        let answer = self.request(READ, &Request::Range(range.clone())).await?;
-        let found = fit::range_answer(&range, answer.revision, answer.body);
-        found.map(|found| (answer.revision, found)).map_err(|misfit| DatasetError::Malformed { what: READ, misfit })
+    async fn range(&mut self, range: Range) -> Result<(Revision, RangeResponse), DatasetError> {
+        let response = self.request(READ, &Request::Range(range.clone())).await?;
+        let found = fit::range_response(&range, response.revision, response.body);
+        found.map(|found| (response.revision, found)).map_err(|invalid| DatasetError::Malformed { what: READ, invalid })
     }
 
     async fn close(self) {

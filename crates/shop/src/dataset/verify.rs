@@ -35,7 +35,7 @@ pub async fn verify(dataset: &Dataset, target: &Target, mut progress: impl FnMut
                 return Err(DatasetError::Interrupted { done: comparison.done, total });
             }
             let (revision, found) = seeder.range(page.clone()).await?;
-            pages.take(&found).map_err(|misfit| DatasetError::Malformed { what: READ, misfit })?;
+            pages.take(&found).map_err(|invalid| DatasetError::Malformed { what: READ, invalid })?;
             if page.revision == 0 {
                 // The first page sets the revision of all others.
                 page.revision = revision;

@@ -13,7 +13,7 @@
 //! that the transaction replaces, so that two cancellations of one order cannot both happen.
 //!
 //! **Cost.** Two round trips: the prices that were paid are in the array and nowhere else. A conflict costs one more, for
-//! the failure branch reads the same keys. A cancellation without an answer is never tried again.
+//! the failure branch reads the same keys. A cancellation without a response is never tried again.
 
 use ticketcd_history::annotation::{CancelPlaced, OrderOutcome, Purpose, RejectionCause};
 use ticketcd_history::{Blob, Nanos, OrderKey};
@@ -23,7 +23,7 @@ use ticketcd_model::records::{Purchase, PurchasedTicket, parse_purchases};
 use super::purchase::refusal::rejected;
 use super::purchase::stock::{ReadError, Stock, fetch, reads_with_parts};
 use super::purchase::write::{Change, append, change, guarded, price_of};
-use super::purchase::{Answered, PurchaseResult, RetryPolicy, Sale, StockCache, send};
+use super::purchase::{PurchaseResult, RetryPolicy, Sale, StockCache, TxnOutcome, send};
 use super::{Order, Shop, json, put};
 use crate::etcd::RecordingClient;
 
@@ -63,15 +63,15 @@ impl Cancelling {
         let reads = || reads_with_parts(&shop.keys, &cancel.order.event, &cancel.order.user);
         let mut attempts = 0;
         let cancelling = async {
-            let mut answers = fetch(caller, Purpose::Cancel, reads(), true).await?;
+            let mut responses = fetch(caller, Purpose::Cancel, reads(), true).await?;
             while attempts < self.0.attempts_max {
                 self.0.back_off(attempts, cache).await;
-                let (changes, paid) = work_out(shop, &Stock::parse(&shop.keys, &answers)?, cancel)?;
+                let (changes, paid) = work_out(shop, &Stock::parse(&shop.keys, &responses)?, cancel)?;
                 attempts += 1;
                 // The failure branch reads what the next attempt needs.
                 match send(caller, Purpose::Cancel, cancel.key, guarded(changes, reads())).await? {
-                    Answered::Applied(revision) => return Ok(Sale { revision, paid }),
-                    Answered::Conflict(now) => answers = now,
+                    TxnOutcome::Applied(revision) => return Ok(Sale { revision, paid }),
+                    TxnOutcome::Conflict(now) => responses = now,
                 }
             }
             Err(OrderOutcome::Conflict)

@@ -1,6 +1,6 @@
 //! The reads, writes, guards and values that most requests consist of.
 
-use ticketcd_history::request::{Delete, Guard, GuardTarget, Put, Range, Relation, prefix_end};
+use ticketcd_history::request::{Compare, CompareTarget, Delete, Put, Range, Relation, prefix_end};
 use ticketcd_history::{Blob, Revision};
 
 /// Room for an event, the largest record that a purchase writes.
@@ -26,13 +26,13 @@ pub fn delete(Range { key, range_end, .. }: Range) -> Delete {
 }
 
 /// The key's last write is still the one of this revision; with 0, the key does not exist.
-pub fn unchanged(key: Blob, revision: Revision) -> Guard {
-    Guard { key, range_end: Blob::default(), target: GuardTarget::ModRevision(revision), relation: Relation::Equal }
+pub fn unchanged(key: Blob, revision: Revision) -> Compare {
+    Compare { key, range_end: Blob::default(), target: CompareTarget::ModRevision(revision), relation: Relation::Equal }
 }
 
 /// The key exists since this revision; with 0, it does not exist.
-pub fn created(key: Blob, revision: Revision) -> Guard {
-    Guard { target: GuardTarget::CreateRevision(revision), ..unchanged(key, 0) }
+pub fn created(key: Blob, revision: Revision) -> Compare {
+    Compare { target: CompareTarget::CreateRevision(revision), ..unchanged(key, 0) }
 }
 
 /// A record of the shop as its JSON.

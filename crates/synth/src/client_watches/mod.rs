@@ -10,13 +10,13 @@ mod watch;
 use rustc_hash::FxHashMap;
 
 use self::watch::ClientWatch;
-use crate::draw::Draw;
 use crate::mutation::{Mutation, MutationPlan};
+use crate::random::Random;
 use crate::run::member_id;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Event, Phase};
-use ticketcd_history::request::{Answer, AnswerBody, KeyValue, Request, prefix_end};
+use ticketcd_history::request::{KeyValue, Request, Response, ResponseBody, prefix_end};
 use ticketcd_history::watch::{ProgressRequested, StreamProgress, WatchBatch, WatchBody, WatchEnd, WatchEvent, WatchOpened, WatchRole};
 use ticketcd_history::{Blob, MemberIndex, Nanos, Revision};
 use ticketcd_model::Keyspace;
@@ -35,7 +35,7 @@ const STREAM_BOOKMARK_EVERY: u64 = 64;
 const HOUSEKEEPER: u32 = 2_000_000;
 
 pub(crate) struct ClientWatches {
-    draw: Draw,
+    random: Random,
     keys: Keyspace,
     /// Where the keys of tickets begin.
     ticket_prefix: Blob,
@@ -68,7 +68,7 @@ struct MemberWatches {
 impl ClientWatches {
     pub(crate) fn new(seed: u64, keys: Keyspace) -> Self {
         Self {
-            draw: Draw::new(seed, 3),
+            random: Random::new(seed, 3),
             ticket_prefix: keys.key("ticket:"),
             keys,
             is_open: false,
@@ -81,19 +81,19 @@ impl ClientWatches {
     /// What the watches receive after an event.
     pub(crate) fn after(&mut self, event: &Event, plan: &mut MutationPlan, out: &mut Vec<Event>) {
         match event {
-            Event::Phase(began) if began.phase == Phase::Steady => self.is_open = true,
+            Event::Phase(began) if began.phase == Phase::Measurement => self.is_open = true,
             Event::Phase(began) if began.phase == Phase::Drain => {
                 self.is_open = false;
                 for mut watch in self.members.iter_mut().filter_map(|state| state.watch.take()) {
                     watch.end(began.at, WatchEnd::Closed, out);
                 }
             }
-            Event::Return(Return { outcome: CallOutcome::Ok(answer), .. }) => {
+            Event::Return(Return { outcome: CallOutcome::Ok(response), .. }) => {
                 let numbered = self.members.iter_mut().zip(0_u8..).map(|(state, index)| (member_id(MemberIndex(index)), state));
-                for (_, state) in numbered.filter(|(id, _)| *id == answer.member_id) {
-                    let is_kv = !matches!(answer.body, AnswerBody::Lease { .. } | AnswerBody::Lock { .. });
-                    state.known = state.known.max(if is_kv { answer.revision } else { 0 });
-                    state.shown = state.shown.max(answer.revision);
+                for (_, state) in numbered.filter(|(id, _)| *id == response.member_id) {
+                    let is_kv = !matches!(response.body, ResponseBody::Lease { .. } | ResponseBody::Lock { .. });
+                    state.known = state.known.max(if is_kv { response.revision } else { 0 });
+                    state.shown = state.shown.max(response.revision);
                 }
             }
             Event::Member(event) if event.member.index() < MEMBERS_WITH_WATCHES => self.members[event.member.index()].known = 0,
@@ -199,7 +199,7 @@ impl ClientWatches {
             (Some(watch), _) if watch.deliveries > watch.span && watch.owes_nothing() && !is_needed => {
                 watch.end(at, WatchEnd::Closed, out);
                 state.watch = None;
-                state.rest = self.draw.between(5, 60);
+                state.rest = self.random.between(5, 60);
             }
             (Some(_), _) => {}
             (None, _) => {
@@ -214,11 +214,11 @@ impl ClientWatches {
     fn open(&mut self, index: usize, at: Nanos, plan: &MutationPlan, out: &mut Vec<Event>) {
         self.opened += 1;
         let mut opened = WatchOpened { role: WatchRole::Client, ..WatchOpened::collector(self.opened, MemberIndex(index as u8), 0, at) };
-        let ticket = &self.tickets[self.draw.popular(self.tickets.len())];
+        let ticket = &self.tickets[self.random.popular(self.tickets.len())];
         let under = |prefix: &[u8]| (Blob::from(prefix), prefix_end(prefix));
         // Events, purchases, search indexes and tickets.
         let whole_shop = (self.keys.key("event:"), prefix_end(self.ticket_prefix.as_bytes()));
-        (opened.key, opened.range_end) = match self.draw.below(5) {
+        (opened.key, opened.range_end) = match self.random.below(5) {
             // Only a watch of the whole shop receives several keys with every sale.
             _ if plan.mutation == Some(Mutation::SplitEvent) => whole_shop,
             // A mutation needs a ticket that is not sold out.
@@ -231,8 +231,8 @@ impl ClientWatches {
         // Previous values are kept of tickets only.
         opened.options.previous = opened.key.as_bytes().starts_with(self.ticket_prefix.as_bytes());
         opened.options.progress = true;
-        let is_from_now = self.draw.permille(300);
-        let is_raced = is_from_now && self.draw.permille(500);
+        let is_from_now = self.random.permille(300);
+        let is_raced = is_from_now && self.random.permille(500);
         let (is_from_now, is_raced) = match plan.mutation {
             Some(Mutation::EventBelowNow) => (true, true),
             Some(Mutation::EventBelowStart) => (false, false),
@@ -246,7 +246,7 @@ impl ClientWatches {
         // What a watch from now must not receive.
         let is_known = |kv: &&KeyValue| !is_from_now || kv.mod_revision <= state.known;
         let before = state.last.get(ticket).filter(is_known).or_else(|| state.last.values().find(is_known)).cloned();
-        let watch = state.watch.insert(ClientWatch::new(opened, state.shown, before, self.draw.between(20, 80)));
+        let watch = state.watch.insert(ClientWatch::new(opened, state.shown, before, self.random.between(20, 80)));
         // One that is raced is confirmed together with its first delivery.
         if !is_raced {
             watch.confirm(at, state.shown, out);
@@ -258,6 +258,6 @@ fn compact(member: MemberIndex, revision: Revision, at: Nanos, out: &mut Vec<Eve
     let id = CallId { worker: HOUSEKEEPER, sequence: 1 };
     let (purpose, request) = (Purpose::Housekeeping, Request::compact(revision));
     out.push(Event::Invoke(Invoke { id, member, sent: at, purpose, orders: Vec::new(), request }));
-    let answer = Answer { member_id: member_id(member), revision, raft_term: 2, body: AnswerBody::Compact };
-    out.push(Event::Return(Return { id, done: at, outcome: CallOutcome::Ok(answer), retried: false }));
+    let response = Response { member_id: member_id(member), revision, raft_term: 2, body: ResponseBody::Compact };
+    out.push(Event::Return(Return { id, done: at, outcome: CallOutcome::Ok(response), retried: false }));
 }

@@ -1,60 +1,60 @@
 //! How the simulated cluster executes requests: as etcd does.
 
 use super::{Cluster, Lease};
-use ticketcd_history::maintenance::MaintenanceAnswer;
+use ticketcd_history::maintenance::MaintenanceResponse;
 use ticketcd_history::request::{
-    AnswerBody, Delete, Guard, GuardTarget, KeyValue, Put, Range, RangeAnswer, Relation, Request, RevisionFilter, SortOrder, SortTarget,
-    Txn, TxnAnswer, TxnAnswerBody, TxnOp, lock_key,
+    Compare, CompareTarget, Delete, KeyValue, Put, Range, RangeResponse, Relation, Request, ResponseBody, ResponseOp, RevisionFilter,
+    SortOrder, SortTarget, Txn, TxnOp, TxnResponse, lock_key,
 };
 use ticketcd_history::{Blob, Nanos, Revision};
 
 impl Cluster {
     /// Executes a request; `now` is the time by which the cluster counts leases.
-    pub(crate) fn execute(&mut self, request: &Request, now: Nanos) -> AnswerBody {
+    pub(crate) fn execute(&mut self, request: &Request, now: Nanos) -> ResponseBody {
         self.let_others_write();
         let body = match request {
             Request::Range(_) => self.execute_at(request, self.revision()),
-            Request::Put(put) => AnswerBody::Put { prev_kv: self.put(put) },
+            Request::Put(put) => ResponseBody::Put { prev_kv: self.put(put) },
             Request::Delete(delete) => {
                 let (deleted, prev_kvs) = self.delete(delete);
-                AnswerBody::Delete { deleted, prev_kvs }
+                ResponseBody::Delete { deleted, prev_kvs }
             }
             Request::Txn(txn) => self.execute_branch(txn, self.succeeds(txn, self.revision())),
-            Request::Compact(_) => AnswerBody::Compact,
+            Request::Compact(_) => ResponseBody::Compact,
             &Request::LeaseGrant { id, ttl } => {
                 let id = if id == 0 { self.next_lease } else { id };
                 self.next_lease += 1;
                 self.leases.insert(id, Lease { ttl, renewed: now });
-                AnswerBody::Lease { id, ttl }
+                ResponseBody::Lease { id, ttl }
             }
             &Request::LeaseKeepAlive { id } => {
                 self.leases.entry(id).and_modify(|lease| lease.renewed = now);
-                AnswerBody::Lease { id, ttl: self.leases.get(&id).map_or(0, |lease| lease.ttl) }
+                ResponseBody::Lease { id, ttl: self.leases.get(&id).map_or(0, |lease| lease.ttl) }
             }
             &Request::LeaseRevoke { id } => {
                 self.end_lease(id);
-                AnswerBody::Lease { id, ttl: 0 }
+                ResponseBody::Lease { id, ttl: 0 }
             }
             Request::Lock { name, lease } => {
                 let key = lock_key(name, *lease);
                 if self.keys.get(&key).is_none() {
                     self.keys.put(&key, Blob::default(), *lease);
                 }
-                AnswerBody::Lock { key }
+                ResponseBody::Lock { key }
             }
             Request::Unlock { key } => {
                 self.keys.delete(key);
-                AnswerBody::Unlock
+                ResponseBody::Unlock
             }
             &Request::LeaseTimeToLive { id, keys } => {
                 let (ttl, granted) = self.leases.get(&id).map_or((-1, 0), |lease| (lease.ttl, lease.ttl));
                 let attached = self.keys.all().into_iter().filter(|kv| keys && kv.lease == id);
-                AnswerBody::LeaseTimeToLive { id, ttl, granted, keys: attached.map(|kv| kv.key).collect() }
+                ResponseBody::LeaseTimeToLive { id, ttl, granted, keys: attached.map(|kv| kv.key).collect() }
             }
-            Request::Leases => AnswerBody::Leases(self.lease_ids()),
+            Request::Leases => ResponseBody::Leases(self.lease_ids()),
             // Nothing else changes the key space, and no check judges its response.
             Request::Maintenance(_) | Request::Membership(_) | Request::Auth(_) | Request::Election(_) | Request::TrialWatch { .. } => {
-                AnswerBody::Maintenance(MaintenanceAnswer::Defragmented)
+                ResponseBody::Maintenance(MaintenanceResponse::Defragmented)
             }
         };
         self.keys.commit();
@@ -62,67 +62,67 @@ impl Cluster {
     }
 
     /// Answers a request that only reads, as a member would that is at this revision.
-    pub(crate) fn execute_at(&self, request: &Request, revision: Revision) -> AnswerBody {
+    pub(crate) fn execute_at(&self, request: &Request, revision: Revision) -> ResponseBody {
         match request {
-            Request::Range(range) => AnswerBody::Range(self.read(range, revision)),
+            Request::Range(range) => ResponseBody::Range(self.read(range, revision)),
             Request::Txn(txn) => {
                 let succeeded = self.succeeds(txn, revision);
                 let read = |operation: &TxnOp| match operation {
-                    TxnOp::Range(range) => Some(TxnAnswer { revision, body: TxnAnswerBody::Range(self.read(range, revision)) }),
+                    TxnOp::Range(range) => Some(TxnResponse { revision, body: ResponseOp::Range(self.read(range, revision)) }),
                     _ => None,
                 };
-                AnswerBody::Txn { succeeded, responses: txn.branch(succeeded).iter().filter_map(read).collect() }
+                ResponseBody::Txn { succeeded, responses: txn.branch(succeeded).iter().filter_map(read).collect() }
             }
-            _ => AnswerBody::Compact,
+            _ => ResponseBody::Compact,
         }
     }
 
     /// Whether the compares of a transaction hold at a revision: each for every key of its range, or for a key that does not exist.
     pub(crate) fn succeeds(&self, txn: &Txn, revision: Revision) -> bool {
-        txn.guards.iter().all(|guard| match self.keys.range_at(&guard.key, &guard.range_end, revision).as_slice() {
+        txn.compares.iter().all(|compare| match self.keys.range_at(&compare.key, &compare.range_end, revision).as_slice() {
             // etcd compares a key that does not exist as one with zeros; its value is never equal nor different.
-            [] => !matches!(guard.target, GuardTarget::Value(_)) && compares(guard, &KeyValue::default()),
-            found => found.iter().all(|kv| compares(guard, kv)),
+            [] => !matches!(compare.target, CompareTarget::Value(_)) && compares(compare, &KeyValue::default()),
+            found => found.iter().all(|kv| compares(compare, kv)),
         })
     }
 
     /// Executes one branch of a transaction, whatever its compares.
-    pub(crate) fn execute_branch(&mut self, txn: &Txn, succeeded: bool) -> AnswerBody {
+    pub(crate) fn execute_branch(&mut self, txn: &Txn, succeeded: bool) -> ResponseBody {
         self.let_others_write();
         let responses = txn.branch(succeeded).iter().map(|operation| self.apply(operation)).collect();
         self.keys.commit();
-        AnswerBody::Txn { succeeded, responses }
+        ResponseBody::Txn { succeeded, responses }
     }
 
     /// Answers a transaction of puts and deletions as if it had written the next revision, and executes nothing.
-    pub(crate) fn pretend(&self, txn: &Txn) -> AnswerBody {
+    pub(crate) fn pretend(&self, txn: &Txn) -> ResponseBody {
         let body = |operation: &TxnOp| match operation {
             TxnOp::Delete(delete) => {
                 let deleted = self.keys.range(&delete.key, &delete.range_end).len() as i64;
-                TxnAnswerBody::Delete { deleted, prev_kvs: Vec::new() }
+                ResponseOp::Delete { deleted, prev_kvs: Vec::new() }
             }
-            _ => TxnAnswerBody::Put { prev_kv: None },
+            _ => ResponseOp::Put { prev_kv: None },
         };
-        let responses = txn.success.iter().map(|operation| TxnAnswer { revision: self.revision() + 1, body: body(operation) }).collect();
-        AnswerBody::Txn { succeeded: true, responses }
+        let responses = txn.success.iter().map(|operation| TxnResponse { revision: self.revision() + 1, body: body(operation) }).collect();
+        ResponseBody::Txn { succeeded: true, responses }
     }
 
     /// One operation of a transaction. It sees what those before it wrote; the compares of a nested transaction do not.
-    fn apply(&mut self, operation: &TxnOp) -> TxnAnswer {
+    fn apply(&mut self, operation: &TxnOp) -> TxnResponse {
         let body = match operation {
-            TxnOp::Range(range) => TxnAnswerBody::Range(self.read(range, Revision::MAX)),
-            TxnOp::Put(put) => TxnAnswerBody::Put { prev_kv: self.put(put) },
+            TxnOp::Range(range) => ResponseOp::Range(self.read(range, Revision::MAX)),
+            TxnOp::Put(put) => ResponseOp::Put { prev_kv: self.put(put) },
             TxnOp::Delete(delete) => {
                 let (deleted, prev_kvs) = self.delete(delete);
-                TxnAnswerBody::Delete { deleted, prev_kvs }
+                ResponseOp::Delete { deleted, prev_kvs }
             }
             TxnOp::Txn(txn) => {
                 let succeeded = self.succeeds(txn, self.revision());
-                TxnAnswerBody::Txn { succeeded, responses: txn.branch(succeeded).iter().map(|operation| self.apply(operation)).collect() }
+                ResponseOp::Txn { succeeded, responses: txn.branch(succeeded).iter().map(|operation| self.apply(operation)).collect() }
             }
         };
         // A read before the first write names the revision before it.
-        TxnAnswer { revision: self.revision() + Revision::from(self.keys.has_changes()), body }
+        TxnResponse { revision: self.revision() + Revision::from(self.keys.has_changes()), body }
     }
 
     /// Returns the key as it was before, where that is requested.
@@ -142,7 +142,7 @@ impl Cluster {
         (kvs.len() as i64, if delete.prev_kv { kvs } else { Vec::new() })
     }
 
-    fn read(&self, range: &Range, revision: Revision) -> RangeAnswer {
+    fn read(&self, range: &Range, revision: Revision) -> RangeResponse {
         let revision = if range.revision <= 0 { revision } else { range.revision };
         let mut kvs: Vec<KeyValue> = self.keys.range_at(&range.key, &range.range_end, revision).into_iter().cloned().collect();
         let count = kvs.len() as i64;
@@ -157,7 +157,7 @@ impl Cluster {
         if range.count_only {
             kvs.clear();
         }
-        RangeAnswer { kvs, more, count }
+        RangeResponse { kvs, more, count }
     }
 }
 
@@ -182,15 +182,15 @@ fn sort_and_filter(kvs: &mut Vec<KeyValue>, range: &Range) {
     }
 }
 
-fn compares(guard: &Guard, kv: &KeyValue) -> bool {
-    let ordering = match &guard.target {
-        GuardTarget::Version(version) => kv.version.cmp(version),
-        GuardTarget::CreateRevision(revision) => kv.create_revision.cmp(revision),
-        GuardTarget::ModRevision(revision) => kv.mod_revision.cmp(revision),
-        GuardTarget::Value(value) => kv.value.cmp(value),
-        GuardTarget::Lease(lease) => kv.lease.cmp(lease),
+fn compares(compare: &Compare, kv: &KeyValue) -> bool {
+    let ordering = match &compare.target {
+        CompareTarget::Version(version) => kv.version.cmp(version),
+        CompareTarget::CreateRevision(revision) => kv.create_revision.cmp(revision),
+        CompareTarget::ModRevision(revision) => kv.mod_revision.cmp(revision),
+        CompareTarget::Value(value) => kv.value.cmp(value),
+        CompareTarget::Lease(lease) => kv.lease.cmp(lease),
     };
-    match guard.relation {
+    match compare.relation {
         Relation::Equal => ordering.is_eq(),
         Relation::NotEqual => ordering.is_ne(),
         Relation::Greater => ordering.is_gt(),
@@ -218,11 +218,11 @@ mod tests {
         let read = || TxnOp::Range(range("a", "z"));
         let txn = Txn { success: vec![read(), put("b", "1"), read(), put("a", "1"), delete, read()], ..Txn::default() };
         let body = cluster.execute(&Request::Txn(txn), 0);
-        let AnswerBody::Txn { succeeded, responses } = body else { panic!("{body:?}") };
+        let ResponseBody::Txn { succeeded, responses } = body else { panic!("{body:?}") };
         assert!(succeeded && cluster.revision() == 2);
         assert_eq!(responses.iter().map(|response| response.revision).collect::<Vec<_>>(), [1, 2, 2, 2, 2, 2]);
         let counts = responses.iter().filter_map(|response| match &response.body {
-            TxnAnswerBody::Range(range) => Some(range.count),
+            ResponseOp::Range(range) => Some(range.count),
             _ => None,
         });
         assert_eq!(counts.collect::<Vec<_>>(), [0, 1, 1]);
@@ -232,20 +232,24 @@ mod tests {
     fn a_guard_on_a_range_must_hold_for_every_key_and_on_a_missing_key_compares_zeros() {
         let mut cluster = Cluster::new(&RunInfo::default(), usize::MAX);
         cluster.execute_branch(&Txn { success: vec![put("a", "1"), put("b", "2")], ..Txn::default() }, true);
-        let guard =
-            |key: &str, range_end: &str, target| Guard { key: key.into(), range_end: range_end.into(), target, relation: Relation::Equal };
-        let holds = |guard: Guard| cluster.succeeds(&Txn { guards: vec![guard], ..Txn::default() }, cluster.revision());
-        assert!(holds(guard("a", "c", GuardTarget::ModRevision(2))));
-        assert!(!holds(guard("a", "c", GuardTarget::Value("1".into()))));
-        assert!(holds(guard("x", "", GuardTarget::CreateRevision(0))));
-        assert!(!holds(guard("x", "", GuardTarget::Value(Blob::default()))));
+        let compare = |key: &str, range_end: &str, target| Compare {
+            key: key.into(),
+            range_end: range_end.into(),
+            target,
+            relation: Relation::Equal,
+        };
+        let holds = |compare: Compare| cluster.succeeds(&Txn { compares: vec![compare], ..Txn::default() }, cluster.revision());
+        assert!(holds(compare("a", "c", CompareTarget::ModRevision(2))));
+        assert!(!holds(compare("a", "c", CompareTarget::Value("1".into()))));
+        assert!(holds(compare("x", "", CompareTarget::CreateRevision(0))));
+        assert!(!holds(compare("x", "", CompareTarget::Value(Blob::default()))));
     }
 
     #[test]
     fn the_keys_of_a_lease_end_with_it() {
         let mut cluster = Cluster::new(&RunInfo::default(), usize::MAX);
         let body = cluster.execute(&Request::LeaseGrant { id: 0, ttl: 5 }, 1_000);
-        let AnswerBody::Lease { id, .. } = body else { panic!("{body:?}") };
+        let ResponseBody::Lease { id, .. } = body else { panic!("{body:?}") };
         assert_eq!(cluster.expires(id), Some(5_000_001_000));
         cluster.execute(&Request::Lock { name: "lock".into(), lease: id }, 0);
         assert_eq!((cluster.revision(), cluster.keys.all().len(), cluster.lease_ids().len()), (2, 1, 1));

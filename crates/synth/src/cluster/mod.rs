@@ -10,7 +10,7 @@ mod key_space;
 use std::collections::BTreeMap;
 
 use self::key_space::KeySpace;
-use crate::draw::Draw;
+use crate::random::Random;
 use crate::run::SECOND;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, Nanos, Revision};
@@ -42,30 +42,30 @@ pub(crate) struct Cluster {
     /// The id of the next lease whose client chooses none.
     pub(crate) next_lease: i64,
     /// Clients beside those of the run: they write between its requests, outside its prefix.
-    others: Option<Draw>,
+    others: Option<Random>,
 }
 
 impl Cluster {
     /// The cluster of a run, without keys: one of its own, or one that others use too. It keeps so many replaced values.
     pub(crate) fn new(info: &RunInfo, retained: usize) -> Self {
-        let mut others = info.is_shared().then(|| Draw::new(info.seed, 5));
+        let mut others = info.is_shared().then(|| Random::new(info.seed, 5));
         let mut keys = KeySpace::new(retained);
         // They have used it since long before the run began.
-        keys.revision += others.as_mut().map_or(0, |draw| draw.between(1, 100_000) as Revision);
+        keys.revision += others.as_mut().map_or(0, |random| random.between(1, 100_000) as Revision);
         Self { keys, leases: BTreeMap::new(), next_lease: FIRST_LEASE, others }
     }
 
     /// Other clients may write now.
     pub(crate) fn let_others_write(&mut self) {
-        if self.others.as_mut().is_some_and(|draw| draw.permille(PRECEDED_PERMILLE)) {
+        if self.others.as_mut().is_some_and(|random| random.permille(PRECEDED_PERMILLE)) {
             self.others_have_written();
         }
     }
 
     /// Other clients have written for a while.
     pub(crate) fn others_have_written(&mut self) {
-        if let Some(draw) = &mut self.others {
-            self.keys.revision += draw.between(1, WRITES_MAX) as Revision;
+        if let Some(random) = &mut self.others {
+            self.keys.revision += random.between(1, WRITES_MAX) as Revision;
         }
     }
 

@@ -7,7 +7,7 @@ use ticketcd_history::annotation::Purpose;
 use ticketcd_history::audit::{AuditClosed, AuditStage};
 use ticketcd_history::event::{Event, MemberChange, Phase};
 use ticketcd_history::member::ProcessExit;
-use ticketcd_history::request::{AnswerBody, Put, Request};
+use ticketcd_history::request::{Put, Request, ResponseBody};
 use ticketcd_history::snapshot::{KeyState, SnapshotPage, SnapshotStage};
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchEvent};
 use ticketcd_history::{Blob, MemberIndex, Nanos};
@@ -92,7 +92,7 @@ impl Sale<'_> {
             if self.writer.plan.mutation == Some(Mutation::LostAtTheEnd) && Some(member) == up.last() {
                 // Its response names the revision that it would have had.
                 let (id, revision) = (self.shop.etcd.invoke(caller, request), self.shop.revision() + 1);
-                self.shop.etcd.answer(id, revision, AnswerBody::Put { prev_kv: None });
+                self.shop.etcd.response(id, revision, ResponseBody::Put { prev_kv: None });
                 self.writer.plan.done();
             } else {
                 self.shop.etcd.request(caller, request);

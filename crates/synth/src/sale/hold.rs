@@ -5,7 +5,7 @@ use crate::mutation::Mutation;
 use crate::run::SECOND;
 use crate::simulation::HeldOrder;
 use ticketcd_history::annotation::Purpose;
-use ticketcd_history::request::{AnswerBody, Request, Sort, SortOrder, SortTarget};
+use ticketcd_history::request::{Request, ResponseBody, Sort, SortOrder, SortTarget};
 
 /// Open reservations, before some of them end.
 const HELD_MAX: usize = 12;
@@ -22,7 +22,7 @@ impl Sale<'_> {
         }
         if self.held.len() >= HELD_MAX {
             for _ in 0..HELD_MAX / 2 {
-                let index = self.draw.below(self.held.len() as u64) as usize;
+                let index = self.random.below(self.held.len() as u64) as usize;
                 let held = self.held.swap_remove(index);
                 self.end_reservation(&held);
             }
@@ -35,7 +35,7 @@ impl Sale<'_> {
 
     fn end_reservation(&mut self, held: &HeldOrder) {
         let buyer = held.order.buyer;
-        match self.draw.below(10) {
+        match self.random.below(10) {
             0 => {
                 self.shop.let_go(held);
                 self.shop.revoke(buyer, held.lease);
@@ -43,7 +43,7 @@ impl Sale<'_> {
             1 => {
                 // Too late to be confirmed.
                 self.shop.expire(held.lease);
-                self.shop.confirm(held, RequestOutcome::Answered);
+                self.shop.confirm(held, RequestOutcome::Responded);
                 self.shop.release(held);
             }
             2 => {
@@ -51,7 +51,7 @@ impl Sale<'_> {
                 self.shop.confirm(held, RequestOutcome::UnknownApplied);
             }
             _ => {
-                self.shop.confirm(held, RequestOutcome::Answered);
+                self.shop.confirm(held, RequestOutcome::Responded);
                 self.shop.revoke(buyer, held.lease);
                 return self.maybe_cancel(held.order, false);
             }
@@ -87,7 +87,7 @@ impl Sale<'_> {
             }
             Mutation::ConfirmedAfterExpiry => {
                 shop.expire(held.lease);
-                shop.confirm_guarded(held, Vec::new(), RequestOutcome::Answered);
+                shop.confirm_guarded(held, Vec::new(), RequestOutcome::Responded);
                 return true;
             }
             Mutation::UnreleasedPurchase => {
@@ -109,8 +109,8 @@ impl Sale<'_> {
     fn list_in_wrong_order(&mut self, worker: u32) {
         let sort = Sort { order: SortOrder::Descend, target: SortTarget::Key };
         let range = ticketcd_history::request::Range { limit: 5, sort, ..self.shop.keys().everything() };
-        let answer = self.shop.etcd.request((worker, Purpose::Search, Vec::new()), Request::Range(range));
-        if let AnswerBody::Range(range) = &mut answer.body {
+        let response = self.shop.etcd.request((worker, Purpose::Search, Vec::new()), Request::Range(range));
+        if let ResponseBody::Range(range) = &mut response.body {
             range.kvs.swap(0, 1);
         }
     }

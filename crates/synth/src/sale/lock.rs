@@ -18,12 +18,12 @@ impl Sale<'_> {
         let lock = self.shop.lock(buyer, &event, TTL_SECONDS);
         // The waiting client is another worker: a worker makes one call at a time.
         let waiter = buyer + self.size.buyers;
-        let waiting = self.draw.permille(150).then(|| self.shop.ask_for_lock(waiter, &event, WAITING_TTL_SECONDS));
-        let outcome = if self.draw.permille(UNKNOWN_PERMILLE) { RequestOutcome::UnknownApplied } else { RequestOutcome::Answered };
+        let waiting = self.random.permille(150).then(|| self.shop.ask_for_lock(waiter, &event, WAITING_TTL_SECONDS));
+        let outcome = if self.random.permille(UNKNOWN_PERMILLE) { RequestOutcome::UnknownApplied } else { RequestOutcome::Responded };
         let order = match self.shop.read(buyer, &user, &event, &items) {
             Ok(basket) => {
                 // Without a fence the write would be applied: that would not be a valid run.
-                if is_fenced && self.draw.permille(80) {
+                if is_fenced && self.random.permille(80) {
                     self.shop.expire(lock.lease);
                 }
                 self.shop.commit(if is_fenced { basket.fenced_by(&lock) } else { basket }, false, outcome)
@@ -59,7 +59,7 @@ impl Sale<'_> {
         let waiting = self.shop.ask_for_lock(waiter, &event, TTL_SECONDS);
         self.shop.grant_lock(&waiting);
         let basket = self.shop.read(waiter, &user, &event, &items);
-        let bought = basket.map(|basket| self.shop.commit(basket.fenced_by(&waiting), false, RequestOutcome::Answered));
+        let bought = basket.map(|basket| self.shop.commit(basket.fenced_by(&waiting), false, RequestOutcome::Responded));
         self.shop.unlock(buyer, &lock);
         self.shop.unlock(waiter, &waiting);
         bought.is_ok()

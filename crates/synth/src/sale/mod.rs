@@ -13,9 +13,9 @@ mod tickets;
 use std::io;
 
 use crate::delays::Delays;
-use crate::draw::Draw;
 use crate::event_writer::EventWriter;
 use crate::mutation::Mutation;
+use crate::random::Random;
 use crate::run::{BROKEN, Generated, KILLED, MILLISECOND, SECOND, Size};
 use crate::simulation::{HeldOrder, RequestOutcome, Shape, Simulation, quantity};
 use crate::strategy::Strategy;
@@ -49,7 +49,7 @@ pub(crate) struct Sale<'sink> {
     size: Size,
     strategy: Strategy,
     shop: Simulation,
-    draw: Draw,
+    random: Random,
     delays: Delays,
     writer: EventWriter<'sink>,
     made: Generated,
@@ -95,7 +95,7 @@ impl<'sink> Sale<'sink> {
             size: *size,
             strategy,
             shop,
-            draw: Draw::new(size.seed, 2),
+            random: Random::new(size.seed, 2),
             delays: Delays::new(size.seed),
             writer,
             made: Generated::default(),
@@ -183,7 +183,7 @@ impl<'sink> Sale<'sink> {
     /// Collectors deliver at their own pace.
     fn deliver(&mut self) {
         for member in self.shop.etcd.indices() {
-            if self.draw.permille(DELIVERED_PERMILLE) {
+            if self.random.permille(DELIVERED_PERMILLE) {
                 self.shop.etcd.deliver(member);
             }
         }
@@ -254,13 +254,13 @@ impl<'sink> Sale<'sink> {
 
     /// A buyer decides what to order.
     fn demand(&mut self) -> Demand {
-        let event = self.events[self.draw.popular(self.events.len())].clone();
-        let both = self.kinds.len() > 1 && self.draw.permille(200);
-        let one = self.draw.below(self.kinds.len() as u64) as usize;
+        let event = self.events[self.random.popular(self.events.len())].clone();
+        let both = self.kinds.len() > 1 && self.random.permille(200);
+        let one = self.random.below(self.kinds.len() as u64) as usize;
         let chosen = if both { self.kinds } else { &self.kinds[one..=one] };
-        let items = chosen.iter().map(|kind| (*kind, self.draw.between(1, 2) as i64)).collect();
-        let buyer = self.draw.below(u64::from(self.size.buyers)) as u32;
-        let user = format!("user-{}", self.draw.below(self.users));
+        let items = chosen.iter().map(|kind| (*kind, self.random.between(1, 2) as i64)).collect();
+        let buyer = self.random.below(u64::from(self.size.buyers)) as u32;
+        let user = format!("user-{}", self.random.below(self.users));
         Demand { buyer, user, event, items }
     }
 
@@ -271,22 +271,22 @@ impl<'sink> Sale<'sink> {
 
     /// Another buyer, with a user of its own.
     fn rival(&mut self, buyer: u32) -> (u32, String) {
-        ((buyer + 1) % self.size.buyers, format!("rival-{}", self.draw.below(self.users)))
+        ((buyer + 1) % self.size.buyers, format!("rival-{}", self.random.below(self.users)))
     }
 
     fn outcome(&mut self) -> RequestOutcome {
-        match self.draw.below(150) {
+        match self.random.below(150) {
             0 => RequestOutcome::UnknownApplied,
             1 => RequestOutcome::UnknownNotApplied,
             2 => RequestOutcome::UnknownLate,
             3 => RequestOutcome::Refused,
-            _ => RequestOutcome::Answered,
+            _ => RequestOutcome::Responded,
         }
     }
 
     /// Now and then a buyer cancels its order, or because its tickets are needed.
     fn maybe_cancel(&mut self, order: OrderKey, is_needed: bool) {
-        if (is_needed || self.draw.permille(CANCELLED_PERMILLE)) && self.shop.has_bought(order) {
+        if (is_needed || self.random.permille(CANCELLED_PERMILLE)) && self.shop.has_bought(order) {
             let outcome = self.outcome();
             let cancelled = self.shop.cancel(order, outcome);
             self.shop.forget(cancelled);

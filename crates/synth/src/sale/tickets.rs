@@ -25,9 +25,9 @@ impl Sale<'_> {
         let is_needed = self.writer.plan.is_pending() && self.left(&event, items[0].0) <= SPARED;
         let order = match self.shop.read(buyer, &user, &event, &items) {
             Ok(basket) => {
-                if self.draw.permille(RACES_PERMILLE) {
+                if self.random.permille(RACES_PERMILLE) {
                     let (rival, other) = self.rival(buyer);
-                    let order = self.shop.buy(rival, &other, &event, &items, RequestOutcome::Answered);
+                    let order = self.shop.buy(rival, &other, &event, &items, RequestOutcome::Responded);
                     self.maybe_cancel(order, is_needed);
                 }
                 let outcome = self.outcome();
@@ -69,16 +69,16 @@ impl Sale<'_> {
         let mut earlier = 0;
         if is_named_wrongly(mutation) {
             let (first, of) = if mutation == Mutation::WriteWentBack { (rival, &other) } else { (*buyer, user) };
-            self.shop.buy(first, of, event, items, RequestOutcome::Answered);
+            self.shop.buy(first, of, event, items, RequestOutcome::Responded);
             earlier = self.shop.revision();
             // Everything that was held back arrives.
             self.shop.sample();
         }
         let mut basket = match mutation {
             Mutation::UnreturnedTicket | Mutation::LostRefund | Mutation::LostCancellation | Mutation::CancelledTwice => {
-                let order = self.shop.buy(*buyer, user, event, items, RequestOutcome::Answered);
+                let order = self.shop.buy(*buyer, user, event, items, RequestOutcome::Responded);
                 if mutation == Mutation::CancelledTwice {
-                    self.shop.cancel(order, RequestOutcome::Answered);
+                    self.shop.cancel(order, RequestOutcome::Responded);
                 }
                 self.shop.read_to_cancel(order)
             }
@@ -98,7 +98,7 @@ impl Sale<'_> {
                 basket.items[0].1 += 1;
             }
             Mutation::LostUpdate | Mutation::WrongBranch => {
-                self.shop.buy(rival, &other, event, items, RequestOutcome::Answered);
+                self.shop.buy(rival, &other, event, items, RequestOutcome::Responded);
             }
             Mutation::DuplicateOrder => {
                 self.shop.commit(basket.clone(), true, RequestOutcome::UnknownApplied);
@@ -109,12 +109,12 @@ impl Sale<'_> {
             _ => {}
         }
         let outcome = match mutation {
-            Mutation::LostOrder | Mutation::LostCancellation => RequestOutcome::AnsweredNotApplied,
+            Mutation::LostOrder | Mutation::LostCancellation => RequestOutcome::RespondedNotApplied,
             Mutation::RefusedButApplied => RequestOutcome::RefusedButApplied,
             Mutation::WrongBranch | Mutation::IgnoredSuccess => RequestOutcome::WrongBranch,
-            _ => RequestOutcome::Answered,
+            _ => RequestOutcome::Responded,
         };
-        let guards = if mutation == Mutation::LostUpdate { Vec::new() } else { basket.guards() };
+        let compares = if mutation == Mutation::LostUpdate { Vec::new() } else { basket.compares() };
         // The ticket, the event, and the purchases.
         let mut changes = self.shop.changes(&basket);
         match mutation {
@@ -123,7 +123,7 @@ impl Sale<'_> {
             Mutation::WrongPrice => replace_last(&mut changes[2], "49.90", "49.91"),
             _ => {}
         }
-        let outcome = self.shop.transact(basket.caller(), guards, changes, outcome);
+        let outcome = self.shop.transact(basket.caller(), compares, changes, outcome);
         self.shop.close_after(&basket, outcome, 1);
         self.mutate_record(mutation, earlier);
     }
@@ -138,7 +138,7 @@ impl Sale<'_> {
             Mutation::LostRefund => closed.paid_cents = 0,
             _ if is_named_wrongly(mutation) => {
                 closed.outcome = OrderOutcome::Sold { revision: earlier };
-                name_revision(etcd.last_answer(), earlier);
+                name_revision(etcd.last_response(), earlier);
             }
             Mutation::UnauthoredWrite => {
                 self.shop.write(vec![(self.shop.keys().meta("ghost"), Some("written without a request".into()))]);

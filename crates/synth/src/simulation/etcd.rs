@@ -11,7 +11,7 @@ use ticketcd_history::api_error::ApiError;
 use ticketcd_history::audit::AuditStage;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Ended, Event, MemberChange, MemberEvent};
-use ticketcd_history::request::{Answer, AnswerBody, KeyValue, Put, Request};
+use ticketcd_history::request::{KeyValue, Put, Request, Response, ResponseBody};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, MemberIndex, Nanos, OrderKey, Revision};
 
@@ -65,37 +65,37 @@ impl Etcd {
     }
 
     /// Executes a request and records its response.
-    pub fn call(&mut self, worker: u32, request: Request) -> Answer {
+    pub fn call(&mut self, worker: u32, request: Request) -> Response {
         self.request((worker, Purpose::Purchase, Vec::new()), request).clone()
     }
 
     /// Responds to a request that only reads, as a member would that is behind.
-    pub fn call_at(&mut self, worker: u32, request: Request, revision: Revision) -> Answer {
+    pub fn call_at(&mut self, worker: u32, request: Request, revision: Revision) -> Response {
         self.request_at((worker, Purpose::Purchase, Vec::new()), request, revision).clone()
     }
 
     /// A request whose response is lost: it may have been executed.
-    pub fn unanswered(&mut self, worker: u32, request: Request, applied: bool) {
+    pub fn without_response(&mut self, worker: u32, request: Request, applied: bool) {
         let outcome = CallOutcome::Unknown { code: "Timeout".to_owned(), message: "no response".to_owned() };
-        self.without_answer(worker, &request, applied, outcome);
+        self.end_without_response(worker, &request, applied, outcome);
     }
 
     /// A request that is refused: it must not be executed.
     pub fn refused(&mut self, worker: u32, request: Request, applied: bool) {
         let outcome = CallOutcome::Refused { code: "Unavailable".to_owned(), message: "etcdserver: no leader".to_owned() };
-        self.without_answer(worker, &request, applied, outcome);
+        self.end_without_response(worker, &request, applied, outcome);
     }
 
     /// A request that fails with an error of the API, and is not executed.
     pub fn rejected(&mut self, worker: u32, request: Request, error: ApiError) {
         let outcome = CallOutcome::Refused { code: "Unknown".to_owned(), message: error.text().to_owned() };
-        self.without_answer(worker, &request, false, outcome);
+        self.end_without_response(worker, &request, false, outcome);
     }
 
     /// A call that changes no key, with this response at the newest revision, whether that is right or not.
-    pub fn answered(&mut self, worker: u32, request: Request, body: AnswerBody) {
+    pub fn responded(&mut self, worker: u32, request: Request, body: ResponseBody) {
         let id = self.invoke((worker, Purpose::Unstated, Vec::new()), request);
-        self.answer(id, self.revision(), body);
+        self.response(id, self.revision(), body);
     }
 
     /// A call that changes nothing, and ends like this.
@@ -140,16 +140,16 @@ impl Etcd {
     }
 
     /// Edits the last response.
-    pub fn edit_answer(&mut self, edit: impl FnOnce(&mut Answer)) {
-        edit(self.last_answer());
+    pub fn edit_response(&mut self, edit: impl FnOnce(&mut Response)) {
+        edit(self.last_response());
     }
 
-    pub(crate) fn last_answer(&mut self) -> &mut Answer {
-        let answer = self.events.iter_mut().rev().find_map(|event| match event {
-            Event::Return(Return { outcome: CallOutcome::Ok(answer), .. }) => Some(answer),
+    pub(crate) fn last_response(&mut self) -> &mut Response {
+        let response = self.events.iter_mut().rev().find_map(|event| match event {
+            Event::Return(Return { outcome: CallOutcome::Ok(response), .. }) => Some(response),
             _ => None,
         });
-        answer.expect("a response was recorded")
+        response.expect("a response was recorded")
     }
 
     /// The last audit, and the end of the record.
@@ -166,16 +166,16 @@ impl Etcd {
     }
 
     /// Executes a request: the recorded response.
-    pub(crate) fn request(&mut self, caller: Caller, request: Request) -> &mut Answer {
+    pub(crate) fn request(&mut self, caller: Caller, request: Request) -> &mut Response {
         let id = self.invoke(caller, request.clone());
         let body = self.execute(&request);
-        self.answer(id, self.revision(), body)
+        self.response(id, self.revision(), body)
     }
 
     /// The same of a request that only reads, at a member that is behind.
-    pub(crate) fn request_at(&mut self, caller: Caller, request: Request, revision: Revision) -> &mut Answer {
+    pub(crate) fn request_at(&mut self, caller: Caller, request: Request, revision: Revision) -> &mut Response {
         let id = self.invoke(caller, request.clone());
-        self.answer(id, revision, self.cluster.execute_at(&request, revision))
+        self.response(id, revision, self.cluster.execute_at(&request, revision))
     }
 
     pub(crate) fn invoke(&mut self, (worker, purpose, orders): Caller, request: Request) -> CallId {
@@ -188,25 +188,25 @@ impl Etcd {
     }
 
     /// Executes a request between its sending and its response.
-    pub(crate) fn execute(&mut self, request: &Request) -> AnswerBody {
+    pub(crate) fn execute(&mut self, request: &Request) -> ResponseBody {
         let executed = self.cluster.execute(request, self.now + self.pace / 2);
         self.deliver_at_once();
         executed
     }
 
-    pub(crate) fn answer(&mut self, id: CallId, revision: Revision, body: AnswerBody) -> &mut Answer {
+    pub(crate) fn response(&mut self, id: CallId, revision: Revision, body: ResponseBody) -> &mut Response {
         let member = self.serving(id.worker);
-        let answered = &mut self.member(member).answered;
-        *answered = revision.max(*answered);
-        self.end(id, CallOutcome::Ok(Answer { member_id: member_id(member), revision, raft_term: self.raft_term, body }));
-        self.last_answer()
+        let responded = &mut self.member(member).responded;
+        *responded = revision.max(*responded);
+        self.end(id, CallOutcome::Ok(Response { member_id: member_id(member), revision, raft_term: self.raft_term, body }));
+        self.last_response()
     }
 
     pub(crate) fn end(&mut self, id: CallId, outcome: CallOutcome) {
         self.record(|done| Event::Return(Return { id, done, outcome, retried: false }));
     }
 
-    pub(super) fn without_answer(&mut self, worker: u32, request: &Request, applied: bool, outcome: CallOutcome) {
+    pub(super) fn end_without_response(&mut self, worker: u32, request: &Request, applied: bool, outcome: CallOutcome) {
         let id = self.invoke((worker, Purpose::Purchase, Vec::new()), request.clone());
         if applied {
             self.execute(request);

@@ -4,7 +4,7 @@ use super::orders::{Basket, delete, lines, put, unchanged};
 use super::records::json;
 use super::{RequestOutcome, SEEDER, Simulation};
 use ticketcd_history::annotation::{OrderOutcome, Purpose, RejectionCause};
-use ticketcd_history::request::{Guard, GuardTarget, Put, Relation, TxnOp};
+use ticketcd_history::request::{Compare, CompareTarget, Put, Relation, TxnOp};
 use ticketcd_history::{Blob, OrderKey, Revision};
 use ticketcd_model::records::HoldRecord;
 
@@ -22,9 +22,9 @@ pub struct HeldOrder {
 
 impl HeldOrder {
     /// The record is unchanged, and the key with the lease exists, or does not.
-    fn guards(&self, is_alive: bool) -> Vec<Guard> {
+    fn compares(&self, is_alive: bool) -> Vec<Compare> {
         let relation = if is_alive { Relation::Greater } else { Relation::Equal };
-        let alive = Guard { key: self.alive.clone(), range_end: Blob::default(), target: GuardTarget::CreateRevision(0), relation };
+        let alive = Compare { key: self.alive.clone(), range_end: Blob::default(), target: CompareTarget::CreateRevision(0), relation };
         vec![unchanged(self.record.clone(), self.reserved), alive]
     }
 }
@@ -42,38 +42,38 @@ impl Simulation {
         let lease = self.grant(order.buyer, ttl);
         let id = self.order_id(order);
         let (record, alive) = (self.keys.hold(&basket.event, &id), self.keys.hold_alive(&basket.event, &id));
-        let mut guards = basket.guards();
-        guards.push(unchanged(record.clone(), 0));
+        let mut compares = basket.compares();
+        compares.push(unchanged(record.clone(), 0));
         let mut changes = self.stock_changes(basket);
         changes.push(put(record.clone(), hold_record(basket)));
         changes.push(TxnOp::Put(Put { key: alive.clone(), lease, ..Put::default() }));
-        self.transact(basket.caller(), guards, changes, RequestOutcome::Answered);
+        self.transact(basket.caller(), compares, changes, RequestOutcome::Responded);
         HeldOrder { order, lease, record, alive, reserved: self.revision() }
     }
 
     /// Confirms a reservation: it becomes a purchase, unless it is over.
     pub fn confirm(&mut self, held: &HeldOrder, outcome: RequestOutcome) {
-        self.confirm_guarded(held, held.guards(true), outcome);
+        self.confirm_guarded(held, held.compares(true), outcome);
     }
 
     /// Confirms a reservation with other compares than it should.
-    pub fn confirm_guarded(&mut self, held: &HeldOrder, guards: Vec<Guard>, outcome: RequestOutcome) {
-        self.confirm_deleting(held, guards, &[&held.record, &held.alive], outcome);
+    pub fn confirm_guarded(&mut self, held: &HeldOrder, compares: Vec<Compare>, outcome: RequestOutcome) {
+        self.confirm_deleting(held, compares, &[&held.record, &held.alive], outcome);
     }
 
     /// Confirms a reservation and forgets to delete its record.
     pub(crate) fn confirm_and_keep(&mut self, held: &HeldOrder) {
-        self.confirm_deleting(held, held.guards(true), &[&held.alive], RequestOutcome::Answered);
+        self.confirm_deleting(held, held.compares(true), &[&held.alive], RequestOutcome::Responded);
     }
 
-    fn confirm_deleting(&mut self, held: &HeldOrder, mut guards: Vec<Guard>, deleted: &[&Blob], outcome: RequestOutcome) {
+    fn confirm_deleting(&mut self, held: &HeldOrder, mut compares: Vec<Compare>, deleted: &[&Blob], outcome: RequestOutcome) {
         let basket = self.basket(held.order);
         let purchases = self.keys.purchase(&basket.user, &basket.event);
         let basket = self.fill(basket, [purchases], false);
-        guards.extend(basket.guards());
+        compares.extend(basket.compares());
         let mut changes: Vec<TxnOp> = deleted.iter().map(|key| delete(key)).collect();
         changes.push(self.entry(&basket));
-        match self.transact(basket.caller(), guards, changes, outcome) {
+        match self.transact(basket.caller(), compares, changes, outcome) {
             Some(OrderOutcome::Conflict) => self.reject(held.order, "the hold expired"),
             outcome => _ = self.close_after(&basket, outcome, 1),
         }
@@ -81,13 +81,13 @@ impl Simulation {
 
     /// The buyer gives its reservation up: the stock goes back.
     pub fn let_go(&mut self, held: &HeldOrder) {
-        self.give_back(held, (held.order.buyer, Purpose::Purchase), held.guards(true), &[&held.record, &held.alive]);
+        self.give_back(held, (held.order.buyer, Purpose::Purchase), held.compares(true), &[&held.record, &held.alive]);
         self.reject(held.order, "given up");
     }
 
     /// A reservation that expired is released: the stock goes back.
     pub fn release(&mut self, held: &HeldOrder) {
-        self.give_back(held, (SEEDER, Purpose::Release), held.guards(false), &[&held.record, &held.alive]);
+        self.give_back(held, (SEEDER, Purpose::Release), held.compares(false), &[&held.record, &held.alive]);
     }
 
     /// A reservation is released whatever its state: a strategy that forgets to look.
@@ -104,7 +104,7 @@ impl Simulation {
     pub(crate) fn reserve_without_stock(&mut self, held: &HeldOrder) {
         let basket = self.basket(held.order);
         let record = put(held.record.clone(), hold_record(&basket));
-        self.transact(basket.caller(), Vec::new(), vec![record], RequestOutcome::Answered);
+        self.transact(basket.caller(), Vec::new(), vec![record], RequestOutcome::Responded);
     }
 
     /// The order ends without tickets.
@@ -112,15 +112,15 @@ impl Simulation {
         self.close(order, OrderOutcome::Rejected { reason: reason.to_owned(), cause: RejectionCause::NotPaid }, 0, 1);
     }
 
-    fn give_back(&mut self, held: &HeldOrder, (worker, purpose): (u32, Purpose), mut guards: Vec<Guard>, deleted: &[&Blob]) {
+    fn give_back(&mut self, held: &HeldOrder, (worker, purpose): (u32, Purpose), mut compares: Vec<Compare>, deleted: &[&Blob]) {
         let mut basket = self.basket(held.order);
         basket.takes = basket.items.iter().map(|(kind, quantity)| (self.keys.ticket(&basket.event, kind), -quantity)).collect();
         let counter = self.keys.event(&basket.event);
         let basket = self.fill(basket, [counter], false);
-        guards.extend(basket.guards());
+        compares.extend(basket.compares());
         let mut changes = self.stock_changes(&basket);
         changes.extend(deleted.iter().map(|key| delete(key)));
-        self.transact((worker, purpose, vec![held.order]), guards, changes, RequestOutcome::Answered);
+        self.transact((worker, purpose, vec![held.order]), compares, changes, RequestOutcome::Responded);
     }
 }
 

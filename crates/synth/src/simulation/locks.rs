@@ -4,7 +4,7 @@ use super::Simulation;
 use ticketcd_history::Blob;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::{CallId, CallOutcome};
-use ticketcd_history::request::{AnswerBody, Delete, Guard, GuardTarget, Relation, Request, lock_key};
+use ticketcd_history::request::{Compare, CompareTarget, Delete, Relation, Request, ResponseBody, lock_key};
 
 /// A holder of a lock, or one that waits for it.
 #[derive(Clone, Debug)]
@@ -13,7 +13,7 @@ pub struct LockHolder {
     pub key: Blob,
     pub lease: i64,
     /// The condition that its key still exists.
-    pub(super) fence: Guard,
+    pub(super) fence: Compare,
     call: CallId,
 }
 
@@ -31,7 +31,7 @@ impl Simulation {
     /// A lease is renewed, and the response is that it does not exist.
     pub fn deny_lease(&mut self, worker: u32, lease: i64) {
         let outcome = CallOutcome::Refused { code: "NotFound".to_owned(), message: "etcdserver: requested lease not found".to_owned() };
-        self.etcd.without_answer(worker, &Request::LeaseKeepAlive { id: lease }, false, outcome);
+        self.etcd.end_without_response(worker, &Request::LeaseKeepAlive { id: lease }, false, outcome);
     }
 
     /// A lease expires when its time is over, which passes now.
@@ -57,14 +57,14 @@ impl Simulation {
         let call = self.etcd.invoke((worker, Purpose::Purchase, Vec::new()), request.clone());
         self.etcd.execute(&request);
         let key = lock_key(&self.keys.lock(event), lease);
-        let target = GuardTarget::CreateRevision(self.revision());
-        let fence = Guard { key: key.clone(), range_end: Blob::default(), target, relation: Relation::Equal };
+        let target = CompareTarget::CreateRevision(self.revision());
+        let fence = Compare { key: key.clone(), range_end: Blob::default(), target, relation: Relation::Equal };
         LockHolder { key, lease, fence, call }
     }
 
     /// The lock is held: its holder receives the response.
     pub fn grant_lock(&mut self, lock: &LockHolder) {
-        self.etcd.answer(lock.call, self.etcd.revision(), AnswerBody::Lock { key: lock.key.clone() });
+        self.etcd.response(lock.call, self.etcd.revision(), ResponseBody::Lock { key: lock.key.clone() });
     }
 
     /// Requests a lock that is free, and gets it.

@@ -24,7 +24,7 @@ pub(crate) struct Member {
     /// The last revision its collector delivered.
     pub(crate) delivered: Revision,
     /// The highest revision that it named in a response.
-    pub(crate) answered: Revision,
+    pub(crate) responded: Revision,
 }
 
 impl Etcd {
@@ -50,7 +50,7 @@ impl Etcd {
     /// A member's process starts and catches up, and its collector opens a watch.
     pub(crate) fn start(&mut self, member: MemberIndex) {
         let state = &mut self.members[member.index()];
-        state.answered = self.cluster.revision();
+        state.responded = self.cluster.revision();
         state.is_down = false;
         state.incarnation += 1;
         let change = MemberChange::Started { incarnation: state.incarnation, pid: self.pid(member) };
@@ -145,7 +145,7 @@ impl Etcd {
     /// audited.
     pub(crate) fn audit(&mut self, stage: AuditStage, member: MemberIndex, content: &[KeyValue], revision: Revision) {
         let outcome = if self.member(member).is_down {
-            Err(AuditFailure::NotAnswered { detail: "connection refused".to_owned() })
+            Err(AuditFailure::NoResponse { detail: "connection refused".to_owned() })
         } else {
             let pages = content.chunks(content.len().div_ceil(2).clamp(1, PAGE_KEYS));
             self.events.extend(pages.map(|kvs| Event::AuditPage(AuditPage { stage, member, revision, kvs: kvs.to_vec() })));

@@ -106,7 +106,7 @@ impl Simulation {
         let mut simulation = Self { etcd, keys, order_counts: BTreeMap::new(), faults: 0, placed: BTreeMap::new() };
         simulation.phase(Phase::Seed);
         simulation.seed(shape);
-        simulation.phase(Phase::Steady);
+        simulation.phase(Phase::Measurement);
         simulation
     }
 

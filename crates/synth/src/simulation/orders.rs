@@ -9,7 +9,7 @@ use super::{PRICE, Simulation};
 use ticketcd_history::annotation::{CancelPlaced, OrderClosed, OrderOutcome, OrderPlaced, Purpose, RejectionCause};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
-use ticketcd_history::request::{Delete, Guard, GuardTarget, KeyValue, Put, Range, Relation, Request, Txn, TxnOp};
+use ticketcd_history::request::{Compare, CompareTarget, Delete, KeyValue, Put, Range, Relation, Request, Txn, TxnOp};
 use ticketcd_history::{Blob, OrderKey, Revision};
 use ticketcd_model::records::{Purchase, PurchasedTicket};
 
@@ -17,7 +17,7 @@ use ticketcd_model::records::{Purchase, PurchasedTicket};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RequestOutcome {
     /// It is executed, and the response arrives.
-    Answered,
+    Responded,
     /// It is executed, and the response is lost.
     UnknownApplied,
     /// It is lost on its way, and the buyer does not know.
@@ -31,7 +31,7 @@ pub enum RequestOutcome {
     /// Violation: it is refused with a definite error, and executed.
     RefusedButApplied,
     /// Violation: it is acknowledged, and not executed.
-    AnsweredNotApplied,
+    RespondedNotApplied,
     /// Violation: the branch is executed that its compares do not choose.
     WrongBranch,
 }
@@ -49,7 +49,7 @@ pub struct Basket {
     cancels: Option<OrderKey>,
     seen: BTreeMap<Blob, Option<KeyValue>>,
     /// The lock that its write is guarded by, instead of what was seen.
-    fence: Option<Guard>,
+    fence: Option<Compare>,
 }
 
 impl Simulation {
@@ -113,18 +113,18 @@ impl Simulation {
 
     /// The second half of an order: what was decided is written, guarded by what was seen or, naively, not.
     pub fn commit(&mut self, basket: Basket, guarded: bool, outcome: RequestOutcome) -> OrderKey {
-        let guards = match (&basket.fence, guarded) {
+        let compares = match (&basket.fence, guarded) {
             (Some(fence), _) => vec![fence.clone()],
-            (None, true) => basket.guards(),
+            (None, true) => basket.compares(),
             (None, false) => Vec::new(),
         };
-        let outcome = self.transact(basket.caller(), guards, self.changes(&basket), outcome);
+        let outcome = self.transact(basket.caller(), compares, self.changes(&basket), outcome);
         self.close_after(&basket, outcome, 1)
     }
 
     /// The same by a buyer that tries once more when it loses a race, with what the response contained.
     pub(crate) fn commit_again(&mut self, mut basket: Basket, outcome: RequestOutcome) -> OrderKey {
-        let first = self.transact(basket.caller(), basket.guards(), self.changes(&basket), outcome);
+        let first = self.transact(basket.caller(), basket.compares(), self.changes(&basket), outcome);
         if first != Some(OrderOutcome::Conflict) {
             return self.close_after(&basket, first, 1);
         }
@@ -132,7 +132,7 @@ impl Simulation {
         if !basket.is_in_stock() {
             return self.close_after(&basket, Some(OrderOutcome::SoldOut), 1);
         }
-        let second = self.transact(basket.caller(), basket.guards(), self.changes(&basket), RequestOutcome::Answered);
+        let second = self.transact(basket.caller(), basket.compares(), self.changes(&basket), RequestOutcome::Responded);
         self.close_after(&basket, second, 2)
     }
 
@@ -241,12 +241,12 @@ impl Simulation {
     pub(crate) fn transact(
         &mut self,
         caller: Caller,
-        guards: Vec<Guard>,
+        compares: Vec<Compare>,
         success: Vec<TxnOp>,
         outcome: RequestOutcome,
     ) -> Option<OrderOutcome> {
-        let failure = guards.iter().map(|guard| TxnOp::Range(Range { key: guard.key.clone(), ..Range::default() })).collect();
-        let txn = Txn { guards, success, failure };
+        let failure = compares.iter().map(|compare| TxnOp::Range(Range { key: compare.key.clone(), ..Range::default() })).collect();
+        let txn = Txn { compares, success, failure };
         let request = Request::Txn(txn.clone());
         let id = self.etcd.invoke(caller, request.clone());
         if matches!(outcome, RequestOutcome::UnknownApplied | RequestOutcome::RefusedButApplied | RequestOutcome::NeverEnded) {
@@ -254,16 +254,16 @@ impl Simulation {
         }
         let code = "Unavailable".to_owned();
         Some(match outcome {
-            RequestOutcome::AnsweredNotApplied if self.etcd.cluster.succeeds(&txn, self.revision()) => {
-                let answer = self.etcd.answer(id, self.revision() + 1, self.etcd.cluster.pretend(&txn));
-                OrderOutcome::Sold { revision: answer.revision }
+            RequestOutcome::RespondedNotApplied if self.etcd.cluster.succeeds(&txn, self.revision()) => {
+                let response = self.etcd.response(id, self.revision() + 1, self.etcd.cluster.pretend(&txn));
+                OrderOutcome::Sold { revision: response.revision }
             }
-            RequestOutcome::Answered | RequestOutcome::AnsweredNotApplied | RequestOutcome::WrongBranch => {
+            RequestOutcome::Responded | RequestOutcome::RespondedNotApplied | RequestOutcome::WrongBranch => {
                 let succeeds = self.etcd.cluster.succeeds(&txn, self.revision()) != (outcome == RequestOutcome::WrongBranch);
                 let body = self.etcd.cluster.execute_branch(&txn, succeeds);
                 self.etcd.deliver_at_once();
-                let answer = self.etcd.answer(id, self.revision(), body);
-                if succeeds { OrderOutcome::Sold { revision: answer.revision } } else { OrderOutcome::Conflict }
+                let response = self.etcd.response(id, self.revision(), body);
+                if succeeds { OrderOutcome::Sold { revision: response.revision } } else { OrderOutcome::Conflict }
             }
             RequestOutcome::UnknownApplied | RequestOutcome::UnknownNotApplied | RequestOutcome::UnknownLate => {
                 self.etcd.end(id, CallOutcome::Unknown { code, message: "etcdserver: request timed out".to_owned() });
@@ -313,7 +313,7 @@ impl Basket {
     }
 
     /// Nothing that was seen has changed.
-    pub(crate) fn guards(&self) -> Vec<Guard> {
+    pub(crate) fn compares(&self) -> Vec<Compare> {
         self.seen.iter().map(|(key, seen)| unchanged(key.clone(), seen.as_ref().map_or(0, |kv| kv.mod_revision))).collect()
     }
 }
@@ -333,8 +333,8 @@ pub(super) fn delete(key: &Blob) -> TxnOp {
 }
 
 /// The key was last written by this revision; 0 when it must not exist.
-pub(super) fn unchanged(key: Blob, revision: Revision) -> Guard {
-    Guard { key, range_end: Blob::default(), target: GuardTarget::ModRevision(revision), relation: Relation::Equal }
+pub(super) fn unchanged(key: Blob, revision: Revision) -> Compare {
+    Compare { key, range_end: Blob::default(), target: CompareTarget::ModRevision(revision), relation: Relation::Equal }
 }
 
 /// Items as the lines of an entry or a hold.

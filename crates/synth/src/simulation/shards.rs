@@ -112,7 +112,7 @@ impl Simulation {
     }
 
     fn settle_as(&mut self, basket: &Basket, changes: Vec<TxnOp>) {
-        self.transact(basket.caller(), basket.guards(), changes, RequestOutcome::Answered);
+        self.transact(basket.caller(), basket.compares(), changes, RequestOutcome::Responded);
     }
 
     /// The tickets or the shards under the prefix of an event: type and key.

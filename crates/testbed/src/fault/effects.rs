@@ -32,9 +32,9 @@ impl Effects {
         for member in &self.hit {
             // Samples taken before the fault show nothing of it.
             let Some(entry) = view.member(*member).filter(|entry| entry.is_newer_than(self.since)) else { continue };
-            if !entry.answering && self.silent.insert(*member) {
+            if !entry.responding && self.silent.insert(*member) {
                 new.push(FaultEffect::StoppedResponding { member: *member });
-            } else if entry.answering && self.silent.remove(member) {
+            } else if entry.responding && self.silent.remove(member) {
                 new.push(FaultEffect::RespondsAgain { member: *member });
             }
         }

@@ -62,7 +62,7 @@ impl FaultExecutor {
         let mut ownership = lock(&self.ownership);
         let health = |member: MemberIndex| {
             let is_running = self.testbed.member(member).is_ok_and(|control| control.is_running());
-            let is_responding = Some(member) == cause || view.member(member).is_some_and(|entry| entry.answering);
+            let is_responding = Some(member) == cause || view.member(member).is_some_and(|entry| entry.responding);
             ownership.health(member, is_running, is_responding)
         };
         let health: Vec<_> = self.testbed.members().map(health).collect();
@@ -118,9 +118,9 @@ impl FaultExecutor {
                     control.pause().await.inspect_err(|_| _ = lock(&self.ownership).resume(self.fault, member))?;
                 }
                 ProcessOperation::Resume => {
-                    let obstacle = lock(&self.ownership).resume(self.fault, member);
-                    match obstacle {
-                        Some(obstacle) => return Ok(obstacle),
+                    let hindrance = lock(&self.ownership).resume(self.fault, member);
+                    match hindrance {
+                        Some(hindrance) => return Ok(hindrance),
                         None if control.is_running() => control.resume().await?,
                         None => return Ok(ActionOutcome::ProcessEnded),
                     }

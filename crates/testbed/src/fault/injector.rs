@@ -51,7 +51,7 @@ pub enum Intervention {
     Inject {
         inject: Inject,
         /// Gets its number in the record, or why there is nothing to break.
-        answer: oneshot::Sender<Result<u32, NoTarget>>,
+        response: oneshot::Sender<Result<u32, NoTarget>>,
     },
     /// Heal whatever is broken.
     Heal,
@@ -73,7 +73,7 @@ pub struct Injector {
     executor: FaultExecutor,
     view: watch::Receiver<View>,
     sink: Sink,
-    steady_began: Nanos,
+    measurement_began: Nanos,
     ends: Ends,
     /// How many faults are injected and not healed.
     in_force: watch::Sender<usize>,
@@ -105,8 +105,15 @@ impl Drop for InForce<'_> {
 impl Injector {
     /// An injector of faults on a testbed, whose steady phase begins at this moment. `view` must come from a sampler of the same testbed
     /// that runs longer.
-    pub fn new(seed: u64, testbed: &Arc<Testbed>, view: watch::Receiver<View>, sink: &Sink, steady_began: Nanos, ends: Ends) -> Arc<Self> {
-        Self::with_instances(seed, testbed, view, sink, steady_began, ends, None)
+    pub fn new(
+        seed: u64,
+        testbed: &Arc<Testbed>,
+        view: watch::Receiver<View>,
+        sink: &Sink,
+        measurement_began: Nanos,
+        ends: Ends,
+    ) -> Arc<Self> {
+        Self::with_instances(seed, testbed, view, sink, measurement_began, ends, None)
     }
 
     /// The same with the instances of a program, if one makes the load.
@@ -115,7 +122,7 @@ impl Injector {
         testbed: &Arc<Testbed>,
         view: watch::Receiver<View>,
         sink: &Sink,
-        steady_began: Nanos,
+        measurement_began: Nanos,
         ends: Ends,
         instances: Option<Arc<dyn Instances>>,
     ) -> Arc<Self> {
@@ -131,7 +138,7 @@ impl Injector {
             executor,
             view,
             sink,
-            steady_began,
+            measurement_began,
             ends,
             in_force: watch::Sender::new(0),
             heal: watch::Sender::new(()),
@@ -171,7 +178,7 @@ impl Injector {
             let previous = planned.follows.map(|follows| (outcomes[follows.fault].subscribe(), follows.after));
             let outcome = outcome.clone();
             let ended = ended.clone();
-            faults.spawn(async move { outcome.send_replace(injector.carry_out(fault, &planned, previous, &ended).await) });
+            faults.spawn(async move { outcome.send_replace(injector.execute(fault, &planned, previous, &ended).await) });
         }
         // What waits for a fault that was not recovered from, or that panicked, ends with the senders.
         drop(outcomes);
@@ -191,15 +198,15 @@ impl Injector {
                 intervention = asked.recv() => intervention,
             };
             let Some(intervention) = intervention else { break };
-            let Intervention::Inject { inject, answer } = intervention else {
+            let Intervention::Inject { inject, response } = intervention else {
                 self.heal.send_replace(());
                 continue;
             };
-            let due = Duration::from_nanos(self.sink.now().saturating_sub(self.steady_began));
+            let due = Duration::from_nanos(self.sink.now().saturating_sub(self.measurement_began));
             // What has no target is answered, and is no fault of the run.
             let target = self.executor.of_fault(next).resolve(inject.aim(), &self.view.borrow(), None);
             // Who asked may have gone.
-            let _ = answer.send(target.as_ref().map(|_| next).map_err(|reason| *reason));
+            let _ = response.send(target.as_ref().map(|_| next).map_err(|reason| *reason));
             let Ok(target) = target else { continue };
             self.record_planned(next, &inject, due).await;
             let injector = Arc::clone(self);
@@ -234,7 +241,7 @@ impl Injector {
 
     /// When a fault that follows no other is due.
     fn moment(&self, planned: &PlannedFault) -> Instant {
-        self.sink.instant(self.steady_began.saturating_add(nanos(planned.due))).into()
+        self.sink.instant(self.measurement_began.saturating_add(nanos(planned.due))).into()
     }
 
     /// Waits until the fault with this outcome was recovered from and every member is healthy; returns when that was.
@@ -266,7 +273,7 @@ impl Injector {
             () = tokio::time::sleep_until(due) => {}
         }
         self.record_planned(fault, &planned.inject, planned.due).await;
-        self.carry_out(fault, &planned, None, &CancellationToken::new()).await;
+        self.execute(fault, &planned, None, &CancellationToken::new()).await;
     }
 
     async fn record_planned(&self, fault: u32, inject: &Inject, due: Duration) {
@@ -277,7 +284,7 @@ impl Injector {
 
     /// One fault, from waiting until it is due to the recovery after it. Returns whether the cluster recovered. One that follows another is
     /// due so long after the recovery from that one.
-    async fn carry_out(
+    async fn execute(
         &self,
         fault: u32,
         planned: &PlannedFault,
@@ -291,7 +298,7 @@ impl Injector {
             };
             tokio::time::sleep_until(due).await;
             let fired = match &planned.when {
-                Some(trigger) => Some(self.triggered(trigger.drawn(self.executor.seed, fault)).await?),
+                Some(trigger) => Some(self.triggered(trigger.generated(self.executor.seed, fault)).await?),
                 None => None,
             };
             // Bounded, so that the waits of many faults do not add up on a cluster that has no leader any more.

@@ -15,7 +15,7 @@ use crate::settings::units::Span;
 /// The instances of a program, as faults reach them.
 pub trait Instances: Debug + Send + Sync {
     /// `draw` decides where the target leaves a choice.
-    fn inject(&self, operation: InstanceOperation, on: OnInstances, draw: u64) -> Pending<'_, Injection>;
+    fn inject(&self, operation: InstanceOperation, on: OnInstances, generate: u64) -> Pending<'_, Injection>;
 }
 
 /// Which instances of the program a fault hits, and for how long.

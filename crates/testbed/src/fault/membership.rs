@@ -139,7 +139,7 @@ impl Fault for NewDisk {
                 }
                 _ => take_down(executor.clone(), target.members, ProcessOperation::Kill).await?,
             };
-            // Without an answer it may be removed all the same, and healing makes sure of it.
+            // Without a response it may be removed all the same, and healing makes sure of it.
             let removed = ask(&others, |client| remove(client, member)).await;
             injection.actions.push(action(member, MembershipChange::Remove, &removed));
             injection.heal = Box::pin(async move {
@@ -184,7 +184,7 @@ async fn ask<'a, Member, T, Refusal: Display, Asked: Future<Output = Result<T, R
     let mut refusal = "no other member responds".to_owned();
     for (_, client) in clients.iter().cycle() {
         match request(client).await {
-            Ok(answer) => return Ok(answer),
+            Ok(response) => return Ok(response),
             Err(error) => refusal = error.to_string(),
         }
         if began.elapsed() > REFUSING_MAX {
@@ -201,7 +201,7 @@ fn action<T>(member: MemberIndex, change: MembershipChange, result: &Result<T, A
     FaultAction::Membership { member, change, result }
 }
 
-/// Removes a member, unless it is removed already: an earlier request may have had no answer.
+/// Removes a member, unless it is removed already: an earlier request may have had no response.
 async fn remove(client: &Client, member: MemberIndex) -> Result<(), ClientError> {
     let listed = client.member_list(REQUEST_TIMEOUT).await?;
     match listed.iter().find(|listed| listed.name == member.name()) {
@@ -278,7 +278,7 @@ async fn await_known_everywhere<'a, Member, Listed: Future<Output = Result<Vec<L
     }
 }
 
-/// Adds a learner at this address, unless there is one already: an earlier request may have had no answer.
+/// Adds a learner at this address, unless there is one already: an earlier request may have had no response.
 async fn add(client: &Client, peer_url: String) -> Result<u64, ClientError> {
     let listed = client.member_list(REQUEST_TIMEOUT).await?;
     // The removed member had this address, too, and may still be listed.
@@ -288,7 +288,7 @@ async fn add(client: &Client, peer_url: String) -> Result<u64, ClientError> {
     }
 }
 
-/// Gives a member its vote, unless it has it: an earlier request may have had no answer.
+/// Gives a member its vote, unless it has it: an earlier request may have had no response.
 async fn promote(client: &Client, id: u64) -> Result<(), ClientError> {
     let listed = client.member_list(REQUEST_TIMEOUT).await?;
     match listed.iter().find(|listed| listed.id == id) {

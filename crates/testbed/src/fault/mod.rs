@@ -12,9 +12,9 @@
 //! link opens when the last demand on it is withdrawn. The recipe for another one is in `docs/architecture.md`.
 
 mod definition;
-mod draws;
 mod effects;
 mod executor;
+mod generator;
 mod injector;
 mod link_set;
 mod links;
@@ -37,8 +37,8 @@ mod upgrade;
 
 pub use definition::{Facts, Fault, Healing, Injected, Injection, Pending};
 pub use disk::DiskTrouble;
-pub use draws::Draws;
 pub use executor::FaultExecutor;
+pub use generator::FaultGenerator;
 pub use injector::{Ends, Injector, Intervention};
 pub use instance_faults::{InstanceTarget, Instances, OnInstances};
 pub use link_set::{Direction, LinkSet};
@@ -48,3 +48,6 @@ pub use release_order::{check_releases, replacements};
 pub use settings::Scope;
 pub use table::*;
 pub use target::{Aim, Claim, ResolvedTarget};
+
+#[deprecated(note = "renamed to `FaultGenerator`")]
+pub type Draws<'a> = FaultGenerator<'a>;

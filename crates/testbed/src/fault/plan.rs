@@ -61,17 +61,17 @@ impl PlannedFault {
 impl Plan {
     /// The plan of a timetable, and of what the seed draws from a pool for a load that lasts so long. Of faults that are due
     /// at the same moment, those of the timetable come first.
-    pub fn draw(timetable: &[ScheduledFault], random: Option<&RandomFaults>, load: Span, seed: u64) -> Self {
+    pub fn generate(timetable: &[ScheduledFault], random: Option<&RandomFaults>, load: Span, seed: u64) -> Self {
         let mut faults = in_sequence(timetable);
-        faults.extend(random.iter().flat_map(|random| draw_random(random, load, seed)));
+        faults.extend(random.iter().flat_map(|random| generate_random(random, load, seed)));
         Self { faults: sorted(&faults), accompanying: 0 }
     }
 
     /// The same for a load that ends with its timetable: random faults stand behind all others, for the number of those that are
     /// injected is known only at the end.
-    pub fn draw_for_timetable(timetable: &[ScheduledFault], random: Option<&RandomFaults>, load: Span, seed: u64) -> Self {
+    pub fn generate_for_timetable(timetable: &[ScheduledFault], random: Option<&RandomFaults>, load: Span, seed: u64) -> Self {
         let mut faults = sorted(&in_sequence(timetable));
-        faults.extend(random.iter().flat_map(|random| draw_random(random, load, seed)));
+        faults.extend(random.iter().flat_map(|random| generate_random(random, load, seed)));
         Self { accompanying: faults.len() - timetable.len(), faults }
     }
 
@@ -166,14 +166,14 @@ pub struct UnavailableFault {
 
 /// The first comes within `every_min` of `from`, each further one `every_min..=every_max` after the one before. One
 /// that could not be healed in time is left out; a shorter one may still follow.
-fn draw_random(random: &RandomFaults, load: Span, seed: u64) -> Vec<PlannedFault> {
-    let mut draws = stream(seed, "fault plan", 0);
+fn generate_random(random: &RandomFaults, load: Span, seed: u64) -> Vec<PlannedFault> {
+    let mut generator = stream(seed, "fault plan", 0);
     let last_heal = load.0.saturating_sub(random.calm_before_end.0);
     let mut faults = Vec::new();
     let mut free_from = Duration::ZERO;
     let mut previous = None;
-    while let Some(inject) = random.pool.choose(&mut draws) {
-        let mut gap = |min: Span, max: Span| draws.random_range(min.whole_milliseconds()..=max.max(min).whole_milliseconds());
+    while let Some(inject) = random.pool.choose(&mut generator) {
+        let mut gap = |min: Span, max: Span| generator.random_range(min.whole_milliseconds()..=max.max(min).whole_milliseconds());
         let due = match previous {
             None => random.from.0 + Duration::from_millis(gap(Span::default(), random.every_min)),
             Some(previous) => previous + Duration::from_millis(gap(random.every_min, random.every_max)).max(GAP_MIN),
@@ -212,8 +212,8 @@ mod tests {
         Inject::Pause(Pause { target: Target::Leader, lasts })
     }
 
-    fn draw(timetable: &[ScheduledFault], random: Option<&RandomFaults>, seed: u64) -> Plan {
-        Plan::draw(timetable, random, Span::seconds(60), seed)
+    fn generate(timetable: &[ScheduledFault], random: Option<&RandomFaults>, seed: u64) -> Plan {
+        Plan::generate(timetable, random, Span::seconds(60), seed)
     }
 
     fn random(every_min: u64, every_max: u64, overlap: bool) -> RandomFaults {
@@ -230,7 +230,7 @@ mod tests {
     #[test]
     fn a_timetable_is_kept_and_sorted() {
         let at = |seconds| ScheduledFault::at(Span::seconds(seconds), kill(Span::seconds(seconds)));
-        let plan = draw(&[at(9), at(2), at(5)], None, 1);
+        let plan = generate(&[at(9), at(2), at(5)], None, 1);
         let due: Vec<_> = plan.faults.iter().map(|fault| fault.due.as_secs()).collect();
         assert_eq!(due, [2, 5, 9]);
         assert_eq!(plan.faults[0].inject, kill(Span::seconds(2)));
@@ -246,7 +246,7 @@ mod tests {
             ScheduledFault::at(Span::seconds(2), kill(second)),
             ScheduledFault::after_previous(Span::default(), pause(second)),
         ];
-        let planned = draw(&timetable, None, 1).faults;
+        let planned = generate(&timetable, None, 1).faults;
         let follows: Vec<_> = planned.iter().map(|fault| (fault.due.as_secs(), fault.follows.map(|follows| follows.fault))).collect();
         assert_eq!(follows, [(2, None), (3, Some(0)), (9, None), (11, Some(2))]);
     }
@@ -254,7 +254,7 @@ mod tests {
     #[test]
     fn random_faults_stand_behind_a_timetable_that_ends_the_load() {
         let late = [ScheduledFault::at(Span::seconds(50), kill(Span::seconds(1)))];
-        let plan = Plan::draw_for_timetable(&late, Some(&random(1000, 2000, true)), Span::seconds(60), 7);
+        let plan = Plan::generate_for_timetable(&late, Some(&random(1000, 2000, true)), Span::seconds(60), 7);
         assert_eq!(plan.faults[0].due, Duration::from_secs(50));
         assert_eq!(plan.accompanying, plan.faults.len() - 1);
         assert!(plan.accompanying > 5 && plan.faults[1..].is_sorted_by_key(|fault| fault.due));
@@ -262,19 +262,19 @@ mod tests {
 
     #[test]
     fn the_timetable_does_not_move_what_is_drawn() {
-        let drawn = draw(&[], Some(&random(1000, 2000, true)), 7);
+        let generated = generate(&[], Some(&random(1000, 2000, true)), 7);
         let fault = ScheduledFault::at(Span::seconds(20), pause(Span::seconds(1)));
-        let mut both = draw(&[fault], Some(&random(1000, 2000, true)), 7);
+        let mut both = generate(&[fault], Some(&random(1000, 2000, true)), 7);
         both.faults.retain(|fault| fault.inject != pause(Span::seconds(1)));
-        assert!(drawn.faults.len() > 5, "{}", drawn.faults.len());
-        assert_eq!(drawn, both);
+        assert!(generated.faults.len() > 5, "{}", generated.faults.len());
+        assert_eq!(generated, both);
     }
 
     #[test]
     fn an_empty_pool_and_a_zero_gap_end() {
         let empty = RandomFaults { pool: Vec::new(), ..random(1000, 2000, true) };
-        assert_eq!(draw(&[], Some(&empty), 1).faults, []);
-        let dense = draw(&[], Some(&random(0, 0, true)), 1);
+        assert_eq!(generate(&[], Some(&empty), 1).faults, []);
+        let dense = generate(&[], Some(&random(0, 0, true)), 1);
         assert!(dense.faults.len() <= 600);
     }
 
@@ -283,7 +283,7 @@ mod tests {
         let all = local::CAPABILITIES;
         let black_hole = Inject::BlackHole(BlackHole { on: LinkSet::Clients(Target::All), lasts: Span::seconds(1) });
         let at = |inject| ScheduledFault::at(Span::seconds(1), inject);
-        let plan = draw(&[at(kill(Span::seconds(1))), at(black_hole)], None, 1);
+        let plan = generate(&[at(kill(Span::seconds(1))), at(black_hole)], None, 1);
         assert!(plan.shapes_clients() && !plan.shapes_peers());
         assert_eq!(plan.check(&all), Ok(()));
         let refused = plan.check(&all.with(Capability::Kill, false)).unwrap_err();
@@ -300,8 +300,8 @@ mod tests {
         #[test]
         fn random_plans_are_deterministic_ordered_and_bounded(seed: u64, min in 0u64..4000, more in 0u64..4000, overlap: bool) {
             let random = random(min, min + more, overlap);
-            let plan = draw(&[], Some(&random), seed);
-            prop_assert_eq!(&plan, &draw(&[], Some(&random), seed));
+            let plan = generate(&[], Some(&random), seed);
+            prop_assert_eq!(&plan, &generate(&[], Some(&random), seed));
             prop_assert!(!plan.faults.is_empty() || !overlap);
             for fault in &plan.faults {
                 prop_assert!(fault.due >= Duration::from_secs(3));

@@ -111,7 +111,7 @@ mod tests {
 
     fn refusal_of(members: [&str; 3], faults: Vec<Inject>) -> Option<String> {
         let timetable: Vec<_> = (1..).zip(faults).map(|(at, fault)| ScheduledFault::at(Span::seconds(at), fault)).collect();
-        let plan = Plan::draw(&timetable, None, Span::seconds(60), 1);
+        let plan = Plan::generate(&timetable, None, Span::seconds(60), 1);
         let members = members.map(|version| version.parse().unwrap());
         check(&plan, &members, |etcd| Ok(etcd.parse().unwrap())).err().map(|error| error.to_string())
     }

@@ -277,9 +277,9 @@ pub(super) mod tests {
 
     #[test]
     fn the_order_follows_from_the_seed_and_reaches_every_member() {
-        let draw = |seed| order(3, seed, 0);
-        assert_eq!(draw(5), draw(5));
-        let first: BTreeSet<_> = (0..50).map(|seed| draw(seed)[0]).collect();
+        let generate = |seed| order(3, seed, 0);
+        assert_eq!(generate(5), generate(5));
+        let first: BTreeSet<_> = (0..50).map(|seed| generate(seed)[0]).collect();
         assert_eq!(first.len(), 3);
     }
 }

@@ -156,7 +156,7 @@ async fn pump_both_ways<S: Stream>(
     first: &[u8],
 ) -> Result<(), Cut> {
     let forward = Pump::new(dialer, member, links, connection, Direction::Forward);
-    let backward = Pump::new(member, dialer, links, connection, Direction::Backward).answering(first);
+    let backward = Pump::new(member, dialer, links, connection, Direction::Backward).responding(first);
     tokio::try_join!(forward.run(first), backward.run(&[]))?;
     Ok(())
 }

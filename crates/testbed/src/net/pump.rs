@@ -157,9 +157,9 @@ impl<'a, R: Stream, W: Stream> Pump<'a, R, W> {
         }
     }
 
-    /// The same for the answer to this request: the Raft messages in it can be held back one by one.
-    pub(super) fn answering(self, request: &[u8]) -> Self {
-        Self { messages: RaftStream::answering(request), has_appends: asks_for_appends(request), ..self }
+    /// The same for the response to this request: the Raft messages in it can be held back one by one.
+    pub(super) fn responding(self, request: &[u8]) -> Self {
+        Self { messages: RaftStream::responding(request), has_appends: asks_for_appends(request), ..self }
     }
 
     /// Pumps until the end of the stream is delivered or the receiver is gone, `first` before anything that is read.

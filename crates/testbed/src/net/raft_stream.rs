@@ -1,6 +1,6 @@
 //! A stream of Raft messages between two members, taken apart into its messages.
 //!
-//! A member asks another with `GET /raft/stream/message/…` for everything that one has to tell it. The answer is one HTTP response that never
+//! A member asks another with `GET /raft/stream/message/…` for everything that one has to tell it. The response is one HTTP response that never
 //! ends, in chunks; in it, each message has its length before it, 8 bytes, and is encoded as `raftpb.Message`. A second stream,
 //! `GET /raft/stream/msgapp/…`, has nothing but new entries of the log. Each is encoded by what came before it, so that they keep their order.
 
@@ -74,14 +74,14 @@ impl Parcel {
     }
 }
 
-/// Whether the answer to this request has nothing but new entries of the log.
+/// Whether the response to this request has nothing but new entries of the log.
 pub(super) fn asks_for_appends(request: &[u8]) -> bool {
     request.starts_with(REQUEST_APPENDS)
 }
 
 impl RaftStream {
     /// What the listener answers to a connection's first request, if that asks for a stream of messages.
-    pub(super) fn answering(request: &[u8]) -> Option<Self> {
+    pub(super) fn responding(request: &[u8]) -> Option<Self> {
         request.starts_with(REQUEST).then(|| Self::Head(Vec::new()))
     }
 
@@ -178,20 +178,20 @@ mod tests {
 
     /// The parcels of a response that arrives in pieces of this size.
     fn parcels(response: &[u8], size: usize) -> Vec<Parcel> {
-        let mut stream = RaftStream::answering(b"GET /raft/stream/message/8e9e HTTP/1.1\r\n").unwrap();
+        let mut stream = RaftStream::responding(b"GET /raft/stream/message/8e9e HTTP/1.1\r\n").unwrap();
         response.chunks(size).flat_map(|piece| stream.take_apart(piece)).collect()
     }
 
     #[test]
     fn messages_are_told_apart_wherever_chunks_and_reads_end() {
-        let (heartbeat, answer) = (message(8), message(4));
+        let (heartbeat, acknowledgement) = (message(8), message(4));
         // One chunk has a message and a half.
-        let both = [&heartbeat[..], &answer].concat();
+        let both = [&heartbeat[..], &acknowledgement].concat();
         let response = [HEAD, &chunk(&both[..20]), &chunk(&both[20..]), b"0\r\n\r\n"].concat();
         let expected = [
             Parcel { bytes: HEAD.to_vec(), message: None },
             Parcel { bytes: chunk(&heartbeat), message: Some(RaftMessage::Heartbeat) },
-            Parcel { bytes: chunk(&answer), message: Some(RaftMessage::AppendResponse) },
+            Parcel { bytes: chunk(&acknowledgement), message: Some(RaftMessage::AppendResponse) },
             Parcel { bytes: b"0\r\n\r\n".to_vec(), message: None },
         ];
         for size in [1, 2, 7, 1_000] {
@@ -210,7 +210,7 @@ mod tests {
     fn other_responses_go_on_as_they_are() {
         let refused = b"HTTP/1.1 410 Gone\r\nContent-Length: 3\r\n\r\nno\n";
         assert_eq!(parcels(refused, 5).into_iter().flat_map(|parcel| parcel.bytes).collect::<Vec<_>>(), refused);
-        assert!(RaftStream::answering(b"POST /raft HTTP/1.1\r\n").is_none());
+        assert!(RaftStream::responding(b"POST /raft HTTP/1.1\r\n").is_none());
         let endless = vec![b'x'; HEAD_BYTES_MAX + 10];
         assert_eq!(parcels(&endless, 100).into_iter().flat_map(|parcel| parcel.bytes).collect::<Vec<_>>(), endless);
     }

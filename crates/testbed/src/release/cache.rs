@@ -22,7 +22,7 @@ const WORKSHOP: &str = ".install-";
 const MADE_LONG_AGO: Duration = Duration::from_secs(60);
 /// The file whose time tells when sources were last asked for the newest release.
 const ASKED: &str = ".latest";
-/// For how long their answer holds.
+/// For how long their response holds.
 const ASK_EVERY: Duration = Duration::from_secs(24 * 3600);
 /// How often it is looked whether somebody else's build is done.
 const TURN_INTERVAL: Duration = Duration::from_millis(100);

@@ -40,7 +40,7 @@ impl Server {
         }
         let proxy = ProxySettings::of_process().map(|settings| settings.proxy_for(&url)).transpose()?.flatten();
         let used_proxy = proxy.as_ref().filter(|proxy| !proxy.is_no_proxy(&url)).map(address_of);
-        let (connect_timeout, answer_timeout) = if used_proxy.is_some() { PROXY_TIMEOUTS } else { DIRECT_TIMEOUTS };
+        let (connect_timeout, response_timeout) = if used_proxy.is_some() { PROXY_TIMEOUTS } else { DIRECT_TIMEOUTS };
         let (roots, unread_roots) = roots();
         let config = Agent::config_builder()
             .proxy(proxy)
@@ -49,7 +49,7 @@ impl Server {
             .https_only(is_encrypted)
             .timeout_resolve(Some(connect_timeout))
             .timeout_connect(Some(connect_timeout))
-            .timeout_recv_response(Some(answer_timeout))
+            .timeout_recv_response(Some(response_timeout))
             .timeout_global(Some(DOWNLOAD_TIMEOUT));
         Ok(Self { agent: config.build().into(), proxy: used_proxy, unread_roots })
     }

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use itertools::Itertools as _;
 use serde::Serialize;
-use ticketcd_judge::known_defects::{KnownDefect, defects_of};
+use ticketcd_judge::known_bugs::{KnownBug, bugs_of};
 
 use super::install::{Request, install};
 use super::versions::{fixed_by, is_good, may_be_default};
@@ -32,13 +32,14 @@ pub struct Installed {
     pub source: Origin,
     /// Why it must not be trusted, if its version is known to be bad.
     pub known_bad: Option<String>,
-    /// Every known defect that it has.
-    pub known_defects: Vec<Defect>,
+    /// Every known bug that it has.
+    #[serde(rename = "known_defects")]
+    pub known_bugs: Vec<Bug>,
 }
 
-/// A known defect of a release.
+/// A known bug of a release.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Defect {
+pub struct Bug {
     /// Where it is known.
     pub issue: &'static str,
     pub title: &'static str,
@@ -51,12 +52,12 @@ pub struct Defect {
 impl Installed {
     fn new(source: Origin, binary: EtcdBinary) -> Self {
         let EtcdBinary { path, version, git_sha, go_version, known_bad, .. } = binary;
-        let describe = |defect: &KnownDefect| {
-            let fixed_in = fixed_by(defect, &version);
-            Defect { issue: defect.name, title: defect.title, severity: defect.severity.as_str(), fixed_in }
+        let describe = |bug: &KnownBug| {
+            let fixed_in = fixed_by(bug, &version);
+            Bug { issue: bug.name, title: bug.title, severity: bug.severity.as_str(), fixed_in }
         };
-        let known_defects = defects_of(&version.to_string()).into_iter().map(describe).collect();
-        Self { version, git_sha, go_version, path, source, known_bad, known_defects }
+        let known_bugs = bugs_of(&version.to_string()).into_iter().map(describe).collect();
+        Self { version, git_sha, go_version, path, source, known_bad, known_bugs }
     }
 }
 

@@ -53,7 +53,7 @@ func main() {
 }
 "#;
 /// Longest time for one question to where Go takes modules from: a few kilobytes.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Longest time for downloading what etcd is made of.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(600);
 /// Longest time for compiling: two minutes on two idle processors.
@@ -172,7 +172,7 @@ impl Go {
     }
 
     fn ask(&self, arguments: &[&str]) -> Result<String, FetchError> {
-        self.run(arguments, ANSWER_TIMEOUT, None)
+        self.run(arguments, RESPONSE_TIMEOUT, None)
     }
 
     fn download(&self, modules: &[String]) -> Result<(), FetchError> {

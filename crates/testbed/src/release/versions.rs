@@ -1,7 +1,7 @@
-//! What differs between releases of etcd: which are good (without a serious known defect), which is the newest, where each can be had.
+//! What differs between releases of etcd: which are good (without a serious known bug), which is the newest, where each can be had.
 
 use itertools::Itertools as _;
-use ticketcd_judge::known_defects::{KnownDefect, Severity, serious_defects};
+use ticketcd_judge::known_bugs::{KnownBug, Severity, serious_bugs};
 
 use super::Version;
 use crate::settings::units::ReleaseLine;
@@ -9,19 +9,19 @@ use crate::settings::units::ReleaseLine;
 /// Why a release must not be chosen unless it was asked for, if so: what it does, as the rest of a sentence that begins with the release,
 /// and the first release that does not.
 pub fn known_bad(version: &Version) -> Option<String> {
-    let serious = serious_defects(&version.to_string());
-    let names = |severity| serious.iter().filter(|defect| defect.severity == severity).map(|defect| defect.name).join(", ");
+    let serious = serious_bugs(&version.to_string());
+    let names = |severity| serious.iter().filter(|bug| bug.severity == severity).map(|bug| bug.name).join(", ");
     let effects = [(Severity::LosesData, "can lose data or let members differ"), (Severity::StaleReads, "can serve stale reads")];
     let effects = effects.map(|(severity, effect)| (names(severity), effect));
     let effects = effects.iter().filter(|(names, _)| !names.is_empty()).map(|(names, effect)| format!("{effect} ({names})")).join(" and ");
-    let fixed = serious.iter().filter_map(|defect| fixed_by(defect, version)).max();
+    let fixed = serious.iter().filter_map(|bug| fixed_by(bug, version)).max();
     let fixed = fixed.map(|fixed| format!("; {fixed} is the first release without that")).unwrap_or_default();
     (!serious.is_empty()).then(|| format!("{effects}{fixed}"))
 }
 
-/// The first release without a defect that a cluster of this release can move to.
-pub(super) fn fixed_by(defect: &KnownDefect, version: &Version) -> Option<Version> {
-    let (minor, patch) = defect.fixed_by(&version.to_string())?;
+/// The first release without a bug that a cluster of this release can move to.
+pub(super) fn fixed_by(bug: &KnownBug, version: &Version) -> Option<Version> {
+    let (minor, patch) = bug.fixed_by(&version.to_string())?;
     Some(Version::new(version.major, minor.try_into().ok()?, patch.try_into().ok()?))
 }
 
@@ -31,7 +31,7 @@ const NEWEST: [Version; 4] = [Version::new(3, 4, 45), Version::new(3, 5, 37), Ve
 /// The first line that a cluster can leave for an older one.
 pub const DOWNGRADES_FROM: ReleaseLine = ReleaseLine { major: 3, minor: 6 };
 
-/// The newest release that this project has been tested with. It has no serious known defect.
+/// The newest release that this project has been tested with. It has no serious known bug.
 pub const NEWEST_KNOWN_GOOD: Version = Version::new(3, 7, 5);
 
 /// The newest release of a line, as far as this program knows; `None` when the line is not supported.
@@ -42,7 +42,7 @@ pub(super) fn newest_of(line: ReleaseLine) -> Option<Version> {
 /// The oldest line that etcd still maintains: 3.4 ended with 3.4.45.
 const MAINTAINED_FROM: ReleaseLine = ReleaseLine { major: 3, minor: 5 };
 
-/// Whether a version may be chosen when its line was asked for: a release of a known line, without a serious known defect.
+/// Whether a version may be chosen when its line was asked for: a release of a known line, without a serious known bug.
 pub fn is_good(version: &Version) -> bool {
     version.pre_release.is_none() && NEWEST.iter().any(|newest| newest.line() == version.line()) && known_bad(version).is_none()
 }
@@ -73,7 +73,7 @@ pub const DEBIAN_SUITES_FOR_NEWEST: [&str; 3] = ["forky", "trixie", "bookworm"];
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_judge::known_defects::NEWEST_IN_TABLE;
+    use ticketcd_judge::known_bugs::NEWEST_IN_TABLE;
 
     use super::{NEWEST, NEWEST_KNOWN_GOOD, is_good, known_bad, may_be_default};
 
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_defect_is_named_with_the_first_release_without_it() {
+    fn a_bug_is_named_with_the_first_release_without_it() {
         let says = |text: &str| known_bad(&text.parse().unwrap()).unwrap();
         assert_eq!(says("3.6.8"), "can serve stale reads (etcd#20418); 3.6.9 is the first release without that");
         let old = says("3.5.1");

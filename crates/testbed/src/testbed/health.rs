@@ -57,7 +57,7 @@ fn check_running(member: &Member) -> Result<(), TestbedError> {
 
 /// Whether the member reports itself healthy: it can read at the quorum.
 async fn is_healthy(member: &Member) -> bool {
-    if let Some(is_healthy) = member.driver.is_healthy().await {
+    if let Some(is_healthy) = member.runner.is_healthy().await {
         return is_healthy;
     }
     let (endpoint, security) = (&member.harness.endpoint, &member.harness.security);

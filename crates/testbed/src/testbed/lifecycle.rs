@@ -12,13 +12,13 @@ use crate::etcd::{Endpoint, Security, page};
 use crate::record::Sink;
 
 /// How long a member may take to answer others; it takes less than a tenth of a second unless the machine is busy.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// An answer has a few dozen bytes.
+/// A response has a few dozen bytes.
 const VERSION_BYTES_MAX: u64 = 4096;
 
 /// Pause between two requests.
-const ANSWER_INTERVAL: Duration = Duration::from_millis(10);
+const RESPONSE_INTERVAL: Duration = Duration::from_millis(10);
 
 /// What is known about the processes of a member. Cloning shares it.
 #[derive(Clone, Debug)]
@@ -112,16 +112,16 @@ impl Lifecycle {
     ///
     /// A new member asks the others whether it is known already. One that listens but does not answer yet holds it up for two seconds; one
     /// that cannot be reached does not.
-    pub(super) async fn await_answer(&self, address: &Endpoint) {
-        let answered = async {
+    pub(super) async fn await_response(&self, address: &Endpoint) {
+        let responded = async {
             while page::get(address, &Security::default(), "/version", VERSION_BYTES_MAX).await.is_err() {
-                tokio::time::sleep(ANSWER_INTERVAL).await;
+                tokio::time::sleep(RESPONSE_INTERVAL).await;
             }
         };
         tokio::select! {
-            () = answered => {}
+            () = responded => {}
             () = self.await_exit() => {}
-            () = tokio::time::sleep(ANSWER_TIMEOUT) => {}
+            () = tokio::time::sleep(RESPONSE_TIMEOUT) => {}
         }
     }
 
@@ -149,21 +149,21 @@ mod tests {
     async fn a_member_that_listens_is_awaited_until_it_answers() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = Endpoint::Url(format!("http://{}", listener.local_addr().unwrap()));
-        let has_answered = Cell::new(false);
+        let has_responded = Cell::new(false);
         let member = async {
             let mut stream = listener.accept().await.unwrap().0;
             assert!(stream.read(&mut [0; 256]).await.unwrap() > 0);
-            has_answered.set(true);
+            has_responded.set(true);
             stream.write_all(b"HTTP/1.0 200 OK\r\n\r\n").await.unwrap();
             drop(stream);
             pending::<()>().await;
         };
         let lifecycle = Lifecycle::new(MemberIndex(0), Sink::discarding(), 1);
         tokio::select! {
-            () = lifecycle.await_answer(&address) => {}
+            () = lifecycle.await_response(&address) => {}
             () = member => {}
         }
-        assert!(has_answered.get());
+        assert!(has_responded.get());
     }
 
     #[tokio::test]

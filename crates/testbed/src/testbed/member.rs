@@ -9,8 +9,8 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use ticketcd_history::MemberIndex;
 
-use super::driver::{Driver, Server};
 use super::lifecycle::Lifecycle;
+use super::runner::{MemberRunner, Server};
 use super::{Access, Capability, Disk, MissingCapability, TestbedError, lock};
 use crate::release::EtcdBinary;
 
@@ -20,7 +20,7 @@ pub type MemberControl = Arc<Member>;
 /// One member, running or not. Dropping it ends a process that was started for it.
 pub struct Member {
     pub(super) lifecycle: Lifecycle,
-    pub(super) driver: Box<dyn Driver>,
+    pub(super) runner: Box<dyn MemberRunner>,
     /// One start at a time.
     pub(super) starting: tokio::sync::Mutex<()>,
     /// How the load reaches it: through the link proxy when client links are shaped.
@@ -50,12 +50,12 @@ impl Member {
     /// Whether its process is stopped without having ended. `None` where that cannot be known.
     pub async fn is_paused(&self) -> Option<bool> {
         self.check_running().ok()?;
-        self.driver.is_paused().await
+        self.runner.is_paused().await
     }
 
     /// Whether the process that answers for it is one that was started for it.
     pub fn server(&self) -> Server {
-        self.driver.server(&self.lifecycle)
+        self.runner.server(&self.lifecycle)
     }
 
     /// Ends its process at once; returns when it is gone and the exit is recorded.
@@ -87,12 +87,12 @@ impl Member {
     async fn signal(&self, signal: Signal) -> Result<(), TestbedError> {
         self.check_running()?;
         self.expect_end(true);
-        self.driver.end(signal, &self.lifecycle).await
+        self.runner.end(signal, &self.lifecycle).await
     }
 
     /// Whether the process that answered has ended.
     fn check_gone(&self) -> Result<(), TestbedError> {
-        self.driver.still_answers().map_or(Ok(()), |pid| Err(self.lifecycle.without_effect(pid)))
+        self.runner.still_responds().map_or(Ok(()), |pid| Err(self.lifecycle.without_effect(pid)))
     }
 
     fn check_running(&self) -> Result<(), TestbedError> {
@@ -109,7 +109,7 @@ impl Member {
     /// When it is not running, or cannot be stopped.
     pub async fn pause(&self) -> Result<(), TestbedError> {
         self.check_running()?;
-        self.driver.pause(&self.lifecycle).await
+        self.runner.pause(&self.lifecycle).await
     }
 
     /// Lets a paused process continue.
@@ -118,12 +118,12 @@ impl Member {
     /// When it is not running.
     pub async fn resume(&self) -> Result<(), TestbedError> {
         self.check_running()?;
-        self.driver.resume(&self.lifecycle).await
+        self.runner.resume(&self.lifecycle).await
     }
 
     /// Ends a process that was started for it, and heals what a run has broken of a member that existed before.
     pub(super) async fn stop(&self) {
-        if self.driver.outlives_run() {
+        if self.runner.outlives_run() {
             let healed = if self.is_running() { self.resume().await } else { self.start().await };
             if let Err(error) = healed {
                 tracing::error!("{error}; heal it by hand, or with `ticketcd heal RUN_DIR`");
@@ -146,7 +146,7 @@ impl Member {
     /// When it is not running, has no network of its own, or is not on it.
     pub async fn disconnect(&self) -> Result<(), TestbedError> {
         self.check_running()?;
-        self.driver.disconnect().await
+        self.runner.disconnect().await
     }
 
     /// Puts it back on its network, where it may have another address.
@@ -154,7 +154,7 @@ impl Member {
     /// # Errors
     /// When it has no network of its own, or the testbed refuses.
     pub async fn reconnect(&self) -> Result<(), TestbedError> {
-        self.driver.reconnect().await
+        self.runner.reconnect().await
     }
 
     /// Starts it on the data it left.
@@ -164,7 +164,7 @@ impl Member {
     pub async fn start(&self) -> Result<(), TestbedError> {
         let _one_at_a_time = self.starting.lock().await;
         self.check_ended()?;
-        self.driver.start(&self.lifecycle).await
+        self.runner.start(&self.lifecycle).await
     }
 
     /// Ends its process as [`Self::terminate`] does, if one runs, and starts another etcd on the data it left, with the same settings.
@@ -172,7 +172,7 @@ impl Member {
     /// # Errors
     /// When the testbed cannot do that, or the process cannot be ended or started.
     pub async fn replace(&self, etcd: &EtcdBinary, grace: Duration) -> Result<Termination, TestbedError> {
-        let next = self.driver.etcd().ok_or(MissingCapability(Capability::Replace))?;
+        let next = self.runner.etcd().ok_or(MissingCapability(Capability::Replace))?;
         let termination = match self.terminate(grace).await {
             // A fault has ended it already.
             Err(TestbedError::NotRunning(_)) => Termination::Graceful,
@@ -188,18 +188,18 @@ impl Member {
     /// When the testbed cannot do that, or the member runs or cannot be started.
     pub async fn rejoin(&self, members: Vec<(String, String)>) -> Result<(), TestbedError> {
         self.check_ended()?;
-        self.driver.make_new(members)?;
+        self.runner.make_new(members)?;
         self.start().await
     }
 
     /// The URL that other members know it by, where it can be started as a new one.
     pub fn peer_url(&self) -> Option<String> {
-        self.driver.peer_url()
+        self.runner.peer_url()
     }
 
     /// Its disk, where faults can reach that.
     pub fn disk(&self) -> Result<Arc<Disk>, TestbedError> {
-        self.driver.disk().ok_or(TestbedError::Impossible(MissingCapability(Capability::StorageFaults)))
+        self.runner.disk().ok_or(TestbedError::Impossible(MissingCapability(Capability::StorageFaults)))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Where a run happens: members, how clients reach them, and what may be done to them.
 //!
 //! Other modules ask a [`Testbed`] for its [`Capabilities`] and for the [`MemberControl`] of each member, and never for its kind: a backend
-//! is a folder here that implements `Source` (`prepare.rs`) and `Driver` (`driver.rs`), and a line in `backends.rs`. No backend knows another.
+//! is a folder here that implements `Source` (`prepare.rs`) and `MemberRunner` (`driver.rs`), and a line in `backends.rs`. No backend knows another.
 //!
 //! A testbed is used in two steps. [`Prepared`] has found everything that a start needs and knows the capabilities, so that
 //! a run that the testbed cannot carry out is refused before anything runs. [`Prepared::start`] starts the members.
@@ -9,7 +9,6 @@
 mod backends;
 mod capabilities;
 pub mod docker;
-mod driver;
 mod error;
 pub mod external;
 mod flags;
@@ -20,6 +19,7 @@ mod lifecycle;
 pub mod local;
 mod member;
 mod prepare;
+mod runner;
 mod settings;
 
 use std::io::{self, ErrorKind};
@@ -35,13 +35,13 @@ use tokio::task::JoinSet;
 
 pub use backends::{CoordinatorSite, Provided};
 pub use capabilities::{Capabilities, Capability, MissingCapability};
-pub use driver::Server;
 pub use error::{EngineError, TestbedError};
 pub use host::disk::{Disk, DiskCounts, DiskState, Loss, NameOrder, Refusal};
 pub use host::program;
 pub use lifecycle::Lifecycle;
 pub use member::{Member, MemberControl, Termination};
 pub use prepare::{Prepared, StartOptions};
+pub use runner::Server;
 pub use settings::{Backend, Cluster, External, Kubernetes, Maintenance, PerMember, SecretKeys};
 
 use crate::etcd::sampler::Sampler;
@@ -213,7 +213,7 @@ impl Testbed {
     /// Waits until something else removes the container of a member, and returns its member and its name. Waits for ever on a testbed
     /// without containers.
     pub async fn await_removed_container(&self) -> (MemberIndex, String) {
-        let removal = |member: MemberControl| async move { (member.index(), member.driver.await_removal().await) };
+        let removal = |member: MemberControl| async move { (member.index(), member.runner.await_removal().await) };
         first(self.members.iter().cloned().map(removal).collect()).await
     }
 

@@ -47,12 +47,12 @@ fn poll_send(messages: &mut Body, stream: &mut SendStream<Bytes>, context: &mut 
 }
 
 /// The messages and trailers of a response.
-pub(super) struct ResponseBody {
+pub(super) struct StreamedBody {
     stream: RecvStream,
     call: Call,
 }
 
-impl ResponseBody {
+impl StreamedBody {
     pub(super) fn new(stream: RecvStream, call: Call) -> Self {
         Self { stream, call }
     }
@@ -66,7 +66,7 @@ impl ResponseBody {
     }
 }
 
-impl http_body::Body for ResponseBody {
+impl http_body::Body for StreamedBody {
     type Data = Bytes;
     type Error = Status;
 

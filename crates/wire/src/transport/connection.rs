@@ -13,7 +13,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream}
 use tokio_util::io::InspectReader;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::body::ResponseBody;
+use super::body::StreamedBody;
 use super::keep_alive::{Activity, KeepAlive};
 use super::{Stream, TransportError};
 
@@ -93,12 +93,12 @@ impl Connection {
         mut self,
         head: Request<()>,
         write: impl FnOnce(SendStream<Bytes>) -> Written,
-    ) -> Result<(Response<ResponseBody>, Written), TransportError> {
+    ) -> Result<(Response<StreamedBody>, Written), TransportError> {
         let call = self.activity.begin_call();
         let (response, stream) = self.requests.send_request(head, false).map_err(|_| TransportError::NotSent)?;
         let written = write(stream);
         match response.await {
-            Ok(response) => Ok((response.map(|stream| ResponseBody::new(stream, call)), written)),
+            Ok(response) => Ok((response.map(|stream| StreamedBody::new(stream, call)), written)),
             Err(error) if is_declined(&error) => Err(TransportError::Declined),
             Err(error) => Err(call.failure(error)),
         }

@@ -10,7 +10,7 @@ use http::{HeaderMap, Response, StatusCode};
 use http_body::Body as _;
 use tonic::{Code, Status};
 
-use super::body::ResponseBody;
+use super::body::StreamedBody;
 
 /// Before each message: whether it is compressed, and its length.
 pub(crate) const MESSAGE_PREFIX_BYTES: usize = 5;
@@ -24,11 +24,11 @@ const CONTENT_TYPE_LETTERS_MAX: usize = 60;
 pub(crate) struct Messages {
     received: Bytes,
     /// None after the status OK.
-    body: Option<ResponseBody>,
+    body: Option<StreamedBody>,
 }
 
 impl Messages {
-    pub(super) fn of(response: Response<ResponseBody>) -> Result<Self, Status> {
+    pub(super) fn of(response: Response<StreamedBody>) -> Result<Self, Status> {
         let (head, body) = response.into_parts();
         // A response without a message may have its status in the headers.
         if let Some(status) = status_in(&head.headers) {

@@ -355,9 +355,9 @@ const INTERVAL: Duration = Duration::from_millis(10);
 #[tokio::test]
 async fn a_connection_that_does_not_respond_to_a_ping_is_closed() {
     let (client, mut endpoint) = client(Some(KeepAlive { interval: INTERVAL, timeout: 2 * INTERVAL, spacing: Duration::ZERO }));
-    let unanswered = put(&client);
+    let without_response = put(&client);
     let mut socket = endpoint.accept().await;
-    let error = unanswered.await.unwrap().unwrap_err();
+    let error = without_response.await.unwrap().unwrap_err();
     assert_eq!(error.to_string(), "no response to a keep-alive ping within 20 ms");
     assert!(!error.is_unprocessed());
     socket.read_to_end(&mut Vec::new()).await.unwrap();

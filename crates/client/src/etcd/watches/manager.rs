@@ -30,7 +30,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(4);
 /// The longest interval between progress requests while the watches are being closed.
 const CLOSING_PROGRESS: Duration = Duration::from_millis(200);
 /// A progress request older than this is not answered any more: its connection would have been closed.
-const ANSWER_MAX: Duration = Duration::from_secs(10);
+const RESPONSE_MAX: Duration = Duration::from_secs(10);
 /// Capacity of the queue of stream events.
 const EVENTS_MAX: usize = 1024;
 /// Slow watches that are open at the same time, beside the others: they need seconds to fall behind.
@@ -40,7 +40,7 @@ const RENEWALS_MAX: u32 = 4;
 
 pub(super) struct WatchManager {
     clients: Vec<Client>,
-    settings: types::Boards,
+    settings: types::Watchers,
     /// Whether the servers take the watch ids that the client chooses.
     pub(super) takes_ids: bool,
     collector_progress: CollectorProgress,
@@ -73,7 +73,7 @@ struct Stream {
     /// When progress was last requested, or it began.
     progress_requested: Instant,
     /// When the unanswered progress requests were sent. etcd never answers some.
-    unanswered: VecDeque<Instant>,
+    outstanding: VecDeque<Instant>,
     /// Whether the member no longer accepts the token that the stream was opened with. It checks the token only for new watches.
     has_stale_token: bool,
 }
@@ -82,7 +82,7 @@ impl Stream {
     /// Opens a watch. It starts after the last revision that it received.
     async fn subscribe(&mut self, watcher: Watcher, sink: &Sink) {
         let subscription = sink.next_subscription();
-        let overtaken = self.unanswered.iter().filter(|asked| asked.elapsed() < ANSWER_MAX).count();
+        let overtaken = self.outstanding.iter().filter(|asked| asked.elapsed() < RESPONSE_MAX).count();
         let WatchRequest { key, range_end, previous, progress, .. } = watcher.request.clone();
         let Delivery { no_put, no_delete, fragment, .. } = watcher.delivery;
         let opened = WatchOpened {
@@ -115,7 +115,7 @@ impl Stream {
         self.last_message = Instant::now();
         self.forwarder.note_processed();
         if id == ALL_WATCHES && matches!(body, WatchBody::Progress) {
-            self.unanswered.pop_front();
+            self.outstanding.pop_front();
             for watcher in self.watchers.values_mut() {
                 if watcher.overtaken > 0 {
                     watcher.overtaken -= 1;
@@ -178,7 +178,7 @@ struct Watcher {
     /// The preferred member.
     member: MemberIndex,
     /// Notified when the member has accepted it, and dropped when the member has rejected it.
-    answered: Option<oneshot::Sender<()>>,
+    responded: Option<oneshot::Sender<()>>,
     /// How often it was rejected for its token since it was last registered.
     renewals: u32,
     /// Its subscription before this one, if its stream broke.
@@ -186,7 +186,7 @@ struct Watcher {
     /// The id that the server has registered it under on its stream; none before.
     id: Option<i64>,
     /// Outstanding progress answers of its stream that were requested before the watch was. etcd may send the `created` message
-    /// before such an answer, which does not cover the watch.
+    /// before such a response, which does not cover the watch.
     overtaken: usize,
 }
 
@@ -200,7 +200,7 @@ impl Watcher {
                 if self.received.is_none() {
                     (self.received, self.is_start_unknown) = (Some(revision), true);
                 }
-                self.answer();
+                self.response();
             }
             WatchBody::Events(events) => {
                 let last = crate::etcd::last_revision(events);
@@ -212,7 +212,7 @@ impl Watcher {
             }
             WatchBody::Progress => self.note_received(revision),
             WatchBody::Cancelled { .. } if body.rejection().is_some() => {}
-            WatchBody::Cancelled { .. } => self.answer(),
+            WatchBody::Cancelled { .. } => self.response(),
         }
     }
 
@@ -224,10 +224,10 @@ impl Watcher {
         }
     }
 
-    fn answer(&mut self) {
-        if let Some(answered) = self.answered.take() {
+    fn response(&mut self) {
+        if let Some(responded) = self.responded.take() {
             // The receiver may have stopped waiting.
-            let _ = answered.send(());
+            let _ = responded.send(());
         }
     }
 }
@@ -240,7 +240,7 @@ struct Closing {
 }
 
 impl WatchManager {
-    pub(super) fn new(clients: Vec<Client>, settings: &types::Boards, collector_progress: CollectorProgress, sink: Sink) -> Self {
+    pub(super) fn new(clients: Vec<Client>, settings: &types::Watchers, collector_progress: CollectorProgress, sink: Sink) -> Self {
         let (events, incoming) = mpsc::channel(EVENTS_MAX);
         Self {
             down_until: vec![Instant::now(); clients.len()],
@@ -265,7 +265,7 @@ impl WatchManager {
         while !self.is_done() {
             tokio::select! {
                 command = commands.recv(), if self.closing.is_none() => match command {
-                    Some(Command::Open { request, delivery, member, answered }) => self.open(request, delivery, member, answered).await,
+                    Some(Command::Open { request, delivery, member, responded }) => self.open(request, delivery, member, responded).await,
                     Some(Command::Close { revision, grace, done }) => {
                         self.closing = Some(Closing { revision, deadline: Instant::now() + grace, done });
                     }
@@ -295,7 +295,7 @@ impl WatchManager {
         self.streams.iter().flat_map(|stream| stream.watchers.values()).chain(&self.unassigned)
     }
 
-    async fn open(&mut self, request: WatchRequest, delivery: Delivery, member: MemberIndex, answered: oneshot::Sender<()>) {
+    async fn open(&mut self, request: WatchRequest, delivery: Delivery, member: MemberIndex, responded: oneshot::Sender<()>) {
         self.make_room(delivery.is_slow).await;
         let newest = self.collector_progress.newest();
         let start = match request.start {
@@ -313,7 +313,7 @@ impl WatchManager {
             is_start_unknown: false,
             number: self.next_watcher,
             member,
-            answered: Some(answered),
+            responded: Some(responded),
             renewals: 0,
             resumes: None,
             id: None,
@@ -350,7 +350,7 @@ impl WatchManager {
             numbers: Numbers::new(self.takes_ids),
             last_message: now,
             progress_requested: now,
-            unanswered: VecDeque::new(),
+            outstanding: VecDeque::new(),
             has_stale_token: false,
         };
         stream.subscribe(watcher, &self.sink).await;
@@ -402,7 +402,7 @@ impl WatchManager {
         for stream in &mut self.streams {
             if let Some(Closing { revision, .. }) = self.closing {
                 // Without progress notifications it is unknown what a quiet watch has received: the collectors have everything by now.
-                let is_silent = !stream.numbers.answers_progress();
+                let is_silent = !stream.numbers.responds_to_progress();
                 stream.close_watches(&self.sink, |watcher| is_silent || watcher.received >= Some(revision)).await;
             }
             stream.note_read(self.sink.now());
@@ -418,8 +418,8 @@ impl WatchManager {
         let newest = self.collector_progress.newest();
         for stream in &mut self.streams {
             // etcd answers no progress request while a watch of the stream waits for a future revision.
-            if !stream.numbers.answers_progress() || stream.watchers.values().any(|watcher| watcher.received > Some(newest)) {
-                // Silence counts from when an answer is due.
+            if !stream.numbers.responds_to_progress() || stream.watchers.values().any(|watcher| watcher.received > Some(newest)) {
+                // Silence counts from when a response is due.
                 stream.last_message = now;
             }
         }
@@ -429,12 +429,12 @@ impl WatchManager {
         for stream in &mut self.streams {
             let is_created = stream.watchers.values().any(|watcher| watcher.id.is_some());
             if now - stream.progress_requested >= every
-                && stream.numbers.answers_progress()
+                && stream.numbers.responds_to_progress()
                 && is_created
                 && !stream.numbers.is_holding_back()
             {
                 stream.progress_requested = now;
-                stream.unanswered.push_back(now);
+                stream.outstanding.push_back(now);
                 self.sink.record(Event::ProgressRequested(ProgressRequested { stream: stream.number, at: self.sink.now() })).await;
                 stream.forwarder.send(wire::WatchRequest::Progress);
             }

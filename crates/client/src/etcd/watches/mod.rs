@@ -73,7 +73,7 @@ pub struct Watches {
 
 enum Command {
     /// Open a watch, close the oldest if there are too many, and report when the member has accepted it.
-    Open { request: WatchRequest, delivery: Delivery, member: MemberIndex, answered: oneshot::Sender<()> },
+    Open { request: WatchRequest, delivery: Delivery, member: MemberIndex, responded: oneshot::Sender<()> },
     /// Close all watches. Each may first receive everything up to the revision, until `grace` is over.
     Close { revision: Revision, grace: Duration, done: oneshot::Sender<()> },
 }
@@ -82,7 +82,7 @@ impl Watches {
     /// No watches yet. `clients` are in the order of the members; `timeout` is how long [`Self::open`] waits.
     pub fn start(
         clients: &[Client],
-        settings: &types::Boards,
+        settings: &types::Watchers,
         timeout: Duration,
         collector_progress: CollectorProgress,
         sink: &Sink,
@@ -94,7 +94,7 @@ impl Watches {
     pub fn start_on(
         store: &EtcdInfo,
         clients: &[Client],
-        settings: &types::Boards,
+        settings: &types::Watchers,
         timeout: Duration,
         collector_progress: CollectorProgress,
         sink: &Sink,
@@ -115,10 +115,10 @@ impl Watches {
 
     /// The same with another delivery. The response to a slow watch is not awaited: it may lie unread for seconds.
     pub async fn open_with(&self, request: WatchRequest, delivery: Delivery, member: MemberIndex) -> bool {
-        let (answered, answer) = oneshot::channel();
+        let (responded, response) = oneshot::channel();
         // A manager that has ended drops the command, which ends the wait.
-        let _ = self.commands.send(Command::Open { request, delivery, member, answered });
-        delivery.is_slow || matches!(tokio::time::timeout(self.timeout, answer).await, Ok(Ok(())))
+        let _ = self.commands.send(Command::Open { request, delivery, member, responded });
+        delivery.is_slow || matches!(tokio::time::timeout(self.timeout, response).await, Ok(Ok(())))
     }
 
     /// Closes all of them, for good. Each may first receive everything up to `revision`, until `grace` is over; the watch check
@@ -126,7 +126,7 @@ impl Watches {
     pub async fn close(&self, revision: Revision, grace: Duration) {
         let (done, closed) = oneshot::channel();
         if self.commands.send(Command::Close { revision, grace, done }).is_ok() {
-            // A manager that ended without an answer has panicked; its watches stay open in the record.
+            // A manager that ended without a response has panicked; its watches stay open in the record.
             let _ = closed.await;
         }
     }

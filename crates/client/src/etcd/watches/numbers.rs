@@ -1,4 +1,4 @@
-//! Which watch of a stream a message is about: the server's answer to its creation gives the id, and nothing else does.
+//! Which watch of a stream a message is about: the server's response to its creation gives the id, and nothing else does.
 //!
 //! A member uses the id that a watch is requested with. etcd's `grpc-proxy` ignores it and numbers the watches of a stream by itself, in
 //! answers that may come in another order than the requests. So one watch is requested at a time, as etcd's own client does, until a
@@ -68,7 +68,7 @@ impl Numbers {
         Some(opened)
     }
 
-    /// A subscription without an id was closed. If it was requested already, its id is in the answer.
+    /// A subscription without an id was closed. If it was requested already, its id is in the response.
     pub(super) fn withdraw(&mut self, subscription: u32) {
         self.waiting.retain(|waiting| waiting.subscription != subscription);
     }
@@ -107,7 +107,7 @@ impl Numbers {
     }
 
     /// Whether the server answers progress requests, as far as it is known.
-    pub(super) fn answers_progress(&self) -> bool {
+    pub(super) fn responds_to_progress(&self) -> bool {
         self.server != Server::Proxy
     }
 }
@@ -149,7 +149,7 @@ mod tests {
         assert_eq!(numbers.addressee(6, &refused()), Some(4));
         assert_eq!(numbers.addressee(6, &refused()), None);
         assert_eq!(numbers.addressee(9, &WatchBody::Created), Some(5));
-        assert!(numbers.answers_progress() && numbers.ended(6) == Some(4));
+        assert!(numbers.responds_to_progress() && numbers.ended(6) == Some(4));
     }
 
     #[test]
@@ -162,7 +162,7 @@ mod tests {
         assert_eq!(numbers.addressee(ALL_WATCHES, &refused()), Some(5));
         assert_eq!(numbers.addressee(7, &WatchBody::Created), Some(6));
         assert_eq!(numbers.addressee(5, &WatchBody::Progress), Some(4));
-        assert!(numbers.answers_progress());
+        assert!(numbers.responds_to_progress());
     }
 
     #[test]
@@ -187,7 +187,7 @@ mod tests {
         }
         assert_eq!(numbers.addressee(2, &WatchBody::Progress), Some(1));
         assert_eq!(numbers.addressee(10, &WatchBody::Progress), None, "nobody was given this id");
-        assert!(!numbers.answers_progress());
+        assert!(!numbers.responds_to_progress());
         // The end of a watch is confirmed, and is no refusal of another one.
         numbers.request(watch(11));
         assert!(numbers.next().is_some());

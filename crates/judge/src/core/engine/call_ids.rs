@@ -1,6 +1,6 @@
 //! Verifies that the calls of each worker are numbered 1, 2, 3, … up to the number in its last event.
 //!
-//! A run records them so. A history that was edited or merged may not, and checks would then attribute its defects to etcd: a write
+//! A run records them so. A history that was edited or merged may not, and checks would then attribute its bugs to etcd: a write
 //! whose request is missing has no author, and a response that is joined with another request contradicts it.
 
 use std::cmp::Ordering;

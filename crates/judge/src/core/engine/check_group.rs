@@ -53,13 +53,13 @@ impl CheckGroup {
         let Some(replayed) = returned.filter(|_| self.replays).and_then(|returned| replayed(invoke, returned, &self.versions)) else {
             return;
         };
-        if replayed.answer.revision <= self.versions.newest() {
+        if replayed.response.revision <= self.versions.newest() {
             self.checks.show(&Observation::Replayed(&replayed));
         } else if self.versions.is_broken() {
             // The log never reaches its revision, nor those of the waiting ones.
             self.waiting.clear();
         } else {
-            self.waiting.entry(replayed.answer.revision).or_default().push((request.keep(events), events.keep(index)));
+            self.waiting.entry(replayed.response.revision).or_default().push((request.keep(events), events.keep(index)));
         }
     }
 
@@ -101,8 +101,8 @@ fn replayed<'run>(invoke: &'run Invoke, returned: &'run Return, versions: &'run 
             | Request::Lock { .. }
             | Request::Unlock { .. }
             | Request::Election(_),
-            CallOutcome::Ok(answer),
-        ) => Some(ReplayedCall { invoke, returned, answer, versions }),
+            CallOutcome::Ok(response),
+        ) => Some(ReplayedCall { invoke, returned, response, versions }),
         _ => None,
     }
 }

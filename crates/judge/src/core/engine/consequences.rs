@@ -112,7 +112,7 @@ impl Consequences<'_> {
             self.name_drivers(finding);
             // What looks like a bug of etcd is a new one in another store.
             if self.end.info.etcd.release().is_none() {
-                finding.anomalies.iter_mut().for_each(|group| group.known_defect = None);
+                finding.anomalies.iter_mut().for_each(|group| group.known_bug = None);
             }
         }
     }

@@ -4,9 +4,9 @@ mod batch;
 mod call_ids;
 mod check_group;
 mod consequences;
-mod follower;
 mod groups;
 mod pool;
+mod replay;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,8 +14,8 @@ use std::sync::Arc;
 use self::batch::{Events, Implied};
 use self::check_group::CheckGroup;
 use self::consequences::Consequences;
-use self::follower::Follower;
 use self::groups::Groups;
+use self::replay::ReplayState;
 use crate::core::check::{Check, CheckInfo, End, FaultWindow};
 use crate::core::key_space::Versions;
 use crate::core::verdict::{Finding, Verdict};
@@ -28,7 +28,7 @@ pub struct Judge {
     info: RunInfo,
     checks: Vec<&'static CheckInfo>,
     dispatch: Dispatch,
-    follower: Follower,
+    replay: ReplayState,
 }
 
 /// Where the checks run.
@@ -77,14 +77,14 @@ impl Judge {
     fn with(info: &RunInfo, checks: Vec<Box<dyn Check>>, dispatch: fn(Vec<Box<dyn Check>>) -> Dispatch) -> Self {
         let infos: Vec<_> = checks.iter().map(|check| check.info()).collect();
         let view = infos.iter().find_map(|check| check.view).map(|make| make(info));
-        Self { info: info.clone(), checks: infos, dispatch: dispatch(checks), follower: Follower::new(view) }
+        Self { info: info.clone(), checks: infos, dispatch: dispatch(checks), replay: ReplayState::new(view) }
     }
 
     /// Processes the next event of the record.
     pub fn observe(&mut self, event: &Event) {
         match &mut self.dispatch {
             Dispatch::Here(group, implied) => {
-                self.follower.follow(Events::Alone(event), implied);
+                self.replay.follow(Events::Alone(event), implied);
                 group.take(Events::Alone(event), implied);
                 implied.clear();
             }
@@ -96,13 +96,13 @@ impl Judge {
     pub fn take(&mut self, events: &Arc<Vec<Event>>) {
         match &mut self.dispatch {
             Dispatch::Here(..) => events.iter().for_each(|event| self.observe(event)),
-            Dispatch::Apart(groups) => groups.take(events, |implied| self.follower.follow(Events::Shared(events), implied)),
+            Dispatch::Apart(groups) => groups.take(events, |implied| self.replay.follow(Events::Shared(events), implied)),
         }
     }
 
     /// The first violation so far, in a sentence after the name of its check: polled during the load.
     pub fn violation(&self) -> Option<String> {
-        let has_all_calls = || self.follower.call_ids.flaw().is_none() && self.follower.lost_drivers.is_empty();
+        let has_all_calls = || self.replay.call_ids.flaw().is_none() && self.replay.lost_drivers.is_empty();
         match &self.dispatch {
             Dispatch::Here(group, _) => group.checks.alarm().filter(|_| has_all_calls()),
             Dispatch::Apart(_) => None,
@@ -118,18 +118,18 @@ impl Judge {
     /// Gives the verdict on a record with these flaws: it is never a pass, and findings based on a file that was changed are
     /// not evidence.
     pub fn finish_flawed(mut self, directory: Option<&Path>, mut flaws: Vec<RecordFlaw>) -> Judgement {
-        flaws.extend(self.follower.call_ids.flaw());
-        flaws.append(&mut self.follower.lost_drivers);
+        flaws.extend(self.replay.call_ids.flaw());
+        flaws.append(&mut self.replay.lost_drivers);
         let no_events = Arc::default();
         match &mut self.dispatch {
             Dispatch::Here(group, implied) => {
-                self.follower.end(implied);
+                self.replay.end(implied);
                 group.take(Events::Shared(&no_events), implied);
             }
-            Dispatch::Apart(groups) => groups.take(&no_events, |implied| self.follower.end(implied)),
+            Dispatch::Apart(groups) => groups.take(&no_events, |implied| self.replay.end(implied)),
         }
 
-        let Follower { log, faults, onsets, complete, audited, audited_members, was_used_after_audit, events, .. } = self.follower;
+        let ReplayState { log, faults, triggers, complete, audited, audited_members, was_used_after_audit, events, .. } = self.replay;
         let is_history_whole = flaws.iter().all(|flaw| matches!(flaw, RecordFlaw::FileChanged { .. } | RecordFlaw::FileMissing { .. }));
         let everyone = audited_members.count_ones() as usize == self.info.members.len();
         let log = log.summary();
@@ -155,7 +155,7 @@ impl Judge {
             consequences.allow_for_bypass(&mut findings);
         }
         consequences.mark(&mut findings);
-        onsets.attribute(&mut findings, &self.info);
+        triggers.attribute(&mut findings, &self.info);
         let verdict = findings.iter().map(|finding| finding.verdict).max().unwrap_or(Verdict::Unknown);
         Judgement {
             verdict: if flaws.is_empty() { verdict } else { verdict.max(Verdict::Unknown) },

@@ -33,14 +33,14 @@ struct Shared<Of: Consumer> {
 }
 
 struct State<Of: Consumer> {
-    lanes: Vec<Lane<Of>>,
+    queues: Vec<Queue<Of>>,
     /// That of a consumer: the producer resumes it.
     panic: Option<Box<dyn Any + Send>>,
     is_closed: bool,
 }
 
 /// A consumer, and the items that it has not finished, each with its bytes.
-struct Lane<Of: Consumer> {
+struct Queue<Of: Consumer> {
     /// `None` while a thread runs it.
     consumer: Option<Of>,
     backlog: VecDeque<(Arc<Of::Item>, u64)>,
@@ -51,8 +51,8 @@ type Locked<'pool, Of> = MutexGuard<'pool, State<Of>>;
 impl<Of: Consumer> Pool<Of> {
     /// A pool of so many threads beside that of the producer, which may be none.
     pub(super) fn new(consumers: impl Iterator<Item = Of>, threads: usize, bytes_behind_max: u64) -> Self {
-        let lanes = consumers.map(|consumer| Lane { consumer: Some(consumer), backlog: VecDeque::new() }).collect();
-        let state = Mutex::new(State { lanes, panic: None, is_closed: false });
+        let queues = consumers.map(|consumer| Queue { consumer: Some(consumer), backlog: VecDeque::new() }).collect();
+        let state = Mutex::new(State { queues, panic: None, is_closed: false });
         let shared = Arc::new(Shared { state, work: Condvar::new(), progress: Condvar::new() });
         let start = |_| {
             let shared = Arc::clone(&shared);
@@ -65,18 +65,18 @@ impl<Of: Consumer> Pool<Of> {
     /// Passes on an item of so many bytes. Returns when no consumer is too far behind.
     pub(super) fn broadcast(&mut self, item: Of::Item, bytes: u64) {
         let item = Arc::new(item);
-        self.shared.lock().lanes.iter_mut().for_each(|lane| lane.backlog.push_back((Arc::clone(&item), bytes)));
-        drop(self.help_while(|lane| lane.backlog.len() > ITEMS_BEHIND_MAX || lane.bytes() > self.bytes_behind_max));
+        self.shared.lock().queues.iter_mut().for_each(|queue| queue.backlog.push_back((Arc::clone(&item), bytes)));
+        drop(self.help_while(|queue| queue.backlog.len() > ITEMS_BEHIND_MAX || queue.bytes() > self.bytes_behind_max));
     }
 
     /// The consumers, when they have had every item.
     pub(super) fn finish(self) -> Vec<Of> {
-        let mut state = self.help_while(|lane| !lane.backlog.is_empty());
-        state.lanes.drain(..).filter_map(|lane| lane.consumer).collect()
+        let mut state = self.help_while(|queue| !queue.backlog.is_empty());
+        state.queues.drain(..).filter_map(|queue| queue.consumer).collect()
     }
 
-    fn help_while(&self, is_behind: impl Fn(&Lane<Of>) -> bool) -> Locked<'_, Of> {
-        let mut state = self.shared.work_while(&self.shared.progress, |state| state.panic.is_none() && state.lanes.iter().any(&is_behind));
+    fn help_while(&self, is_behind: impl Fn(&Queue<Of>) -> bool) -> Locked<'_, Of> {
+        let mut state = self.shared.work_while(&self.shared.progress, |state| state.panic.is_none() && state.queues.iter().any(&is_behind));
         if let Some(panic) = state.panic.take() {
             drop(state);
             resume_unwind(panic);
@@ -105,7 +105,7 @@ impl<Of: Consumer> Shared<Of> {
     fn work_while(&self, signal: &Condvar, condition: impl Fn(&State<Of>) -> bool) -> Locked<'_, Of> {
         let mut state = self.lock();
         while condition(&state) {
-            let Some((lane, mut consumer, item)) = state.take_most_behind() else {
+            let Some((queue, mut consumer, item)) = state.take_most_behind() else {
                 state = signal.wait(state).unwrap_or_else(PoisonError::into_inner);
                 continue;
             };
@@ -115,7 +115,7 @@ impl<Of: Consumer> Shared<Of> {
             let outcome = catch_unwind(AssertUnwindSafe(|| consumer.consume(&item)));
             state = self.lock();
             match outcome {
-                Ok(()) => state.lanes[lane].give_back(consumer),
+                Ok(()) => state.queues[queue].give_back(consumer),
                 Err(panic) => state.panic = Some(panic),
             }
             self.progress.notify_one();
@@ -126,7 +126,7 @@ impl<Of: Consumer> Shared<Of> {
 
     /// Wakes one thread if another consumer can run. That one wakes the next: with many CPUs, most threads would wake in vain.
     fn wake_for_rest(&self, state: &State<Of>) {
-        if state.lanes.iter().any(Lane::can_run) {
+        if state.queues.iter().any(Queue::can_run) {
             self.work.notify_one();
         }
     }
@@ -135,14 +135,14 @@ impl<Of: Consumer> Shared<Of> {
 impl<Of: Consumer> State<Of> {
     /// Of the consumers that can run, the one with the longest backlog: its lane, itself and its next item.
     fn take_most_behind(&mut self) -> Option<(usize, Of, Arc<Of::Item>)> {
-        let ready = self.lanes.iter_mut().enumerate().filter(|(_, lane)| lane.can_run());
-        let (index, lane) = ready.max_by_key(|(_, lane)| lane.backlog.len())?;
-        let (item, _) = lane.backlog.front()?;
-        Some((index, lane.consumer.take()?, Arc::clone(item)))
+        let ready = self.queues.iter_mut().enumerate().filter(|(_, queue)| queue.can_run());
+        let (index, queue) = ready.max_by_key(|(_, queue)| queue.backlog.len())?;
+        let (item, _) = queue.backlog.front()?;
+        Some((index, queue.consumer.take()?, Arc::clone(item)))
     }
 }
 
-impl<Of: Consumer> Lane<Of> {
+impl<Of: Consumer> Queue<Of> {
     fn can_run(&self) -> bool {
         self.consumer.is_some() && !self.backlog.is_empty()
     }

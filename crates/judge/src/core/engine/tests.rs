@@ -14,18 +14,18 @@ use ticketcd_synth::{self as synth, Mutation, Size};
 /// A record with every legal irregularity, and sales for every event.
 fn valid() -> Record {
     let mut shop = Simulation::new(&Shape::default());
-    shop.buy(0, "ann", "e1", &[("pink", 2), ("yellow", 1)], RequestOutcome::Answered);
+    shop.buy(0, "ann", "e1", &[("pink", 2), ("yellow", 1)], RequestOutcome::Responded);
     shop.buy(1, "bob", "e1", &[("pink", 1)], RequestOutcome::UnknownApplied);
     shop.buy(1, "bob", "e1", &[("pink", 1)], RequestOutcome::UnknownNotApplied);
     shop.buy(2, "cy", "e2", &[("yellow", 3)], RequestOutcome::Refused);
     let fault = shop.inject("kill", MemberIndex(0));
     let late = shop.read(3, "dan", "e1", &[("pink", 1)]).unwrap();
-    shop.buy(0, "ann", "e1", &[("pink", 3)], RequestOutcome::Answered);
-    shop.commit(late, true, RequestOutcome::Answered);
-    shop.buy(7, "hal", "e2", &[("yellow", 1)], RequestOutcome::Answered);
+    shop.buy(0, "ann", "e1", &[("pink", 3)], RequestOutcome::Responded);
+    shop.commit(late, true, RequestOutcome::Responded);
+    shop.buy(7, "hal", "e2", &[("yellow", 1)], RequestOutcome::Responded);
     shop.heal(fault, MemberIndex(0));
-    shop.buy(4, "eve", "e1", &[("pink", 9)], RequestOutcome::Answered);
-    shop.buy(5, "fay", "e1", &[("pink", 4)], RequestOutcome::Answered);
+    shop.buy(4, "eve", "e1", &[("pink", 9)], RequestOutcome::Responded);
+    shop.buy(5, "fay", "e1", &[("pink", 4)], RequestOutcome::Responded);
     shop.buy(6, "gus", "e2", &[("pink", 1)], RequestOutcome::NeverEnded);
     shop.finish()
 }
@@ -277,7 +277,7 @@ fn a_directory_that_is_none_is_refused() {
 fn what_comes_after_a_fault_beyond_the_promise_is_its_consequence() {
     for (fault_first, verdict) in [(true, Verdict::Unknown), (false, Verdict::Violation)] {
         let mut shop = Simulation::new(&Shape::default());
-        shop.buy(0, "ann", "e1", &[("pink", 2)], RequestOutcome::Answered);
+        shop.buy(0, "ann", "e1", &[("pink", 2)], RequestOutcome::Responded);
         if !fault_first {
             shop.force_ticket("e1", "pink", |ticket| ticket.current_quantity = -1);
         }
@@ -303,12 +303,12 @@ const fn test_check(name: &'static str) -> CheckInfo {
     CheckInfo { name, promise: "", source: "", kinds: &[], basis: Basis::Log, view: None, online: false, if_shared }
 }
 
-/// A check with a defect.
-struct Defective {
+/// A check with a bug.
+struct Buggy {
     at_finish: bool,
 }
 
-impl Check for Defective {
+impl Check for Buggy {
     fn info(&self) -> &'static CheckInfo {
         static CHECK: CheckInfo = test_check("defective");
         &CHECK
@@ -327,11 +327,11 @@ impl Check for Defective {
 fn a_check_that_panics_is_unknown() {
     for (at_finish, words) in [(false, "cannot observe"), (true, "cannot finish")] {
         let mut checks = online_checks(&valid().info);
-        checks.insert(0, Box::new(Defective { at_finish }));
+        checks.insert(0, Box::new(Buggy { at_finish }));
         let judgement = judge_with(&valid(), checks);
-        let defective = finding(&judgement, "defective");
-        assert_eq!(defective.verdict, Verdict::Unknown);
-        assert!(defective.reason.as_ref().unwrap().contains(words));
+        let buggy = finding(&judgement, "defective");
+        assert_eq!(buggy.verdict, Verdict::Unknown);
+        assert!(buggy.reason.as_ref().unwrap().contains(words));
         assert_eq!((finding(&judgement, "oversell").verdict, judgement.verdict), (Verdict::Pass, Verdict::Unknown));
     }
 }
@@ -375,9 +375,9 @@ fn what_was_found_before_a_divergence_is_not_its_consequence() {
     let mut shop = Simulation::new(&Shape { stock: 3, ..Shape::default() });
     let first = shop.read(1, "ann", "e1", &[("pink", 2)]).unwrap();
     let second = shop.read(2, "bob", "e1", &[("pink", 2)]).unwrap();
-    shop.commit(first, false, RequestOutcome::Answered);
-    shop.commit(second, false, RequestOutcome::Answered);
-    shop.buy(3, "cid", "e2", &[("pink", 1)], RequestOutcome::Answered);
+    shop.commit(first, false, RequestOutcome::Responded);
+    shop.commit(second, false, RequestOutcome::Responded);
+    shop.buy(3, "cid", "e2", &[("pink", 1)], RequestOutcome::Responded);
     let mut record = shop.finish();
     let revision = judge(&record).last_revision;
     record.edit_delivery(MemberIndex(1), revision, |event| event.kv.version += 1);
@@ -391,14 +391,14 @@ fn what_was_found_before_a_divergence_is_not_its_consequence() {
 fn a_collector_that_resumes_at_a_compaction_sees_what_is_left() {
     let seen = |whole_revision: bool| {
         let mut shop = Simulation::new(&Shape::default());
-        shop.buy(0, "ann", "e1", &[("pink", 1)], RequestOutcome::Answered);
+        shop.buy(0, "ann", "e1", &[("pink", 1)], RequestOutcome::Responded);
         let fault = shop.inject("kill", MemberIndex(1));
         let resumed = shop.revision() + 1;
         shop.write(vec![("shop/hold:1".into(), Some("{}".into()))]);
         let gone = vec![("shop/hold:1".into(), None)];
         let kept = vec![("shop/hold:1".into(), None), ("shop/hold:2".into(), Some("{}".into()))];
         let compacted = shop.write(if whole_revision { gone } else { kept });
-        shop.buy(0, "ann", "e1", &[("pink", 1)], RequestOutcome::Answered);
+        shop.buy(0, "ann", "e1", &[("pink", 1)], RequestOutcome::Responded);
         shop.heal(fault, MemberIndex(1));
         let mut record = shop.finish();
         record.compact(MemberIndex(1), resumed, compacted);

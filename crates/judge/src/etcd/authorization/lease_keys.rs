@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::core::check::SequencedRevision;
-use ticketcd_history::request::{Answer, Request};
+use ticketcd_history::request::{Request, Response};
 use ticketcd_history::{Blob, Nanos, Revision};
 
 #[derive(Default)]
@@ -31,14 +31,14 @@ enum Phase {
 
 impl Moment {
     /// The latest moment at which an allowed call was decided. A response may carry the revision of another call's write.
-    pub(super) fn of_decision(request: &Request, answer: &Answer) -> Self {
+    pub(super) fn of_decision(request: &Request, response: &Response) -> Self {
         let phase = match request {
             // A revocation makes a revision only if it deletes keys.
             Request::LeaseRevoke { .. } => Phase::Deletion,
-            _ if answer.wrote() => Phase::Put,
+            _ if response.wrote() => Phase::Put,
             _ => Phase::After,
         };
-        Self(answer.revision, phase)
+        Self(response.revision, phase)
     }
 
     /// For a response that carries no revision.

@@ -30,7 +30,7 @@ use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::Finding;
-use crate::known_defects::KnownDefect;
+use crate::known_bugs::KnownBug;
 use ticketcd_history::auth::{ANONYMOUS, AuthRequest};
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::error_table::Cause;
@@ -175,9 +175,9 @@ fn blame_general_bypass(finding: &mut Finding, release: Option<&str>) {
     if finding.anomalies.iter().all(|group| group.kind != UNAUTHORIZED.name) {
         return;
     }
-    let is_fixed = |defect: &KnownDefect| release.is_none_or(|release| !defect.is_in(release));
-    for group in finding.anomalies.iter_mut().filter(|group| KnownDefect::of(CHECK.name, &group.kind).is_some_and(is_fixed)) {
-        group.known_defect = None;
+    let is_fixed = |bug: &KnownBug| release.is_none_or(|release| !bug.is_in(release));
+    for group in finding.anomalies.iter_mut().filter(|group| KnownBug::of(CHECK.name, &group.kind).is_some_and(is_fixed)) {
+        group.known_bug = None;
         group.set_cause(Some(crate::core::cause::Cause::GeneralBypass));
     }
 }
@@ -200,9 +200,9 @@ impl Authorization {
         self.tokens.call(invoke, returned);
         if let (Request::Range(_), CallOutcome::Ok(_)) = (&invoke.request, &returned.outcome)
             && let Some(Session { user, .. }) = self.sessions.get(&invoke.id.worker)
-            && let Some(however) = self.tokens.why_revoked(user, invoke)
+            && let Some(contradiction) = self.tokens.why_revoked(user, invoke)
         {
-            let anomaly = Call::new(invoke).contradicted(&self.run_tag, returned.done, &format!("was allowed for {user}"), however);
+            let anomaly = Call::new(invoke).contradicted(&self.run_tag, returned.done, &format!("was allowed for {user}"), contradiction);
             self.anomalies.add(&REVOKED_TOKEN_ACCEPTED, returned.done, anomaly);
         }
     }
@@ -210,7 +210,7 @@ impl Authorization {
     fn decided(&mut self, invoke: &Invoke, returned: &Return) {
         let Some(session) = self.sessions.get_mut(&invoke.id.worker) else { return };
         let allowed_at = match &returned.outcome {
-            CallOutcome::Ok(answer) => Some(Moment::of_decision(&invoke.request, answer)),
+            CallOutcome::Ok(response) => Some(Moment::of_decision(&invoke.request, response)),
             // etcd looks for the member only after it has checked the permission.
             outcome if outcome.cause() == Some(Cause::MemberNotFound) => Some(Moment::UNKNOWN),
             outcome if outcome.cause() == Some(Cause::NotPermitted) => None,
@@ -250,11 +250,11 @@ impl Authorization {
                 Subject::Lease(_, None) | Subject::RootRole | Subject::Password => false,
             };
             if needs.iter().all(is_met) {
-                let however = format!("{since}, the user had every permission that it needs.");
+                let contradiction = format!("{since}, the user had every permission that it needs.");
                 anomalies.add(
                     &WRONGLY_DENIED,
                     during.end,
-                    call.contradicted(&self.run_tag, during.end, &format!("was denied to {user}"), however),
+                    call.contradicted(&self.run_tag, during.end, &format!("was denied to {user}"), contradiction),
                 );
             }
             return;
@@ -276,8 +276,12 @@ impl Authorization {
             Some((need.kind, lack))
         });
         if let Some((kind, lack)) = unmet {
-            let however = format!("{since}, the user had {lack}.");
-            anomalies.add(kind, during.end, call.contradicted(&self.run_tag, during.end, &format!("was allowed for {user}"), however));
+            let contradiction = format!("{since}, the user had {lack}.");
+            anomalies.add(
+                kind,
+                during.end,
+                call.contradicted(&self.run_tag, during.end, &format!("was allowed for {user}"), contradiction),
+            );
         }
     }
 }

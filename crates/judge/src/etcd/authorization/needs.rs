@@ -87,8 +87,8 @@ impl Needs {
     }
 
     fn txn(&mut self, txn: &Txn, kind: &'static AnomalyKind, of_put_options: &'static AnomalyKind) {
-        for guard in &txn.guards {
-            self.keys(Right::Read, &guard.key, &guard.range_end, kind);
+        for compare in &txn.compares {
+            self.keys(Right::Read, &compare.key, &compare.range_end, kind);
         }
         for operation in txn.success.iter().chain(&txn.failure) {
             match operation {

@@ -1,11 +1,11 @@
 use super::Authorization;
 use crate::core::engine::Judge;
 use crate::testing::{Etcd, anomalies_of};
-use ticketcd_history::auth::{ANONYMOUS, Access, AuthAnswer, AuthRequest, Permission};
+use ticketcd_history::auth::{ANONYMOUS, Access, AuthRequest, AuthResponse, Permission};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::{Event, TokensRenewed};
 use ticketcd_history::membership::MembershipRequest;
-use ticketcd_history::request::{AnswerBody, Put, Range, Request, Txn, TxnOp};
+use ticketcd_history::request::{Put, Range, Request, ResponseBody, Txn, TxnOp};
 use ticketcd_history::{Blob, MemberIndex};
 
 const ADMIN: u32 = 1;
@@ -18,7 +18,7 @@ fn auth(request: AuthRequest) -> Request {
 }
 
 fn change(etcd: &mut Etcd, worker: u32, request: AuthRequest) {
-    etcd.answered(worker, auth(request), AnswerBody::Auth(AuthAnswer::Done));
+    etcd.responded(worker, auth(request), ResponseBody::Auth(AuthResponse::Done));
 }
 
 /// A user who may read `r` and write the keys from `a` up to `c`, by two permissions.
@@ -61,7 +61,7 @@ fn after_success(request: Request) -> Vec<String> {
     etcd.call(ADMIN, Request::Put(Put { lease: 7, ..put("r") }));
     etcd.call(USER, read());
     if let Request::TrialWatch { .. } = request {
-        etcd.answered(USER, request, AnswerBody::WatchCreated);
+        etcd.responded(USER, request, ResponseBody::WatchCreated);
     } else {
         etcd.call(USER, request);
     }
@@ -105,7 +105,7 @@ fn a_general_bypass_is_not_taken_for_a_published_one_that_the_release_has_fixed(
         record.info.etcd.version = version.to_owned();
         let mut judge = Judge::new(&record.info, vec![Box::new(Authorization::new(&record.info))]);
         record.events.iter().for_each(|event| judge.observe(event));
-        judge.finish(None).findings[0].anomalies[0].known_defect.is_some()
+        judge.finish(None).findings[0].anomalies[0].known_bug.is_some()
     };
     assert_eq!([named_on("3.7.5", true), named_on("3.7.5", false), named_on("3.6.8", true)], [false, true, true]);
 }
@@ -124,10 +124,10 @@ fn a_revocation_binds_once_it_is_acknowledged_and_excuses_once_it_is_sent() {
         found(etcd)
     };
     let acknowledged = |etcd: &mut Etcd| change(etcd, ADMIN, revocation());
-    let unanswered = |etcd: &mut Etcd| etcd.unanswered(ADMIN, auth(revocation()), false);
+    let without_response = |etcd: &mut Etcd| etcd.without_response(ADMIN, auth(revocation()), false);
     assert_eq!(judged(&acknowledged, true), ["unauthorized"]);
     assert_eq!(judged(&|_| {}, false), ["wrongly_denied"]);
-    for kinds in [judged(&acknowledged, false), judged(&unanswered, true), judged(&unanswered, false)] {
+    for kinds in [judged(&acknowledged, false), judged(&without_response, true), judged(&without_response, false)] {
         assert_eq!(kinds, [""; 0]);
     }
 }

@@ -17,7 +17,7 @@ use crate::core::compare::{failed, is_decidable, some_described};
 use crate::core::key_space::{KeyRange, Versions};
 use crate::etcd::calls::Call;
 use ticketcd_history::call::Invoke;
-use ticketcd_history::request::{Guard, KeyValue, Request};
+use ticketcd_history::request::{Compare, KeyValue, Request};
 use ticketcd_history::watch::WatchEvent;
 use ticketcd_history::{Blob, Nanos, Revision};
 
@@ -31,7 +31,7 @@ struct Attempt {
     wrote: Option<Revision>,
     /// Whether it is matched, and no exchange can free it.
     exhausted: bool,
-    guards: Vec<Guard>,
+    compares: Vec<Compare>,
     /// None if they cannot be enumerated: it then fits every revision that it is a candidate for.
     ways: Option<Vec<Way>>,
 }
@@ -78,8 +78,8 @@ impl Attempts {
         for way in ways.iter().flatten() {
             self.by_first_put.entry(sent_anchor(&way.operations)).or_default().push(index);
         }
-        let guards = if let Request::Txn(txn) = &invoke.request { txn.guards.clone() } else { Vec::new() };
-        self.all.push(Attempt { author: Call::new(invoke), sent: invoke.sent, refused, wrote: None, exhausted: false, guards, ways });
+        let compares = if let Request::Txn(txn) = &invoke.request { txn.compares.clone() } else { Vec::new() };
+        self.all.push(Attempt { author: Call::new(invoke), sent: invoke.sent, refused, wrote: None, exhausted: false, compares, ways });
     }
 
     pub(super) fn len(&self) -> usize {
@@ -88,12 +88,13 @@ impl Attempts {
 
     /// The keys that decide which of the attempts so far wrote a revision, other than those it changes.
     pub(super) fn guarded_keys(&self, delivered: &Delivered) -> Vec<Blob> {
-        let is_needed = |guard: &&Guard| guard.range_end.is_empty() && delivered.events.iter().all(|event| event.kv.key != guard.key);
+        let is_needed =
+            |compare: &&Compare| compare.range_end.is_empty() && delivered.events.iter().all(|event| event.kv.key != compare.key);
         let is_same = |way: &Way| difference(&way.operations, &delivered.events, None).is_none();
         let candidates = self.candidates(&delivered.events).map(|index| &self.all[index]);
-        let guarded = candidates.filter(|attempt| attempt.guards.iter().any(|guard| is_needed(&guard)));
+        let guarded = candidates.filter(|attempt| attempt.compares.iter().any(|compare| is_needed(&compare)));
         let deciding = guarded.filter(|attempt| attempt.ways.iter().flatten().any(is_same));
-        deciding.flat_map(|attempt| &attempt.guards).filter(is_needed).map(|guard| &guard.key).unique().cloned().collect()
+        deciding.flat_map(|attempt| &attempt.compares).filter(is_needed).map(|compare| &compare.key).unique().cloned().collect()
     }
 
     /// Of a revision without an author: what contradicts the closest attempt, if there is one.
@@ -182,29 +183,29 @@ impl Attempt {
             return Fit::Later;
         }
         let Some(ways) = &self.ways else { return Fit::Fits };
-        let compare = |way: &Way| difference(&way.operations, &delivered.events, None).map_or(Ok(way.guards_held), Err);
-        let (same, differences): (Vec<bool>, Vec<String>) = ways.iter().map(compare).partition_result();
+        let try_way = |way: &Way| difference(&way.operations, &delivered.events, None).map_or(Ok(way.compares_held), Err);
+        let (same, differences): (Vec<bool>, Vec<String>) = ways.iter().map(try_way).partition_result();
         if let (Some(difference), []) = (differences.into_iter().next(), same.as_slice()) {
             return Fit::Differs(difference);
         }
         let (before, mut is_unknown) = (delivered.revision - 1, false);
-        let first_failed = self.guards.iter().find_map(|guard| {
-            if !is_decidable(guard) {
+        let first_failed = self.compares.iter().find_map(|compare| {
+            if !is_decidable(compare) {
                 is_unknown = true;
                 return None;
             }
             if versions.covers(before) {
-                return failed(guard, versions.range(KeyRange::new(&guard.key, &guard.range_end), before));
+                return failed(compare, versions.range(KeyRange::new(&compare.key, &compare.range_end), before));
             }
-            let kept = delivered.kept.iter().find(|kept| guard.range_end.is_empty() && kept.key == guard.key);
+            let kept = delivered.kept.iter().find(|kept| compare.range_end.is_empty() && kept.key == compare.key);
             is_unknown |= kept.is_none();
-            failed(guard, std::iter::once(kept?).filter(|kept| !kept.is_bare()))
+            failed(compare, std::iter::once(kept?).filter(|kept| !kept.is_bare()))
         });
         let reason = match first_failed {
             Some(failed) if !same.contains(&false) => format!("sent this content, but {}", failed.describe(before)),
             None if !is_unknown && !same.contains(&true) => {
-                let guards = if self.guards.is_empty() { "it has no compares".to_owned() } else { some_described(&self.guards) };
-                format!("sends this content only if one of its compares does not hold; at revision {before} all of them held: {guards}")
+                let compares = if self.compares.is_empty() { "it has no compares".to_owned() } else { some_described(&self.compares) };
+                format!("sends this content only if one of its compares does not hold; at revision {before} all of them held: {compares}")
             }
             _ => return Fit::Fits,
         };

@@ -8,20 +8,20 @@ use rustc_hash::FxBuildHasher;
 use crate::core::excerpt::{excerpt, first_difference};
 use crate::core::key_space::{KeyRange, Versions};
 use ticketcd_history::election::ElectionRequest;
-use ticketcd_history::request::{Answer, AnswerBody, Delete, Put, Request, TxnOp, carried_out, lock_key};
+use ticketcd_history::request::{Delete, Put, Request, Response, ResponseBody, TxnOp, executed, lock_key};
 use ticketcd_history::watch::WatchEvent;
 use ticketcd_history::{Blob, Revision};
 
 /// How the events of a revision differ from what a completed request did, in words; `None` if they do not. `before` is the key space before
 /// the revision, if it is known.
-pub(super) fn difference_to_answered(
+pub(super) fn difference_to_response(
     request: &Request,
-    answer: &Answer,
+    response: &Response,
     events: &[WatchEvent],
     before: Option<(&Versions, Revision)>,
 ) -> Option<String> {
-    if let (Request::Txn(txn), AnswerBody::Txn { succeeded, responses }) = (request, &answer.body) {
-        return difference(carried_out(txn, *succeeded, responses).map(|(operation, _)| operation), events, before);
+    if let (Request::Txn(txn), ResponseBody::Txn { succeeded, responses }) = (request, &response.body) {
+        return difference(executed(txn, *succeeded, responses).map(|(operation, _)| operation), events, before);
     }
     difference(ways(request).iter().flatten().flat_map(|way| &way.operations), events, before)
 }
@@ -29,7 +29,7 @@ pub(super) fn difference_to_answered(
 /// A way in which a request can be executed.
 pub(super) struct Way {
     /// Whether it is the way when all compares hold. A request without compares has only this one.
-    pub(super) guards_held: bool,
+    pub(super) compares_held: bool,
     pub(super) operations: Vec<TxnOp>,
 }
 
@@ -57,7 +57,7 @@ pub(super) fn ways(request: &Request) -> Option<Vec<Way>> {
         },
         _ => return Some(Vec::new()),
     };
-    let ways = |guards_held, branches: Vec<_>| branches.into_iter().map(move |operations| Way { guards_held, operations });
+    let ways = |compares_held, branches: Vec<_>| branches.into_iter().map(move |operations| Way { compares_held, operations });
     Some(ways(true, if_held).chain(ways(false, otherwise)).filter(|way| !way.operations.is_empty()).collect())
 }
 

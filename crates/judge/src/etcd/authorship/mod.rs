@@ -19,7 +19,7 @@
 //! compare on any other key is not judged once the key space before the revision is forgotten, and its attempt may be the
 //! author.
 
-mod answered;
+mod acknowledgements;
 mod attempts;
 mod content;
 #[cfg(test)]
@@ -27,9 +27,9 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use answered::{Answered, AnsweredRevisions};
+use acknowledgements::{Acknowledgement, Acknowledgements};
 use attempts::{Attempts, Contradiction, Delivered, Unclaimed};
-use content::{content_hash, difference_to_answered, missing_version};
+use content::{content_hash, difference_to_response, missing_version};
 
 use super::calls::Call;
 use crate::core::anomalies::{Anomalies, evidence};
@@ -43,7 +43,7 @@ use crate::explain::order_names;
 use ticketcd_history::audit::AuditClosed;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
-use ticketcd_history::request::AnswerBody;
+use ticketcd_history::request::ResponseBody;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::store::Feature;
 use ticketcd_history::{Nanos, Revision, seconds};
@@ -79,7 +79,7 @@ pub struct Authorship {
     /// Revisions that are not matched to an acknowledged write yet.
     unclaimed: Unclaimed,
     /// The acknowledged write of each revision.
-    answered: AnsweredRevisions,
+    acknowledgements: Acknowledgements,
     /// Acknowledged writes whose revision the log has not reached, and when they were acknowledged.
     awaited: BTreeMap<Revision, (Call, Nanos)>,
     attempts: Attempts,
@@ -188,9 +188,9 @@ impl Authorship {
     /// A call ended: it is an acknowledged write, or an attempt that may have written.
     fn ended(&mut self, invoke: &Invoke, returned: Option<&Return>) {
         match returned.map(|returned| (returned.done, &returned.outcome)) {
-            Some((done, CallOutcome::Ok(answer))) if answer.wrote() => self.acknowledge(invoke, answer.revision, done),
+            Some((done, CallOutcome::Ok(response))) if response.wrote() => self.acknowledge(invoke, response.revision, done),
             // A lock or a campaign has put its key, unless the key was there.
-            Some((_, CallOutcome::Ok(answer))) if matches!(answer.body, AnswerBody::Lock { .. } | AnswerBody::Election(_)) => {
+            Some((_, CallOutcome::Ok(response))) if matches!(response.body, ResponseBody::Lock { .. } | ResponseBody::Election(_)) => {
                 self.attempts.add(invoke, false)
             }
             Some((_, CallOutcome::Ok(_))) => {}
@@ -205,31 +205,31 @@ impl Authorship {
         if revision < FIRST_REVISION {
             let why = "That is the revision of an empty key space: the write is lost.";
             self.lost(&ACKNOWLEDGED_BUT_ABSENT, author, (revision, ""), done, why.to_owned());
-        } else if let Some(Answered { call: CallId { worker, sequence }, .. }) = self.answered.at(revision) {
+        } else if let Some(Acknowledgement { call: CallId { worker, sequence }, .. }) = self.acknowledgements.at(revision) {
             let twice = format!(", which had already been acknowledged to call {worker}/{sequence}");
             let why = "Every write has a unique revision: one of the two writes is lost.";
             self.lost(&TWO_AUTHORS, author, (revision, &twice), done, why.to_owned());
         } else {
-            *self.answered.at(revision) = Some(Answered { call: invoke.id, content: 0 });
+            *self.acknowledgements.at(revision) = Some(Acknowledgement { call: invoke.id, content: 0 });
             self.awaited.insert(revision, (author, done));
         }
     }
 
     /// Compares an acknowledged write with its revision once both are known.
     fn meet(&mut self, call: &ReplayedCall<'_>) {
-        let ReplayedCall { invoke, returned, answer, versions } = *call;
-        let revision = answer.revision;
-        if !answer.wrote() || self.awaited.get(&revision).is_none_or(|(author, _)| author.id != invoke.id) {
+        let ReplayedCall { invoke, returned, response, versions } = *call;
+        let revision = response.revision;
+        if !response.wrote() || self.awaited.get(&revision).is_none_or(|(author, _)| author.id != invoke.id) {
             return;
         }
         // On a cluster that others use too, the log goes past a revision that does not exist under the prefix.
         let Some(delivered) = self.unclaimed.remove(&revision) else { return };
         self.awaited.remove(&revision);
         self.acknowledged += 1;
-        *self.answered.at(revision) = Some(Answered { call: invoke.id, content: content_hash(&delivered.events) });
+        *self.acknowledgements.at(revision) = Some(Acknowledgement { call: invoke.id, content: content_hash(&delivered.events) });
         let before = versions.covers(revision - 1).then_some((versions, revision - 1));
         let without_version = || missing_version(&delivered.events).filter(|_| !self.lacks_versions);
-        if let Some(difference) = difference_to_answered(&invoke.request, answer, &delivered.events, before).or_else(without_version) {
+        if let Some(difference) = difference_to_response(&invoke.request, response, &delivered.events, before).or_else(without_version) {
             let author = Call::new(invoke);
             let (at, who) = (seconds(returned.done), author.describe(&self.run_tag));
             let explanation = format!("At {at:.3} s call {who} was acknowledged with this revision, but {difference}.");
@@ -263,8 +263,12 @@ impl Authorship {
     /// What a revision is without an acknowledged write or a candidate attempt, with an explanation.
     fn without_author(&self, delivered: &Delivered) -> Contradiction {
         let content = content_hash(&delivered.events);
-        let twin = self.answered.iter().filter(|(_, answered)| answered.content == content).min_by_key(|(revision, _)| *revision);
-        let Some((first, Answered { call: CallId { worker, sequence }, .. })) = twin else {
+        let twin = self
+            .acknowledgements
+            .iter()
+            .filter(|(_, acknowledgements)| acknowledgements.content == content)
+            .min_by_key(|(revision, _)| *revision);
+        let Some((first, Acknowledgement { call: CallId { worker, sequence }, .. })) = twin else {
             let explanation = "It was acknowledged to no call, no call with an unknown outcome sent it, and it is not the end of a lease.";
             return (&UNAUTHORED, None, explanation.to_owned());
         };

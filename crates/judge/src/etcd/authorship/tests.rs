@@ -5,7 +5,7 @@ use crate::core::verdict::{Finding, Verdict};
 use crate::testing::{Etcd, Record, RequestOutcome, Shape, Simulation};
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{
-    AnswerBody, Delete, Guard, GuardTarget, Put, Range, Relation, Request, Txn, TxnAnswer, TxnAnswerBody, TxnOp,
+    Compare, CompareTarget, Delete, Put, Range, Relation, Request, ResponseBody, ResponseOp, Txn, TxnOp, TxnResponse,
 };
 use ticketcd_history::watch::{WatchBatch, WatchBody};
 use ticketcd_history::{Blob, MemberIndex};
@@ -66,7 +66,7 @@ fn a_deletion_also_deletes_what_its_transaction_has_put() {
 fn a_lock_call_without_a_lease_writes_one_key_of_its_lock() {
     let judged = |keys: &[&str]| {
         let mut etcd = Etcd::default();
-        etcd.unanswered(1, Request::Lock { name: "lock".into(), lease: 0 }, false);
+        etcd.without_response(1, Request::Lock { name: "lock".into(), lease: 0 }, false);
         for key in keys {
             etcd.write(vec![((*key).into(), Some(Put { lease: 0x2a, ..put(key, "") }))]);
         }
@@ -83,33 +83,33 @@ fn everybody() -> Etcd {
     let mut etcd = Etcd::default();
     etcd.call(1, txn(&[("a", "1"), ("b", "1"), ("c", "1")]));
     etcd.call(2, Request::Put(put("a", "2")));
-    etcd.unanswered(3, txn(&[("b", "3"), ("a", "3")]), true);
-    etcd.unanswered(3, txn(&[("b", "lost")]), false);
+    etcd.without_response(3, txn(&[("b", "3"), ("a", "3")]), true);
+    etcd.without_response(3, txn(&[("b", "lost")]), false);
     etcd.refused(3, txn(&[("b", "refused")]), false);
     // The same batch twice: two attempts, two revisions.
-    etcd.unanswered(4, Request::Put(put("c", "again")), true);
-    etcd.unanswered(4, Request::Put(put("c", "again")), true);
+    etcd.without_response(4, Request::Put(put("c", "again")), true);
+    etcd.without_response(4, Request::Put(put("c", "again")), true);
     etcd.call(5, leased("alive", 7));
     etcd.call(5, leased("alive-too", 7));
     etcd.expire(7);
     etcd.call(6, Request::Lock { name: "lock".into(), lease: 8 });
     etcd.call(6, delete("lock/8", ""));
-    etcd.unanswered(6, Request::Lock { name: "lock".into(), lease: 9 }, true);
+    etcd.without_response(6, Request::Lock { name: "lock".into(), lease: 9 }, true);
     etcd.expire(9);
     etcd.call(1, delete("a", "c"));
     etcd.call(1, delete("a", "c"));
-    etcd.unanswered(1, delete("c", ""), true);
-    let absent = Guard { key: "d".into(), range_end: Blob::default(), target: GuardTarget::Version(0), relation: Relation::Equal };
+    etcd.without_response(1, delete("c", ""), true);
+    let absent = Compare { key: "d".into(), range_end: Blob::default(), target: CompareTarget::Version(0), relation: Relation::Equal };
     let branches = |value: &str| Txn {
-        guards: vec![absent.clone()],
+        compares: vec![absent.clone()],
         success: vec![TxnOp::Put(put("d", value)), TxnOp::Range(Range { key: "d".into(), ..Range::default() })],
         failure: vec![
             TxnOp::Put(put("e", value)),
             TxnOp::Delete(Delete { key: "d".into(), range_end: Blob::default(), ..Delete::default() }),
         ],
     };
-    etcd.unanswered(1, Request::Txn(branches("first")), true);
-    etcd.unanswered(2, Request::Txn(branches("second")), true);
+    etcd.without_response(1, Request::Txn(branches("first")), true);
+    etcd.without_response(2, Request::Txn(branches("second")), true);
     etcd.call(3, Request::Txn(branches("third")));
     etcd
 }
@@ -127,7 +127,7 @@ fn every_kind_of_author_is_found() {
 fn a_valid_sale_has_an_author_for_every_revision() {
     let mut shop = Simulation::new(&Shape::default());
     let fates = [
-        RequestOutcome::Answered,
+        RequestOutcome::Responded,
         RequestOutcome::UnknownApplied,
         RequestOutcome::UnknownNotApplied,
         RequestOutcome::Refused,
@@ -137,7 +137,7 @@ fn a_valid_sale_has_an_author_for_every_revision() {
         shop.buy(buyer, "ann", "e1", &[("pink", 1)], fate);
     }
     let fault = shop.inject("kill", MemberIndex(1));
-    shop.buy(9, "bob", "e2", &[("yellow", 1)], RequestOutcome::Answered);
+    shop.buy(9, "bob", "e2", &[("yellow", 1)], RequestOutcome::Responded);
     shop.heal(fault, MemberIndex(1));
     let finding = judge(&shop.finish());
     assert_eq!(kinds(&finding), (Verdict::Pass, vec![]), "{finding:#?}");
@@ -194,7 +194,7 @@ fn what_was_acknowledged_must_be_what_is_there() {
 #[test]
 fn one_attempt_writes_once() {
     let mut etcd = everybody();
-    etcd.unanswered(1, txn(&[("k", "once")]), true);
+    etcd.without_response(1, txn(&[("k", "once")]), true);
     etcd.write(vec![("k".into(), Some(put("k", "once")))]);
     let finding = judge(&etcd.finish());
     assert_eq!(kinds(&finding), (Verdict::Violation, vec![("twice_applied", 1)]));
@@ -212,7 +212,7 @@ fn two_writes_cannot_have_one_revision() {
     let mut etcd = everybody();
     let first = etcd.call(1, Request::Put(put("k", "1")));
     etcd.call(2, Request::Put(put("k", "2")));
-    etcd.edit_answer(|answer| answer.revision = first.revision);
+    etcd.edit_response(|response| response.revision = first.revision);
     let finding = judge(&etcd.finish());
     assert_eq!(kinds(&finding).0, Verdict::Violation);
     assert!(finding.anomalies.iter().any(|group| group.kind == "two_authors" && group.count == 1), "{finding:#?}");
@@ -231,9 +231,9 @@ fn a_write_that_is_acknowledged_but_in_no_revision_is_absent() {
             other => panic!("{other:?}"),
         }
     }
-    etcd.edit_answer(|answer| {
-        answer.revision = reached + 1;
-        answer.body = AnswerBody::Put { prev_kv: None };
+    etcd.edit_response(|response| {
+        response.revision = reached + 1;
+        response.body = ResponseBody::Put { prev_kv: None };
     });
     let finding = judge(&etcd.finish());
     assert_eq!(kinds(&finding), (Verdict::Violation, vec![("acknowledged_but_absent", 1)]));
@@ -245,8 +245,8 @@ fn a_write_of_the_revision_before_the_first_is_absent() {
     for writes_later in [false, true] {
         let mut etcd = Etcd::default();
         etcd.call(1, compare_and_set("k", "1", "2"));
-        let put = |revision| TxnAnswer { revision, body: TxnAnswerBody::Put { prev_kv: None } };
-        etcd.edit_answer(|answer| answer.body = AnswerBody::Txn { succeeded: true, responses: vec![put(answer.revision)] });
+        let put = |revision| TxnResponse { revision, body: ResponseOp::Put { prev_kv: None } };
+        etcd.edit_response(|response| response.body = ResponseBody::Txn { succeeded: true, responses: vec![put(response.revision)] });
         if writes_later {
             etcd.call(2, Request::Put(self::put("k", "3")));
         }
@@ -290,17 +290,17 @@ fn without_the_record_of_every_write_nothing_is_judged() {
     assert_eq!(kinds(&judge(&record)), (Verdict::Unknown, vec![]));
 }
 
-fn holds(key: &str, value: &str) -> Guard {
-    Guard { key: key.into(), range_end: Blob::default(), target: GuardTarget::Value(value.into()), relation: Relation::Equal }
+fn holds(key: &str, value: &str) -> Compare {
+    Compare { key: key.into(), range_end: Blob::default(), target: CompareTarget::Value(value.into()), relation: Relation::Equal }
 }
 
 fn compare_and_set(key: &str, from: &str, to: &str) -> Request {
-    Request::Txn(Txn { guards: vec![holds(key, from)], success: vec![TxnOp::Put(put(key, to))], failure: Vec::new() })
+    Request::Txn(Txn { compares: vec![holds(key, from)], success: vec![TxnOp::Put(put(key, to))], failure: Vec::new() })
 }
 
 /// The last response reports that the compares did not hold and nothing was written.
 fn deny(etcd: &mut Etcd) {
-    etcd.edit_answer(|answer| answer.body = AnswerBody::Txn { succeeded: false, responses: Vec::new() });
+    etcd.edit_response(|response| response.body = ResponseBody::Txn { succeeded: false, responses: Vec::new() });
 }
 
 #[test]
@@ -308,18 +308,18 @@ fn an_attempt_whose_nested_transactions_go_too_many_ways_may_have_written_anythi
     let nested = |number: usize| {
         let (success, failure) =
             (vec![TxnOp::Put(put(&format!("yes/{number}"), "1"))], vec![TxnOp::Put(put(&format!("no/{number}"), "1"))]);
-        TxnOp::Txn(Box::new(Txn { guards: vec![holds("nothing", "1")], success, failure }))
+        TxnOp::Txn(Box::new(Txn { compares: vec![holds("nothing", "1")], success, failure }))
     };
     for count in [1, 3, 8] {
         let mut etcd = everybody();
         let success = (0..count).map(nested).collect();
-        etcd.unanswered(1, Request::Txn(Txn { success, ..Txn::default() }), true);
+        etcd.without_response(1, Request::Txn(Txn { success, ..Txn::default() }), true);
         let finding = judge(&etcd.finish());
         assert_eq!(kinds(&finding), (Verdict::Pass, vec![]), "{count}: {finding:#?}");
     }
     // One such attempt writes one revision: a second one has no author.
     let mut etcd = everybody();
-    etcd.unanswered(1, Request::Txn(Txn { success: (0..8).map(nested).collect(), ..Txn::default() }), true);
+    etcd.without_response(1, Request::Txn(Txn { success: (0..8).map(nested).collect(), ..Txn::default() }), true);
     etcd.write(vec![("ghost".into(), Some(put("ghost", "boo")))]);
     assert_eq!(kinds(&judge(&etcd.finish())).0, Verdict::Violation);
 }
@@ -333,7 +333,7 @@ fn compares_that_did_not_hold_exclude_an_attempt() {
         if refused {
             etcd.refused(2, lost, false);
         } else {
-            etcd.unanswered(2, lost, false);
+            etcd.without_response(2, lost, false);
         }
         etcd.call(1, compare_and_set("k", "3", "1"));
         deny(&mut etcd);
@@ -352,12 +352,12 @@ fn compares_that_did_not_hold_exclude_an_attempt() {
     assert_eq!(kinds(&denied(Request::Put(put("k", "1")), false)), (Verdict::Pass, vec![]));
     assert_eq!(kinds(&denied(compare_and_set("k", "3", "1"), true)), (Verdict::Violation, vec![("refused_but_written", 1)]));
     // All of its compares must have held, also those on ranges and on missing keys.
-    let guarded = |guard: Guard| {
+    let guarded = |compare: Compare| {
         let success = vec![TxnOp::Put(put("k", "1"))];
-        denied(Request::Txn(Txn { guards: vec![holds("k", "3"), guard], success, failure: Vec::new() }), false).verdict
+        denied(Request::Txn(Txn { compares: vec![holds("k", "3"), compare], success, failure: Vec::new() }), false).verdict
     };
-    let every = |version| Guard { range_end: "l".into(), target: GuardTarget::Version(version), ..holds("k", "") };
-    let absent = |relation| Guard { target: GuardTarget::CreateRevision(0), relation, ..holds("nothing", "") };
+    let every = |version| Compare { range_end: "l".into(), target: CompareTarget::Version(version), ..holds("k", "") };
+    let absent = |relation| Compare { target: CompareTarget::CreateRevision(0), relation, ..holds("nothing", "") };
     assert_eq!((guarded(every(1)), guarded(every(2))), (Verdict::Pass, Verdict::Violation));
     assert_eq!((guarded(absent(Relation::Equal)), guarded(absent(Relation::Greater))), (Verdict::Pass, Verdict::Violation));
 }
@@ -368,7 +368,7 @@ fn a_transaction_writes_the_branch_that_its_compares_determine() {
         let mut etcd = everybody();
         etcd.call(1, Request::Put(put("k", there)));
         let (success, failure) = (vec![TxnOp::Put(put("k", "yes"))], vec![TxnOp::Put(put("k", "no"))]);
-        etcd.unanswered(2, Request::Txn(Txn { guards: vec![holds("k", "1")], success, failure }), false);
+        etcd.without_response(2, Request::Txn(Txn { compares: vec![holds("k", "1")], success, failure }), false);
         etcd.write(vec![("k".into(), Some(put("k", written)))]);
         let finding = judge(&etcd.finish());
         if (there == "1") == (written == "yes") {
@@ -387,7 +387,7 @@ fn attempts_share_revisions_as_their_compares_allow() {
     let shared = |lost: &[Request]| {
         let mut etcd = everybody();
         etcd.call(1, txn(&[("k", "2"), ("l", "2"), ("m", "2")]));
-        lost.iter().for_each(|request| etcd.unanswered(2, request.clone(), false));
+        lost.iter().for_each(|request| etcd.without_response(2, request.clone(), false));
         for from in ["3", "4", "5"] {
             etcd.call(1, Request::Put(put("k", from)));
             etcd.write(vec![("k".into(), Some(put("k", "1")))]);
@@ -395,8 +395,8 @@ fn attempts_share_revisions_as_their_compares_allow() {
         judge(&etcd.finish())
     };
     let from = |key: &str, relation, value: &str| {
-        let guard = Guard { relation, ..holds(key, value) };
-        Request::Txn(Txn { guards: vec![guard], success: vec![TxnOp::Put(put("k", "1"))], failure: Vec::new() })
+        let compare = Compare { relation, ..holds(key, value) };
+        Request::Txn(Txn { compares: vec![compare], success: vec![TxnOp::Put(put("k", "1"))], failure: Vec::new() })
     };
     let (any, low, lowest) = (Request::Put(put("k", "1")), from("k", Relation::Less, "5"), from("k", Relation::Equal, "3"));
     for order in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] {
@@ -422,12 +422,12 @@ fn compares_with_forgotten_revisions() {
         Late,
         Never,
     }
-    let judged = |guards: &[Guard], ends: Ends| {
+    let judged = |compares: &[Compare], ends: Ends| {
         let mut etcd = Etcd::default();
         etcd.call(1, txn(&[("k", "3"), ("l", "3")]));
-        etcd.unanswered(
+        etcd.without_response(
             2,
-            Request::Txn(Txn { guards: guards.to_vec(), success: vec![TxnOp::Put(put("k", "1"))], failure: Vec::new() }),
+            Request::Txn(Txn { compares: compares.to_vec(), success: vec![TxnOp::Put(put("k", "1"))], failure: Vec::new() }),
             false,
         );
         let place = etcd.events.len() - 1;
@@ -445,7 +445,7 @@ fn compares_with_forgotten_revisions() {
         judge(&etcd.finish()).verdict
     };
     let there = |key: &str| holds(key, "3");
-    let gone = |key: &str| Guard { target: GuardTarget::Version(0), ..holds(key, "") };
+    let gone = |key: &str| Compare { target: CompareTarget::Version(0), ..holds(key, "") };
     for ends in [Ends::AtOnce, Ends::Late, Ends::Never] {
         // What the revision changed is remembered.
         assert_eq!(judged(&[there("k")], ends), Verdict::Pass);
@@ -455,7 +455,7 @@ fn compares_with_forgotten_revisions() {
         let expected = if ends == Ends::AtOnce { Verdict::Violation } else { Verdict::Pass };
         assert_eq!(judged(&[gone("l")], ends), expected);
         // Ranges are not.
-        assert_eq!(judged(&[Guard { range_end: "m".into(), ..gone("l") }], ends), Verdict::Pass);
+        assert_eq!(judged(&[Compare { range_end: "m".into(), ..gone("l") }], ends), Verdict::Pass);
     }
 }
 

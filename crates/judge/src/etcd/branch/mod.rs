@@ -20,7 +20,7 @@ use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
 use crate::explain::order_names;
 use ticketcd_history::call::{CallOutcome, Return};
-use ticketcd_history::request::{AnswerBody, Guard, Request, Txn, TxnAnswer, TxnAnswerBody, TxnOp};
+use ticketcd_history::request::{Compare, Request, ResponseBody, ResponseOp, Txn, TxnOp, TxnResponse};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Revision, seconds};
 
@@ -28,16 +28,16 @@ pub static CHECK: CheckInfo = CheckInfo {
     name: "branch",
     promise: "A transaction takes its success branch if all of its compares hold, and its failure branch otherwise.",
     source: "etcd's API (`Txn`)",
-    kinds: &[&GUARD_IGNORED, &GUARDS_HELD],
+    kinds: &[&COMPARE_IGNORED, &COMPARES_HELD],
     basis: Basis::Log,
     view: None,
     online: false,
     if_shared: SharedScope::Full("the transactions of the run refer only to keys under the prefix"),
 };
 
-static GUARD_IGNORED: AnomalyKind =
+static COMPARE_IGNORED: AnomalyKind =
     AnomalyKind::new("guard_ignored", "A transaction took its success branch although one of its compares did not hold.");
-static GUARDS_HELD: AnomalyKind =
+static COMPARES_HELD: AnomalyKind =
     AnomalyKind::new("guards_held", "A transaction took its failure branch although all of its compares held.");
 
 #[derive(Default)]
@@ -64,12 +64,12 @@ impl Check for Branch {
 
     fn observe(&mut self, observation: &Observation<'_>) {
         if let Observation::Call(invoke, Some(Return { outcome: CallOutcome::Ok(_), .. })) = observation
-            && matches!(&invoke.request, Request::Txn(txn) if !txn.guards.is_empty() && txn.guards.iter().all(is_decidable))
+            && matches!(&invoke.request, Request::Txn(txn) if !txn.compares.is_empty() && txn.compares.iter().all(is_decidable))
         {
             self.asked += 1;
         }
         if let Observation::Replayed(call) = observation
-            && let (Request::Txn(txn), AnswerBody::Txn { succeeded, responses }) = (&call.invoke.request, &call.answer.body)
+            && let (Request::Txn(txn), ResponseBody::Txn { succeeded, responses }) = (&call.invoke.request, &call.response.body)
         {
             self.judge_nested(call, txn, *succeeded, responses);
         }
@@ -101,28 +101,31 @@ impl Branch {
     }
 
     fn judge(&mut self, call: &ReplayedCall<'_>, txn: &Txn, succeeded: bool) {
-        if (txn.guards.is_empty() && succeeded) || !txn.guards.iter().all(is_decidable) {
+        if (txn.compares.is_empty() && succeeded) || !txn.compares.iter().all(is_decidable) {
             return;
         }
-        let at = if call.answer.wrote() { call.answer.revision - 1 } else { call.answer.revision };
-        let is_known = |guard: &Guard| call.versions.includes(KeyRange::new(&guard.key, &guard.range_end));
-        if !call.versions.covers(at) || !txn.guards.iter().all(is_known) {
+        let at = if call.response.wrote() { call.response.revision - 1 } else { call.response.revision };
+        let is_known = |compare: &Compare| call.versions.includes(KeyRange::new(&compare.key, &compare.range_end));
+        if !call.versions.covers(at) || !txn.compares.iter().all(is_known) {
             self.too_old += 1;
             return;
         }
-        self.compares += txn.guards.len() as u64;
+        self.compares += txn.compares.len() as u64;
         *(if succeeded { &mut self.succeeded } else { &mut self.failed }) += 1;
-        let first = txn.guards.iter().find_map(|guard| failed(guard, call.versions.range(KeyRange::new(&guard.key, &guard.range_end), at)));
+        let first = txn
+            .compares
+            .iter()
+            .find_map(|compare| failed(compare, call.versions.range(KeyRange::new(&compare.key, &compare.range_end), at)));
         if first.is_some() == succeeded {
             self.add(call, at, first, txn);
         }
     }
 
     /// A transaction, and those nested in it: etcd evaluates all their compares before it executes any operation.
-    fn judge_nested(&mut self, call: &ReplayedCall<'_>, txn: &Txn, succeeded: bool, responses: &[TxnAnswer]) {
+    fn judge_nested(&mut self, call: &ReplayedCall<'_>, txn: &Txn, succeeded: bool, responses: &[TxnResponse]) {
         self.judge(call, txn, succeeded);
         for (operation, response) in txn.branch(succeeded).iter().zip(responses) {
-            if let (TxnOp::Txn(nested), TxnAnswerBody::Txn { succeeded, responses }) = (operation, &response.body) {
+            if let (TxnOp::Txn(nested), ResponseOp::Txn { succeeded, responses }) = (operation, &response.body) {
                 self.judge_nested(call, nested, *succeeded, responses);
             }
         }
@@ -130,17 +133,17 @@ impl Branch {
 
     /// The response contradicts a compare that failed, or else all of them.
     fn add(&mut self, call: &ReplayedCall<'_>, at: Revision, failed: Option<Failed<'_>>, txn: &Txn) {
-        let (kind, reported, guards, however) = match failed {
-            Some(failed) => (&GUARD_IGNORED, "held", std::slice::from_ref(failed.guard), format!("It {}.", failed.describe(at))),
+        let (kind, reported, compares, contradiction) = match failed {
+            Some(failed) => (&COMPARE_IGNORED, "held", std::slice::from_ref(failed.compare), format!("It {}.", failed.describe(at))),
             None => {
-                let however = format!("At revision {at} all of its compares held: {}.", some_described(&txn.guards));
-                (&GUARDS_HELD, "did not hold", txn.guards.as_slice(), however)
+                let contradiction = format!("At revision {at} all of its compares held: {}.", some_described(&txn.compares));
+                (&COMPARES_HELD, "did not hold", txn.compares.as_slice(), contradiction)
             }
         };
-        let (named, revision, done) = (Call::new(call.invoke), call.answer.revision, call.returned.done);
+        let (named, revision, done) = (Call::new(call.invoke), call.response.revision, call.returned.done);
         let response = format!("the response to transaction {}, at revision {revision}", named.describe(&self.run_tag));
-        let explanation = vec![format!("At {:.3} s {response}, reported that its compares {reported}.", seconds(done)), however];
-        let keys = guards.iter().map(|guard| guard.key.to_text()).collect();
+        let explanation = vec![format!("At {:.3} s {response}, reported that its compares {reported}.", seconds(done)), contradiction];
+        let keys = compares.iter().map(|compare| compare.key.to_text()).collect();
         let orders = order_names(&self.run_tag, &call.invoke.orders);
         self.anomalies.add(kind, done, Anomaly { revision: Some(revision), keys, orders, ..Anomaly::of_member(named.member, explanation) });
     }

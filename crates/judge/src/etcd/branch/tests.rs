@@ -3,7 +3,7 @@ use crate::core::engine::Judge;
 use crate::core::verdict::{Finding, Verdict};
 use crate::testing::{Etcd, Record, RequestOutcome, Shape, Simulation};
 use ticketcd_history::Blob;
-use ticketcd_history::request::{AnswerBody, Guard, GuardTarget, Put, Range, Relation, Request, Txn, TxnOp};
+use ticketcd_history::request::{Compare, CompareTarget, Put, Range, Relation, Request, ResponseBody, Txn, TxnOp};
 
 fn judge(record: &Record) -> Finding {
     found(record).unwrap()
@@ -24,27 +24,33 @@ fn put(key: &str, value: &str) -> Put {
 }
 
 /// A transaction that writes `success` or reads.
-fn guarded(guards: Vec<Guard>) -> Request {
+fn guarded(compares: Vec<Compare>) -> Request {
     let failure = vec![TxnOp::Range(Range { key: "a".into(), ..Range::default() })];
-    Request::Txn(Txn { guards, success: vec![TxnOp::Put(put("success", "1"))], failure })
+    Request::Txn(Txn { compares, success: vec![TxnOp::Put(put("success", "1"))], failure })
 }
 
-fn targets(number: i64) -> [GuardTarget; 5] {
-    let value = GuardTarget::Value(number.to_string().as_str().into());
-    [GuardTarget::Version(number), GuardTarget::CreateRevision(number), GuardTarget::ModRevision(number), GuardTarget::Lease(number), value]
+fn targets(number: i64) -> [CompareTarget; 5] {
+    let value = CompareTarget::Value(number.to_string().as_str().into());
+    [
+        CompareTarget::Version(number),
+        CompareTarget::CreateRevision(number),
+        CompareTarget::ModRevision(number),
+        CompareTarget::Lease(number),
+        value,
+    ]
 }
 
 /// Compares of every kind, on keys and ranges that exist and do not exist.
-fn every_guard() -> Vec<Guard> {
-    let mut guards = Vec::new();
+fn every_compare() -> Vec<Compare> {
+    let mut compares = Vec::new();
     for (key, end) in [("a", ""), ("a", "c"), ("nothing", ""), ("x", "z"), ("a", "\0")] {
         for target in (0..5).flat_map(targets) {
             for relation in [Relation::Equal, Relation::NotEqual, Relation::Greater, Relation::Less] {
-                guards.push(Guard { key: key.into(), range_end: Blob::from(end), target: target.clone(), relation });
+                compares.push(Compare { key: key.into(), range_end: Blob::from(end), target: target.clone(), relation });
             }
         }
     }
-    guards
+    compares
 }
 
 fn every_branch() -> Etcd {
@@ -52,8 +58,8 @@ fn every_branch() -> Etcd {
     etcd.call(1, Request::Put(put("a", "1")));
     etcd.call(1, Request::Put(put("b", "2")));
     etcd.call(1, Request::Put(Put { lease: 3, ..put("a", "3") }));
-    for guard in every_guard() {
-        etcd.call(2, guarded(vec![guard]));
+    for compare in every_compare() {
+        etcd.call(2, guarded(vec![compare]));
     }
     etcd
 }
@@ -70,8 +76,8 @@ fn a_valid_sale_with_lost_races_passes() {
     let mut shop = Simulation::new(&Shape::default());
     let first = shop.read(1, "ann", "e1", &[("pink", 1)]).unwrap();
     let second = shop.read(2, "bob", "e1", &[("pink", 1)]).unwrap();
-    shop.commit(first, true, RequestOutcome::Answered);
-    shop.commit(second, true, RequestOutcome::Answered);
+    shop.commit(first, true, RequestOutcome::Responded);
+    shop.commit(second, true, RequestOutcome::Responded);
     let finding = judge(&shop.finish());
     assert_eq!(kinds(&finding), (Verdict::Pass, vec![]), "{finding:#?}");
     assert_eq!((finding.evidence["succeeded"], finding.evidence["failed"]), (1, 1));
@@ -79,10 +85,10 @@ fn a_valid_sale_with_lost_races_passes() {
 
 #[test]
 fn a_branch_that_contradicts_its_compares_is_rejected() {
-    let unchanged = |revision| Guard {
+    let unchanged = |revision| Compare {
         key: "a".into(),
         range_end: Blob::default(),
-        target: GuardTarget::ModRevision(revision),
+        target: CompareTarget::ModRevision(revision),
         relation: Relation::Equal,
     };
     let written = |etcd: &Etcd| etcd.key("a", etcd.revision()).unwrap().mod_revision;
@@ -95,10 +101,10 @@ fn a_branch_that_contradicts_its_compares_is_rejected() {
         if let ticketcd_history::event::Event::Invoke(invoke) = event
             && let Request::Txn(txn) = &mut invoke.request
         {
-            txn.guards
+            txn.compares
                 .iter_mut()
-                .filter(|guard| guard.target == GuardTarget::ModRevision(at - 1))
-                .for_each(|guard| guard.target = GuardTarget::ModRevision(old));
+                .filter(|compare| compare.target == CompareTarget::ModRevision(at - 1))
+                .for_each(|compare| compare.target = CompareTarget::ModRevision(old));
         }
     }
     let finding = judge(&etcd.finish());
@@ -115,9 +121,9 @@ fn a_branch_that_contradicts_its_compares_is_rejected() {
     etcd.call(2, guarded(vec![stale]));
     assert_eq!(kinds(&judge(&etcd.finish())).0, Verdict::Pass);
     let mut etcd = every_branch();
-    etcd.call(2, Request::Txn(Txn { guards: vec![unchanged(written(&etcd))], ..Txn::default() }));
-    etcd.edit_answer(|answer| {
-        if let AnswerBody::Txn { succeeded, .. } = &mut answer.body {
+    etcd.call(2, Request::Txn(Txn { compares: vec![unchanged(written(&etcd))], ..Txn::default() }));
+    etcd.edit_response(|response| {
+        if let ResponseBody::Txn { succeeded, .. } = &mut response.body {
             *succeeded = false;
         }
     });

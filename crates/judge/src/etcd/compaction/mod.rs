@@ -24,7 +24,7 @@ use ticketcd_history::api_error::ApiError;
 use ticketcd_history::audit::{AuditClosed, AuditStatus};
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
-use ticketcd_history::request::{Answer, Request};
+use ticketcd_history::request::{Request, Response};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::watch::{WatchBatch, WatchBody};
 use ticketcd_history::{MemberIndex, Nanos, Revision, seconds};
@@ -75,7 +75,9 @@ impl Check for Compaction {
 
     fn observe(&mut self, observation: &Observation<'_>) {
         match observation {
-            Observation::Call(invoke, Some(Return { done, outcome: CallOutcome::Ok(answer), .. })) => self.answered(invoke, *done, answer),
+            Observation::Call(invoke, Some(Return { done, outcome: CallOutcome::Ok(response), .. })) => {
+                self.responded(invoke, *done, response)
+            }
             Observation::Call(invoke, Some(returned)) => self.failed(invoke, returned),
             Observation::Event(Event::Invoke(Invoke { request: Request::Compact(compact), .. })) => {
                 self.requested.sent(compact.revision);
@@ -114,10 +116,10 @@ impl Compaction {
         Self { run_tag: info.run_tag.clone(), is_shared: info.is_shared(), records_every_compaction, ..Self::default() }
     }
 
-    fn answered(&mut self, invoke: &Invoke, done: Nanos, answer: &Answer) {
+    fn responded(&mut self, invoke: &Invoke, done: Nanos, response: &Response) {
         let Request::Compact(compact) = invoke.request else {
             if self.acknowledged.newest() > 0
-                && let Some(oldest) = revisions_requested(&invoke.request, answer).into_iter().min()
+                && let Some(oldest) = revisions_requested(&invoke.request, response).into_iter().min()
                 && is_ordered(&invoke.request)
             {
                 self.require_uncompacted(invoke, done, oldest, &format!("read revision {oldest}"));
@@ -127,7 +129,7 @@ impl Compaction {
         // etcd rejects a compaction at the compacted revision itself, which can still be read.
         self.require_uncompacted(invoke, done, compact.revision - 1, &format!("compacted at revision {}", compact.revision));
         self.compactions += 1;
-        self.acknowledged.note(done, compact.revision, answer.revision);
+        self.acknowledged.note(done, compact.revision, response.revision);
     }
 
     /// A call succeeded, which it can only while this revision is available.
@@ -136,8 +138,8 @@ impl Compaction {
             return;
         };
         let acknowledged = format!("A compaction at revision {} was acknowledged at {:.3} s", compaction.revision, seconds(compaction.at));
-        let however = format!("{acknowledged}, before the call was sent: it had to fail with \"compacted\".");
-        self.anomalies.add(&COMPACTION_LOST, done, Call::new(invoke).contradicted(&self.run_tag, done, response, however));
+        let contradiction = format!("{acknowledged}, before the call was sent: it had to fail with \"compacted\".");
+        self.anomalies.add(&COMPACTION_LOST, done, Call::new(invoke).contradicted(&self.run_tag, done, response, contradiction));
     }
 
     fn failed(&mut self, invoke: &Invoke, returned: &Return) {

@@ -34,7 +34,7 @@ fn found(mut etcd: Etcd, audited: Revision, records_every_compaction: bool) -> V
 fn the_error_needs_a_request_above_the_revision_even_one_without_a_response() {
     let rejected = |revision, records_every_compaction| {
         let mut etcd = written();
-        etcd.unanswered(1, Request::compact(6), true);
+        etcd.without_response(1, Request::compact(6), true);
         etcd.rejected(2, Request::Range(read(revision)), ApiError::Compacted);
         found(etcd, 6, records_every_compaction)
     };

@@ -24,7 +24,7 @@ use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::Finding;
 use ticketcd_history::api_error::ApiError;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
-use ticketcd_history::request::{Answer, Request};
+use ticketcd_history::request::{Request, Response};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, Nanos, Revision};
 
@@ -73,14 +73,16 @@ impl Check for Errors {
 
     fn observe(&mut self, observation: &Observation<'_>) {
         match observation {
-            Observation::Call(invoke, Some(Return { done, outcome: CallOutcome::Ok(answer), .. })) => self.succeeded(invoke, *done, answer),
+            Observation::Call(invoke, Some(Return { done, outcome: CallOutcome::Ok(response), .. })) => {
+                self.succeeded(invoke, *done, response)
+            }
             Observation::Call(invoke, Some(returned)) => {
                 if let Some(error) = returned.outcome.api_error() {
                     self.failed(invoke, returned.done, error);
                 }
             }
             Observation::Replayed(call) => {
-                while let Some((revisions, error)) = self.bounds.next_bounded_by(call.invoke, call.answer) {
+                while let Some((revisions, error)) = self.bounds.next_bounded_by(call.invoke, call.response) {
                     self.judge_key_not_found(&error, &revisions, call.versions);
                 }
             }
@@ -102,19 +104,19 @@ impl Errors {
         Self { run_tag: info.run_tag.clone(), ..Self::default() }
     }
 
-    fn succeeded(&mut self, invoke: &Invoke, done: Nanos, answer: &Answer) {
-        self.bounds.note(done, answer.revision);
+    fn succeeded(&mut self, invoke: &Invoke, done: Nanos, response: &Response) {
+        self.bounds.note(done, response.revision);
         let highest = match &invoke.request {
             Request::Compact(compact) => Some(compact.revision),
-            request => revisions_requested(request, answer).into_iter().max(),
+            request => revisions_requested(request, response).into_iter().max(),
         };
-        let however = match (must_reject(&invoke.request), highest) {
+        let contradiction = match (must_reject(&invoke.request), highest) {
             (Some(error), _) => format!("It had to fail with \"{}\".", error.text()),
-            (None, Some(future)) if future > answer.revision => format!("It requested revision {future}, which did not exist yet."),
+            (None, Some(future)) if future > response.revision => format!("It requested revision {future}, which did not exist yet."),
             (None, _) => return,
         };
-        let response = format!("succeeded at revision {}", answer.revision);
-        self.anomalies.add(&MISSING_ERROR, done, Call::new(invoke).contradicted(&self.run_tag, done, &response, however));
+        let outcome = format!("succeeded at revision {}", response.revision);
+        self.anomalies.add(&MISSING_ERROR, done, Call::new(invoke).contradicted(&self.run_tag, done, &outcome, contradiction));
     }
 
     fn failed(&mut self, invoke: &Invoke, done: Nanos, error: ApiError) {
@@ -122,11 +124,11 @@ impl Errors {
         let call = Call::new(invoke);
         if !may_reject(request, error) {
             self.judged += 1;
-            let (kind, however) = match negative_revision_in_txn(request).filter(|_| error == ApiError::Compacted) {
+            let (kind, contradiction) = match negative_revision_in_txn(request).filter(|_| error == ApiError::Compacted) {
                 Some(revision) => (&NEGATIVE_REVISION_REJECTED, format!("It requested revision {revision}, which means the newest one.")),
                 None => (&UNJUSTIFIED_ERROR, "Nothing in the request can cause that error.".to_owned()),
             };
-            return self.add(kind, call, done, error, however);
+            return self.add(kind, call, done, error, contradiction);
         }
         match error {
             ApiError::KeyNotFound => {
@@ -142,8 +144,8 @@ impl Errors {
                 };
                 let known = self.bounds.lowest(invoke);
                 if requested <= known {
-                    let however = format!("It requested revision {requested}, and revision {known} existed before it was sent.");
-                    self.add(&UNJUSTIFIED_ERROR, call, done, error, however);
+                    let contradiction = format!("It requested revision {requested}, and revision {known} existed before it was sent.");
+                    self.add(&UNJUSTIFIED_ERROR, call, done, error, contradiction);
                 }
             }
             ApiError::DuplicateKey | ApiError::EmptyKey | ApiError::ValueProvided | ApiError::LeaseProvided => self.judged += 1,
@@ -162,13 +164,13 @@ impl Errors {
         let existed_throughout = |key: &Blob| versions.get(key.as_bytes(), last).is_some_and(|kv| kv.create_revision <= first);
         if error.keys.iter().all(existed_throughout) {
             let keys = first_few(&error.keys.iter().map(Blob::to_text).collect::<Vec<_>>(), 3);
-            let however = format!("The call took effect between revisions {first} and {last}, and {keys} existed at all of them.");
-            self.add(&UNJUSTIFIED_ERROR, error.call, error.done, ApiError::KeyNotFound, however);
+            let contradiction = format!("The call took effect between revisions {first} and {last}, and {keys} existed at all of them.");
+            self.add(&UNJUSTIFIED_ERROR, error.call, error.done, ApiError::KeyNotFound, contradiction);
         }
     }
 
-    fn add(&mut self, kind: &'static AnomalyKind, call: Call, done: Nanos, error: ApiError, however: String) {
+    fn add(&mut self, kind: &'static AnomalyKind, call: Call, done: Nanos, error: ApiError, contradiction: String) {
         let response = format!("failed with \"{}\"", error.text());
-        self.anomalies.add(kind, done, call.contradicted(&self.run_tag, done, &response, however));
+        self.anomalies.add(kind, done, call.contradicted(&self.run_tag, done, &response, contradiction));
     }
 }

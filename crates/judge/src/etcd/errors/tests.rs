@@ -26,8 +26,8 @@ fn a_key_is_not_found_only_if_it_was_absent_at_some_revision_of_the_call() {
     assert_eq!(found(|etcd| etcd.rejected(2, keep("a"), ApiError::KeyNotFound)), ["unjustified_error"]);
     // No client has learnt of these revisions, so the call may have come between them.
     let absent_for_a_moment = |etcd: &mut Etcd| {
-        etcd.unanswered(3, Request::Delete(Delete { key: "a".into(), ..Delete::default() }), true);
-        etcd.unanswered(3, Request::Put(put("a")), true);
+        etcd.without_response(3, Request::Delete(Delete { key: "a".into(), ..Delete::default() }), true);
+        etcd.without_response(3, Request::Put(put("a")), true);
         etcd.rejected(2, keep("a"), ApiError::KeyNotFound);
     };
     assert_eq!(found(absent_for_a_moment), [""; 0]);

@@ -86,5 +86,5 @@ fn conflicts(one: &TxnOp, other: &TxnOp) -> bool {
 
 fn has_empty_compare(txn: &Txn) -> bool {
     let is_nested_with_one = |operation: &TxnOp| matches!(operation, TxnOp::Txn(nested) if has_empty_compare(nested));
-    txn.guards.iter().any(|guard| guard.key.is_empty()) || txn.success.iter().chain(&txn.failure).any(is_nested_with_one)
+    txn.compares.iter().any(|compare| compare.key.is_empty()) || txn.success.iter().chain(&txn.failure).any(is_nested_with_one)
 }

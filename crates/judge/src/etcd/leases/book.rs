@@ -13,7 +13,7 @@ use crate::etcd::revision_bounds::RevisionBounds;
 use ticketcd_history::api_error::ApiError;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::election::ElectionRequest;
-use ticketcd_history::request::{Answer, AnswerBody, Delete, Request, TxnOp, carried_out, lock_key};
+use ticketcd_history::request::{Delete, Request, Response, ResponseBody, TxnOp, executed, lock_key};
 use ticketcd_history::{Blob, Nanos, Revision};
 
 pub(super) const SECOND: Nanos = 1_000_000_000;
@@ -170,17 +170,17 @@ impl Book {
             self.locked_without_lease(name, invoke, done, outcome);
         }
         match outcome {
-            Some(CallOutcome::Ok(answer)) => self.answered(invoke, done, answer),
+            Some(CallOutcome::Ok(response)) => self.responded(invoke, done, response),
             Some(outcome @ CallOutcome::Refused { .. }) if outcome.api_error().is_some() => {
                 self.rejected(invoke, done, outcome.api_error())
             }
-            outcome => self.unanswered(invoke, done, !matches!(outcome, Some(CallOutcome::Refused { .. }))),
+            outcome => self.without_response(invoke, done, !matches!(outcome, Some(CallOutcome::Refused { .. }))),
         }
     }
 
     /// The member grants a lease itself before it waits for the lock. Only the key in a response names that lease.
     fn locked_without_lease(&mut self, name: &Blob, invoke: &Invoke, done: Nanos, outcome: Option<&CallOutcome>) {
-        if let Some(CallOutcome::Ok(Answer { revision, body: AnswerBody::Lock { key }, .. })) = outcome
+        if let Some(CallOutcome::Ok(Response { revision, body: ResponseBody::Lock { key }, .. })) = outcome
             && let Some(id) = lease_in_lock_key(name, key)
         {
             self.add(id, invoke, done, *revision, UseResult::Granted { requested: LOCK_TTL, ttl: LOCK_TTL });
@@ -195,32 +195,32 @@ impl Book {
         used
     }
 
-    fn answered(&mut self, invoke: &Invoke, done: Nanos, answer: &Answer) {
+    fn responded(&mut self, invoke: &Invoke, done: Nanos, response: &Response) {
         // Most runs have no lease.
         if !self.leases.is_empty() {
-            self.bounds.note(done, answer.revision);
-            while let Some((revisions, (id, used, keys))) = self.bounds.next_bounded_by(invoke, answer) {
+            self.bounds.note(done, response.revision);
+            while let Some((revisions, (id, used, keys))) = self.bounds.next_bounded_by(invoke, response) {
                 self.leases.entry(id).or_default().key_lists.push((used, keys, revisions));
             }
         }
-        let (id, result) = match (&invoke.request, &answer.body) {
-            (&Request::LeaseGrant { id: wanted, ttl: requested }, &AnswerBody::Lease { id, ttl }) if wanted == 0 || wanted == id => {
+        let (id, result) = match (&invoke.request, &response.body) {
+            (&Request::LeaseGrant { id: wanted, ttl: requested }, &ResponseBody::Lease { id, ttl }) if wanted == 0 || wanted == id => {
                 (id, UseResult::Granted { requested, ttl })
             }
-            (&Request::LeaseKeepAlive { id: wanted }, &AnswerBody::Lease { id, ttl }) if wanted == id => {
+            (&Request::LeaseKeepAlive { id: wanted }, &ResponseBody::Lease { id, ttl }) if wanted == id => {
                 (id, if ttl > 0 { UseResult::Renewed { ttl } } else { UseResult::DeniedByLeader })
             }
-            (&Request::LeaseTimeToLive { id: wanted, keys: wants_keys }, AnswerBody::LeaseTimeToLive { id, ttl, granted, keys })
+            (&Request::LeaseTimeToLive { id: wanted, keys: wants_keys }, ResponseBody::LeaseTimeToLive { id, ttl, granted, keys })
                 if wanted == *id =>
             {
                 // A lease that has expired and is not revoked yet has a negative TTL too, but still the granted one.
                 let exists = *ttl >= 0 || *granted > 0;
                 let result = if exists { UseResult::Inspected { ttl: *ttl, granted: *granted } } else { UseResult::DeniedByLeader };
-                let used = self.add(*id, invoke, done, answer.revision, result);
+                let used = self.add(*id, invoke, done, response.revision, result);
                 if wants_keys && exists {
                     self.bounds.wait(invoke, done, (*id, used, keys.clone()));
                 } else if !keys.is_empty() {
-                    self.add(*id, invoke, done, answer.revision, UseResult::UnrequestedKeys);
+                    self.add(*id, invoke, done, response.revision, UseResult::UnrequestedKeys);
                 }
                 return;
             }
@@ -229,9 +229,9 @@ impl Book {
                 &(Request::LeaseGrant { id: wanted, .. }
                 | Request::LeaseKeepAlive { id: wanted }
                 | Request::LeaseTimeToLive { id: wanted, .. }),
-                &(AnswerBody::Lease { id, .. } | AnswerBody::LeaseTimeToLive { id, .. }),
+                &(ResponseBody::Lease { id, .. } | ResponseBody::LeaseTimeToLive { id, .. }),
             ) => (wanted, UseResult::Confused { id }),
-            (Request::Leases, AnswerBody::Leases(ids)) => {
+            (Request::Leases, ResponseBody::Leases(ids)) => {
                 let ids = ids.iter().copied().sorted_unstable().collect();
                 return self.lists.push(List { call: Call::new(invoke), sent: invoke.sent, done, ids });
             }
@@ -239,23 +239,23 @@ impl Book {
             // Its response does not show whether it deleted the key.
             (Request::Unlock { .. }, _) => return self.note_uncertain(invoke),
             (Request::Election(_), _) => return self.note_resignation(invoke),
-            _ => return self.wrote(invoke, done, answer),
+            _ => return self.wrote(invoke, done, response),
         };
-        self.add(id, invoke, done, answer.revision, result);
+        self.add(id, invoke, done, response.revision, result);
     }
 
     /// The leases that a completed call of the KV service attached keys to, and whether it deleted any.
-    fn wrote(&mut self, invoke: &Invoke, done: Nanos, answer: &Answer) {
+    fn wrote(&mut self, invoke: &Invoke, done: Nanos, response: &Response) {
         let mut attached = 0;
         let mut has_deleted = false;
-        match (&invoke.request, &answer.body) {
+        match (&invoke.request, &response.body) {
             (Request::Put(put), _) => attached = put.lease,
-            (Request::Delete(_), _) => has_deleted = answer.wrote(),
-            (Request::Txn(txn), AnswerBody::Txn { succeeded, responses }) if !self.leases.is_empty() => {
-                for (operation, response) in carried_out(txn, *succeeded, responses) {
+            (Request::Delete(_), _) => has_deleted = response.wrote(),
+            (Request::Txn(txn), ResponseBody::Txn { succeeded, responses }) if !self.leases.is_empty() => {
+                for (operation, result) in executed(txn, *succeeded, responses) {
                     match operation {
                         TxnOp::Put(put) if put.lease != 0 => attached = put.lease,
-                        TxnOp::Delete(_) => has_deleted |= response.wrote(),
+                        TxnOp::Delete(_) => has_deleted |= result.wrote(),
                         _ => {}
                     }
                 }
@@ -263,10 +263,10 @@ impl Book {
             _ => {}
         }
         if attached != 0 {
-            self.add(attached, invoke, done, answer.revision, UseResult::Attached);
+            self.add(attached, invoke, done, response.revision, UseResult::Attached);
         }
         if has_deleted && !self.leases.is_empty() {
-            self.authored.insert(answer.revision);
+            self.authored.insert(response.revision);
         }
     }
 
@@ -291,7 +291,7 @@ impl Book {
         self.add(id, invoke, done, 0, result);
     }
 
-    fn unanswered(&mut self, invoke: &Invoke, done: Nanos, may_have_happened: bool) {
+    fn without_response(&mut self, invoke: &Invoke, done: Nanos, may_have_happened: bool) {
         self.note_uncertain(invoke);
         let (id, result) = match invoke.request {
             Request::LeaseRevoke { id } => (id, UseResult::MaybeRevoked),

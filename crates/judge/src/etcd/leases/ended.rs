@@ -67,8 +67,8 @@ impl Review<'_> {
                 _ => continue,
             };
             if used.sent > gone_by && (!is_of_leader || self.conditions.is_calm(gone_by, used.done)) {
-                let however = format!("The lease was known to have ended at {:.3} s, before the call was sent.", seconds(gone_by));
-                self.contradict(&LEASE_OUTLIVED, id, used, however);
+                let contradiction = format!("The lease was known to have ended at {:.3} s, before the call was sent.", seconds(gone_by));
+                self.contradict(&LEASE_OUTLIVED, id, used, contradiction);
             }
         }
     }

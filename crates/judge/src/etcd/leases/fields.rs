@@ -13,7 +13,7 @@ impl Review<'_> {
         let is_phantom = is_never_granted && self.knows_every_lease;
         let first_grant = lease.uses.iter().find(|used| matches!(used.result, UseResult::Granted { .. }));
         for used in &lease.uses {
-            let however = match used.result {
+            let contradiction = match used.result {
                 UseResult::Confused { .. } => "The response is about another lease than the request.".to_owned(),
                 UseResult::UnrequestedKeys => "It did not request them, or the lease does not exist.".to_owned(),
                 // etcd raises a TTL to its minimum, which is the same for all leases.
@@ -31,7 +31,7 @@ impl Review<'_> {
                 }
                 _ => continue,
             };
-            self.contradict(&WRONG_LEASE_RESPONSE, id, used, however);
+            self.contradict(&WRONG_LEASE_RESPONSE, id, used, contradiction);
         }
     }
 
@@ -48,7 +48,7 @@ impl Review<'_> {
         // For each of them, by when it and all that were sent before it had been applied.
         let applied: Vec<Nanos> = renewals.iter().map(applied_by).scan(0, running_max).collect();
         for used in &lease.uses {
-            let however = match used.result {
+            let contradiction = match used.result {
                 UseResult::Renewed { ttl: granted } | UseResult::Inspected { granted, .. } if granted != granted_ttl => {
                     format!("The lease was granted with a TTL of {granted_ttl} s.")
                 }
@@ -69,7 +69,7 @@ impl Review<'_> {
                 }
                 _ => continue,
             };
-            self.contradict(&WRONG_LEASE_RESPONSE, id, used, however);
+            self.contradict(&WRONG_LEASE_RESPONSE, id, used, contradiction);
         }
     }
 
@@ -125,8 +125,12 @@ impl Review<'_> {
         }
     }
 
-    fn wrong_list(&mut self, list: &List, however: String) {
-        self.add(&WRONG_LEASE_RESPONSE, list.done, list.call.contradicted(self.run_tag, list.done, "received the list of leases", however));
+    fn wrong_list(&mut self, list: &List, contradiction: String) {
+        self.add(
+            &WRONG_LEASE_RESPONSE,
+            list.done,
+            list.call.contradicted(self.run_tag, list.done, "received the list of leases", contradiction),
+        );
     }
 }
 

@@ -130,10 +130,10 @@ impl Check for Leases {
         match observation {
             Observation::Call(invoke, returned) => {
                 self.book.call(invoke, *returned);
-                if let Some(Return { done, outcome: CallOutcome::Ok(answer), .. }) = returned {
-                    self.conditions.note_term(answer.raft_term, *done);
-                    if !self.book.leases.is_empty() && answer.wrote() {
-                        self.conditions.note_write(invoke.sent, *done, answer.revision);
+                if let Some(Return { done, outcome: CallOutcome::Ok(response), .. }) = returned {
+                    self.conditions.note_term(response.raft_term, *done);
+                    if !self.book.leases.is_empty() && response.wrote() {
+                        self.conditions.note_write(invoke.sent, *done, response.revision);
                     }
                 }
             }
@@ -251,7 +251,7 @@ impl Review<'_> {
     }
 
     /// The response to a call is wrong, for the reason in a sentence.
-    fn contradict(&mut self, kind: &'static AnomalyKind, id: i64, used: &Use, however: String) {
+    fn contradict(&mut self, kind: &'static AnomalyKind, id: i64, used: &Use, contradiction: String) {
         let response = match used.result {
             UseResult::Granted { ttl, .. } => format!("was granted lease {id:x} with a TTL of {ttl} s"),
             UseResult::Taken => format!("failed because lease {id:x} exists"),
@@ -264,6 +264,6 @@ impl Review<'_> {
             UseResult::Denied | UseResult::DeniedByLeader => format!("did not find lease {id:x}"),
             UseResult::MaybeGranted | UseResult::MaybeRenewed | UseResult::MaybeRevoked => format!("named lease {id:x}"),
         };
-        self.add(kind, used.done, used.call.contradicted(self.run_tag, used.done, &response, however));
+        self.add(kind, used.done, used.call.contradicted(self.run_tag, used.done, &response, contradiction));
     }
 }

@@ -8,7 +8,7 @@ use ticketcd_history::annotation::Purpose;
 use ticketcd_history::election::{ElectionRequest, LeaderKey};
 use ticketcd_history::event::Event;
 use ticketcd_history::fault::{FaultEvent, FaultStage, FaultTarget, TargetRole};
-use ticketcd_history::request::{AnswerBody, Delete, Put, Request};
+use ticketcd_history::request::{Delete, Put, Request, ResponseBody};
 use ticketcd_history::{Blob, MemberIndex};
 
 const SECOND: u64 = 1_000_000_000;
@@ -192,7 +192,7 @@ fn an_id_that_is_granted_twice_is_not_judged() {
 #[test]
 fn it_applies_to_every_run_that_uses_leases_and_to_no_other() {
     let mut shop = Simulation::new(&Shape::default());
-    shop.buy(1, "ann", "e1", &[("pink", 1)], RequestOutcome::Answered);
+    shop.buy(1, "ann", "e1", &[("pink", 1)], RequestOutcome::Responded);
     assert_eq!(judge(&shop.finish()), None);
 }
 
@@ -212,8 +212,8 @@ fn it_does_not_apply_to_a_lease_that_nothing_relies_on() {
 #[test]
 fn a_lock_that_is_ended_by_the_lock_service_is_no_early_expiry() {
     let mut etcd = Etcd::default();
-    let AnswerBody::Lease { id: lease, .. } = etcd.call(1, Request::LeaseGrant { id: 0, ttl: 10 }).body else { panic!("no lease") };
-    let AnswerBody::Lock { key } = etcd.call(1, Request::Lock { name: "name".into(), lease }).body else { panic!("no lock") };
+    let ResponseBody::Lease { id: lease, .. } = etcd.call(1, Request::LeaseGrant { id: 0, ttl: 10 }).body else { panic!("no lease") };
+    let ResponseBody::Lock { key } = etcd.call(1, Request::Lock { name: "name".into(), lease }).body else { panic!("no lock") };
     etcd.call(1, Request::Unlock { key });
     let finding = judge(&etcd.finish()).unwrap();
     assert_eq!((kinds(&finding), finding.evidence["keys_attached"]), (vec![], 1), "{finding:#?}");
@@ -222,7 +222,7 @@ fn a_lock_that_is_ended_by_the_lock_service_is_no_early_expiry() {
 /// A lease of two seconds with the keys `a` and `b`.
 fn leased() -> (Etcd, i64) {
     let mut etcd = Etcd::default();
-    let AnswerBody::Lease { id: lease, .. } = etcd.call(1, Request::LeaseGrant { id: 0, ttl: 2 }).body else { panic!("no lease") };
+    let ResponseBody::Lease { id: lease, .. } = etcd.call(1, Request::LeaseGrant { id: 0, ttl: 2 }).body else { panic!("no lease") };
     for key in ["a", "b"] {
         etcd.call(1, Request::Put(Put { key: key.into(), lease, ..Put::default() }));
     }
@@ -266,7 +266,7 @@ fn lateness_counts_only_while_writes_commit_and_nobody_may_have_renewed() {
     assert_eq!(judge(&stalled.finish()).unwrap().verdict, Verdict::Pass);
 
     let (mut renewed, lease) = leased();
-    renewed.unanswered(1, Request::LeaseKeepAlive { id: lease }, false);
+    renewed.without_response(1, Request::LeaseKeepAlive { id: lease }, false);
     keep_writing(&mut renewed, 20);
     assert_eq!(judge(&renewed.finish()).unwrap().verdict, Verdict::Pass);
 }
@@ -285,7 +285,7 @@ fn a_resignation_explains_only_the_deletion_of_the_candidacy_that_it_names() {
     let after_resigning = |created| {
         let (mut etcd, lease) = leased();
         let leader = LeaderKey { name: "q".into(), key: "b".into(), created, lease };
-        etcd.unanswered(1, Request::Election(Box::new(ElectionRequest::Resign { leader })), false);
+        etcd.without_response(1, Request::Election(Box::new(ElectionRequest::Resign { leader })), false);
         etcd.write(vec![("b".into(), None)]);
         keep_writing(&mut etcd, 1);
         anomalies_of(&etcd.finish(), CHECK.name)
@@ -308,8 +308,8 @@ fn a_response_has_the_keys_and_the_time_that_are_left() {
         let (mut etcd, lease) = leased();
         etcd.wait(SECOND / 2);
         etcd.call(1, Request::LeaseTimeToLive { id: lease, keys: true });
-        etcd.edit_answer(|answer| {
-            let AnswerBody::LeaseTimeToLive { ttl, keys, .. } = &mut answer.body else { panic!("{answer:?}") };
+        etcd.edit_response(|response| {
+            let ResponseBody::LeaseTimeToLive { ttl, keys, .. } = &mut response.body else { panic!("{response:?}") };
             *ttl = ttl_left;
             edit_keys(keys);
         });
@@ -331,8 +331,8 @@ fn the_ttl_of_a_grant_may_begin_as_late_as_the_first_response_of_the_leader() {
         for _ in 0..times {
             etcd.wait(SECOND + SECOND / 10);
             etcd.call(1, Request::LeaseTimeToLive { id: lease, keys: false });
-            etcd.edit_answer(|answer| {
-                let AnswerBody::LeaseTimeToLive { ttl, .. } = &mut answer.body else { panic!("{answer:?}") };
+            etcd.edit_response(|response| {
+                let ResponseBody::LeaseTimeToLive { ttl, .. } = &mut response.body else { panic!("{response:?}") };
                 *ttl = 1;
             });
         }
@@ -347,7 +347,7 @@ fn the_ttl_of_a_grant_may_begin_as_late_as_the_first_response_of_the_leader() {
 fn many_leases(count: usize) -> (Etcd, Vec<i64>) {
     let mut etcd = Etcd::default();
     let grant = |number: usize| {
-        let AnswerBody::Lease { id: lease, .. } = etcd.call(1, Request::LeaseGrant { id: 0, ttl: 2 }).body else { panic!("no lease") };
+        let ResponseBody::Lease { id: lease, .. } = etcd.call(1, Request::LeaseGrant { id: 0, ttl: 2 }).body else { panic!("no lease") };
         etcd.call(1, Request::Put(Put { key: format!("k{number}").as_str().into(), lease, ..Put::default() }));
         lease
     };

@@ -154,8 +154,8 @@ impl Check for Logs {
 
     fn observe(&mut self, observation: &Observation<'_>) {
         match observation {
-            Observation::Call(invoke, Some(Return { outcome: CallOutcome::Ok(answer), .. })) => {
-                self.precursors.answered(&invoke.request, answer)
+            Observation::Call(invoke, Some(Return { outcome: CallOutcome::Ok(response), .. })) => {
+                self.precursors.responded(&invoke.request, response)
             }
             Observation::Event(Event::Member(event)) => self.precursors.member(event),
             Observation::Event(Event::Phase(began)) => self.up = self.up.or(Some(began.at)),

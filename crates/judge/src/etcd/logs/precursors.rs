@@ -7,7 +7,7 @@ use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::key_space::KeyRange;
 use ticketcd_history::event::{MemberChange, MemberEvent};
 use ticketcd_history::member::ProcessExit;
-use ticketcd_history::request::{Answer, AnswerBody, Request, TxnOp, carried_out};
+use ticketcd_history::request::{Request, Response, ResponseBody, TxnOp, executed};
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 
 /// The message of a read that finds a key in the index and not in the database (`rangeKeys` in etcd's `mvcc/kvstore_txn.go`).
@@ -40,14 +40,14 @@ pub(super) struct Precursors {
 }
 
 impl Precursors {
-    pub(super) fn answered(&mut self, request: &Request, answer: &Answer) {
-        let (Request::Txn(txn), AnswerBody::Txn { succeeded, responses }) = (request, &answer.body) else { return };
+    pub(super) fn responded(&mut self, request: &Request, response: &Response) {
+        let (Request::Txn(txn), ResponseBody::Txn { succeeded, responses }) = (request, &response.body) else { return };
         let mut deleted = Vec::new();
-        for (operation, response) in carried_out(txn, *succeeded, responses) {
+        for (operation, result) in executed(txn, *succeeded, responses) {
             match operation {
-                TxnOp::Delete(delete) if response.wrote() => deleted.push(KeyRange::new(&delete.key, &delete.range_end)),
+                TxnOp::Delete(delete) if result.wrote() => deleted.push(KeyRange::new(&delete.key, &delete.range_end)),
                 TxnOp::Put(put) if deleted.iter().any(|range| range.contains(put.key.as_bytes())) => {
-                    self.recreations.insert(answer.revision);
+                    self.recreations.insert(response.revision);
                 }
                 _ => {}
             }

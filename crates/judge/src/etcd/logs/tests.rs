@@ -101,7 +101,7 @@ fn each_kind_of_trouble_is_distinguished() {
 /// The anomalies of a member that logs this line at 5 s, after these steps of the run.
 fn kinds_after(line: &str, steps: impl FnOnce(&mut Etcd)) -> Vec<String> {
     let mut etcd = Etcd::default();
-    etcd.record(|at| Event::Phase(PhaseBegan { at, phase: Phase::Steady }));
+    etcd.record(|at| Event::Phase(PhaseBegan { at, phase: Phase::Measurement }));
     steps(&mut etcd);
     let mut record = etcd.finish();
     let directory = tempfile::tempdir().unwrap();

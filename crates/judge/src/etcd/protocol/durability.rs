@@ -15,7 +15,7 @@ use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationKind};
 use crate::core::verdict::{Anomaly, Finding};
 use crate::etcd::calls::{Call, deletions, puts};
-use crate::known_defects::KnownDefect;
+use crate::known_bugs::KnownBug;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
 use ticketcd_history::protocol::{Command, LogPosition, Message, MessageBody, ProtocolEvent, Step, WalRecord};
@@ -149,7 +149,7 @@ impl Check for Durability {
         let lacking = lacking.or_else(|| lacks_messages.then(|| NO_MESSAGES.to_owned()));
         let mut finding = self.trace.anomalies.into_finding(&CHECK, counts, lacking);
         if let Some(group) = finding.anomalies.iter_mut().find(|group| self.responds_early && group.kind == RESPONSE_BEFORE_SYNC.name) {
-            group.known_defect = Some(EARLY_RESPONSES.to_owned());
+            group.known_bug = Some(EARLY_RESPONSES.to_owned());
         }
         let has_unchecked = self.wals.values().any(|wal| wal.snapshots.has_unchecked);
         let unchecked = has_unchecked.then(|| "A backend could not be decoded, so its snapshots were not checked.".to_owned());
@@ -159,7 +159,7 @@ impl Check for Durability {
 
 impl Durability {
     pub fn new(info: &RunInfo) -> Self {
-        let is_affected = KnownDefect::named(EARLY_RESPONSES).zip(info.etcd.release()).is_some_and(|(bug, release)| bug.is_in(release));
+        let is_affected = KnownBug::named(EARLY_RESPONSES).zip(info.etcd.release()).is_some_and(|(bug, release)| bug.is_in(release));
         Self {
             responds_early: is_affected && info.members.len() == 1,
             run_tag: info.run_tag.clone(),
@@ -257,8 +257,8 @@ impl Durability {
         if synced < needed {
             let response = format!("acknowledged a write that was sent at {:.3} s", seconds(invoke.sent));
             let entry = if command.is_some() { "its entry" } else { "an entry" };
-            let however = format!("In between, {synced} of {} members synced {entry}; a quorum is {needed}.", self.wals.len());
-            let mut anomaly = Call::new(invoke).contradicted(&self.run_tag, done, &response, however);
+            let contradiction = format!("In between, {synced} of {} members synced {entry}; a quorum is {needed}.", self.wals.len());
+            let mut anomaly = Call::new(invoke).contradicted(&self.run_tag, done, &response, contradiction);
             anomaly.explanation.push("A power loss could lose this write.".to_owned());
             self.trace.report_call(&RESPONSE_BEFORE_SYNC, anomaly, (invoke, done), |step| step.at >= invoke.sent && has_entry(step, ..));
         }

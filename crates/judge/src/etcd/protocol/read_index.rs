@@ -26,7 +26,7 @@ pub(super) struct ReadIndex {
     /// The term, the context and the first heartbeat of the latest rounds.
     rounds: VecDeque<(u64, u64, Nanos)>,
     /// For each term and follower, when the latest round began that it answered.
-    answered: BTreeMap<u64, BTreeMap<Peer, Nanos>>,
+    responded: BTreeMap<u64, BTreeMap<Peer, Nanos>>,
     /// When the latest round began that a quorum answered.
     confirmed: Option<Nanos>,
     pub(super) reads: u64,
@@ -55,14 +55,14 @@ impl ReadIndex {
     pub(super) fn delivered(&mut self, at: Nanos, sender: Peer, message: &Message, quorum: &Quorum) {
         let MessageBody::HeartbeatResponse { context: Some(context) } = message.body else { return };
         let began = self.began(message.term, context).unwrap_or(at);
-        let followers = self.answered.entry(message.term).or_default();
+        let followers = self.responded.entry(message.term).or_default();
         raise(followers, sender, began);
         self.confirmed = self.confirmed.max(quorum.reached(followers));
     }
 
     /// Counts all responses again, after a change of membership.
     pub(super) fn recount(&mut self, quorum: &Quorum) {
-        self.confirmed = self.answered.values().map(|followers| quorum.reached(followers)).fold(self.confirmed, Option::max);
+        self.confirmed = self.responded.values().map(|followers| quorum.reached(followers)).fold(self.confirmed, Option::max);
     }
 
     fn began(&self, term: u64, context: u64) -> Option<Nanos> {
@@ -76,13 +76,13 @@ impl ReadIndex {
             return;
         }
         let response = format!("returned a linearizable read that began at {:.3} s", seconds(invoke.sent));
-        let however = match self.confirmed {
+        let contradiction = match self.confirmed {
             Some(began) => {
                 format!("The last round of ReadIndex heartbeats that a quorum answered began before it, at {:.3} s.", seconds(began))
             }
             None => "No quorum had answered any round of ReadIndex heartbeats.".to_owned(),
         };
-        let mut anomaly = Call::new(invoke).contradicted(run_tag, done, &response, however);
+        let mut anomaly = Call::new(invoke).contradicted(run_tag, done, &response, contradiction);
         anomaly.explanation.push("Without that round, a leader that was deposed unnoticed serves stale data.".to_owned());
         trace.report_call(&UNCONFIRMED_READ, anomaly, (invoke, done), is_of_a_round);
     }

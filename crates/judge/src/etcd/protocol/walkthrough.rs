@@ -7,7 +7,7 @@ use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Event, Phase};
 use ticketcd_history::protocol::{Command, LogPosition, Message, MessageBody, ProtocolEvent, Step, WalRecord};
-use ticketcd_history::request::{Answer, AnswerBody};
+use ticketcd_history::request::{Response, ResponseBody};
 use ticketcd_history::{MemberIndex, Nanos};
 
 use super::sequence::{drawn, with_call};
@@ -18,7 +18,7 @@ use crate::core::verdict::SequenceStep;
 const STEPS_MAX: usize = 64;
 
 /// How long after its response a write is still followed: the slowest member and the new commit index come later.
-const AFTERMATH: Nanos = 200_000_000;
+const FOLLOW_ON_TIME: Nanos = 200_000_000;
 
 /// A sequence diagram of a write or an election.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -90,7 +90,7 @@ impl Walkthroughs {
                 let Some(write) = self.followed.take_if(|write| write.invoke.id == *id) else { return };
                 let is_applied = matches!(
                     outcome,
-                    CallOutcome::Ok(Answer { body: AnswerBody::Put { .. } | AnswerBody::Txn { succeeded: true, .. }, .. })
+                    CallOutcome::Ok(Response { body: ResponseBody::Put { .. } | ResponseBody::Txn { succeeded: true, .. }, .. })
                 );
                 if is_applied && write.entry.is_some() {
                     self.write = Some(Write { done: Some(*done), ..write });
@@ -147,7 +147,7 @@ fn term_of(step: &Step) -> Option<u64> {
 
 impl Write {
     fn follow(&mut self, event: &ProtocolEvent) {
-        if self.done.is_some_and(|done| event.at > done.saturating_add(AFTERMATH)) {
+        if self.done.is_some_and(|done| event.at > done.saturating_add(FOLLOW_ON_TIME)) {
             return;
         }
         let own = event.step.entries().find(|entry| entry.command == Some(self.command));

@@ -12,11 +12,11 @@
 //!
 //! Each response costs a walk over the keys of its range, about as many as it returned.
 
-mod answer;
+mod response;
 #[cfg(test)]
 mod tests;
 
-use answer::{Mismatch, View, mismatch, previous_mismatch};
+use response::{Mismatch, View, mismatch, previous_mismatch};
 
 use crate::core::anomalies::{Anomalies, evidence};
 use crate::core::anomaly_kind::AnomalyKind;
@@ -26,7 +26,7 @@ use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
 use crate::explain::{call_name, order_names};
 use ticketcd_history::request::{
-    AnswerBody, Delete, KeyValue, Put, Range, RangeAnswer, Request, TxnAnswer, TxnAnswerBody, TxnOp, carried_out,
+    Delete, KeyValue, Put, Range, RangeResponse, Request, ResponseBody, ResponseOp, TxnOp, TxnResponse, executed,
 };
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::store::Feature;
@@ -84,21 +84,21 @@ impl Check for Reads {
 
     fn observe(&mut self, observation: &Observation<'_>) {
         let Observation::Replayed(call) = observation else { return };
-        match (&call.invoke.request, &call.answer.body) {
-            (Request::Range(range), AnswerBody::Range(found)) => {
-                let view = View::at(asked(range, call.answer.revision));
+        match (&call.invoke.request, &call.response.body) {
+            (Request::Range(range), ResponseBody::Range(found)) => {
+                let view = View::at(asked(range, call.response.revision));
                 if let Some(mismatch) = self.range(call, range, found, view) {
                     self.add(call, view.revision, &mismatch);
                 }
             }
-            (Request::Txn(txn), AnswerBody::Txn { succeeded, responses }) => {
-                let carried_out: Vec<_> = carried_out(txn, *succeeded, responses).collect();
-                self.transaction(call, &carried_out);
+            (Request::Txn(txn), ResponseBody::Txn { succeeded, responses }) => {
+                let executed: Vec<_> = executed(txn, *succeeded, responses).collect();
+                self.transaction(call, &executed);
             }
-            (Request::Delete(delete), AnswerBody::Delete { deleted, prev_kvs }) => {
+            (Request::Delete(delete), ResponseBody::Delete { deleted, prev_kvs }) => {
                 self.deletion(call, delete, *deleted, prev_kvs, before_write(call));
             }
-            (Request::Put(put), AnswerBody::Put { prev_kv }) => self.put(call, put, prev_kv.as_deref(), before_write(call)),
+            (Request::Put(put), ResponseBody::Put { prev_kv }) => self.put(call, put, prev_kv.as_deref(), before_write(call)),
             _ => {}
         }
     }
@@ -130,7 +130,7 @@ fn asked(range: &Range, newest: Revision) -> Revision {
 
 /// The state that a put or a deletion outside a transaction finds.
 fn before_write(call: &ReplayedCall<'_>) -> View<'static> {
-    View::at(call.answer.revision - Revision::from(call.answer.wrote()))
+    View::at(call.response.revision - Revision::from(call.response.wrote()))
 }
 
 impl Reads {
@@ -146,18 +146,18 @@ impl Reads {
         }
     }
 
-    fn transaction(&mut self, call: &ReplayedCall<'_>, operations: &[(&TxnOp, &TxnAnswer)]) {
-        let own = call.answer.wrote().then_some(call.answer.revision);
+    fn transaction(&mut self, call: &ReplayedCall<'_>, operations: &[(&TxnOp, &TxnResponse)]) {
+        let own = call.response.wrote().then_some(call.response.revision);
         let (mut right, mut wrong) = (false, Vec::new());
         for (index, (operation, response)) in operations.iter().enumerate() {
-            let before = View { revision: call.answer.revision, own_writes: own.map(|_| &operations[..index]) };
+            let before = View { revision: call.response.revision, own_writes: own.map(|_| &operations[..index]) };
             let (range, found) = match (operation, &response.body) {
-                (TxnOp::Range(range), TxnAnswerBody::Range(found)) => (range, found),
-                (TxnOp::Put(put), TxnAnswerBody::Put { prev_kv }) => {
+                (TxnOp::Range(range), ResponseOp::Range(found)) => (range, found),
+                (TxnOp::Put(put), ResponseOp::Put { prev_kv }) => {
                     self.put(call, put, prev_kv.as_deref(), before);
                     continue;
                 }
-                (TxnOp::Delete(delete), TxnAnswerBody::Delete { deleted, prev_kvs }) => {
+                (TxnOp::Delete(delete), ResponseOp::Delete { deleted, prev_kvs }) => {
                     self.deletion(call, delete, *deleted, prev_kvs, before);
                     continue;
                 }
@@ -180,7 +180,7 @@ impl Reads {
     }
 
     /// A difference between a range and the key space, as far as it can be judged.
-    fn range(&mut self, call: &ReplayedCall<'_>, range: &Range, found: &RangeAnswer, view: View<'_>) -> Option<Mismatch> {
+    fn range(&mut self, call: &ReplayedCall<'_>, range: &Range, found: &RangeResponse, view: View<'_>) -> Option<Mismatch> {
         if !view.is_covered(call.versions) || !call.versions.includes(KeyRange::new(&range.key, &range.range_end)) {
             self.too_old += 1;
             return None;

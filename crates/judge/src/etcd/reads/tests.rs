@@ -3,8 +3,8 @@ use crate::core::engine::Judge;
 use crate::core::verdict::{Finding, Verdict};
 use crate::testing::{Etcd, Record, RequestOutcome, Shape, Simulation};
 use ticketcd_history::request::{
-    Answer, AnswerBody, Delete, KeyValue, Put, Range, RangeAnswer, Request, RevisionFilter, Sort, SortOrder, SortTarget, Txn,
-    TxnAnswerBody, TxnOp,
+    Delete, KeyValue, Put, Range, RangeResponse, Request, Response, ResponseBody, ResponseOp, RevisionFilter, Sort, SortOrder, SortTarget,
+    Txn, TxnOp,
 };
 use ticketcd_history::{Blob, Revision};
 
@@ -40,14 +40,14 @@ fn shelf() -> Etcd {
     etcd
 }
 
-fn found(answer: &mut Answer) -> &mut RangeAnswer {
-    match &mut answer.body {
-        AnswerBody::Range(found) => found,
-        AnswerBody::Txn { responses, .. } => responses
+fn found(response: &mut Response) -> &mut RangeResponse {
+    match &mut response.body {
+        ResponseBody::Range(found) => found,
+        ResponseBody::Txn { responses, .. } => responses
             .iter_mut()
             .rev()
-            .find_map(|response| match &mut response.body {
-                TxnAnswerBody::Range(found) => Some(found),
+            .find_map(|result| match &mut result.body {
+                ResponseOp::Range(found) => Some(found),
                 _ => None,
             })
             .unwrap(),
@@ -113,10 +113,10 @@ fn sorted_and_filtered_reads_are_understood() {
 #[test]
 fn keys_of_the_same_rank_may_come_in_any_order() {
     let by_version = || Range { sort: Sort { order: SortOrder::Descend, target: SortTarget::Version }, ..range("a", "z") };
-    let judged = |edit: fn(&mut RangeAnswer)| {
+    let judged = |edit: fn(&mut RangeResponse)| {
         let mut etcd = shelf();
         etcd.call(2, Request::Range(by_version()));
-        etcd.edit_answer(|answer| edit(found(answer)));
+        etcd.edit_response(|response| edit(found(response)));
         judge(&etcd.finish())
     };
     // a and b have version 2, d has version 1.
@@ -131,7 +131,7 @@ fn keys_of_the_same_rank_may_come_in_any_order() {
         Request::Range(range) => Request::Range(Range { sort: Sort { order: SortOrder::Descend, target: SortTarget::Key }, ..range }),
         other => other,
     };
-    let beyond = |found: &mut RangeAnswer| found.kvs.push(shelf().key("b", 5).unwrap());
+    let beyond = |found: &mut RangeResponse| found.kvs.push(shelf().key("b", 5).unwrap());
     assert_eq!(rejected(by_key(asked()), beyond).0, "phantom_key");
 }
 
@@ -139,16 +139,16 @@ fn keys_of_the_same_rank_may_come_in_any_order() {
 fn what_a_write_reports_of_the_keys_before_it_is_judged() {
     let put_a = || Request::Put(Put { prev_kv: true, ..put("a", "5") });
     let delete_all = || Request::Delete(Delete { key: "a".into(), range_end: "z".into(), prev_kv: true });
-    let judged = |request: Request, edit: fn(&mut AnswerBody)| {
+    let judged = |request: Request, edit: fn(&mut ResponseBody)| {
         let mut etcd = shelf();
         etcd.call(2, request);
-        etcd.edit_answer(|answer| edit(&mut answer.body));
+        etcd.edit_response(|response| edit(&mut response.body));
         let finding = judge(&etcd.finish());
         finding.anomalies.first().map(|group| group.kind.clone())
     };
-    let stale = |body: &mut AnswerBody| match body {
-        AnswerBody::Put { prev_kv: Some(kv) } => kv.value = "1".into(),
-        AnswerBody::Delete { prev_kvs, .. } => prev_kvs[1].value = "1".into(),
+    let stale = |body: &mut ResponseBody| match body {
+        ResponseBody::Put { prev_kv: Some(kv) } => kv.value = "1".into(),
+        ResponseBody::Delete { prev_kvs, .. } => prev_kvs[1].value = "1".into(),
         other => panic!("{other:?}"),
     };
     for request in [put_a, delete_all] {
@@ -168,10 +168,10 @@ fn nested_transactions_are_read_in_their_place() {
     assert_eq!((kinds(&finding), finding.evidence["ranges"]), ((Verdict::Pass, vec![]), 3), "{finding:#?}");
     let mut etcd = shelf();
     etcd.call(2, request());
-    etcd.edit_answer(|answer| {
-        let AnswerBody::Txn { responses, .. } = &mut answer.body else { panic!("{answer:?}") };
-        let TxnAnswerBody::Txn { responses, .. } = &mut responses[1].body else { panic!("{responses:?}") };
-        let TxnAnswerBody::Range(found) = &mut responses[1].body else { panic!("{responses:?}") };
+    etcd.edit_response(|response| {
+        let ResponseBody::Txn { responses, .. } = &mut response.body else { panic!("{response:?}") };
+        let ResponseOp::Txn { responses, .. } = &mut responses[1].body else { panic!("{responses:?}") };
+        let ResponseOp::Range(found) = &mut responses[1].body else { panic!("{responses:?}") };
         found.kvs[0].value = "2".into();
     });
     assert_eq!(judge(&etcd.finish()).verdict, Verdict::Violation);
@@ -181,31 +181,31 @@ fn nested_transactions_are_read_in_their_place() {
 fn a_valid_sale_passes() {
     let mut shop = Simulation::new(&Shape::default());
     for buyer in 1..20 {
-        shop.buy(buyer, "ann", "e1", &[("pink", 1)], RequestOutcome::Answered);
+        shop.buy(buyer, "ann", "e1", &[("pink", 1)], RequestOutcome::Responded);
     }
     let finding = judge(&shop.finish());
     assert_eq!(kinds(&finding), (Verdict::Pass, vec![]), "{finding:#?}");
 }
 
 /// The kind and explanation of the one anomaly, when the response to a read is edited.
-fn rejected(request: Request, edit: impl FnOnce(&mut RangeAnswer)) -> (String, String) {
+fn rejected(request: Request, edit: impl FnOnce(&mut RangeResponse)) -> (String, String) {
     let mut etcd = shelf();
     etcd.call(2, request);
-    etcd.edit_answer(|answer| edit(found(answer)));
+    etcd.edit_response(|response| edit(found(response)));
     let finding = judge(&etcd.finish());
     assert_eq!(finding.verdict, Verdict::Violation, "{finding:#?}");
     assert_eq!((finding.anomalies.len(), finding.anomalies[0].count), (1, 1));
     (finding.anomalies[0].kind.clone(), finding.anomalies[0].first.explanation.join(" "))
 }
 
-/// Two keys, of which the second has a lease, and a read of their names only, whose answer is edited.
+/// Two keys, of which the second has a lease, and a read of their names only, whose response is edited.
 fn names_with_a_lease(sort: Sort, edit: impl FnOnce(&mut KeyValue)) -> Finding {
     let mut etcd = Etcd::default();
-    let AnswerBody::Lease { id: lease, .. } = etcd.call(1, Request::LeaseGrant { id: 0, ttl: 10 }).body else { panic!("no lease") };
+    let ResponseBody::Lease { id: lease, .. } = etcd.call(1, Request::LeaseGrant { id: 0, ttl: 10 }).body else { panic!("no lease") };
     etcd.call(1, txn(vec![TxnOp::Put(put("a", "1")), TxnOp::Put(Put { lease, ..put("b", "1") })]));
     etcd.call(2, Request::Range(Range { keys_only: true, sort, ..range("a", "z") }));
-    etcd.edit_answer(|answer| {
-        let kv = &mut found(answer).kvs[1];
+    etcd.edit_response(|response| {
+        let kv = &mut found(response).kvs[1];
         assert_eq!(kv.lease, lease);
         edit(kv);
     });
@@ -236,7 +236,7 @@ fn whatever_is_wrong_with_a_response_is_found() {
     assert_eq!(kind, "missing_key");
     assert!(explanation.contains("the response lacks b"), "{explanation}");
     assert_eq!(rejected(all(), |found| drop(found.kvs.pop())).0, "missing_key");
-    let phantom = |found: &mut RangeAnswer| {
+    let phantom = |found: &mut RangeResponse| {
         let mut kv = found.kvs[1].clone();
         kv.key = "c".into();
         found.kvs.insert(2, kv);
@@ -283,7 +283,7 @@ fn a_read_must_see_the_writes_before_it_in_its_own_transaction_and_no_others() {
 fn a_deletion_counts_what_was_there() {
     let mut etcd = shelf();
     etcd.call(1, Request::Delete(Delete { key: "a".into(), range_end: "z".into(), ..Delete::default() }));
-    etcd.edit_answer(|answer| answer.body = AnswerBody::Delete { deleted: 2, prev_kvs: Vec::new() });
+    etcd.edit_response(|response| response.body = ResponseBody::Delete { deleted: 2, prev_kvs: Vec::new() });
     etcd.call(1, Request::Range(range("a", "")));
     assert_eq!(kinds(&judge(&etcd.finish())), (Verdict::Violation, vec![("wrong_count", 1)]));
 }

@@ -32,7 +32,7 @@ use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
 use crate::explain::order_names;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
-use ticketcd_history::request::{Answer, Request};
+use ticketcd_history::request::{Request, Response};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{MemberIndex, Nanos, OrderKey, Revision, seconds};
 
@@ -202,9 +202,9 @@ impl Check for RealTime {
 
     fn observe(&mut self, observation: &Observation<'_>) {
         let Observation::Call(invoke, Some(returned)) = observation else { return };
-        let CallOutcome::Ok(answer) = &returned.outcome else { return };
-        self.learn(invoke, returned, answer);
-        self.judge(invoke, answer);
+        let CallOutcome::Ok(response) = &returned.outcome else { return };
+        self.learn(invoke, returned, response);
+        self.judge(invoke, response);
     }
 
     fn alarm(&self) -> Option<String> {
@@ -232,12 +232,12 @@ impl RealTime {
     }
 
     /// The revision of any response existed at that time.
-    fn learn(&mut self, invoke: &Invoke, returned: &Return, answer: &Answer) {
+    fn learn(&mut self, invoke: &Invoke, returned: &Return, response: &Response) {
         // Nearly always another one showed as much, and no later.
-        if self.known.marks.last().is_some_and(|last| last.at <= returned.done && last.revision() >= answer.revision) {
+        if self.known.marks.last().is_some_and(|last| last.at <= returned.done && last.revision() >= response.revision) {
             return;
         }
-        let mark = Mark::new(returned.done, answer.revision, kind_of(&invoke.request, answer.wrote()), invoke);
+        let mark = Mark::new(returned.done, response.revision, kind_of(&invoke.request, response.wrote()), invoke);
         for late in self.judged.take_lower_after(mark.at, mark.revision()) {
             self.accuse(mark, late);
         }
@@ -275,20 +275,20 @@ impl RealTime {
         self.anomalies.add(kind, judged.at, Anomaly { explanation, table, severity, revision, orders, members, ..Anomaly::default() });
     }
 
-    fn judge(&mut self, invoke: &Invoke, answer: &Answer) {
+    fn judge(&mut self, invoke: &Invoke, response: &Response) {
         if !invoke.request.is_linearizable() {
             return;
         }
-        let wrote = answer.wrote();
+        let wrote = response.wrote();
         let kind = kind_of(&invoke.request, wrote);
-        match revision_read(&invoke.request, answer, wrote) {
+        match revision_read(&invoke.request, response, wrote) {
             Some(read) if !wrote => self.hold(Mark::new(invoke.sent, read, kind, invoke)),
             // A range before the write in its transaction has the revision before the write's; anything lower is stale.
-            Some(read) if read + 1 < answer.revision => self.hold(Mark::new(invoke.sent, read, TRANSACTION, invoke)),
+            Some(read) if read + 1 < response.revision => self.hold(Mark::new(invoke.sent, read, TRANSACTION, invoke)),
             _ => {}
         }
         if wrote {
-            self.hold(Mark::new(invoke.sent, answer.revision, kind, invoke));
+            self.hold(Mark::new(invoke.sent, response.revision, kind, invoke));
         }
     }
 }

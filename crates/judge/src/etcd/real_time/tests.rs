@@ -8,7 +8,7 @@ use crate::testing::{Etcd, RequestOutcome, Shape, Simulation, run_info};
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
-use ticketcd_history::request::{Answer, AnswerBody, Put, Range, RangeAnswer, Request, Txn, TxnAnswer, TxnAnswerBody, TxnOp};
+use ticketcd_history::request::{Put, Range, RangeResponse, Request, Response, ResponseBody, ResponseOp, Txn, TxnOp, TxnResponse};
 use ticketcd_history::{MemberIndex, Nanos, OrderKey, Revision};
 
 /// Operations, each by its own worker.
@@ -19,34 +19,34 @@ struct History {
 }
 
 impl History {
-    fn call(mut self, (sent, done): (Nanos, Nanos), request: Request, revision: Revision, body: AnswerBody) -> Self {
+    fn call(mut self, (sent, done): (Nanos, Nanos), request: Request, revision: Revision, body: ResponseBody) -> Self {
         self.workers += 1;
         let id = CallId { worker: self.workers, sequence: 1 };
         let member = MemberIndex((self.workers % 3) as u8);
         let orders = vec![OrderKey { buyer: self.workers, sequence: 1 }];
         self.events.push(Event::Invoke(Invoke { id, member, sent, purpose: Purpose::Purchase, orders, request }));
-        let outcome = CallOutcome::Ok(Answer { member_id: 1, revision, raft_term: 2, body });
+        let outcome = CallOutcome::Ok(Response { member_id: 1, revision, raft_term: 2, body });
         self.events.push(Event::Return(Return { id, done, outcome, retried: false }));
         self
     }
 
     fn put(self, time: (Nanos, Nanos), revision: Revision) -> Self {
-        self.call(time, Request::Put(Put::default()), revision, AnswerBody::Put { prev_kv: None })
+        self.call(time, Request::Put(Put::default()), revision, ResponseBody::Put { prev_kv: None })
     }
 
     fn range(self, time: (Nanos, Nanos), range: Range, revision: Revision) -> Self {
-        self.call(time, Request::Range(range), revision, AnswerBody::Range(RangeAnswer::default()))
+        self.call(time, Request::Range(range), revision, ResponseBody::Range(RangeResponse::default()))
     }
 
     /// A transaction of a range and, optionally, a put.
     fn txn(self, time: (Nanos, Nanos), (range, at): (Range, Revision), wrote: bool, revision: Revision) -> Self {
         let mut success = vec![TxnOp::Range(range)];
-        let mut responses = vec![TxnAnswer { revision: at, body: TxnAnswerBody::Range(RangeAnswer::default()) }];
+        let mut responses = vec![TxnResponse { revision: at, body: ResponseOp::Range(RangeResponse::default()) }];
         if wrote {
             success.push(TxnOp::Put(Put::default()));
-            responses.push(TxnAnswer { revision, body: TxnAnswerBody::Put { prev_kv: None } });
+            responses.push(TxnResponse { revision, body: ResponseOp::Put { prev_kv: None } });
         }
-        let body = AnswerBody::Txn { succeeded: true, responses };
+        let body = ResponseBody::Txn { succeeded: true, responses };
         self.call(time, Request::Txn(Txn { success, ..Txn::default() }), revision, body)
     }
 
@@ -81,9 +81,9 @@ fn at_revision(revision: Revision) -> Range {
 #[test]
 fn a_valid_history_passes() {
     let mut shop = Simulation::new(&Shape::default());
-    shop.buy(1, "ann", "e1", &[("pink", 2)], RequestOutcome::Answered);
+    shop.buy(1, "ann", "e1", &[("pink", 2)], RequestOutcome::Responded);
     shop.buy(2, "bob", "e1", &[("pink", 1)], RequestOutcome::UnknownApplied);
-    shop.buy(3, "cid", "e1", &[("pink", 1)], RequestOutcome::Answered);
+    shop.buy(3, "cid", "e1", &[("pink", 1)], RequestOutcome::Responded);
     let finding = judge(&shop.finish().events);
     assert_eq!(verdict(&finding), (Verdict::Pass, vec![]), "{finding:#?}");
     assert!(finding.evidence["operations_compared"] >= 5);
@@ -131,9 +131,9 @@ fn a_write_must_go_beyond_what_was_answered_before_it() {
 fn what_may_be_old_is_not_judged_but_it_raises_the_bound() {
     let old = History::default().put((10, 20), 7).range((21, 30), serializable(), 3).range((21, 30), at_revision(2), 3);
     let old = old.txn((21, 30), (serializable(), 3), false, 3).txn((21, 30), (at_revision(2), 2), false, 3);
-    let empty = AnswerBody::Txn { succeeded: true, responses: Vec::new() };
+    let empty = ResponseBody::Txn { succeeded: true, responses: Vec::new() };
     let old = old.call((21, 30), Request::Txn(Txn::default()), 3, empty);
-    let lease = AnswerBody::Lease { id: 1, ttl: 5 };
+    let lease = ResponseBody::Lease { id: 1, ttl: 5 };
     let old = old.call((21, 30), Request::LeaseGrant { id: 1, ttl: 5 }, 3, lease);
     assert_eq!(verdict(&old.judge()), (Verdict::Unknown, vec![]));
     let raised = History::default().range((10, 20), serializable(), 7).range((21, 30), newest(), 6).judge();
@@ -169,14 +169,14 @@ fn what_was_recorded_late_rejects_what_was_judged_before_it_came() {
 #[test]
 fn a_quadratic_comparison_agrees_on_histories_in_any_order() {
     let mut random = ChaCha8Rng::seed_from_u64(1);
-    let mut draw = move |below: u64| random.next_u64() % below;
+    let mut generate = move |below: u64| random.next_u64() % below;
     let (mut rejected, mut accepted) = (0, 0);
     for _ in 0..3_000 {
         let mut history = History::default();
         let mut operations = Vec::new();
-        for _ in 0..2 + draw(7) {
-            let sent = draw(40);
-            let (done, revision, wrote) = (sent + draw(12), 2 + sent as Revision / 6 + draw(3) as Revision, draw(2) == 0);
+        for _ in 0..2 + generate(7) {
+            let sent = generate(40);
+            let (done, revision, wrote) = (sent + generate(12), 2 + sent as Revision / 6 + generate(3) as Revision, generate(2) == 0);
             operations.push((sent, done, revision, wrote));
             let time = (sent, done);
             history = if wrote { history.put(time, revision) } else { history.range(time, newest(), revision) };
@@ -197,7 +197,7 @@ fn an_answer_of_what_never_existed_is_the_cause_of_what_looks_old_beside_it() {
     let put = || Request::Put(Put { key: "a".into(), value: "1".into(), ..Put::default() });
     etcd.call(1, put());
     etcd.call(2, Request::Range(Range { key: "a".into(), ..Range::default() }));
-    etcd.edit_answer(|answer| answer.revision = 90);
+    etcd.edit_response(|response| response.revision = 90);
     (1..4).for_each(|worker| drop(etcd.call(worker, put())));
     let record = etcd.finish();
     let judge = |events: &[Event]| {

@@ -55,13 +55,13 @@ pub const RECOVERY_MAX: Nanos = 60_000_000_000;
 
 #[derive(Default)]
 pub struct Recovery {
-    faults: BTreeMap<u32, Aftermath>,
+    faults: BTreeMap<u32, AfterFault>,
     crashes: Vec<(MemberIndex, Nanos, ProcessExit)>,
     /// Learners that had a vote too early.
     voters: Vec<(&'static AnomalyKind, MemberIndex, Nanos)>,
     acknowledged_writes: u64,
     samples: u64,
-    samples_unanswered: u64,
+    samples_without_response: u64,
     lowest_revision: Option<Revision>,
     highest_revision: Revision,
     has_begun: bool,
@@ -71,7 +71,7 @@ pub struct Recovery {
 
 /// What followed a fault.
 #[derive(Default)]
-struct Aftermath {
+struct AfterFault {
     healed: Option<Nanos>,
     /// When the first operation that was sent after the healing and needs a majority completed.
     progress: Option<Nanos>,
@@ -105,8 +105,8 @@ impl Check for Recovery {
             }
             Observation::Call(invoke, Some(returned)) => {
                 self.now = self.now.max(returned.done);
-                let CallOutcome::Ok(answer) = &returned.outcome else { return };
-                let wrote = answer.wrote();
+                let CallOutcome::Ok(response) = &returned.outcome else { return };
+                let wrote = response.wrote();
                 self.acknowledged_writes += u64::from(wrote);
                 // A sold-out shop writes nothing any more; a linearizable read needs a leader and a majority, too.
                 if wrote || invoke.request.is_linearizable() {
@@ -143,9 +143,9 @@ impl Check for Recovery {
             };
             violations.add(kind, at, Anomaly::of_member(member, vec![what]));
         }
-        for (fault, aftermath) in &self.faults {
+        for (fault, after_fault) in &self.faults {
             let Some(fault) = end.faults.iter().find(|window| window.fault == *fault && window.survivable) else { continue };
-            match self.judge(fault, aftermath, end.faults) {
+            match self.judge(fault, after_fault, end.faults) {
                 Some((Some(at), reason)) => {
                     let members = fault.members.iter().map(|member| member.name()).collect();
                     let anomaly = Anomaly { explanation: vec![reason.clone()], severity: 1, members, ..Anomaly::default() };
@@ -160,7 +160,7 @@ impl Check for Recovery {
         if self.acknowledged_writes == 0 && !grew {
             reasons.push("No progress was recorded: no write was acknowledged and no member's revision increased.".to_owned());
         }
-        if self.samples == self.samples_unanswered {
+        if self.samples == self.samples_without_response {
             reasons.push("No status of a member was recorded.".to_owned());
         }
         let healed = end.faults.iter().filter(|fault| fault.until.is_some()).count();
@@ -172,7 +172,7 @@ impl Check for Recovery {
             ("faults_followed_by_progress", followed_by_progress as u64),
             ("acknowledged_writes", self.acknowledged_writes),
             ("samples", self.samples),
-            ("samples_unanswered", self.samples_unanswered),
+            ("samples_unanswered", self.samples_without_response),
             ("unexpected_exits", self.crashes.len() as u64),
         ]);
         let mut finding = violations.into_finding(&CHECK, counts, one_reason(&reasons));
@@ -209,7 +209,7 @@ impl Recovery {
         self.now = self.now.max(sample.at);
         self.samples += 1;
         let Some(status) = &sample.status else {
-            self.samples_unanswered += 1;
+            self.samples_without_response += 1;
             return;
         };
         self.lowest_revision = Some(self.lowest_revision.map_or(status.revision, |lowest| lowest.min(status.revision)));
@@ -223,18 +223,18 @@ impl Recovery {
     }
 
     /// Why the recovery from an injected fault is not shown, if it is not.
-    fn judge(&self, FaultWindow { name, .. }: &FaultWindow, aftermath: &Aftermath, faults: &[FaultWindow]) -> Option<Lacking> {
-        if let Some((at, reason)) = &aftermath.not_recovered {
+    fn judge(&self, FaultWindow { name, .. }: &FaultWindow, after_fault: &AfterFault, faults: &[FaultWindow]) -> Option<Lacking> {
+        if let Some((at, reason)) = &after_fault.not_recovered {
             return Some((Some(*at), format!("The cluster did not recover from {name}: {reason}.")));
         }
-        let Some(healed) = aftermath.healed else { return Some((None, format!("The record does not show that {name} was healed."))) };
-        let until = aftermath.progress.or(self.drained).unwrap_or(self.now);
+        let Some(healed) = after_fault.healed else { return Some((None, format!("The record does not show that {name} was healed."))) };
+        let until = after_fault.progress.or(self.drained).unwrap_or(self.now);
         // An overlapping fault that was healed later delays the recovery.
         let overlapping = faults.iter().filter(|fault| fault.from <= healed.saturating_add(RECOVERY_MAX));
         let free_since = overlapping.filter_map(|fault| fault.until).filter(|end| *end <= until).fold(healed, Nanos::max);
         let waited = until.saturating_sub(free_since);
         let (is_late, seconds) = (waited > RECOVERY_MAX, seconds(waited));
-        let reason = match (aftermath.progress, is_late) {
+        let reason = match (after_fault.progress, is_late) {
             (Some(_), false) => return None,
             (Some(_), true) => format!("After {name} was healed, the first response that needs a majority took {seconds:.1} s."),
             (None, true) => format!("In the {seconds:.1} s after {name} was healed, no operation that needs a majority completed."),

@@ -26,7 +26,7 @@ fn group<'finding>(finding: &'finding Finding, kind: &str) -> &'finding AnomalyG
 
 fn record(members: u8) -> Record {
     let mut shop = Simulation::new(&Shape { members, ..Shape::default() });
-    shop.buy(1, "ann", "e1", &[("pink", 2)], RequestOutcome::Answered);
+    shop.buy(1, "ann", "e1", &[("pink", 2)], RequestOutcome::Responded);
     shop.buy(2, "bob", "e1", &[("yellow", 1)], RequestOutcome::UnknownApplied);
     shop.finish()
 }
@@ -211,7 +211,7 @@ fn members_that_were_not_read_at_rest_or_at_all_leave_it_unknown() {
         if let Event::AuditClosed(closed) = event
             && closed.member == MemberIndex(1)
         {
-            closed.outcome = Err(AuditFailure::NotAnswered { detail: "connection refused".to_owned() });
+            closed.outcome = Err(AuditFailure::NoResponse { detail: "connection refused".to_owned() });
         }
     }
     let finding = judge(&unreachable);

@@ -21,7 +21,7 @@ use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::Finding;
 use ticketcd_history::call::{CallOutcome, Invoke};
 use ticketcd_history::event::{Event, MemberSample};
-use ticketcd_history::request::{Answer, AnswerBody, Request, Txn, TxnAnswer, TxnAnswerBody, TxnOp, carried_out};
+use ticketcd_history::request::{Request, Response, ResponseBody, ResponseOp, Txn, TxnOp, TxnResponse, executed};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 
@@ -97,7 +97,7 @@ impl Check for Responses {
     fn observe(&mut self, observation: &Observation<'_>) {
         match observation {
             Observation::Call(invoke, Some(returned)) => match &returned.outcome {
-                CallOutcome::Ok(answer) => self.answered(invoke, returned.done, answer),
+                CallOutcome::Ok(response) => self.responded(invoke, returned.done, response),
                 CallOutcome::Unknown { code, message } if code == CallOutcome::MALFORMED => {
                     let call = Call::new(invoke);
                     self.malformed.push(Malformed { call, sent: invoke.sent, done: returned.done, message: message.clone() });
@@ -138,76 +138,77 @@ impl Responses {
         Self { run_tag: info.run_tag.clone(), is_shared: info.is_shared(), responders: Responders::new(info), ..Self::default() }
     }
 
-    fn answered(&mut self, invoke: &Invoke, done: Nanos, answer: &Answer) {
+    fn responded(&mut self, invoke: &Invoke, done: Nanos, response: &Response) {
         // The response to a defragmentation has no header.
         if matches!(invoke.request, Request::Maintenance(_)) {
             return;
         }
         self.responses += 1;
-        if let (Request::Txn(txn), AnswerBody::Txn { succeeded, responses }) = (&invoke.request, &answer.body)
-            && let Some(however) = wrong_kinds(txn, *succeeded, responses).or_else(|| wrong_revision(txn, *succeeded, responses, answer))
+        if let (Request::Txn(txn), ResponseBody::Txn { succeeded, responses }) = (&invoke.request, &response.body)
+            && let Some(contradiction) =
+                wrong_kinds(txn, *succeeded, responses).or_else(|| wrong_revision(txn, *succeeded, responses, response))
         {
-            self.add(&WRONG_PARTS, invoke, done, answer, however);
+            self.add(&WRONG_PARTS, invoke, done, response, contradiction);
         }
-        self.bounds.note(done, answer.revision);
+        self.bounds.note(done, response.revision);
         if matches!(&invoke.request, Request::Range(range) if range.revision > 0 && !range.serializable) {
             let known = self.bounds.lowest(invoke);
-            if answer.revision < known {
-                self.add(&STALE_HEADER, invoke, done, answer, format!("Revision {known} existed before it was sent."));
+            if response.revision < known {
+                self.add(&STALE_HEADER, invoke, done, response, format!("Revision {known} existed before it was sent."));
             }
         }
-        if !self.is_shared && self.responders.of(invoke, answer).is_some() {
-            self.header(invoke, done, answer);
+        if !self.is_shared && self.responders.of(invoke, response).is_some() {
+            self.header(invoke, done, response);
         }
     }
 
-    fn header(&mut self, invoke: &Invoke, done: Nanos, answer: &Answer) {
+    fn header(&mut self, invoke: &Invoke, done: Nanos, response: &Response) {
         let process = self.processes.entry(invoke.member).or_default();
-        if answer.raft_term > process.term {
-            process.term = answer.raft_term;
+        if response.raft_term > process.term {
+            process.term = response.raft_term;
             process.term_received = done;
         }
         let Process { id, term, term_received, .. } = *process;
-        if answer.raft_term < term && term_received < invoke.sent {
-            let however = format!("Its header has term {}; the member had responded in term {term} before.", answer.raft_term);
-            self.add(&TERM_WENT_BACK, invoke, done, answer, however);
+        if response.raft_term < term && term_received < invoke.sent {
+            let contradiction = format!("Its header has term {}; the member had responded in term {term} before.", response.raft_term);
+            self.add(&TERM_WENT_BACK, invoke, done, response, contradiction);
         }
-        if let Some(id) = id.filter(|id| *id != answer.member_id) {
-            let however = format!("Its header names member {:x}; the status of the member has the id {id:x}.", answer.member_id);
-            self.add(&WRONG_MEMBER, invoke, done, answer, however);
+        if let Some(id) = id.filter(|id| *id != response.member_id) {
+            let contradiction = format!("Its header names member {:x}; the status of the member has the id {id:x}.", response.member_id);
+            self.add(&WRONG_MEMBER, invoke, done, response, contradiction);
         }
     }
 
-    fn add(&mut self, kind: &'static AnomalyKind, invoke: &Invoke, done: Nanos, answer: &Answer, however: String) {
-        let response = format!("received a response for revision {}", answer.revision);
-        self.anomalies.add(kind, done, Call::new(invoke).contradicted(&self.run_tag, done, &response, however));
+    fn add(&mut self, kind: &'static AnomalyKind, invoke: &Invoke, done: Nanos, response: &Response, contradiction: String) {
+        let outcome = format!("received a response for revision {}", response.revision);
+        self.anomalies.add(kind, done, Call::new(invoke).contradicted(&self.run_tag, done, &outcome, contradiction));
     }
 }
 
 /// How the responses within a transaction differ from the operations of its branch, in a sentence.
-fn wrong_kinds(txn: &Txn, succeeded: bool, responses: &[TxnAnswer]) -> Option<String> {
+fn wrong_kinds(txn: &Txn, succeeded: bool, responses: &[TxnResponse]) -> Option<String> {
     let branch = txn.branch(succeeded);
     if branch.len() != responses.len() {
         return Some(format!("It has {} responses for a branch of {} operations.", responses.len(), branch.len()));
     }
     branch.iter().zip(responses).zip(1..).find_map(|((operation, response), number)| match (operation, &response.body) {
-        (TxnOp::Range(_), TxnAnswerBody::Range(_))
-        | (TxnOp::Put(_), TxnAnswerBody::Put { .. })
-        | (TxnOp::Delete(_), TxnAnswerBody::Delete { .. }) => None,
-        (TxnOp::Txn(nested), TxnAnswerBody::Txn { succeeded, responses }) => wrong_kinds(nested, *succeeded, responses),
+        (TxnOp::Range(_), ResponseOp::Range(_))
+        | (TxnOp::Put(_), ResponseOp::Put { .. })
+        | (TxnOp::Delete(_), ResponseOp::Delete { .. }) => None,
+        (TxnOp::Txn(nested), ResponseOp::Txn { succeeded, responses }) => wrong_kinds(nested, *succeeded, responses),
         _ => Some(format!("Response {number} of a branch is of another kind than operation {number}.")),
     })
 }
 
 /// The first sub-header with a wrong revision, in a sentence. From the first write on it is that of the transaction, and one less before.
-fn wrong_revision(txn: &Txn, succeeded: bool, responses: &[TxnAnswer], answer: &Answer) -> Option<String> {
-    let mut expected = answer.revision - Revision::from(answer.wrote());
-    carried_out(txn, succeeded, responses).zip(1..).find_map(|((_, response), number)| {
-        if response.wrote() {
-            expected = answer.revision;
+fn wrong_revision(txn: &Txn, succeeded: bool, responses: &[TxnResponse], response: &Response) -> Option<String> {
+    let mut expected = response.revision - Revision::from(response.wrote());
+    executed(txn, succeeded, responses).zip(1..).find_map(|((_, result), number)| {
+        if result.wrote() {
+            expected = response.revision;
         }
         // Histories of other tools have no sub-headers.
-        let is_wrong = response.revision != 0 && response.revision != expected;
-        is_wrong.then(|| format!("The response to its operation {number} has revision {} instead of {expected}.", response.revision))
+        let is_wrong = result.revision != 0 && result.revision != expected;
+        is_wrong.then(|| format!("The response to its operation {number} has revision {} instead of {expected}.", result.revision))
     })
 }

@@ -29,7 +29,7 @@ use crate::core::verdict::{Anomaly, Finding};
 use crate::explain::quantity::duration;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
-use ticketcd_history::request::{Answer, Request};
+use ticketcd_history::request::{Request, Response};
 use ticketcd_history::run_info::{Gateway, RunInfo};
 use ticketcd_history::{Nanos, Revision, seconds};
 
@@ -80,7 +80,9 @@ impl Check for Serializable {
     fn observe(&mut self, observation: &Observation<'_>) {
         match observation {
             Observation::Event(Event::Member(event)) => self.responders.observe(event),
-            Observation::Call(invoke, Some(Return { done, outcome: CallOutcome::Ok(answer), .. })) => self.answered(invoke, *done, answer),
+            Observation::Call(invoke, Some(Return { done, outcome: CallOutcome::Ok(response), .. })) => {
+                self.responded(invoke, *done, response)
+            }
             _ => {}
         }
     }
@@ -108,9 +110,9 @@ impl Serializable {
         Self { responders: Responders::new(info), ..Self::default() }
     }
 
-    fn answered(&mut self, invoke: &Invoke, at: Nanos, answer: &Answer) {
-        let (source, responder) = (Call { order: None, ..Call::new(invoke) }, self.responders.of(invoke, answer));
-        if let Some(revision) = serializable_read(&invoke.request, answer) {
+    fn responded(&mut self, invoke: &Invoke, at: Nanos, response: &Response) {
+        let (source, responder) = (Call { order: None, ..Call::new(invoke) }, self.responders.of(invoke, response));
+        if let Some(revision) = serializable_read(&invoke.request, response) {
             let read = Mark { at, revision, source };
             self.judged += 1;
             if self.highest.is_none_or(|highest| revision > highest.revision) {
@@ -134,29 +136,29 @@ impl Serializable {
                 }
             }
         }
-        self.shown.note(at, answer.revision, ());
+        self.shown.note(at, response.revision, ());
         self.shown.keep_last(MARKS_MAX);
         // The response to a defragmentation has no header.
-        if let Some((member, since)) = responder.filter(|_| answer.revision > 0) {
+        if let Some((member, since)) = responder.filter(|_| response.revision > 0) {
             let (of, reached) = self.reached.entry(member).or_default();
             // What the previous process had reached does not bind this one.
             if std::mem::replace(of, since) != since {
                 *reached = Reached::default();
             }
-            reached.note(at, answer.revision, source);
+            reached.note(at, response.revision, source);
             reached.keep_last(MARKS_MAX);
         }
     }
 }
 
 /// The revision of a response that may be stale: to a serializable range, or to a transaction that contains nothing else.
-fn serializable_read(request: &Request, answer: &Answer) -> Option<Revision> {
+fn serializable_read(request: &Request, response: &Response) -> Option<Revision> {
     let is_serializable = match request {
         Request::Range(range) => range.serializable && range.revision <= 0,
         Request::Txn(txn) => (!txn.success.is_empty() || !txn.failure.is_empty()) && !request.is_linearizable(),
         _ => false,
     };
-    if is_serializable { revision_read(request, answer, false) } else { None }
+    if is_serializable { revision_read(request, response, false) } else { None }
 }
 
 fn received(mark: &Mark<Call>, digits: usize) -> String {

@@ -99,7 +99,7 @@ fn what_was_under_way_at_a_restart_is_not_compared() {
 fn a_revision_that_never_was_cannot_be_read() {
     let mut etcd = busy();
     etcd.call(1, read());
-    etcd.edit_answer(|answer| answer.revision = 9);
+    etcd.edit_response(|response| response.revision = 9);
     let finding = judge(&etcd.finish());
     assert_eq!(kinds(&finding), (Verdict::Violation, vec![("beyond_what_exists", 1)]));
     assert_eq!(finding.anomalies[0].first.severity, 4);
@@ -112,11 +112,11 @@ fn without_such_a_read_nothing_is_judged() {
 
 #[test]
 fn behind_one_address_each_member_is_compared_with_itself() {
-    let record = |answers: &[(u64, i64)], gateway| {
+    let record = |responses: &[(u64, i64)], gateway| {
         let mut etcd = busy();
-        for (member_id, revision) in answers {
+        for (member_id, revision) in responses {
             etcd.call_at(6, read(), *revision);
-            etcd.edit_answer(|answer| answer.member_id = *member_id);
+            etcd.edit_response(|response| response.member_id = *member_id);
         }
         let mut record = etcd.finish();
         record.info.testbed.gateway = gateway;

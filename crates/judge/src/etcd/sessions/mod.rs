@@ -28,7 +28,7 @@ use crate::core::verdict::{Anomaly, Finding};
 use crate::explain::order_names;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
-use ticketcd_history::request::{Answer, Request};
+use ticketcd_history::request::{Request, Response};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Nanos, Revision, seconds};
 
@@ -90,7 +90,9 @@ impl Check for Sessions {
     fn observe(&mut self, observation: &Observation<'_>) {
         match observation {
             Observation::Event(Event::Member(event)) => self.responders.observe(event),
-            Observation::Call(invoke, Some(Return { done, outcome: CallOutcome::Ok(answer), .. })) => self.answered(invoke, *done, answer),
+            Observation::Call(invoke, Some(Return { done, outcome: CallOutcome::Ok(response), .. })) => {
+                self.responded(invoke, *done, response)
+            }
             _ => {}
         }
     }
@@ -117,16 +119,16 @@ impl Sessions {
         }
     }
 
-    fn answered(&mut self, invoke: &Invoke, done: Nanos, answer: &Answer) {
-        let wrote = answer.wrote();
-        let read = revision_read(&invoke.request, answer, wrote);
+    fn responded(&mut self, invoke: &Invoke, done: Nanos, response: &Response) {
+        let wrote = response.wrote();
+        let read = revision_read(&invoke.request, response, wrote);
         let is_about_keys = matches!(invoke.request, Request::Range(_) | Request::Put(_) | Request::Delete(_) | Request::Txn(_));
         if !is_about_keys || (read.is_none() && !wrote) {
             return;
         }
-        let responder = self.responders.of(invoke, answer);
+        let responder = self.responders.of(invoke, response);
         let session = self.workers.entry(invoke.id.worker).or_default();
-        let seen = Seen { at: done, revision: answer.revision, source: invoke.id.sequence };
+        let seen = Seen { at: done, revision: response.revision, source: invoke.id.sequence };
         let before = |seen: &Option<Seen>| seen.filter(|seen| self.are_calls_widened || seen.at <= invoke.sent);
         // A revision must be so far ahead of the last one, at least.
         let mut require = |kind, last: Option<Seen>, revision, ahead: Revision| {
@@ -143,11 +145,11 @@ impl Sessions {
                 require(&OWN_WRITE_MISSED, last_written, read, 0);
             }
             if wrote {
-                require(&WRITES_OUT_OF_ORDER, last_written, answer.revision, 1);
-                require(&WRITE_BEFORE_READ, last_read, answer.revision, 1);
+                require(&WRITES_OUT_OF_ORDER, last_written, response.revision, 1);
+                require(&WRITE_BEFORE_READ, last_read, response.revision, 1);
             }
             let newest = if wrote { &mut session.written } else { &mut session.read };
-            if newest.is_none_or(|newest| answer.revision > newest.revision) {
+            if newest.is_none_or(|newest| response.revision > newest.revision) {
                 *newest = Some(seen);
             }
         } else if let (Some(read), Some((responder, since))) = (read, responder) {

@@ -47,7 +47,7 @@ fn busy() -> Etcd {
 fn next(request: Request, revision: Revision) -> (Verdict, Vec<(String, u64)>) {
     let mut etcd = busy();
     etcd.call(1, request);
-    etcd.edit_answer(|answer| answer.revision = revision);
+    etcd.edit_response(|response| response.revision = revision);
     let finding = judge(&etcd.finish());
     (finding.verdict, finding.anomalies.into_iter().map(|group| (group.kind, group.count)).collect())
 }
@@ -64,7 +64,7 @@ fn valid_histories_pass() {
     assert_eq!(kinds(&finding), (Verdict::Pass, vec![]), "{finding:#?}");
     let mut shop = Simulation::new(&Shape::default());
     for buyer in 1..9 {
-        shop.buy(buyer % 3, "ann", "e1", &[("pink", 1)], RequestOutcome::Answered);
+        shop.buy(buyer % 3, "ann", "e1", &[("pink", 1)], RequestOutcome::Responded);
     }
     assert_eq!(kinds(&judge(&shop.finish())), (Verdict::Pass, vec![]));
 }

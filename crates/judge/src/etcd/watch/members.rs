@@ -52,8 +52,8 @@ impl Members {
 
     /// A call completed. A member that acknowledges a compaction has applied it; so has a member that responds, after
     /// consensus, to a request that was sent after the acknowledgement.
-    pub(super) fn answered(&mut self, invoke: &Invoke, returned: &Return) {
-        let CallOutcome::Ok(answer) = &returned.outcome else { return self.requested.ended(invoke, returned) };
+    pub(super) fn responded(&mut self, invoke: &Invoke, returned: &Return) {
+        let CallOutcome::Ok(response) = &returned.outcome else { return self.requested.ended(invoke, returned) };
         let compacted = match invoke.request {
             Request::Compact(Compact { revision, .. }) => {
                 self.compactions.note(returned.done, revision, ());
@@ -70,7 +70,7 @@ impl Members {
         }
         // The header of every response carries the revision of the member that sent it.
         if matches!(invoke.request, Request::Range(_) | Request::Put(_) | Request::Delete(_) | Request::Txn(_)) {
-            member.note(returned.done, answer.revision);
+            member.note(returned.done, response.revision);
         }
     }
 }

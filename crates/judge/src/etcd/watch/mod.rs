@@ -17,7 +17,7 @@
 //! watch was created and open for that long, the member's collector had received the event that long before, the client had
 //! read the whole stream at the end of that time, and no fault was in force meanwhile. A missing cancellation is reported
 //! after the same time. If such a watch shared its member with more unsynced watches than etcd processes, and compactions ran,
-//! it is *starved*: that is a known defect of etcd.
+//! it is *starved*: that is a known bug of etcd.
 //!
 //! Revisions that the log has already forgotten when a watch opens are counted and not judged. A previous value may be missing
 //! only if a compaction may have removed it.
@@ -44,7 +44,7 @@ use crate::core::check::{Basis, Check, CheckInfo, End, Observation, ObservationK
 use crate::core::key_space::{KeyRange, Versions};
 use crate::core::shared_cluster::SharedScope;
 use crate::core::verdict::{Anomaly, Finding};
-use crate::known_defects::KnownDefect;
+use crate::known_bugs::KnownBug;
 use ticketcd_history::call::Invoke;
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{Request, prefix_end};
@@ -123,7 +123,7 @@ static CANCELLED_WITHOUT_CAUSE: AnomalyKind = AnomalyKind::new(
 const PATIENCE: Nanos = 10_000_000_000;
 
 /// How long a progress request may remain without a response before it is considered ignored: nanoseconds.
-const ANSWER_MAX: Nanos = 10_000_000_000;
+const RESPONSE_MAX: Nanos = 10_000_000_000;
 
 /// A violation by something that was not received in time.
 struct Stall {
@@ -147,7 +147,7 @@ pub struct Watch {
     /// The open watches of each stream.
     streams: FxHashMap<u32, Vec<u32>>,
     /// Progress requests of each stream without a response yet. etcd ignores some of them.
-    unanswered: FxHashMap<u32, VecDeque<Nanos>>,
+    outstanding: FxHashMap<u32, VecDeque<Nanos>>,
     ranges: WatchedRanges,
     members: Members,
     unsynced: Unsynced,
@@ -179,7 +179,7 @@ impl Check for Watch {
     fn observe(&mut self, observation: &Observation<'_>) {
         match observation {
             Observation::Event(event) => self.event(event),
-            Observation::Call(invoke, Some(returned)) => self.members.answered(invoke, returned),
+            Observation::Call(invoke, Some(returned)) => self.members.responded(invoke, returned),
             Observation::Revision(sequenced) => {
                 if sequenced.versions.covers(sequenced.revision) {
                     self.newest = sequenced.revision;
@@ -264,10 +264,10 @@ impl Watch {
                 Some(member) => self.collected(*member, batch),
                 None => self.message(batch),
             },
-            Event::ProgressRequested(asked) => self.unanswered.entry(asked.stream).or_default().push_back(asked.at),
+            Event::ProgressRequested(asked) => self.outstanding.entry(asked.stream).or_default().push_back(asked.at),
             Event::StreamProgress(progress) => {
-                if let Some(unanswered) = self.unanswered.get_mut(&progress.stream) {
-                    unanswered.pop_front();
+                if let Some(outstanding) = self.outstanding.get_mut(&progress.stream) {
+                    outstanding.pop_front();
                 }
                 for subscription in self.streams.get(&progress.stream).cloned().unwrap_or_default() {
                     let Some(watch) = self.watches.get_mut(&subscription) else { continue };
@@ -312,8 +312,8 @@ impl Watch {
         let had = if self.is_shared { 0 } else { member.reached.revision_by(opened.at) };
         let compacted = (opened.start_revision > 0 && opened.start_revision < certain).then_some(certain);
         self.compacted_starts += u64::from(compacted.is_some());
-        let unanswered = self.unanswered.get(&opened.stream).into_iter().flatten();
-        let overtaken = unanswered.filter(|asked| opened.at.saturating_sub(**asked) < ANSWER_MAX).count();
+        let outstanding = self.outstanding.get(&opened.stream).into_iter().flatten();
+        let overtaken = outstanding.filter(|asked| opened.at.saturating_sub(**asked) < RESPONSE_MAX).count();
         if (1..=newest).contains(&opened.start_revision) {
             self.unsynced.open(opened.subscription, opened.member, opened.stream, newest, opened.at);
         }
@@ -435,17 +435,17 @@ impl Watch {
 
     /// Reports a violation. Whether a fault excuses that something was not received in time is decided when all faults are known.
     fn report(&mut self, watch: &WatchOpened, violation: Violation) {
-        let is_in_release = |defect: &KnownDefect| self.release.as_ref().is_some_and(|release| defect.is_in(release));
-        let has_defect = |kind: &AnomalyKind| KnownDefect::of(CHECK.name, kind.name).is_some_and(is_in_release);
+        let is_in_release = |bug: &KnownBug| self.release.as_ref().is_some_and(|release| bug.is_in(release));
+        let has_bug = |kind: &AnomalyKind| KnownBug::of(CHECK.name, kind.name).is_some_and(is_in_release);
         let (kind, at, anomaly) = (violation.kind, violation.at, anomaly(watch, &violation));
         let Some(read_until) = violation.read_until else {
-            let is_other = *kind == PREVIOUS_MISSING_AT_CREATION && !has_defect(kind);
+            let is_other = *kind == PREVIOUS_MISSING_AT_CREATION && !has_bug(kind);
             return self.anomalies.add(if is_other { &WRONG_PREVIOUS } else { kind }, at, anomaly);
         };
         // A watch that was synced when it was created is not among the unsynced ones.
         let began_behind = watch.start_revision > 0;
         let was_crowded = began_behind && self.members.compacted_max() > 0 && self.unsynced.was_crowded(watch.member, watch.at);
-        let kind = if was_crowded && has_defect(&STARVED) { &STARVED } else { kind };
+        let kind = if was_crowded && has_bug(&STARVED) { &STARVED } else { kind };
         self.stalls.push(Stall { kind, from: read_until.saturating_sub(PATIENCE), at, anomaly });
     }
 

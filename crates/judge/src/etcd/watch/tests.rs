@@ -199,7 +199,7 @@ fn watches_that_receive_everything_pass() {
 #[test]
 fn without_watches_there_is_nothing_to_judge() {
     let mut shop = Simulation::new(&Shape::default());
-    shop.buy(1, "ann", "e1", &[("pink", 1)], RequestOutcome::Answered);
+    shop.buy(1, "ann", "e1", &[("pink", 1)], RequestOutcome::Responded);
     assert_eq!(found(&shop.finish()), None);
     let mut silent = Shop::new();
     silent.open(0);
@@ -396,15 +396,15 @@ fn progress_requested_before_a_watch_does_not_apply_to_it() {
     overtaken.deliver(watch, 2..=8);
     assert_eq!(overtaken.judge().verdict, Verdict::Pass);
     // The response comes before the confirmation; the next one was requested after the watch was opened, and applies to it.
-    let mut answered = Shop::new();
-    ask(&mut answered);
-    let watch = answered.open_unconfirmed(2, None);
-    ask(&mut answered);
-    answered.stream_progress(8);
-    answered.send(watch, WatchBody::Created);
-    answered.stream_progress(8);
-    answered.deliver(watch, 2..=8);
-    assert_eq!(answered.rejected().len(), 1);
+    let mut responded = Shop::new();
+    ask(&mut responded);
+    let watch = responded.open_unconfirmed(2, None);
+    ask(&mut responded);
+    responded.stream_progress(8);
+    responded.send(watch, WatchBody::Created);
+    responded.stream_progress(8);
+    responded.deliver(watch, 2..=8);
+    assert_eq!(responded.rejected().len(), 1);
     let mut broken = Shop::new();
     let watch = broken.open(2);
     ask(&mut broken);
@@ -483,7 +483,7 @@ fn a_previous_value_may_be_missing_only_where_a_compaction_may_have_taken_it() {
 
 /// etcd registers a watch before it registers that previous values were requested.
 #[test]
-fn the_first_messages_of_a_watch_may_lack_previous_values_by_a_known_defect() {
+fn the_first_messages_of_a_watch_may_lack_previous_values_by_a_known_bug() {
     let lacking = |first: Revision, later: Revision, wait: Nanos| {
         let mut shop = Shop::new();
         let watch = shop.open(first);
@@ -495,7 +495,7 @@ fn the_first_messages_of_a_watch_may_lack_previous_values_by_a_known_defect() {
             });
         }
         let finding = shop.judge();
-        finding.anomalies.into_iter().map(|group| (group.kind, group.count, group.known_defect)).collect::<Vec<_>>()
+        finding.anomalies.into_iter().map(|group| (group.kind, group.count, group.known_bug)).collect::<Vec<_>>()
     };
     let known = |count| vec![("previous_missing_at_creation".to_owned(), count, Some("etcd/prev-kv-at-creation".to_owned()))];
     let wrong = |count| vec![("wrong_previous".to_owned(), count, None)];
@@ -609,7 +609,7 @@ fn a_watch_is_starved_only_among_more_unsynced_watches_than_etcd_looks_at_and_un
         let watch = shop.open(start);
         shop.put(&["a"]);
         shop.close(watch, 2 * PATIENCE, true);
-        shop.judge().anomalies.into_iter().map(|group| (group.kind, group.known_defect)).collect::<Vec<_>>()
+        shop.judge().anomalies.into_iter().map(|group| (group.kind, group.known_bug)).collect::<Vec<_>>()
     };
     let starved = vec![("starved".to_owned(), Some("etcd#22294".to_owned()))];
     let stalled = vec![("stalled".to_owned(), None)];

@@ -8,7 +8,7 @@ use rustc_hash::FxHashSet;
 use super::unique_values::{self, Conflict};
 use super::{Action, Register, Registers, Value, Values};
 use crate::linearizability::{
-    Answer, Evidence, History, Limit, Limits, MEMORY_BYTES_MAX, Operation, Outcome, check_with_evidence, check_within,
+    Decision, Evidence, History, Limit, Limits, MEMORY_BYTES_MAX, Operation, Outcome, check_with_evidence, check_within,
 };
 
 /// The most overlapping operations that are named.
@@ -17,7 +17,7 @@ const OVERLAPPING_MAX: usize = 8;
 /// The verdict on the histories of registers.
 #[derive(Clone, Debug)]
 pub struct Judgement {
-    pub answer: Answer,
+    pub decision: Decision,
     /// Operations that constrain the order.
     pub operations: u64,
     /// Of these, operations of unknown outcome.
@@ -39,10 +39,10 @@ pub fn judge(registers: &Registers, time_max: Duration) -> Judgement {
     let outcome = check_with_evidence(&model, &registers.histories, &limits);
     let decisive = outcome.history.map(|history| &registers.histories[history]);
     let all = || registers.histories.iter().flat_map(|history| &history.operations);
-    let initial = decisive.filter(|_| outcome.answer == Answer::NotLinearizable);
+    let initial = decisive.filter(|_| outcome.decision == Decision::NotLinearizable);
     let initial = initial.and_then(|history| other_initial(model, history, &limits));
     Judgement {
-        answer: outcome.answer,
+        decision: outcome.decision,
         operations: all().count() as u64,
         unknown: all().filter(|operation| operation.done.is_none()).count() as u64,
         keys: registers.histories.len() as u64,
@@ -66,16 +66,16 @@ fn other_initial(register: Register, history: &History<Action>, limits: &Limits)
         Action::Write(_) | Action::CompareAndSet { .. } => None,
     });
     let initial = found.filter(|value| !written.contains(value)).all_equal_value().ok()?;
-    let answer = check_within(&Register { initial }, std::slice::from_ref(history), limits);
-    (answer == Answer::Linearizable).then_some(initial)
+    let decision = check_within(&Register { initial }, std::slice::from_ref(history), limits);
+    (decision == Decision::Linearizable).then_some(initial)
 }
 
 fn explain(outcome: &Outcome<Register>, history: &History<Action>, registers: &Registers) -> Vec<String> {
     let of = if history.key.is_empty() { String::new() } else { format!(" of key {:?}", history.key) };
-    let Outcome { answer, steps, evidence, .. } = outcome;
-    match (answer, evidence) {
-        (Answer::Linearizable, _) => Vec::new(),
-        (Answer::Unknown(limit), _) => {
+    let Outcome { decision, steps, evidence, .. } = outcome;
+    match (decision, evidence) {
+        (Decision::Linearizable, _) => Vec::new(),
+        (Decision::Unknown(limit), _) => {
             let limit = match limit {
                 Limit::Time => "time limit".to_owned(),
                 Limit::Memory => format!("memory limit of {} GiB", MEMORY_BYTES_MAX >> 30),
@@ -87,17 +87,17 @@ fn explain(outcome: &Outcome<Register>, history: &History<Action>, registers: &R
                  valid order or excluding one."
             )]
         }
-        (Answer::NotLinearizable, None) => {
+        (Decision::NotLinearizable, None) => {
             vec![format!("The history{of} is not linearizable. The search for the operation that shows it reached a limit.")]
         }
-        (Answer::NotLinearizable, Some(evidence)) => explain_evidence(evidence, &of, registers),
+        (Decision::NotLinearizable, Some(evidence)) => explain_evidence(evidence, &of, registers),
     }
 }
 
 fn explain_evidence(evidence: &Evidence<Register>, of: &str, registers: &Registers) -> Vec<String> {
-    let Evidence { prefix, misfit, states } = evidence;
+    let Evidence { prefix, invalid, states } = evidence;
     let Registers { values, initial, .. } = registers;
-    let operation = &prefix[*misfit];
+    let operation = &prefix[*invalid];
     let line = operation.done.unwrap_or_default();
     let mut explanation = vec![
         format!(
@@ -112,7 +112,7 @@ fn explain_evidence(evidence: &Evidence<Register>, of: &str, registers: &Registe
     if let Some(Err(conflict)) = unique_values::decide(prefix, *initial) {
         explanation.extend(contradiction(conflict, prefix, *initial, values));
     }
-    let others = prefix.iter().enumerate().filter(|(index, _)| index != misfit).map(|(_, other)| other);
+    let others = prefix.iter().enumerate().filter(|(index, _)| index != invalid).map(|(_, other)| other);
     let overlapping = others.filter(|other| other.done.is_none_or(|done| done > operation.call));
     let (unknown, known): (Vec<_>, Vec<_>) = overlapping.partition(|other| other.done.is_none());
     for (others, what) in

@@ -14,7 +14,7 @@ pub type Value = u32;
 
 pub const NOTHING: Value = 0;
 
-/// An operation on a register, with its answer.
+/// An operation on a register, with its response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     /// A read that returned a value.
@@ -55,7 +55,7 @@ impl Model for Register {
         }
     }
 
-    fn without_answer(&self, action: &Action) -> Option<Action> {
+    fn without_response(&self, action: &Action) -> Option<Action> {
         match *action {
             Action::Read(_) => None,
             Action::Write(value) => Some(Action::Write(value)),

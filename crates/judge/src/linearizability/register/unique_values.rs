@@ -68,7 +68,7 @@ pub(super) fn decide(operations: &[Operation<Action>], initial: Value) -> Option
     let mut values: FxHashMap<Value, Option<Zone>> = FxHashMap::default();
     for operation in operations {
         match operation.action {
-            // A read without an answer constrains nothing.
+            // A read without a response constrains nothing.
             Action::Read(value) if operation.done.is_some() => drop(values.entry(value).or_default()),
             Action::Read(_) | Action::Write(_) => {}
             Action::CompareAndSet { .. } => return None,

@@ -137,8 +137,8 @@ impl Check for Holds {
             Observation::Event(Event::Invalid(_)) => self.was_stopped = true,
             Observation::Event(Event::Ended(ended)) => self.was_stopped |= ended.interrupted,
             Observation::Call(invoke, returned) if matches!(invoke.purpose, Purpose::Release | Purpose::Settle) => {
-                let answered = returned.is_some_and(|returned| matches!(returned.outcome, CallOutcome::Ok(_)));
-                self.release_failed = !answered;
+                let responded = returned.is_some_and(|returned| matches!(returned.outcome, CallOutcome::Ok(_)));
+                self.release_failed = !responded;
             }
             _ => {}
         }

@@ -37,13 +37,13 @@ fn shop() -> (Simulation, [HeldOrder; 4]) {
 fn reservations_that_end_in_each_of_the_ways_they_may_are_accepted() {
     let (mut shop, [confirmed, given_up, expired, kept_alive]) = shop();
     shop.sample();
-    shop.confirm(&confirmed, RequestOutcome::Answered);
+    shop.confirm(&confirmed, RequestOutcome::Responded);
     shop.revoke(1, confirmed.lease);
     shop.let_go(&given_up);
     shop.wait(7 * SECOND);
     shop.keep_alive(4, kept_alive.lease);
     shop.expire(expired.lease);
-    shop.confirm(&expired, RequestOutcome::Answered);
+    shop.confirm(&expired, RequestOutcome::Responded);
     shop.release(&expired);
     shop.wait(6 * SECOND);
     shop.confirm(&kept_alive, RequestOutcome::UnknownApplied);
@@ -76,7 +76,7 @@ fn a_purchase_of_what_had_expired_is_rejected() {
         if released {
             shop.release(&first);
         }
-        shop.confirm_guarded(&first, Vec::new(), RequestOutcome::Answered);
+        shop.confirm_guarded(&first, Vec::new(), RequestOutcome::Responded);
         let finding = judge(&shop.cut());
         assert_eq!(kinds(&finding), [("confirmed_after_expiry", 1)], "{finding:#?}");
         let words = if released { "its reservation had been released at revision" } else { "its reservation had expired at revision" };
@@ -87,7 +87,7 @@ fn a_purchase_of_what_had_expired_is_rejected() {
 #[test]
 fn a_purchase_beside_its_reservation_is_rejected() {
     let (mut shop, [first, ..]) = shop();
-    shop.confirm(&first, RequestOutcome::Answered);
+    shop.confirm(&first, RequestOutcome::Responded);
     let mut record = shop.cut();
     // The confirmation forgets to delete the record.
     let key = first.record.clone();

@@ -19,7 +19,7 @@ fn kinds(finding: &Finding) -> Vec<(&str, u64)> {
 /// Edits the audited keys; `None` removes the key.
 fn edited(members: &[u8], edit: impl Fn(KeyValue) -> Option<KeyValue>) -> Record {
     let mut shop = Simulation::new(&Shape::default());
-    shop.buy(1, "ann", "e1", &[("pink", 1)], RequestOutcome::Answered);
+    shop.buy(1, "ann", "e1", &[("pink", 1)], RequestOutcome::Responded);
     let mut record = shop.finish();
     for event in &mut record.events {
         if let Event::AuditPage(page) = event

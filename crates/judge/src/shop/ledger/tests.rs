@@ -29,9 +29,9 @@ fn is_rejected_for(finding: &Finding, kind: &str, order: &str) {
 /// Three orders of two users: `r1-1-1`, `r1-2-1`, `r1-1-2`.
 fn shop() -> Simulation {
     let mut shop = Simulation::new(&Shape::default());
-    shop.buy(1, "ann", "e1", &[("pink", 2)], RequestOutcome::Answered);
-    shop.buy(2, "bob", "e1", &[("yellow", 1)], RequestOutcome::Answered);
-    shop.buy(1, "ann", "e1", &[("pink", 1), ("yellow", 1)], RequestOutcome::Answered);
+    shop.buy(1, "ann", "e1", &[("pink", 2)], RequestOutcome::Responded);
+    shop.buy(2, "bob", "e1", &[("yellow", 1)], RequestOutcome::Responded);
+    shop.buy(1, "ann", "e1", &[("pink", 1), ("yellow", 1)], RequestOutcome::Responded);
     shop
 }
 
@@ -70,8 +70,8 @@ fn a_valid_history_passes_and_unknown_orders_are_resolved() {
     shop.buy(5, "eve", "e1", &[("pink", 1)], RequestOutcome::Refused);
     shop.buy(6, "fay", "e2", &[("pink", 1)], RequestOutcome::NeverEnded);
     let fault = shop.inject("kill", MemberIndex(1));
-    shop.buy(2, "bob", "e2", &[("pink", 10)], RequestOutcome::Answered);
-    shop.buy(7, "gus", "e2", &[("pink", 10)], RequestOutcome::Answered);
+    shop.buy(2, "bob", "e2", &[("pink", 10)], RequestOutcome::Responded);
+    shop.buy(7, "gus", "e2", &[("pink", 10)], RequestOutcome::Responded);
     shop.heal(fault, MemberIndex(1));
     let finding = judge(&shop.finish());
     assert_eq!((finding.verdict, kinds(&finding)), (Verdict::Pass, vec![]), "{finding:#?}");
@@ -82,8 +82,8 @@ fn a_valid_history_passes_and_unknown_orders_are_resolved() {
 #[test]
 fn an_acknowledged_order_that_was_never_written_is_lost() {
     let mut shop = shop();
-    shop.buy(3, "cid", "e1", &[("pink", 1)], RequestOutcome::AnsweredNotApplied);
-    shop.buy(2, "bob", "e1", &[("pink", 1)], RequestOutcome::Answered);
+    shop.buy(3, "cid", "e1", &[("pink", 1)], RequestOutcome::RespondedNotApplied);
+    shop.buy(2, "bob", "e1", &[("pink", 1)], RequestOutcome::Responded);
     let finding = judge(&shop.finish());
     is_rejected_for(&finding, "lost_order", "r1-3-1");
     assert_eq!(group(&finding, "lost_order").first.keys, ["shop/purchase:cid:e1"]);
@@ -112,7 +112,7 @@ fn a_refused_order_that_was_written_is_rejected_even_when_one_member_only_has_it
 
 #[test]
 fn an_order_on_some_members_only_is_divergent() {
-    for fate in [RequestOutcome::Answered, RequestOutcome::UnknownApplied] {
+    for fate in [RequestOutcome::Responded, RequestOutcome::UnknownApplied] {
         let mut shop = shop();
         shop.buy(3, "cid", "e1", &[("pink", 1)], fate);
         let mut record = shop.finish();
@@ -227,7 +227,7 @@ fn a_member_that_was_not_read_and_a_hole_in_the_log_leave_it_unknown() {
         if let Event::AuditClosed(closed) = event
             && closed.member == MemberIndex(2)
         {
-            closed.outcome = Err(AuditFailure::NotAnswered { detail: "it does not respond".to_owned() });
+            closed.outcome = Err(AuditFailure::NoResponse { detail: "it does not respond".to_owned() });
         }
     }
     let finding = judge(&record);
@@ -243,13 +243,13 @@ fn a_member_that_was_not_read_and_a_hole_in_the_log_leave_it_unknown() {
 #[test]
 fn a_member_that_is_behind_and_the_only_one_read_proves_no_loss() {
     let mut shop = shop();
-    shop.buy(3, "cid", "e2", &[("pink", 1)], RequestOutcome::Answered);
+    shop.buy(3, "cid", "e2", &[("pink", 1)], RequestOutcome::Responded);
     let behind = shop.revision() - 1;
     let mut record = shop.finish();
     // Only m3 responds, partitioned from the others, without the last purchase.
     record.events.iter_mut().for_each(|event| match event {
         Event::AuditClosed(closed) if closed.member != MemberIndex(2) => {
-            closed.outcome = Err(AuditFailure::NotAnswered { detail: "it does not respond".to_owned() })
+            closed.outcome = Err(AuditFailure::NoResponse { detail: "it does not respond".to_owned() })
         }
         Event::AuditClosed(closed) => {
             if let Ok(facts) = &mut closed.outcome {

@@ -24,7 +24,7 @@ use crate::core::check::{Check, CheckInfo, End, Observation, ObservationKind, Se
 use crate::core::verdict::Finding;
 use crate::shop::replay::{self, ShopChange};
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
-use ticketcd_history::request::{AnswerBody, Request, Txn, TxnOp};
+use ticketcd_history::request::{Request, ResponseBody, Txn, TxnOp};
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::{Blob, Nanos, OrderId, OrderKey, Revision, seconds};
 use ticketcd_model::{Keyspace, ShopKey};
@@ -93,21 +93,21 @@ impl Locks {
 
     fn call(&mut self, invoke: &Invoke, returned: &Return) {
         let worker = invoke.id.worker;
-        let CallOutcome::Ok(answer) = &returned.outcome else { return };
-        match (&invoke.request, &answer.body) {
-            (Request::Lock { .. }, AnswerBody::Lock { key }) => {
+        let CallOutcome::Ok(response) = &returned.outcome else { return };
+        match (&invoke.request, &response.body) {
+            (Request::Lock { .. }, ResponseBody::Lock { key }) => {
                 self.granted += 1;
                 self.held.insert(worker, key.clone());
             }
             (Request::Delete(delete), _) if self.held.get(&worker) == Some(&delete.key) => {
                 self.held.remove(&worker);
             }
-            (Request::Txn(txn), AnswerBody::Txn { succeeded: true, .. }) if answer.wrote() => {
-                let holders = self.unclaimed.remove(&answer.revision);
+            (Request::Txn(txn), ResponseBody::Txn { succeeded: true, .. }) if response.wrote() => {
+                let holders = self.unclaimed.remove(&response.revision);
                 let Some(written) = self.written(invoke, txn, returned.done) else { return };
                 match holders {
-                    Some(holders) => self.judge(answer.revision, &written, &holders),
-                    None => drop(self.waiting.insert(answer.revision, written)),
+                    Some(holders) => self.judge(response.revision, &written, &holders),
+                    None => drop(self.waiting.insert(response.revision, written)),
                 }
             }
             _ => {}
@@ -118,7 +118,7 @@ impl Locks {
     fn written(&self, invoke: &Invoke, txn: &Txn, at: Nanos) -> Option<Written> {
         let order = *invoke.orders.first()?;
         let is_lock = |key: &&Blob| key.as_bytes().starts_with(self.lock_prefix.as_bytes());
-        let fence = txn.guards.iter().map(|guard| &guard.key).find(is_lock).cloned();
+        let fence = txn.compares.iter().map(|compare| &compare.key).find(is_lock).cloned();
         let is_fenced = fence.is_some();
         let lock = fence.or_else(|| self.held.get(&invoke.id.worker).cloned())?;
         txn.success.iter().find_map(|operation| {

@@ -29,7 +29,7 @@ fn buy_locked(shop: &mut Simulation, buyer: u32, user: &str, fenced: bool) {
     let lock = shop.lock(buyer, "e1", 10);
     let basket = shop.read(buyer, user, "e1", &[("pink", 1)]).unwrap();
     let basket = if fenced { basket.fenced_by(&lock) } else { basket };
-    shop.commit(basket, false, RequestOutcome::Answered);
+    shop.commit(basket, false, RequestOutcome::Responded);
     shop.unlock(buyer, &lock);
 }
 
@@ -42,8 +42,8 @@ fn lose_lock(shop: &mut Simulation, fenced: bool) {
     shop.expire(lock.lease);
     shop.grant_lock(&waiting);
     let other = shop.read(2, "bob", "e1", &[("pink", 1)]).unwrap();
-    shop.commit(if fenced { other.fenced_by(&waiting) } else { other }, false, RequestOutcome::Answered);
-    shop.commit(if fenced { basket.fenced_by(&lock) } else { basket }, false, RequestOutcome::Answered);
+    shop.commit(if fenced { other.fenced_by(&waiting) } else { other }, false, RequestOutcome::Responded);
+    shop.commit(if fenced { basket.fenced_by(&lock) } else { basket }, false, RequestOutcome::Responded);
     shop.unlock(2, &waiting);
     shop.sample();
 }
@@ -97,7 +97,7 @@ fn a_fence_that_lets_the_wrong_one_pass_is_rejected() {
     let waiting = shop.ask_for_lock(2, "e1", 10);
     shop.grant_lock(&waiting);
     let basket = shop.read(2, "bob", "e1", &[("pink", 1)]).unwrap();
-    shop.commit(basket.fenced_by(&waiting), false, RequestOutcome::Answered);
+    shop.commit(basket.fenced_by(&waiting), false, RequestOutcome::Responded);
     shop.unlock(1, &lock);
     shop.unlock(2, &waiting);
     let finding = judge(&shop.finish());
@@ -138,7 +138,7 @@ fn nothing_under_a_lock_is_no_evidence() {
 #[test]
 fn it_applies_to_every_run_that_takes_locks_and_to_no_other() {
     let mut without = shop("lock");
-    without.buy(1, "ann", "e1", &[("pink", 1)], RequestOutcome::Answered);
+    without.buy(1, "ann", "e1", &[("pink", 1)], RequestOutcome::Responded);
     assert_eq!(found(&without.finish()), None);
     let mut script = shop("command");
     buy_locked(&mut script, 1, "ann", true);

@@ -163,8 +163,8 @@ impl Check for Refusal {
                 self.open.insert(placed.order, OpenOrder { placed: placed.clone(), from });
             }
             Observation::Event(Event::OrderClosed(closed)) => self.closed(closed),
-            Observation::Call(_, Some(Return { outcome: CallOutcome::Ok(answer), done, .. })) => {
-                self.revealed.note(*done, answer.revision, ());
+            Observation::Call(_, Some(Return { outcome: CallOutcome::Ok(response), done, .. })) => {
+                self.revealed.note(*done, response.revision, ());
                 self.revealed.keep_last(KEPT);
             }
             Observation::Revision(revision) if !revision.after_hole => self.revision(revision),

@@ -75,7 +75,7 @@ pub struct Revenue {
     repriced_tickets: u64,
     now: Nanos,
     /// When the steady phase began.
-    steady: Option<Nanos>,
+    measured: Option<Nanos>,
 }
 
 /// What an order cost its buyer, and what its entries in the data are worth, in cents.
@@ -125,7 +125,7 @@ impl Check for Revenue {
             Observation::Event(Event::OrderPlaced(placed)) => self.placed(placed.order, &placed.event, placed.sent),
             Observation::Event(Event::CancelPlaced(placed)) => self.placed(placed.order, &placed.event, placed.sent),
             Observation::Event(Event::OrderClosed(closed)) => self.closed(closed),
-            Observation::Event(Event::Phase(began)) if began.phase == Phase::Steady => self.steady = Some(began.at),
+            Observation::Event(Event::Phase(began)) if began.phase == Phase::Measurement => self.measured = Some(began.at),
             Observation::Revision(revision) => self.revision(revision),
             _ => {}
         }
@@ -214,7 +214,7 @@ impl Revenue {
     fn revision(&mut self, revision: &SequencedRevision<'_>) {
         self.revisions += 1;
         (self.last_revision, self.now) = (revision.revision, self.now.max(revision.at));
-        let second = self.steady.map_or(0, |steady| revision.at.saturating_sub(steady) / SECOND);
+        let second = self.measured.map_or(0, |measured| revision.at.saturating_sub(measured) / SECOND);
         for change in replay::changes(revision) {
             match change {
                 // The type is kept if the event is deleted, because its sales still count.

@@ -17,8 +17,8 @@ fn kinds(finding: &Finding) -> Vec<&str> {
 /// Concerts: two tickets with a receipt, one without; theatre: one. Each costs 49.90.
 fn shop() -> Simulation {
     let mut shop = Simulation::new(&Shape::default());
-    shop.buy(1, "ann", "e1", &[("pink", 1), ("yellow", 1)], RequestOutcome::Answered);
-    shop.buy(2, "bob", "e2", &[("pink", 1)], RequestOutcome::Answered);
+    shop.buy(1, "ann", "e1", &[("pink", 1), ("yellow", 1)], RequestOutcome::Responded);
+    shop.buy(2, "bob", "e2", &[("pink", 1)], RequestOutcome::Responded);
     shop.buy(3, "cid", "e1", &[("pink", 1)], RequestOutcome::UnknownApplied);
     shop.buy(4, "dan", "e1", &[("pink", 1)], RequestOutcome::UnknownNotApplied);
     shop.buy(5, "eve", "e1", &[("pink", 1)], RequestOutcome::Refused);
@@ -108,8 +108,8 @@ fn what_was_sold_before_the_record_began_is_no_mismatch() {
     let mut shop = Simulation::new(&Shape::default());
     let ticket = r#"{"total_quantity":10,"current_quantity":4,"price":49.90}"#;
     shop.write(vec![(shop.keys().ticket("old", "pink"), Some(ticket.into()))]);
-    shop.buy(1, "ann", "e1", &[("pink", 1)], RequestOutcome::Answered);
-    shop.buy(1, "ann", "old", &[("pink", 1)], RequestOutcome::Answered);
+    shop.buy(1, "ann", "e1", &[("pink", 1)], RequestOutcome::Responded);
+    shop.buy(1, "ann", "old", &[("pink", 1)], RequestOutcome::Responded);
     let finding = judge(&shop.finish());
     assert_eq!((finding.verdict, kinds(&finding)), (Verdict::Pass, vec![]), "{finding:#?}");
 }

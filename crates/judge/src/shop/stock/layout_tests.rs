@@ -40,12 +40,12 @@ fn is_accepted(judgement: &Judgement) {
 fn sharded() -> Simulation {
     let mut shop = shop(StockLayout::Sharded, 10);
     shop.open("e1", 3);
-    shop.buy_sharded(1, "ann", "e1", &[("pink", 2), ("yellow", 1)], 0, RequestOutcome::Answered);
-    let second = shop.buy_sharded(2, "bob", "e1", &[("pink", 3)], 1, RequestOutcome::Answered);
-    shop.cancel(second, RequestOutcome::Answered);
+    shop.buy_sharded(1, "ann", "e1", &[("pink", 2), ("yellow", 1)], 0, RequestOutcome::Responded);
+    let second = shop.buy_sharded(2, "bob", "e1", &[("pink", 3)], 1, RequestOutcome::Responded);
+    shop.cancel(second, RequestOutcome::Responded);
     shop.buy_sharded(3, "cid", "e1", &[("pink", 3)], 2, RequestOutcome::UnknownApplied);
-    shop.buy_sharded(4, "dan", "e1", &[("pink", 4)], 1, RequestOutcome::Answered);
-    shop.buy_sharded(5, "eve", "e1", &[("pink", 2)], 0, RequestOutcome::Answered);
+    shop.buy_sharded(4, "dan", "e1", &[("pink", 4)], 1, RequestOutcome::Responded);
+    shop.buy_sharded(5, "eve", "e1", &[("pink", 2)], 0, RequestOutcome::Responded);
     shop
 }
 
@@ -55,12 +55,12 @@ fn held() -> Simulation {
     let [confirmed, given_up, expired] =
         [1, 2, 3].map(|buyer| shop.reserve(buyer, &format!("user-{buyer}"), "e1", &[("pink", 3)], 5).unwrap());
     assert!(shop.reserve(4, "dan", "e1", &[("pink", 2)], 5).is_err());
-    shop.confirm(&confirmed, RequestOutcome::Answered);
+    shop.confirm(&confirmed, RequestOutcome::Responded);
     shop.let_go(&given_up);
     shop.expire(expired.lease);
-    shop.confirm(&expired, RequestOutcome::Answered);
+    shop.confirm(&expired, RequestOutcome::Responded);
     shop.release(&expired);
-    shop.cancel(confirmed.order, RequestOutcome::Answered);
+    shop.cancel(confirmed.order, RequestOutcome::Responded);
     shop
 }
 
@@ -93,9 +93,9 @@ fn two_orders_that_saw_the_same_shard_are_named_with_it() {
     shop.open("e1", 3);
     let first = shop.read_shard(1, "ann", "e1", &[("pink", 2)], 1).unwrap();
     let second = shop.read_shard(2, "bob", "e1", &[("pink", 3)], 1).unwrap();
-    shop.buy_sharded(3, "cid", "e1", &[("pink", 1)], 0, RequestOutcome::Answered);
-    shop.commit(first, false, RequestOutcome::Answered);
-    shop.commit(second, false, RequestOutcome::Answered);
+    shop.buy_sharded(3, "cid", "e1", &[("pink", 1)], 0, RequestOutcome::Responded);
+    shop.commit(first, false, RequestOutcome::Responded);
+    shop.commit(second, false, RequestOutcome::Responded);
     let judgement = judge(&shop.finish());
     let conservation = finding(&judgement, "conservation");
     assert_eq!(kinds(&judgement, "conservation"), ["lost_update"]);
@@ -133,7 +133,7 @@ fn stock_that_appears_or_vanishes_in_a_shard_is_rejected() {
 #[test]
 fn without_shards_a_sharded_sale_is_unknown() {
     let mut shop = shop(StockLayout::Sharded, 10);
-    shop.buy(1, "ann", "e1", &[("pink", 2)], RequestOutcome::Answered);
+    shop.buy(1, "ann", "e1", &[("pink", 2)], RequestOutcome::Responded);
     let judgement = judge(&shop.finish());
     assert_eq!(finding(&judgement, "conservation").reason.as_deref(), Some("No shard was seen."));
 }
@@ -155,7 +155,7 @@ fn a_reservation_whose_stock_is_given_back_twice_is_rejected() {
     shop.expire(held.lease);
     shop.release(&held);
     shop.release_unguarded(&held);
-    shop.buy(2, "bob", "e1", &[("pink", 1)], RequestOutcome::Answered);
+    shop.buy(2, "bob", "e1", &[("pink", 1)], RequestOutcome::Responded);
     let judgement = judge(&shop.finish());
     assert_eq!(kinds(&judgement, "conservation"), ["surplus_tickets"]);
     assert_eq!(kinds(&judgement, "oversell"), ["stock_above_total"]);
@@ -164,7 +164,7 @@ fn a_reservation_whose_stock_is_given_back_twice_is_rejected() {
 #[test]
 fn more_reserved_than_there_is_shows_before_it_is_sold() {
     let mut shop = shop(StockLayout::Held, 3);
-    shop.buy(1, "ann", "e1", &[("pink", 1)], RequestOutcome::Answered);
+    shop.buy(1, "ann", "e1", &[("pink", 1)], RequestOutcome::Responded);
     shop.reserve(2, "bob", "e1", &[("pink", 2)], 5).unwrap();
     shop.force_ticket("e1", "pink", |ticket| ticket.current_quantity = 2);
     let event = shop.keys().event("e1");
@@ -181,12 +181,12 @@ fn more_reserved_than_there_is_shows_before_it_is_sold() {
 #[test]
 fn what_was_cancelled_can_be_sold_again() {
     let mut shop = shop(StockLayout::Plain, 3);
-    let first = shop.buy(1, "ann", "e1", &[("pink", 3)], RequestOutcome::Answered);
+    let first = shop.buy(1, "ann", "e1", &[("pink", 3)], RequestOutcome::Responded);
     shop.cancel(first, RequestOutcome::UnknownApplied);
-    let second = shop.buy(2, "bob", "e1", &[("pink", 3)], RequestOutcome::Answered);
+    let second = shop.buy(2, "bob", "e1", &[("pink", 3)], RequestOutcome::Responded);
     shop.cancel(second, RequestOutcome::UnknownNotApplied);
-    shop.cancel(second, RequestOutcome::Answered);
-    shop.buy(3, "cid", "e1", &[("pink", 2)], RequestOutcome::Answered);
+    shop.cancel(second, RequestOutcome::Responded);
+    shop.buy(3, "cid", "e1", &[("pink", 2)], RequestOutcome::Responded);
     let judgement = judge(&shop.finish());
     is_accepted(&judgement);
     assert_eq!(finding(&judgement, "oversell").evidence["tickets_sold"], 2);
@@ -199,8 +199,8 @@ fn what_was_cancelled_can_be_sold_again() {
 #[test]
 fn a_cancellation_that_gives_nothing_back_is_rejected() {
     let mut shop = shop(StockLayout::Plain, 3);
-    let first = shop.buy(1, "ann", "e1", &[("pink", 3)], RequestOutcome::Answered);
-    shop.cancel(first, RequestOutcome::Answered);
+    let first = shop.buy(1, "ann", "e1", &[("pink", 3)], RequestOutcome::Responded);
+    shop.cancel(first, RequestOutcome::Responded);
     shop.force_ticket("e1", "pink", |ticket| ticket.current_quantity = 0);
     let judgement = judge(&shop.finish());
     assert_eq!(kinds(&judgement, "conservation"), ["vanished_tickets", "event_counter"]);
@@ -210,7 +210,7 @@ fn a_cancellation_that_gives_nothing_back_is_rejected() {
 #[test]
 fn a_refund_without_a_receipt_is_rejected() {
     let mut shop = shop(StockLayout::Plain, 3);
-    let first = shop.buy(1, "ann", "e1", &[("pink", 3)], RequestOutcome::Answered);
+    let first = shop.buy(1, "ann", "e1", &[("pink", 3)], RequestOutcome::Responded);
     shop.cancel(first, RequestOutcome::RefusedButApplied);
     assert_eq!(kinds(&judge(&shop.finish()), "revenue"), ["receipts_differ_from_records"]);
 }

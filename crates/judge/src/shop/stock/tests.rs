@@ -32,8 +32,8 @@ fn kinds(finding: &Finding) -> Vec<&str> {
 fn race(shop: &mut Simulation, quantities: (i64, i64), guarded: bool) {
     let first = shop.read(1, "ann", "e1", &[("pink", quantities.0)]).unwrap();
     let second = shop.read(2, "bob", "e1", &[("pink", quantities.1)]).unwrap();
-    shop.commit(first, guarded, RequestOutcome::Answered);
-    shop.commit(second, guarded, RequestOutcome::Answered);
+    shop.commit(first, guarded, RequestOutcome::Responded);
+    shop.commit(second, guarded, RequestOutcome::Responded);
 }
 
 #[test]
@@ -88,9 +88,9 @@ fn a_lost_update_has_a_table_in_which_every_change_of_the_stock_has_a_row() {
     let mut many = shop(48);
     let stalled = many.read(9, "ann", "e1", &[("pink", 1)]).unwrap();
     for buyer in 1..=3 {
-        many.buy(buyer, &format!("user-{buyer}"), "e1", &[("pink", 2)], RequestOutcome::Answered);
+        many.buy(buyer, &format!("user-{buyer}"), "e1", &[("pink", 2)], RequestOutcome::Responded);
     }
-    many.commit(stalled, false, RequestOutcome::Answered);
+    many.commit(stalled, false, RequestOutcome::Responded);
     assert_eq!(steps(&judge(&many.finish()))[3..], ["others make 2 more sales: 42", "9 buys 1, writes 47: 47 should be 41"]);
 }
 
@@ -107,11 +107,11 @@ fn an_oversold_type_is_counted_although_other_types_have_tickets_left() {
 fn a_stale_write_that_lowers_a_surplus_is_a_lost_update_and_no_vanished_ticket() {
     let mut shop = shop(20);
     let oldest = shop.read(1, "ann", "e1", &[("pink", 1)]).unwrap();
-    shop.buy(2, "bob", "e1", &[("pink", 5)], RequestOutcome::Answered);
-    shop.buy(3, "cid", "e1", &[("pink", 1)], RequestOutcome::Answered);
+    shop.buy(2, "bob", "e1", &[("pink", 5)], RequestOutcome::Responded);
+    shop.buy(3, "cid", "e1", &[("pink", 1)], RequestOutcome::Responded);
     let older = shop.read(4, "dan", "e1", &[("pink", 1)]).unwrap();
-    shop.commit(oldest, false, RequestOutcome::Answered);
-    shop.commit(older, false, RequestOutcome::Answered);
+    shop.commit(oldest, false, RequestOutcome::Responded);
+    shop.commit(older, false, RequestOutcome::Responded);
     let judgement = judge(&shop.finish());
     assert_eq!(kinds(finding(&judgement, "conservation")), ["lost_update"]);
     let last = &group(finding(&judgement, "conservation"), "lost_update").last;
@@ -130,7 +130,7 @@ fn the_same_race_with_compares_is_accepted() {
 #[test]
 fn a_negative_stock_is_rejected() {
     let mut shop = shop(3);
-    shop.buy(1, "ann", "e1", &[("pink", 3)], RequestOutcome::Answered);
+    shop.buy(1, "ann", "e1", &[("pink", 3)], RequestOutcome::Responded);
     let revision = shop.force_ticket("e1", "pink", |ticket| ticket.current_quantity = -2);
     let judgement = judge(&shop.finish());
     let group = group(finding(&judgement, "oversell"), "negative_stock");
@@ -141,7 +141,7 @@ fn a_negative_stock_is_rejected() {
 #[test]
 fn a_stock_above_the_total_and_a_changed_total_are_rejected() {
     let mut shop = shop(3);
-    shop.buy(1, "ann", "e1", &[("pink", 1)], RequestOutcome::Answered);
+    shop.buy(1, "ann", "e1", &[("pink", 1)], RequestOutcome::Responded);
     shop.force_ticket("e1", "pink", |ticket| ticket.current_quantity = 4);
     shop.force_ticket("e1", "pink", |ticket| (ticket.current_quantity, ticket.total_quantity) = (2, 7));
     let judgement = judge(&shop.finish());
@@ -153,7 +153,7 @@ fn a_stock_above_the_total_and_a_changed_total_are_rejected() {
 #[test]
 fn an_event_counter_that_moves_alone_is_rejected() {
     let mut shop = shop(5);
-    shop.buy(1, "ann", "e1", &[("pink", 1)], RequestOutcome::Answered);
+    shop.buy(1, "ann", "e1", &[("pink", 1)], RequestOutcome::Responded);
     let key = shop.keys().event("e1");
     let value = shop.value(&key).unwrap().to_text().replace("\"current_quantity\":9", "\"current_quantity\":8");
     let revision = shop.write(vec![(key.clone(), Some(value.into()))]);
@@ -167,7 +167,7 @@ fn an_event_counter_that_moves_alone_is_rejected() {
 #[test]
 fn a_purchase_that_disappears_leaves_tickets_unaccounted_for() {
     let mut shop = shop(5);
-    shop.buy(1, "ann", "e1", &[("pink", 2)], RequestOutcome::Answered);
+    shop.buy(1, "ann", "e1", &[("pink", 2)], RequestOutcome::Responded);
     let key = shop.keys().purchase("ann", "e1");
     shop.write(vec![(key, None)]);
     let judgement = judge(&shop.finish());
@@ -234,8 +234,8 @@ fn tickets_that_were_sold_before_the_record_began_are_accounted_for() {
     for purchases in [&[][..], &[6], &[2, 4], &[3]] {
         let mut shop = shop(5);
         seed_partly_sold(&mut shop, 10, 4, purchases);
-        shop.buy(1, "ann", "old", &[("pink", 3)], RequestOutcome::Answered);
-        shop.buy(2, "bob", "old", &[("pink", 1)], RequestOutcome::Answered);
+        shop.buy(1, "ann", "old", &[("pink", 3)], RequestOutcome::Responded);
+        shop.buy(2, "bob", "old", &[("pink", 1)], RequestOutcome::Responded);
         let judgement = judge(&shop.finish());
         assert_eq!(judgement.verdict, Verdict::Pass, "{purchases:?} {:#?}", judgement.findings);
         assert_eq!(finding(&judgement, "oversell").evidence["tickets_sold"], 4);
@@ -249,8 +249,8 @@ fn tickets_that_were_sold_before_cannot_be_sold_again() {
         seed_partly_sold(&mut shop, 10, 4, purchases);
         let first = shop.read(1, "ann", "old", &[("pink", 3)]).unwrap();
         let second = shop.read(2, "bob", "old", &[("pink", 3)]).unwrap();
-        shop.commit(first, false, RequestOutcome::Answered);
-        shop.commit(second, false, RequestOutcome::Answered);
+        shop.commit(first, false, RequestOutcome::Responded);
+        shop.commit(second, false, RequestOutcome::Responded);
         let judgement = judge(&shop.finish());
         let oversell = finding(&judgement, "oversell");
         assert_eq!(kinds(oversell), ["oversold"], "{purchases:?}");
@@ -277,7 +277,7 @@ fn force_sale(shop: &mut Simulation, order: &str, quantity: i64, left: i64) {
 #[test]
 fn a_stock_that_never_was_is_not_reported_as_seen() {
     let mut shop = shop(10);
-    shop.buy(1, "ann", "e1", &[("pink", 4)], RequestOutcome::Answered);
+    shop.buy(1, "ann", "e1", &[("pink", 4)], RequestOutcome::Responded);
     force_sale(&mut shop, "r1-7-1", 1, 26);
     let judgement = judge(&shop.finish());
     let conservation = finding(&judgement, "conservation");
@@ -295,10 +295,10 @@ fn of_three_that_erase_each_other_each_is_reported_with_the_one_it_erased() {
     let mut shop = shop(10);
     let first = shop.read(1, "ann", "e1", &[("pink", 2)]).unwrap();
     let second = shop.read(2, "bob", "e1", &[("pink", 3)]).unwrap();
-    shop.commit(first, false, RequestOutcome::Answered);
+    shop.commit(first, false, RequestOutcome::Responded);
     let third = shop.read(3, "cid", "e1", &[("pink", 1)]).unwrap();
-    shop.commit(second, false, RequestOutcome::Answered);
-    shop.commit(third, false, RequestOutcome::Answered);
+    shop.commit(second, false, RequestOutcome::Responded);
+    shop.commit(third, false, RequestOutcome::Responded);
     let judgement = judge(&shop.finish());
     let last = group(finding(&judgement, "conservation"), "lost_update").last.clone();
     assert_eq!(last.orders, ["r1-2-1", "r1-3-1"]);
@@ -318,12 +318,12 @@ fn what_stays_wrong_is_counted_once() {
     force_sale(&mut shop, "r1-7-1", 1, 16);
     // None of these changes how wrong the stock is.
     for buyer in 8..10 {
-        shop.buy(buyer, &format!("user-{buyer}"), "e1", &[("pink", 1)], RequestOutcome::Answered);
+        shop.buy(buyer, &format!("user-{buyer}"), "e1", &[("pink", 1)], RequestOutcome::Responded);
     }
     let key = shop.keys().event("e1");
     let value = shop.value(&key).unwrap().to_text().replace("\"current_quantity\":", "\"current_quantity\":1");
     shop.write(vec![(key, Some(value.into()))]);
-    shop.buy(13, "last", "e1", &[("pink", 1)], RequestOutcome::Answered);
+    shop.buy(13, "last", "e1", &[("pink", 1)], RequestOutcome::Responded);
     let judgement = judge(&shop.finish());
     let counts = |name: &str| {
         let counted = finding(&judgement, name).anomalies.iter().map(|group| (group.kind.as_str(), group.count));
@@ -342,8 +342,8 @@ fn a_negative_stock_is_counted_when_it_falls_further_and_a_changed_total_when_it
     shop.force_ticket("e1", "pink", |ticket| ticket.current_quantity = -1);
     shop.force_ticket("e1", "pink", |ticket| ticket.current_quantity = -4);
     shop.force_ticket("e1", "yellow", |ticket| ticket.total_quantity = 7);
-    shop.buy(1, "ann", "e1", &[("yellow", 1)], RequestOutcome::Answered);
-    shop.buy(2, "bob", "e1", &[("yellow", 1)], RequestOutcome::Answered);
+    shop.buy(1, "ann", "e1", &[("yellow", 1)], RequestOutcome::Responded);
+    shop.buy(2, "bob", "e1", &[("yellow", 1)], RequestOutcome::Responded);
     let judgement = judge(&shop.finish());
     let oversell = finding(&judgement, "oversell");
     assert_eq!((group(oversell, "negative_stock").count, group(oversell, "total_changed").count), (2, 1));

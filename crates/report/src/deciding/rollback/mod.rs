@@ -52,7 +52,7 @@ pub(crate) struct Revisions {
     /// When each write without a response yet was sent, and to which member.
     open: FxHashMap<CallId, (Nanos, MemberIndex)>,
     writes: Vec<Write>,
-    unanswered: u64,
+    without_response: u64,
     /// The highest revision that a watch delivered or a member reported, by slot.
     seen: BTreeMap<Nanos, Revision>,
     last_reported: BTreeMap<MemberIndex, Revision>,
@@ -69,10 +69,10 @@ impl Revisions {
         match event {
             Event::Invoke(invoke) if invoke.request.may_write() => drop(self.open.insert(invoke.id, (invoke.sent, invoke.member))),
             Event::Return(Return { id, done, outcome, .. }) => match (self.open.remove(id), outcome) {
-                (Some((sent, member)), CallOutcome::Ok(answer)) if answer.wrote() => {
-                    self.writes.push(Write { revision: answer.revision, sent, done: *done, member });
+                (Some((sent, member)), CallOutcome::Ok(response)) if response.wrote() => {
+                    self.writes.push(Write { revision: response.revision, sent, done: *done, member });
                 }
-                (Some(_), CallOutcome::Unknown { .. }) => self.unanswered += 1,
+                (Some(_), CallOutcome::Unknown { .. }) => self.without_response += 1,
                 _ => {}
             },
             Event::WatchBatch(WatchBatch { at, body: WatchBody::Events(events), .. }) => {
@@ -187,7 +187,7 @@ impl Revisions {
     fn was_written_again(&self, episode: &Episode) -> bool {
         let afterwards = self.writes.iter().filter(|write| write.done >= episode.first.sent).map(|write| write.revision);
         let reached = afterwards.clone().max().unwrap_or(episode.to).min(episode.from);
-        afterwards.filter(|revision| *revision <= episode.from).count() as u64 + self.unanswered >= reached.abs_diff(episode.to)
+        afterwards.filter(|revision| *revision <= episode.from).count() as u64 + self.without_response >= reached.abs_diff(episode.to)
     }
 
     /// Whether there were more revisions before a rollback than the recorded writes can have made.
@@ -195,7 +195,7 @@ impl Revisions {
         let before = self.writes.iter().take_while(|write| write.done < episode.first.sent);
         let span =
             before.clone().map(|write| write.revision).minmax().into_option().map_or(0, |(lowest, highest)| highest.abs_diff(lowest));
-        span >= before.count() as u64 + self.unanswered
+        span >= before.count() as u64 + self.without_response
     }
 }
 

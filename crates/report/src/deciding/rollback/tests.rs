@@ -3,7 +3,7 @@ use rand_chacha::ChaCha8Rng;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::Invoke;
 use ticketcd_history::event::MemberStatus;
-use ticketcd_history::request::{Answer, AnswerBody, Put, Request};
+use ticketcd_history::request::{Put, Request, Response, ResponseBody};
 
 use super::*;
 use crate::testing::found_by_ledger;
@@ -27,9 +27,9 @@ impl Cluster {
         let (id, request) = (CallId { worker: 1, sequence: self.calls }, Request::Put(Put::default()));
         let invoke = Invoke { id, member: MemberIndex(member), sent, purpose: Purpose::Put, orders: Vec::new(), request };
         self.revisions.observe(&Event::Invoke(invoke));
-        let body = AnswerBody::Put { prev_kv: None };
+        let body = ResponseBody::Put { prev_kv: None };
         let outcome = match revision {
-            Some(revision) => CallOutcome::Ok(Answer { member_id: 1, revision: revision as Revision, raft_term: 2, body }),
+            Some(revision) => CallOutcome::Ok(Response { member_id: 1, revision: revision as Revision, raft_term: 2, body }),
             None => CallOutcome::Unknown { code: "Timeout".to_owned(), message: String::new() },
         };
         self.revisions.observe(&Event::Return(Return { id, done, outcome, retried: false }));

@@ -182,7 +182,7 @@ pub struct EndedOperation {
 #[derive(Default)]
 pub struct Operations {
     /// When the measurement window began.
-    steady: Option<Nanos>,
+    measured: Option<Nanos>,
     /// Orders and cancellations that are not closed yet, with when they were due and sent.
     open: FxHashMap<OrderKey, (Purpose, Nanos, Nanos)>,
     failures: Failures,
@@ -194,7 +194,7 @@ impl Operations {
     pub fn observe(&mut self, event: &Event) -> Option<EndedOperation> {
         self.failures.observe(event);
         match event {
-            Event::Phase(began) if began.phase == Phase::Steady => self.steady = self.steady.or(Some(began.at)),
+            Event::Phase(began) if began.phase == Phase::Measurement => self.measured = self.measured.or(Some(began.at)),
             Event::OrderPlaced(placed) => drop(self.open.insert(placed.order, (Purpose::Purchase, placed.due, placed.sent))),
             Event::CancelPlaced(placed) => drop(self.open.insert(placed.order, (Purpose::Cancel, placed.due, placed.sent))),
             Event::OrderClosed(closed) => return self.close_order(closed),
@@ -202,7 +202,7 @@ impl Operations {
                 let failed = self.failures.of_query(query);
                 return Some(self.end(Sample::new(query.purpose, query.due, query.sent, query.done, false), failed));
             }
-            Event::Load(sample) => self.shed.observe(sample, self.steady?),
+            Event::Load(sample) => self.shed.observe(sample, self.measured?),
             _ => {}
         }
         None
@@ -215,7 +215,7 @@ impl Operations {
 
     /// Whether an operation that was due at this moment belongs to the measurement window.
     pub(crate) fn counts(&self, due: Nanos) -> bool {
-        self.steady.is_some_and(|steady| due >= steady)
+        self.measured.is_some_and(|measured| due >= measured)
     }
 
     /// The operations of the measurement window that are left when the record ends at `last`: unfinished ones, and shed ones whose
@@ -223,7 +223,7 @@ impl Operations {
     pub(crate) fn take_remaining(&mut self, samples: &[Sample], last: Nanos) -> Vec<Sample> {
         let orders = std::mem::take(&mut self.open).into_values();
         // Other operations are recorded only when they end, so a request without a response is all that shows them.
-        let others = self.failures.take_unanswered_queries().into_iter().map(|(purpose, sent)| (purpose, sent, sent));
+        let others = self.failures.take_outstanding_queries().into_iter().map(|(purpose, sent)| (purpose, sent, sent));
         let unfinished = orders.chain(others).filter(|(_, due, _)| self.counts(*due));
         let mut remaining: Vec<Sample> =
             unfinished.map(|(purpose, due, sent)| Sample::new(purpose, due, sent, last, false).with_outcome(Outcome::Unfinished)).collect();

@@ -40,12 +40,12 @@ impl ShedOperations {
     }
 
     /// Reads a load sample of the measurement window, which began at `steady`.
-    pub(super) fn observe(&mut self, sample: &LoadSample, steady: Nanos) {
-        let from = self.last_sample.replace(sample.at).unwrap_or(steady);
+    pub(super) fn observe(&mut self, sample: &LoadSample, measured: Nanos) {
+        let from = self.last_sample.replace(sample.at).unwrap_or(measured);
         if sample.shed > 0 {
             self.counted.push(Counted { from, until: sample.at, operations: sample.shed });
         }
-        self.recorded.extend(sample.shed_operations.iter().map(|shed| ShedOperation { due: shed.due.max(steady), ..*shed }));
+        self.recorded.extend(sample.shed_operations.iter().map(|shed| ShedOperation { due: shed.due.max(measured), ..*shed }));
         self.recorded_ever += sample.shed_operations.len() as u64;
     }
 

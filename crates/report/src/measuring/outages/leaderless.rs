@@ -7,7 +7,7 @@
 use ticketcd_history::Nanos;
 
 use super::Outages;
-use super::service::{Gap, Onsets};
+use super::service::{Disruptions, Gap};
 use crate::measuring::leadership::{LeaderPeriod, Reign};
 use crate::measuring::windows::{SECOND, Timeline, Window};
 
@@ -16,23 +16,23 @@ const SILENCE_MIN: Nanos = SECOND / 5;
 
 impl Outages {
     /// The leaderless times that overlap a window, in full. None if no leader was ever reported.
-    pub(super) fn leaderless_times(&self, window: &Window, timeline: &Timeline, onsets: &Onsets) -> Option<Vec<Gap>> {
+    pub(super) fn leaderless_times(&self, window: &Window, timeline: &Timeline, disruptions: &Disruptions) -> Option<Vec<Gap>> {
         let reigns = timeline.leadership.reigns();
         let first = reigns.partition_point(|reign| reign.from <= window.from).saturating_sub(1);
         let near = (first..reigns.len()).take_while(|index| reigns[*index].from <= window.until);
-        let gaps = near.filter_map(|index| self.gap_after(&reigns[index], reigns.get(index + 1), timeline, onsets));
+        let gaps = near.filter_map(|index| self.gap_after(&reigns[index], reigns.get(index + 1), timeline, disruptions));
         (!reigns.is_empty()).then(|| gaps.filter(|gap| gap.began < window.until && gap.ended > window.from).collect())
     }
 
     /// Who led when, without the leaderless times.
     pub(crate) fn leader_periods(&self, timeline: &Timeline) -> Vec<LeaderPeriod> {
-        let (reigns, onsets) = (timeline.leadership.reigns(), Onsets::new(timeline));
+        let (reigns, disruptions) = (timeline.leadership.reigns(), Disruptions::new(timeline));
         let mut periods = Vec::new();
         let mut began = None;
         for (index, reign) in reigns.iter().enumerate() {
             let next = reigns.get(index + 1);
             let from = *began.get_or_insert(reign.from);
-            let gap = self.gap_after(reign, next, timeline, &onsets);
+            let gap = self.gap_after(reign, next, timeline, &disruptions);
             if gap.is_none() && next.is_some() {
                 continue;
             }
@@ -49,11 +49,11 @@ impl Outages {
     }
 
     /// The leaderless time between a reign and the next.
-    fn gap_after(&self, reign: &Reign, next: Option<&Reign>, timeline: &Timeline, onsets: &Onsets) -> Option<Gap> {
+    fn gap_after(&self, reign: &Reign, next: Option<&Reign>, timeline: &Timeline, disruptions: &Disruptions) -> Option<Gap> {
         let noticed = reign.until?;
         let began = timeline.fault_that_cost(reign.leader.member, noticed).map_or(noticed, |fault| fault.clamp(reign.from, noticed));
         let ended = next.map_or(timeline.last, |next| next.from).max(began);
-        let gap = self.with_quorum.gaps(began, ended, onsets).max_by_key(Gap::length)?;
+        let gap = self.with_quorum.gaps(began, ended, disruptions).max_by_key(Gap::length)?;
         (next.is_some_and(|next| next.leader != reign.leader) || gap.length() >= SILENCE_MIN).then_some(gap)
     }
 }

@@ -22,7 +22,7 @@ use ticketcd_history::event::{Event, Phase};
 use ticketcd_history::request::Request;
 use ticketcd_history::{MemberIndex, Nanos};
 
-use self::service::{Gap, Onsets, Service, Success};
+use self::service::{Disruptions, Gap, Service, Success};
 use crate::measuring::availability::{AvailabilityResult, LoadAvailability, Outage, RequestCounts};
 use crate::measuring::failure_causes::{FailedAttempt, FailureCause};
 use crate::measuring::windows::{SECOND, Timeline, Window};
@@ -68,7 +68,7 @@ impl Outages {
             Event::Return(returned) => {
                 let Some(request) = self.open.remove(&returned.id.worker) else { return };
                 self.leave(&request);
-                if let Some(origin) = timeline.began(Phase::Steady).filter(|origin| returned.done >= *origin) {
+                if let Some(origin) = timeline.began(Phase::Measurement).filter(|origin| returned.done >= *origin) {
                     self.returned(&request, returned, origin, timeline.began(Phase::LoadOver));
                 }
             }
@@ -147,7 +147,7 @@ impl Outages {
     /// and a request that times out afterwards counts too. In other windows, outages are cut at their ends.
     pub(crate) fn of(&self, window: &Window, timeline: &Timeline) -> AvailabilityResult {
         let load = timeline.load().unwrap_or_else(|| window.clone());
-        let onsets = Onsets::new(timeline);
+        let disruptions = Disruptions::new(timeline);
         // An outage under a fault that outlasts the load has no known end. A short gap is only the pause between two requests.
         let is_fault_left =
             timeline.faults.iter().any(|fault| fault.can_stop_quorum && !fault.only_slows() && fault.is_active(load.until, load.until));
@@ -161,18 +161,19 @@ impl Outages {
         };
         let outage = |access: Access| {
             let service = &self.services[access as usize];
-            let (from, until) = if window.fault.is_some() { service.widen(window, &load, &onsets) } else { (window.from, window.until) };
+            let (from, until) =
+                if window.fault.is_some() { service.widen(window, &load, &disruptions) } else { (window.from, window.until) };
             let until = until.min(load.until);
             let gaps = if self.is_of_program {
-                service.gaps_of_program(from, until, &load, timeline, &onsets)
+                service.gaps_of_program(from, until, &load, timeline, &disruptions)
             } else {
-                service.gaps(from, until, &onsets).collect()
+                service.gaps(from, until, &disruptions).collect()
             };
             (service.requests(from, until) > 0).then(|| longest(gaps))
         };
         let bounds = if window.fault.is_some() { &load } else { window };
         let cut = |gap: Gap| Gap { began: gap.began.max(bounds.from), ended: gap.ended.min(bounds.until) };
-        let leaderless = self.leaderless_times(window, timeline, &onsets);
+        let leaderless = self.leaderless_times(window, timeline, &disruptions);
         let belongs = |failed: &&FailedAttempt| match window.fault {
             Some(fault) => timeline.faults[fault].is_near(failed.sent, failed.done) && failed.faults(timeline).first() == Some(&fault),
             // The last operations of the load send their requests after its end.

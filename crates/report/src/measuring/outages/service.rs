@@ -33,17 +33,17 @@ pub(super) struct Success {
 
 /// The moments at which the cluster may have lost its quorum or its leader, in ascending order. A saturated cluster keeps responding
 /// from its queue after such a moment, so only the responses to later requests prove that it is up.
-pub(super) struct Onsets(Vec<Nanos>);
+pub(super) struct Disruptions(Vec<Nanos>);
 
-impl Onsets {
+impl Disruptions {
     pub(super) fn new(timeline: &Timeline) -> Self {
         let faults = timeline.faults.iter().filter(|fault| fault.can_stop_quorum).filter_map(|fault| fault.from);
         Self(faults.chain(timeline.leader_exits.iter().copied()).sorted_unstable().collect())
     }
 
     fn is_proof(&self, success: &Success) -> bool {
-        let next_onset = self.0.get(self.0.partition_point(|onset| *onset <= success.sent));
-        next_onset.is_none_or(|onset| success.done <= *onset)
+        let next_disruption = self.0.get(self.0.partition_point(|disruption| *disruption <= success.sent));
+        next_disruption.is_none_or(|disruption| success.done <= *disruption)
     }
 }
 
@@ -84,9 +84,9 @@ impl Service {
     }
 
     /// From the last success before a window to the first after it, or to the ends of the load.
-    pub(super) fn widen(&self, window: &Window, load: &Window, onsets: &Onsets) -> (Nanos, Nanos) {
-        let before = self.split_at(window.from).0.iter().rfind(|success| onsets.is_proof(success));
-        let after = self.split_at(window.until.saturating_sub(1)).1.iter().find(|success| onsets.is_proof(success));
+    pub(super) fn widen(&self, window: &Window, load: &Window, disruptions: &Disruptions) -> (Nanos, Nanos) {
+        let before = self.split_at(window.from).0.iter().rfind(|success| disruptions.is_proof(success));
+        let after = self.split_at(window.until.saturating_sub(1)).1.iter().find(|success| disruptions.is_proof(success));
         (before.map_or(load.from, |success| success.done), after.map_or(load.until, |success| success.done))
     }
 
@@ -96,16 +96,23 @@ impl Service {
     }
 
     /// The gaps between two moments.
-    pub(super) fn gaps(&self, from: Nanos, until: Nanos, onsets: &Onsets) -> impl Iterator<Item = Gap> {
+    pub(super) fn gaps(&self, from: Nanos, until: Nanos, disruptions: &Disruptions) -> impl Iterator<Item = Gap> {
         let within = self.split_at(from).1.iter().take_while(move |success| success.done < until);
-        let proofs = within.filter(|success| onsets.is_proof(success)).map(|success| success.done);
+        let proofs = within.filter(|success| disruptions.is_proof(success)).map(|success| success.done);
         [from].into_iter().chain(proofs).chain([until.max(from)]).tuple_windows().map(|(began, ended)| Gap { began, ended })
     }
 
     /// The part of each gap in which a program was waiting.
-    pub(super) fn gaps_of_program(&self, from: Nanos, until: Nanos, load: &Window, timeline: &Timeline, onsets: &Onsets) -> Vec<Gap> {
+    pub(super) fn gaps_of_program(
+        &self,
+        from: Nanos,
+        until: Nanos,
+        load: &Window,
+        timeline: &Timeline,
+        disruptions: &Disruptions,
+    ) -> Vec<Gap> {
         let is_disturbed = |gap: &Gap| timeline.disturbed(gap.began, gap.ended, 0);
-        let usual = self.gaps(load.from, load.until, onsets).filter(|gap| !is_disturbed(gap)).map(|gap| gap.length()).max();
+        let usual = self.gaps(load.from, load.until, disruptions).filter(|gap| !is_disturbed(gap)).map(|gap| gap.length()).max();
         let waited = |gap: Gap| {
             let was_silenced =
                 is_disturbed(&gap) && gap.ended < load.until && usual.is_some_and(|usual| usual < SECOND && gap.length() > 2 * usual);
@@ -115,6 +122,6 @@ impl Service {
             let never_paused = wanted <= last_served;
             Gap { began: if was_silenced || never_paused { gap.began } else { wanted.clamp(gap.began, gap.ended) }, ..gap }
         };
-        self.gaps(from, until, onsets).map(waited).collect()
+        self.gaps(from, until, disruptions).map(waited).collect()
     }
 }

@@ -3,7 +3,7 @@ use ticketcd_history::call::CallId;
 use ticketcd_history::event::{Ended, FaultEvent, FaultStage, MemberSample, MemberStatus, PhaseBegan};
 use ticketcd_history::fault::Leadership;
 use ticketcd_history::program::{ProgramChange, ProgramEvent};
-use ticketcd_history::request::{Answer, AnswerBody, Put, Range};
+use ticketcd_history::request::{Put, Range, Response, ResponseBody};
 
 use super::*;
 use crate::measuring::statistics::Statistics;
@@ -19,7 +19,7 @@ fn get() -> Request {
 }
 
 fn ok() -> CallOutcome {
-    CallOutcome::Ok(Answer { revision: 7, body: AnswerBody::Put { prev_kv: None }, member_id: 1, raft_term: 2 })
+    CallOutcome::Ok(Response { revision: 7, body: ResponseBody::Put { prev_kv: None }, member_id: 1, raft_term: 2 })
 }
 
 fn timeout() -> CallOutcome {
@@ -77,7 +77,7 @@ impl Load {
 
     fn statistics(mut self) -> Statistics {
         self.events.push((10_000, Event::Ended(Ended { at: 10_000 * MILLISECOND, interrupted: false, stopped: None })));
-        for (at, phase) in [(0, Phase::Steady), (10_000, Phase::LoadOver)] {
+        for (at, phase) in [(0, Phase::Measurement), (10_000, Phase::LoadOver)] {
             self.events.push((at, Event::Phase(PhaseBegan { phase, at: at * MILLISECOND })));
         }
         self.events.sort_by_key(|(at, _)| *at);

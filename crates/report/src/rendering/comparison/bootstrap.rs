@@ -19,7 +19,7 @@ use crate::measuring::latency::{line_of, tag};
 use crate::measuring::series::SecondResult;
 
 /// Draws. The outermost quantile of a comparison of ten figures is then that of the fifth draw from the end.
-const DRAWS: usize = 2_000;
+const RESAMPLES: usize = 2_000;
 
 /// Intervals of one run, at most: a long run is compared in longer intervals.
 const INTERVALS_MAX: usize = 120;
@@ -179,7 +179,7 @@ pub(super) fn change(measure: &Measure, level: f64) -> Option<MetricChange> {
     };
     let (before, after) = (baseline.figure()?, candidate.figure()?);
     let mut random = ChaCha8Rng::seed_from_u64(1);
-    let changes = (0..DRAWS).filter_map(|_| change(baseline.draw(&mut random)?, candidate.draw(&mut random)?));
+    let changes = (0..RESAMPLES).filter_map(|_| change(baseline.resample(&mut random)?, candidate.resample(&mut random)?));
     let changes: Vec<f64> = changes.sorted_by(f64::total_cmp).collect();
     let quantile = |share: f64| changes.get((share * (changes.len().saturating_sub(1)) as f64).round() as usize).copied();
     let tail = (1.0 - level) / 2.0;
@@ -223,16 +223,16 @@ impl Pool {
         self.of(self.runs.iter().flatten())
     }
 
-    fn draw(&self, random: &mut ChaCha8Rng) -> Option<f64> {
-        let mut drawn = Vec::new();
+    fn resample(&self, random: &mut ChaCha8Rng) -> Option<f64> {
+        let mut sampled = Vec::new();
         for _ in &self.runs {
             let run = self.runs.get(random.random_range(0..self.runs.len()))?;
             for block in run.chunks(block_length(run.len())) {
                 // Blocks continue at the beginning, so that every interval is drawn equally often.
-                drawn.extend(run.iter().cycle().skip(random.random_range(0..run.len())).take(block.len()));
+                sampled.extend(run.iter().cycle().skip(random.random_range(0..run.len())).take(block.len()));
             }
         }
-        self.of(drawn.into_iter())
+        self.of(sampled.into_iter())
     }
 
     fn of<'pool>(&self, intervals: impl Iterator<Item = &'pool Interval>) -> Option<f64> {

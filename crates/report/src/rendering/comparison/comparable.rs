@@ -57,7 +57,8 @@ impl fmt::Display for Difference {
 /// Why runs are not comparable.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema, thiserror::Error)]
 #[serde(rename_all = "snake_case")]
-pub enum Obstacle {
+#[schemars(rename = "Obstacle")]
+pub enum Mismatch {
     /// The sides differ in something that is not what one varies.
     #[error("the sides differ in {0}")]
     SidesDiffer(Difference),
@@ -139,7 +140,7 @@ fn differences_of(first: &Run, other: &Run) -> Vec<Difference> {
 }
 
 /// What differs between the sides and may, and everything that stands in the way of comparing them.
-pub(super) fn examine(baseline: &Side, candidate: &Side) -> (Vec<Difference>, Vec<Obstacle>) {
+pub(super) fn examine(baseline: &Side, candidate: &Side) -> (Vec<Difference>, Vec<Mismatch>) {
     let all = baseline.first().zip(candidate.first()).map(|(first, other)| differences_of(first, other)).unwrap_or_default();
     let is_varied = |difference: &Difference| matches!(difference.subject, Subject::Strategy | Subject::Etcd);
     let (mut differences, unintended): (Vec<_>, Vec<_>) = all.into_iter().partition(is_varied);
@@ -147,24 +148,24 @@ pub(super) fn examine(baseline: &Side, candidate: &Side) -> (Vec<Difference>, Ve
         // Another strategy has other settings: they go without saying.
         differences.retain(|difference| difference.subject != Subject::Strategy || difference.key == STRATEGY);
     }
-    let mut obstacles = Vec::new();
+    let mut mismatches = Vec::new();
     for (first, others) in [baseline, candidate].into_iter().filter_map(Side::split_first) {
         for run in others {
             let directory = &run.described.directory;
             let differing = differences_of(first, run).into_iter();
-            obstacles.extend(differing.map(|difference| Obstacle::RunsOfOneSideDiffer { directory: directory.clone(), difference }));
+            mismatches.extend(differing.map(|difference| Mismatch::RunsOfOneSideDiffer { directory: directory.clone(), difference }));
         }
     }
-    obstacles.extend(unintended.into_iter().map(Obstacle::SidesDiffer));
+    mismatches.extend(unintended.into_iter().map(Mismatch::SidesDiffer));
     let runs = || baseline.iter().chain(candidate);
     for (place, run) in runs().enumerate() {
         let directory = || run.described.directory.clone();
         let disturbed = disturbance(&run.result.resources, run.result.members.len());
         let is_repeated = runs().take(place).any(|other| other.identity() == run.identity());
-        obstacles.extend((run.result.verdict == RunVerdict::Invalid).then(|| Obstacle::Invalid { directory: directory() }));
-        obstacles.extend(run.result.interrupted.then(|| Obstacle::Interrupted { directory: directory() }));
-        obstacles.extend(disturbed.map(|share| Obstacle::Disturbed { directory: directory(), share }));
-        obstacles.extend(is_repeated.then(|| Obstacle::Repeated { directory: directory() }));
+        mismatches.extend((run.result.verdict == RunVerdict::Invalid).then(|| Mismatch::Invalid { directory: directory() }));
+        mismatches.extend(run.result.interrupted.then(|| Mismatch::Interrupted { directory: directory() }));
+        mismatches.extend(disturbed.map(|share| Mismatch::Disturbed { directory: directory(), share }));
+        mismatches.extend(is_repeated.then(|| Mismatch::Repeated { directory: directory() }));
     }
-    (differences, obstacles)
+    (differences, mismatches)
 }

@@ -15,7 +15,7 @@ use ticketcd_base::settings::metric::{Metric, Unit};
 
 use crate::table::{BAD, DOUBTFUL, GOOD, Outcome};
 
-pub use comparable::{Difference, Obstacle, Subject};
+pub use comparable::{Difference, Mismatch, Subject};
 pub(crate) use page::charts;
 pub use page::page;
 pub use side::{ComparedRun, Side, SideError, read};
@@ -51,7 +51,8 @@ pub struct Comparison {
     /// What was varied: strategy or build of etcd.
     pub differences: Vec<Difference>,
     /// Why the two sides are not comparable, if they were compared nevertheless.
-    pub obstacles: Vec<Obstacle>,
+    #[serde(rename = "obstacles")]
+    pub mismatches: Vec<Mismatch>,
     /// The probability with which all intervals contain the true change.
     pub confidence: f64,
     /// Changes that are smaller than this share are inconclusive, whatever the interval.
@@ -143,10 +144,10 @@ impl MetricChange {
 ///
 /// # Errors
 /// When they are not comparable, unless that is accepted: every reason.
-pub fn compare(baseline: &Side, candidate: &Side, is_forced: bool) -> Result<Comparison, Vec<Obstacle>> {
-    let (differences, obstacles) = comparable::examine(baseline, candidate);
-    if !obstacles.is_empty() && !is_forced {
-        return Err(obstacles);
+pub fn compare(baseline: &Side, candidate: &Side, is_forced: bool) -> Result<Comparison, Vec<Mismatch>> {
+    let (differences, mismatches) = comparable::examine(baseline, candidate);
+    if !mismatches.is_empty() && !is_forced {
+        return Err(mismatches);
     }
     let runs_min = baseline.len().min(candidate.len());
     let smallest_change = if runs_min < REPETITIONS_MIN { SPREAD_OF_RUNS } else { 0.0 };
@@ -170,7 +171,7 @@ pub fn compare(baseline: &Side, candidate: &Side, is_forced: bool) -> Result<Com
         baseline,
         candidate,
         differences,
-        obstacles,
+        mismatches,
         confidence: CONFIDENCE,
         smallest_change,
         metrics,
@@ -192,3 +193,6 @@ pub fn comparison_schema() -> serde_json::Value {
 
 #[cfg(test)]
 mod tests;
+
+#[deprecated(note = "renamed to `Mismatch`")]
+pub type Obstacle = Mismatch;

@@ -66,7 +66,7 @@ impl Made {
 }
 
 /// Writes the runs of both sides and compares them.
-fn compared(baseline: &[Made], candidate: &[Made], is_forced: bool) -> Result<(Comparison, String), Vec<Obstacle>> {
+fn compared(baseline: &[Made], candidate: &[Made], is_forced: bool) -> Result<(Comparison, String), Vec<Mismatch>> {
     let directory = tempfile::tempdir().unwrap();
     let side = |runs: &[Made]| read(&runs.iter().map(|run| run.write(directory.path())).collect::<Vec<_>>()).unwrap();
     let (baseline, candidate) = (side(baseline), side(candidate));
@@ -206,19 +206,19 @@ fn what_is_not_comparable_is_refused_with_every_reason() {
     other.result.interrupted = true;
     let host = HostResources { processors: 2.0, busy_percent: 90.0, own_cpu_percent: 20.0, own_resident_mib: 0.0, own_late_share: 0.0 };
     other.result.resources = ResourcesResult { host: Some(host), ..ResourcesResult::default() };
-    let obstacles = compared(&[Made::new(1), Made::new(1)], &[other], false).unwrap_err();
-    let texts: Vec<String> = obstacles.iter().map(ToString::to_string).collect();
+    let mismatches = compared(&[Made::new(1), Made::new(1)], &[other], false).unwrap_err();
+    let texts: Vec<String> = mismatches.iter().map(ToString::to_string).collect();
     for (part, text) in ["load.buyers: 10 → 20", "machine, processors: 0 → 64", "invalid", "interrupted", "other programs took 80%"]
         .into_iter()
         .map(|part| (part, texts.join("\n")))
     {
         assert!(text.contains(part), "{part} is not in: {text}");
     }
-    assert!(obstacles.iter().any(|obstacle| matches!(obstacle, Obstacle::Repeated { .. })), "{obstacles:?}");
+    assert!(mismatches.iter().any(|mismatch| matches!(mismatch, Mismatch::Repeated { .. })), "{mismatches:?}");
     let mut other = Made::new(2);
     other.result.tool_version = "9.9.9".to_owned();
     let (comparison, page) = compared(&[Made::new(1)], &[other], true).unwrap();
-    assert_eq!(comparison.obstacles.len(), 1);
+    assert_eq!(comparison.mismatches.len(), 1);
     assert!(page.contains("the sides differ in ticketcd, version"), "{page}");
 }
 

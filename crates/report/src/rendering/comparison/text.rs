@@ -52,7 +52,7 @@ pub(super) fn lines(comparison: &Comparison) -> Vec<(&'static str, String)> {
     lines.extend((development > 0).then(|| ("warning", format!("in {} of {all}, {DEVELOPMENT_BUILD}", count(development)))));
     let wrong = runs.filter(|run| run.verdict != RunVerdict::Pass && run.verdict != RunVerdict::ObjectiveMissed);
     lines.extend(wrong.map(|run| ("warning", format!("{} ended with the verdict \"{}\"", run.directory, verdict_word(run.verdict)))));
-    lines.extend(comparison.obstacles.iter().map(|obstacle| ("warning", obstacle.to_string())));
+    lines.extend(comparison.mismatches.iter().map(|mismatch| ("warning", mismatch.to_string())));
     lines
 }
 

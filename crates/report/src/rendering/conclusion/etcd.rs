@@ -1,7 +1,7 @@
 //! The conclusion of a run in which etcd violated a guarantee.
 
 use itertools::Itertools as _;
-use ticketcd_judge::known_defects::KnownDefect;
+use ticketcd_judge::known_bugs::KnownBug;
 
 use super::{Cause, Conclusion, check_names};
 use crate::deciding::result::RunResult;
@@ -22,8 +22,8 @@ pub(super) fn conclude<'run>(result: &'run RunResult, found: &[Cause<'run>], of_
     let store = if is_etcd { "etcd" } else { "The store" };
     let headline = crash(first)
         .map_or_else(|| format!("{store} violated a guarantee. {}", first.meaning()), |crash| format!("{store} crashed: {crash}"));
-    let known = causes.iter().filter_map(|cause| KnownDefect::named(cause.group.known_defect.as_deref()?)).map(|bug| bug.name).join(", ");
-    let is_new = causes.iter().any(|cause| cause.group.known_defect.is_none());
+    let known = causes.iter().filter_map(|cause| KnownBug::named(cause.group.known_bug.as_deref()?)).map(|bug| bug.name).join(", ");
+    let is_new = causes.iter().any(|cause| cause.group.known_bug.is_none());
     let blame = match (known.is_empty(), is_new) {
         (true, _) => is_etcd.then(|| "This matches no known bug of etcd.".to_owned()),
         (false, false) => Some(format!("This is a known bug: {known}.")),
@@ -43,8 +43,8 @@ fn root_causes<'run>(found: &[Cause<'run>]) -> Vec<Cause<'run>> {
     let has_crash = found.iter().any(is_crash);
     // `recovery` sees the same crash from outside, without its message.
     let distinct = found.iter().copied().filter(|cause| !(has_crash && cause.finding.name == "recovery"));
-    let causes = distinct.unique_by(|cause| cause.group.known_defect.as_deref().ok_or(is_crash(cause)));
-    causes.sorted_by_key(|cause| (cause.group.known_defect.is_some(), !is_crash(cause))).collect()
+    let causes = distinct.unique_by(|cause| cause.group.known_bug.as_deref().ok_or(is_crash(cause)));
+    causes.sorted_by_key(|cause| (cause.group.known_bug.is_some(), !is_crash(cause))).collect()
 }
 
 /// `m2 panicked 10.3 s into the run.` None if the cause is not the end of a member.

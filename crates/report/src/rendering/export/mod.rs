@@ -67,7 +67,7 @@ pub(crate) mod tests {
 
     pub(crate) fn report() -> Report {
         let mut statistics = Statistics::default();
-        statistics.timeline.phases = vec![(Phase::Steady, 2_000_000_000), (Phase::Drain, 9_000_000_000)];
+        statistics.timeline.phases = vec![(Phase::Measurement, 2_000_000_000), (Phase::Drain, 9_000_000_000)];
         statistics.samples = vec![Sample::new(Purpose::Purchase, 2_500_000_000, 2_501_000_000, 2_505_000_000, true)];
         Report { result: describe(RunInfo::default()), statistics, directory: PathBuf::new() }
     }

@@ -4,8 +4,8 @@ use askama::Template;
 use itertools::Itertools as _;
 
 use super::axis::{Axis, Scale, nice_step, number};
-use super::lanes::Span;
-use crate::measuring::latency::Spectrum;
+use super::swimlanes::Span;
+use crate::measuring::latency::PercentileDistribution;
 
 /// The largest number of columns in a chart. In a long run, each column covers several seconds.
 const COLUMNS_MAX: usize = 600;
@@ -149,16 +149,16 @@ impl Chart {
     }
 
     /// Draws latencies over percentiles, so that each step to the right is a tenth of the operations before it.
-    pub(super) fn spectrum(
+    pub(super) fn distribution(
         id: &str,
         title: &str,
-        lines: &[(String, &'static str, &Spectrum)],
-        shortest_bound_ms: impl Fn(&Spectrum) -> Option<f64>,
+        lines: &[(String, &'static str, &PercentileDistribution)],
+        shortest_bound_ms: impl Fn(&PercentileDistribution) -> Option<f64>,
     ) -> Self {
-        let points = lines.iter().flat_map(|(.., spectrum)| &spectrum.points);
+        let points = lines.iter().flat_map(|(.., distribution)| &distribution.points);
         let percentiles: Vec<f64> = points.map(|point| point.percentile).sorted_by(f64::total_cmp).dedup().collect();
         // The slowest of N operations is as rare as one in N.
-        let operations = lines.iter().map(|(.., spectrum)| spectrum.count).max().unwrap_or(0);
+        let operations = lines.iter().map(|(.., distribution)| distribution.count).max().unwrap_or(0);
         let end = (operations.max(10) as f64).log10();
         let rarity = |percentile: f64| (-(1.0 - percentile / 100.0).log10()).min(end);
         let nines = (1..12).map(|power| (f64::from(power), 100.0 - 10_f64.powi(2 - power)));
@@ -169,9 +169,9 @@ impl Chart {
             Column { label: percent(*percentile), x, left: x, right: axis.position(rarity(*next)) }
         });
         let columns = columns.collect();
-        let lines = lines.iter().map(|(name, class, spectrum)| {
-            let value = |wanted: &f64| spectrum.points.iter().find(|point| point.percentile == *wanted).map(|point| point.ms);
-            let bound = shortest_bound_ms(spectrum);
+        let lines = lines.iter().map(|(name, class, distribution)| {
+            let value = |wanted: &f64| distribution.points.iter().find(|point| point.percentile == *wanted).map(|point| point.ms);
+            let bound = shortest_bound_ms(distribution);
             let is_lower_bound = |percentile: &f64| value(percentile).zip(bound).is_some_and(|(ms, bound)| ms >= bound);
             Line::new(name, class, percentiles.iter().map(value)).with_lower_bounds(percentiles.iter().map(is_lower_bound))
         });
@@ -257,7 +257,7 @@ mod tests {
     use ticketcd_history::annotation::Purpose;
 
     use super::*;
-    use crate::measuring::latency::{Clock, SpectrumPoint, Timed};
+    use crate::measuring::latency::{Clock, PercentilePoint, Timed};
 
     fn columns_and_rows(page: &str) -> (usize, usize) {
         (page.matches("class=\"column\"").count(), page.matches("scope=\"row\"").count())
@@ -290,19 +290,24 @@ mod tests {
 
     #[test]
     fn a_spectrum_has_a_column_and_a_row_for_each_percentile() {
-        let point = |percentile: f64, ms: f64| SpectrumPoint { percentile, ms };
+        let point = |percentile: f64, ms: f64| PercentilePoint { percentile, ms };
         let points = vec![point(0.0, 1.0), point(50.0, 2.0), point(90.0, 4.0), point(99.9, 30.0), point(100.0, 44.0)];
-        let spectrum =
-            Spectrum { operation: Timed::All(Purpose::Purchase), phase: "steady".to_owned(), clock: Clock::Response, count: 1_000, points };
-        let chart = Chart::spectrum("s", "Spectrum", &[("response".into(), "one", &spectrum)], |_| Some(40.0));
+        let distribution = PercentileDistribution {
+            operation: Timed::All(Purpose::Purchase),
+            phase: "steady".to_owned(),
+            clock: Clock::Response,
+            count: 1_000,
+            points,
+        };
+        let chart = Chart::distribution("s", "Spectrum", &[("response".into(), "one", &distribution)], |_| Some(40.0));
         let labels: Vec<&str> = chart.axis.ticks.iter().map(|(_, label)| label.as_str()).collect();
         assert_eq!(labels, ["50%", "90%", "99%", "99.9%"]);
         let page = chart.to_string();
         assert_eq!(columns_and_rows(&page), (5, 5));
         assert!(page.contains("99.9%: response 30 ms") && page.contains(">Percentile</th>") && !page.contains("NaN"), "{page}");
         assert!(page.contains("100%: response at least 44 ms"), "{page}");
-        let empty = Spectrum { count: 0, points: Vec::new(), ..spectrum };
-        assert!(!Chart::spectrum("s", "Spectrum", &[("none".into(), "one", &empty)], |_| None).to_string().contains("NaN"));
+        let empty = PercentileDistribution { count: 0, points: Vec::new(), ..distribution };
+        assert!(!Chart::distribution("s", "Spectrum", &[("none".into(), "one", &empty)], |_| None).to_string().contains("NaN"));
     }
 
     #[test]

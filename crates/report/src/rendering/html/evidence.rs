@@ -10,7 +10,7 @@ use ticketcd_judge::core::audits::stage_name;
 use super::axis::{Axis, nice_step};
 use super::chart::Band;
 use super::faults;
-use super::lanes::{Lane, Span, Track};
+use super::swimlanes::{Span, Swimlane, Track};
 use crate::deciding::result::RunResult;
 use crate::rendering::surroundings::{CallEnd, CallFact, CallKind, Change, DeliveryFact, Source, Surroundings, Version, WatchDeliveries};
 use crate::table::Table;
@@ -110,7 +110,7 @@ const TICKS: f64 = 5.0;
 pub(super) struct Requests {
     /// When the first request was sent, in seconds since the run began.
     began: f64,
-    lanes: Vec<Lane>,
+    swimlanes: Vec<Swimlane>,
     axis: Axis,
 }
 
@@ -131,12 +131,12 @@ impl Requests {
             let span = Span::new(&axis, offset_ms(seconds(call.sent)), offset_ms(seconds(call.ended())), class, text);
             Track { caption, caption_left: span.left, spans: vec![span] }
         };
-        let lanes = around.lanes().map(|lane| Lane {
-            name: lane.name,
-            tracks: lane.calls.into_iter().map(track).collect(),
+        let swimlanes = around.swimlanes().map(|swimlane| Swimlane {
+            name: swimlane.name,
+            tracks: swimlane.calls.into_iter().map(track).collect(),
             shading: bands.iter().map(|band| Span::shading(&axis, band)).collect(),
         });
-        Self { began, lanes: lanes.collect(), axis }
+        Self { began, swimlanes: swimlanes.collect(), axis }
     }
 }
 
@@ -146,8 +146,8 @@ fn describe(call: &CallFact) -> (&'static str, String) {
         (_, CallEnd::Refused) => ("seven", "rejected".to_owned()),
         (_, CallEnd::Unknown) => ("seven", "no response".to_owned()),
         (CallKind::Lease, _) => ("one", "lease or lock request".to_owned()),
-        (CallKind::Read, CallEnd::Answered(revision) | CallEnd::Wrote(revision)) => ("one", format!("read at revision {revision}")),
+        (CallKind::Read, CallEnd::Responded(revision) | CallEnd::Wrote(revision)) => ("one", format!("read at revision {revision}")),
         (CallKind::Write, CallEnd::Wrote(revision)) => ("two", format!("wrote revision {revision}")),
-        (CallKind::Write, CallEnd::Answered(revision)) => ("three", format!("wrote nothing at revision {revision}")),
+        (CallKind::Write, CallEnd::Responded(revision)) => ("three", format!("wrote nothing at revision {revision}")),
     }
 }

@@ -4,7 +4,7 @@ use itertools::Itertools as _;
 
 use super::axis::Axis;
 use super::chart::Band;
-use super::lanes::{Lane, Span, Track};
+use super::swimlanes::{Span, Swimlane, Track};
 use crate::deciding::result::RunResult;
 use crate::measuring::availability::{AvailabilityResult, Outage};
 use crate::measuring::windows::FaultResult;
@@ -36,7 +36,7 @@ pub(super) fn bands(result: &RunResult) -> Vec<Band> {
 }
 
 /// None if no fault was injected.
-pub(super) fn lane(result: &RunResult, axis: &Axis) -> Option<Lane> {
+pub(super) fn swimlane(result: &RunResult, axis: &Axis) -> Option<Swimlane> {
     let mut tracks: Vec<Track> = Vec::new();
     for (number, fault, band) in injected(result).sorted_by(|(.., one), (.., other)| one.from.total_cmp(&other.from)) {
         let hit = fault.members.iter().chain(&fault.instances).join(", ");
@@ -49,7 +49,7 @@ pub(super) fn lane(result: &RunResult, axis: &Axis) -> Option<Lane> {
         }
         tracks[row].spans.push(span);
     }
-    (!tracks.is_empty()).then(|| Lane { name: "Faults".to_owned(), tracks, shading: Vec::new() })
+    (!tracks.is_empty()).then(|| Swimlane { name: "Faults".to_owned(), tracks, shading: Vec::new() })
 }
 
 /// The first rows of the table, and the others.

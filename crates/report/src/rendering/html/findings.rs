@@ -3,7 +3,7 @@
 use askama::Template;
 use ticketcd_judge::checks::check_infos;
 use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup};
-use ticketcd_judge::known_defects::KnownDefect;
+use ticketcd_judge::known_bugs::KnownBug;
 
 use super::evidence::{self, Requests};
 use crate::deciding::result::{RunResult, groups};
@@ -60,7 +60,7 @@ pub(super) fn summaries<'run>(result: &'run RunResult, causes: &[Cause<'run>]) -
 }
 
 fn known_bug(group: &AnomalyGroup) -> Option<String> {
-    let KnownDefect { name, title, .. } = KnownDefect::named(group.known_defect.as_deref()?)?;
+    let KnownBug { name, title, .. } = KnownBug::named(group.known_bug.as_deref()?)?;
     Some(format!("This is a known etcd bug, {name}: {title}. To waive it, add a [[known]] entry with that name to the scenario."))
 }
 

@@ -3,7 +3,7 @@
 use super::chart::{Band, CLASSES, Chart, Line};
 use super::faults;
 use crate::deciding::result::RunResult;
-use crate::measuring::latency::{Clock, Spectrum, Statistic, clock_name};
+use crate::measuring::latency::{Clock, PercentileDistribution, Statistic, clock_name};
 use crate::measuring::rate_search::{CapacityResult, CapacityStep};
 use crate::numbers::count;
 use crate::rendering::fault_table::fault_name;
@@ -11,7 +11,7 @@ use crate::rendering::operation_table::{legend, operation_title};
 use crate::table::{Table, capitalized};
 
 /// The largest number of faults that get a chart of percentiles.
-const SPECTRA_MAX: usize = 12;
+const DISTRIBUTIONS_MAX: usize = 12;
 
 /// Every percentile of every phase. Around faults only the response time is listed, because that is what clients experience.
 pub(super) fn all_phases(result: &RunResult) -> Table {
@@ -32,28 +32,30 @@ pub(super) fn caveats(result: &RunResult) -> Vec<String> {
 }
 
 /// The latency from which on the points of a spectrum are only lower bounds.
-fn shortest_bound_ms(result: &RunResult, spectrum: &Spectrum) -> Option<f64> {
-    let mut lines = result.latency.iter().filter(|line| line.operation == spectrum.operation && line.clock == spectrum.clock);
-    lines.find(|line| line.phase == spectrum.phase)?.unmeasured.shortest_bound_ms
+fn shortest_bound_ms(result: &RunResult, distribution: &PercentileDistribution) -> Option<f64> {
+    let mut lines = result.latency.iter().filter(|line| line.operation == distribution.operation && line.clock == distribution.clock);
+    lines.find(|line| line.phase == distribution.phase)?.unmeasured.shortest_bound_ms
 }
 
 /// All percentiles of the most important operation: over the whole measurement window, and then around each fault.
-pub(super) fn spectra(result: &RunResult) -> Vec<Chart> {
-    let spectra = &result.spectra;
-    let Some(operation) = spectra.first().map(|spectrum| spectrum.operation) else { return Vec::new() };
-    let in_phase = |phase: String| spectra.iter().filter(move |spectrum| spectrum.operation == operation && spectrum.phase == phase);
+pub(super) fn distributions(result: &RunResult) -> Vec<Chart> {
+    let distributions = &result.distributions;
+    let Some(operation) = distributions.first().map(|distribution| distribution.operation) else { return Vec::new() };
+    let in_phase =
+        |phase: String| distributions.iter().filter(move |distribution| distribution.operation == operation && distribution.phase == phase);
     let name = operation_title(operation);
-    let steady = in_phase("steady".to_owned()).zip(CLASSES);
-    let steady: Vec<_> = steady.map(|(spectrum, class)| (format!("{} time", clock_name(spectrum.clock)), class, spectrum)).collect();
-    let bound = |spectrum: &Spectrum| shortest_bound_ms(result, spectrum);
-    let mut charts = vec![Chart::spectrum("spectrum", &format!("Percentiles of {name} in the measurement window"), &steady, bound)];
-    for (number, fault) in (1..).zip(&result.faults).take(SPECTRA_MAX) {
+    let measured = in_phase("steady".to_owned()).zip(CLASSES);
+    let measured: Vec<_> =
+        measured.map(|(distribution, class)| (format!("{} time", clock_name(distribution.clock)), class, distribution)).collect();
+    let bound = |distribution: &PercentileDistribution| shortest_bound_ms(result, distribution);
+    let mut charts = vec![Chart::distribution("spectrum", &format!("Percentiles of {name} in the measurement window"), &measured, bound)];
+    for (number, fault) in (1..).zip(&result.faults).take(DISTRIBUTIONS_MAX) {
         let around = ["before", "during", "after"].into_iter().zip(CLASSES);
-        let lines: Vec<(_, _, &Spectrum)> =
+        let lines: Vec<(_, _, &PercentileDistribution)> =
             around.filter_map(|(when, class)| Some((when.into(), class, in_phase(format!("{when} fault {number}")).next()?))).collect();
         if !lines.is_empty() {
             let title = format!("Percentiles of {name} around fault {number}, {}", fault_name(fault));
-            charts.push(Chart::spectrum(&format!("spectrum-fault-{number}"), &title, &lines, bound));
+            charts.push(Chart::distribution(&format!("spectrum-fault-{number}"), &title, &lines, bound));
         }
     }
     charts

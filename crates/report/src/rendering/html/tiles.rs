@@ -131,7 +131,7 @@ fn errors(result: &RunResult) -> Option<Tile> {
 }
 
 fn latency(result: &RunResult) -> Option<Tile> {
-    let line = result.steady_main(Clock::Response)?;
+    let line = result.measured_main(Clock::Response)?;
     let [p50, p99] = [Statistic::P50, Statistic::P99].map(|statistic| line.figure(statistic).with_unit());
     let metric = Metric::Latency { operation: line.operation, clock: line.clock, statistic: Statistic::P99 };
     Some(Tile::new("p99 latency", p99, format!("{}; p50 {p50}", operation_title(line.operation))).showing(metric))

@@ -6,8 +6,8 @@ use itertools::Itertools as _;
 use super::axis::Axis;
 use super::chart::{Chart, Intervals, Line};
 use super::faults;
-use super::lanes::{Lane, Span, Track};
-use super::program_lanes::program_lanes;
+use super::program_swimlanes::program_swimlanes;
+use super::swimlanes::{Span, Swimlane, Track};
 use crate::deciding::result::RunResult;
 use crate::measuring::latency::Statistic;
 use crate::measuring::member_outages::{MemberOutage, OutageState};
@@ -18,12 +18,12 @@ use crate::numbers::seconds;
 #[template(path = "timeline.html")]
 pub(super) struct Timeline {
     axis: Axis,
-    faults: Option<Lane>,
+    faults: Option<Swimlane>,
     charts: [Chart; 2],
-    members: Vec<Lane>,
+    members: Vec<Swimlane>,
     /// The class and the name of each state that occurs in the members' lanes.
     legend: Vec<(&'static str, &'static str)>,
-    program: Vec<Lane>,
+    program: Vec<Swimlane>,
 }
 
 impl Timeline {
@@ -38,14 +38,14 @@ impl Timeline {
         let legend = periods.iter().flat_map(|(_, periods)| periods).map(|period| period.role).sorted().map(Role::class_and_name);
         let members = periods.iter().map(|(name, periods)| {
             let spans = periods.iter().map(|period| period.span(name, began, &axis)).collect();
-            Lane { name: (*name).clone(), tracks: vec![Track { spans, ..Track::default() }], shading: Vec::new() }
+            Swimlane { name: (*name).clone(), tracks: vec![Track { spans, ..Track::default() }], shading: Vec::new() }
         });
         Some(Self {
-            faults: faults::lane(result, &axis),
+            faults: faults::swimlane(result, &axis),
             charts: [throughput(result), latency(result)],
             legend: legend.dedup().collect(),
             members: members.collect(),
-            program: program_lanes(result, &axis),
+            program: program_swimlanes(result, &axis),
             axis,
         })
     }

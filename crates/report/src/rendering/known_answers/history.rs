@@ -38,15 +38,15 @@ pub(super) fn refusal() -> CallOutcome {
 
 impl History {
     pub(super) fn lasting(length: Nanos) -> Self {
-        let phases = [(Phase::Steady, 0), (Phase::LoadOver, length)];
+        let phases = [(Phase::Measurement, 0), (Phase::LoadOver, length)];
         Self { events: phases.map(|(phase, at)| Event::Phase(PhaseBegan { phase, at })).into(), length, workers: 0 }
     }
 
     /// An operation that is no order. It succeeds unless it has requests that fail.
     pub(super) fn query(&mut self, purpose: Purpose, due: Nanos, done: Nanos, failures: &[CallOutcome]) {
         self.requests(purpose, &[], due, done, failures);
-        let answered = failures.is_empty();
-        self.events.push(Event::QueryClosed(QueryClosed { worker: self.workers, purpose, due, sent: due, done, answered }));
+        let responded = failures.is_empty();
+        self.events.push(Event::QueryClosed(QueryClosed { worker: self.workers, purpose, due, sent: due, done, responded }));
     }
 
     /// An order, with those of its requests that fail. Reads do not name their order.

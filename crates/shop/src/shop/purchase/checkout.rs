@@ -7,7 +7,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use ticketcd_history::annotation::{OrderOutcome, Purpose};
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::request::{Answer, AnswerBody, Request, Txn, TxnAnswer};
+use ticketcd_history::request::{Request, Response, ResponseBody, Txn, TxnResponse};
 use ticketcd_history::{OrderKey, Revision};
 use ticketcd_model::Cents;
 
@@ -66,13 +66,13 @@ pub struct Checkout<'a> {
     conflicts_took: [Duration; 2],
 }
 
-/// The answer to a guarded transaction.
+/// The response to a guarded transaction.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Answered {
+pub enum TxnOutcome {
     /// It was applied, by this revision.
     Applied(Revision),
-    /// A guard failed and nothing was written: the answers of the failure branch.
-    Conflict(Vec<TxnAnswer>),
+    /// A compare failed and nothing was written: the responses of the failure branch.
+    Conflict(Vec<TxnResponse>),
 }
 
 impl<'a> Checkout<'a> {
@@ -95,14 +95,14 @@ impl<'a> Checkout<'a> {
     pub async fn read(&mut self) -> Result<Stock, OrderOutcome> {
         let (keys, Order { event, user, .. }) = (&self.shop.keys, self.order);
         let reads = if self.reads_parts { reads_with_parts(keys, event, user) } else { reads(keys, event, &[user]) };
-        let answers = fetch(self.caller, Purpose::Purchase, reads, self.reads_latest).await?;
+        let responses = fetch(self.caller, Purpose::Purchase, reads, self.reads_latest).await?;
         self.is_current = self.reads_latest;
-        Ok(Stock::parse(&self.shop.keys, &answers)?)
+        Ok(Stock::parse(&self.shop.keys, &responses)?)
     }
 
     /// Remembers the stock that the failure branch of a transaction has read: the next attempt starts from it.
-    pub fn learn(&mut self, answers: &[TxnAnswer]) -> Result<(), OrderOutcome> {
-        self.cache.put(&self.order.event, Stock::parse(&self.shop.keys, answers)?);
+    pub fn learn(&mut self, responses: &[TxnResponse]) -> Result<(), OrderOutcome> {
+        self.cache.put(&self.order.event, Stock::parse(&self.shop.keys, responses)?);
         self.is_current = true;
         Ok(())
     }
@@ -113,8 +113,8 @@ impl<'a> Checkout<'a> {
         Sale { revision, paid }
     }
 
-    /// Works out the next attempt from the stock as the buyer remembers it, or else as it is read, and pauses after a conflict. A guard
-    /// detects a stale stock, but a refusal has no guard: unless the stock is current, the order is decided again on another read.
+    /// Works out the next attempt from the stock as the buyer remembers it, or else as it is read, and pauses after a conflict. A compare
+    /// detects a stale stock, but a refusal has no compare: unless the stock is current, the order is decided again on another read.
     ///
     /// # Errors
     /// The refusal, once it is final; a conflict when no attempt is left.
@@ -150,14 +150,14 @@ impl<'a> Checkout<'a> {
     /// Sends a transaction that buys something for the order.
     ///
     /// # Errors
-    /// How the order ends: refused by etcd, or unknown without an answer that fits the request.
-    pub async fn send(&mut self, txn: Txn) -> Result<Answered, OrderOutcome> {
+    /// How the order ends: refused by etcd, or unknown without a response that fits the request.
+    pub async fn send(&mut self, txn: Txn) -> Result<TxnOutcome, OrderOutcome> {
         self.attempts += 1;
         let began = Instant::now();
-        let answered = send(self.caller, Purpose::Purchase, self.order.key, txn).await;
-        let took = if matches!(answered, Ok(Answered::Conflict(_))) { began.elapsed() } else { Duration::ZERO };
+        let responded = send(self.caller, Purpose::Purchase, self.order.key, txn).await;
+        let took = if matches!(responded, Ok(TxnOutcome::Conflict(_))) { began.elapsed() } else { Duration::ZERO };
         self.conflicts_took = [self.conflicts_took[1], took];
-        answered
+        responded
     }
 }
 
@@ -165,10 +165,10 @@ impl<'a> Checkout<'a> {
 ///
 /// # Errors
 /// As for [`Checkout::send`].
-pub async fn send(caller: &mut RecordingClient, purpose: Purpose, order: OrderKey, txn: Txn) -> Result<Answered, OrderOutcome> {
+pub async fn send(caller: &mut RecordingClient, purpose: Purpose, order: OrderKey, txn: Txn) -> Result<TxnOutcome, OrderOutcome> {
     match caller.call(purpose, &[order], Request::Txn(txn)).await {
-        CallOutcome::Ok(Answer { revision, body: AnswerBody::Txn { succeeded: true, .. }, .. }) => Ok(Answered::Applied(revision)),
-        CallOutcome::Ok(Answer { body: AnswerBody::Txn { responses, .. }, .. }) => Ok(Answered::Conflict(responses)),
+        CallOutcome::Ok(Response { revision, body: ResponseBody::Txn { succeeded: true, .. }, .. }) => Ok(TxnOutcome::Applied(revision)),
+        CallOutcome::Ok(Response { body: ResponseBody::Txn { responses, .. }, .. }) => Ok(TxnOutcome::Conflict(responses)),
         CallOutcome::Ok(_) | CallOutcome::Unknown { .. } => Err(OrderOutcome::Unknown),
         CallOutcome::Refused { code, message } => Err(refused(&CallError { code, message })),
     }

@@ -10,7 +10,7 @@
 //!
 //! **Why it is safe.** Tickets, event and purchases of an event are written under its lock only. As long as the key exists no
 //! other buyer holds the lock, so what was read under it is still true; and once it does not, nothing can be written: a
-//! transaction whose answer was lost is applied before the next holder reads, or never. This needs reads through consensus: a
+//! transaction whose response was lost is applied before the next holder reads, or never. This needs reads through consensus: a
 //! serializable read may be older than the lock, which no fence detects, so this strategy has no such setting.
 //!
 //! **Cost.** As `lock`: four round trips, one buyer of an event at a time. The fence costs nothing. Comparing the
@@ -29,7 +29,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use super::checkout::Checkout;
 use super::naive::get_check_put;
 use super::session::Session;
-use super::strategy::{ActiveStrategy, Buying, StrategyContext, StrategyDraws, StrategyScope, StrategySettings};
+use super::strategy::{ActiveStrategy, Buying, StrategyContext, StrategyGenerator, StrategyScope, StrategySettings};
 use crate::settings::limits;
 use crate::settings::problem::{Checked, between};
 use crate::settings::units::Span;
@@ -89,11 +89,12 @@ impl StrategySettings for FencedLockSettings {
         Arc::new(Locking::new(self.clone(), true))
     }
 
-    fn draw(StrategyDraws { draws, buyers, .. }: &mut StrategyDraws<'_>) -> Option<Self> {
+    fn generate(StrategyGenerator { generator, buyers, .. }: &mut StrategyGenerator<'_>) -> Option<Self> {
         // Hundreds of waiters keep the cluster busier than their purchases.
-        let waiters = if *buyers > 30 || draws.percent(50) { Some(draws.magnitude(1, 32)) } else { None };
-        let stall = draws.percent(30).then(|| Stall { every: draws.number(3..=30), lasts: draws.milliseconds(&[500, 2_500, 4_000]) });
-        Some(Self { ttl: Span::seconds(draws.number(1..=6)), wait: Span::seconds(draws.number(1..=5)), waiters, stall })
+        let waiters = if *buyers > 30 || generator.percent(50) { Some(generator.magnitude(1, 32)) } else { None };
+        let stall =
+            generator.percent(30).then(|| Stall { every: generator.number(3..=30), lasts: generator.milliseconds(&[500, 2_500, 4_000]) });
+        Some(Self { ttl: Span::seconds(generator.number(1..=6)), wait: Span::seconds(generator.number(1..=5)), waiters, stall })
     }
 }
 
@@ -114,8 +115,8 @@ impl ActiveStrategy for Locking {
             let _permit = self.admit(&checkout.order.event).await?;
             let session = checkout.cache.session.get_or_insert_with(|| Session::new(checkout.caller, self.settings.ttl.0));
             let held = session.lock(checkout.caller, checkout.shop.keys.lock(&checkout.order.event), self.settings.wait.0).await?;
-            let guards = if self.is_fenced { held.fence() } else { Vec::new() };
-            let sale = get_check_put(checkout, guards, || self.stall()).await;
+            let compares = if self.is_fenced { held.fence() } else { Vec::new() };
+            let sale = get_check_put(checkout, compares, || self.stall()).await;
             if let Some(session) = &mut checkout.cache.session {
                 session.unlock(checkout.caller, held).await;
             }

@@ -11,7 +11,7 @@
 //! check. `strategy.lock.stall` causes such a stall on demand.
 //!
 //! **What it still does right.** All keys are written in one transaction, so that a sale is never half written: what goes
-//! wrong here is the missing guard and nothing else. Not getting the lock in time is a conflict; nothing was written.
+//! wrong here is the missing compare and nothing else. Not getting the lock in time is a conflict; nothing was written.
 //!
 //! **Cost.** Four round trips, one buyer of an event at a time: lock, get, put, unlock. The lock alone is two to three of
 //! them within the cluster. Guarding the write instead (`optimistic`) takes one, and is safe.
@@ -22,7 +22,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::fenced_lock::{FencedLockSettings, Locking, Stall};
-use super::strategy::{ActiveStrategy, StrategyContext, StrategyDraws, StrategyScope, StrategySettings};
+use super::strategy::{ActiveStrategy, StrategyContext, StrategyGenerator, StrategyScope, StrategySettings};
 use crate::settings::problem::Checked;
 use crate::settings::types::ReadMode;
 use crate::settings::units::Span;
@@ -83,8 +83,8 @@ impl StrategySettings for LockSettings {
         Arc::new(Locking::new(self.locking(), false))
     }
 
-    fn draw(drawn: &mut StrategyDraws<'_>) -> Option<Self> {
-        let FencedLockSettings { ttl, wait, waiters, stall } = FencedLockSettings::draw(drawn)?;
-        Some(Self { ttl, wait, waiters, stall, read: drawn.read })
+    fn generate(generator: &mut StrategyGenerator<'_>) -> Option<Self> {
+        let FencedLockSettings { ttl, wait, waiters, stall } = FencedLockSettings::generate(generator)?;
+        Some(Self { ttl, wait, waiters, stall, read: generator.read })
     }
 }

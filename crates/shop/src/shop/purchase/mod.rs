@@ -24,7 +24,13 @@ mod sharded;
 mod two_step;
 
 pub(super) use checkout::send;
-pub use checkout::{Answered, Checkout, PurchaseResult, RetryPolicy, Sale, StockCache};
+pub use checkout::{Checkout, PurchaseResult, RetryPolicy, Sale, StockCache, TxnOutcome};
 pub use fenced_lock::Stall;
 pub use strategy::*;
 pub use table::*;
+
+#[deprecated(note = "renamed to `TxnOutcome`")]
+pub type Answered = TxnOutcome;
+
+#[deprecated(note = "renamed to `StrategyGenerator`")]
+pub type StrategyDraws<'a> = StrategyGenerator<'a>;

@@ -7,7 +7,7 @@
 //! left", both have a ticket, and the counter has moved once for two sales.
 //!
 //! **What it still does right.** All keys are written in one transaction, so that a sale is never half written: what
-//! goes wrong here is the missing guard and nothing else.
+//! goes wrong here is the missing compare and nothing else.
 //!
 //! **Cost.** Two round trips, always: one more than doing it right.
 
@@ -17,10 +17,10 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_history::annotation::OrderOutcome;
-use ticketcd_history::request::{Guard, Txn};
+use ticketcd_history::request::{Compare, Txn};
 
-use super::checkout::{Answered, Checkout, Sale};
-use super::strategy::{ActiveStrategy, Buying, StrategyContext, StrategyDraws, StrategyScope, StrategySettings};
+use super::checkout::{Checkout, Sale, TxnOutcome};
+use super::strategy::{ActiveStrategy, Buying, StrategyContext, StrategyGenerator, StrategyScope, StrategySettings};
 use super::write::decide;
 use crate::settings::problem::Checked;
 use crate::settings::types::ReadMode;
@@ -53,8 +53,8 @@ impl StrategySettings for NaiveSettings {
         Arc::new(self.clone())
     }
 
-    fn draw(drawn: &mut StrategyDraws<'_>) -> Option<Self> {
-        Some(Self { pause: drawn.draws.milliseconds(&[0, 0, 5, 20]), read: drawn.read })
+    fn generate(generator: &mut StrategyGenerator<'_>) -> Option<Self> {
+        Some(Self { pause: generator.generator.milliseconds(&[0, 0, 5, 20]), read: generator.read })
     }
 }
 
@@ -67,7 +67,7 @@ impl ActiveStrategy for NaiveSettings {
 /// Gets the stock, checks it, pauses, and puts the new one. The transaction compares `guards`: those of a lock, or none.
 pub(super) async fn get_check_put(
     checkout: &mut Checkout<'_>,
-    guards: Vec<Guard>,
+    compares: Vec<Compare>,
     pause: impl FnOnce() -> Duration,
 ) -> Result<Sale, OrderOutcome> {
     let mut stock = checkout.read().await?;
@@ -76,14 +76,14 @@ pub(super) async fn get_check_put(
     if !pause.is_zero() {
         tokio::time::sleep(pause).await;
     }
-    match checkout.send(transaction(write.txn, guards)).await? {
-        Answered::Applied(revision) => Ok(Sale { revision, paid: write.paid }),
+    match checkout.send(transaction(write.txn, compares)).await? {
+        TxnOutcome::Applied(revision) => Ok(Sale { revision, paid: write.paid }),
         // The lock had passed to another buyer.
-        Answered::Conflict(_) => Err(OrderOutcome::Conflict),
+        TxnOutcome::Conflict(_) => Err(OrderOutcome::Conflict),
     }
 }
 
 /// The transaction that makes the writes of another and compares nothing but `guards`.
-pub(super) fn transaction(guarded: Txn, guards: Vec<Guard>) -> Txn {
-    Txn { guards, success: guarded.success, failure: Vec::new() }
+pub(super) fn transaction(guarded: Txn, compares: Vec<Compare>) -> Txn {
+    Txn { compares, success: guarded.success, failure: Vec::new() }
 }

@@ -5,18 +5,18 @@
 //! **Guard.** The transaction compares, for *every* key it writes (each ticket, the event, the user's purchases), the
 //! revision of the key's last write with the one the new value was computed from. Comparing a quantity instead would
 //! miss a ticket that was sold and returned in between; leaving out the purchases would erase an order of the same user
-//! whose answer was lost.
+//! whose response was lost.
 //!
-//! **Why it is safe.** All guards and all writes are one revision: between the comparison and the write there is no
+//! **Why it is safe.** All compares and all writes are one revision: between the comparison and the write there is no
 //! moment in which another purchase could slip in. One that lost the race writes nothing.
 //!
 //! **Cost.** One round trip without a conflict, because the buyer caches the revisions of its last purchase. A
 //! conflict costs one more: the failure branch reads the same keys, so what it returns is what the next attempt starts
 //! from. On a hot ticket buyers conflict; each pauses for a random time whose limit doubles with every conflict.
 //!
-//! **When no answer comes** the outcome is unknown, and so is that of the order. `retry` offers two alternatives: `same-guard`
+//! **When no response comes** the outcome is unknown, and so is that of the order. `retry` offers two alternatives: `same-guard`
 //! resends the transaction safely; `blind` starts over under the same order id as if nothing had been sent. That sells twice
-//! whenever only the answer was lost, and is there for demonstration.
+//! whenever only the response was lost, and is there for demonstration.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,13 +25,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_history::annotation::{OrderOutcome, Purpose};
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::request::{Answer, AnswerBody, Range, Request, Txn};
+use ticketcd_history::request::{Range, Request, Response, ResponseBody, Txn};
 use ticketcd_history::{Blob, Revision};
 use ticketcd_model::records::parse_purchases;
 
-use super::checkout::{Answered, Checkout, RetryPolicy};
+use super::checkout::{Checkout, RetryPolicy, TxnOutcome};
 use super::stock::{Seen, Stock, raw};
-use super::strategy::{ActiveStrategy, Buying, Retry, StrategyContext, StrategyDraws, StrategyScope, StrategySettings};
+use super::strategy::{ActiveStrategy, Buying, Retry, StrategyContext, StrategyGenerator, StrategyScope, StrategySettings};
 use super::write::decide;
 use crate::settings::problem::Checked;
 use crate::settings::types::{ATTEMPTS, BACK_OFF, ReadMode};
@@ -82,7 +82,7 @@ impl StrategySettings for OptimisticSettings {
     fn fails_by_design(&self) -> &'static [&'static str] {
         match self.retry {
             Retry::Blind => &["revenue", "ledger"],
-            Retry::Never | Retry::SameGuard => &[],
+            Retry::Never | Retry::SameCompare => &[],
         }
     }
 
@@ -90,29 +90,29 @@ impl StrategySettings for OptimisticSettings {
         Arc::new(self.clone())
     }
 
-    fn draw(drawn: &mut StrategyDraws<'_>) -> Option<Self> {
-        Some(Self { attempts: drawn.attempts, back_off: drawn.back_off, retry: drawn.retry, read: drawn.read })
+    fn generate(generator: &mut StrategyGenerator<'_>) -> Option<Self> {
+        Some(Self { attempts: generator.attempts, back_off: generator.back_off, retry: generator.retry, read: generator.read })
     }
 }
 
 impl ActiveStrategy for OptimisticSettings {
     fn buy<'a>(&'a self, checkout: &'a mut Checkout<'_>) -> Buying<'a> {
         Box::pin(async move {
-            // Set once an answer was lost and the order is retried blindly: from then on it may have been written.
+            // Set once a response was lost and the order is retried blindly: from then on it may have been written.
             let mut is_blind = false;
             let retries = RetryPolicy::new(self.attempts, self.back_off);
             let (shop, order) = (checkout.shop, checkout.order);
             let buying = async {
                 loop {
                     let write = checkout.decide(retries, |stock| decide(shop, stock, order, None)).await?;
-                    let copy = (self.retry == Retry::SameGuard).then(|| write.txn.clone());
-                    let mut answered = checkout.send(write.txn).await;
-                    if let Some(copy) = copy.filter(|_| answered == Err(OrderOutcome::Unknown)) {
-                        answered = resend(checkout, &copy).await.ok_or(OrderOutcome::Unknown);
+                    let copy = (self.retry == Retry::SameCompare).then(|| write.txn.clone());
+                    let mut responded = checkout.send(write.txn).await;
+                    if let Some(copy) = copy.filter(|_| responded == Err(OrderOutcome::Unknown)) {
+                        responded = resend(checkout, &copy).await.ok_or(OrderOutcome::Unknown);
                     }
-                    match answered {
-                        Ok(Answered::Applied(revision)) => return Ok(checkout.sold(revision, write.after, write.paid)),
-                        Ok(Answered::Conflict(answers)) => checkout.learn(&answers)?,
+                    match responded {
+                        Ok(TxnOutcome::Applied(revision)) => return Ok(checkout.sold(revision, write.after, write.paid)),
+                        Ok(TxnOutcome::Conflict(responses)) => checkout.learn(&responses)?,
                         Err(OrderOutcome::Unknown) if self.retry == Retry::Blind => is_blind = true,
                         Err(outcome) => return Err(outcome),
                     }
@@ -123,30 +123,30 @@ impl ActiveStrategy for OptimisticSettings {
     }
 }
 
-/// Resends a purchase after its answer was lost (`retry = "same-guard"`), until it is answered; `None` when it stays unknown. Safe.
+/// Resends a purchase after its response was lost (`retry = "same-guard"`), until it is answered; `None` when it stays unknown. Safe.
 ///
-/// **Idea.** Send the *identical* transaction again. Its guards hold only as long as none of its keys has been written,
+/// **Idea.** Send the *identical* transaction again. Its compares hold only as long as none of its keys has been written,
 /// the lost attempt included: of all the copies at most one can ever be written.
 ///
-/// **What the answer means.** It succeeded: this copy was the one. Its guards failed, and the order's id is among the
+/// **What the response means.** It succeeded: this copy was the one. Its compares failed, and the order's id is among the
 /// purchases that the failure branch read: an earlier copy was. They failed and the id is not there: none was, and none can
 /// be any more, for a revision that has moved on never comes back, so it is an ordinary conflict. A refusal leaves the outcome
 /// of the copies before it unknown.
 ///
 /// **Cost.** One round trip for each copy, and the pauses between them.
-async fn resend(checkout: &mut Checkout<'_>, txn: &Txn) -> Option<Answered> {
+async fn resend(checkout: &mut Checkout<'_>, txn: &Txn) -> Option<TxnOutcome> {
     for copy in 1..=COPIES_MAX {
         tokio::time::sleep(PAUSE * copy).await;
         match checkout.send(txn.clone()).await {
             Err(OrderOutcome::Unknown) => {}
-            Ok(Answered::Conflict(answers)) => {
-                let purchases = Stock::parse(&checkout.shop.keys, &answers).ok()?.purchases;
+            Ok(TxnOutcome::Conflict(responses)) => {
+                let purchases = Stock::parse(&checkout.shop.keys, &responses).ok()?.purchases;
                 if !has(&purchases.value, &checkout.shop.order_id(checkout.order.key))? {
-                    return Some(Answered::Conflict(answers));
+                    return Some(TxnOutcome::Conflict(responses));
                 }
-                return written_at(checkout, purchases.mod_revision).await.map(Answered::Applied);
+                return written_at(checkout, purchases.mod_revision).await.map(TxnOutcome::Applied);
             }
-            answered => return answered.ok(),
+            responded => return responded.ok(),
         }
     }
     None
@@ -170,7 +170,7 @@ async fn written_at(checkout: &mut Checkout<'_>, newest: Revision) -> Option<Rev
     for _ in 0..LOOKS_MAX {
         let before = Range { revision: first - 1, ..get(shop.keys.purchase(&order.user, &order.event)) };
         let outcome = checkout.caller.call(Purpose::Purchase, &[], Request::Range(before)).await;
-        let CallOutcome::Ok(Answer { body: AnswerBody::Range(range), .. }) = outcome else { return None };
+        let CallOutcome::Ok(Response { body: ResponseBody::Range(range), .. }) = outcome else { return None };
         let Seen { value, mod_revision } = raw(&range.kvs);
         if !has(&value, &id)? {
             return Some(first);

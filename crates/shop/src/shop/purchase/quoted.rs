@@ -12,9 +12,9 @@
 //! if nothing had happened. Before etcd 3.7 the transaction is stopped half way, on the members that had already
 //! compacted R, and carried out by the others: the members differ from then on (etcd issue 18667). So that error leaves
 //! the outcome of the purchase unknown, and **this strategy does not belong in a run that is expected to pass**: it is
-//! there to detect that defect, and never part of a matrix by default.
+//! there to detect that bug, and never part of a matrix by default.
 //!
-//! **Cost.** As `optimistic`: one round trip without a conflict, one more for each conflict; the answer is larger.
+//! **Cost.** As `optimistic`: one round trip without a conflict, one more for each conflict; the response is larger.
 
 use std::sync::Arc;
 
@@ -22,9 +22,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_history::request::{Range, TxnOp};
 
-use super::checkout::{Answered, Checkout, RetryPolicy};
+use super::checkout::{Checkout, RetryPolicy, TxnOutcome};
 use super::stock::Stock;
-use super::strategy::{ActiveStrategy, Buying, StrategyContext, StrategyDraws, StrategyScope, StrategySettings};
+use super::strategy::{ActiveStrategy, Buying, StrategyContext, StrategyGenerator, StrategyScope, StrategySettings};
 use super::write::decide;
 use crate::settings::problem::Checked;
 use crate::settings::types::{ATTEMPTS, BACK_OFF, ReadMode};
@@ -64,8 +64,8 @@ impl StrategySettings for QuotedSettings {
         Arc::new(self.clone())
     }
 
-    fn draw(drawn: &mut StrategyDraws<'_>) -> Option<Self> {
-        Some(Self { attempts: drawn.attempts, back_off: drawn.back_off, read: drawn.read })
+    fn generate(generator: &mut StrategyGenerator<'_>) -> Option<Self> {
+        Some(Self { attempts: generator.attempts, back_off: generator.back_off, read: generator.read })
     }
 }
 
@@ -86,8 +86,8 @@ impl ActiveStrategy for QuotedSettings {
                 let write = checkout.decide(retries, &mut work_out).await?;
                 // That the revision is compacted leaves the outcome unknown: see above.
                 match checkout.send(write.txn).await? {
-                    Answered::Applied(revision) => return Ok(checkout.sold(revision, write.after, write.paid)),
-                    Answered::Conflict(answers) => checkout.learn(&answers)?,
+                    TxnOutcome::Applied(revision) => return Ok(checkout.sold(revision, write.after, write.paid)),
+                    TxnOutcome::Conflict(responses) => checkout.learn(&responses)?,
                 }
             }
         })

@@ -26,7 +26,7 @@ fn cause_of(error: &CallError) -> RejectionCause {
 
 impl From<ReadError> for OrderOutcome {
     fn from(error: ReadError) -> Self {
-        let cause = if let ReadError::NotAnswered(call) = &error { cause_of(call) } else { RejectionCause::UnreadableValue };
+        let cause = if let ReadError::NoResponse(call) = &error { cause_of(call) } else { RejectionCause::UnreadableValue };
         rejected(cause, error.to_string())
     }
 }

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use ticketcd_history::annotation::{OrderOutcome, Purpose, RejectionCause};
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::request::{Answer, AnswerBody, Guard, Relation, Request};
+use ticketcd_history::request::{Compare, Relation, Request, Response, ResponseBody};
 use ticketcd_history::{Blob, Revision};
 use tokio_util::sync::CancellationToken;
 
@@ -28,19 +28,19 @@ impl Lease {
     pub(super) async fn grant(caller: &mut RecordingClient, ttl: Duration) -> Result<Self, OrderOutcome> {
         let renewed = Instant::now();
         let request = Request::LeaseGrant { id: 0, ttl: ttl.as_secs() as i64 };
-        match CallError::answer(caller.call(Purpose::Purchase, &[], request).await).map(|answer| answer.body) {
-            Ok(AnswerBody::Lease { id, ttl: ttl @ 0.. }) => Ok(Self { id, ttl: Duration::from_secs(ttl as u64), renewed }),
+        match CallError::response(caller.call(Purpose::Purchase, &[], request).await).map(|response| response.body) {
+            Ok(ResponseBody::Lease { id, ttl: ttl @ 0.. }) => Ok(Self { id, ttl: Duration::from_secs(ttl as u64), renewed }),
             Ok(_) => Err(rejected(RejectionCause::NoLock, "the response to a lease request has no lease")),
             Err(error) => Err(rejected(RejectionCause::NoLock, format!("no lease was granted: {error}"))),
         }
     }
 
-    /// Renews it. Returns whether it may still exist: it has expired when the member reports so, or when no answer came for its
+    /// Renews it. Returns whether it may still exist: it has expired when the member reports so, or when no response came for its
     /// whole time to live.
     async fn keep_alive(&mut self, caller: &mut RecordingClient) -> bool {
         let asked = Instant::now();
         match caller.call(Purpose::Purchase, &[], Request::LeaseKeepAlive { id: self.id }).await {
-            CallOutcome::Ok(Answer { body: AnswerBody::Lease { ttl, .. }, .. }) if ttl > 0 => {
+            CallOutcome::Ok(Response { body: ResponseBody::Lease { ttl, .. }, .. }) if ttl > 0 => {
                 self.renewed = asked;
                 true
             }
@@ -68,8 +68,8 @@ pub(super) struct Held {
 impl Held {
     /// The fence: the key of the lock exists and was not created after the lock was acquired. Then it existed all the time, and
     /// no other buyer held the lock.
-    pub(super) fn fence(&self) -> Vec<Guard> {
-        let created = |revision, relation| Guard { relation, ..created(self.key.clone(), revision) };
+    pub(super) fn fence(&self) -> Vec<Compare> {
+        let created = |revision, relation| Compare { relation, ..created(self.key.clone(), revision) };
         vec![created(0, Relation::Greater), created(self.since.saturating_add(1), Relation::Less)]
     }
 }
@@ -104,7 +104,7 @@ impl Session {
         let (outcome, ()) = tokio::join!(locking, keep(&mut lease, &mut self.renewer, &over));
         self.lease = Some(lease);
         let outcome = match outcome {
-            CallOutcome::Ok(Answer { revision, body: AnswerBody::Lock { key }, .. }) => return Ok(Held { key, since: revision }),
+            CallOutcome::Ok(Response { revision, body: ResponseBody::Lock { key }, .. }) => return Ok(Held { key, since: revision }),
             CallOutcome::Ok(_) => rejected(RejectionCause::NoLock, "the response to a lock request has no key"),
             CallOutcome::Unknown { code, .. } if code == CallOutcome::TIMEOUT => OrderOutcome::Conflict,
             CallOutcome::Refused { code, message } | CallOutcome::Unknown { code, message } => {
@@ -145,7 +145,7 @@ impl Session {
 /// Keeps a lease alive until `over`, or until it has expired.
 async fn keep(lease: &mut Lease, renewer: &mut RecordingClient, over: &CancellationToken) {
     loop {
-        // A minimum pause, also when no answer comes.
+        // A minimum pause, also when no response comes.
         let rest = (lease.ttl / 3).saturating_sub(lease.renewed.elapsed()).max(lease.ttl / 10);
         // A call is never dropped in flight: its end would be missing in the record.
         if tokio::time::timeout(rest, over.cancelled()).await.is_ok() || !lease.keep_alive(renewer).await {
@@ -156,7 +156,7 @@ async fn keep(lease: &mut Lease, renewer: &mut RecordingClient, over: &Cancellat
 
 #[cfg(test)]
 mod tests {
-    use ticketcd_history::request::GuardTarget;
+    use ticketcd_history::request::CompareTarget;
 
     use super::*;
 
@@ -164,10 +164,10 @@ mod tests {
     fn the_fence_rejects_a_key_that_is_gone_or_newer() {
         let fence = Held { key: "lock:e1/6b5c".into(), since: 40 }.fence();
         let holds = |created: Revision| {
-            fence.iter().all(|guard| match (&guard.target, guard.relation) {
-                (GuardTarget::CreateRevision(than), Relation::Greater) => created > *than,
-                (GuardTarget::CreateRevision(than), Relation::Less) => created < *than,
-                _ => panic!("{guard:?}"),
+            fence.iter().all(|compare| match (&compare.target, compare.relation) {
+                (CompareTarget::CreateRevision(than), Relation::Greater) => created > *than,
+                (CompareTarget::CreateRevision(than), Relation::Less) => created < *than,
+                _ => panic!("{compare:?}"),
             })
         };
         assert_eq!([0, 1, 40, 41].map(holds), [false, true, true, false]);

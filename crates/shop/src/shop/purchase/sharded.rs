@@ -26,15 +26,15 @@ use itertools::Itertools;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_history::annotation::{OrderOutcome, Purpose};
-use ticketcd_history::request::{Answer, AnswerBody, Request, Txn, TxnOp};
+use ticketcd_history::request::{Request, Response, ResponseBody, Txn, TxnOp};
 use ticketcd_history::run_info::StockLayout;
 use ticketcd_model::Keyspace;
 use ticketcd_model::records::{EventRecord, PurchasedTicket, Ticket};
 
-use super::checkout::{Answered, Checkout, RetryPolicy};
+use super::checkout::{Checkout, RetryPolicy, TxnOutcome};
 use super::stock::{Part, ReadError, Stock, fetch, reads_with_parts};
 use super::strategy::{
-    ActiveStrategy, Buying, MovingStock, StrategyContext, StrategyDraws, StrategyError, StrategyScope, StrategySettings,
+    ActiveStrategy, Buying, MovingStock, StrategyContext, StrategyError, StrategyGenerator, StrategyScope, StrategySettings,
 };
 use super::write::{Write, change, guarded, no_ticket, price_of};
 use crate::etcd::{CallError, RecordingClient};
@@ -44,7 +44,7 @@ use crate::settings::types::{ATTEMPTS, BACK_OFF, ReadMode};
 use crate::settings::units::Span;
 use crate::shop::{Order, Shop, delete, json, put, scan, unchanged};
 
-/// Attempts at one step of moving the stock before and after the sale, after conflicts or lost answers.
+/// Attempts at one step of moving the stock before and after the sale, after conflicts or lost responses.
 const MOVES_MAX: u32 = 5;
 
 /// Splits each ticket's stock across several keys. This is safe.
@@ -98,12 +98,12 @@ impl StrategySettings for ShardedSettings {
         Arc::new(self.clone())
     }
 
-    fn draw(drawn: &mut StrategyDraws<'_>) -> Option<Self> {
+    fn generate(generator: &mut StrategyGenerator<'_>) -> Option<Self> {
         Some(Self {
-            shards: drawn.draws.one_of(&[1, 2, 8, 16, 30], 16),
-            attempts: drawn.attempts,
-            back_off: drawn.back_off,
-            read: drawn.read,
+            shards: generator.generator.one_of(&[1, 2, 8, 16, 30], 16),
+            attempts: generator.attempts,
+            back_off: generator.back_off,
+            read: generator.read,
         })
     }
 }
@@ -124,8 +124,8 @@ impl ActiveStrategy for ShardedSettings {
                     None => checkout.decide(retries, |stock| work_out(shop, stock, order, home, true)).await?,
                 };
                 match checkout.send(write.txn).await? {
-                    Answered::Applied(revision) => return Ok(checkout.sold(revision, write.after, write.paid)),
-                    Answered::Conflict(answers) => checkout.learn(&answers)?,
+                    TxnOutcome::Applied(revision) => return Ok(checkout.sold(revision, write.after, write.paid)),
+                    TxnOutcome::Conflict(responses) => checkout.learn(&responses)?,
                 }
             }
         })
@@ -166,7 +166,7 @@ fn work_out(shop: &Shop, stock: &Stock, order: &Order, home: u32, all: bool) -> 
     let paid = price_of(&lines)?;
     changes.push(after.enter(shop, order, lines)?);
     let mut txn = guarded(changes, reads_with_parts(&shop.keys, &order.event, &order.user));
-    txn.guards.extend(prices);
+    txn.compares.extend(prices);
     Ok(Write { txn, paid, after })
 }
 
@@ -228,7 +228,7 @@ async fn move_stock(keys: &Keyspace, caller: &mut RecordingClient, events: &[Str
     Ok(())
 }
 
-/// Writes what `plan` makes of the stock. A step without a response is safe to repeat: the guards of the lost one fail once the new one is
+/// Writes what `plan` makes of the stock. A step without a response is safe to repeat: the compares of the lost one fail once the new one is
 /// written, and the new one is not needed if the lost one was written.
 async fn step(
     keys: &Keyspace,
@@ -240,8 +240,8 @@ async fn step(
     for _ in 0..MOVES_MAX {
         let stock = read(keys, caller, event).await?;
         let Some(txn) = plan(&stock) else { return Ok(()) };
-        match CallError::answer(caller.call(Purpose::Settle, &[], Request::Txn(txn)).await) {
-            Ok(Answer { body: AnswerBody::Txn { succeeded: true, .. }, .. }) => return Ok(()),
+        match CallError::response(caller.call(Purpose::Settle, &[], Request::Txn(txn)).await) {
+            Ok(Response { body: ResponseBody::Txn { succeeded: true, .. }, .. }) => return Ok(()),
             Ok(_) => {}
             Err(error) => {
                 reason = error.to_string();
@@ -257,11 +257,11 @@ async fn read(keys: &Keyspace, caller: &mut RecordingClient, event: &str) -> Res
     let mut attempts = 0;
     loop {
         attempts += 1;
-        let answers = fetch(caller, Purpose::Settle, reads_with_parts(keys, event, ""), true).await;
-        match answers.and_then(|answers| Stock::parse(keys, &answers)) {
+        let responses = fetch(caller, Purpose::Settle, reads_with_parts(keys, event, ""), true).await;
+        match responses.and_then(|responses| Stock::parse(keys, &responses)) {
             Ok(stock) => return Ok(stock),
             // Another member may answer.
-            Err(ReadError::NotAnswered(_)) if attempts < MOVES_MAX => caller.rotate(),
+            Err(ReadError::NoResponse(_)) if attempts < MOVES_MAX => caller.rotate(),
             Err(error) => return Err(format!("event {event}: {error}").into()),
         }
     }
@@ -290,8 +290,8 @@ fn fold_ticket(keys: &Keyspace, event: &str, kind: &str, last: bool, stock: &Sto
     let left = own.iter().map(|part| part.left).sum::<i64>() + ticket.value.current_quantity;
     let mut txn = Txn::default();
     if !own.is_empty() {
-        txn.guards.extend(own.iter().map(|part| unchanged(keys.shard(event, kind, part.number), part.mod_revision)));
-        txn.guards.push(unchanged(keys.ticket(event, kind), ticket.mod_revision));
+        txn.compares.extend(own.iter().map(|part| unchanged(keys.shard(event, kind, part.number), part.mod_revision)));
+        txn.compares.push(unchanged(keys.ticket(event, kind), ticket.mod_revision));
         let full = Ticket { current_quantity: left, ..ticket.value.clone() };
         txn.success.push(TxnOp::Put(put(keys.ticket(event, kind), json(&full))));
         txn.success.push(TxnOp::Delete(delete(scan(keys.shards_of_ticket(event, kind)))));
@@ -301,11 +301,11 @@ fn fold_ticket(keys: &Keyspace, event: &str, kind: &str, last: bool, stock: &Sto
         let sum = left + others.clone().map(|(_, ticket)| ticket.value.current_quantity).sum::<i64>();
         if sum != record.value.current_quantity {
             let counted = EventRecord { current_quantity: sum, ..record.value.clone() };
-            txn.guards.extend(others.map(|(name, ticket)| unchanged(keys.ticket(event, name), ticket.mod_revision)));
+            txn.compares.extend(others.map(|(name, ticket)| unchanged(keys.ticket(event, name), ticket.mod_revision)));
             if own.is_empty() {
-                txn.guards.push(unchanged(keys.ticket(event, kind), ticket.mod_revision));
+                txn.compares.push(unchanged(keys.ticket(event, kind), ticket.mod_revision));
             }
-            txn.guards.push(unchanged(keys.event(event), record.mod_revision));
+            txn.compares.push(unchanged(keys.event(event), record.mod_revision));
             txn.success.push(TxnOp::Put(put(keys.event(event), json(&counted))));
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ticketcd_history::annotation::Purpose;
-use ticketcd_history::request::{Answer, AnswerBody, KeyValue, Request, Txn, TxnAnswer, TxnAnswerBody, TxnOp};
+use ticketcd_history::request::{KeyValue, Request, Response, ResponseBody, ResponseOp, Txn, TxnOp, TxnResponse};
 use ticketcd_history::{Blob, Revision};
 use ticketcd_model::records::{self, EventRecord, Shard, Ticket};
 use ticketcd_model::{Keyspace, ShopKey};
@@ -16,7 +16,7 @@ use crate::shop::{get, scan};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Seen<T> {
     pub value: T,
-    /// Revision of the key's last write: what a guard compares.
+    /// Revision of the key's last write: what a compare compares.
     pub mod_revision: Revision,
 }
 
@@ -50,7 +50,7 @@ pub struct Part {
 pub enum ReadError {
     /// The request was refused, or not answered.
     #[error("the stock could not be read: {0}")]
-    NotAnswered(#[from] CallError),
+    NoResponse(#[from] CallError),
     #[error("the response does not fit the request")]
     Shape,
     /// A value is not what the shop keeps under its key.
@@ -77,28 +77,28 @@ pub fn reads_with_parts(keys: &Keyspace, event: &str, user: &str) -> Vec<TxnOp> 
     reads
 }
 
-/// Makes some reads at one revision, in one round trip: the `latest` one, or one that the caller's read mode allows. A guard
-/// detects a stale stock. A refusal has no guard and must not be based on it when the caller's
+/// Makes some reads at one revision, in one round trip: the `latest` one, or one that the caller's read mode allows. A compare
+/// detects a stale stock. A refusal has no compare and must not be based on it when the caller's
 /// [reads may be stale](RecordingClient::reads_may_be_stale).
 ///
 /// # Errors
 /// Why nothing could be read. Nothing was written, so even an unanswered read is a plain refusal.
-pub async fn fetch(caller: &mut RecordingClient, purpose: Purpose, reads: Vec<TxnOp>, latest: bool) -> Result<Vec<TxnAnswer>, ReadError> {
+pub async fn fetch(caller: &mut RecordingClient, purpose: Purpose, reads: Vec<TxnOp>, latest: bool) -> Result<Vec<TxnResponse>, ReadError> {
     let request = Request::Txn(Txn { success: reads, ..Txn::default() });
     let outcome = if latest { caller.call(purpose, &[], request).await } else { caller.read(purpose, request).await };
-    match CallError::answer(outcome)? {
-        Answer { body: AnswerBody::Txn { responses, .. }, .. } => Ok(responses),
+    match CallError::response(outcome)? {
+        Response { body: ResponseBody::Txn { responses, .. }, .. } => Ok(responses),
         _ => Err(ReadError::Shape),
     }
 }
 
 impl Stock {
-    /// Takes the answers to [`reads`] for one user apart, with or without the parts.
+    /// Takes the responses to [`reads`] for one user apart, with or without the parts.
     ///
     /// # Errors
     /// When a value is not what the shop keeps under its key.
-    pub fn parse(keys: &Keyspace, answers: &[TxnAnswer]) -> Result<Self, ReadError> {
-        let [event, tickets, purchases, parts @ ..] = answers else { return Err(ReadError::Shape) };
+    pub fn parse(keys: &Keyspace, responses: &[TxnResponse]) -> Result<Self, ReadError> {
+        let [event, tickets, purchases, parts @ ..] = responses else { return Err(ReadError::Shape) };
         let mut stock = Self::of_event(keys, event, tickets)?;
         let purchases = found(purchases)?;
         stock.purchases = raw(purchases);
@@ -115,11 +115,11 @@ impl Stock {
         Ok(stock)
     }
 
-    /// The stock without purchases, from the answers to the first two of [`reads`].
+    /// The stock without purchases, from the responses to the first two of [`reads`].
     ///
     /// # Errors
     /// As for [`parse`](Self::parse).
-    pub fn of_event(keys: &Keyspace, event: &TxnAnswer, tickets: &TxnAnswer) -> Result<Self, ReadError> {
+    pub fn of_event(keys: &Keyspace, event: &TxnResponse, tickets: &TxnResponse) -> Result<Self, ReadError> {
         let mut stock = Self { event: found(event)?.first().map(record).transpose()?, ..Self::default() };
         for kv in found(tickets)? {
             if let Some(ShopKey::Ticket { kind, .. }) = keys.parse(kv.key.as_bytes()) {
@@ -143,9 +143,9 @@ impl Stock {
 }
 
 /// What a range of a transaction found.
-pub fn found(answer: &TxnAnswer) -> Result<&[KeyValue], ReadError> {
-    match &answer.body {
-        TxnAnswerBody::Range(range) => Ok(&range.kvs),
+pub fn found(response: &TxnResponse) -> Result<&[KeyValue], ReadError> {
+    match &response.body {
+        ResponseOp::Range(range) => Ok(&range.kvs),
         _ => Err(ReadError::Shape),
     }
 }

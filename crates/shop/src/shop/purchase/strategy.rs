@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::checkout::{Checkout, Sale};
 use crate::etcd::RecordingClient;
-use crate::settings::draws::Draws;
+use crate::settings::generator::Generator;
 use crate::settings::limits;
 use crate::settings::problem::{Checked, Problem, between, span, span_or_none};
 use crate::settings::types::ReadMode;
@@ -63,7 +63,7 @@ pub trait StrategySettings: fmt::Debug + Send + Sync {
     fn start(&self, context: &StrategyContext<'_>) -> Arc<dyn ActiveStrategy>;
 
     /// Random settings, which pass `check`. None for a strategy with a setting that has no default.
-    fn draw(_drawn: &mut StrategyDraws<'_>) -> Option<Self>
+    fn generate(_generator: &mut StrategyGenerator<'_>) -> Option<Self>
     where
         Self: Sized,
     {
@@ -78,7 +78,8 @@ pub enum Retry {
     /// Do not retry, so the order's outcome stays unknown.
     Never,
     /// Resend the transaction with the same compares, so at most one of the two can be applied.
-    SameGuard,
+    #[serde(rename = "same-guard")]
+    SameCompare,
     /// Read the stock again and buy with new compares. This demonstrates the classic double sale.
     Blind,
 }
@@ -201,9 +202,9 @@ impl StrategyScope<'_> {
 
 /// Draws the settings of a strategy, for generated scenarios. What most strategies have is drawn already.
 #[derive(Debug)]
-pub struct StrategyDraws<'a> {
+pub struct StrategyGenerator<'a> {
     /// Draws what a strategy alone has.
-    pub draws: Draws<'a>,
+    pub generator: Generator<'a>,
     pub buyers: u32,
     /// Transactions for one order.
     pub attempts: u32,

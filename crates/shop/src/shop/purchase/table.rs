@@ -5,7 +5,7 @@ use std::ops::Deref;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::strategy::{StrategyDraws, StrategySettings};
+use super::strategy::{StrategyGenerator, StrategySettings};
 
 /// Makes the types in which a scenario writes strategies.
 macro_rules! strategies {
@@ -37,9 +37,9 @@ macro_rules! strategies {
             }
 
             /// The strategy with this name and random settings, if it has defaults.
-            pub fn draw(name: &str, draws: &mut StrategyDraws<'_>) -> Option<Self> {
+            pub fn generate(name: &str, generator: &mut StrategyGenerator<'_>) -> Option<Self> {
                 match name {
-                    $($name => $settings::draw(draws).map(Self::$strategy),)*
+                    $($name => $settings::generate(generator).map(Self::$strategy),)*
                     _ => None,
                 }
             }

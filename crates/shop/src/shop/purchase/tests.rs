@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use ticketcd_history::OrderKey;
 use ticketcd_history::annotation::OrderOutcome;
-use ticketcd_history::request::{GuardTarget, KeyValue, RangeAnswer, Relation, TxnAnswer, TxnAnswerBody, TxnOp};
+use ticketcd_history::request::{CompareTarget, KeyValue, RangeResponse, Relation, ResponseOp, TxnOp, TxnResponse};
 use ticketcd_model::records::parse_purchases;
 use ticketcd_model::{Cents, Keyspace};
 
@@ -22,7 +22,7 @@ pub(super) fn order(items: &[(&str, i64)]) -> Order {
     Order { key: OrderKey { buyer: 7, sequence: 2 }, user: "ann".to_owned(), event: "e1".to_owned(), items, due: 0 }
 }
 
-pub(super) fn answer(kvs: Vec<(&str, &str, i64)>) -> TxnAnswer {
+pub(super) fn response(kvs: Vec<(&str, &str, i64)>) -> TxnResponse {
     let kv = |(key, value, mod_revision): (&str, &str, i64)| KeyValue {
         key: format!("t/{key}").into(),
         value: value.into(),
@@ -31,7 +31,7 @@ pub(super) fn answer(kvs: Vec<(&str, &str, i64)>) -> TxnAnswer {
         ..KeyValue::default()
     };
     let count = kvs.len() as i64;
-    TxnAnswer { revision: 40, body: TxnAnswerBody::Range(RangeAnswer { kvs: kvs.into_iter().map(kv).collect(), more: false, count }) }
+    TxnResponse { revision: 40, body: ResponseOp::Range(RangeResponse { kvs: kvs.into_iter().map(kv).collect(), more: false, count }) }
 }
 
 const EVENT: &str = r#"{"name":"N","description":"D","location":"L","type":"concert","date":"01-06-2026 20:00","current_quantity":8}"#;
@@ -43,7 +43,7 @@ pub(super) fn stock(purchases: Option<(&str, i64)>) -> Stock {
         ("ticket:e1:pink", r#"{"total_quantity":"9","current_quantity":"3","price":"49.9"}"#, 30),
     ];
     let purchases = purchases.map(|(value, revision)| ("purchase:ann:e1", value, revision)).into_iter().collect();
-    Stock::parse(&shop().keys, &[answer(vec![("event:e1", EVENT, 31)]), answer(tickets), answer(purchases)]).unwrap()
+    Stock::parse(&shop().keys, &[response(vec![("event:e1", EVENT, 31)]), response(tickets), response(purchases)]).unwrap()
 }
 
 fn write(stock: &Stock, items: &[(&str, i64)]) -> Write {
@@ -69,13 +69,13 @@ fn every_key_that_is_written_is_guarded_by_its_last_write() {
         let write = write(&stock(purchases), &[("pink", 2), ("green", 1)]);
         let txn = write.txn;
         let guarded: Vec<_> = txn
-            .guards
+            .compares
             .iter()
-            .map(|guard| match guard.target {
-                GuardTarget::ModRevision(revision) if guard.relation == Relation::Equal && guard.range_end.is_empty() => {
-                    (guard.key.to_text(), revision)
+            .map(|compare| match compare.target {
+                CompareTarget::ModRevision(revision) if compare.relation == Relation::Equal && compare.range_end.is_empty() => {
+                    (compare.key.to_text(), revision)
                 }
-                _ => panic!("{guard:?}"),
+                _ => panic!("{compare:?}"),
             })
             .collect();
         let written = txn.success.iter().map(|operation| match operation {
@@ -130,7 +130,10 @@ fn after_a_purchase_its_values_and_revision_are_what_is_known() {
     assert_eq!(known.tickets.get("green").unwrap().mod_revision, 12);
     assert_eq!((known.event.as_ref().unwrap().mod_revision, known.purchases.mod_revision), (41, 41));
     let next = write(&known, &[("pink", 1)]);
-    assert_eq!(next.txn.guards.iter().map(|guard| guard.target.clone()).collect::<Vec<_>>(), [41, 41, 41].map(GuardTarget::ModRevision));
+    assert_eq!(
+        next.txn.compares.iter().map(|compare| compare.target.clone()).collect::<Vec<_>>(),
+        [41, 41, 41].map(CompareTarget::ModRevision)
+    );
     assert_eq!(refusal(&next.after.sold_at(42), &[("pink", 1)]), OrderOutcome::SoldOut);
 }
 
@@ -160,7 +163,7 @@ fn money_that_does_not_fit_is_refused_not_wrapped() {
 fn naive_writes_the_same_but_guards_nothing() {
     let write = write(&stock(None), &[("pink", 2)]);
     let txn = naive::transaction(write.txn.clone(), Vec::new());
-    assert_eq!(txn.guards, []);
+    assert_eq!(txn.compares, []);
     assert_eq!(txn.success, write.txn.success);
 }
 

@@ -17,9 +17,9 @@ use serde::{Deserialize, Serialize};
 use ticketcd_history::Revision;
 use ticketcd_history::annotation::OrderOutcome;
 
-use super::checkout::{Answered, Checkout, RetryPolicy, Sale};
+use super::checkout::{Checkout, RetryPolicy, Sale, TxnOutcome};
 use super::stock::Stock;
-use super::strategy::{ActiveStrategy, Buying, StrategyContext, StrategyDraws, StrategyScope, StrategySettings};
+use super::strategy::{ActiveStrategy, Buying, StrategyContext, StrategyGenerator, StrategyScope, StrategySettings};
 use super::write::{Change, transaction};
 use crate::settings::problem::Checked;
 use crate::settings::types::{ATTEMPTS, BACK_OFF};
@@ -58,9 +58,9 @@ impl StrategySettings for TwoStepSettings {
         Arc::new(self.clone())
     }
 
-    fn draw(drawn: &mut StrategyDraws<'_>) -> Option<Self> {
-        let pause = drawn.draws.milliseconds(&[0, 0, 5, 20]);
-        Some(Self { pause, attempts: drawn.attempts, back_off: drawn.back_off })
+    fn generate(generator: &mut StrategyGenerator<'_>) -> Option<Self> {
+        let pause = generator.generator.milliseconds(&[0, 0, 5, 20]);
+        Some(Self { pause, attempts: generator.attempts, back_off: generator.back_off })
     }
 }
 
@@ -98,8 +98,8 @@ impl TwoStepSettings {
             retries.back_off(conflicts, checkout.cache).await;
             let (changes, result) = work_out(stock)?;
             match checkout.send(transaction(checkout.shop, checkout.order, changes)).await? {
-                Answered::Applied(revision) => return Ok((revision, result)),
-                Answered::Conflict(answers) => *stock = Stock::parse(&checkout.shop.keys, &answers)?,
+                TxnOutcome::Applied(revision) => return Ok((revision, result)),
+                TxnOutcome::Conflict(responses) => *stock = Stock::parse(&checkout.shop.keys, &responses)?,
             }
         }
         Err(OrderOutcome::Conflict)

@@ -90,7 +90,7 @@ impl Stock {
     pub fn enter(&mut self, shop: &Shop, order: &Order, lines: Vec<PurchasedTicket>) -> Result<Change, OrderOutcome> {
         let element = Purchase { id: Some(shop.order_id(order.key)), date: shop.date.to_string(), tickets: lines, cancels: None };
         if self.user.as_ref() != Some(&order.user) {
-            // It is assumed that there are none: the guard finds out.
+            // It is assumed that there are none: the compare finds out.
             (self.user, self.purchases) = (Some(order.user.clone()), Seen::default());
         }
         self.purchases.value = append(self.purchases.value.as_bytes(), json(&element).as_bytes())?;
@@ -144,8 +144,8 @@ pub fn transaction(shop: &Shop, order: &Order, changes: Vec<Change>) -> Txn {
 /// The transaction that makes all changes if the last write of *every* key is still the one that its new value was computed from. A
 /// quantity would not be enough to compare: it may have changed and changed back.
 pub fn guarded(changes: Vec<Change>, failure: Vec<TxnOp>) -> Txn {
-    let guards = changes.iter().map(|(put, revision)| unchanged(put.key.clone(), *revision)).collect();
-    Txn { guards, success: changes.into_iter().map(|(put, _)| TxnOp::Put(put)).collect(), failure }
+    let compares = changes.iter().map(|(put, revision)| unchanged(put.key.clone(), *revision)).collect();
+    Txn { compares, success: changes.into_iter().map(|(put, _)| TxnOp::Put(put)).collect(), failure }
 }
 
 /// A JSON array with more elements: `elements` is one, or several with commas between them. What is there stays as it is,

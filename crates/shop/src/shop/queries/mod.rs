@@ -16,7 +16,7 @@ pub use stock::TicketStock;
 
 use ticketcd_history::Revision;
 
-use crate::etcd::{CallError, Misfit};
+use crate::etcd::{CallError, InvalidResponse};
 use crate::printable;
 
 /// A query was not answered.
@@ -24,7 +24,7 @@ use crate::printable;
 pub enum QueryError {
     /// The request was refused, or not answered.
     #[error(transparent)]
-    NotAnswered(#[from] CallError),
+    NoResponse(#[from] CallError),
     /// What it was reading at was compacted away meanwhile, and again at every new beginning.
     #[error(
         "revision {revision} was compacted away before everything was read, {times} times in a row; \
@@ -36,7 +36,7 @@ pub enum QueryError {
         times: u32,
     },
     #[error("a response does not fit its request: {0}")]
-    Misfit(#[from] Misfit),
+    InvalidResponse(#[from] InvalidResponse),
     /// There is more to read than a query holds in memory.
     #[error("there is more to read than {} MiB, the limit of a query", QUERY_BYTES_MAX >> 20)]
     TooLarge,

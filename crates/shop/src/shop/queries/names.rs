@@ -81,6 +81,6 @@ async fn names(keys: &Keyspace, caller: &mut RecordingClient, named: Named, star
 }
 
 async fn ask(caller: &mut RecordingClient, range: Range) -> Result<Vec<KeyValue>, QueryError> {
-    let answer = CallError::answer(caller.call(Purpose::Search, &[], Request::Range(range.clone())).await)?;
-    Ok(fit::range_answer(&range, answer.revision, answer.body)?.kvs)
+    let response = CallError::response(caller.call(Purpose::Search, &[], Request::Range(range.clone())).await)?;
+    Ok(fit::range_response(&range, response.revision, response.body)?.kvs)
 }

@@ -1,6 +1,6 @@
 //! Reads of one query, all at one revision: the one at which the first of them was answered.
 //!
-//! No answer is huge. However much a query reads, it asks for a bounded number of keys at a time, fewer of them where
+//! No response is huge. However much a query reads, it asks for a bounded number of keys at a time, fewer of them where
 //! their values are long.
 
 use std::collections::VecDeque;
@@ -8,19 +8,19 @@ use std::collections::VecDeque;
 use ticketcd_history::Revision;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::request::{Answer, AnswerBody, KeyValue, Range, RangeAnswer, Request, Txn, TxnAnswerBody, TxnOp};
+use ticketcd_history::request::{KeyValue, Range, RangeResponse, Request, Response, ResponseBody, ResponseOp, Txn, TxnOp};
 use ticketcd_model::Keyspace;
 
 use super::QueryError;
 use crate::etcd::audit::successor;
 use crate::etcd::errors::Cause;
-use crate::etcd::{CallError, Misfit, RecordingClient, fit};
+use crate::etcd::{CallError, InvalidResponse, RecordingClient, fit};
 
-/// Keys in one answer, at most.
+/// Keys in one response, at most.
 pub const PAGE_KEYS_MAX: usize = 512;
-/// Keys in the first answer, before it is known how long the values are.
+/// Keys in the first response, before it is known how long the values are.
 const FIRST_PAGE_KEYS: usize = 128;
-/// Bytes in one answer, about: the next one is sized by what the last one weighed.
+/// Bytes in one response, about: the next one is sized by what the last one weighed.
 const PAGE_BYTES: usize = 256 << 10;
 /// Keys and values that one query reads, at most. They are all in memory until it is answered.
 pub const QUERY_BYTES_MAX: usize = 1 << 30;
@@ -36,7 +36,7 @@ pub struct Snapshot<'caller> {
     pub keys: &'caller Keyspace,
     caller: &'caller mut RecordingClient,
     purpose: Purpose,
-    /// The revision of all its reads; 0 until the first answer.
+    /// The revision of all its reads; 0 until the first response.
     pub revision: Revision,
     beginnings: u32,
     page_keys: usize,
@@ -72,7 +72,7 @@ impl<'caller> Snapshot<'caller> {
         again
     }
 
-    /// Everything in these ranges, in order of keys; as much of it in one round trip as one answer may hold.
+    /// Everything in these ranges, in order of keys; as much of it in one round trip as one response may hold.
     pub async fn all(&mut self, wanted: Vec<Range>) -> Result<Vec<KeyValue>, QueryError> {
         // What is still to be read, or the rest of it.
         let mut open: VecDeque<(Range, fit::Pages)> = wanted.into_iter().map(|range| (range, fit::Pages::default())).collect();
@@ -112,27 +112,27 @@ impl<'caller> Snapshot<'caller> {
     }
 
     /// One page of each range, in one round trip.
-    async fn pages(&mut self, ranges: Vec<Range>) -> Result<Vec<RangeAnswer>, QueryError> {
+    async fn pages(&mut self, ranges: Vec<Range>) -> Result<Vec<RangeResponse>, QueryError> {
         if let [range] = &ranges[..] {
             let (revision, body) = self.ask(Request::Range(range.clone())).await?;
-            return Ok(vec![fit::range_answer(range, revision, body)?]);
+            return Ok(vec![fit::range_response(range, revision, body)?]);
         }
         let txn = Txn { success: ranges.into_iter().map(TxnOp::Range).collect(), ..Txn::default() };
         let (revision, body) = self.ask(Request::Txn(txn.clone())).await?;
-        let AnswerBody::Txn { succeeded, responses } = body else { return Err(Misfit::Kind.into()) };
+        let ResponseBody::Txn { succeeded, responses } = body else { return Err(InvalidResponse::Kind.into()) };
         fit::txn(&txn, revision, succeeded, &responses)?;
         let page = |body| match body {
-            TxnAnswerBody::Range(range) => Ok(range),
-            _ => Err(Misfit::Kind.into()),
+            ResponseOp::Range(range) => Ok(range),
+            _ => Err(InvalidResponse::Kind.into()),
         };
         responses.into_iter().map(|response| page(response.body)).collect()
     }
 
-    /// An answer, and the revision of its header.
-    async fn ask(&mut self, request: Request) -> Result<(Revision, AnswerBody), QueryError> {
+    /// A response, and the revision of its header.
+    async fn ask(&mut self, request: Request) -> Result<(Revision, ResponseBody), QueryError> {
         let outcome = self.caller.read(self.purpose, request).await;
         let is_refused = matches!(outcome, CallOutcome::Refused { .. });
-        let Answer { revision, body, .. } = CallError::answer(outcome).map_err(|error| match error.cause() {
+        let Response { revision, body, .. } = CallError::response(outcome).map_err(|error| match error.cause() {
             Some(Cause::Compacted) if is_refused => QueryError::Compacted { revision: self.revision, times: self.beginnings },
             _ => error.into(),
         })?;
@@ -143,7 +143,7 @@ impl<'caller> Snapshot<'caller> {
     }
 }
 
-/// How many keys to ask for after an answer of so many keys and bytes: as many as weigh what an answer should, but not
+/// How many keys to ask for after a response of so many keys and bytes: as many as weigh what a response should, but not
 /// many more than last time, for the next values may be longer.
 fn next_page(page_keys: usize, keys: usize, bytes: usize) -> usize {
     if keys == 0 {

@@ -44,13 +44,13 @@ pub(super) async fn etcd(reference: &str) -> Result<EtcdBinary, EngineError> {
         .with_wait_for(WaitFor::exit(ExitWaitStrategy::new()))
         .with_cmd(["--version"])
         .with_labels(labels("version"));
-    let answered = async {
+    let responded = async {
         let container = asked.start().await?;
         let (output, code) = (container.stdout_to_vec().await?, container.exit_code().await?);
         container.rm().await?;
         Ok::<_, TestcontainersError>((output, code))
     };
-    let (output, code) = answered.await.map_err(failed(format!("run the image {reference}")))?;
+    let (output, code) = responded.await.map_err(failed(format!("run the image {reference}")))?;
     let not_etcd = |reason: String| EngineError(format!("the image {reference} contains no etcd that runs: {reason}"));
     if code != Some(0) {
         return Err(not_etcd(format!("etcd --version exited with {}", code.unwrap_or_default())));

@@ -23,9 +23,9 @@ use super::{CLIENT_PORT, DATA_VOLUME, EngineError, PEER_PORT, failed};
 use crate::etcd::Endpoint;
 use crate::net::Proxy;
 use crate::testbed::TestbedError;
-use crate::testbed::driver::Driver;
 use crate::testbed::host::capped_log;
 use crate::testbed::lifecycle::Lifecycle;
+use crate::testbed::runner::MemberRunner;
 
 /// Exit codes above it are those of signals.
 const SIGNAL_CODES: i64 = 128;
@@ -104,7 +104,7 @@ impl DockerMember {
         if let Some(address) = address {
             if lifecycle.incarnation() == 1 {
                 // Its proxies are there already: until it answers, others must not reach it through them.
-                lifecycle.await_answer(&Endpoint::Url(format!("http://{address}:{PEER_PORT}"))).await;
+                lifecycle.await_response(&Endpoint::Url(format!("http://{address}:{PEER_PORT}"))).await;
             }
             self.redirect(&address);
         }
@@ -133,7 +133,7 @@ impl DockerMember {
 }
 
 #[async_trait]
-impl Driver for DockerMember {
+impl MemberRunner for DockerMember {
     /// Starts it on the data it left.
     async fn start(&self, lifecycle: &Lifecycle) -> Result<(), TestbedError> {
         let options = AttachContainerOptionsBuilder::new().stream(true).stdout(true).stderr(true).build();

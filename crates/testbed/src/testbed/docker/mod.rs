@@ -178,10 +178,10 @@ async fn start(prepared: &Prepared, etcd: &EtcdBinary, options: StartOptions, si
         let (docker, network, lifecycle) = (docker.clone(), network.clone(), Lifecycle::new(index, sink.clone(), 0));
         starts.spawn(async move {
             let container = request.start().await.map_err(failed(format!("start the container of {}", index.name())))?;
-            let driver = DockerMember { name, docker, network, container, proxies, log: log.clone() };
-            driver.created(&lifecycle).await?;
-            let driver = Box::new(driver);
-            Ok::<_, EngineError>(Member { lifecycle, driver, load, harness, advertised_url, log: Some(log), starting: Default::default() })
+            let runner = DockerMember { name, docker, network, container, proxies, log: log.clone() };
+            runner.created(&lifecycle).await?;
+            let runner = Box::new(runner);
+            Ok::<_, EngineError>(Member { lifecycle, runner, load, harness, advertised_url, log: Some(log), starting: Default::default() })
         });
     }
     let mut members = Vec::new();

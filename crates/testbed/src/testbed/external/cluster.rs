@@ -37,7 +37,7 @@ pub(in crate::testbed) fn prepare(cluster: &Cluster) -> Result<Prepared, Testbed
     let settings = cluster.external.clone().unwrap_or_default();
     let found = Handle::current().block_on(ExternalCluster::find(&settings))?;
     let versions: Vec<Version> = found.members.iter().filter_map(|member| member.version.parse().ok()).collect();
-    // Members may differ in their versions during an upgrade: the oldest one counts, because it has the most defects.
+    // Members may differ in their versions during an upgrade: the oldest one counts, because it has the most bugs.
     let oldest = versions.iter().min();
     let etcd = EtcdInfo {
         known_bad: oldest.filter(|_| found.compatible.is_none()).and_then(release::known_bad),
@@ -165,7 +165,7 @@ impl Prepared {
     pub async fn leftovers(&self) -> Vec<Leftover> {
         let Some(cluster) = self.existing() else { return Vec::new() };
         let Ok(client) = cluster.client().await else { return Vec::new() };
-        // Its first answer tells which cluster it is.
+        // Its first response tells which cluster it is.
         let _ = client.status(TIMEOUT).await;
         leftovers::of_everyone(&client).await
     }

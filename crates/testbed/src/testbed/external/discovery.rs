@@ -19,7 +19,7 @@ use crate::etcd::{Client, ClientError, Endpoint, ListedMember, Security, uses_re
 use crate::printable;
 use crate::settings::limits;
 
-/// How long a member may take for one answer.
+/// How long a member may take for one response.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a member that no endpoint names may take to answer: what does not answer is left out.

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use ticketcd_history::Blob;
-use ticketcd_history::request::{AnswerBody, Range, prefix_end};
+use ticketcd_history::request::{Range, ResponseBody, prefix_end};
 use ticketcd_judge::explain::quantity::counted;
 
 use super::{DEFAULT_PREFIX, heal};
@@ -18,7 +18,7 @@ use crate::etcd::{Client, Endpoint};
 use crate::printable::shell;
 use crate::release;
 
-/// How long the cluster may take for one answer: nobody waits for this.
+/// How long the cluster may take for one response: nobody waits for this.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The most runs that are named.
@@ -129,8 +129,8 @@ pub(super) async fn of_everyone(client: &Client) -> Vec<Leftover> {
     let (mut key, range_end) = (Blob::from(first.as_str()), prefix_end(first.as_bytes()));
     for _ in 0..RUNS_MAX {
         let range = Range { key, range_end: range_end.clone(), limit: 1, keys_only: true, serializable: true, ..Range::default() };
-        let Ok(answer) = client.range(&range, TIMEOUT).await else { break };
-        let AnswerBody::Range(found) = answer.body else { break };
+        let Ok(response) = client.range(&range, TIMEOUT).await else { break };
+        let ResponseBody::Range(found) = response.body else { break };
         let Some(found) = found.kvs.first().map(|kv| kv.key.to_text()) else { break };
         let Some(prefix) = prefix_of_run(&found) else { break };
         key = prefix_end(prefix.as_bytes());
@@ -157,7 +157,7 @@ async fn count(client: &Client, prefix: &str) -> Option<u64> {
     let (key, range_end) = (Blob::from(prefix), prefix_end(prefix.as_bytes()));
     // Any member may answer: what a run broke may have been the leader.
     let range = Range { key, range_end, count_only: true, serializable: true, ..Range::default() };
-    let AnswerBody::Range(found) = client.range(&range, TIMEOUT).await.ok()?.body else { return None };
+    let ResponseBody::Range(found) = client.range(&range, TIMEOUT).await.ok()?.body else { return None };
     u64::try_from(found.count).ok()
 }
 

@@ -14,12 +14,12 @@ use super::hooks;
 use super::preflight::FoundMember;
 use crate::etcd::Client;
 use crate::testbed::TestbedError;
-use crate::testbed::driver::Driver;
 use crate::testbed::lifecycle::Lifecycle;
+use crate::testbed::runner::MemberRunner;
 use crate::testbed::settings::hooks::{HookKind, Hooks};
 
-/// How long a member may take for an answer before it counts as silent.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a member may take for a response before it counts as silent.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Pause between two looks at whether a command had an effect.
 const INTERVAL: Duration = Duration::from_millis(50);
@@ -39,8 +39,8 @@ impl ExternalMember {
         Self { found, client, hooks, heals, is_paused: AtomicBool::new(false) }
     }
 
-    async fn answers(&self) -> bool {
-        self.client.status(ANSWER_TIMEOUT).await.is_ok()
+    async fn responds(&self) -> bool {
+        self.client.status(RESPONSE_TIMEOUT).await.is_ok()
     }
 
     /// Runs a command. One that heals counts only when the member answers afterwards, and one that breaks when it does not.
@@ -59,7 +59,7 @@ impl ExternalMember {
         hooks::run(kind, &command(kind)?, timeout).await.map_err(of_member)?;
         drop(turn);
         let deadline = Instant::now() + timeout.0;
-        while self.answers().await != is_healing {
+        while self.responds().await != is_healing {
             if Instant::now() >= deadline {
                 let state = if is_healing { "does not respond" } else { "still responds" };
                 return Err(of_member(ExternalError(format!("the {} command succeeded, but the member {state}", kind.name()))).into());
@@ -75,7 +75,7 @@ impl ExternalMember {
 }
 
 #[async_trait]
-impl Driver for ExternalMember {
+impl MemberRunner for ExternalMember {
     /// Starts it again; returns when it answers.
     async fn start(&self, lifecycle: &Lifecycle) -> Result<(), TestbedError> {
         self.run(HookKind::Start).await?;
@@ -112,6 +112,6 @@ impl Driver for ExternalMember {
     }
 
     async fn is_healthy(&self) -> Option<bool> {
-        Some(self.answers().await)
+        Some(self.responds().await)
     }
 }

@@ -90,11 +90,11 @@ async fn start(prepared: &Prepared, cluster: &ExternalCluster, start: StartOptio
             }
             proxies.push(proxy);
         }
-        let driver = ExternalMember::new(found.clone(), client, hooks.clone(), Arc::clone(&heals));
+        let runner = ExternalMember::new(found.clone(), client, hooks.clone(), Arc::clone(&heals));
         // It was started before the run.
-        let (lifecycle, driver) = (Lifecycle::new(found.index, sink.clone(), 1), Box::new(driver));
+        let (lifecycle, runner) = (Lifecycle::new(found.index, sink.clone(), 1), Box::new(runner));
         let advertised_url = found.endpoint.to_string();
-        members.push(Arc::new(Member { lifecycle, driver, load, harness, advertised_url, log: None, starting: Default::default() }));
+        members.push(Arc::new(Member { lifecycle, runner, load, harness, advertised_url, log: None, starting: Default::default() }));
     }
     Ok(Testbed { _proxies: proxies, ..Testbed::new(members, links, prepared.capabilities) })
 }

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::request::{AnswerBody, Put, Range, Request, Txn, TxnOp};
+use ticketcd_history::request::{Put, Range, Request, ResponseBody, Txn, TxnOp};
 use ticketcd_history::run_info::Gateway;
 use ticketcd_history::{Blob, MemberIndex, Revision};
 use ticketcd_model::Keyspace;
@@ -80,7 +80,7 @@ async fn response_time(client: &Client) -> Duration {
     let mut times = Vec::new();
     for _ in 0..PROBES {
         let asked = Instant::now();
-        // Whether it may be read is found out below the prefix of the run; an error takes as long as an answer.
+        // Whether it may be read is found out below the prefix of the run; an error takes as long as a response.
         let _ = client.range(&nothing, TIMEOUT).await;
         times.push(asked.elapsed());
     }
@@ -123,8 +123,8 @@ pub(super) async fn keys_below(client: &Client, keys: &Keyspace, user: Option<&s
     let mut count = 0;
     for (request, what) in [(Request::Txn(write), "write"), (Request::Range(everything), "read")] {
         match client.call(&request, TIMEOUT).await {
-            CallOutcome::Ok(answer) => {
-                if let AnswerBody::Range(range) = answer.body {
+            CallOutcome::Ok(response) => {
+                if let ResponseBody::Range(range) = response.body {
                     count = u64::try_from(range.count).unwrap_or_default();
                 }
             }

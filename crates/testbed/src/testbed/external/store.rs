@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use ticketcd_history::request::{Answer, AnswerBody, Delete, Put, Range, Request, Txn, TxnAnswerBody, TxnOp};
+use ticketcd_history::request::{Delete, Put, Range, Request, Response, ResponseBody, ResponseOp, Txn, TxnOp};
 use ticketcd_history::store::{CompatibleStore, Feature};
 use ticketcd_history::watch::{WatchBody, WatchEvent};
 use ticketcd_history::{Blob, Revision};
@@ -70,13 +70,13 @@ async fn follow_key(first: &Client, others: &[Client], key: &Blob) -> Result<BTr
     let delete = TxnOp::Delete(Delete { key: key.clone(), ..Delete::default() });
     let deleted = call(first, Request::Txn(Txn::change(key, created.revision, delete))).await?;
     shared?;
-    let AnswerBody::Txn { succeeded: true, responses } = &deleted.body else { return Err(Failure::NotDeleted) };
+    let ResponseBody::Txn { succeeded: true, responses } = &deleted.body else { return Err(Failure::NotDeleted) };
     let events = timeout(TIMEOUT, events(first, key, created.revision)).await;
     let [creation, deletion] = events.ok().flatten().ok_or(Failure::NotDelivered)?;
     if creation.kv.create_revision == 0 {
         return Err(Failure::NoCreateRevision);
     }
-    let returned_previous = responses.iter().any(|one| matches!(&one.body, TxnAnswerBody::Delete { prev_kvs, .. } if !prev_kvs.is_empty()));
+    let returned_previous = responses.iter().any(|one| matches!(&one.body, ResponseOp::Delete { prev_kvs, .. } if !prev_kvs.is_empty()));
     let lacks = [
         (Feature::KeyVersions, creation.kv.version == 0),
         (Feature::OptionalPrevKv, returned_previous || deletion.previous.is_some()),
@@ -85,15 +85,15 @@ async fn follow_key(first: &Client, others: &[Client], key: &Blob) -> Result<BTr
     Ok(lacks.into_iter().filter_map(|(feature, is_lacking)| is_lacking.then_some(feature)).collect())
 }
 
-async fn call(client: &Client, request: Request) -> Result<Answer, CallError> {
-    CallError::answer(client.call(&request, TIMEOUT).await)
+async fn call(client: &Client, request: Request) -> Result<Response, CallError> {
+    CallError::response(client.call(&request, TIMEOUT).await)
 }
 
 /// Without a cluster id, only a key shows that several endpoints belong to one store.
 async fn read_everywhere(clients: &[Client], key: &Blob) -> Result<(), Failure> {
     for client in clients {
-        let answer = call(client, Request::Range(Range { key: key.clone(), ..Range::default() })).await?;
-        if !matches!(answer.body, AnswerBody::Range(found) if !found.kvs.is_empty()) {
+        let response = call(client, Request::Range(Range { key: key.clone(), ..Range::default() })).await?;
+        if !matches!(response.body, ResponseBody::Range(found) if !found.kvs.is_empty()) {
             return Err(Failure::NotShared(client.endpoint().to_string()));
         }
     }

@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::kubectl::{Kubectl, Permission};
 use super::manifests::{COORDINATOR, Manifests};
-use super::pod::{Obstacle, Pod};
+use super::pod::{Pod, StartFailure};
 use super::{KubernetesError, START_TIMEOUT};
 use crate::terminal::{Screen, note};
 
@@ -122,17 +122,17 @@ impl Deployment {
             let rejection = (waited > PATIENCE).then(|| self.kubectl.last_warning(&self.manifests.job_of(&role))).flatten();
             return rejection.map_or(Ok(()), |reason| Err(KubernetesError::NotStarted { role, reason }));
         };
-        match pod.obstacle() {
-            Some(Obstacle::Unschedulable(reason)) if waited > self.manifests.settings.schedule_timeout.0 => {
+        match pod.start_failure() {
+            Some(StartFailure::Unschedulable(reason)) if waited > self.manifests.settings.schedule_timeout.0 => {
                 Err(KubernetesError::Unschedulable { role, reason })
             }
-            Some(Obstacle::NotPulled { image, reason, is_retried }) => {
+            Some(StartFailure::NotPulled { image, reason, is_retried }) => {
                 let since = failing_pulls.entry((role, image.clone())).or_insert_with(Instant::now);
                 let may_succeed = is_retried && since.elapsed() < self.manifests.settings.pull_timeout.0;
                 if may_succeed { Ok(()) } else { Err(KubernetesError::NotPulled { image, reason }) }
             }
-            Some(Obstacle::NotStarted(reason)) => Err(KubernetesError::NotStarted { role, reason }),
-            Some(Obstacle::Unschedulable(_)) | None => Ok(()),
+            Some(StartFailure::NotStarted(reason)) => Err(KubernetesError::NotStarted { role, reason }),
+            Some(StartFailure::Unschedulable(_)) | None => Ok(()),
         }
     }
 

@@ -19,9 +19,9 @@ use super::supervisor::{Greeting, HEARTBEAT, Notice, Request, SpawnError};
 use super::{CONTROL_PORT, KubernetesError};
 use crate::net::control::{self, Token};
 use crate::release::Reported;
-use crate::testbed::driver::Driver;
 use crate::testbed::host::capped_log;
 use crate::testbed::lifecycle::Lifecycle;
+use crate::testbed::runner::MemberRunner;
 use crate::testbed::{Cluster, TestbedError, lock};
 
 /// A supervisor that is silent for so long is lost.
@@ -106,7 +106,7 @@ impl Drop for PodMember {
 }
 
 #[async_trait]
-impl Driver for PodMember {
+impl MemberRunner for PodMember {
     async fn start(&self, _: &Lifecycle) -> Result<(), TestbedError> {
         self.state.send_modify(|state| state.start = None);
         self.request(&self.start)?;

@@ -177,10 +177,10 @@ impl Source for Supervisors {
             let arguments = flags::arguments(&setting, &prepared.versions[index.index()]);
             let log = log_directory.join(format!("{}.log", index.name()));
             let lifecycle = Lifecycle::new(index, sink.clone(), 0);
-            let driver = PodMember::new(stream, arguments, &prepared.cluster, lifecycle.clone(), log.clone())?;
+            let runner = PodMember::new(stream, arguments, &prepared.cluster, lifecycle.clone(), log.clone())?;
             let member = Member {
                 lifecycle,
-                driver: Box::new(driver),
+                runner: Box::new(runner),
                 load: access(advertised_url.clone()),
                 harness: access(url(address, CLIENT_PORT)),
                 advertised_url,
@@ -188,7 +188,7 @@ impl Source for Supervisors {
                 starting: Default::default(),
             };
             member.start().await?;
-            member.lifecycle.await_answer(&Endpoint::Url(url(address, PEER_PORT))).await;
+            member.lifecycle.await_response(&Endpoint::Url(url(address, PEER_PORT))).await;
             members.push(Arc::new(member));
         }
         Ok(Testbed { _proxies: proxies, cleaners: Mutex::new(cleaners), ..Testbed::new(members, links, prepared.capabilities) })

@@ -22,7 +22,7 @@ pub struct Pod(Value);
 
 /// Why a pod does not run.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Obstacle {
+pub(super) enum StartFailure {
     /// The scheduler's reason; a node may still be added, or a volume bound.
     Unschedulable(String),
     NotPulled {
@@ -102,13 +102,13 @@ impl Pod {
         self.containers().find(|status| status["name"] == container)?["state"]["terminated"]["exitCode"].as_i64()
     }
 
-    pub(super) fn obstacle(&self) -> Option<Obstacle> {
+    pub(super) fn start_failure(&self) -> Option<StartFailure> {
         if let Some(disruption) = self.disruption() {
-            return Some(Obstacle::NotStarted(disruption));
+            return Some(StartFailure::NotStarted(disruption));
         }
-        let unscheduled = self.condition("PodScheduled", "False").map(|condition| Obstacle::Unschedulable(explanation(condition)));
-        let refused = (self.text("/status/phase") == "Failed").then(|| Obstacle::NotStarted(explanation(&self.0["status"])));
-        unscheduled.or_else(|| self.containers().find_map(container_obstacle)).or(refused)
+        let unscheduled = self.condition("PodScheduled", "False").map(|condition| StartFailure::Unschedulable(explanation(condition)));
+        let refused = (self.text("/status/phase") == "Failed").then(|| StartFailure::NotStarted(explanation(&self.0["status"])));
+        unscheduled.or_else(|| self.containers().find_map(container_start_failure)).or(refused)
     }
 
     /// How Kubernetes, or one of its users, has ended it or is ending it.
@@ -126,16 +126,16 @@ impl Pod {
     }
 }
 
-fn container_obstacle(container: &Value) -> Option<Obstacle> {
+fn container_start_failure(container: &Value) -> Option<StartFailure> {
     let waiting = &container["state"]["waiting"];
     let terminated = &container["state"]["terminated"];
     match waiting["reason"].as_str() {
         Some(reason) if PULL_FAILURES.contains(&reason) || IMAGE_FAILURES.contains(&reason) => {
             let image = printable::cell(container["image"].as_str().unwrap_or_default());
-            Some(Obstacle::NotPulled { image, reason: explanation(waiting), is_retried: PULL_FAILURES.contains(&reason) })
+            Some(StartFailure::NotPulled { image, reason: explanation(waiting), is_retried: PULL_FAILURES.contains(&reason) })
         }
-        Some(reason) if START_FAILURES.contains(&reason) => Some(Obstacle::NotStarted(explanation(waiting))),
-        _ => terminated["exitCode"].as_i64().filter(|code| *code != 0).map(|_| Obstacle::NotStarted(explanation(terminated))),
+        Some(reason) if START_FAILURES.contains(&reason) => Some(StartFailure::NotStarted(explanation(waiting))),
+        _ => terminated["exitCode"].as_i64().filter(|code| *code != 0).map(|_| StartFailure::NotStarted(explanation(terminated))),
     }
 }
 

@@ -21,11 +21,11 @@ use super::{CLIENT_SOCKET, DATA, Disk, PEER_SOCKET};
 use crate::etcd::unix_socket;
 use crate::platform::{self, Process};
 use crate::release::EtcdBinary;
-use crate::testbed::driver::Driver;
 use crate::testbed::flags::{self, Setting};
 use crate::testbed::host::process_tree::ProcessTree;
 use crate::testbed::host::supervisor::Report;
 use crate::testbed::lifecycle::Lifecycle;
+use crate::testbed::runner::MemberRunner;
 use crate::testbed::{Server, TestbedError, ignore_missing, lock};
 
 /// How long a supervisor may take to start its member; it takes milliseconds unless the machine is stuck.
@@ -58,20 +58,20 @@ pub(super) struct Supervised {
     /// The first process that was started, and all that came of it.
     tree: ProcessTree,
     /// The process that answers on the socket, once one does.
-    server: Arc<OnceLock<Answering>>,
+    server: Arc<OnceLock<Responding>>,
     _pipe: ChildStdin,
 }
 
 /// The process that listens on a member's socket.
 #[derive(Clone, Copy)]
-struct Answering {
+struct Responding {
     process: Process,
     /// Whether it was started for this member.
     server: Server,
 }
 
 #[async_trait]
-impl Driver for LocalMember {
+impl MemberRunner for LocalMember {
     /// Starts it on the data it left, if any.
     async fn start(&self, lifecycle: &Lifecycle) -> Result<(), TestbedError> {
         // A killed member leaves its sockets behind, and binding fails while they are there.
@@ -114,7 +114,7 @@ impl Driver for LocalMember {
                 return Ok(());
             }
             if Instant::now() >= deadline {
-                let pid = self.answering().map(|answering| answering.process.pid).or(lifecycle.pid()).unwrap_or_default();
+                let pid = self.responding().map(|responding| responding.process.pid).or(lifecycle.pid()).unwrap_or_default();
                 // What was stopped must not stay so when no fault heals it.
                 self.signal(Signal::SIGCONT, lifecycle)?;
                 return Err(lifecycle.without_effect(pid));
@@ -130,18 +130,18 @@ impl Driver for LocalMember {
     /// Whether the operating system shows all its processes stopped, and the one that answers is among them. `None` where there
     /// is no process.
     async fn is_paused(&self) -> Option<bool> {
-        let is_foreign = self.answering().is_some_and(|answering| matches!(answering.server, Server::Foreign(_)));
+        let is_foreign = self.responding().is_some_and(|responding| matches!(responding.server, Server::Foreign(_)));
         self.tree().map(|tree| tree.is_stopped() && !is_foreign)
     }
 
     /// The process that answers for it.
     fn server(&self, _: &Lifecycle) -> Server {
-        self.answering().map_or(Server::None, |answering| answering.server)
+        self.responding().map_or(Server::None, |responding| responding.server)
     }
 
     /// The process that answered, if it runs on.
-    fn still_answers(&self) -> Option<u32> {
-        self.answering().map(|answering| answering.process).filter(Process::still_runs).map(|process| process.pid)
+    fn still_responds(&self) -> Option<u32> {
+        self.responding().map(|responding| responding.process).filter(Process::still_runs).map(|process| process.pid)
     }
 
     fn etcd(&self) -> Option<&Mutex<EtcdBinary>> {
@@ -171,7 +171,7 @@ impl Driver for LocalMember {
 }
 
 impl LocalMember {
-    fn answering(&self) -> Option<Answering> {
+    fn responding(&self) -> Option<Responding> {
         lock(&self.process).as_ref()?.server.get().copied()
     }
 
@@ -226,35 +226,35 @@ impl LocalMember {
 }
 
 /// Waits until a process answers on the socket, and keeps which.
-async fn find_server(socket: &Path, tree: ProcessTree, server: &OnceLock<Answering>, lifecycle: &Lifecycle) {
-    let answering = loop {
-        if let Some(answering) = answering_on(socket, tree).await {
-            break answering;
+async fn find_server(socket: &Path, tree: ProcessTree, server: &OnceLock<Responding>, lifecycle: &Lifecycle) {
+    let responding = loop {
+        if let Some(responding) = responding_on(socket, tree).await {
+            break responding;
         }
         tokio::time::sleep(INTERVAL).await;
     };
     // At the first start it is part of the testbed's health.
-    if let Server::Foreign(pid) = answering.server
+    if let Server::Foreign(pid) = responding.server
         && lifecycle.incarnation() > 1
     {
         let reason = InvalidReason::ForeignProcess { member: lifecycle.index, pid };
         lifecycle.sink.record(Event::Invalid(Invalid { at: lifecycle.sink.now(), reason })).await;
     }
     // It is set once.
-    let _ = server.set(answering);
+    let _ = server.set(responding);
 }
 
-async fn answering_on(socket: &Path, tree: ProcessTree) -> Option<Answering> {
+async fn responding_on(socket: &Path, tree: ProcessTree) -> Option<Responding> {
     let peer = unix_socket::connect(socket).await.ok()?.peer_cred().ok()?;
     let pid = peer.pid().and_then(|pid| u32::try_from(pid).ok()).unwrap_or_default();
     let server = if tree.contains(pid) { Server::Own } else { Server::Foreign(pid) };
     // There is nothing to read about one of another name space. One that has ended meanwhile, by a kill right after its start for example,
     // answers no more, and is no foreign one because it is missing among those that run.
     let process = platform::current().process(pid).or_else(|| (pid == 0).then(Process::default));
-    process.filter(Process::is_alive).map(|process| Answering { process, server })
+    process.filter(Process::is_alive).map(|process| Responding { process, server })
 }
 
-async fn await_end(mut reports: Reports, mut supervisor: Child, tree: ProcessTree, server: &OnceLock<Answering>) -> ProcessExit {
+async fn await_end(mut reports: Reports, mut supervisor: Child, tree: ProcessTree, server: &OnceLock<Responding>) -> ProcessExit {
     let mut exit = None;
     while let Ok(Some(line)) = reports.next_line().await {
         if let Some(Report::Ended(reported)) = Report::parse(&line) {
@@ -267,7 +267,7 @@ async fn await_end(mut reports: Reports, mut supervisor: Child, tree: ProcessTre
         // The kernel has killed at most the first process with its supervisor, and not what that one had started.
         tree.signal(Signal::SIGKILL);
         // One that had left the group is not below the supervisor any more, but it is known.
-        if let Some(Answering { process, server: Server::Own }) = server.get() {
+        if let Some(Responding { process, server: Server::Own }) = server.get() {
             process.signal(Signal::SIGKILL);
         }
     }

@@ -133,7 +133,7 @@ pub(super) fn prepare(cluster: &Cluster, later: &[EtcdBinary]) -> Result<Prepare
     })
 }
 
-/// Where members differ, the oldest version counts, because it has the most defects; no single build is named then.
+/// Where members differ, the oldest version counts, because it has the most bugs; no single build is named then.
 fn describe(builds: &[EtcdBinary]) -> EtcdInfo {
     let oldest = builds.iter().min_by(|left, right| left.version.cmp(&right.version)).map(EtcdBinary::info).unwrap_or_default();
     if builds.iter().all(|etcd| etcd.sha256 == oldest.sha256) {
@@ -204,7 +204,7 @@ pub async fn start(options: LocalOptions, sink: Sink) -> Result<Testbed, Testbed
         // What no fault can touch on its way goes past the proxies.
         let harness = Access { endpoint: Endpoint::Unix(directory.join(CLIENT_SOCKET)), security: security.clone() };
         let shaped = start.shape_clients.then(|| Endpoint::Url(advertised_url.clone()));
-        let driver = LocalMember {
+        let runner = LocalMember {
             directory,
             log: log.clone(),
             supervisor: start.supervisor.clone(),
@@ -214,12 +214,12 @@ pub async fn start(options: LocalOptions, sink: Sink) -> Result<Testbed, Testbed
             process: Mutex::default(),
         };
         let load = Access { endpoint: shaped.unwrap_or_else(|| harness.endpoint.clone()), security: security.clone() };
-        let (lifecycle, driver) = (Lifecycle::new(*index, sink.clone(), 0), Box::new(driver));
-        members.push(Arc::new(Member { lifecycle, driver, load, harness, advertised_url, log: Some(log), starting: Default::default() }));
+        let (lifecycle, runner) = (Lifecycle::new(*index, sink.clone(), 0), Box::new(runner));
+        members.push(Arc::new(Member { lifecycle, runner, load, harness, advertised_url, log: Some(log), starting: Default::default() }));
     }
     for member in &members {
         member.start().await?;
-        member.lifecycle.await_answer(&Endpoint::Unix(directory(&member.index()).join(PEER_SOCKET))).await;
+        member.lifecycle.await_response(&Endpoint::Unix(directory(&member.index()).join(PEER_SOCKET))).await;
     }
     Ok(Testbed {
         demands_user: cluster.auth.into(),

@@ -10,7 +10,7 @@ use crate::deciding::build::describe;
 use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
 use crate::deciding::result::{MemberResult, RunVerdict, TicketsResult};
 use crate::measuring::availability::{AvailabilityResult, LoadAvailability, Outage, RequestCounts};
-use crate::measuring::latency::{Clock, Spectrum, SpectrumPoint, Statistic, Timed};
+use crate::measuring::latency::{Clock, PercentileDistribution, PercentilePoint, Statistic, Timed};
 use crate::measuring::leadership::LeaderPeriod;
 use crate::measuring::member_outages::{MemberOutage, OutageState};
 use crate::measuring::series::SecondResult;
@@ -57,14 +57,15 @@ fn result() -> RunResult {
     let at = |second, left, residual_cents| StockSecond { second, left, sold: 100 - left, residual_cents };
     let seconds = vec![at(0, 99, 0), at(4, 90, 0), at(8, 80, -4_990)];
     let stock = vec![EventStock { event: "e1".to_owned(), name: "Concert".to_owned(), seconds }];
-    let spectrum = |phase: &str, ms| Spectrum {
+    let distribution = |phase: &str, ms| PercentileDistribution {
         operation: Timed::All(Purpose::Purchase),
         phase: phase.to_owned(),
         clock: Clock::Response,
         count: 10,
-        points: vec![SpectrumPoint { percentile: 50.0, ms }, SpectrumPoint { percentile: 100.0, ms: 2.0 * ms }],
+        points: vec![PercentilePoint { percentile: 50.0, ms }, PercentilePoint { percentile: 100.0, ms: 2.0 * ms }],
     };
-    let spectra = [("steady", 3.0), ("before fault 1", 2.0), ("during fault 1", 8.0)].map(|(phase, ms)| spectrum(phase, ms)).into();
+    let distributions =
+        [("steady", 3.0), ("before fault 1", 2.0), ("during fault 1", 8.0)].map(|(phase, ms)| distribution(phase, ms)).into();
     let member = |name: &str| MemberResult { name: name.to_owned(), id: String::new(), log: None, releases: Vec::new() };
     let led =
         |member: &str, term, from_seconds, until_seconds| LeaderPeriod { member: member.to_owned(), term, from_seconds, until_seconds };
@@ -84,7 +85,7 @@ fn result() -> RunResult {
         member_outages: vec![down],
         availability,
         stock,
-        spectra,
+        distributions,
         verdict: RunVerdict::Violation,
         scenario,
         checks,

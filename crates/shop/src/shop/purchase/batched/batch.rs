@@ -2,7 +2,7 @@
 
 use rustc_hash::{FxHashMap, FxHashSet};
 use ticketcd_history::annotation::OrderOutcome;
-use ticketcd_history::request::{Txn, TxnAnswer};
+use ticketcd_history::request::{Txn, TxnResponse};
 use ticketcd_history::{Blob, OrderId, Revision};
 use ticketcd_model::records::Purchase;
 use ticketcd_model::{Cents, Keyspace};
@@ -32,12 +32,12 @@ pub struct Known {
 }
 
 impl Known {
-    /// Stores the answers to [`reads`](super::super::stock::reads). For other users the purchases stay.
+    /// Stores the responses to [`reads`](super::super::stock::reads). For other users the purchases stay.
     ///
     /// # Errors
     /// When a value is not what the shop keeps under its key.
-    pub fn learn(&mut self, keys: &Keyspace, users: &[&str], answers: &[TxnAnswer]) -> Result<(), ReadError> {
-        let [event, tickets, arrays @ ..] = answers else { return Err(ReadError::Shape) };
+    pub fn learn(&mut self, keys: &Keyspace, users: &[&str], responses: &[TxnResponse]) -> Result<(), ReadError> {
+        let [event, tickets, arrays @ ..] = responses else { return Err(ReadError::Shape) };
         self.stock = Stock::of_event(keys, event, tickets)?;
         for (user, array) in users.iter().zip(arrays) {
             self.enter((*user).to_owned(), raw(found(array)?));
@@ -54,7 +54,7 @@ impl Known {
         }
     }
 
-    /// A user's purchases. For an unknown user none are assumed; the guard detects a wrong assumption.
+    /// A user's purchases. For an unknown user none are assumed; the compare detects a wrong assumption.
     fn array(&self, user: &str) -> Seen<Blob> {
         self.arrays.get(user).cloned().unwrap_or_default()
     }
@@ -146,7 +146,7 @@ impl Batch {
             arrays.push((user.to_owned(), longer));
         }
         let mut txn = guarded(changes, Vec::new());
-        txn.guards.extend(proofs);
+        txn.compares.extend(proofs);
         Self { txn, results, stock, arrays }
     }
 }

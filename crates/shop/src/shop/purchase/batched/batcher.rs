@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use itertools::Itertools;
 use ticketcd_history::annotation::{OrderOutcome, Purpose};
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::request::{Answer, AnswerBody, Request};
+use ticketcd_history::request::{Request, Response, ResponseBody};
 use ticketcd_history::{OrderKey, Revision};
 use ticketcd_model::Cents;
 use tokio::sync::{mpsc, oneshot};
@@ -22,7 +22,7 @@ use crate::shop::Order;
 pub struct Job {
     pub order: Order,
     /// Takes its end, and its `attempts`.
-    pub answer: oneshot::Sender<(Result<Sale, OrderOutcome>, u32)>,
+    pub response: oneshot::Sender<(Result<Sale, OrderOutcome>, u32)>,
     /// Writing transactions sent for it.
     pub attempts: u32,
 }
@@ -31,7 +31,7 @@ pub struct Batcher {
     context: BatchContext,
     caller: RecordingClient,
     known: Known,
-    /// Whether the event must be read before the next batch: at first, after a conflict, and after an answer was lost.
+    /// Whether the event must be read before the next batch: at first, after a conflict, and after a response was lost.
     outdated: bool,
     attempts_max: u32,
     /// Operations in one transaction, at most.
@@ -81,13 +81,13 @@ impl Batcher {
     async fn sell(&mut self, mut jobs: Vec<Job>, batches: &mut Vec<Vec<Job>>) {
         // Whether the stock was read through consensus after the orders were placed: only then may one be refused without proof.
         let mut is_current = false;
-        // Whether the next read must go through consensus. A stale read is enough for a batch: its guards detect it.
+        // Whether the next read must go through consensus. A stale read is enough for a batch: its compares detect it.
         let mut reads_latest = !self.caller.reads_may_be_stale();
         while !jobs.is_empty() {
             if self.outdated {
                 match self.fetch(&jobs, reads_latest).await {
                     Ok(()) => (self.outdated, is_current) = (false, reads_latest),
-                    Err(ReadError::NotAnswered(error)) if is_too_large(&jobs, &error) => return self.split(jobs, batches),
+                    Err(ReadError::NoResponse(error)) if is_too_large(&jobs, &error) => return self.split(jobs, batches),
                     Err(error) => return refuse_all(jobs, &error.into()),
                 }
             }
@@ -95,7 +95,7 @@ impl Batcher {
             let Batch { txn, results, stock, arrays } = Batch::new(&self.context, &self.known, &orders);
             if txn.success.is_empty() {
                 if is_current {
-                    return answer_all(jobs, results, 0);
+                    return respond_to_all(jobs, results, 0);
                 }
                 // The cached stock, or the one read from a single member, may be stale: tickets may have been added.
                 (self.known, self.outdated, reads_latest) = (Known::default(), true, true);
@@ -110,21 +110,21 @@ impl Batcher {
                 sold.push(job.order.key);
             }
             match self.caller.call(Purpose::Purchase, &sold, Request::Txn(txn)).await {
-                CallOutcome::Ok(Answer { revision, body: AnswerBody::Txn { succeeded: true, .. }, .. }) => {
+                CallOutcome::Ok(Response { revision, body: ResponseBody::Txn { succeeded: true, .. }, .. }) => {
                     self.orders_max = (self.orders_max + 1).min(self.operations_max);
                     self.known.sold_at(revision, stock, arrays);
-                    return answer_all(jobs, results, revision);
+                    return respond_to_all(jobs, results, revision);
                 }
-                CallOutcome::Ok(Answer { body: AnswerBody::Txn { succeeded: false, .. }, .. }) => {
+                CallOutcome::Ok(Response { body: ResponseBody::Txn { succeeded: false, .. }, .. }) => {
                     // The next read must include the write that made it fail.
                     (self.outdated, reads_latest) = (true, true);
                 }
-                // An answer that does not fit the request leaves the outcome unknown.
+                // A response that does not fit the request leaves the outcome unknown.
                 CallOutcome::Ok(_) | CallOutcome::Unknown { .. } => {
                     (self.known, self.outdated) = (Known::default(), true);
                     self.caller.rotate();
                     let (sent, refused): (Vec<_>, Vec<_>) = jobs.into_iter().zip(results).partition(|(_, result)| result.is_ok());
-                    sent.into_iter().for_each(|(job, _)| job.answer(Err(OrderOutcome::Unknown)));
+                    sent.into_iter().for_each(|(job, _)| job.response(Err(OrderOutcome::Unknown)));
                     // Not in the transaction, and not proved: decided again after a fresh read.
                     jobs = refused.into_iter().map(|(job, _)| job).collect();
                 }
@@ -151,19 +151,19 @@ impl Batcher {
     async fn fetch(&mut self, jobs: &[Job], latest: bool) -> Result<(), ReadError> {
         let users: Vec<&str> = jobs.iter().map(|job| job.order.user.as_str()).unique().collect();
         let reads = reads(&self.context.keys, &self.context.event, &users);
-        let answers = fetch(&mut self.caller, Purpose::Purchase, reads, latest).await.inspect_err(|error| {
-            if matches!(error, ReadError::NotAnswered(_)) {
+        let responses = fetch(&mut self.caller, Purpose::Purchase, reads, latest).await.inspect_err(|error| {
+            if matches!(error, ReadError::NoResponse(_)) {
                 self.caller.rotate();
             }
         })?;
-        self.known.learn(&self.context.keys, &users, &answers).inspect_err(|_| self.known = Known::default())
+        self.known.learn(&self.context.keys, &users, &responses).inspect_err(|_| self.known = Known::default())
     }
 }
 
 impl Job {
-    fn answer(self, sale: Result<Sale, OrderOutcome>) {
+    fn response(self, sale: Result<Sale, OrderOutcome>) {
         // The buyer may have ended.
-        let _ = self.answer.send((sale, self.attempts));
+        let _ = self.response.send((sale, self.attempts));
     }
 }
 
@@ -172,10 +172,10 @@ fn is_too_large(jobs: &[Job], error: &CallError) -> bool {
     error.cause() == Some(Cause::TooLarge) && jobs.len() > 1
 }
 
-fn answer_all(jobs: Vec<Job>, results: Vec<Result<Cents, OrderOutcome>>, revision: Revision) {
-    jobs.into_iter().zip(results).for_each(|(job, result)| job.answer(result.map(|paid| Sale { revision, paid })));
+fn respond_to_all(jobs: Vec<Job>, results: Vec<Result<Cents, OrderOutcome>>, revision: Revision) {
+    jobs.into_iter().zip(results).for_each(|(job, result)| job.response(result.map(|paid| Sale { revision, paid })));
 }
 
 fn refuse_all(jobs: Vec<Job>, outcome: &OrderOutcome) {
-    jobs.into_iter().for_each(|job| job.answer(Err(outcome.clone())));
+    jobs.into_iter().for_each(|job| job.response(Err(outcome.clone())));
 }

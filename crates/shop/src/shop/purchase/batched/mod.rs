@@ -2,7 +2,7 @@
 //!
 //! **Idea.** On a hot ticket `optimistic` buyers conflict: of all concurrent purchases one succeeds. Here each event has a
 //! *batcher*, a task that receives its orders, computes their combined effect and writes it in one transaction. The orders
-//! that arrive while it waits for the answer form the next batch. So the batch grows with the number of concurrent buyers, and
+//! that arrive while it waits for the response form the next batch. So the batch grows with the number of concurrent buyers, and
 //! no timer delays an order.
 //!
 //! **Guard.** The transaction compares the revision of the last write of *every* key it writes: the tickets, the event,
@@ -36,7 +36,7 @@ use self::batch::BatchContext;
 use self::batcher::{Batcher, Job};
 use super::checkout::Checkout;
 use super::refusal::rejected;
-use super::strategy::{ActiveStrategy, Buying, Pending, StrategyContext, StrategyDraws, StrategyScope, StrategySettings};
+use super::strategy::{ActiveStrategy, Buying, Pending, StrategyContext, StrategyGenerator, StrategyScope, StrategySettings};
 use crate::settings::limits;
 use crate::settings::problem::{Checked, Problem, between};
 use crate::settings::types::{ATTEMPTS, ReadMode};
@@ -91,8 +91,8 @@ impl StrategySettings for BatchedSettings {
         Arc::new(Batched { settings: self.clone(), batchers: Mutex::default() })
     }
 
-    fn draw(drawn: &mut StrategyDraws<'_>) -> Option<Self> {
-        Some(Self { max_txn_ops: drawn.draws.one_of(&[8, 32, 128, 128], 128), attempts: drawn.attempts, read: drawn.read })
+    fn generate(generator: &mut StrategyGenerator<'_>) -> Option<Self> {
+        Some(Self { max_txn_ops: generator.generator.one_of(&[8, 32, 128, 128], 128), attempts: generator.attempts, read: generator.read })
     }
 }
 
@@ -113,12 +113,12 @@ struct Batchers {
 impl ActiveStrategy for Batched {
     fn buy<'a>(&'a self, checkout: &'a mut Checkout<'_>) -> Buying<'a> {
         Box::pin(async move {
-            let (answer, answered) = oneshot::channel();
-            let job = Job { order: checkout.order.clone(), answer, attempts: 0 };
+            let (response, responded) = oneshot::channel();
+            let job = Job { order: checkout.order.clone(), response, attempts: 0 };
             let queued = self.queue(checkout).send(job).await;
             queued.map_err(|_| rejected(RejectionCause::StrategyEnded, "the batcher of the event has ended"))?;
-            // A batcher that ends without an answer has panicked; `close` propagates that. It may have sent the order.
-            let (sale, attempts) = answered.await.unwrap_or((Err(OrderOutcome::Unknown), 1));
+            // A batcher that ends without a response has panicked; `close` propagates that. It may have sent the order.
+            let (sale, attempts) = responded.await.unwrap_or((Err(OrderOutcome::Unknown), 1));
             checkout.attempts = attempts;
             sale
         })

@@ -4,7 +4,7 @@
 //! sends these as recorded calls, so that every check judges a script like any other strategy. At the end the script reports the
 //! outcome of the order. `docs/reference/strategies.md` describes the lines, and `docs/examples/buy.py` is a script that is safe.
 //!
-//! **Guard.** The guards that the script requests.
+//! **Guard.** The compares that the script requests.
 //!
 //! **What the harness adds.** It does not trust a script that reports "sold": the revision and the price are those of the
 //! transaction that wrote the order's id. An unanswered transaction leaves the order unknown, even if the script reports an outcome. A
@@ -26,7 +26,7 @@ use serde::{Deserialize, Serialize};
 use ticketcd_history::Blob;
 use ticketcd_history::annotation::{OrderOutcome, Purpose, RejectionCause};
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::request::{Answer, AnswerBody, Request, Txn, TxnOp};
+use ticketcd_history::request::{Request, Response, ResponseBody, Txn, TxnOp};
 use ticketcd_model::Cents;
 use ticketcd_model::keys::ShopKey;
 use ticketcd_model::records::parse_purchases;
@@ -117,7 +117,7 @@ struct Sent {
     /// The transaction that wrote the order.
     written: Option<Sale>,
     /// Whether a transaction that may have written was not answered.
-    unanswered: bool,
+    outstanding: bool,
 }
 
 /// What a script reports about an order.
@@ -136,7 +136,7 @@ impl ActiveStrategy for Command {
             // What was written decides, and then what the script reports.
             match (reported, sent.written) {
                 (Ok(Reported::Sold) | Err(_), Some(sale)) => Ok(sale),
-                (_, None) if sent.unanswered => Err(OrderOutcome::Unknown),
+                (_, None) if sent.outstanding => Err(OrderOutcome::Unknown),
                 (Ok(Reported::Sold), None) => Err(rejected(RejectionCause::ScriptFailed, WROTE_NOTHING)),
                 (Ok(Reported::NotSold(outcome)), _) | (Err(outcome), None) => Err(outcome),
             }
@@ -211,10 +211,10 @@ impl Command {
         checkout.attempts += 1;
         let outcome = checkout.caller.call(Purpose::Purchase, &[order.key], request).await;
         match outcome {
-            CallOutcome::Ok(Answer { revision, body: AnswerBody::Txn { succeeded, .. }, .. }) => {
+            CallOutcome::Ok(Response { revision, body: ResponseBody::Txn { succeeded, .. }, .. }) => {
                 sent.written = sent.written.or(paid(shop, order, txn.branch(succeeded)).map(|paid| Sale { revision, paid }));
             }
-            CallOutcome::Ok(_) | CallOutcome::Unknown { .. } => sent.unanswered = true,
+            CallOutcome::Ok(_) | CallOutcome::Unknown { .. } => sent.outstanding = true,
             CallOutcome::Refused { .. } => {}
         }
         Ok(outcome)

@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use serde_json::{Value, json};
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::request::{Answer, AnswerBody, Guard, GuardTarget, KeyValue, Range, RangeAnswer, Txn, TxnAnswerBody, TxnOp};
+use ticketcd_history::request::{Compare, CompareTarget, KeyValue, Range, RangeResponse, Response, ResponseBody, ResponseOp, Txn, TxnOp};
 
 use crate::shop::{Order, Shop, delete, get, put, scan, unchanged};
 
@@ -55,15 +55,16 @@ pub struct RangeMessage {
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct TxnMessage {
-    guards: Vec<GuardMessage>,
+    #[serde(rename = "guards")]
+    compares: Vec<CompareMessage>,
     success: Vec<OperationMessage>,
     failure: Vec<OperationMessage>,
 }
 
-/// A guard as it is written: the key's last write was at this revision, or its value is this.
+/// A compare as it is written: the key's last write was at this revision, or its value is this.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct GuardFields {
+struct CompareFields {
     key: String,
     #[serde(default)]
     mod_revision: Option<i64>,
@@ -72,8 +73,8 @@ struct GuardFields {
 }
 
 #[derive(Deserialize)]
-#[serde(try_from = "GuardFields")]
-struct GuardMessage(Guard);
+#[serde(try_from = "CompareFields")]
+struct CompareMessage(Compare);
 
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
@@ -97,27 +98,29 @@ pub fn order_line(shop: &Shop, order: &Order) -> Value {
     json!({ "order": { "id": id, "user": order.user, "event": order.event, "date": shop.date, "items": items, "prefix": prefix } })
 }
 
-/// An answer, as a line for the script. With an error, `maybe_written` says whether the transaction may have been written all the same.
+/// A response, as a line for the script. With an error, `maybe_written` says whether the transaction may have been written all the same.
 pub fn reply(outcome: &CallOutcome) -> Value {
     let failed =
         |code: &str, message: &str, maybe_written: bool| json!({ "error": format!("{code}: {message}"), "maybe_written": maybe_written });
     match outcome {
-        CallOutcome::Ok(Answer { revision, body: AnswerBody::Range(range), .. }) => json!({ "revision": revision, "kvs": found(range) }),
-        CallOutcome::Ok(Answer { revision, body: AnswerBody::Txn { succeeded, responses }, .. }) => {
+        CallOutcome::Ok(Response { revision, body: ResponseBody::Range(range), .. }) => {
+            json!({ "revision": revision, "kvs": found(range) })
+        }
+        CallOutcome::Ok(Response { revision, body: ResponseBody::Txn { succeeded, responses }, .. }) => {
             // One for each operation of the branch that was taken.
             let responses = responses.iter().map(|response| match &response.body {
-                TxnAnswerBody::Range(range) => json!({ "kvs": found(range) }),
+                ResponseOp::Range(range) => json!({ "kvs": found(range) }),
                 _ => json!({}),
             });
             json!({ "revision": revision, "succeeded": succeeded, "responses": responses.collect::<Vec<_>>() })
         }
-        CallOutcome::Ok(Answer { revision, .. }) => json!({ "revision": revision }),
+        CallOutcome::Ok(Response { revision, .. }) => json!({ "revision": revision }),
         CallOutcome::Refused { code, message } => failed(code, message, false),
         CallOutcome::Unknown { code, message } => failed(code, message, true),
     }
 }
 
-fn found(range: &RangeAnswer) -> Vec<Value> {
+fn found(range: &RangeResponse) -> Vec<Value> {
     let found = |kv: &KeyValue| json!({ "key": kv.key.to_text(), "value": kv.value.to_text(), "mod_revision": kv.mod_revision });
     range.kvs.iter().map(found).collect()
 }
@@ -136,25 +139,25 @@ impl TxnMessage {
             OperationMessage::Delete(range) => TxnOp::Delete(delete(range.into_range())),
         };
         let operations = |messages: Vec<OperationMessage>| messages.into_iter().map(operation).collect();
-        let guards = self.guards.into_iter().map(|GuardMessage(guard)| guard).collect();
-        Txn { guards, success: operations(self.success), failure: operations(self.failure) }
+        let compares = self.compares.into_iter().map(|CompareMessage(compare)| compare).collect();
+        Txn { compares, success: operations(self.success), failure: operations(self.failure) }
     }
 }
 
 #[derive(Debug, thiserror::Error)]
 #[error("the guard of {key} needs either mod_revision or value")]
-pub struct InvalidGuard {
+pub struct InvalidCompare {
     key: String,
 }
 
-impl TryFrom<GuardFields> for GuardMessage {
-    type Error = InvalidGuard;
+impl TryFrom<CompareFields> for CompareMessage {
+    type Error = InvalidCompare;
 
-    fn try_from(GuardFields { key, mod_revision, value }: GuardFields) -> Result<Self, InvalidGuard> {
+    fn try_from(CompareFields { key, mod_revision, value }: CompareFields) -> Result<Self, InvalidCompare> {
         match (mod_revision, value) {
             (Some(revision), None) => Ok(Self(unchanged(key.into(), revision))),
-            (None, Some(value)) => Ok(Self(Guard { target: GuardTarget::Value(value.into()), ..unchanged(key.into(), 0) })),
-            _ => Err(InvalidGuard { key }),
+            (None, Some(value)) => Ok(Self(Compare { target: CompareTarget::Value(value.into()), ..unchanged(key.into(), 0) })),
+            _ => Err(InvalidCompare { key }),
         }
     }
 }

@@ -14,7 +14,7 @@
 //! and that the other key is deleted. So the two exclude each other in either order: no unit is both sold and
 //! returned, and none is returned twice, by its buyer, the expiry sweeper or the end of the sale.
 //!
-//! **When an answer is lost.** Only *confirm* sells. A reservation that was not answered was therefore not bought, even if
+//! **When a response is lost.** Only *confirm* sells. A reservation that was not answered was therefore not bought, even if
 //! it was applied: the order is refused, and reserved tickets return when the lease expires. A confirmation that was
 //! not answered is unknown; if it did not happen, the tickets go back in the same way.
 //!
@@ -40,10 +40,10 @@ use tokio_util::sync::CancellationToken;
 
 use self::release::{Expiry, release};
 use self::reservation::Reservation;
-use super::checkout::{Answered, Checkout, RetryPolicy, Sale};
+use super::checkout::{Checkout, RetryPolicy, Sale, TxnOutcome};
 use super::refusal::rejected;
 use super::session::{Lease, revoke};
-use super::strategy::{ActiveStrategy, Buying, MovingStock, Pending, StrategyContext, StrategyDraws, StrategyScope, StrategySettings};
+use super::strategy::{ActiveStrategy, Buying, MovingStock, Pending, StrategyContext, StrategyGenerator, StrategyScope, StrategySettings};
 use crate::etcd::RecordingClient;
 use crate::settings::problem::{Checked, Problem, between};
 use crate::settings::types::{ATTEMPTS, BACK_OFF, ReadMode};
@@ -114,15 +114,15 @@ impl StrategySettings for HoldSettings {
         Arc::new(Hold::new(self.clone()))
     }
 
-    fn draw(drawn: &mut StrategyDraws<'_>) -> Option<Self> {
+    fn generate(generator: &mut StrategyGenerator<'_>) -> Option<Self> {
         Some(Self {
-            ttl: Span::seconds(drawn.draws.number(1..=5)),
-            pay: drawn.draws.milliseconds(&[0, 20, 200, 1_000]),
-            abandon_percent: drawn.draws.one_of(&[0, 5, 30], 5),
-            cancel_percent: drawn.draws.one_of(&[0, 5, 30], 5),
-            attempts: drawn.attempts,
-            back_off: drawn.back_off,
-            read: drawn.read,
+            ttl: Span::seconds(generator.generator.number(1..=5)),
+            pay: generator.generator.milliseconds(&[0, 20, 200, 1_000]),
+            abandon_percent: generator.generator.one_of(&[0, 5, 30], 5),
+            cancel_percent: generator.generator.one_of(&[0, 5, 30], 5),
+            attempts: generator.attempts,
+            back_off: generator.back_off,
+            read: generator.read,
         })
     }
 }
@@ -218,8 +218,8 @@ impl Hold {
             };
             self.ttl_max.fetch_max(lease.ttl.as_secs(), Ordering::Relaxed);
             match checkout.send(reservation.reserve(shop, order, lease.id)).await? {
-                Answered::Applied(revision) => return Ok(reservation.reserved_at(revision)),
-                Answered::Conflict(answers) => checkout.learn(&answers)?,
+                TxnOutcome::Applied(revision) => return Ok(reservation.reserved_at(revision)),
+                TxnOutcome::Conflict(responses) => checkout.learn(&responses)?,
             }
         }
     }
@@ -232,9 +232,9 @@ impl Hold {
             retries.back_off(conflicts, checkout.cache).await;
             let (txn, after) = reservation.confirm(checkout.shop, checkout.order)?;
             match checkout.send(txn).await? {
-                Answered::Applied(revision) => return Ok(checkout.sold(revision, after, reservation.paid)),
-                Answered::Conflict(answers) if reservation.is_alive(&answers)? => {}
-                Answered::Conflict(_) => return Err(lost("the reservation had expired when it was paid")),
+                TxnOutcome::Applied(revision) => return Ok(checkout.sold(revision, after, reservation.paid)),
+                TxnOutcome::Conflict(responses) if reservation.is_alive(&responses)? => {}
+                TxnOutcome::Conflict(_) => return Err(lost("the reservation had expired when it was paid")),
             }
         }
         Err(lost("the purchases of the user kept changing until the buyer gave up"))
@@ -255,21 +255,21 @@ mod tests {
         let hold = |abandon_percent, cancel_percent| {
             Hold::new(HoldSettings { abandon_percent, cancel_percent, pay: Span::milliseconds(20), ..HoldSettings::default() })
         };
-        let drawn = |hold: Hold| {
+        let generator = |hold: Hold| {
             let mut random = stream(1, "intentions", 0);
             (0..4_000).map(|_| hold.intention(&mut random)).collect::<Vec<_>>()
         };
-        let count = |drawn: &[Intention], wanted: Intention| drawn.iter().filter(|intention| **intention == wanted).count();
-        let some = drawn(hold(10, 30));
+        let count = |generator: &[Intention], wanted: Intention| generator.iter().filter(|intention| **intention == wanted).count();
+        let some = generator(hold(10, 30));
         assert!((300..500).contains(&count(&some, Intention::Abandon)) && (1_000..1_400).contains(&count(&some, Intention::Cancel)));
         let times: Vec<f64> =
             some.iter().filter_map(|one| if let Intention::Pay(time) = one { Some(time.as_secs_f64()) } else { None }).collect();
         let mean = times.iter().sum::<f64>() / times.len() as f64;
         assert!((0.018..0.022).contains(&mean), "{mean}");
-        assert_eq!(count(&drawn(hold(0, 100)), Intention::Cancel), 4_000);
-        assert_eq!(count(&drawn(hold(100, 0)), Intention::Abandon), 4_000);
+        assert_eq!(count(&generator(hold(0, 100)), Intention::Cancel), 4_000);
+        assert_eq!(count(&generator(hold(100, 0)), Intention::Abandon), 4_000);
         // Who pays does not depend on how many of the others abandon or cancel.
-        let others = drawn(hold(30, 10));
+        let others = generator(hold(30, 10));
         assert!(some.iter().zip(&others).all(|(one, other)| matches!(one, Intention::Pay(_)) == matches!(other, Intention::Pay(_))));
     }
 }

@@ -1,11 +1,11 @@
 //! Returning reserved tickets that were not bought: by the buyer itself, by the expiry sweeper during the load, and at the end of
-//! the sale. All three send the same transaction, whose guards return each unit exactly once.
+//! the sale. All three send the same transaction, whose compares return each unit exactly once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use ticketcd_history::annotation::Purpose;
-use ticketcd_history::request::{AnswerBody, Range, Request, Txn, TxnOp};
+use ticketcd_history::request::{Range, Request, ResponseBody, Txn, TxnOp};
 use ticketcd_model::{Keyspace, ShopKey};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -90,7 +90,7 @@ async fn revoke_all(shop: &Shop, caller: &mut RecordingClient) -> Result<(), Rea
         let (mut caller, leases) = (caller.fork(), leases.to_vec());
         revoking.spawn(async move {
             for id in leases {
-                // Without an answer it expires.
+                // Without a response it expires.
                 caller.call(Purpose::Release, &[], Request::LeaseRevoke { id }).await;
             }
             caller.close().await;
@@ -100,7 +100,7 @@ async fn revoke_all(shop: &Shop, caller: &mut RecordingClient) -> Result<(), Rea
     Ok(())
 }
 
-/// The keys whose leases are those of the reservations. Their values are empty, and are read nevertheless: from 3.7 on, etcd's answer to
+/// The keys whose leases are those of the reservations. Their values are empty, and are read nevertheless: from 3.7 on, etcd's response to
 /// a read of keys only has no leases.
 pub fn leased_keys(keys: &Keyspace) -> Range {
     scan(keys.holds_alive())
@@ -111,8 +111,8 @@ async fn sweep(shop: &Shop, caller: &mut RecordingClient) -> Result<usize, Strat
     let mut left = 0;
     let mut page = Range { limit: PAGE, ..scan(shop.keys.holds_of(None)) };
     loop {
-        let answers = fetch(caller, Purpose::Release, vec![TxnOp::Range(page.clone())], true).await?;
-        let kvs = found(answers.first().ok_or(ReadError::Shape)?)?;
+        let responses = fetch(caller, Purpose::Release, vec![TxnOp::Range(page.clone())], true).await?;
+        let kvs = found(responses.first().ok_or(ReadError::Shape)?)?;
         let Some(last) = kvs.last() else { return Ok(left) };
         page.key = successor(&last.key);
         let mut by_event: BTreeMap<&str, Vec<HoldEntry>> = BTreeMap::new();
@@ -142,10 +142,10 @@ pub async fn release(
     let held = entries.iter().flat_map(|one| one.keys(&shop.keys, event)).map(|key| Range { keys_only: true, ..get(key) });
     let mut reads = reads(&shop.keys, event, &[]);
     reads.extend(held.map(TxnOp::Range));
-    let mut answers = fetch(caller, Purpose::Release, reads.clone(), true).await?;
+    let mut current = fetch(caller, Purpose::Release, reads.clone(), true).await?;
     let mut left = entries.len();
     for _ in 0..ATTEMPTS_MAX {
-        let [of_event, of_tickets, pairs @ ..] = &answers[..] else { return Err(ReadError::Shape.into()) };
+        let [of_event, of_tickets, pairs @ ..] = &current[..] else { return Err(ReadError::Shape.into()) };
         let stock = Stock::of_event(&shop.keys, of_event, of_tickets)?;
         // Those that can be released, and the number of those that cannot yet. Sold and released ones are neither.
         let (mut due, mut waiting) = (Vec::new(), 0);
@@ -165,11 +165,11 @@ pub async fn release(
             return Ok(left);
         }
         let txn = Txn { failure: reads.clone(), ..transaction(&shop.keys, event, &due, stock, expiry)? };
-        // Without an answer it may have been applied: a retry reads again.
-        let answer = CallError::answer(caller.call(Purpose::Release, &[], Request::Txn(txn)).await);
-        match answer.map_err(|error| format!("the reserved tickets could not be returned: {error}"))?.body {
-            AnswerBody::Txn { succeeded: true, .. } => return Ok(waiting),
-            AnswerBody::Txn { succeeded: false, responses } => answers = responses,
+        // Without a response it may have been applied: a retry reads again.
+        let response = CallError::response(caller.call(Purpose::Release, &[], Request::Txn(txn)).await);
+        match response.map_err(|error| format!("the reserved tickets could not be returned: {error}"))?.body {
+            ResponseBody::Txn { succeeded: true, .. } => return Ok(waiting),
+            ResponseBody::Txn { succeeded: false, responses } => current = responses,
             _ => return Err(ReadError::Shape.into()),
         }
     }
@@ -188,10 +188,10 @@ pub fn transaction(keys: &Keyspace, event: &str, due: &[&HoldEntry], mut stock: 
     for one in due {
         let [record, alive] = one.keys(keys, event);
         txn.success.push(TxnOp::Delete(delete(get(record.clone()))));
-        txn.guards.push(unchanged(record, one.revision));
+        txn.compares.push(unchanged(record, one.revision));
         match expiry {
             Expiry::NotNeeded => txn.success.push(TxnOp::Delete(delete(get(alive)))),
-            Expiry::Needed => txn.guards.push(created(alive, 0)),
+            Expiry::Needed => txn.compares.push(created(alive, 0)),
         }
         for line in &one.record.tickets {
             let key = || keys.ticket(event, &line.kind).to_text();
@@ -206,7 +206,7 @@ pub fn transaction(keys: &Keyspace, event: &str, due: &[&HoldEntry], mut stock: 
     let mut changes: Vec<_> = tickets.map(|(kind, ticket)| change(keys.ticket(event, kind), ticket)).collect();
     changes.push(change(keys.event(event), counter));
     let returning = guarded(changes, Vec::new());
-    txn.guards.extend(returning.guards);
+    txn.compares.extend(returning.compares);
     txn.success.extend(returning.success);
     Ok(txn)
 }

@@ -1,7 +1,7 @@
 //! What the steps of a reservation write: computed from the stock as seen. Pure, and exact.
 
 use ticketcd_history::annotation::OrderOutcome;
-use ticketcd_history::request::{Put, Txn, TxnAnswer, TxnOp};
+use ticketcd_history::request::{Put, Txn, TxnOp, TxnResponse};
 use ticketcd_history::{Blob, Revision};
 use ticketcd_model::records::HoldRecord;
 use ticketcd_model::{Cents, Keyspace};
@@ -76,24 +76,24 @@ impl Reservation {
         let mut after = self.after.clone();
         let (purchases, seen) = after.enter(shop, order, self.entry.record.tickets.clone())?;
         let held = self.entry.keys(&shop.keys, &order.event);
-        let mut guards: Vec<_> = held.iter().map(|key| unchanged(key.clone(), self.entry.revision)).collect();
-        guards.push(unchanged(purchases.key.clone(), seen));
-        let failure = guards.iter().map(|guard| TxnOp::Range(get(guard.key.clone()))).collect();
+        let mut compares: Vec<_> = held.iter().map(|key| unchanged(key.clone(), self.entry.revision)).collect();
+        compares.push(unchanged(purchases.key.clone(), seen));
+        let failure = compares.iter().map(|compare| TxnOp::Range(get(compare.key.clone()))).collect();
         let mut success: Vec<_> = held.into_iter().map(|key| TxnOp::Delete(delete(get(key)))).collect();
         success.push(TxnOp::Put(purchases));
-        Ok((Txn { guards, success, failure }, after))
+        Ok((Txn { compares, success, failure }, after))
     }
 
-    /// Whether the reservation is as it was, by the answers of a confirmation that failed: then the purchases of the user had changed.
+    /// Whether the reservation is as it was, by the responses of a confirmation that failed: then the purchases of the user had changed.
     /// Else its lease has expired, or its tickets are already returned. Remembers the purchases that were read there.
     ///
     /// # Errors
-    /// When the answers do not fit the request.
-    pub fn is_alive(&mut self, answers: &[TxnAnswer]) -> Result<bool, ReadError> {
-        let [record, alive, purchases] = answers else { return Err(ReadError::Shape) };
+    /// When the responses do not fit the request.
+    pub fn is_alive(&mut self, responses: &[TxnResponse]) -> Result<bool, ReadError> {
+        let [record, alive, purchases] = responses else { return Err(ReadError::Shape) };
         self.after.purchases = raw(found(purchases)?);
         self.after.user = Some(self.entry.record.user.clone());
-        let is_unchanged = |answer| Ok::<_, ReadError>(found(answer)?.first().is_some_and(|kv| kv.mod_revision == self.entry.revision));
+        let is_unchanged = |response| Ok::<_, ReadError>(found(response)?.first().is_some_and(|kv| kv.mod_revision == self.entry.revision));
         Ok(is_unchanged(record)? && is_unchanged(alive)?)
     }
 }

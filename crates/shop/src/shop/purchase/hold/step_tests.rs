@@ -1,22 +1,22 @@
 use ticketcd_history::Revision;
 use ticketcd_history::annotation::OrderOutcome;
-use ticketcd_history::request::{GuardTarget, Relation, Txn, TxnOp};
+use ticketcd_history::request::{CompareTarget, Relation, Txn, TxnOp};
 use ticketcd_model::records::{HoldRecord, parse_purchases};
 
 use super::release::{Expiry, leased_keys, transaction};
 use super::reservation::{HoldEntry, Reservation};
-use crate::shop::purchase::tests::{answer, order, shop, stock};
+use crate::shop::purchase::tests::{order, response, shop, stock};
 
 const RECORD: &str = "t/hold:record:e1:r1-7-2";
 const ALIVE: &str = "t/hold:alive:e1:r1-7-2";
 
 /// Keys with the revision of the last write that they are compared with.
 fn guarded(txn: &Txn) -> Vec<(String, Revision)> {
-    let guarded = |guard: &ticketcd_history::request::Guard| match guard.target {
-        GuardTarget::ModRevision(revision) if guard.relation == Relation::Equal => Some((guard.key.to_text(), revision)),
+    let guarded = |compare: &ticketcd_history::request::Compare| match compare.target {
+        CompareTarget::ModRevision(revision) if compare.relation == Relation::Equal => Some((compare.key.to_text(), revision)),
         _ => None,
     };
-    txn.guards.iter().filter_map(guarded).collect()
+    txn.compares.iter().filter_map(guarded).collect()
 }
 
 fn written(txn: &Txn) -> Vec<String> {
@@ -74,7 +74,7 @@ fn a_confirmation_that_failed_goes_on_only_while_the_reservation_stands() {
     let purchases = ("purchase:ann:e1", "[]", 43);
     let mut reservation = reserved(None);
     let mut state =
-        |record: Vec<_>, alive: Vec<_>| reservation.is_alive(&[answer(record), answer(alive), answer(vec![purchases])]).unwrap();
+        |record: Vec<_>, alive: Vec<_>| reservation.is_alive(&[response(record), response(alive), response(vec![purchases])]).unwrap();
     assert!(!state(vec![record], vec![]));
     assert!(!state(vec![], vec![alive]));
     assert!(!state(vec![("hold:record:e1:r1-7-2", "{}", 42)], vec![alive]));
@@ -100,8 +100,12 @@ fn what_comes_back_comes_back_once_and_only_after_its_lease() {
     let txn = transaction(&keys, "e1", &[&pink, &both], stock(None), Expiry::Needed).unwrap();
     let expected = [(RECORD, 41), ("t/hold:record:e1:r1-8-1", 39), ("t/ticket:e1:green", 12), ("t/ticket:e1:pink", 30), ("t/event:e1", 31)];
     assert_eq!(guarded(&txn), texts(&expected));
-    let absent: Vec<_> =
-        txn.guards.iter().filter(|guard| guard.target == GuardTarget::CreateRevision(0)).map(|guard| guard.key.to_text()).collect();
+    let absent: Vec<_> = txn
+        .compares
+        .iter()
+        .filter(|compare| compare.target == CompareTarget::CreateRevision(0))
+        .map(|compare| compare.key.to_text())
+        .collect();
     assert_eq!(absent, [ALIVE, "t/hold:alive:e1:r1-8-1"]);
     let written = written(&txn);
     assert_eq!(written[..2], [format!("{RECORD} gone"), "t/hold:record:e1:r1-8-1 gone".to_owned()]);
@@ -110,7 +114,7 @@ fn what_comes_back_comes_back_once_and_only_after_its_lease() {
 
     let by_its_buyer = transaction(&keys, "e1", &[&pink], stock(None), Expiry::NotNeeded).unwrap();
     assert_eq!(guarded(&by_its_buyer), texts(&[(RECORD, 41), ("t/ticket:e1:pink", 30), ("t/event:e1", 31)]));
-    assert_eq!(by_its_buyer.guards.len(), 3, "it need not have expired");
+    assert_eq!(by_its_buyer.compares.len(), 3, "it need not have expired");
     let nothing = crate::shop::purchase::stock::Stock { event: None, ..stock(None) };
     assert!(transaction(&keys, "e1", &[&pink], nothing, Expiry::Needed).is_err());
 }

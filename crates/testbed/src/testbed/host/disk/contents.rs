@@ -177,7 +177,7 @@ impl Change {
     }
 
     /// A length that the file has on the disk while this change is not complete there. An append grows it page by page.
-    fn draw_length(&self, random: &mut impl Rng) -> u64 {
+    fn sample_length(&self, random: &mut impl Rng) -> u64 {
         if self.written.is_empty() || self.written.end <= self.length {
             return self.length;
         }
@@ -187,7 +187,7 @@ impl Change {
 }
 
 impl Survivors {
-    fn draw(sectors: usize, random: &mut impl Rng) -> Self {
+    fn sample(sectors: usize, random: &mut impl Rng) -> Self {
         if random.random_bool(0.5) {
             Self::First(random.random_range(0..=sectors))
         } else {
@@ -220,7 +220,7 @@ fn tear(file: &File, changes: &[Change], random: &mut impl Rng) -> io::Result<u6
     // The journal has the lengths that the changes before this one set.
     let journaled = if random.random_bool(0.5) { changes.len() } else { random.random_range(0..=changes.len()) };
     let length = match changes.get(journaled) {
-        Some(change) => change.draw_length(random),
+        Some(change) => change.sample_length(random),
         None => file.metadata()?.len(),
     };
     let first = changes[..journaled].iter().rposition(Change::is_truncation).map_or(0, |truncation| truncation + 1);
@@ -233,7 +233,7 @@ fn tear(file: &File, changes: &[Change], random: &mut impl Rng) -> io::Result<u6
 /// Takes random sectors of changes back, and all beyond `length`; returns how many written bytes are lost.
 fn undo_sectors(file: &File, changes: &[Change], length: u64, random: &mut impl Rng) -> io::Result<u64> {
     let mut position = changes.iter().flat_map(Change::sectors).count();
-    let survivors = Survivors::draw(position, random);
+    let survivors = Survivors::sample(position, random);
     // A sector that was written back has every earlier write to it, too.
     let mut written_back = HashSet::new();
     let mut lost_bytes = 0;

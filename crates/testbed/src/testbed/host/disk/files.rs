@@ -257,7 +257,7 @@ impl Files {
     }
 
     /// Answers what the kernel wants to know about a name.
-    fn answer_entry(&self, reply: ReplyEntry, path: io::Result<PathBuf>) {
+    fn response_entry(&self, reply: ReplyEntry, path: io::Result<PathBuf>) {
         match path.and_then(|path| self.attributes(&path)) {
             Ok(attributes) => reply.entry(&VALID, &attributes, Generation(0)),
             Err(error) => reply.error(errno_of(error)),
@@ -270,14 +270,14 @@ fn errno_of(error: io::Error) -> Errno {
     if error.raw_os_error() == Some(Errno::EMFILE.code()) { Errno::ENFILE } else { error.into() }
 }
 
-fn answer_attributes(reply: ReplyAttr, result: io::Result<FileAttr>) {
+fn response_attributes(reply: ReplyAttr, result: io::Result<FileAttr>) {
     match result {
         Ok(attributes) => reply.attr(&VALID, &attributes),
         Err(error) => reply.error(errno_of(error)),
     }
 }
 
-fn answer(reply: ReplyEmpty, result: io::Result<()>) {
+fn response(reply: ReplyEmpty, result: io::Result<()>) {
     match result {
         Ok(()) => reply.ok(),
         Err(error) => reply.error(errno_of(error)),
@@ -286,12 +286,12 @@ fn answer(reply: ReplyEmpty, result: io::Result<()>) {
 
 impl Filesystem for Files {
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        self.answer_entry(reply, self.child(parent, name));
+        self.response_entry(reply, self.child(parent, name));
     }
 
     /// The kernel names no handle when etcd asks for the size of a file that it has open.
     fn getattr(&self, _: &Request, file: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        answer_attributes(reply, self.attributes_of(file));
+        response_attributes(reply, self.attributes_of(file));
     }
 
     fn setattr(
@@ -322,17 +322,17 @@ impl Filesystem for Files {
             }
             self.attributes_of(file)
         };
-        answer_attributes(reply, set());
+        response_attributes(reply, set());
     }
 
     fn mkdir(&self, _: &Request, parent: INodeNo, name: &OsStr, mode: u32, umask: u32, _: Owner, reply: ReplyEntry) {
-        self.answer_entry(reply, self.make(parent, name, |path| DirBuilder::new().mode(mode & !umask).create(path)));
+        self.response_entry(reply, self.make(parent, name, |path| DirBuilder::new().mode(mode & !umask).create(path)));
     }
 
     /// The kernel creates a file with this and opens it, because it cannot do both at once here.
     fn mknod(&self, _: &Request, parent: INodeNo, name: &OsStr, mode: u32, umask: u32, _: u32, _: Owner, reply: ReplyEntry) {
         let create = |path| OpenOptions::new().write(true).create_new(true).mode(mode & !umask).open(path).map(drop);
-        self.answer_entry(reply, self.make(parent, name, create));
+        self.response_entry(reply, self.make(parent, name, create));
     }
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
@@ -342,11 +342,11 @@ impl Filesystem for Files {
         {
             tap.removed(&self.storage.join(path));
         }
-        answer(reply, removed);
+        response(reply, removed);
     }
 
     fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        answer(reply, self.remove(parent, name, |path| fs::remove_dir(path)));
+        response(reply, self.remove(parent, name, |path| fs::remove_dir(path)));
     }
 
     fn rename(
@@ -368,7 +368,7 @@ impl Filesystem for Files {
             let to = self.child(new_parent, new_name)?;
             self.disk.triggering(FileKind::of(&to).map(TriggerEvent::Rename), || self.move_to(&from, &to))
         };
-        answer(reply, rename());
+        response(reply, rename());
     }
 
     fn open(&self, _: &Request, file: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
@@ -433,11 +433,11 @@ impl Filesystem for Files {
 
     fn fsync(&self, _: &Request, _: INodeNo, handle: FileHandle, is_data_only: bool, reply: ReplyEmpty) {
         let scope = if is_data_only { SyncScope::Data } else { SyncScope::All };
-        answer(reply, self.disk.triggering(self.kind(handle).map(TriggerEvent::Sync), || self.sync(handle, scope)));
+        response(reply, self.disk.triggering(self.kind(handle).map(TriggerEvent::Sync), || self.sync(handle, scope)));
     }
 
     fn fsyncdir(&self, _: &Request, directory: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        answer(reply, self.sync_directory(directory));
+        response(reply, self.sync_directory(directory));
     }
 
     fn readdir(&self, _: &Request, directory: INodeNo, _: FileHandle, offset: u64, mut reply: ReplyDirectory) {
@@ -448,6 +448,6 @@ impl Filesystem for Files {
     }
 
     fn fallocate(&self, _: &Request, _: INodeNo, handle: FileHandle, offset: u64, length: u64, mode: i32, reply: ReplyEmpty) {
-        answer(reply, self.allocate(handle, offset, length, mode));
+        response(reply, self.allocate(handle, offset, length, mode));
     }
 }

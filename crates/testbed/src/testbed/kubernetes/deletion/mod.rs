@@ -26,9 +26,9 @@ use super::{KubernetesError, RelayError, RunPods};
 use crate::etcd::{Client, Endpoint};
 use crate::net::{LinkTable, Proxy, Side};
 use crate::record::Sink;
-use crate::testbed::driver::Driver;
 use crate::testbed::lifecycle::Lifecycle;
 use crate::testbed::prepare::Source;
+use crate::testbed::runner::MemberRunner;
 use crate::testbed::{Capabilities, Capability, MissingCapability, Prepared, StartOptions, Testbed, TestbedError, start_proxy};
 
 /// How long a member may go on responding after its pod was deleted, and take to respond after that was replaced.
@@ -120,7 +120,7 @@ impl Source for WithDeletion {
         // Nothing shares a member yet.
         for (member, own) in testbed.members.iter_mut().filter_map(Arc::get_mut).zip(&cluster) {
             let others = cluster.iter().filter(|other| other.pod.name != own.pod.name).cloned().collect();
-            member.driver = Box::new(DeletedMember { own: own.clone(), others, deleter: Arc::clone(&self.pods.deleter) });
+            member.runner = Box::new(DeletedMember { own: own.clone(), others, deleter: Arc::clone(&self.pods.deleter) });
         }
         Ok(testbed)
     }
@@ -165,7 +165,7 @@ struct DeletedMember {
 }
 
 #[async_trait]
-impl Driver for DeletedMember {
+impl MemberRunner for DeletedMember {
     async fn start(&self, lifecycle: &Lifecycle) -> Result<(), TestbedError> {
         let pod = &self.own.pod;
         let address = self.deleter.await_replacement(&pod.name).await.map_err(KubernetesError::Relay)?;

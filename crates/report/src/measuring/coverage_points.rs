@@ -25,7 +25,8 @@ const DEFRAGMENTATION_BATCH: usize = 10_000;
 /// A state in which etcd takes another code path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum Situation {
+#[schemars(rename = "Situation")]
+pub enum CoveragePoint {
     /// The cluster has a single member.
     OneMember,
     /// The cluster has five members or more.
@@ -83,71 +84,71 @@ pub enum Situation {
 }
 
 /// Each situation, and its name for people.
-const SITUATIONS: [(Situation, &str); 27] = [
-    (Situation::OneMember, "one member"),
-    (Situation::FiveMembers, "five members"),
-    (Situation::CompetingCandidates, "two candidates in a term"),
-    (Situation::VoterRestarted, "restart between two candidates"),
-    (Situation::DeposedLeader, "deposed leader with clients"),
-    (Situation::LogOverwritten, "log overwritten"),
-    (Situation::InheritedBacklog, "backlog of an earlier term"),
-    (Situation::WalCut, "WAL cut"),
-    (Situation::WalRepaired, "torn WAL repaired"),
-    (Situation::RestartFromSnapshot, "restart from a snapshot"),
-    (Situation::SnapshotInstalled, "snapshot installed"),
-    (Situation::SnapshotWithWatches, "snapshot with open watches"),
-    (Situation::SnapshotWithLeases, "snapshot with changed leases"),
-    (Situation::SnapshotWithRoles, "snapshot with changed roles"),
-    (Situation::SnapshotWithAlarms, "snapshot with changed alarms"),
-    (Situation::SnapshotWithMembers, "snapshot with changed members"),
-    (Situation::CompactionInterrupted, "compaction interrupted"),
-    (Situation::DefragmentationInBatches, "defragmentation in batches"),
-    (Situation::DefragmentationInterrupted, "defragmentation interrupted"),
-    (Situation::WatchUnsynced, "unsynced watch"),
-    (Situation::WatchFarBehind, "watch over 1,000 revisions behind"),
-    (Situation::WatchBlocked, "blocked watch"),
-    (Situation::WatchInFuture, "watch in the future"),
-    (Situation::WatchCompacted, "compacted watch"),
-    (Situation::Learner, "learner"),
-    (Situation::RemovedWhileRunning, "member removed while running"),
-    (Situation::WaiterGaveUp, "waiter gave up"),
+const COVERAGE_POINTS: [(CoveragePoint, &str); 27] = [
+    (CoveragePoint::OneMember, "one member"),
+    (CoveragePoint::FiveMembers, "five members"),
+    (CoveragePoint::CompetingCandidates, "two candidates in a term"),
+    (CoveragePoint::VoterRestarted, "restart between two candidates"),
+    (CoveragePoint::DeposedLeader, "deposed leader with clients"),
+    (CoveragePoint::LogOverwritten, "log overwritten"),
+    (CoveragePoint::InheritedBacklog, "backlog of an earlier term"),
+    (CoveragePoint::WalCut, "WAL cut"),
+    (CoveragePoint::WalRepaired, "torn WAL repaired"),
+    (CoveragePoint::RestartFromSnapshot, "restart from a snapshot"),
+    (CoveragePoint::SnapshotInstalled, "snapshot installed"),
+    (CoveragePoint::SnapshotWithWatches, "snapshot with open watches"),
+    (CoveragePoint::SnapshotWithLeases, "snapshot with changed leases"),
+    (CoveragePoint::SnapshotWithRoles, "snapshot with changed roles"),
+    (CoveragePoint::SnapshotWithAlarms, "snapshot with changed alarms"),
+    (CoveragePoint::SnapshotWithMembers, "snapshot with changed members"),
+    (CoveragePoint::CompactionInterrupted, "compaction interrupted"),
+    (CoveragePoint::DefragmentationInBatches, "defragmentation in batches"),
+    (CoveragePoint::DefragmentationInterrupted, "defragmentation interrupted"),
+    (CoveragePoint::WatchUnsynced, "unsynced watch"),
+    (CoveragePoint::WatchFarBehind, "watch over 1,000 revisions behind"),
+    (CoveragePoint::WatchBlocked, "blocked watch"),
+    (CoveragePoint::WatchInFuture, "watch in the future"),
+    (CoveragePoint::WatchCompacted, "compacted watch"),
+    (CoveragePoint::Learner, "learner"),
+    (CoveragePoint::RemovedWhileRunning, "member removed while running"),
+    (CoveragePoint::WaiterGaveUp, "waiter gave up"),
 ];
 
 /// The messages with which members log that they are in a situation.
-const LOGGED: [(&str, Situation); 8] = [
-    ("created a new WAL segment", Situation::WalCut),
-    ("repaired WAL", Situation::WalRepaired),
-    ("recovered v2 store from snapshot", Situation::RestartFromSnapshot),
-    ("Recovered v3 backend from snapshot", Situation::RestartFromSnapshot),
-    ("constructed a snapshot from WAL record", Situation::RestartFromSnapshot),
-    ("applied snapshot", Situation::SnapshotInstalled),
-    ("resume scheduled compaction", Situation::CompactionInterrupted),
-    ("server error", Situation::RemovedWhileRunning),
+const LOGGED: [(&str, CoveragePoint); 8] = [
+    ("created a new WAL segment", CoveragePoint::WalCut),
+    ("repaired WAL", CoveragePoint::WalRepaired),
+    ("recovered v2 store from snapshot", CoveragePoint::RestartFromSnapshot),
+    ("Recovered v3 backend from snapshot", CoveragePoint::RestartFromSnapshot),
+    ("constructed a snapshot from WAL record", CoveragePoint::RestartFromSnapshot),
+    ("applied snapshot", CoveragePoint::SnapshotInstalled),
+    ("resume scheduled compaction", CoveragePoint::CompactionInterrupted),
+    ("server error", CoveragePoint::RemovedWhileRunning),
 ];
 
-impl Situation {
+impl CoveragePoint {
     pub fn all() -> impl Iterator<Item = Self> {
-        SITUATIONS.into_iter().map(|(situation, _)| situation)
+        COVERAGE_POINTS.into_iter().map(|(coverage_point, _)| coverage_point)
     }
 
     pub fn name(self) -> &'static str {
-        SITUATIONS[self as usize].1
+        COVERAGE_POINTS[self as usize].1
     }
 }
 
 /// Finds the situations of a run.
 #[derive(Default)]
-pub(crate) struct Situations {
-    reached: BTreeSet<Situation>,
+pub(crate) struct CoveragePoints {
+    reached: BTreeSet<CoveragePoint>,
     members: BTreeMap<MemberIndex, Member>,
     /// The first candidate of the latest election.
     candidate: Option<(u64, MemberIndex)>,
     /// The latest term with a leader, and when that first showed.
     led: (u64, Nanos),
     /// What the calls in flight prove if they end in a certain way.
-    calls: FxHashMap<CallId, (Situation, Nanos)>,
+    calls: FxHashMap<CallId, (CoveragePoint, Nanos)>,
     /// When the last acknowledged change was sent that a snapshot carries.
-    changed: BTreeMap<Situation, Nanos>,
+    changed: BTreeMap<CoveragePoint, Nanos>,
     last_conf_change: LogPosition,
     /// The member and the start revision of each client's watch, and how far behind it began.
     watches: FxHashMap<u32, Watch>,
@@ -176,22 +177,22 @@ struct Watch {
     is_far_behind: bool,
 }
 
-impl Situations {
+impl CoveragePoints {
     /// Begins with what the description of a run and the logs of its members prove. A log that cannot be read proves nothing.
     pub(crate) fn new(info: &RunInfo, directory: &Path) -> Self {
-        let mut situations = Self::default();
-        situations.note(Situation::OneMember, info.members.len() == 1 && !info.is_shared());
-        situations.note(Situation::FiveMembers, info.members.len() >= 5);
+        let mut coverage_points = Self::default();
+        coverage_points.note(CoveragePoint::OneMember, info.members.len() == 1 && !info.is_shared());
+        coverage_points.note(CoveragePoint::FiveMembers, info.members.len() >= 5);
         for log in info.members.iter().filter_map(|member| member.log.as_deref()) {
             if let Ok((file, _)) = run_file::open(directory, log, MEMBER_LOG_BYTES_MAX) {
-                situations.scan(BufReader::new(file.take(MEMBER_LOG_BYTES_MAX)).split(b'\n').map_while(Result::ok));
+                coverage_points.scan(BufReader::new(file.take(MEMBER_LOG_BYTES_MAX)).split(b'\n').map_while(Result::ok));
             }
         }
-        situations
+        coverage_points
     }
 
-    fn note(&mut self, situation: Situation, is_reached: bool) {
-        self.reached.extend(is_reached.then_some(situation));
+    fn note(&mut self, coverage_point: CoveragePoint, is_reached: bool) {
+        self.reached.extend(is_reached.then_some(coverage_point));
     }
 
     fn scan(&mut self, lines: impl Iterator<Item = Vec<u8>>) {
@@ -200,14 +201,14 @@ impl Situations {
             let line = String::from_utf8_lossy(&line);
             let Some((message, _)) = line.split_once(r#""msg":""#).and_then(|(_, rest)| rest.split_once('"')) else { continue };
             match LOGGED.into_iter().find(|(logged, _)| *logged == message) {
-                Some((_, Situation::RemovedWhileRunning)) => {
-                    self.note(Situation::RemovedWhileRunning, line.contains("permanently removed"))
+                Some((_, CoveragePoint::RemovedWhileRunning)) => {
+                    self.note(CoveragePoint::RemovedWhileRunning, line.contains("permanently removed"))
                 }
                 // Every WAL begins with the record of an empty snapshot.
-                Some((_, Situation::RestartFromSnapshot)) if line.contains(r#""snapshot-index":0,"#) => {}
-                Some((_, situation)) => self.note(situation, true),
+                Some((_, CoveragePoint::RestartFromSnapshot)) if line.contains(r#""snapshot-index":0,"#) => {}
+                Some((_, coverage_point)) => self.note(coverage_point, true),
                 None if message == "starting an etcd server" => {
-                    self.note(Situation::DefragmentationInterrupted, std::mem::take(&mut is_defragmenting))
+                    self.note(CoveragePoint::DefragmentationInterrupted, std::mem::take(&mut is_defragmenting))
                 }
                 None if message == "defragmenting" => is_defragmenting = true,
                 None => is_defragmenting &= !["finished defragmenting directory", "defragmented"].contains(&message),
@@ -232,7 +233,7 @@ impl Situations {
             Event::WatchBatch(batch) => self.delivered(batch),
             Event::WatchClosed(closed) => drop(self.watches.remove(&closed.subscription)),
             Event::Fault(FaultEvent { stage: FaultStage::Effect(FaultEffect::MemberReplaced { .. }), .. }) => {
-                self.note(Situation::Learner, true)
+                self.note(CoveragePoint::Learner, true)
             }
             _ => {}
         }
@@ -241,24 +242,28 @@ impl Situations {
     fn invoked(&mut self, invoke: &Invoke) {
         self.members.entry(invoke.member).or_default().last_request = invoke.sent;
         self.has_compacted |= matches!(invoke.request, Request::Compact(_));
-        let situation = match &invoke.request {
-            Request::LeaseGrant { .. } | Request::LeaseRevoke { .. } => Situation::SnapshotWithLeases,
-            Request::Auth(request) if request.changes_roles() => Situation::SnapshotWithRoles,
-            Request::Maintenance(MaintenanceRequest::Alarm(alarm)) if alarm.action != AlarmAction::List => Situation::SnapshotWithAlarms,
-            Request::Maintenance(MaintenanceRequest::Defragment) if !self.has_compacted && self.records > DEFRAGMENTATION_BATCH => {
-                Situation::DefragmentationInBatches
+        let coverage_point = match &invoke.request {
+            Request::LeaseGrant { .. } | Request::LeaseRevoke { .. } => CoveragePoint::SnapshotWithLeases,
+            Request::Auth(request) if request.changes_roles() => CoveragePoint::SnapshotWithRoles,
+            Request::Maintenance(MaintenanceRequest::Alarm(alarm)) if alarm.action != AlarmAction::List => {
+                CoveragePoint::SnapshotWithAlarms
             }
-            request if request.queues_at().is_some() => Situation::WaiterGaveUp,
+            Request::Maintenance(MaintenanceRequest::Defragment) if !self.has_compacted && self.records > DEFRAGMENTATION_BATCH => {
+                CoveragePoint::DefragmentationInBatches
+            }
+            request if request.queues_at().is_some() => CoveragePoint::WaiterGaveUp,
             _ => return,
         };
-        self.calls.insert(invoke.id, (situation, invoke.sent));
+        self.calls.insert(invoke.id, (coverage_point, invoke.sent));
     }
 
     fn returned(&mut self, Return { id, outcome, .. }: &Return) {
         match (self.calls.remove(id), outcome) {
-            (Some((Situation::WaiterGaveUp, _)), _) => self.note(Situation::WaiterGaveUp, outcome.is_timeout()),
-            (Some((Situation::DefragmentationInBatches, _)), CallOutcome::Ok(_)) => self.note(Situation::DefragmentationInBatches, true),
-            (Some((situation, sent)), CallOutcome::Ok(_)) => drop(self.changed.insert(situation, sent)),
+            (Some((CoveragePoint::WaiterGaveUp, _)), _) => self.note(CoveragePoint::WaiterGaveUp, outcome.is_timeout()),
+            (Some((CoveragePoint::DefragmentationInBatches, _)), CallOutcome::Ok(_)) => {
+                self.note(CoveragePoint::DefragmentationInBatches, true)
+            }
+            (Some((coverage_point, sent)), CallOutcome::Ok(_)) => drop(self.changed.insert(coverage_point, sent)),
             _ => {}
         }
     }
@@ -278,19 +283,19 @@ impl Situations {
             MessageBody::Heartbeat { .. } if *term > self.led.0 => self.led = (*term, at),
             MessageBody::Heartbeat { .. } if *term < self.led.0 => {
                 let has_clients = self.members.entry(from).or_default().last_request > self.led.1;
-                self.note(Situation::DeposedLeader, has_clients);
+                self.note(CoveragePoint::DeposedLeader, has_clients);
             }
             MessageBody::Append { entries, commit, .. } if !dropped => {
                 let is_inherited = entries.last().is_some_and(|last| last.position.term < *term && last.position.index > *commit);
-                self.note(Situation::InheritedBacklog, is_inherited);
+                self.note(CoveragePoint::InheritedBacklog, is_inherited);
             }
             MessageBody::AppendAccepted { .. } if !dropped => self.members.entry(from).or_default().last_acknowledgement = at,
             MessageBody::Snapshot { .. } if !dropped => {
                 let receiver = self.members.entry(*to).or_default();
                 receiver.was_sent_snapshot = true;
                 let missed = self.changed.iter().filter(|(_, sent)| **sent > receiver.last_acknowledgement);
-                self.reached.extend(missed.map(|(situation, _)| *situation));
-                self.note(Situation::SnapshotWithWatches, self.watches.values().any(|watch| watch.member == *to));
+                self.reached.extend(missed.map(|(coverage_point, _)| *coverage_point));
+                self.note(CoveragePoint::SnapshotWithWatches, self.watches.values().any(|watch| watch.member == *to));
             }
             _ => {}
         }
@@ -298,12 +303,12 @@ impl Situations {
 
     fn vote_requested(&mut self, candidate: MemberIndex, term: u64, receiver: Option<MemberIndex>) {
         match self.candidate {
-            Some((latest, first)) if latest >= term => self.note(Situation::CompetingCandidates, latest == term && first != candidate),
+            Some((latest, first)) if latest >= term => self.note(CoveragePoint::CompetingCandidates, latest == term && first != candidate),
             _ => self.candidate = Some((term, candidate)),
         }
         let voter = receiver.and_then(|receiver| self.members.get(&receiver)).filter(|voter| voter.vote == voter.vote_before_start);
         let has_voted = voter.and_then(|voter| voter.vote).is_some_and(|(voted_in, chosen)| voted_in == term && chosen != candidate);
-        self.note(Situation::VoterRestarted, has_voted);
+        self.note(CoveragePoint::VoterRestarted, has_voted);
     }
 
     fn synced(&mut self, member: MemberIndex, at: Nanos, records: &[WalRecord]) {
@@ -311,10 +316,10 @@ impl Situations {
             let WalRecord::Entry(entry) = record else { continue };
             if entry.is_conf_change && entry.position > self.last_conf_change {
                 self.last_conf_change = entry.position;
-                self.changed.insert(Situation::SnapshotWithMembers, at);
+                self.changed.insert(CoveragePoint::SnapshotWithMembers, at);
             }
             let last = std::mem::replace(&mut self.members.entry(member).or_default().last_synced, entry.position);
-            self.note(Situation::LogOverwritten, entry.position.index <= last.index && entry.position.term > last.term);
+            self.note(CoveragePoint::LogOverwritten, entry.position.index <= last.index && entry.position.term > last.term);
         }
     }
 
@@ -326,14 +331,14 @@ impl Situations {
             }
             return;
         };
-        let situation = match body {
+        let coverage_point = match body {
             WatchBody::Created if (1..=*revision).contains(&watch.start) => {
                 watch.is_far_behind = revision - watch.start > WATCH_BATCH_REVISIONS;
-                Situation::WatchUnsynced
+                CoveragePoint::WatchUnsynced
             }
-            WatchBody::Created if watch.start > revision.saturating_add(1) => Situation::WatchInFuture,
-            WatchBody::Cancelled { compact_revision: 1.., .. } => Situation::WatchCompacted,
-            WatchBody::Events(_) if watch.is_far_behind => Situation::WatchFarBehind,
+            WatchBody::Created if watch.start > revision.saturating_add(1) => CoveragePoint::WatchInFuture,
+            WatchBody::Cancelled { compact_revision: 1.., .. } => CoveragePoint::WatchCompacted,
+            WatchBody::Events(_) if watch.is_far_behind => CoveragePoint::WatchFarBehind,
             // A synced watch gets one revision at a time. Only a full channel or a snapshot makes it fall behind.
             WatchBody::Events(events)
                 if watch.start == 0 && events.windows(2).any(|pair| pair[0].kv.mod_revision != pair[1].kv.mod_revision) =>
@@ -341,36 +346,39 @@ impl Situations {
                 if self.members.get(&watch.member).is_some_and(|member| member.was_sent_snapshot) || self.has_unseen_snapshot() {
                     return;
                 }
-                Situation::WatchBlocked
+                CoveragePoint::WatchBlocked
             }
             _ => return,
         };
-        self.note(situation, true);
+        self.note(coverage_point, true);
     }
 
     /// Whether the logs show a snapshot in a run whose Raft messages are not recorded.
     fn has_unseen_snapshot(&self) -> bool {
-        self.led.0 == 0 && self.reached.contains(&Situation::SnapshotInstalled)
+        self.led.0 == 0 && self.reached.contains(&CoveragePoint::SnapshotInstalled)
     }
 
-    pub(crate) fn into_reached(self) -> BTreeSet<Situation> {
+    pub(crate) fn into_reached(self) -> BTreeSet<CoveragePoint> {
         self.reached
     }
 }
+
+#[deprecated(note = "renamed to `CoveragePoint`")]
+pub type Situation = CoveragePoint;
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn logged(messages: &[&str]) -> Vec<Situation> {
-        let mut situations = Situations::default();
-        situations.scan(messages.iter().map(|message| format!(r#"{{"level":"info","msg":"{message}"}}"#).into_bytes()));
-        situations.into_reached().into_iter().collect()
+    fn logged(messages: &[&str]) -> Vec<CoveragePoint> {
+        let mut coverage_points = CoveragePoints::default();
+        coverage_points.scan(messages.iter().map(|message| format!(r#"{{"level":"info","msg":"{message}"}}"#).into_bytes()));
+        coverage_points.into_reached().into_iter().collect()
     }
 
     #[test]
     fn a_defragmentation_is_interrupted_only_if_the_member_starts_before_its_end() {
-        assert_eq!(logged(&["defragmenting", "starting an etcd server"]), [Situation::DefragmentationInterrupted]);
+        assert_eq!(logged(&["defragmenting", "starting an etcd server"]), [CoveragePoint::DefragmentationInterrupted]);
         assert_eq!(logged(&["defragmenting", "finished defragmenting directory", "starting an etcd server"]), []);
     }
 
@@ -384,9 +392,9 @@ mod tests {
         let start =
             || Event::Member(MemberEvent { member: MemberIndex(0), at: 0, change: MemberChange::Started { incarnation: 2, pid: 7 } });
         let is_reached = |events: [Event; 3]| {
-            let mut situations = Situations::default();
-            events.iter().for_each(|event| situations.observe(event));
-            situations.into_reached().contains(&Situation::VoterRestarted)
+            let mut coverage_points = CoveragePoints::default();
+            events.iter().for_each(|event| coverage_points.observe(event));
+            coverage_points.into_reached().contains(&CoveragePoint::VoterRestarted)
         };
         assert!(is_reached([request(0, 1, 3), start(), request(1, 0, 3)]));
         assert!(!is_reached([start(), request(0, 1, 3), request(1, 0, 3)]));
@@ -395,6 +403,6 @@ mod tests {
 
     #[test]
     fn the_table_is_in_the_order_of_the_situations() {
-        assert!(Situation::all().enumerate().all(|(index, situation)| situation as usize == index));
+        assert!(CoveragePoint::all().enumerate().all(|(index, coverage_point)| coverage_point as usize == index));
     }
 }

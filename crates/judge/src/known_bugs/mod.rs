@@ -1,13 +1,13 @@
-//! Known defects of etcd: which releases have each, how bad it is, and how it shows.
+//! Known bugs of etcd: which releases have each, how bad it is, and how it shows.
 //!
 //! Everything that depends on them reads this table: the list of installed releases, the choice of a default, what a run and its report
-//! say of their release, and waivers. The releases are those of etcd's changelogs and sources. A finding that a defect explains is a violation like any
-//! other: it names the defect, so that a scenario can waive exactly that defect.
+//! say of their release, and waivers. The releases are those of etcd's changelogs and sources. A finding that a bug explains is a violation like any
+//! other: it names the bug, so that a scenario can waive exactly that bug.
 
-mod aftermath;
+mod follow_on;
 
-pub use aftermath::Aftermath;
-pub(crate) use aftermath::Onsets;
+pub use follow_on::FollowOnFailures;
+pub(crate) use follow_on::Triggers;
 
 use crate::core::verdict::{Anomaly, Finding};
 use Condition::{Compaction, Defragmentation, EarlierReads, OneMember, Pause, PowerCut, SeveralMembers, UnorderedNames};
@@ -19,23 +19,23 @@ const TABLE_DATE: &str = "2026-12-25";
 pub const NEWEST_IN_TABLE: [(u64, u64); 4] = [(4, 45), (5, 37), (6, 18), (7, 5)];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct KnownDefect {
+pub struct KnownBug {
     /// How a scenario's `[[known]]` names it: by its number among etcd's issues where it has one.
     pub name: &'static str,
     /// What is wrong, as a clause without a full stop.
     pub title: &'static str,
     pub severity: Severity,
-    /// The checks that may find it. A waiver of this defect covers no finding of another check, except the exit of its member.
+    /// The checks that may find it. A waiver of this bug covers no finding of another check, except the exit of its member.
     pub checks: &'static [&'static str],
-    /// The kind of anomaly that indicates this defect and no other one; none where a new defect would look the same.
+    /// The kind of anomaly that indicates this bug and no other one; none where a new bug would look the same.
     pub kind: Option<&'static str>,
     /// The state in which it leaves the cluster, if findings of that state are attributed to it.
-    pub aftermath: Option<Aftermath>,
+    pub follow_on: Option<FollowOnFailures>,
     /// Why no scenario of `ticketcd canary` shows it, if none does.
     pub no_canary: Option<&'static str>,
     /// What a run must have to meet it.
     pub needs: &'static [Condition],
-    /// What a member logs when this defect makes it panic.
+    /// What a member logs when this bug makes it panic.
     pub panic: Option<&'static str>,
     /// A name that it had before it had a number. Scenarios may still use it.
     former_name: Option<&'static str>,
@@ -45,7 +45,7 @@ pub struct KnownDefect {
     fixed_in: &'static [(u64, u64)],
 }
 
-/// Something without which a run cannot meet a defect.
+/// Something without which a run cannot meet a bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Condition {
     OneMember,
@@ -61,7 +61,7 @@ pub enum Condition {
     UnorderedNames,
 }
 
-/// How bad a defect is for somebody who uses etcd as most do.
+/// How bad a bug is for somebody who uses etcd as most do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
     /// No reason to avoid a release: it is rare, or needs requests that hardly any client sends.
@@ -73,7 +73,7 @@ pub enum Severity {
 }
 
 impl Severity {
-    /// Whether releases with such a defect are used only when they are asked for.
+    /// Whether releases with such a bug are used only when they are asked for.
     pub fn is_serious(self) -> bool {
         self > Self::Other
     }
@@ -88,14 +88,14 @@ impl Severity {
     }
 }
 
-const fn defect(name: &'static str, title: &'static str, checks: &'static [&'static str], fixed_in: &'static [(u64, u64)]) -> KnownDefect {
-    KnownDefect {
+const fn bug(name: &'static str, title: &'static str, checks: &'static [&'static str], fixed_in: &'static [(u64, u64)]) -> KnownBug {
+    KnownBug {
         name,
         title,
         severity: Severity::Other,
         checks,
         kind: None,
-        aftermath: None,
+        follow_on: None,
         no_canary: None,
         needs: &[],
         panic: None,
@@ -105,7 +105,7 @@ const fn defect(name: &'static str, title: &'static str, checks: &'static [&'sta
     }
 }
 
-impl KnownDefect {
+impl KnownBug {
     const fn serious(self, severity: Severity) -> Self {
         Self { severity, ..self }
     }
@@ -134,8 +134,8 @@ impl KnownDefect {
         Self { kind: Some(kind), ..self }
     }
 
-    const fn leaving(self, aftermath: Aftermath) -> Self {
-        Self { aftermath: Some(aftermath), ..self }
+    const fn leaving(self, follow_on: FollowOnFailures) -> Self {
+        Self { follow_on: Some(follow_on), ..self }
     }
 }
 
@@ -156,11 +156,11 @@ const EXITS: &[&str] = &["logs", "recovery"];
 /// A member starts with a database that is older than the last snapshot in its log.
 const DATABASE_TOO_OLD: &str = "failed to recover v3 backend from snapshot";
 
-pub const KNOWN_DEFECTS: [KnownDefect; 47] = [
-    defect("etcd#13766", "members differ after a crash under load", REAPPLIED, &[(5, 3), (6, 0)])
+pub const KNOWN_BUGS: [KnownBug; 47] = [
+    bug("etcd#13766", "members differ after a crash under load", REAPPLIED, &[(5, 3), (6, 0)])
         .since(&[(5, 0)])
         .serious(Severity::LosesData),
-    defect(
+    bug(
         "etcd#14370",
         "a single member loses acknowledged writes in a crash",
         &["ledger", "recovery", "replicas", "authorship", "real_time", "durability"],
@@ -168,18 +168,18 @@ pub const KNOWN_DEFECTS: [KnownDefect; 47] = [
     )
     .needing(&[OneMember])
     .serious(Severity::LosesData),
-    defect("etcd#14571", "authentication makes members differ", REPLICAS, &[(4, 22), (5, 6), (6, 0)])
+    bug("etcd#14571", "authentication makes members differ", REPLICAS, &[(4, 22), (5, 6), (6, 0)])
         .serious(Severity::LosesData)
         .without_canary("the run `auth` of `verify` has its conditions"),
-    defect("etcd#14685", "a crash during a defragmentation makes members differ", REAPPLIED, &[(5, 6), (6, 0)])
+    bug("etcd#14685", "a crash during a defragmentation makes members differ", REAPPLIED, &[(5, 6), (6, 0)])
         .needing(&[Defragmentation])
         .since(&[(5, 0)])
         .serious(Severity::LosesData),
-    defect("etcd#18799", "part of a transaction is applied", &["authorship", "divergence", "replicas"], &[(5, 17), (6, 0)])
+    bug("etcd#18799", "part of a transaction is applied", &["authorship", "divergence", "replicas"], &[(5, 17), (6, 0)])
         .since(&[(5, 0)])
         .serious(Severity::LosesData)
         .without_canary("no load makes a transaction fail halfway"),
-    defect(
+    bug(
         "etcd#20271",
         "a member that is defragmented while it receives a snapshot goes back to its old data",
         &["authorship", "divergence", "ledger", "logs", "real_time", "recovery", "replicas"],
@@ -188,13 +188,13 @@ pub const KNOWN_DEFECTS: [KnownDefect; 47] = [
     .needing(&[SeveralMembers, Defragmentation])
     .panicking_with(DATABASE_TOO_OLD)
     .serious(Severity::LosesData),
-    defect("etcd#20418", "linearizable reads are stale after a member was paused", READS, &[(4, 42), (5, 28), (6, 9)])
+    bug("etcd#20418", "linearizable reads are stale after a member was paused", READS, &[(4, 42), (5, 28), (6, 9)])
         .needing(&[SeveralMembers])
         .since(&[(4, 20)])
         .serious(Severity::StaleReads),
     // Members differ for good, but only where a client reads an explicit revision inside a transaction. No release before 3.7 is without it.
     // A member that starts again applies what it had refused, too: then writes that it acknowledged after that may be gone.
-    defect(
+    bug(
         DIVERGES_ON_OLD_READS,
         "a transaction that reads a compacted or future revision is rejected, and other members apply it",
         &[
@@ -218,67 +218,67 @@ pub const KNOWN_DEFECTS: [KnownDefect; 47] = [
         &[(7, 0)],
     )
     .needing(&[EarlierReads])
-    .leaving(Aftermath::MembersDiffer),
+    .leaving(FollowOnFailures::MembersDiffer),
     // `Mutex.Lock` of clientv3/concurrency/mutex.go, which the lock service runs, checks its own key after the wait only from 3.5 on.
-    defect("etcd#11408", "`Lock` succeeds although the waiter's lease has expired", &["exclusion"], &[(5, 0)])
+    bug("etcd#11408", "`Lock` succeeds although the waiter's lease has expired", &["exclusion"], &[(5, 0)])
         .recognised_by("holder_without_key")
         .without_canary("the run `coordination` of `verify` shows it"),
-    defect("etcd#14110", "a member panics when a client gives up a transaction that only reads", EXITS, &[(5, 5), (6, 0)])
+    bug("etcd#14110", "a member panics when a client gives up a transaction that only reads", EXITS, &[(5, 5), (6, 0)])
         .panicking_with(r#""unexpected error during txn","error":"context "#)
         .since(&[(5, 0)]),
-    defect("etcd#15220", "a watch receives a progress notification before the events", WATCH, &[(4, 25), (5, 8), (6, 0)]),
-    defect(
+    bug("etcd#15220", "a watch receives a progress notification before the events", WATCH, &[(4, 25), (5, 8), (6, 0)]),
+    bug(
         "etcd#15271",
         "a watch goes back in time after its member received a snapshot",
         &["watch", "collectors"],
         &[(4, 25), (5, 8), (6, 0)],
     )
     .needing(&[SeveralMembers]),
-    defect("etcd#15247", "an old leader revokes leases that are alive", LEASES, &[(4, 31), (5, 13), (6, 0)]).needing(&[SeveralMembers]),
-    defect("etcd/idle-watch-progress", "an idle watch receives no progress notification", WATCH, &[(4, 31), (5, 13), (6, 0)])
+    bug("etcd#15247", "an old leader revokes leases that are alive", LEASES, &[(4, 31), (5, 13), (6, 0)]).needing(&[SeveralMembers]),
+    bug("etcd/idle-watch-progress", "an idle watch receives no progress notification", WATCH, &[(4, 31), (5, 13), (6, 0)])
         .without_canary("no check expects that notification"),
-    defect("etcd#17529", "a watch from a compacted revision goes on without the lost events", WATCH, &[(4, 31), (5, 13), (6, 0)])
+    bug("etcd#17529", "a watch from a compacted revision goes on without the lost events", WATCH, &[(4, 31), (5, 13), (6, 0)])
         .needing(&[Compaction]),
-    defect(
+    bug(
         "etcd#17780",
         "the revision decreases after a crash during a compaction",
         &["real_time", "recovery", "replicas"],
         &[(4, 32), (5, 14), (6, 0)],
     )
     .needing(&[Compaction]),
-    defect("etcd#18089", "a compaction at a deletion drops its event", WATCH, &[(4, 34), (5, 16), (6, 0)]).needing(&[Compaction]),
-    defect("etcd#19179", "a watch from the compacted revision lacks the deletion of that revision", WATCH, &[(4, 36), (5, 18), (6, 0)])
+    bug("etcd#18089", "a compaction at a deletion drops its event", WATCH, &[(4, 34), (5, 16), (6, 0)]).needing(&[Compaction]),
+    bug("etcd#19179", "a watch from the compacted revision lacks the deletion of that revision", WATCH, &[(4, 36), (5, 18), (6, 0)])
         .without_canary("a kill hardly ever hits that moment"),
-    defect("etcd#20221", "a watch from a future revision receives older events", WATCH, &[(4, 38), (5, 22), (6, 2)])
+    bug("etcd#20221", "a watch from a future revision receives older events", WATCH, &[(4, 38), (5, 22), (6, 2)])
         .needing(&[SeveralMembers]),
-    defect("etcd/revoked-lease-renewed", "renewing a revoked lease succeeds", LEASES, &[(4, 38), (5, 23), (6, 5)])
+    bug("etcd/revoked-lease-renewed", "renewing a revoked lease succeeds", LEASES, &[(4, 38), (5, 23), (6, 5)])
         .without_canary("no scenario has shown it yet"),
-    defect("etcd/watch-at-minus-one", "a watch from revision -1 resumes wrongly", WATCH, &[(4, 38), (5, 24), (6, 6)])
+    bug("etcd/watch-at-minus-one", "a watch from revision -1 resumes wrongly", WATCH, &[(4, 38), (5, 24), (6, 6)])
         .without_canary("no load watches from there"),
-    defect("etcd/watch-memory", "memory grows with watches", &["recovery"], &[(6, 9)])
+    bug("etcd/watch-memory", "memory grows with watches", &["recovery"], &[(6, 9)])
         .since(&[(6, 0)])
         .without_canary("no check judges memory"),
-    defect("etcd/learner-promotion", "a learner whose address is updated is listed with a vote", &["recovery"], &[(5, 31), (6, 12)])
+    bug("etcd/learner-promotion", "a learner whose address is updated is listed with a vote", &["recovery"], &[(5, 31), (6, 12)])
         .recognised_by("vote_without_promotion"),
-    defect("etcd#15069", "a member does not start when the last record of its log is torn", EXITS, &[(5, 7), (6, 0)])
+    bug("etcd#15069", "a member does not start when the last record of its log is torn", EXITS, &[(5, 7), (6, 0)])
         .since(&[(5, 5)])
         .needing(&[PowerCut])
         .panicking_with("max entry size limit exceeded")
         .without_canary("no scenario has shown it yet"),
-    defect("etcd/defrag-disk-full", "a member panics when its disk fills during a defragmentation", EXITS, &[(4, 35), (5, 17), (6, 0)])
+    bug("etcd/defrag-disk-full", "a member panics when its disk fills during a defragmentation", EXITS, &[(4, 35), (5, 17), (6, 0)])
         .needing(&[Defragmentation])
         .without_canary("a member may exit over a full disk"),
     // `SaveDBFrom` of etcdserver/api/snap/db.go. On ext4 and XFS the sync of the next new file commits the rename.
-    defect("etcd#22340", "the name of a received snapshot is not synced", EXITS, &[(5, 35), (6, 15), (7, 2)])
+    bug("etcd#22340", "the name of a received snapshot is not synced", EXITS, &[(5, 35), (6, 15), (7, 2)])
         .needing(&[SeveralMembers, UnorderedNames])
         .panicking_with(DATABASE_TOO_OLD),
     // `defrag` of storage/backend/backend.go.
-    defect("etcd/defrag-dir-sync", "the name of a defragmented database is not synced", EXITS, &[(5, 37), (6, 18), (7, 5)])
+    bug("etcd/defrag-dir-sync", "the name of a defragmented database is not synced", EXITS, &[(5, 37), (6, 18), (7, 5)])
         .needing(&[Defragmentation, UnorderedNames])
         .panicking_with(DATABASE_TOO_OLD),
     // `OpenSnapshotBackend` of storage/backend.go; see docs/findings/power-cut-after-snapshot-loses-data.md. It loses data, on ext4 too.
     // But no release is without it, and it needs a power cut within seconds of a snapshot.
-    defect(
+    bug(
         SNAPSHOT_INSTALL,
         "a member that loses power just after it installed a snapshot goes back to its old data",
         &[
@@ -307,10 +307,10 @@ pub const KNOWN_DEFECTS: [KnownDefect; 47] = [
     )
     .since(&[(5, 0)])
     .needing(&[SeveralMembers, PowerCut])
-    .leaving(Aftermath::MembersDiffer)
+    .leaving(FollowOnFailures::MembersDiffer)
     .panicking_with(DATABASE_TOO_OLD),
     // `mkGteRange` of etcdserver/txn/delete.go.
-    defect(
+    bug(
         "etcd/empty-range-end",
         "a range end that is sent but empty means all keys from the start on, also in a deletion",
         &["authorship", "reads"],
@@ -318,25 +318,25 @@ pub const KNOWN_DEFECTS: [KnownDefect; 47] = [
     )
     .without_canary("the client sends no empty field"),
     // `processMessages` of etcdserver/raft.go.
-    defect("etcd/reversed-messages", "the Raft messages of a batch are sent in reverse order", &["recovery"], &[(7, 3)])
+    bug("etcd/reversed-messages", "the Raft messages of a batch are sent in reverse order", &["recovery"], &[(7, 3)])
         .since(&[(7, 0)])
         .needing(&[SeveralMembers])
         .without_canary("Raft tolerates any order"),
-    defect("etcd/range-stream-key", "RangeStream appends to a key without copying it", &["reads"], &[(7, 3)])
+    bug("etcd/range-stream-key", "RangeStream appends to a key without copying it", &["reads"], &[(7, 3)])
         .since(&[(7, 0)])
         .without_canary("no scenario has shown it yet"),
     // `Apply` of etcdserver/apply/apply.go.
-    defect("etcd/entries-of-3.5", "a member panics on log entries that 3.5 wrote", EXITS, &[(7, 4)])
+    bug("etcd/entries-of-3.5", "a member panics on log entries that 3.5 wrote", EXITS, &[(7, 4)])
         .since(&[(7, 0)])
         .panicking_with("unmarshal should never fail")
         .without_canary("it needs an upgrade from 3.5"),
-    defect("CVE-2026-33343", "a nested transaction needs no permission", AUTHORIZATION, &[(4, 42), (5, 28), (6, 9)])
+    bug("CVE-2026-33343", "a nested transaction needs no permission", AUTHORIZATION, &[(4, 42), (5, 28), (6, 9)])
         .recognised_by("nested_txn_unchecked")
         .without_canary(SHOWN_BY_VERIFY),
-    defect("CVE-2026-33413", "requests for leases, alarms and compactions need no permission", AUTHORIZATION, &[(4, 42), (5, 28), (6, 9)])
+    bug("CVE-2026-33413", "requests for leases, alarms and compactions need no permission", AUTHORIZATION, &[(4, 42), (5, 28), (6, 9)])
         .recognised_by("rpc_unchecked")
         .without_canary(SHOWN_BY_VERIFY),
-    defect(
+    bug(
         "CVE-2026-44283",
         "`prev_kv` and the lease of a put in a transaction need no permission",
         AUTHORIZATION,
@@ -344,57 +344,52 @@ pub const KNOWN_DEFECTS: [KnownDefect; 47] = [
     )
     .recognised_by("txn_put_unchecked")
     .without_canary(SHOWN_BY_VERIFY),
-    defect(
-        "GHSA-xg4h-6gfc-h4m8",
-        "a user who may read one key can watch all keys from there on",
-        AUTHORIZATION,
-        &[(5, 33), (6, 14), (7, 1)],
-    )
-    .recognised_by("open_watch_unchecked")
-    .without_canary(SHOWN_BY_VERIFY),
+    bug("GHSA-xg4h-6gfc-h4m8", "a user who may read one key can watch all keys from there on", AUTHORIZATION, &[(5, 33), (6, 14), (7, 1)])
+        .recognised_by("open_watch_unchecked")
+        .without_canary(SHOWN_BY_VERIFY),
     // The open rest of etcd#15247: `ensureLeadership` of etcdserver/server.go asks nobody when the member has ticked just before, as it
     // has once it was resumed. See docs/findings/resumed-leader-revokes-leases.md.
-    defect("etcd/resumed-leader", "a leader that was paused revokes leases that are alive", LEASES, &[])
+    bug("etcd/resumed-leader", "a leader that was paused revokes leases that are alive", LEASES, &[])
         .needing(&[SeveralMembers, Pause])
         .recognised_by("revoked_after_pause")
         .without_canary("it shows in few runs"),
     // `verifySnapshotIndex` of etcdserver/server.go; see docs/findings/assertion-fails-after-restart.md.
-    defect("etcd#20426", "with ETCD_VERIFY, a member that sends a snapshot right after a crash panics", &["logs"], &[])
+    bug("etcd#20426", "with ETCD_VERIFY, a member that sends a snapshot right after a crash panics", &["logs"], &[])
         .formerly("etcd/snapshot-assertion")
         .since(&[(6, 0)])
         .needing(&[SeveralMembers])
         .recognised_by("snapshot_index_behind")
-        .leaving(Aftermath::MemberDown)
+        .leaving(FollowOnFailures::MemberDown)
         .without_canary("it shows in few runs"),
     // `validateConsistentIndex` of verify/verify.go. As in etcd#20426, a crash has lost the last commit index.
-    defect("etcd#22028", "with ETCD_VERIFY, a member that stops soon after a crash fails the verification of its files", &["logs"], &[])
+    bug("etcd#22028", "with ETCD_VERIFY, a member that stops soon after a crash fails the verification of its files", &["logs"], &[])
         .since(&[(5, 0)])
         .recognised_by("commit_index_behind")
         .without_canary("no scenario has shown it yet"),
     // `doCompact` of storage/mvcc/key_index.go, since the fix of etcd#18089. It loses data, but only after a transaction that etcd means to
     // reject: one that deletes an open-ended range and puts a key in it.
-    defect("etcd#22376", "a compaction drops a key that one transaction deleted and put again, and the member exits", &["logs"], &[])
+    bug("etcd#22376", "a compaction drops a key that one transaction deleted and put again, and the member exits", &["logs"], &[])
         .since(&[(4, 34), (5, 16)])
         .needing(&[Compaction])
         .recognised_by("recreated_key_compacted")
-        .leaving(Aftermath::MemberDown),
+        .leaving(FollowOnFailures::MemberDown),
     // `checkRange` of etcdserver/txn/range.go.
-    defect("etcd#13871", "a transaction that reads a negative revision fails as compacted", &["errors"], &[])
+    bug("etcd#13871", "a transaction that reads a negative revision fails as compacted", &["errors"], &[])
         .recognised_by("negative_revision_rejected"),
-    defect("etcd#18055", "a member panics after two snapshots in short order", EXITS, &[]).without_canary("no scenario has shown it yet"),
+    bug("etcd#18055", "a member panics after two snapshots in short order", EXITS, &[]).without_canary("no scenario has shown it yet"),
     // `IsLocalMemberLearner` of etcd's membership/cluster.go, which a request for the member's status reaches while it is being removed.
-    defect("etcd#21966", "a member panics when it is asked for its status while it is removed", &["logs"], &[])
+    bug("etcd#21966", "a member panics when it is asked for its status while it is removed", &["logs"], &[])
         .recognised_by("panic_while_removed")
         .without_canary("it shows in few runs"),
     // `Cleanup` of etcdserver/server.go closes the backend while requests are served; see docs/findings/removed-member-panics.md.
-    defect("etcd#17223", "a member panics when it serves a read while it shuts down", &["logs"], &[])
+    bug("etcd#17223", "a member panics when it serves a read while it shuts down", &["logs"], &[])
         .recognised_by("panic_while_stopping")
         .without_canary("it shows in few runs"),
-    // `rangeKeys` of etcd's storage/mvcc/kvstore_txn.go. The check `reads` accepts such an answer.
-    defect("etcd#22209", "a read of keys only returns no leases", &["reads"], &[])
+    // `rangeKeys` of etcd's storage/mvcc/kvstore_txn.go. The check `reads` accepts such a response.
+    bug("etcd#22209", "a read of keys only returns no leases", &["reads"], &[])
         .since(&[(7, 0)])
         .without_canary("the check of reads accepts it"),
-    defect(
+    bug(
         "etcd#22294",
         "with more than 512 unsynced watches on a member, watches that a compaction cancelled keep others from being served",
         WATCH,
@@ -405,7 +400,7 @@ pub const KNOWN_DEFECTS: [KnownDefect; 47] = [
     // `recvLoop` of etcd's v3rpc/watch.go registers a watch and afterwards, under a separate lock, that it requested previous
     // values; in between, `sendLoop` may prepare its first events. Found on 3.5.30, and the same in the sources of every
     // release since 3.1.
-    defect(
+    bug(
         "etcd/prev-kv-at-creation",
         "the first events of a watch may lack the previous values that it requested: they are looked up before the request is registered",
         WATCH,
@@ -415,22 +410,22 @@ pub const KNOWN_DEFECTS: [KnownDefect; 47] = [
     .without_canary("it shows in few runs"),
 ];
 
-impl KnownDefect {
-    /// The defect that anomalies of this kind indicate.
+impl KnownBug {
+    /// The bug that anomalies of this kind indicate.
     pub fn of(check: &str, kind: &str) -> Option<&'static Self> {
-        KNOWN_DEFECTS.iter().find(|defect| defect.kind == Some(kind) && defect.checks.contains(&check))
+        KNOWN_BUGS.iter().find(|bug| bug.kind == Some(kind) && bug.checks.contains(&check))
     }
 
     pub fn named(name: &str) -> Option<&'static Self> {
-        KNOWN_DEFECTS.iter().find(|defect| defect.name == name || defect.former_name == Some(name))
+        KNOWN_BUGS.iter().find(|bug| bug.name == name || bug.former_name == Some(name))
     }
 
     /// Whether its findings can be distinguished from those of a new bug.
     pub fn has_signature(&self) -> bool {
-        self.kind.is_some() || self.aftermath.is_some()
+        self.kind.is_some() || self.follow_on.is_some()
     }
 
-    /// Whether a member has logged the message with which this defect makes it panic.
+    /// Whether a member has logged the message with which this bug makes it panic.
     pub fn has_panicked(&self, findings: &[Finding]) -> bool {
         let logged = findings.iter().filter(|finding| finding.name == "logs").flat_map(|finding| &finding.anomalies);
         logged.flat_map(|group| [&group.first, &group.last]).any(|anomaly| self.is_panic_in(anomaly))
@@ -440,7 +435,7 @@ impl KnownDefect {
         self.panic.is_some_and(|message| anomaly.explanation.iter().any(|line| line.contains(message)))
     }
 
-    /// Whether a release has it. A version that cannot be read has every defect, and a pre-release those that its release fixed.
+    /// Whether a release has it. A version that cannot be read has every bug, and a pre-release those that its release fixed.
     pub fn is_in(&self, version: &str) -> bool {
         let Some((minor, patch)) = minor_and_patch(version) else { return true };
         let is_fixed = match self.fixed_in.iter().find(|(line, _)| *line == minor) {
@@ -470,9 +465,9 @@ impl KnownDefect {
     }
 }
 
-/// The known defects of a release, in the order of the table.
-pub fn defects_of(version: &str) -> Vec<&'static KnownDefect> {
-    KNOWN_DEFECTS.iter().filter(|defect| defect.is_in(version)).collect()
+/// The known bugs of a release, in the order of the table.
+pub fn bugs_of(version: &str) -> Vec<&'static KnownBug> {
+    KNOWN_BUGS.iter().filter(|bug| bug.is_in(version)).collect()
 }
 
 /// A sentence with the date of the table, for a release that is newer than the table.
@@ -487,10 +482,10 @@ pub fn outdated_table_remark(version: &str) -> Option<String> {
     })
 }
 
-/// The serious defects of a release, the worst first.
-pub fn serious_defects(version: &str) -> Vec<&'static KnownDefect> {
-    let mut serious: Vec<_> = defects_of(version).into_iter().filter(|defect| defect.severity.is_serious()).collect();
-    serious.sort_by_key(|defect| std::cmp::Reverse(defect.severity));
+/// The serious bugs of a release, the worst first.
+pub fn serious_bugs(version: &str) -> Vec<&'static KnownBug> {
+    let mut serious: Vec<_> = bugs_of(version).into_iter().filter(|bug| bug.severity.is_serious()).collect();
+    serious.sort_by_key(|bug| std::cmp::Reverse(bug.severity));
     serious
 }
 
@@ -504,54 +499,60 @@ fn is_pre_release(version: &str) -> bool {
     version.split_once('-').is_some_and(|(_, suffix)| ["alpha", "beta", "rc"].iter().any(|stage| suffix.starts_with(stage)))
 }
 
+#[deprecated(note = "renamed to `KnownBug`")]
+pub type KnownDefect = KnownBug;
+
+#[deprecated(note = "renamed to `FollowOnFailures`")]
+pub type Aftermath = FollowOnFailures;
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::checks::check_infos;
 
     #[test]
-    fn a_release_has_a_defect_until_its_line_is_fixed() {
-        let defect = KnownDefect { fixed_in: &[(5, 31), (6, 4)], ..KNOWN_DEFECTS[0] }.since(&[(4, 20)]);
-        let has = ["3.4.19", "3.5.30", "3.5.31", "3.6.3", "3.6.4-rc.1", "3.4.40", "3.7.0", "main"].map(|version| defect.is_in(version));
+    fn a_release_has_a_bug_until_its_line_is_fixed() {
+        let bug = KnownBug { fixed_in: &[(5, 31), (6, 4)], ..KNOWN_BUGS[0] }.since(&[(4, 20)]);
+        let has = ["3.4.19", "3.5.30", "3.5.31", "3.6.3", "3.6.4-rc.1", "3.4.40", "3.7.0", "main"].map(|version| bug.is_in(version));
         assert_eq!(has, [false, true, false, true, true, true, false, true]);
         assert_eq!(
-            ["3.5.1", "3.4.40", "3.6.9", "3.7.1"].map(|version| defect.fixed_by(version)),
+            ["3.5.1", "3.4.40", "3.6.9", "3.7.1"].map(|version| bug.fixed_by(version)),
             [Some((5, 31)), Some((5, 31)), Some((6, 4)), None]
         );
     }
 
     #[test]
     fn a_backported_regression_begins_in_each_line() {
-        let defect = KnownDefect::named("etcd#22376").unwrap();
-        let has = ["3.3.27", "3.4.33", "3.4.34", "3.5.15", "3.5.16", "3.6.0", "3.7.5"].map(|version| defect.is_in(version));
+        let bug = KnownBug::named("etcd#22376").unwrap();
+        let has = ["3.3.27", "3.4.33", "3.4.34", "3.5.15", "3.5.16", "3.6.0", "3.7.5"].map(|version| bug.is_in(version));
         assert_eq!(has, [false, false, true, false, true, true, true]);
     }
 
     #[test]
     fn every_release_of_3_4_grants_a_lock_without_its_key() {
-        let defect = KnownDefect::of("exclusion", "holder_without_key").unwrap();
-        assert_eq!((defect.name, defect.fixed_by("3.4.45")), ("etcd#11408", Some((5, 0))));
-        assert_eq!(["3.4.16", "3.4.45", "3.5.0", "3.7.5"].map(|version| defect.is_open_in_line(version)), [true, true, false, false]);
+        let bug = KnownBug::of("exclusion", "holder_without_key").unwrap();
+        assert_eq!((bug.name, bug.fixed_by("3.4.45")), ("etcd#11408", Some((5, 0))));
+        assert_eq!(["3.4.16", "3.4.45", "3.5.0", "3.7.5"].map(|version| bug.is_open_in_line(version)), [true, true, false, false]);
     }
 
     #[test]
     fn a_former_name_is_still_known() {
-        assert_eq!(KnownDefect::named("etcd/snapshot-assertion").map(|defect| defect.name), Some("etcd#20426"));
+        assert_eq!(KnownBug::named("etcd/snapshot-assertion").map(|bug| bug.name), Some("etcd#20426"));
     }
 
     #[test]
     fn a_pre_release_has_what_its_release_fixed() {
-        let defect = KnownDefect::named("etcd#18667").unwrap();
-        let has = ["3.7.0-beta.0", "3.7.0-rc.0.0123abc", "3.7.0", "3.7.0-0123abc", "3.8.0-alpha.0"].map(|version| defect.is_in(version));
+        let bug = KnownBug::named("etcd#18667").unwrap();
+        let has = ["3.7.0-beta.0", "3.7.0-rc.0.0123abc", "3.7.0", "3.7.0-0123abc", "3.8.0-alpha.0"].map(|version| bug.is_in(version));
         assert_eq!(has, [true, true, false, false, false]);
     }
 
     #[test]
     fn the_newest_releases_have_only_what_is_open_in_their_line() {
         for version in NEWEST_IN_TABLE.map(|(minor, patch)| format!("3.{minor}.{patch}")) {
-            assert!(defects_of(&version).iter().all(|defect| defect.is_open_in_line(&version)), "{version}");
+            assert!(bugs_of(&version).iter().all(|bug| bug.is_open_in_line(&version)), "{version}");
         }
-        let is_open = |name, version| KnownDefect::named(name).unwrap().is_open_in_line(version);
+        let is_open = |name, version| KnownBug::named(name).unwrap().is_open_in_line(version);
         assert!(is_open("etcd#18667", "3.6.18") && !is_open("etcd#18667", "3.7.5") && !is_open("etcd/defrag-dir-sync", "3.7.4"));
     }
 
@@ -567,32 +568,32 @@ mod tests {
 
     #[test]
     fn findings_are_recognised_by_the_kind_of_one_check() {
-        assert_eq!(KnownDefect::of("watch", "starved").map(|defect| defect.name), Some("etcd#22294"));
-        assert_eq!(KnownDefect::of("ledger", "starved"), None);
+        assert_eq!(KnownBug::of("watch", "starved").map(|bug| bug.name), Some("etcd#22294"));
+        assert_eq!(KnownBug::of("ledger", "starved"), None);
     }
 
-    /// The last release of each line with a serious defect, and the first without.
+    /// The last release of each line with a serious bug, and the first without.
     #[test]
     fn each_line_is_good_from_one_release_on() {
         for (bad, good) in [("3.4.41", "3.4.42"), ("3.5.27", "3.5.28"), ("3.6.8", "3.6.9")] {
-            let names: Vec<_> = serious_defects(bad).iter().map(|defect| defect.name).collect();
+            let names: Vec<_> = serious_bugs(bad).iter().map(|bug| bug.name).collect();
             assert_eq!(names, ["etcd#20418"], "{bad}");
-            assert!(serious_defects(good).is_empty(), "{good}");
+            assert!(serious_bugs(good).is_empty(), "{good}");
         }
-        assert!(serious_defects("3.7.0").is_empty());
-        assert_eq!(serious_defects("3.5.1").len(), 7);
-        assert_eq!(serious_defects("3.5.1")[0].severity, Severity::LosesData);
+        assert!(serious_bugs("3.7.0").is_empty());
+        assert_eq!(serious_bugs("3.5.1").len(), 7);
+        assert_eq!(serious_bugs("3.5.1")[0].severity, Severity::LosesData);
     }
 
     #[test]
-    fn every_defect_names_checks_and_kinds_that_exist() {
-        for defect in &KNOWN_DEFECTS {
-            assert!(!defect.checks.is_empty(), "{}", defect.name);
-            for name in defect.checks {
-                let info = check_infos().into_iter().find(|info| info.name == *name).unwrap_or_else(|| panic!("{}: {name}", defect.name));
-                assert!(defect.kind.is_none_or(|wanted| info.kinds.iter().any(|kind| kind.name == wanted)), "{}", defect.name);
+    fn every_bug_names_checks_and_kinds_that_exist() {
+        for bug in &KNOWN_BUGS {
+            assert!(!bug.checks.is_empty(), "{}", bug.name);
+            for name in bug.checks {
+                let info = check_infos().into_iter().find(|info| info.name == *name).unwrap_or_else(|| panic!("{}: {name}", bug.name));
+                assert!(bug.kind.is_none_or(|wanted| info.kinds.iter().any(|kind| kind.name == wanted)), "{}", bug.name);
             }
-            assert_eq!(KNOWN_DEFECTS.iter().filter(|other| other.name == defect.name).count(), 1, "{}", defect.name);
+            assert_eq!(KNOWN_BUGS.iter().filter(|other| other.name == bug.name).count(), 1, "{}", bug.name);
         }
     }
 }

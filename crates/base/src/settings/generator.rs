@@ -9,11 +9,11 @@ use super::units::Span;
 
 /// Draws values from a random stream.
 #[derive(Debug)]
-pub struct Draws<'a> {
+pub struct Generator<'a> {
     random: &'a mut ChaCha8Rng,
 }
 
-impl<'a> Draws<'a> {
+impl<'a> Generator<'a> {
     pub fn new(random: &'a mut ChaCha8Rng) -> Self {
         Self { random }
     }
@@ -48,3 +48,6 @@ impl<'a> Draws<'a> {
         (exponent.exp().round() as u32).clamp(least, most)
     }
 }
+
+#[deprecated(note = "renamed to `Generator`")]
+pub type Draws<'a> = Generator<'a>;

@@ -7,8 +7,8 @@ use super::chart::Band;
 
 /// Everything about one member, instance or client.
 #[derive(Template)]
-#[template(path = "lanes.html")]
-pub(super) struct Lane {
+#[template(path = "swimlanes.html")]
+pub(super) struct Swimlane {
     pub(super) name: String,
     pub(super) tracks: Vec<Track>,
     /// The faults behind its tracks.

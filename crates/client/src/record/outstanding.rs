@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use ticketcd_history::request::{Guard, GuardTarget, Relation, Request, TxnOp};
+use ticketcd_history::request::{Compare, CompareTarget, Relation, Request, TxnOp};
 use ticketcd_history::{Blob, Nanos, Revision};
 
 /// The last write of a key.
@@ -15,9 +15,9 @@ pub struct LastWrite {
     pub revision: Revision,
 }
 
-/// The requests without an answer that change something.
+/// The requests without a response that change something.
 #[derive(Debug, Default)]
-pub struct Unanswered {
+pub struct OutstandingCalls {
     given_up: Mutex<GivenUp>,
 }
 
@@ -31,8 +31,8 @@ pub struct GivenUp {
     pub while_unchanged: HashMap<LastWrite, Nanos>,
 }
 
-impl Unanswered {
-    /// A request was given up without an answer. A read leaves nothing behind, and neither does a keep-alive.
+impl OutstandingCalls {
+    /// A request was given up without a response. A read leaves nothing behind, and neither does a keep-alive.
     pub fn note(&self, request: &Request, at: Nanos) {
         let condition = match request {
             Request::Range(_) | Request::LeaseTimeToLive { .. } | Request::LeaseKeepAlive { .. } | Request::Leases => return,
@@ -40,7 +40,7 @@ impl Unanswered {
             Request::Txn(txn) if txn.failure.iter().all(|operation| matches!(operation, TxnOp::Range(_))) => {
                 // One is enough. The key that was written last is the one that is likely to be written again soon; of several, the
                 // first: a purchase has the tickets before what belongs to its buyer alone.
-                txn.guards.iter().filter_map(last_write).min_by_key(|(_, revision)| Reverse(*revision))
+                txn.compares.iter().filter_map(last_write).min_by_key(|(_, revision)| Reverse(*revision))
             }
             _ => None,
         };
@@ -68,11 +68,11 @@ impl Unanswered {
     }
 }
 
-/// The write that a guard requires to be the last one of its key. That a key does not exist is no such requirement: it can be deleted
+/// The write that a compare requires to be the last one of its key. That a key does not exist is no such requirement: it can be deleted
 /// again.
-fn last_write(guard: &Guard) -> Option<(&Blob, Revision)> {
-    let GuardTarget::ModRevision(revision @ 1..) = guard.target else { return None };
-    (guard.relation == Relation::Equal && guard.range_end.is_empty()).then_some((&guard.key, revision))
+fn last_write(compare: &Compare) -> Option<(&Blob, Revision)> {
+    let CompareTarget::ModRevision(revision @ 1..) = compare.target else { return None };
+    (compare.relation == Relation::Equal && compare.range_end.is_empty()).then_some((&compare.key, revision))
 }
 
 #[cfg(test)]
@@ -81,51 +81,51 @@ mod tests {
 
     use super::*;
 
-    fn guard(key: &str, target: GuardTarget) -> Guard {
-        Guard { key: key.into(), range_end: Blob::default(), target, relation: Relation::Equal }
+    fn compare(key: &str, target: CompareTarget) -> Compare {
+        Compare { key: key.into(), range_end: Blob::default(), target, relation: Relation::Equal }
     }
 
-    fn write(guards: Vec<Guard>, failure: Vec<TxnOp>) -> Request {
-        Request::Txn(Txn { guards, success: vec![TxnOp::Put(Put::default())], failure })
+    fn write(compares: Vec<Compare>, failure: Vec<TxnOp>) -> Request {
+        Request::Txn(Txn { compares, success: vec![TxnOp::Put(Put::default())], failure })
     }
 
     #[test]
     fn what_changes_nothing_leaves_nothing_behind() {
-        let unanswered = Unanswered::default();
+        let outstanding = OutstandingCalls::default();
         let read = Request::Txn(Txn { success: vec![TxnOp::Range(Range::default())], ..Txn::default() });
         for request in [Request::Range(Range::default()), read, Request::LeaseKeepAlive { id: 7 }, Request::Leases] {
-            unanswered.note(&request, 5);
+            outstanding.note(&request, 5);
         }
-        assert_eq!(unanswered.given_up(), GivenUp::default());
+        assert_eq!(outstanding.given_up(), GivenUp::default());
     }
 
     #[test]
     fn only_a_guard_that_cannot_hold_again_rules_a_write_out() {
-        let unanswered = Unanswered::default();
-        let at = |revision| GuardTarget::ModRevision(revision);
-        unanswered.note(&write(vec![guard("old", at(3)), guard("hot", at(9)), guard("new", at(0))], vec![]), 5);
-        unanswered.note(&write(vec![guard("hot", at(9))], vec![TxnOp::Range(Range::default())]), 7);
-        unanswered.note(&write(vec![guard("hot", at(9))], vec![]), 6);
-        let given_up = unanswered.given_up();
+        let outstanding = OutstandingCalls::default();
+        let at = |revision| CompareTarget::ModRevision(revision);
+        outstanding.note(&write(vec![compare("old", at(3)), compare("hot", at(9)), compare("new", at(0))], vec![]), 5);
+        outstanding.note(&write(vec![compare("hot", at(9))], vec![TxnOp::Range(Range::default())]), 7);
+        outstanding.note(&write(vec![compare("hot", at(9))], vec![]), 6);
+        let given_up = outstanding.given_up();
         assert_eq!(given_up.unconditional, 0);
         assert_eq!(given_up.while_unchanged, HashMap::from([(LastWrite { key: "hot".into(), revision: 9 }, 7)]));
 
-        let range = Guard { range_end: "z".into(), ..guard("a", at(9)) };
-        let newer = Guard { relation: Relation::Greater, ..guard("a", at(9)) };
+        let range = Compare { range_end: "z".into(), ..compare("a", at(9)) };
+        let newer = Compare { relation: Relation::Greater, ..compare("a", at(9)) };
         let unconditional = [
             write(vec![], vec![]),
-            write(vec![guard("a", at(0))], vec![]),
-            write(vec![guard("a", GuardTarget::Value("v".into()))], vec![]),
+            write(vec![compare("a", at(0))], vec![]),
+            write(vec![compare("a", CompareTarget::Value("v".into()))], vec![]),
             write(vec![range], vec![]),
             write(vec![newer], vec![]),
-            write(vec![guard("a", at(9))], vec![TxnOp::Put(Put::default())]),
+            write(vec![compare("a", at(9))], vec![TxnOp::Put(Put::default())]),
             Request::Put(Put::default()),
             Request::LeaseGrant { id: 0, ttl: 5 },
         ];
         for (request, moment) in unconditional.into_iter().zip(8..) {
-            unanswered.note(&request, moment);
-            assert_eq!(unanswered.given_up().unconditional, moment, "{request:?}");
+            outstanding.note(&request, moment);
+            assert_eq!(outstanding.given_up().unconditional, moment, "{request:?}");
         }
-        assert_eq!(unanswered.given_up().while_unchanged.len(), 1);
+        assert_eq!(outstanding.given_up().while_unchanged.len(), 1);
     }
 }

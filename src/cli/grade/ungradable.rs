@@ -8,7 +8,7 @@ use crate::release::zip::{self, ZipError};
 use crate::report::numbers::count;
 
 #[derive(Clone, Debug, thiserror::Error)]
-pub(super) enum Obstacle {
+pub(super) enum Ungradable {
     #[error("it has no files")]
     Empty,
     /// With the names of some of its files.
@@ -40,13 +40,13 @@ pub(super) enum Obstacle {
     Run(String),
 }
 
-impl From<io::Error> for Obstacle {
+impl From<io::Error> for Ungradable {
     fn from(error: io::Error) -> Self {
         if zip::is_damage(&error) { Self::Damaged(error.to_string()) } else { Self::Io(io_reason(&error)) }
     }
 }
 
-impl From<ZipError> for Obstacle {
+impl From<ZipError> for Ungradable {
     fn from(error: ZipError) -> Self {
         match error {
             ZipError::Encrypted => Self::Encrypted,

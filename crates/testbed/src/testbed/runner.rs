@@ -23,7 +23,7 @@ pub enum Server {
 
 /// Runs one member. It reports every start and exit to the member's lifecycle.
 #[async_trait]
-pub(super) trait Driver: Send + Sync {
+pub(super) trait MemberRunner: Send + Sync {
     /// Starts it on the data it left.
     async fn start(&self, lifecycle: &Lifecycle) -> Result<(), TestbedError>;
 
@@ -55,7 +55,7 @@ pub(super) trait Driver: Send + Sync {
     }
 
     /// The process that answered for it, if that has survived its end.
-    fn still_answers(&self) -> Option<u32> {
+    fn still_responds(&self) -> Option<u32> {
         None
     }
 

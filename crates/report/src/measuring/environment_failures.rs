@@ -1,7 +1,7 @@
 //! What kept the load from happening although etcd worked: credentials, the quota, or a limit of this machine.
 //!
 //! Checks see only the requests that were carried out, so such a run would pass without having tested its scenario. It is invalid instead.
-//! Errors that etcd returns for the content of a request, such as a compacted revision, are responses under test and no obstacle.
+//! Errors that etcd returns for the content of a request, such as a compacted revision, are responses under test and no environment failure.
 
 use std::collections::BTreeMap;
 
@@ -16,14 +16,14 @@ use ticketcd_history::maintenance::{AlarmAction, MaintenanceRequest};
 use ticketcd_history::request::Request;
 
 use crate::measuring::failures::FailedRequest;
-use crate::measuring::windows::{AFTERMATH, Timeline};
+use crate::measuring::windows::{FOLLOW_ON_TIME, Timeline};
 use crate::numbers::{count, counted};
 
 /// The share of the operations of one kind that a transient obstacle may stop. A few do not change what a run shows.
 const STOPPED_SHARE_MAX: f64 = 0.05;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Obstacle {
+pub enum EnvironmentFailure {
     /// etcd raised its NOSPACE alarm.
     Quota,
     /// This process or this machine has no file descriptor left.
@@ -34,8 +34,8 @@ pub enum Obstacle {
     Auth,
 }
 
-impl Obstacle {
-    /// The obstacle that an error message names, if any.
+impl EnvironmentFailure {
+    /// The environment failure that an error message names, if any.
     pub fn of(message: &str) -> Option<Self> {
         error_table::causes_in(message).find_map(|cause| match cause {
             Cause::NoSpace => Some(Self::Quota),
@@ -58,7 +58,7 @@ impl Obstacle {
             Self::Quota => timeline.faults.iter().flat_map(|fault| &fault.actions).any(fills_a_disk),
             Self::OpenFiles => false,
             // A member that restarts forgets its tokens, and clients of one that is down connect again and again.
-            Self::Sockets | Self::Auth => timeline.disturbed(from, until, AFTERMATH),
+            Self::Sockets | Self::Auth => timeline.disturbed(from, until, FOLLOW_ON_TIME),
         }
     }
 
@@ -88,7 +88,7 @@ fn fills_a_disk(action: &FaultAction) -> bool {
     matches!(action, FaultAction::Disk { change: DiskChange::Full, .. })
 }
 
-/// How often an obstacle was met, and its first message.
+/// How often an environment failure was met, and its first message.
 #[derive(Debug, Default)]
 struct Occurrences {
     count: u64,
@@ -104,20 +104,20 @@ impl Occurrences {
     }
 }
 
-/// The obstacles of a run that no fault explains.
+/// The environment failures of a run that no fault explains.
 #[derive(Debug, Default)]
-pub struct Obstacles {
+pub struct EnvironmentFailures {
     /// Requests that met a fatal obstacle.
-    requests: BTreeMap<Obstacle, Occurrences>,
+    requests: BTreeMap<EnvironmentFailure, Occurrences>,
     /// Operations of the counted load that a transient obstacle stopped, by their kind.
-    stopped: BTreeMap<(Obstacle, Purpose), Occurrences>,
+    stopped: BTreeMap<(EnvironmentFailure, Purpose), Occurrences>,
     /// All operations of the counted load, by their kind.
     operations: BTreeMap<Purpose, u64>,
     /// Whether the load has raised an alarm itself. `NOSPACE` then says nothing about the quota.
     has_raised_alarm: bool,
 }
 
-impl Obstacles {
+impl EnvironmentFailures {
     /// Notes a request that failed. `timeline` has observed every event up to this one.
     pub fn observe(&mut self, event: &Event, timeline: &Timeline) {
         if let Event::Invoke(Invoke { request: Request::Maintenance(MaintenanceRequest::Alarm(alarm)), .. }) = event {
@@ -128,12 +128,12 @@ impl Obstacles {
         if timeline.phases.last().is_none_or(|(phase, _)| *phase == Phase::Seed) {
             return;
         }
-        if let Some(obstacle) = Obstacle::of(request.message)
-            && obstacle.is_fatal()
-            && !(obstacle == Obstacle::Quota && self.has_raised_alarm)
-            && !obstacle.is_explained(request.at, request.at, timeline)
+        if let Some(environment_failure) = EnvironmentFailure::of(request.message)
+            && environment_failure.is_fatal()
+            && !(environment_failure == EnvironmentFailure::Quota && self.has_raised_alarm)
+            && !environment_failure.is_explained(request.at, request.at, timeline)
         {
-            self.requests.entry(obstacle).or_default().add(request.message);
+            self.requests.entry(environment_failure).or_default().add(request.message);
         }
     }
 
@@ -141,39 +141,49 @@ impl Obstacles {
     pub(crate) fn note_operation(&mut self, purpose: Purpose, due: Nanos, done: Nanos, error: Option<&str>, timeline: &Timeline) {
         *self.operations.entry(purpose).or_default() += 1;
         if let Some(message) = error
-            && let Some(obstacle) = Obstacle::of(message)
-            && !obstacle.is_fatal()
-            && !obstacle.is_explained(due, done, timeline)
+            && let Some(environment_failure) = EnvironmentFailure::of(message)
+            && !environment_failure.is_fatal()
+            && !environment_failure.is_explained(due, done, timeline)
         {
-            self.stopped.entry((obstacle, purpose)).or_default().add(message);
+            self.stopped.entry((environment_failure, purpose)).or_default().add(message);
         }
     }
 
     /// Whether etcd has rejected a write for its quota.
     pub fn has_reached_quota(&self) -> bool {
-        self.requests.contains_key(&Obstacle::Quota)
+        self.requests.contains_key(&EnvironmentFailure::Quota)
     }
 
-    /// Why the run is invalid: one sentence for each obstacle.
+    /// Why the run is invalid: one sentence for each environment failure.
     pub(crate) fn reasons(&self) -> Vec<String> {
         let mut reasons = BTreeMap::new();
-        for (obstacle, requests) in &self.requests {
-            reasons.insert(*obstacle, reason(*obstacle, &counted(requests.count, "request"), &requests.message));
+        for (environment_failure, requests) in &self.requests {
+            reasons.insert(*environment_failure, reason(*environment_failure, &counted(requests.count, "request"), &requests.message));
         }
-        for ((obstacle, purpose), stopped) in &self.stopped {
+        for ((environment_failure, purpose), stopped) in &self.stopped {
             let all = self.operations.get(purpose).copied().unwrap_or_default();
             if stopped.count as f64 > STOPPED_SHARE_MAX * all as f64 {
                 let failed = format!("{} of {} {} operations", count(stopped.count), count(all), Timed::All(*purpose).name());
-                reasons.entry(*obstacle).or_insert_with(|| reason(*obstacle, &failed, &stopped.message));
+                reasons.entry(*environment_failure).or_insert_with(|| reason(*environment_failure, &failed, &stopped.message));
             }
         }
         reasons.into_values().collect()
     }
 }
 
-fn reason(obstacle: Obstacle, failed: &str, message: &str) -> String {
-    format!("{}: {failed} failed with \"{message}\", which no fault explains; {}", obstacle.cause(), obstacle.remedy())
+fn reason(environment_failure: EnvironmentFailure, failed: &str, message: &str) -> String {
+    format!(
+        "{}: {failed} failed with \"{message}\", which no fault explains; {}",
+        environment_failure.cause(),
+        environment_failure.remedy()
+    )
 }
+
+#[deprecated(note = "renamed to `EnvironmentFailure`")]
+pub type Obstacle = EnvironmentFailure;
+
+#[deprecated(note = "renamed to `EnvironmentFailures`")]
+pub type Obstacles = EnvironmentFailures;
 
 #[cfg(test)]
 mod tests {
@@ -201,14 +211,14 @@ mod tests {
         /// With 100 puts that succeeded.
         fn new() -> Self {
             let mut statistics = Statistics::default();
-            statistics.observe(&Event::Phase(PhaseBegan { phase: Phase::Steady, at: 0 }));
+            statistics.observe(&Event::Phase(PhaseBegan { phase: Phase::Measurement, at: 0 }));
             let mut load = Self { statistics, now: 0 };
             (0..100).for_each(|_| load.close(Purpose::Put, true));
             load
         }
 
-        fn close(&mut self, purpose: Purpose, answered: bool) {
-            let closed = QueryClosed { worker: 1, purpose, due: self.now, sent: self.now, done: self.now + 1, answered };
+        fn close(&mut self, purpose: Purpose, responded: bool) {
+            let closed = QueryClosed { worker: 1, purpose, due: self.now, sent: self.now, done: self.now + 1, responded };
             self.statistics.observe(&Event::QueryClosed(closed));
             self.now += SECOND;
         }
@@ -234,7 +244,7 @@ mod tests {
         }
 
         fn reasons(&self) -> Vec<String> {
-            self.statistics.obstacles.reasons()
+            self.statistics.environment_failures.reasons()
         }
     }
 
@@ -259,7 +269,7 @@ mod tests {
         let reason = format!("rpc error: code = Unauthenticated desc = {NO_TOKEN}");
         let body = WatchBody::Cancelled { compact_revision: 0, reason };
         load.statistics.observe(&Event::WatchBatch(WatchBatch { subscription: 1, at: load.now, revision: 7, body }));
-        load.close(Purpose::Board, false);
+        load.close(Purpose::Watcher, false);
         assert!(load.reasons()[0].contains("1 of 1 board operations"), "{:?}", load.reasons());
         assert_eq!(load.statistics.load().outcomes.map(|outcomes| outcomes.errors), Some(1), "a rejection is no timeout");
     }

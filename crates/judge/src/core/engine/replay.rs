@@ -9,7 +9,7 @@ use crate::core::audits::{MemberSet, set_of};
 use crate::core::check::{FaultWindow, View};
 use crate::core::revision_log::{Offer, RevisionLog};
 use crate::explain::fault_name;
-use crate::known_defects::Onsets;
+use crate::known_bugs::Triggers;
 use ticketcd_history::Revision;
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
 use ticketcd_history::event::{Event, FaultEvent, FaultStage};
@@ -20,7 +20,7 @@ use ticketcd_history::watch::{WatchBatch, WatchBody};
 
 /// What is known of a record so far.
 #[derive(Default)]
-pub(super) struct Follower {
+pub(super) struct ReplayState {
     pub(super) events: u64,
     /// The requests without a response.
     open_calls: FxHashMap<CallId, CallRequest>,
@@ -33,7 +33,7 @@ pub(super) struct Follower {
     planned: FxHashMap<u32, (String, bool)>,
     /// The faults so far, in the order they were injected.
     pub(super) faults: Vec<FaultWindow>,
-    pub(super) onsets: Onsets,
+    pub(super) triggers: Triggers,
     /// Whether the record has its last event.
     pub(super) complete: bool,
     /// The highest revision of an acknowledged write.
@@ -45,7 +45,7 @@ pub(super) struct Follower {
     pub(super) was_used_after_audit: bool,
 }
 
-impl Follower {
+impl ReplayState {
     pub(super) fn new(view: Option<Box<dyn View>>) -> Self {
         Self { view, ..Self::default() }
     }
@@ -59,7 +59,7 @@ impl Follower {
             let is_traffic = matches!(event, Event::Invoke(_) | Event::Return(_));
             if !is_traffic || matches!(event, Event::Invoke(Invoke { request: Request::Compact(_), .. })) {
                 imply(Fact::Event);
-                self.onsets.observe(event);
+                self.triggers.observe(event);
             }
             match event {
                 Event::Invoke(invoke) => {
@@ -72,7 +72,7 @@ impl Follower {
                         if let Some(error) = returned.outcome.api_error()
                             && let Some(invoke) = request.invoke(events.as_slice())
                         {
-                            self.onsets.rejected(invoke, error);
+                            self.triggers.rejected(invoke, error);
                         }
                         imply(Fact::Call(request));
                     }
@@ -119,11 +119,11 @@ impl Follower {
 
     /// An acknowledged write proves that its revision was reached.
     fn note_revision(&mut self, returned: &Return) {
-        if let CallOutcome::Ok(answer) = &returned.outcome
-            && answer.revision > self.acknowledged
-            && answer.wrote()
+        if let CallOutcome::Ok(response) = &returned.outcome
+            && response.revision > self.acknowledged
+            && response.wrote()
         {
-            self.acknowledged = answer.revision;
+            self.acknowledged = response.revision;
         }
         self.was_used_after_audit |= self.audited_members != 0;
     }

@@ -1,29 +1,29 @@
 //! A lane for each instance of a program: its leases, what it held, its watches, and the faults that hit it.
 
-use ticketcd_judge::program::lanes::{LaneRow, RowKind};
+use ticketcd_judge::program::swimlanes::{RowKind, SwimlaneRow};
 
 use super::axis::Axis;
 use super::faults;
-use super::lanes::{Lane, Span, Track};
+use super::swimlanes::{Span, Swimlane, Track};
 use crate::deciding::result::RunResult;
 use crate::numbers::{counted, seconds};
 
-pub(super) fn program_lanes(result: &RunResult, axis: &Axis) -> Vec<Lane> {
-    let lanes = result.program.iter().flat_map(|program| &program.lanes).map(|lane| {
-        let mut tracks: Vec<Track> = lane.rows.iter().map(|row| track(row, axis)).collect();
-        if lane.more_rows > 0 {
-            tracks.push(Track { caption: format!("{} not shown", counted(lane.more_rows as u64, "more row")), ..Track::default() });
+pub(super) fn program_swimlanes(result: &RunResult, axis: &Axis) -> Vec<Swimlane> {
+    let swimlanes = result.program.iter().flat_map(|program| &program.swimlanes).map(|swimlane| {
+        let mut tracks: Vec<Track> = swimlane.rows.iter().map(|row| track(row, axis)).collect();
+        if swimlane.more_rows > 0 {
+            tracks.push(Track { caption: format!("{} not shown", counted(swimlane.more_rows as u64, "more row")), ..Track::default() });
         }
         // A fault of members concerns every lane, and so does any fault of a program whose lanes are processes.
-        let is_instance = lane.name.starts_with('i');
+        let is_instance = swimlane.name.starts_with('i');
         let hits = faults::injected(result)
-            .filter(|(_, fault, _)| !is_instance || fault.instances.is_empty() || fault.instances.contains(&lane.name));
-        Lane { name: lane.name.clone(), tracks, shading: hits.map(|(.., band)| Span::shading(axis, &band)).collect() }
+            .filter(|(_, fault, _)| !is_instance || fault.instances.is_empty() || fault.instances.contains(&swimlane.name));
+        Swimlane { name: swimlane.name.clone(), tracks, shading: hits.map(|(.., band)| Span::shading(axis, &band)).collect() }
     });
-    lanes.collect()
+    swimlanes.collect()
 }
 
-fn track(row: &LaneRow, axis: &Axis) -> Track {
+fn track(row: &SwimlaneRow, axis: &Axis) -> Track {
     let ([kept, lost], caption) = match row.kind {
         RowKind::Lease => (["seven", "seven lost"], "lease".to_owned()),
         RowKind::Holds => (["two", "two lost"], format!("holds {}", row.subject)),

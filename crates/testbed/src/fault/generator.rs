@@ -8,42 +8,47 @@ use super::link_faults::{BlackHole, Congestion, HoldMessages, Latency, Reset};
 use super::membership::{MEMBERS_MIN, MoveLeader, NewDisk};
 use super::process_faults::{CrashLoop, Kill, Pause, Restart, SlowCpu, Terminate};
 use super::{Direction, Disk, DiskTrouble, Inject, LinkSet, Partition, PowerLoss};
-use crate::settings::draws as settings;
+use crate::settings::generator as settings;
 use crate::settings::units::{Span, Target};
 use crate::testbed::NameOrder;
 
 /// Draws a fault that passes its `check`.
-type Draw = fn(&mut Draws<'_>) -> Inject;
+type GenerateFault = fn(&mut FaultGenerator<'_>) -> Inject;
 
 /// The faults of random scenarios, each with the fewest members among which it has a target. What a seed draws depends on their order.
 ///
 /// Random scenarios are for any testbed and any etcd. So they have no `disconnect`, which needs containers, and neither `replace` nor
 /// `cluster_version`, which need a second etcd, nor the faults of instances, which need a program.
-const DRAWN: &[(&str, u8, Draw)] = &[
-    ("kill", 1, |draws| Inject::Kill(Kill { target: draws.target(), restart_after: draws.down_for() })),
-    ("terminate", 1, |draws| Inject::Terminate(Terminate { target: draws.target(), restart_after: draws.down_for() })),
-    ("pause", 1, |draws| Inject::Pause(Pause { target: draws.target(), lasts: draws.lasts() })),
-    ("restart", 1, |draws| Inject::Restart(Restart { target: draws.target() })),
-    ("partition", 2, |draws| Inject::Partition(draws.partition())),
-    ("latency", 1, |draws| Inject::Latency(draws.latency())),
-    ("black_hole", 1, |draws| Inject::BlackHole(BlackHole { on: draws.links(), lasts: draws.lasts() })),
-    ("reset", 1, |draws| Inject::Reset(Reset { on: draws.links() })),
-    ("crash_loop", 1, |draws| {
-        let (target, every) = (draws.target(), draws.values.milliseconds(&[100, 300, 1_000]));
-        Inject::CrashLoop(CrashLoop { target, every, lasts: draws.lasts() })
+const GENERATED: &[(&str, u8, GenerateFault)] = &[
+    ("kill", 1, |generator| Inject::Kill(Kill { target: generator.target(), restart_after: generator.down_for() })),
+    ("terminate", 1, |generator| Inject::Terminate(Terminate { target: generator.target(), restart_after: generator.down_for() })),
+    ("pause", 1, |generator| Inject::Pause(Pause { target: generator.target(), lasts: generator.lasts() })),
+    ("restart", 1, |generator| Inject::Restart(Restart { target: generator.target() })),
+    ("partition", 2, |generator| Inject::Partition(generator.partition())),
+    ("latency", 1, |generator| Inject::Latency(generator.latency())),
+    ("black_hole", 1, |generator| Inject::BlackHole(BlackHole { on: generator.links(), lasts: generator.lasts() })),
+    ("reset", 1, |generator| Inject::Reset(Reset { on: generator.links() })),
+    ("crash_loop", 1, |generator| {
+        let (target, every) = (generator.target(), generator.values.milliseconds(&[100, 300, 1_000]));
+        Inject::CrashLoop(CrashLoop { target, every, lasts: generator.lasts() })
     }),
-    ("slow_cpu", 1, |draws| {
-        let (target, share_percent) = (draws.target(), draws.values.one_of(&[5, 20, 50, 80], 20));
-        Inject::SlowCpu(SlowCpu { target, share_percent, lasts: draws.lasts() })
+    ("slow_cpu", 1, |generator| {
+        let (target, share_percent) = (generator.target(), generator.values.one_of(&[5, 20, 50, 80], 20));
+        Inject::SlowCpu(SlowCpu { target, share_percent, lasts: generator.lasts() })
     }),
-    ("congestion", 1, |draws| Inject::Congestion(draws.congestion())),
-    ("hold_messages", 2, |draws| Inject::HoldMessages(draws.hold_messages())),
-    ("disk", 1, |draws| Inject::Disk(draws.disk())),
-    ("power_loss", 1, |draws| Inject::PowerLoss(draws.power_loss())),
+    ("congestion", 1, |generator| Inject::Congestion(generator.congestion())),
+    ("hold_messages", 2, |generator| Inject::HoldMessages(generator.hold_messages())),
+    ("disk", 1, |generator| Inject::Disk(generator.disk())),
+    ("power_loss", 1, |generator| Inject::PowerLoss(generator.power_loss())),
     ("move_leader", 2, |_| Inject::MoveLeader(MoveLeader { to: Target::Follower })),
-    ("new_disk", MEMBERS_MIN, |draws| {
-        let target = draws.values.one_of(&[Target::Leader, Target::Follower, Target::Any], Target::Any);
-        Inject::NewDisk(NewDisk { target, rejoin_after: draws.down_for(), readdress: draws.values.percent(30), remove_running: false })
+    ("new_disk", MEMBERS_MIN, |generator| {
+        let target = generator.values.one_of(&[Target::Leader, Target::Follower, Target::Any], Target::Any);
+        Inject::NewDisk(NewDisk {
+            target,
+            rejoin_after: generator.down_for(),
+            readdress: generator.values.percent(30),
+            remove_running: false,
+        })
     }),
 ];
 
@@ -52,38 +57,38 @@ const POWER_LOSS_WEIGHT: usize = 3;
 
 impl Inject {
     /// How many faults are ever drawn.
-    pub const DRAWN_COUNT: usize = DRAWN.len();
+    pub const GENERATED_COUNT: usize = GENERATED.len();
 
     /// The names of those that are drawn for a cluster of so many members.
-    pub fn drawn(members: u8) -> Vec<&'static str> {
-        DRAWN.iter().filter(|(_, members_min, _)| members >= *members_min).map(|(name, ..)| *name).collect()
+    pub fn generated(members: u8) -> Vec<&'static str> {
+        GENERATED.iter().filter(|(_, members_min, _)| members >= *members_min).map(|(name, ..)| *name).collect()
     }
 
     /// One of these faults with random settings, for a cluster of the size that `draws` knows.
-    pub fn draw_among(draws: &mut Draws<'_>, names: &[&str]) -> Self {
-        let fitting = DRAWN.iter().filter(|(name, members_min, _)| names.contains(name) && draws.members >= *members_min);
+    pub fn generate_among(generator: &mut FaultGenerator<'_>, names: &[&str]) -> Self {
+        let fitting = GENERATED.iter().filter(|(name, members_min, _)| names.contains(name) && generator.members >= *members_min);
         let weight = |name| if name == "power_loss" { POWER_LOSS_WEIGHT } else { 1 };
-        let weighted: Vec<_> = fitting.flat_map(|drawn| std::iter::repeat_n(drawn, weight(drawn.0))).collect();
-        let (.., draw) = draws.values.one_of(&weighted, &DRAWN[0]);
-        draw(draws)
+        let weighted: Vec<_> = fitting.flat_map(|generated| std::iter::repeat_n(generated, weight(generated.0))).collect();
+        let (.., generate) = generator.values.one_of(&weighted, &GENERATED[0]);
+        generate(generator)
     }
 
     /// Any fault with random settings.
-    pub fn draw(draws: &mut Draws<'_>) -> Self {
-        Self::draw_among(draws, Self::NAMES)
+    pub fn generate(generator: &mut FaultGenerator<'_>) -> Self {
+        Self::generate_among(generator, Self::NAMES)
     }
 }
 
 /// Draws settings of faults for a cluster of so many members.
-pub struct Draws<'a> {
-    values: settings::Draws<'a>,
+pub struct FaultGenerator<'a> {
+    values: settings::Generator<'a>,
     members: u8,
 }
 
-impl<'a> Draws<'a> {
+impl<'a> FaultGenerator<'a> {
     /// Draws from a stream, for a cluster of so many members.
     pub fn new(random: &'a mut ChaCha8Rng, members: u8) -> Self {
-        Self { values: settings::Draws::new(random), members }
+        Self { values: settings::Generator::new(random), members }
     }
 
     fn partition(&mut self) -> Partition {
@@ -197,9 +202,9 @@ mod tests {
         let mut names = Inject::NAMES.to_vec();
         let of_instances = ["pause_instance", "kill_instance", "cut_instance", "lose_responses", "break_watches"];
         names.retain(|name| !["disconnect", "replace", "cluster_version"].contains(name) && !of_instances.contains(name));
-        assert_eq!(Inject::drawn(3), names);
+        assert_eq!(Inject::generated(3), names);
         for name in names {
-            assert_eq!(Inject::draw_among(&mut Draws::new(&mut stream(1, "fault", 0), 3), &[name]).name(), name);
+            assert_eq!(Inject::generate_among(&mut FaultGenerator::new(&mut stream(1, "fault", 0), 3), &[name]).name(), name);
         }
     }
 }

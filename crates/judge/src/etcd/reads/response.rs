@@ -11,15 +11,15 @@ use crate::core::anomaly_kind::AnomalyKind;
 use crate::core::galloping::partition_point_from_end;
 use crate::core::key_space::{KeyRange, Versions, at};
 use ticketcd_history::program::is_hashed;
-use ticketcd_history::request::{KeyValue, Range, RangeAnswer, RevisionFilter, Sort, SortOrder, SortTarget, TxnAnswer, TxnOp};
+use ticketcd_history::request::{KeyValue, Range, RangeResponse, RevisionFilter, Sort, SortOrder, SortTarget, TxnOp, TxnResponse};
 use ticketcd_history::{Blob, Revision};
 
 /// The state that a range reads.
 #[derive(Clone, Copy)]
 pub(super) struct View<'call> {
     pub(super) revision: Revision,
-    /// If its own transaction wrote the revision: the operations before it, with their answers. Only those are visible.
-    pub(super) own_writes: Option<&'call [(&'call TxnOp, &'call TxnAnswer)]>,
+    /// If its own transaction wrote the revision: the operations before it, with their responses. Only those are visible.
+    pub(super) own_writes: Option<&'call [(&'call TxnOp, &'call TxnResponse)]>,
 }
 
 impl View<'_> {
@@ -56,7 +56,7 @@ impl View<'_> {
 }
 
 /// How often these operations of a transaction change a key, given whether it existed before them.
-fn count_changes(operations: &[(&TxnOp, &TxnAnswer)], key: &Blob, mut exists: bool) -> usize {
+fn count_changes(operations: &[(&TxnOp, &TxnResponse)], key: &Blob, mut exists: bool) -> usize {
     let mut changes = 0;
     for (operation, _) in operations {
         exists = match operation {
@@ -91,7 +91,7 @@ impl Mismatch {
 }
 
 /// The first difference between a response and the key space; `None` if there is none.
-pub(super) fn mismatch(range: &Range, found: &RangeAnswer, view: View<'_>, versions: &Versions) -> Option<Mismatch> {
+pub(super) fn mismatch(range: &Range, found: &RangeResponse, view: View<'_>, versions: &Versions) -> Option<Mismatch> {
     if range.range_end.is_empty() {
         // Most reads are of one key, and its look-up costs less than the iterators of a range do.
         let expected = view.get(&range.key, versions);
@@ -105,7 +105,7 @@ pub(super) fn mismatch(range: &Range, found: &RangeAnswer, view: View<'_>, versi
 fn mismatch_with<'key>(
     mut expected: impl FusedIterator<Item = &'key KeyValue>,
     range: &Range,
-    found: &RangeAnswer,
+    found: &RangeResponse,
     view: View<'_>,
     versions: &Versions,
 ) -> Option<Mismatch> {
@@ -113,19 +113,19 @@ fn mismatch_with<'key>(
     if range.sort != Sort::default() || range.revision_filter() != RevisionFilter::default() {
         return sorted_mismatch(range, found, expected.collect(), limit, versions);
     }
-    let mut answered = found.kvs.iter();
+    let mut responded = found.kvs.iter();
     for (agreeing, right) in expected.by_ref().take(if range.count_only { 0 } else { limit }).enumerate() {
-        let Some(kv) = answered.next() else { return Some(missing(right)) };
+        let Some(kv) = responded.next() else { return Some(missing(right)) };
         if kv.key != right.key {
             return Some(if kv.key < right.key { differing(kv, None, versions) } else { missing(right) });
         }
         if !same(kv, right, range.keys_only) {
             let stored = |kv: &KeyValue| view.get(&kv.key, versions);
-            let others_agree = agreeing > 0 || answered.any(|kv| stored(kv).is_some_and(|right| same(kv, right, range.keys_only)));
+            let others_agree = agreeing > 0 || responded.any(|kv| stored(kv).is_some_and(|right| same(kv, right, range.keys_only)));
             return Some(differing(kv, Some(right), versions).beside(others_agree));
         }
     }
-    if let Some(kv) = answered.next() {
+    if let Some(kv) = responded.next() {
         return Some(differing(kv, None, versions));
     }
     let count = found.kvs.len() + expected.count();
@@ -163,7 +163,7 @@ fn missing(right: &KeyValue) -> Mismatch {
 }
 
 /// A difference in the counts of a response whose keys are right.
-fn wrong_count(range: &Range, found: &RangeAnswer, count: usize, more: bool) -> Option<Mismatch> {
+fn wrong_count(range: &Range, found: &RangeResponse, count: usize, more: bool) -> Option<Mismatch> {
     let what = match (usize::try_from(found.count) == Ok(count), found.more == more) {
         (false, _) => format!("the response counts {} keys instead of {count}", found.count),
         (true, false) if more => "the response does not report that more keys follow after its limit".to_owned(),
@@ -196,8 +196,8 @@ fn differing(kv: &KeyValue, right: Option<&KeyValue>, versions: &Versions) -> Mi
 ///
 /// From 3.7.0 on, etcd answers a read of keys only from its index, which knows neither values nor leases: such a key has its lease or none
 /// (etcd#22209; `FastKeysOnly` in etcd's `server/storage/mvcc/kvstore_txn.go`).
-fn same(answered: &KeyValue, right: &KeyValue, keys_only: bool) -> bool {
-    let KeyValue { key: _, value, create_revision, mod_revision, version, lease } = answered;
+fn same(responded: &KeyValue, right: &KeyValue, keys_only: bool) -> bool {
+    let KeyValue { key: _, value, create_revision, mod_revision, version, lease } = responded;
     let counts_agree = (*create_revision, *mod_revision, *version) == (right.create_revision, right.mod_revision, right.version);
     let lease_agrees = *lease == right.lease || (keys_only && *lease == 0);
     let value_agrees = || if keys_only { value.is_empty() } else { *value == right.value };
@@ -215,7 +215,7 @@ fn shown(value: &Blob) -> String {
 /// (`Range` in etcd's `server/etcdserver/txn`). With a limit, but neither a direction nor a filter, etcd reads only one key
 /// more than the limit, in the order of the keys, and sorts those. Its sort is not stable: keys that compare as equal may come
 /// in any order, and the limit may fall between any of them.
-fn sorted_mismatch(range: &Range, found: &RangeAnswer, all: Vec<&KeyValue>, limit: usize, versions: &Versions) -> Option<Mismatch> {
+fn sorted_mismatch(range: &Range, found: &RangeResponse, all: Vec<&KeyValue>, limit: usize, versions: &Versions) -> Option<Mismatch> {
     let filter = range.revision_filter();
     let mut expected: Vec<&KeyValue> = all.iter().copied().filter(|kv| passes(&filter, kv)).collect();
     if range.sort.order == SortOrder::None && filter == RevisionFilter::default() {

@@ -4,9 +4,9 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
 #[derive(Debug)]
-pub(crate) struct Draw(ChaCha8Rng);
+pub(crate) struct Random(ChaCha8Rng);
 
-impl Draw {
+impl Random {
     pub(crate) fn new(seed: u64, purpose: u64) -> Self {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         random.set_stream(purpose);

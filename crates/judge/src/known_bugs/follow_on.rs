@@ -3,13 +3,13 @@
 //! Their findings look like those of any other bug, so they are attributed to the known one only if all of this holds:
 //!
 //! * The bug has occurred. Either a member logged its fatal error, or the run has both its *onset* (the events that trigger it, on a
-//!   release that has it) and, afterwards, its effect. An onset alone is usually harmless.
-//! * They come after the onset.
+//!   release that has it) and, afterwards, its effect. A trigger alone is usually harmless.
+//! * They come after the trigger.
 //! * The bug can cause them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{DIVERGES_ON_OLD_READS, KnownDefect, SNAPSHOT_INSTALL};
+use super::{DIVERGES_ON_OLD_READS, KnownBug, SNAPSHOT_INSTALL};
 use crate::core::cause::Cause;
 use crate::core::verdict::{Anomaly, AnomalyGroup, Finding};
 use ticketcd_history::api_error::ApiError;
@@ -24,31 +24,31 @@ use ticketcd_history::{MemberIndex, Nanos, seconds};
 /// ext4 commits its journal at least this often, and with it every rename.
 const JOURNAL_INTERVAL: Nanos = 5_000_000_000;
 
-/// The state in which a defect leaves a cluster.
+/// The state in which a bug leaves a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Aftermath {
+pub enum FollowOnFailures {
     MemberDown,
     MembersDiffer,
 }
 
-impl KnownDefect {
+impl KnownBug {
     /// Whether its aftermath can leave this check without the evidence that it needs. That is true of more checks than it can make
     /// fail: without a member, or without one log that all members agree on, there is little to replay.
     pub fn can_starve(&self, check: &str) -> bool {
-        match self.aftermath {
+        match self.follow_on {
             None => false,
-            Some(Aftermath::MemberDown) => check != "logs",
-            Some(Aftermath::MembersDiffer) => !["logs", "raft", "durability", "authorization", "alarms"].contains(&check),
+            Some(FollowOnFailures::MemberDown) => check != "logs",
+            Some(FollowOnFailures::MembersDiffer) => !["logs", "raft", "durability", "authorization", "alarms"].contains(&check),
         }
     }
 }
 
-/// Finds the onsets that are events of a run.
+/// Finds the triggers that are events of a run.
 #[derive(Default)]
-pub(crate) struct Onsets {
+pub(crate) struct Triggers {
     /// The last snapshot that each member received.
     snapshots: BTreeMap<MemberIndex, Snapshot>,
-    /// The first onset of each defect.
+    /// The first trigger of each bug.
     found: BTreeMap<&'static str, Nanos>,
     /// The members that lost a rename soon after they had installed a snapshot.
     reverted: BTreeSet<String>,
@@ -60,7 +60,7 @@ struct Snapshot {
     installed: Option<Nanos>,
 }
 
-impl Onsets {
+impl Triggers {
     pub(crate) fn observe(&mut self, event: &Event) {
         match event {
             Event::Protocol(ProtocolEvent { member, step: Step::SnapshotReceived { index }, .. }) => {
@@ -91,47 +91,47 @@ impl Onsets {
         }
     }
 
-    fn begin(&mut self, defect: &'static str, at: Nanos) {
-        let first = self.found.entry(defect).or_insert(at);
+    fn begin(&mut self, bug: &'static str, at: Nanos) {
+        let first = self.found.entry(bug).or_insert(at);
         *first = at.min(*first);
     }
 
     /// Names the bug in each group of anomalies that belongs to its aftermath. Of two bugs, the earlier one is named.
     pub(crate) fn attribute(&self, findings: &mut [Finding], info: &RunInfo) {
-        let triggered = self.triggered(info).filter(|onset| self.has_effect(onset, findings));
-        let mut occurred: Vec<Onset> = triggered.chain(logged_exits(findings)).collect();
+        let triggered = self.triggered(info).filter(|trigger| self.has_effect(trigger, findings));
+        let mut occurred: Vec<Trigger> = triggered.chain(logged_exits(findings)).collect();
         occurred.sort_by(|one, other| one.at_seconds.total_cmp(&other.at_seconds));
-        for onset in occurred {
-            let exits = groups(findings).filter(|(check, group)| *check == "logs" && onset.is_logged_in(group));
+        for trigger in occurred {
+            let exits = groups(findings).filter(|(check, group)| *check == "logs" && trigger.is_logged_in(group));
             let exits = exits.map(|(_, group)| group.count).sum();
-            let can_diverge = onset.defect.aftermath == Some(Aftermath::MembersDiffer);
-            let diverged_before = groups(findings).any(|(check, group)| check == "divergence" && !onset.precedes(group));
+            let can_diverge = trigger.bug.follow_on == Some(FollowOnFailures::MembersDiffer);
+            let diverged_before = groups(findings).any(|(check, group)| check == "divergence" && !trigger.precedes(group));
             for Finding { name, anomalies, .. } in findings.iter_mut() {
-                for group in anomalies.iter_mut().filter(|group| onset.can_cause(name, group, exits)) {
-                    // A request that was in flight at the onset is dated before it, but its revision is after the divergence.
+                for group in anomalies.iter_mut().filter(|group| trigger.can_cause(name, group, exits)) {
+                    // A request that was in flight at the trigger is dated before it, but its revision is after the divergence.
                     let follows = can_diverge && !diverged_before && matches!(group.cause, Some(Cause::Divergence { .. }));
-                    if onset.precedes(group) || follows {
-                        group.known_defect.get_or_insert_with(|| onset.defect.name.to_owned());
+                    if trigger.precedes(group) || follows {
+                        group.known_bug.get_or_insert_with(|| trigger.bug.name.to_owned());
                     }
                 }
             }
         }
     }
 
-    /// The onsets among the events. They are harmless on a release without the bug, and on a single member.
-    fn triggered(&self, info: &RunInfo) -> impl Iterator<Item = Onset> {
+    /// The triggers among the events. They are harmless on a release without the bug, and on a single member.
+    fn triggered(&self, info: &RunInfo) -> impl Iterator<Item = Trigger> {
         let release = info.etcd.release().filter(|_| info.members.len() > 1);
-        let onsets = self.found.iter().filter_map(|(name, at)| Some(Onset { defect: KnownDefect::named(name)?, at_seconds: seconds(*at) }));
-        onsets.filter(move |onset| release.is_some_and(|release| onset.defect.is_in(release)))
+        let triggers = self.found.iter().filter_map(|(name, at)| Some(Trigger { bug: KnownBug::named(name)?, at_seconds: seconds(*at) }));
+        triggers.filter(move |trigger| release.is_some_and(|release| trigger.bug.is_in(release)))
     }
 
-    /// Whether an anomaly after the onset shows what the bug does.
-    fn has_effect(&self, onset: &Onset, findings: &[Finding]) -> bool {
+    /// Whether an anomaly after the trigger shows what the bug does.
+    fn has_effect(&self, trigger: &Trigger, findings: &[Finding]) -> bool {
         let is_on_reverted = |anomaly: &Anomaly| anomaly.members.iter().any(|member| self.reverted.contains(member));
-        groups(findings).filter(|(_, group)| onset.precedes(group)).any(|(_, group)| {
+        groups(findings).filter(|(_, group)| trigger.precedes(group)).any(|(_, group)| {
             let kind = group.kind.as_str();
-            if onset.defect.name == SNAPSHOT_INSTALL {
-                let has_old_data = MEMBERS_DIFFER.contains(&kind) || onset.is_logged_in(group);
+            if trigger.bug.name == SNAPSHOT_INSTALL {
+                let has_old_data = MEMBERS_DIFFER.contains(&kind) || trigger.is_logged_in(group);
                 has_old_data && [&group.first, &group.worst, &group.last].into_iter().any(is_on_reverted)
             } else {
                 MEMBERS_DIFFER.contains(&kind) || REJECTED_BUT_APPLIED.contains(&kind)
@@ -147,31 +147,31 @@ const MEMBERS_DIFFER: [&str; 5] = ["members_disagree", "revision_rewritten", "di
 const REJECTED_BUT_APPLIED: [&str; 2] = ["refused_but_written", "refused_but_applied"];
 
 /// A bug with an aftermath, and when it began.
-struct Onset {
-    defect: &'static KnownDefect,
+struct Trigger {
+    bug: &'static KnownBug,
     at_seconds: f64,
 }
 
-impl Onset {
+impl Trigger {
     fn precedes(&self, group: &AnomalyGroup) -> bool {
         group.first.at_seconds.is_some_and(|at| at >= self.at_seconds)
     }
 
     /// Whether these lines of the members' logs are the bug's own fatal error.
     fn is_logged_in(&self, group: &AnomalyGroup) -> bool {
-        self.defect.kind == Some(group.kind.as_str()) || self.defect.is_panic_in(&group.first) && self.defect.is_panic_in(&group.last)
+        self.bug.kind == Some(group.kind.as_str()) || self.bug.is_panic_in(&group.first) && self.bug.is_panic_in(&group.last)
     }
 
     /// Whether the bug can cause these anomalies, in a run in which members logged its fatal error `exits` times.
     fn can_cause(&self, check: &str, group: &AnomalyGroup, exits: u64) -> bool {
-        let is_listed = self.defect.checks.contains(&check);
+        let is_listed = self.bug.checks.contains(&check);
         match (check, group.kind.as_str()) {
             // An exit beyond those has another cause.
             ("recovery", "crashed") => group.count <= exits,
             ("recovery", "not_recovered") => is_listed || exits > 0,
             ("recovery", _) => false,
             // Members that compare their hashes notice that they differ.
-            ("logs", "corruption") => is_listed && self.defect.aftermath == Some(Aftermath::MembersDiffer),
+            ("logs", "corruption") => is_listed && self.bug.follow_on == Some(FollowOnFailures::MembersDiffer),
             ("logs", _) => self.is_logged_in(group),
             _ => is_listed,
         }
@@ -183,12 +183,12 @@ fn groups(findings: &[Finding]) -> impl Iterator<Item = (&str, &AnomalyGroup)> {
     findings.iter().flat_map(|finding| finding.anomalies.iter().map(|group| (finding.name.as_str(), group)))
 }
 
-/// The onsets that are a bug's own fatal error in a member's log.
-fn logged_exits(findings: &[Finding]) -> impl Iterator<Item = Onset> {
-    let recognised = groups(findings).filter(|(_, group)| group.known_defect.is_some());
-    let onsets = recognised
-        .filter_map(|(check, group)| Some(Onset { defect: KnownDefect::of(check, &group.kind)?, at_seconds: group.first.at_seconds? }));
-    onsets.filter(|onset| onset.defect.aftermath.is_some())
+/// The triggers that are a bug's own fatal error in a member's log.
+fn logged_exits(findings: &[Finding]) -> impl Iterator<Item = Trigger> {
+    let recognised = groups(findings).filter(|(_, group)| group.known_bug.is_some());
+    let triggers = recognised
+        .filter_map(|(check, group)| Some(Trigger { bug: KnownBug::of(check, &group.kind)?, at_seconds: group.first.at_seconds? }));
+    triggers.filter(|trigger| trigger.bug.follow_on.is_some())
 }
 
 #[cfg(test)]
@@ -213,12 +213,12 @@ mod tests {
         anomalies.into_finding(check, BTreeMap::new(), None)
     }
 
-    /// The defect that each finding is attributed to; empty for none.
-    fn attributed<const N: usize>(onsets: &Onsets, version: &str, mut findings: [Finding; N]) -> [String; N] {
+    /// The bug that each finding is attributed to; empty for none.
+    fn attributed<const N: usize>(triggers: &Triggers, version: &str, mut findings: [Finding; N]) -> [String; N] {
         let mut info = run_info(&Shape { members: 3, ..Shape::default() });
         info.etcd.version = version.to_owned();
-        onsets.attribute(&mut findings, &info);
-        findings.map(|finding| finding.anomalies[0].known_defect.clone().unwrap_or_default())
+        triggers.attribute(&mut findings, &info);
+        findings.map(|finding| finding.anomalies[0].known_bug.clone().unwrap_or_default())
     }
 
     #[test]
@@ -230,8 +230,8 @@ mod tests {
                 finding("real_time", "stale_read", 3),
             ]
         };
-        assert_eq!(attributed(&Onsets::default(), "3.7.5", findings(3)), ["etcd#22376", "etcd#22376", ""]);
-        assert_eq!(attributed(&Onsets::default(), "3.7.5", findings(1)), ["etcd#22376", "", ""]);
+        assert_eq!(attributed(&Triggers::default(), "3.7.5", findings(3)), ["etcd#22376", "etcd#22376", ""]);
+        assert_eq!(attributed(&Triggers::default(), "3.7.5", findings(1)), ["etcd#22376", "", ""]);
     }
 
     #[test]
@@ -240,13 +240,13 @@ mod tests {
             let old_read = TxnOp::Range(Range { revision: 1, ..Range::default() });
             let mut etcd = Etcd::default();
             etcd.rejected(1, Request::Txn(Txn { success: vec![old_read, operation], ..Txn::default() }), ApiError::Compacted);
-            let mut onsets = Onsets::default();
+            let mut triggers = Triggers::default();
             for event in etcd.finish().events {
                 if let Event::Invoke(invoke) = event {
-                    onsets.rejected(&invoke, ApiError::Compacted);
+                    triggers.rejected(&invoke, ApiError::Compacted);
                 }
             }
-            attributed(&onsets, version, [finding("divergence", "members_disagree", 60), finding("raft", "two_leaders", 60)])
+            attributed(&triggers, version, [finding("divergence", "members_disagree", 60), finding("raft", "two_leaders", 60)])
         };
         assert_eq!(after_rejection_of(TxnOp::Put(Put::default()), "3.6.18"), ["etcd#18667", ""]);
         assert_eq!(after_rejection_of(TxnOp::Put(Put::default()), "3.7.5"), ["", ""]);
@@ -258,12 +258,12 @@ mod tests {
         let after_power_loss = |committed, member, second: u64| {
             let step = |step| Event::Protocol(ProtocolEvent { member: M3, at: SECOND, step });
             let stage = FaultStage::Effect(FaultEffect::NameChangesLost { member, changes: 1 });
-            let mut onsets = Onsets::default();
-            onsets.observe(&step(Step::SnapshotReceived { index: 240 }));
-            onsets.observe(&step(Step::BackendCommitted { index: Some(committed) }));
-            onsets.observe(&Event::Fault(FaultEvent { fault: 0, at: second * SECOND, stage }));
+            let mut triggers = Triggers::default();
+            triggers.observe(&step(Step::SnapshotReceived { index: 240 }));
+            triggers.observe(&step(Step::BackendCommitted { index: Some(committed) }));
+            triggers.observe(&Event::Fault(FaultEvent { fault: 0, at: second * SECOND, stage }));
             let [stale_read, _] =
-                attributed(&onsets, "3.7.5", [finding("real_time", "stale_read", 60), finding("replicas", "different_revision", 70)]);
+                attributed(&triggers, "3.7.5", [finding("real_time", "stale_read", 60), finding("replicas", "different_revision", 70)]);
             [stale_read]
         };
         assert_eq!(after_power_loss(240, M3, 2), ["etcd/snapshot-install"]);
@@ -272,26 +272,26 @@ mod tests {
         assert_eq!(after_power_loss(240, M3, 7), [""]);
     }
 
-    /// A bug that had its onset on m3, in second 1.
-    fn triggered(defect: &'static str) -> Onsets {
-        Onsets { found: [(defect, SECOND)].into(), reverted: [M3.name()].into(), ..Onsets::default() }
+    /// A bug that had its trigger on m3, in second 1.
+    fn triggered(bug: &'static str) -> Triggers {
+        Triggers { found: [(bug, SECOND)].into(), reverted: [M3.name()].into(), ..Triggers::default() }
     }
 
     #[test]
     fn an_onset_without_its_effect_explains_nothing() {
-        for defect in [DIVERGES_ON_OLD_READS, SNAPSHOT_INSTALL] {
+        for bug in [DIVERGES_ON_OLD_READS, SNAPSHOT_INSTALL] {
             let findings = [finding("ledger", "lost_order", 5), finding("real_time", "stale_read", 5)];
-            assert_eq!(attributed(&triggered(defect), "3.6.18", findings), ["", ""], "{defect}");
+            assert_eq!(attributed(&triggered(bug), "3.6.18", findings), ["", ""], "{bug}");
             let differed_before = [finding("divergence", "members_disagree", 0), finding("ledger", "lost_order", 5)];
-            assert_eq!(attributed(&triggered(defect), "3.6.18", differed_before), ["", ""], "{defect}");
+            assert_eq!(attributed(&triggered(bug), "3.6.18", differed_before), ["", ""], "{bug}");
         }
-        let on_another_member = Onsets { reverted: ["m1".to_owned()].into(), ..triggered(SNAPSHOT_INSTALL) };
+        let on_another_member = Triggers { reverted: ["m1".to_owned()].into(), ..triggered(SNAPSHOT_INSTALL) };
         assert_eq!(attributed(&on_another_member, "3.6.18", [finding("replicas", "different_hash", 5)]), [""]);
     }
 
     #[test]
     fn a_bug_that_occurred_explains_only_what_it_can_cause() {
-        for defect in [DIVERGES_ON_OLD_READS, SNAPSHOT_INSTALL] {
+        for bug in [DIVERGES_ON_OLD_READS, SNAPSHOT_INSTALL] {
             let findings = [
                 finding("replicas", "different_content", 9),
                 finding("ledger", "lost_order", 5),
@@ -302,7 +302,7 @@ mod tests {
                 finding("logs", "panic", 5),
                 finding("recovery", "crashed", 5),
             ];
-            assert_eq!(attributed(&triggered(defect), "3.6.18", findings), [defect, defect, "", "", "", "", "", ""]);
+            assert_eq!(attributed(&triggered(bug), "3.6.18", findings), [bug, bug, "", "", "", "", "", ""]);
         }
     }
 
@@ -311,8 +311,8 @@ mod tests {
         let logged = || finding("logs", "snapshot_index_behind", 2);
         let mut twice = finding("recovery", "crashed", 3);
         twice.anomalies[0].count = 2;
-        assert_eq!(attributed(&Onsets::default(), "3.7.5", [logged(), twice]), ["etcd#20426", ""]);
-        assert_eq!(attributed(&Onsets::default(), "3.7.5", [logged(), finding("recovery", "promoted_unstarted", 3)]), ["etcd#20426", ""]);
+        assert_eq!(attributed(&Triggers::default(), "3.7.5", [logged(), twice]), ["etcd#20426", ""]);
+        assert_eq!(attributed(&Triggers::default(), "3.7.5", [logged(), finding("recovery", "promoted_unstarted", 3)]), ["etcd#20426", ""]);
     }
 
     #[test]
