@@ -18,9 +18,9 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
-use ticketcd::report::RunResult;
-use ticketcd::report::numbers::counted;
 use ticketcd_history::run_dir::RunDir;
+use ticketcd_report::RunResult;
+use ticketcd_report::numbers::counted;
 
 use tables::spread;
 
@@ -74,7 +74,7 @@ fn availability(peers: &Path, scratch: &Path, rounds: u64) -> String {
             format!("{}, {:.2} s", counted(largest(|seen| seen.failed) as u64, "request"), largest(|seen| seen.outage_seconds));
         table.push_str(&format!("| {name} | {} | {} | {} s | {} s | {differences} |\n", failed(0), failed(1), outage(0), outage(1)));
     }
-    let etcd = ticketcd::release::resolve(None).map(|etcd| etcd.info().version).unwrap_or_default();
+    let etcd = ticketcd_testbed::release::resolve(None).map(|etcd| etcd.info().version).unwrap_or_default();
     table.push_str(&format!(
         "\nMedian (lowest–highest) of {rounds} rounds on three members of etcd {etcd}. Each client starts {PUTS_PER_SECOND} puts per second, \
          with a timeout of {TIMEOUT}."

@@ -20,14 +20,14 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
-use ticketcd::etcd::{Client, Collectors, Endpoint};
-use ticketcd::proxy::{Options, Ports, Proxy, Recordable, Values};
-use ticketcd::record::{Reader, Recorder, Sink};
-use ticketcd::report::numbers::count;
 use ticketcd::scenario::types::Cluster;
-use ticketcd::testbed::{Prepared, Route, StartOptions};
+use ticketcd_client::etcd::{Client, Collectors, Endpoint};
+use ticketcd_client::record::{Reader, Recorder, Sink};
 use ticketcd_history::event::Event;
 use ticketcd_history::writer::HistoryWriter;
+use ticketcd_proxy::{Options, Ports, Proxy, Recordable, Values};
+use ticketcd_report::numbers::count;
+use ticketcd_testbed::testbed::{Prepared, Route, StartOptions};
 use tokio::runtime::Runtime;
 
 use tables::spread;
@@ -142,7 +142,7 @@ impl Bench<'_> {
         let ports = Ports::bind(3).expect("ports");
         let (proxy, collectors) = self.runtime.block_on(async {
             let next = self.clients[0].status(TIMEOUT).await.expect("a status").revision + 1;
-            let options = Options::new(self.members.clone(), ticketcd::net::own_process);
+            let options = Options::new(self.members.clone(), ticketcd_testbed::net::own_process);
             (Proxy::start(&ports, options, sink.clone()).expect("a proxy"), collects.then(|| Collectors::start(&self.clients, &sink, next)))
         });
         let rate = self.load(request, ports.urls());

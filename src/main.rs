@@ -5,8 +5,8 @@ use std::process::ExitCode;
 
 use nix::sys::resource::{Resource, getrlimit, rlim_t, setrlimit};
 use ticketcd::cli::Cli;
-use ticketcd::printable;
-use ticketcd::terminal::{Screen, is_coloured, note};
+use ticketcd_base::printable;
+use ticketcd_base::terminal::{Screen, is_coloured, note};
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::{Layer, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;

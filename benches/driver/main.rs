@@ -124,7 +124,7 @@ fn compare(sizes: &[(u8, u32)], rounds: u64, seconds: u64) -> String {
     }
     // Figures of an unoptimised build are higher, those of this program more than those of its libraries.
     let build = if cfg!(debug_assertions) { "development build" } else { "optimised build" };
-    let etcd = ticketcd::release::resolve(None).map(|etcd| etcd.info().version).unwrap_or_default();
+    let etcd = ticketcd_testbed::release::resolve(None).map(|etcd| etcd.info().version).unwrap_or_default();
     let processors = std::thread::available_parallelism().map_or(0, usize::from);
     format!(
         "{table}\nMedian (lowest–highest) of {rounds} rounds of at least {seconds} s for each; {build}, etcd {etcd}, {processors} CPUs for everything."

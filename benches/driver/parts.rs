@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use ticketcd::report::spread::Median;
+use ticketcd_report::spread::Median;
 
 use crate::{DRIVER, Figure, Measured, Variant, measure};
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 use etcd_client::{Compare, CompareOp, GetOptions, KeyValue, Txn, TxnOp, TxnOpResponse, WatchOptions};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use ticketcd::dataset::Dataset;
-use ticketcd::testbed::{Access, Route, Testbed};
+use ticketcd_shop::dataset::Dataset;
+use ticketcd_testbed::testbed::{Access, Route, Testbed};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use ticketcd::report::spread::Median;
+use ticketcd_report::spread::Median;
 
 /// Reads `[FILE] [ROUNDS] [SECONDS]`: the document to update, and two numbers with these defaults.
 pub(crate) fn arguments(rounds: u64, seconds: u64) -> (Option<PathBuf>, u64, u64) {

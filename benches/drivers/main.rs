@@ -13,7 +13,7 @@ mod tables;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use ticketcd::report::RunResult;
+use ticketcd_report::RunResult;
 
 use tables::spread;
 

@@ -20,9 +20,8 @@ use std::time::{Duration, Instant};
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike as _;
 use serde_json::Value;
-use ticketcd::record::Sink;
 use ticketcd::scenario::types::Cluster;
-use ticketcd::testbed::{Prepared, StartOptions, Testbed};
+use ticketcd_client::record::Sink;
 use ticketcd_history::Blob;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
@@ -32,6 +31,7 @@ use ticketcd_history::run_dir::RunDir;
 use ticketcd_judge::checks::check_run;
 use ticketcd_judge::linearizability::{History, Model, Operation, is_linearizable};
 use ticketcd_synth::{Size, run_info, write_run};
+use ticketcd_testbed::testbed::{Prepared, StartOptions, Testbed};
 
 use tables::spread;
 
@@ -125,7 +125,7 @@ fn puts(peers: &Path, scratch: &Path, rounds: u64, seconds: u64) -> String {
         }
     }
     runtime.block_on(testbed.stop());
-    let etcd = ticketcd::release::resolve(None).map(|etcd| etcd.info().version).unwrap_or_default();
+    let etcd = ticketcd_testbed::release::resolve(None).map(|etcd| etcd.info().version).unwrap_or_default();
     let processors = std::thread::available_parallelism().map_or(0, usize::from);
     table.push_str(&format!(
         "\nMedian (lowest–highest) of {rounds} rounds of {seconds} s, in turns on one cluster of etcd {etcd}, \

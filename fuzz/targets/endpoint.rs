@@ -9,14 +9,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Response};
 use libfuzzer_sys::fuzz_target;
-use ticketcd::etcd::{Client, Endpoint, RecordingClient, Security, Watch, WatchRange, fit};
-use ticketcd::record::Sink;
-use ticketcd::shop::queries::names::nearest_name;
-use ticketcd::shop::queries::{Named, Search, account_of, events_of, revenue_of_all};
+use ticketcd_client::etcd::{Client, Endpoint, RecordingClient, Security, Watch, WatchRange, fit};
+use ticketcd_client::record::Sink;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Delete, Put, Range, Request, ResponseBody, Txn, TxnOp};
 use ticketcd_model::Keyspace;
+use ticketcd_shop::shop::queries::names::nearest_name;
+use ticketcd_shop::shop::queries::{Named, Search, account_of, events_of, revenue_of_all};
 use tokio::net::UnixListener;
 use tokio::runtime::Runtime;
 
@@ -143,9 +143,9 @@ async fn ask(what: u8, client: &Client) {
 }
 
 /// An error is short, and can be printed.
-fn said<T>(result: Result<T, ticketcd::shop::queries::QueryError>) {
+fn said<T>(result: Result<T, ticketcd_shop::shop::queries::QueryError>) {
     if let Err(error) = result {
         let text = error.to_string();
-        assert!(text.len() < 4_000 && !text.chars().any(ticketcd::printable::is_hidden), "{text:?}");
+        assert!(text.len() < 4_000 && !text.chars().any(ticketcd_base::printable::is_hidden), "{text:?}");
     }
 }

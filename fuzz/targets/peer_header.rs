@@ -2,7 +2,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use ticketcd::net::peer_header::{is_complete, parse};
+use ticketcd_testbed::net::peer_header::{is_complete, parse};
 
 fuzz_target!(|bytes: &[u8]| {
     let header = parse(bytes);

@@ -2,8 +2,8 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use ticketcd::printable::{CELL_CHARACTERS_MAX, cell, is_hidden, json, lines, text};
-use ticketcd::terminal::{Screen, Table};
+use ticketcd_base::printable::{CELL_CHARACTERS_MAX, cell, is_hidden, json, lines, text};
+use ticketcd_base::terminal::{Screen, Table};
 
 fuzz_target!(|original: &str| {
     assert!(!text(original).chars().any(is_hidden));

@@ -4,8 +4,8 @@
 use std::sync::LazyLock;
 
 use libfuzzer_sys::fuzz_target;
-use ticketcd::printable::is_hidden;
-use ticketcd::{report, scenario};
+use ticketcd::scenario;
+use ticketcd_base::printable::is_hidden;
 use ticketcd_fuzz::{Run, write};
 use ticketcd_history::run_dir::RunDir;
 
@@ -14,15 +14,15 @@ static RUN: LazyLock<Run> = LazyLock::new(Run::synthetic);
 fuzz_target!(|bytes: &[u8]| {
     let run = RunDir::new(&RUN.directory);
     write(&run.run_info(), bytes);
-    let report = match report::build(&RUN.directory, scenario::terms) {
+    let report = match ticketcd_report::build(&RUN.directory, scenario::terms) {
         Ok(report) => report,
         Err(error) => {
-            let text = ticketcd::printable::lines(&error.to_string()).into_owned();
+            let text = ticketcd_base::printable::lines(&error.to_string()).into_owned();
             assert!(!text.chars().any(|letter| letter != '\n' && is_hidden(letter)), "{text:?}");
             return;
         }
     };
-    report::write(&report, &RUN.directory).expect("reports in memory");
+    ticketcd_report::write(&report, &RUN.directory).expect("reports in memory");
     for file in ["report.html", "junit.xml", "summary.md", "result.json"] {
         let text = std::fs::read_to_string(RUN.directory.join(file)).expect("a report");
         let hidden = text.chars().find(|letter| *letter != '\n' && is_hidden(*letter));

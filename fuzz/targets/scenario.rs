@@ -2,7 +2,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use ticketcd::printable::is_hidden;
+use ticketcd_base::printable::is_hidden;
 
 fuzz_target!(|text: &str| {
     match ticketcd::scenario::parse("fuzz.toml", text) {

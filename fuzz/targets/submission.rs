@@ -9,8 +9,6 @@ use std::sync::LazyLock;
 
 use libfuzzer_sys::fuzz_target;
 use ticketcd_fuzz::{memory_directory, write};
-use ticketcd_report as report;
-use ticketcd_testbed::release;
 
 /// These modules are private to the command line.
 #[path = "../../src/cli/grade"]

@@ -2,21 +2,21 @@
 
 use serde::Serialize;
 use sha2::{Digest, Sha256};
+use ticketcd_base::printable;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::{OrderKey, Revision};
 use ticketcd_model::Cents;
+use ticketcd_shop::shop::purchase::{OptimisticSettings, ShardedSettings, Strategy, StrategyContext};
+use ticketcd_shop::shop::queries::names::exists;
+use ticketcd_shop::shop::queries::{Found, FoundEvent, Named, event_of};
+use ticketcd_shop::shop::{Order, PurchaseResult, Shop, StockCache};
 
 use super::connection::{Access, COMMAND_TIMEOUT, ShopSession};
 use super::exit::CodeMeaning;
 use super::{Exit, Failure, print_as};
-use crate::printable;
 use crate::run::{base36, purchase_date};
 use crate::scenario::nearest;
 use crate::scenario::streams::stream;
-use crate::shop::purchase::{OptimisticSettings, ShardedSettings, Strategy, StrategyContext};
-use crate::shop::queries::names::exists;
-use crate::shop::queries::{Found, FoundEvent, Named, event_of};
-use crate::shop::{Order, PurchaseResult, Shop, StockCache};
 
 /// The exit codes of `buy`. A refusal is neither an error nor a verdict, but scripts must be able to detect it.
 pub(super) const EXIT_CODES: [CodeMeaning; 6] = [
@@ -82,7 +82,7 @@ struct Line<'response> {
 pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let deadline = args.access.connection.deadline(COMMAND_TIMEOUT);
     let mut session = deadline.bound(ShopSession::begin(&args.access.connection)).await?;
-    let milliseconds = crate::record::clock::wall_time().timestamp_millis().unsigned_abs();
+    let milliseconds = ticketcd_client::record::clock::wall_time().timestamp_millis().unsigned_abs();
     let key = OrderKey { buyer: std::process::id(), sequence: 1 };
     let order = Order { key, user: args.user, event: args.event, items: args.items, due: 0 };
     if let Some(fault) = order.fault() {
@@ -204,8 +204,9 @@ fn sentence(bought: &PurchaseResult, reason: Option<&str>, id: &str, order: &Ord
 
 #[cfg(test)]
 mod tests {
+    use ticketcd_shop::shop::queries::TicketStock;
+
     use super::*;
-    use crate::shop::queries::TicketStock;
 
     #[test]
     fn quantities_may_be_strings() {

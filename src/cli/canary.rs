@@ -4,20 +4,20 @@ use std::ops::ControlFlow;
 use std::path::PathBuf;
 
 use clap::ValueHint;
+use ticketcd_base::printable;
+use ticketcd_base::terminal::note;
 use ticketcd_judge::known_bugs::{KNOWN_BUGS, KnownBug};
+use ticketcd_report::canary::{BugResult, CanaryResult, CanaryRun, Outcome, render};
+use ticketcd_report::matrix::MatrixResult;
+use ticketcd_report::numbers::seconds;
+use ticketcd_testbed::release::EtcdBinary;
+use ticketcd_testbed::testbed::local;
 
-use crate::printable;
-use crate::release::EtcdBinary;
-use crate::report::canary::{BugResult, CanaryResult, CanaryRun, Outcome, render};
-use crate::report::matrix::MatrixResult;
-use crate::report::numbers::seconds;
 use crate::run::RunOptions;
 use crate::run::directory::DEFAULT_PARENT;
 use crate::run::suite::{Ended, Suite, run_suite};
 use crate::scenario::types::Canary;
 use crate::scenario::{Scenario, canaries};
-use crate::terminal::note;
-use crate::testbed::local;
 
 use super::hunt::{known_bug, resolve};
 use super::output::create_directory;

@@ -2,8 +2,8 @@
 
 use clap::ValueHint;
 use ticketcd_history::run_info::Profile;
+use ticketcd_report::result::DEVELOPMENT_BUILD;
 
-use crate::report::result::DEVELOPMENT_BUILD;
 use crate::scenario::{self, Override};
 
 use super::load_flags::not_applicable;

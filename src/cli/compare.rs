@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::ValueHint;
 
-use crate::report::comparison;
+use ticketcd_report::comparison;
 
 use super::{Exit, Failure, cannot_write, print_as, shown};
 

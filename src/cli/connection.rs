@@ -8,20 +8,20 @@ use std::time::Duration;
 use clap::ValueHint;
 use clap::builder::BoolishValueParser;
 use itertools::Itertools;
+use ticketcd_client::etcd::errors::is_refusal;
+use ticketcd_client::etcd::{Client, ClientError, Endpoint, RecordingClient, Security, variables};
+use ticketcd_client::record::Sink;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::request::Range;
 use ticketcd_model::Keyspace;
+use ticketcd_shop::dataset::unfinished;
+use ticketcd_shop::shop::queries::names::{is_empty, names_of, nearest_name};
+use ticketcd_shop::shop::queries::{Named, QueryError};
+use ticketcd_testbed::testbed::external::{leftovers, password};
 use tokio::time::{Instant, timeout_at};
 
 use super::{Failure, note_wrapped};
-use crate::dataset::unfinished;
-use crate::etcd::errors::is_refusal;
-use crate::etcd::{Client, ClientError, Endpoint, RecordingClient, Security, variables};
-use crate::record::Sink;
 use crate::scenario::units::Span;
-use crate::shop::queries::names::{is_empty, names_of, nearest_name};
-use crate::shop::queries::{Named, QueryError};
-use crate::testbed::external::{leftovers, password};
 
 /// Time limit for the whole command [default: 2m, or 1h for `dataset`]
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);

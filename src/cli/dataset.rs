@@ -5,18 +5,18 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::{Value, json};
+use ticketcd_base::printable;
+use ticketcd_base::terminal::note;
+use ticketcd_client::record::Sink;
 use ticketcd_model::Keyspace;
+use ticketcd_report::numbers::count;
+use ticketcd_shop::dataset::{self, Dataset, DatasetError, LoadOptions, Loaded, Progress, Target, Verified};
 use tokio_util::sync::CancellationToken;
 
 use super::connection::{Access, Connection};
 use super::{Exit, Failure, interruptible, print_as};
-use crate::dataset::{self, Dataset, DatasetError, LoadOptions, Loaded, Progress, Target, Verified};
-use crate::printable;
-use crate::record::Sink;
-use crate::report::numbers::count;
 use crate::scenario::types;
 use crate::scenario::units::Span;
-use crate::terminal::note;
 
 /// How long a request may take: longer than etcd itself waits for an election.
 const TIMEOUT: Duration = Duration::from_secs(10);

@@ -3,14 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use clap::ValueHint;
+use ticketcd_base::printable;
+use ticketcd_base::terminal::Screen;
+use ticketcd_report::numbers::count;
+use ticketcd_report::{PAGE, RunVerdict, summary, with_escaped_text};
 
 use crate::live::Page;
-use crate::printable;
-use crate::report::numbers::count;
-use crate::report::{PAGE, RunVerdict, summary, with_escaped_text};
 use crate::run::{self, RunOptions};
 use crate::scenario;
-use crate::terminal::Screen;
 
 use super::output::create_directory;
 use super::run_flags::{ClusterFlags, LiveFlags};

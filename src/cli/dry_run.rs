@@ -1,9 +1,10 @@
 //! `--dry-run`: validate a scenario and print its plan.
 
+use ticketcd_base::terminal::{Screen, note};
+
 use super::{Exit, Failure, note_wrapped, print, print_json};
 use crate::run::{self, DryRun, DryRunDetails, RunOptions};
 use crate::scenario::LoadSource;
-use crate::terminal::{Screen, note};
 
 /// Validates every variant of a run, and prints the plan of the first one.
 pub(super) async fn execute(variants: Vec<RunOptions>, repetitions: u32, is_json: bool) -> Result<Exit, Failure> {

@@ -1,11 +1,11 @@
 //! `ticketcd etcd`.
 
 use clap::Subcommand;
+use ticketcd_base::terminal::{Screen, Table, note};
 use ticketcd_judge::known_bugs::outdated_table_remark;
+use ticketcd_testbed::release::{self, BuildState, Installed, ReleaseError, VerifiedBuild};
 
 use super::{Exit, Failure, block_on, interruptible, note_wrapped, print, print_as};
-use crate::release::{self, BuildState, Installed, ReleaseError, VerifiedBuild};
-use crate::terminal::{Screen, Table, note};
 
 #[derive(Subcommand)]
 pub(super) enum Command {

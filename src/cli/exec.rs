@@ -4,12 +4,12 @@ use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
 use clap::ValueHint;
+use ticketcd_base::printable::{self, shell};
 use ticketcd_history::io_reason;
+use ticketcd_testbed::testbed::program;
 
-use crate::printable::{self, shell};
 use crate::run::RunOptions;
 use crate::scenario::{self, Override};
-use crate::testbed::program;
 
 use super::load_flags::not_applicable;
 use super::output::Judged;

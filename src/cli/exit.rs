@@ -4,16 +4,16 @@ use std::fmt::Display;
 use std::io;
 use std::panic::AssertUnwindSafe;
 
+use ticketcd_base::printable;
+use ticketcd_base::terminal::{Screen, is_coloured};
 use ticketcd_history::io_reason;
+use ticketcd_testbed::testbed::TestbedError;
+use ticketcd_testbed::testbed::kubernetes::KubernetesError;
 use tokio::task::JoinError;
 
 use super::buy;
-use crate::printable;
 use crate::run::RunError;
 use crate::scenario::ScenarioError;
-use crate::terminal::{Screen, is_coloured};
-use crate::testbed::TestbedError;
-use crate::testbed::kubernetes::KubernetesError;
 
 /// The exit code of a command that completed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

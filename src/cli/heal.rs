@@ -4,11 +4,11 @@ use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
 use clap::ValueHint;
+use ticketcd_base::printable;
+use ticketcd_base::terminal::note;
+use ticketcd_testbed::testbed::external::heal::{self, Heal};
 
 use super::{Exit, Failure, cannot, note_wrapped, print};
-use crate::printable;
-use crate::terminal::note;
-use crate::testbed::external::heal::{self, Heal};
 
 #[derive(clap::Args)]
 pub(super) struct Args {

@@ -4,20 +4,20 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 use clap::ValueHint;
+use ticketcd_base::printable;
+use ticketcd_base::terminal::{Screen, note};
 use ticketcd_judge::known_bugs::{KNOWN_BUGS, KnownBug, outdated_table_remark};
+use ticketcd_report::numbers::counted;
+use ticketcd_testbed::release::{self, EtcdBinary};
+use ticketcd_testbed::testbed::{Capability, local};
 use tokio_util::sync::CancellationToken;
 
 use crate::hunt::generate::generate_for;
 use crate::hunt::shrink::{Tried, occurrences};
 use crate::hunt::{Hunt, HuntError, HuntOptions, Limit, Outcome, Record, Summary, render};
-use crate::printable;
-use crate::release::{self, EtcdBinary};
-use crate::report::numbers::counted;
 use crate::run::{self, RunOptions, directory};
 use crate::scenario::types::Cluster;
 use crate::scenario::units::Span;
-use crate::terminal::{Screen, note};
-use crate::testbed::{Capability, local};
 
 use super::output::{Judged, conclude};
 use super::run::new_seed;

@@ -4,13 +4,13 @@ use std::io::IsTerminal;
 use std::path::PathBuf;
 
 use clap::ValueHint;
+use ticketcd_base::terminal::{GOOD, Screen, TITLE, WARNING};
+use ticketcd_report::decide::unmet;
+use ticketcd_report::{PAGE, drawing, summary, with_escaped_text};
 
 use crate::live::Page;
-use crate::report::decide::unmet;
-use crate::report::{PAGE, drawing, summary, with_escaped_text};
 use crate::run::{self, RunOptions};
 use crate::scenario::{self, Expectation, Scenario, types::Lesson};
-use crate::terminal::{GOOD, Screen, TITLE, WARNING};
 
 use super::run_flags::{ClusterFlags, LiveFlags};
 use super::scenario::list;

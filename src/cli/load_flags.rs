@@ -5,9 +5,9 @@ use std::ffi::OsStr;
 use clap::builder::TypedValueParser;
 use clap::error::ErrorKind;
 use clap::{Arg, Command, Error};
+use ticketcd_report::numbers::{count, counted};
 
 use super::note_wrapped;
-use crate::report::numbers::{count, counted};
 use crate::scenario::{Override, Scenario, ScenarioError};
 
 #[derive(Default, clap::Args)]

@@ -41,12 +41,12 @@ pub(super) fn schema(args: Schema) -> Result<Exit, Failure> {
     let schema = match args.of {
         Of::Reference => return print(&crate::scenario::reference()),
         Of::Scenario => crate::scenario::schema(),
-        Of::Result => crate::report::result_schema(),
-        Of::Capacity => crate::report::capacity::capacity_schema(),
-        Of::Matrix => crate::report::matrix_schema(),
-        Of::Comparison => crate::report::comparison::comparison_schema(),
+        Of::Result => ticketcd_report::result_schema(),
+        Of::Capacity => ticketcd_report::capacity::capacity_schema(),
+        Of::Matrix => ticketcd_report::matrix_schema(),
+        Of::Comparison => ticketcd_report::comparison::comparison_schema(),
         Of::Hunt => crate::hunt::hunt_schema(),
-        Of::Canary => crate::report::canary::canary_schema(),
+        Of::Canary => ticketcd_report::canary::canary_schema(),
     };
     print(&format!("{schema:#}\n"))
 }

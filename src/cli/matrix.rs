@@ -5,10 +5,10 @@ use std::path::Path;
 use itertools::Itertools;
 use rand::RngExt;
 use ticketcd_history::run_dir::RunDir;
+use ticketcd_report::index::read_matrix;
+use ticketcd_report::is_plain_name;
+use ticketcd_report::matrix::{MatrixResult, MatrixRow, render};
 
-use crate::report::index::read_matrix;
-use crate::report::is_plain_name;
-use crate::report::matrix::{MatrixResult, MatrixRow, render};
 use crate::scenario::streams::stream;
 use crate::scenario::{self, Scenario};
 

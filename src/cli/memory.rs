@@ -8,9 +8,10 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::thread;
 use std::time::Duration;
 
+use ticketcd_base::platform;
+use ticketcd_base::settings::units::Size;
+
 use super::Failure;
-use crate::platform;
-use crate::settings::units::Size;
 
 /// How often the memory is looked at.
 const INTERVAL: Duration = Duration::from_millis(5);

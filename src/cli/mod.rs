@@ -55,10 +55,10 @@ pub use exit::{Exit, Failure};
 
 use exit::cannot;
 use output::{cannot_write, note_wrapped, print, print_as, print_json, shown, to_json};
+use ticketcd_base::terminal::Screen;
+use ticketcd_client::etcd::variables;
 
-use crate::etcd::variables;
 use crate::run::interrupt;
-use crate::terminal::Screen;
 
 /// Load testing and consistency verification for etcd
 ///

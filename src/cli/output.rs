@@ -6,15 +6,15 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use ticketcd_base::printable;
+use ticketcd_base::terminal::{Screen, note};
+use ticketcd_report::decide::unmet;
+use ticketcd_report::summary::Verbosity;
+use ticketcd_report::{PAGE, RunResult, markdown, summary, with_escaped_text};
 
 use super::{Exit, Failure, cannot, offered};
-use crate::printable;
-use crate::report::decide::unmet;
-use crate::report::summary::Verbosity;
-use crate::report::{PAGE, RunResult, markdown, summary, with_escaped_text};
 use crate::run::directory;
 use crate::scenario::Expectation;
-use crate::terminal::{Screen, note};
 
 /// Prints a result. A closed pipe (`| head`) is no failure.
 pub(super) fn print(text: &str) -> Result<Exit, Failure> {

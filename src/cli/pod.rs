@@ -8,12 +8,13 @@ use std::os::fd::AsFd as _;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
+use ticketcd_testbed::net::control;
+use ticketcd_testbed::testbed::kubernetes::{CONTROL_PORT, UNUSED_TIMEOUT, supervisor};
+
 use super::{Exit, Failure, block_on, cannot};
 use crate::drivers::{self, Connection};
-use crate::net::control;
 use crate::run::kubernetes;
 use crate::scenario;
-use crate::testbed::kubernetes::{CONTROL_PORT, UNUSED_TIMEOUT, supervisor};
 
 #[derive(clap::Subcommand)]
 pub(super) enum Command {

@@ -4,18 +4,18 @@ use std::collections::BTreeMap;
 
 use clap::Subcommand;
 use serde::Serialize;
+use ticketcd_base::terminal::{Screen, Table};
 use ticketcd_history::Revision;
 use ticketcd_model::records::{Purchase, PurchasedTicket};
 use ticketcd_model::{Cents, Total};
+use ticketcd_report::numbers::{count, counted};
+use ticketcd_shop::shop::queries::names::exists;
+use ticketcd_shop::shop::queries::{
+    Account, AccountEvent, Found, FoundEvent, Named, Revenues, Search, TicketStock, account_of, events_of, revenue_of_all,
+};
 
 use super::connection::{Access, COMMAND_TIMEOUT, ShopSession};
 use super::{Exit, Failure, print_as};
-use crate::report::numbers::{count, counted};
-use crate::shop::queries::names::exists;
-use crate::shop::queries::{
-    Account, AccountEvent, Found, FoundEvent, Named, Revenues, Search, TicketStock, account_of, events_of, revenue_of_all,
-};
-use crate::terminal::{Screen, Table};
 
 #[derive(Subcommand)]
 pub(super) enum Command {
@@ -328,9 +328,9 @@ fn events_table(response: &Events<'_>, screen: Screen) -> String {
 #[cfg(test)]
 mod tests {
     use ticketcd_model::records::{EventRecord, parse_purchases};
+    use ticketcd_shop::shop::queries::Revenue as TypeRevenue;
 
     use super::*;
-    use crate::shop::queries::Revenue as TypeRevenue;
 
     #[test]
     fn an_empty_filter_is_refused_and_no_filter_finds_everything() {

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use clap::ValueHint;
+use ticketcd_report::numbers::counted;
+use ticketcd_testbed::release::{UpgradePath, upgrade_path};
 
-use crate::release::{UpgradePath, upgrade_path};
-use crate::report::numbers::counted;
 use crate::run::rehearsal;
 use crate::scenario::types::Pinning;
 use crate::scenario::{self, Override, Scenario};

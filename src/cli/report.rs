@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 
 use clap::ValueHint;
 
-use crate::report::{self, export, index, matrix, matrix_page};
+use ticketcd_report::{export, index, matrix, matrix_page};
 
 use super::check::judge;
 use super::{Exit, Failure, cannot_write, note_wrapped, print};
@@ -88,7 +88,7 @@ fn warn(failure: &Failure) {
 
 fn write_report(args: &Args) -> Result<PathBuf, Failure> {
     let report = judge(&args.path, None, "report on")?;
-    report::write(&report, &args.path).map_err(|error| Failure::NotCarriedOut(format!("cannot write the report: {error}")))?;
+    ticketcd_report::write(&report, &args.path).map_err(|error| Failure::NotCarriedOut(format!("cannot write the report: {error}")))?;
     if let Some(path) = &args.csv {
         let written = File::create(path).and_then(|file| export::write_operations(&report, &mut BufWriter::new(file)));
         written.map_err(cannot_write(path))?;
@@ -99,7 +99,7 @@ fn write_report(args: &Args) -> Result<PathBuf, Failure> {
         let failed = |error| Failure::NotCarriedOut(format!("cannot write {}: {error}", path.display()));
         export::parquet::write_operations(&report, file).map_err(failed)?;
     }
-    Ok(args.path.join(report::PAGE))
+    Ok(args.path.join(ticketcd_report::PAGE))
 }
 
 fn open(page: &Path) -> Result<(), Failure> {

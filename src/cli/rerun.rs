@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use clap::ValueHint;
 use ticketcd_history::run_dir::RunDir;
 
-use crate::printable::shell;
-use crate::report::matrix::MATRIX;
-use crate::report::synthetic;
+use ticketcd_base::printable::shell;
+use ticketcd_report::matrix::MATRIX;
+use ticketcd_report::synthetic;
 
 use super::output::Judged;
 use super::run::run_and_conclude;

@@ -5,21 +5,21 @@ use std::path::{Path, PathBuf};
 
 use clap::ValueHint;
 use clap::builder::PossibleValuesParser;
+use ticketcd_base::terminal::note;
+use ticketcd_client::etcd::{Endpoint, variables};
 use ticketcd_history::{io_reason, nanos};
+use ticketcd_report::numbers::duration;
+use ticketcd_testbed::testbed::{Backend, Cluster, Maintenance};
 use toml::Value;
 
 use super::connection::TlsFlags;
 use super::kubernetes_flags::KubernetesFlags;
 use super::scenario_flags::ScenarioFlags;
 use super::{Failure, offered};
-use crate::etcd::{Endpoint, variables};
 use crate::live::{Address, Page, open};
-use crate::report::numbers::duration;
 use crate::run::{self, RunOptions};
 use crate::scenario::units::Span;
 use crate::scenario::{self, Override, Scenario};
-use crate::terminal::note;
-use crate::testbed::{Backend, Cluster, Maintenance};
 
 /// The backends that start a cluster. An existing one is named by its endpoints.
 pub(super) const STARTED: [&str; 2] = ["local", "docker"];

@@ -1,12 +1,12 @@
 //! `ticketcd scenario`.
 
 use clap::{Subcommand, ValueHint};
+use ticketcd_base::terminal::{Screen, Table};
 
 use super::load_flags::LoadFlags;
 use super::{Exit, Failure, offered, print};
 use crate::scenario::metric::Metric;
 use crate::scenario::{self, Embedded};
-use crate::terminal::{Screen, Table};
 
 #[derive(Subcommand)]
 pub(super) enum Command {

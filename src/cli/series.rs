@@ -7,21 +7,21 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use itertools::Itertools as _;
+use ticketcd_base::printable::shell;
+use ticketcd_base::terminal::{Screen, note};
 use ticketcd_judge::known_bugs::KnownBug;
+use ticketcd_report::decide::unmet;
+use ticketcd_report::matrix::{MATRIX, MatrixResult};
+use ticketcd_report::verification::RepeatedRun;
+use ticketcd_report::waivers::cut_short_by;
+use ticketcd_report::{PAGE, RunResult, RunVerdict, summary, with_escaped_text};
+use ticketcd_testbed::testbed::Backend;
 use tokio_util::sync::CancellationToken;
 
 use crate::hunt::record::findings;
-use crate::printable::shell;
-use crate::report::decide::unmet;
-use crate::report::matrix::{MATRIX, MatrixResult};
-use crate::report::verification::RepeatedRun;
-use crate::report::waivers::cut_short_by;
-use crate::report::{PAGE, RunResult, RunVerdict, summary, with_escaped_text};
 use crate::run::suite::{Ended, Suite, run_suite};
 use crate::run::{self, Finished, RunOptions};
 use crate::scenario::{Expectation, Scenario};
-use crate::terminal::{Screen, note};
-use crate::testbed::Backend;
 
 use super::output::create_directory;
 use super::report::refresh_matrix;

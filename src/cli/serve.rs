@@ -12,8 +12,8 @@ use axum::routing::get;
 use clap::ValueHint;
 use ticketcd_history::run_file;
 
-use crate::report::index::index;
-use crate::terminal::note;
+use ticketcd_base::terminal::note;
+use ticketcd_report::index::index;
 
 use super::run_flags::listen_address;
 use super::{Exit, Failure, cannot};

@@ -5,18 +5,18 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use clap::ValueHint;
+use ticketcd_base::printable;
+use ticketcd_base::terminal::note;
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_judge::known_bugs::KnownBug;
+use ticketcd_report::index;
+use ticketcd_report::numbers::counted;
 use tokio_util::sync::CancellationToken;
 
 use crate::hunt::record::{Found, findings};
 use crate::hunt::shrink::{RUNS, Shrinking, Tried};
-use crate::printable;
-use crate::report::index;
-use crate::report::numbers::counted;
 use crate::scenario::types::Scenario;
 use crate::scenario::units::Span;
-use crate::terminal::note;
 
 use super::hunt::{JOBS_MAX, default_jobs};
 use super::{Exit, Failure, cannot_write, interruptible, print};

@@ -1,13 +1,14 @@
-//! `ticketcd supervisor`: started by this program only; see [`crate::testbed::local::supervisor`],
-//! [`crate::testbed::local::scratch`] and [`crate::testbed::docker`].
+//! `ticketcd supervisor`: started by this program only; see [`ticketcd_testbed::testbed::local::supervisor`],
+//! [`ticketcd_testbed::testbed::local::scratch`] and [`ticketcd_testbed::testbed::docker`].
 
 use std::ffi::OsString;
 use std::path::PathBuf;
 
+use ticketcd_base::platform;
+use ticketcd_testbed::testbed::local::{scratch, supervisor};
+use ticketcd_testbed::testbed::{TestbedError, docker};
+
 use super::{Exit, Failure, cannot};
-use crate::platform;
-use crate::testbed::local::{scratch, supervisor};
-use crate::testbed::{TestbedError, docker};
 
 #[derive(clap::Args)]
 pub(super) struct Args {

@@ -6,8 +6,8 @@ use std::path::Path;
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, Command, Error};
 use itertools::Itertools;
+use ticketcd_base::printable::shell;
 
-use crate::printable::shell;
 use crate::scenario::{Source, key_called, lesson_names, nearest};
 
 /// Flags of other tools, with ours for the same purpose. The first of ours that the command has is suggested.

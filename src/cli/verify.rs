@@ -5,17 +5,17 @@ use std::time::Duration;
 
 use clap::ValueHint;
 use ticketcd_judge::known_bugs::{bugs_of, outdated_table_remark};
+use ticketcd_report::matrix::MatrixResult;
+use ticketcd_report::summary::Verbosity;
+use ticketcd_report::verification::Verification;
+use ticketcd_report::{RunResult, RunVerdict, verification_text};
+use ticketcd_testbed::testbed::Backend;
 
-use crate::report::matrix::MatrixResult;
-use crate::report::summary::Verbosity;
-use crate::report::verification::Verification;
-use crate::report::{RunResult, RunVerdict, verification_text};
 use crate::run;
 use crate::scenario::suite::{self, Target};
 use crate::scenario::types::Scenario;
 use crate::scenario::units::Span;
 use crate::scenario::{self, CANARIES, Embedded, LOCAL_SUITE, RUSH_SUITE, STORE_SUITE, SUITE};
-use crate::testbed::Backend;
 
 use super::kubernetes_flags::KubernetesFlags;
 use super::output::{Judged, append_step_summary};

@@ -4,25 +4,25 @@ use std::error::Error;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
+use ticketcd_base::platform;
+use ticketcd_client::etcd::collector::MirroredProgress;
+use ticketcd_client::etcd::{Client, Watches};
+use ticketcd_client::record::clock::oversleep;
+use ticketcd_client::record::{Clock, Sink};
 use ticketcd_history::driver::{DriverIndex, DriverInfo};
 use ticketcd_history::event::Event;
 use ticketcd_history::merging::packet::PacketWriter;
 use ticketcd_history::nanos;
+use ticketcd_load::workload::WorkloadContext;
+use ticketcd_load::{Generator as _, Interval, Share, Workers};
 use ticketcd_model::Keyspace;
+use ticketcd_testbed::net::control;
+use ticketcd_testbed::testbed::Access;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
 use super::protocol::{Assignment, Command, Connection, POLL_TIMEOUT, Poll, SHED_PER_STATUS_MAX, Status, Welcome};
-use crate::etcd::collector::MirroredProgress;
-use crate::etcd::{Client, Watches};
-use crate::load::workload::WorkloadContext;
-use crate::load::{Generator as _, Interval, Share, Workers};
-use crate::net::control;
-use crate::platform;
-use crate::record::clock::oversleep;
-use crate::record::{Clock, Sink};
 use crate::scenario;
-use crate::testbed::Access;
 
 /// Why the workers could not be made.
 type NotAssigned = Box<dyn Error + Send + Sync>;

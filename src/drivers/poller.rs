@@ -6,6 +6,9 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use ticketcd_client::etcd::CollectorProgress;
+use ticketcd_client::record::clock::{Skew, unix_nanos};
+use ticketcd_client::record::{DriverQueue, Sink};
 use ticketcd_history::call::{CallOutcome, Return};
 use ticketcd_history::driver::{DriverIndex, DriverLoss, DriverLost, DriverSample};
 use ticketcd_history::event::{Event, ShedOperation};
@@ -13,14 +16,11 @@ use ticketcd_history::merging::clock::{DriverClock, Probe};
 use ticketcd_history::merging::merge::Placed;
 use ticketcd_history::merging::packet::PacketReader;
 use ticketcd_history::{Nanos, nanos};
+use ticketcd_load::ShedQueue;
+use ticketcd_testbed::net::control;
 use tokio::sync::watch;
 
 use super::protocol::{Command, Connection, POLL_TIMEOUT, Poll, RESPONSE_TIMEOUT, Status, Welcome};
-use crate::etcd::CollectorProgress;
-use crate::load::ShedQueue;
-use crate::net::control;
-use crate::record::clock::{Skew, unix_nanos};
-use crate::record::{DriverQueue, Sink};
 
 /// The history and the progress display are behind by about this much.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);

@@ -11,21 +11,21 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, mpsc};
 use std::time::Duration;
 
+use ticketcd_client::etcd::CollectorProgress;
+use ticketcd_client::record::clock::Skew;
+use ticketcd_client::record::{DriverQueue, Sink};
 use ticketcd_history::driver::DriverIndex;
 use ticketcd_history::event::ShedOperation;
 use ticketcd_history::{Revision, io_reason};
+use ticketcd_load::worker::Pending;
+use ticketcd_load::{Counts, Generator, Interval, ShedQueue};
+use ticketcd_testbed::net::control::Token;
+use ticketcd_testbed::testbed::kubernetes::{CONTROL_PORT, KubernetesError};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::poller::Poller;
 use super::protocol::{Assignment, Command, Connection, Status};
-use crate::etcd::CollectorProgress;
-use crate::load::worker::Pending;
-use crate::load::{Counts, Generator, Interval, ShedQueue};
-use crate::net::control::Token;
-use crate::record::clock::Skew;
-use crate::record::{DriverQueue, Sink};
-use crate::testbed::kubernetes::{CONTROL_PORT, KubernetesError};
 
 /// Makes the clocks of drivers wrong, to test the checks: `OFFSET_MS:DRIFT_PPM` for each, separated by commas.
 pub const SKEW_VARIABLE: &str = "TICKETCD_DRIVER_SKEW";

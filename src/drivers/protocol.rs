@@ -10,14 +10,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use ticketcd_client::record::clock::Skew;
 use ticketcd_history::Revision;
 use ticketcd_history::driver::DriverIndex;
 use ticketcd_history::event::ShedOperation;
 use ticketcd_history::run_info::EtcdInfo;
-
-use crate::load::{Counts, Interval};
-use crate::record::clock::Skew;
-use crate::testbed::Access;
+use ticketcd_load::{Counts, Interval};
+use ticketcd_testbed::testbed::Access;
 
 /// A driver that does not respond for so long is lost.
 pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use itertools::Itertools;
 use ticketcd_judge::known_bugs::{Condition, KnownBug};
+use ticketcd_testbed::fault::{Inject, Plan, PlannedFault};
+use ticketcd_testbed::testbed::NameOrder;
 
-use crate::fault::{Inject, Plan, PlannedFault};
 use crate::scenario::types::{Arrivals, Load, Pinning, ReadMode, Retry, Scenario, Strategy, Workload};
-use crate::testbed::NameOrder;
 
 /// What is known only after a run: some orders were refused because nothing was left.
 pub const SOLD_OUT: &str = "sold out";

@@ -7,15 +7,15 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use rand::seq::SliceRandom as _;
+use ticketcd_base::settings::generator::Generator;
+use ticketcd_load::table::{ApiSettings, AuthSettings, CoordinationSettings};
+use ticketcd_testbed::fault::{Disk, DiskTrouble, FaultGenerator, Inject, Kill, NewDisk, Partition, Pause, SlowCpu};
 
-use crate::fault::{Disk, DiskTrouble, FaultGenerator, Inject, Kill, NewDisk, Partition, Pause, SlowCpu};
-use crate::load::table::{ApiSettings, AuthSettings, CoordinationSettings};
 use crate::scenario::types::{
     Arrivals, Closed, Cluster, Dataset, Housekeeping, Load, Mix, Popularity, RandomFaults, Scenario, ScheduledFault, Stock, Watchers,
     Workload,
 };
 use crate::scenario::units::{Span, Target};
-use crate::settings::generator::Generator;
 
 /// Members of a cluster of which one falls behind.
 const MEMBERS: u8 = 3;

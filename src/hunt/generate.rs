@@ -7,13 +7,16 @@
 //! Some strategies and settings break promises of the shop on any etcd: `naive` oversells. They are drawn too, because what
 //! they write exercises etcd like anything else, and the checks that they fail by design are waived in the drawn scenario.
 
+use ticketcd_base::settings::generator::Generator;
 use ticketcd_judge::known_bugs::KnownBug;
+use ticketcd_report::waivers::BY_DESIGN;
+use ticketcd_shop::shop::purchase::StrategyGenerator;
+use ticketcd_testbed::fault::{Aim, FaultGenerator};
+use ticketcd_testbed::release::{EtcdBinary, Version};
+use ticketcd_testbed::testbed::local;
 
 use super::features::can_meet;
 use super::focus::{break_in_turn, break_often, concentrate};
-use crate::fault::{Aim, FaultGenerator};
-use crate::release::{EtcdBinary, Version};
-use crate::report::waivers::BY_DESIGN;
 use crate::run::RunError;
 use crate::scenario::streams::stream;
 use crate::scenario::suite::CATCH_UP;
@@ -23,9 +26,6 @@ use crate::scenario::types::{
 };
 use crate::scenario::units::{Rate, Span, Target};
 use crate::scenario::{self, ScenarioError, waivers};
-use crate::settings::generator::Generator;
-use crate::shop::purchase::StrategyGenerator;
-use crate::testbed::local;
 
 /// Changes whenever the same seed and index draw another scenario than before, so that a hunt is not resumed with other draws.
 /// A further fault or strategy is drawn too, and changes it.

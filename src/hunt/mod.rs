@@ -24,9 +24,9 @@ use std::time::Duration;
 use ticketcd_history::io_reason;
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_judge::known_bugs::KnownBug;
+use ticketcd_testbed::release::EtcdBinary;
 use tokio_util::sync::CancellationToken;
 
-use crate::release::EtcdBinary;
 use crate::run::suite::{Ended, Suite, run_suite};
 use crate::run::{RunError, RunOptions};
 

@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 
 use ticketcd_judge::known_bugs::KnownBug;
+use ticketcd_report::RunResult;
+use ticketcd_report::canary::is_shown_by;
 
 use super::features;
-use crate::report::RunResult;
-use crate::report::canary::is_shown_by;
 use crate::scenario::{Scenario, canaries};
 
 /// The bug that what a check found in a run of this scenario resembles most, if it resembles any.
@@ -39,9 +39,9 @@ fn exercised(scenario: &Scenario, seed: u64) -> BTreeSet<String> {
 #[cfg(test)]
 mod tests {
     use ticketcd_history::run_info::RunInfo;
+    use ticketcd_report::build::describe;
 
     use super::*;
-    use crate::report::build::describe;
     use crate::scenario::{self, CANARIES};
 
     fn nearest(change: &str, version: &str, check: &str, kind: &str) -> Option<&'static str> {

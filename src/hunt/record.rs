@@ -6,14 +6,14 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_judge::core::verdict::{Finding, Verdict};
+use ticketcd_report::coverage_points::CoveragePoint;
+use ticketcd_report::result::causes;
+use ticketcd_report::waivers::{self, WaiverResult, WaiverState};
+use ticketcd_report::{RunResult, RunVerdict};
 
 use super::features;
 use super::generate::GeneratedScenario;
 use super::nearest::nearest;
-use crate::report::coverage_points::CoveragePoint;
-use crate::report::result::causes;
-use crate::report::waivers::{self, WaiverResult, WaiverState};
-use crate::report::{RunResult, RunVerdict};
 use crate::scenario::Scenario;
 
 /// A finished run of a hunt: one line of its ledger.
@@ -205,10 +205,10 @@ mod tests {
 
     use ticketcd_history::run_info::RunInfo;
     use ticketcd_judge::core::verdict::AnomalyGroup;
+    use ticketcd_report::build::describe;
 
     use super::super::generate::generate;
     use super::*;
-    use crate::report::build::describe;
 
     fn finding(check: &str, groups: &[(&str, Option<&str>)]) -> Finding {
         let group = |(kind, cause): &(&str, Option<&str>)| AnomalyGroup {

@@ -1,11 +1,11 @@
 //! The output of a hunt: a line for each run, and the summary.
 
 use itertools::Itertools;
+use ticketcd_base::terminal::Screen;
+use ticketcd_report::numbers::{count, counted};
 
 use super::record::{Outcome, Record};
 use super::summary::{Count, Coverage, Group, Place, Summary, generate_again};
-use crate::report::numbers::{count, counted};
-use crate::terminal::Screen;
 
 /// Runs without a verdict that are listed one by one.
 const INCONCLUSIVE_MAX: usize = 10;

@@ -6,11 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use itertools::Itertools as _;
+use ticketcd_report::coverage_points::CoveragePoint;
+use ticketcd_testbed::fault::{Inject, Plan};
 
 use super::features::{compacts, defragments};
 use super::generate::GeneratedScenario;
-use crate::fault::{Inject, Plan};
-use crate::report::coverage_points::CoveragePoint;
 use crate::scenario::suite::CATCH_UP;
 use crate::scenario::types::{Scenario, Workload};
 use crate::scenario::units::Target;

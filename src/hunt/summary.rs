@@ -3,12 +3,12 @@
 use itertools::Itertools;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::printable::shell;
+use ticketcd_report::coverage_points::CoveragePoint;
 
 use super::generate::{MEMBERS, faults, subjects};
 use super::record::{Found, Outcome, Record};
 use super::{features, steering};
-use crate::printable::shell;
-use crate::report::coverage_points::CoveragePoint;
 
 /// Version of the shape of the summary. It grows when a field changes its meaning or goes; new fields may come any time.
 pub const SCHEMA_VERSION: u32 = 1;

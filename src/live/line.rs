@@ -4,14 +4,14 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use ticketcd_base::printable;
+use ticketcd_base::terminal::{Screen, note};
+use ticketcd_client::record::Reader;
 use ticketcd_history::event::{Event, Phase};
 use ticketcd_history::{Nanos, nanos, seconds};
+use ticketcd_report::operations::{Operations, OutcomeCounts};
 
 use super::state::State;
-use crate::printable;
-use crate::record::Reader;
-use crate::report::operations::{Operations, OutcomeCounts};
-use crate::terminal::{Screen, note};
 
 /// How often the line is updated.
 const UPDATE_INTERVAL: Duration = Duration::from_millis(200);

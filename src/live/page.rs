@@ -7,26 +7,26 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use serde_json::json;
+use ticketcd_base::printable;
+use ticketcd_base::settings::problem::Problem;
+use ticketcd_client::record::Reader;
 use ticketcd_history::event::Event;
 use ticketcd_history::fault::NoTarget;
 use ticketcd_judge::explain::Explain;
+use ticketcd_report::summary::verdict_word;
+use ticketcd_report::{RunResult, headline};
+use ticketcd_shop::dataset::Catalogue;
+use ticketcd_testbed::fault::settings::check_fault;
+use ticketcd_testbed::fault::{Inject, Intervention, Plan};
+use ticketcd_testbed::testbed::{Capabilities, MissingCapability};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::metrics;
 use super::picture::{OnSale, Painter, Picture};
-use crate::dataset::Catalogue;
-use crate::fault::settings::check_fault;
-use crate::fault::{Inject, Intervention, Plan};
-use crate::printable;
-use crate::record::Reader;
-use crate::report::summary::verdict_word;
-use crate::report::{RunResult, headline};
 use crate::scenario::Scenario;
 use crate::scenario::types::Workload;
-use crate::settings::problem::Problem;
-use crate::testbed::{Capabilities, MissingCapability};
 
 /// How often the picture is drawn anew.
 const INTERVAL: Duration = Duration::from_millis(250);

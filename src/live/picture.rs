@@ -6,17 +6,17 @@ use std::time::Duration;
 use itertools::Itertools as _;
 use rustc_hash::FxHashMap;
 use serde::Serialize;
+use ticketcd_base::printable;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::event::{Event, FaultStage};
 use ticketcd_history::fault::{FaultAction, Link, LinkChange};
 use ticketcd_history::{Blob, MemberIndex, Nanos, OrderKey, nanos, seconds};
 use ticketcd_judge::explain::{Explain, fault_name};
+use ticketcd_report::member_outages::is_partitioned;
+use ticketcd_report::operations::{Operations, Sample};
+use ticketcd_shop::dataset::Catalogue;
 
 use super::state::{MemberState, Orders, State};
-use crate::dataset::Catalogue;
-use crate::printable;
-use crate::report::member_outages::is_partitioned;
-use crate::report::operations::{Operations, Sample};
 use crate::scenario::metric::Clock;
 
 /// How many seconds of the load are drawn.

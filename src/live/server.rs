@@ -11,11 +11,11 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use ticketcd_history::run_file;
+use ticketcd_report::STYLE;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
 use super::page::{InterventionError, Page};
-use crate::report::STYLE;
 
 /// Largest report that is handed over, bytes.
 const REPORT_BYTES_MAX: u64 = 256 << 20;

@@ -11,8 +11,7 @@ use ticketcd_history::leadership::LeaderTracker;
 use ticketcd_history::program::{ProgramChange, ProgramEvent};
 use ticketcd_history::{MemberIndex, Nanos, OrderKey};
 use ticketcd_judge::explain::{self, Explain};
-
-use crate::report::numbers::{self, count, counted};
+use ticketcd_report::numbers::{self, count, counted};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub(super) struct Orders {

@@ -2,18 +2,18 @@
 
 use std::io;
 
+use ticketcd_base::terminal::{Screen, note};
+use ticketcd_client::record::Reader;
 use ticketcd_history::Nanos;
 use ticketcd_history::annotation::{OrderOutcome, Purpose};
 use ticketcd_history::event::Event;
+use ticketcd_report::distribution::Distribution;
+use ticketcd_report::numbers::with_unit;
+use ticketcd_report::operations::{EndedOperation, Operations, Sample};
 use tokio_util::sync::CancellationToken;
 
-use crate::record::Reader;
-use crate::report::distribution::Distribution;
-use crate::report::numbers::with_unit;
-use crate::report::operations::{EndedOperation, Operations, Sample};
 use crate::scenario::metric::{Clock, Metric};
 use crate::scenario::types::Objective;
-use crate::terminal::{Screen, note};
 
 /// How often the figures are compared.
 const PERIOD_NANOS: Nanos = 1_000_000_000;

@@ -3,15 +3,15 @@
 use std::io;
 use std::time::Duration;
 
+use ticketcd_client::record::Reader;
 use ticketcd_history::event::Event;
+use ticketcd_load::Load;
+use ticketcd_report::capacity::judge_last;
+use ticketcd_report::rate_search::{Search, StepOutcome};
+use ticketcd_report::statistics::Statistics;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio_util::sync::CancellationToken;
 
-use crate::load::Load;
-use crate::record::Reader;
-use crate::report::capacity::judge_last;
-use crate::report::rate_search::{Search, StepOutcome};
-use crate::report::statistics::Statistics;
 use crate::scenario::Scenario;
 use crate::scenario::types::Objective;
 

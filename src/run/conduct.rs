@@ -2,9 +2,14 @@
 
 use std::io;
 
+use ticketcd_base::terminal::note;
+use ticketcd_client::etcd::Client;
+use ticketcd_client::record::{Recorder, Sink};
 use ticketcd_history::event::{Ended, Event, Invalid};
 use ticketcd_history::invalid::{InvalidReason, RunStep};
 use ticketcd_history::io_reason;
+use ticketcd_shop::dataset;
+use ticketcd_testbed::testbed::external::heal;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -14,12 +19,7 @@ use super::phases::run_phases;
 use super::quota_brake::{self, Stopped};
 use super::setup::{RunError, Setup, blocking};
 use super::{capacity, interrupt, readers};
-use crate::dataset;
-use crate::etcd::Client;
 use crate::live::Progress;
-use crate::record::{Recorder, Sink};
-use crate::terminal::note;
-use crate::testbed::external::heal;
 
 /// Conducts a run, which `interrupted` ends; without that it watches for Ctrl-C by itself. What goes wrong on the way is part of the
 /// record: it makes the run invalid.

@@ -5,6 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use ticketcd_client::etcd::audit::read_snapshot;
+use ticketcd_client::etcd::collector::Collectors;
+use ticketcd_client::etcd::metrics::{MetricsReader, Source};
+use ticketcd_client::etcd::sampler::{NotInTime, Sampler};
+use ticketcd_client::etcd::{Client, ClientError, CollectedRange, RecordingClient, Watches};
+use ticketcd_client::record::{DriverQueue, Sink};
 use ticketcd_history::event::{Event, Phase, PhaseBegan};
 use ticketcd_history::invalid::{InvalidReason, NeverHealthy, RunStep};
 use ticketcd_history::run_dir::RunDir;
@@ -12,23 +18,17 @@ use ticketcd_history::run_info::{MemberInfo, RunInfo};
 use ticketcd_history::snapshot::SnapshotStage;
 use ticketcd_history::store::Feature;
 use ticketcd_history::{MemberIndex, Revision, nanos};
+use ticketcd_load::workload::{SeedError, WorkloadPlan};
+use ticketcd_shop::dataset::{Catalogue, RETRY_TIMEOUT, Target};
+use ticketcd_testbed::testbed::{Route, StartOptions, Testbed, TestbedError};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::control_plane::ControlPlane;
 use super::host;
 use super::setup::{Setup, purchase_date};
-use crate::dataset::{Catalogue, RETRY_TIMEOUT, Target};
 use crate::drivers::{Assignment, Drivers, Placement};
-use crate::etcd::audit::read_snapshot;
-use crate::etcd::collector::Collectors;
-use crate::etcd::metrics::{MetricsReader, Source};
-use crate::etcd::sampler::{NotInTime, Sampler};
-use crate::etcd::{Client, ClientError, CollectedRange, RecordingClient, Watches};
-use crate::load::workload::{SeedError, WorkloadPlan};
-use crate::record::{DriverQueue, Sink};
 use crate::scenario::Scenario;
-use crate::testbed::{Route, StartOptions, Testbed, TestbedError};
 
 /// How long the members get to elect a leader when the cluster is new, and after everything was healed.
 pub(super) const HEALTH_TIMEOUT: Duration = Duration::from_secs(60);

@@ -50,7 +50,7 @@ pub(super) fn create_for(named: Option<&Path>, scenario: &str) -> Result<PathBuf
 /// # Errors
 /// As for [`create`].
 pub fn create_default(name: &str) -> Result<PathBuf, DirectoryError> {
-    let time = crate::record::clock::wall_time().with_timezone(&chrono::Local).format("%Y%m%d-%H%M%S");
+    let time = ticketcd_client::record::clock::wall_time().with_timezone(&chrono::Local).format("%Y%m%d-%H%M%S");
     let stem = format!("{DEFAULT_PARENT}/{name}-{time}");
     for number in 1..100 {
         let path = PathBuf::from(if number == 1 { stem.clone() } else { format!("{stem}-{number}") });

@@ -5,6 +5,10 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use itertools::Itertools;
+use ticketcd_client::etcd::Client;
+use ticketcd_client::etcd::audit::{audit, audit_under_prefix};
+use ticketcd_client::etcd::barrier::barrier;
+use ticketcd_client::record::outstanding::{GivenUp, LastWrite};
 use ticketcd_history::audit::AuditStage;
 use ticketcd_history::event::Phase;
 use ticketcd_history::invalid::{InvalidReason, RunStep};
@@ -12,15 +16,11 @@ use ticketcd_history::request::{Range, Response, ResponseBody};
 use ticketcd_history::snapshot::SnapshotStage;
 use ticketcd_history::{Blob, MemberIndex, Nanos};
 use ticketcd_judge::explain::all_missing;
+use ticketcd_shop::shop::Shop;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::context::{HEALTH_TIMEOUT, RunContext, failed};
-use crate::etcd::Client;
-use crate::etcd::audit::{audit, audit_under_prefix};
-use crate::etcd::barrier::barrier;
-use crate::record::outstanding::{GivenUp, LastWrite};
-use crate::shop::Shop;
 
 /// What etcd gives a request, beside two election timeouts, before it gives it up itself. A write that was sent before
 /// cannot be applied later than that, once nothing holds it back.

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
+use ticketcd_base::platform::{self, CpuTimes};
+use ticketcd_client::record::Sink;
+use ticketcd_client::record::clock::oversleep;
 use ticketcd_history::event::Event;
 use ticketcd_history::metrics::HostSample;
 use ticketcd_history::run_info::HostInfo;
 use tokio::time::Instant;
 
 use super::open_files;
-use crate::platform::{self, CpuTimes};
-use crate::record::Sink;
-use crate::record::clock::oversleep;
 
 /// How often the machine is looked at: as often as the members.
 const PERIOD: Duration = Duration::from_secs(1);

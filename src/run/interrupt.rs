@@ -1,9 +1,8 @@
 //! Ctrl-C: the first shuts the run down cleanly, the second exits immediately.
 
+use ticketcd_base::terminal::{Screen, note};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
-
-use crate::terminal::{Screen, note};
 
 /// The exit code on the second interrupt.
 const EXIT_INTERRUPTED: i32 = 130;

@@ -2,12 +2,12 @@
 //!
 //! Either way the coordinator [prepares](prepare) its testbed through that table and [records](record) an ordinary run.
 
+use ticketcd_testbed::testbed::{CoordinatorSite, Prepared};
 use tokio_util::sync::CancellationToken;
 
 use super::setup::blocking;
 use super::{Recorded, RunError, RunOptions, kubernetes, prepare, record};
 use crate::scenario::Scenario;
-use crate::testbed::{CoordinatorSite, Prepared};
 
 /// Starts the coordinator of a run, and leaves the record in a directory of this machine.
 #[derive(Clone, Copy)]

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use ticketcd_history::Nanos;
 use ticketcd_history::invalid::InvalidReason;
+use ticketcd_testbed::fault::Instances;
 use tokio_util::sync::CancellationToken;
 
 use super::drain_and_audit::OpenShop;
-use crate::fault::Instances;
 
 /// A source of load that has written its keys and is warmed up.
 pub(super) trait LoadSource {

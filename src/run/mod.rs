@@ -30,20 +30,20 @@ mod workload_load;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
+use ticketcd_base::terminal::{Screen, note};
 use ticketcd_history::MemberIndex;
 use ticketcd_judge::explain;
 use ticketcd_judge::known_bugs::outdated_table_remark;
 use ticketcd_model::Keyspace;
+use ticketcd_report::RunResult;
+use ticketcd_testbed::fault;
+use ticketcd_testbed::testbed::kubernetes::RunPods;
+use ticketcd_testbed::testbed::{Backend, Capabilities, Prepared, Provided};
 use tokio_util::sync::CancellationToken;
 
-use crate::fault;
 use crate::live::Page;
-use crate::report::{self, RunResult};
 use crate::scenario::types::Scenario;
 use crate::scenario::{self, Unavailable};
-use crate::terminal::{Screen, note};
-use crate::testbed::kubernetes::RunPods;
-use crate::testbed::{Backend, Capabilities, Prepared, Provided};
 
 pub use dry_run::{DryRun, DryRunDetails, dry_run};
 use kubernetes::InPod;
@@ -251,13 +251,13 @@ async fn judge(Recorded { directory: path, conducted }: Recorded, page: Option<P
     let directory = path.clone();
     // The record is worth judging even when it could not be completed.
     let judge = move || {
-        let report = report::build(&directory, scenario::terms)?;
+        let report = ticketcd_report::build(&directory, scenario::terms)?;
         // Every test on a cluster passes through here. A cluster that broke no rule had one leader in each term.
         debug_assert!(
-            report.result.verdict != report::RunVerdict::Pass || report.term_with_two_leaders().is_none(),
+            report.result.verdict != ticketcd_report::RunVerdict::Pass || report.term_with_two_leaders().is_none(),
             "the run passed, but it reported two leaders in one term"
         );
-        report::write(&report, &directory).map(|()| report.result)
+        ticketcd_report::write(&report, &directory).map(|()| report.result)
     };
     let judged = blocking(judge).await?;
     if let (Some(page), Ok(result)) = (&page, &judged) {
@@ -265,7 +265,7 @@ async fn judge(Recorded { directory: path, conducted }: Recorded, page: Option<P
     }
     match (conducted, &judged) {
         // A violation dominates a later failure of the run.
-        (Err(failure), Ok(result)) if result.verdict == report::RunVerdict::Violation => tracing::error!("{failure}"),
+        (Err(failure), Ok(result)) if result.verdict == ticketcd_report::RunVerdict::Violation => tracing::error!("{failure}"),
         (conducted, _) => conducted?,
     }
     let result = judged.map_err(|error| RunError::Internal(format!("cannot check {}: {error}", path.display())))?;

@@ -9,11 +9,10 @@ use std::time::Duration;
 
 use nix::errno::Errno;
 use nix::sys::resource::{Resource, getrlimit};
+use ticketcd_client::record::Sink;
 use ticketcd_history::event::{Event, Invalid};
 use ticketcd_history::invalid::{InvalidReason, RunStep};
-
-use crate::record::Sink;
-use crate::report::numbers::count;
+use ticketcd_report::numbers::count;
 
 const INTERVAL: Duration = Duration::from_millis(50);
 

@@ -4,10 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use ticketcd_client::etcd::Client;
 use ticketcd_history::Nanos;
 use ticketcd_history::event::Phase;
 use ticketcd_history::invalid::{InvalidReason, RunStep};
 use ticketcd_history::snapshot::SnapshotStage;
+use ticketcd_load::Housekeeping;
+use ticketcd_testbed::fault::{Ends, Injector};
 use tokio::time::{sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
@@ -17,9 +20,6 @@ use super::drain_and_audit::{OpenShop, drain_and_audit};
 use super::exec::ProgramLoad;
 use super::load_source::LoadSource;
 use super::workload_load::WorkloadLoad;
-use crate::etcd::Client;
-use crate::fault::{Ends, Injector};
-use crate::load::Housekeeping;
 
 pub(super) async fn run_phases(context: &RunContext<'_>, outcomes: Outcomes) -> Result<(), InvalidReason> {
     context.read_snapshot(SnapshotStage::Before).await.map_err(failed(RunStep::ReadSnapshot))?;

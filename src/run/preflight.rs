@@ -1,21 +1,21 @@
 //! The look at an existing cluster before a run: what is there, what the run will do to it, and whether there is room for that.
 
 use itertools::Itertools;
+use ticketcd_base::printable;
+use ticketcd_base::terminal::{Screen, Table};
 use ticketcd_history::nanos;
 use ticketcd_history::run_info::Gateway;
 use ticketcd_judge::explain;
+use ticketcd_load::workload::Footprint;
 use ticketcd_model::Keyspace;
+use ticketcd_report::numbers::{counted, duration};
+use ticketcd_testbed::testbed::Prepared;
+use ticketcd_testbed::testbed::external::{FoundMember, Notice};
 
 use super::quota_brake::{NO_QUOTA, limit, quota_of, size};
 use super::setup::RunError;
-use crate::load::workload::Footprint;
-use crate::printable;
-use crate::report::numbers::{counted, duration};
 use crate::scenario::types::{Arrivals, Load, Scenario};
 use crate::scenario::units::Rate;
-use crate::terminal::{Screen, Table};
-use crate::testbed::Prepared;
-use crate::testbed::external::{FoundMember, Notice};
 
 /// The share of the free space that the keys before the load may fill.
 const SPACE_SHARE_MAX: f64 = 0.5;

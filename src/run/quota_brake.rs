@@ -5,18 +5,17 @@ use std::collections::HashMap;
 use std::io;
 use std::sync::{Arc, OnceLock};
 
+use ticketcd_base::terminal::{Screen, note};
+use ticketcd_client::etcd::sampler::View;
+use ticketcd_client::record::Reader;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::event::{Event, LoadStopped};
+use ticketcd_report::environment_failures::EnvironmentFailures;
+use ticketcd_report::numbers::mebibytes;
+use ticketcd_report::windows::Timeline;
+use ticketcd_testbed::testbed::external::FoundMember;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-
-use crate::etcd::sampler::View;
-use crate::record::Reader;
-use crate::report::environment_failures::EnvironmentFailures;
-use crate::report::numbers::mebibytes;
-use crate::report::windows::Timeline;
-use crate::terminal::{Screen, note};
-use crate::testbed::external::FoundMember;
 
 /// The quota of a member that refuses no write.
 pub(super) const NO_QUOTA: u64 = u64::MAX;

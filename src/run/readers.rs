@@ -2,6 +2,8 @@
 
 use std::io;
 
+use ticketcd_base::terminal::{Screen, note};
+use ticketcd_client::record::Reader;
 use ticketcd_history::event::Event;
 use ticketcd_history::fault_lines::FaultLines;
 use ticketcd_history::run_dir::RunDir;
@@ -10,6 +12,7 @@ use ticketcd_history::writer::HistoryWriter;
 use ticketcd_judge::checks::online_checks;
 use ticketcd_judge::core::engine::Judge;
 use ticketcd_proxy::Recordable;
+use ticketcd_report::waivers::is_in_force;
 use tokio_util::sync::CancellationToken;
 
 use super::abort::Abort;
@@ -17,9 +20,6 @@ use super::quota_brake::NoSpaceStop;
 use super::setup::Setup;
 use super::{RunOptions, exec};
 use crate::live::{Page, Progress};
-use crate::record::Reader;
-use crate::report::waivers::is_in_force;
-use crate::terminal::{Screen, note};
 
 /// The readers of a run, which may `stop` its load.
 pub(super) fn readers(setup: &Setup, progress: Progress, stop: &CancellationToken) -> io::Result<Vec<Box<dyn Reader>>> {

@@ -1,11 +1,12 @@
 //! The rehearsal of an upgrade: a scenario whose timetable replaces one member after the other, under load.
 
-use crate::fault::settings::{RandomFaults, ScheduledFault};
-use crate::fault::{ClusterVersion, Inject, Kill, Partition, Replace};
-use crate::release::UpgradePath;
+use ticketcd_base::settings::limits::SPAN_MAX;
+use ticketcd_base::settings::units::{ReleaseLine, Span, Target};
+use ticketcd_testbed::fault::settings::{RandomFaults, ScheduledFault};
+use ticketcd_testbed::fault::{ClusterVersion, Inject, Kill, Partition, Replace};
+use ticketcd_testbed::release::UpgradePath;
+
 use crate::scenario::Scenario;
-use crate::settings::limits::SPAN_MAX;
-use crate::settings::units::{ReleaseLine, Span, Target};
 
 /// Load before the first step: what the others are compared with.
 const BEFORE: Span = Span::seconds(4);

@@ -3,21 +3,21 @@
 use std::fs;
 use std::path::PathBuf;
 
+use ticketcd_base::platform;
+use ticketcd_client::record::clock::wall_time;
 use ticketcd_history::driver::DriverInfo;
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::run_info::{FORMAT_VERSION, Profile, RunInfo, TestbedInfo, WorkloadKind};
 use ticketcd_model::Keyspace;
+use ticketcd_testbed::fault::{Plan, UnavailableFault};
+use ticketcd_testbed::testbed::{Capabilities, Capability, MissingCapability, Prepared, TestbedError};
 
 use super::directory::{self, DirectoryError};
 use super::exec::Exec;
 use super::kubernetes::InPod;
 use super::{RunOptions, host};
-use crate::fault::{Plan, UnavailableFault};
-use crate::platform;
-use crate::record::clock::wall_time;
 use crate::scenario::types::{Housekeeping, Scenario};
 use crate::scenario::{describe_problem, fingerprint};
-use crate::testbed::{Capabilities, Capability, MissingCapability, Prepared, TestbedError};
 
 /// A run that could not be made.
 #[derive(Debug, thiserror::Error)]

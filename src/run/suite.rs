@@ -7,6 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use ticketcd_report::RunVerdict;
 use tokio::task::{JoinError, JoinSet};
 use tokio_util::sync::CancellationToken;
 use tracing::instrument::WithSubscriber as _;
@@ -14,7 +15,6 @@ use tracing::{Instrument as _, Span};
 
 use super::setup::RunError;
 use super::{Finished, RunOptions, run_until};
-use crate::report::RunVerdict;
 
 pub trait Suite {
     /// What the suite needs to know of a run when it has ended.

@@ -2,10 +2,15 @@
 
 use std::sync::Arc;
 
+use ticketcd_client::etcd::{Client, RecordingClient};
 use ticketcd_history::event::Phase;
 use ticketcd_history::invalid::{InvalidReason, RunStep};
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::{MemberIndex, Nanos};
+use ticketcd_load::workload::{ActiveWorkload, SeedError, Seeded, WorkloadContext};
+use ticketcd_load::{Load, balancer};
+use ticketcd_shop::dataset::Catalogue;
+use ticketcd_shop::shop::{Shop, Supervision};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -14,12 +19,7 @@ use super::context::{RunContext, failed, unless_stopped};
 use super::drain_and_audit::OpenShop;
 use super::load_source::LoadSource;
 use super::setup::purchase_date;
-use crate::dataset::Catalogue;
-use crate::etcd::{Client, RecordingClient};
-use crate::load::workload::{ActiveWorkload, SeedError, Seeded, WorkloadContext};
-use crate::load::{Load, balancer};
 use crate::scenario::types::{Arrivals, Load as LoadSettings};
-use crate::shop::{Shop, Supervision};
 
 pub(super) struct WorkloadLoad<'run> {
     settings: &'run LoadSettings,

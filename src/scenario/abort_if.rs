@@ -1,11 +1,11 @@
 //! `--abort-if METRIC>BOUND`: an objective that ends the load, in short.
 
 use itertools::Itertools as _;
+use ticketcd_base::settings::problem::Problem;
 
 use super::types::{Objective, Scenario};
 use super::units::Bound;
 use super::validate::validate;
-use crate::settings::problem::Problem;
 
 /// A condition of `--abort-if` that cannot be used.
 #[derive(Debug, thiserror::Error)]

@@ -1,11 +1,12 @@
 //! Leaving out the faults that a testbed cannot inject.
 
+use ticketcd_testbed::fault::settings::check_fault;
+use ticketcd_testbed::fault::{Inject, trigger_available};
+use ticketcd_testbed::protocol::trigger::Trigger;
+use ticketcd_testbed::testbed::{Capabilities, Capability};
+
 use super::units::Span;
 use super::{Scenario, limits};
-use crate::fault::settings::check_fault;
-use crate::fault::{Inject, trigger_available};
-use crate::protocol::trigger::Trigger;
-use crate::testbed::{Capabilities, Capability};
 
 /// Why a fault cannot be injected: the testbed lacks something, or the cluster has no such members.
 pub type Unavailable = String;
@@ -99,8 +100,9 @@ fn fits(inject: &Inject, members: u8) -> Result<(), Unavailable> {
 
 #[cfg(test)]
 mod tests {
+    use ticketcd_testbed::testbed::{Capability, local};
+
     use crate::scenario;
-    use crate::testbed::{Capability, local};
 
     #[test]
     fn what_a_testbed_cannot_inject_is_left_out_and_named() {

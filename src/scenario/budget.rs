@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use itertools::Itertools;
+use ticketcd_base::settings::problem::Problem;
 use ticketcd_history::nanos;
+use ticketcd_report::numbers::{counted, duration};
 
 use super::types::{Scenario, ScheduledFault};
 use super::units::Span;
 use super::validate::validate;
-use crate::report::numbers::{counted, duration};
-use crate::settings::problem::Problem;
 
 /// What a cluster takes until it is healthy, on a slow machine.
 const START: Duration = Duration::from_secs(6);

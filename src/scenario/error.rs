@@ -3,9 +3,8 @@
 use std::ops::Range;
 
 use annotate_snippets::{AnnotationKind, Group, Level, Origin, Renderer, Snippet};
-
-use crate::printable;
-use crate::settings::problem::Problem;
+use ticketcd_base::printable;
+use ticketcd_base::settings::problem::Problem;
 
 /// A longer line is not shown: its place is named.
 const SHOWN_LINE_BYTES_MAX: usize = 400;

@@ -33,8 +33,7 @@ use std::sync::LazyLock;
 
 use sha2::{Digest, Sha256};
 use ticketcd_history::blob::to_hex;
-
-use crate::report::terms::{ProgramTerms, Terms};
+use ticketcd_report::terms::{ProgramTerms, Terms};
 
 pub use abort_if::ConditionError;
 pub use available::Unavailable;
@@ -48,8 +47,8 @@ pub use source::{Source, lesson_names, similar_file};
 pub use suggestions::key_called;
 pub use types::Scenario;
 
-pub use crate::report::expectation::Expectation;
-pub use crate::settings::{limits, metric, nearest, streams, units};
+pub use ticketcd_base::settings::{limits, metric, nearest, streams, units};
+pub use ticketcd_report::expectation::Expectation;
 
 /// The scenario of the library with this name, or the one in the file at this path, with arguments of `--set` such as
 /// `load.buyers=500` applied in their order.

@@ -4,13 +4,13 @@
 use std::fmt;
 
 use itertools::Itertools;
+use ticketcd_base::settings::problem::Problem;
 use toml::de::DeTable;
 use toml::{Table, Value};
 
 use super::deserializer::deserialize;
 use super::validate::validate;
 use super::{Scenario, ScenarioError, Source, describe_problem};
-use crate::settings::problem::Problem;
 
 /// Keys whose value is one choice of several: setting another choice replaces the one that is there.
 const CHOICES: [&str; 5] = ["arrivals", "strategy", "popularity", "inject", "on"];

@@ -5,15 +5,15 @@ use std::time::Duration;
 use itertools::Itertools;
 use serde::Serialize;
 use serde_json::Value;
+use ticketcd_base::printable;
+use ticketcd_base::terminal::Screen;
 use ticketcd_history::nanos;
+use ticketcd_report::numbers::{count, counted, duration};
+use ticketcd_testbed::fault::PlannedFault;
+use ticketcd_testbed::testbed::Backend;
 
 use super::types::{Arrivals, Objective, Scenario, Workload};
 use super::units::{Rate, Span};
-use crate::fault::PlannedFault;
-use crate::printable;
-use crate::report::numbers::{count, counted, duration};
-use crate::terminal::Screen;
-use crate::testbed::Backend;
 
 /// A long run can have thousands of random faults.
 const FAULTS_SHOWN_MAX: usize = 20;

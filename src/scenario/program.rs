@@ -2,11 +2,11 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::problem::{Checked, Problem, between, span};
 use ticketcd_judge::program::{Acceptance, WARNINGS};
 
 use super::limits;
 use super::units::Span;
-use crate::settings::problem::{Checked, Problem, between, span};
 
 const INSTANCES_MAX: u32 = 16;
 

@@ -3,11 +3,11 @@
 use std::ops::Range;
 
 use serde_spanned::Spanned;
+use ticketcd_base::settings::problem::Problem;
 use toml::de::{DeTable, DeValue};
 
 use super::deserializer::deserialize;
 use super::{Scenario, ScenarioError, Source, describe_problem};
-use crate::settings::problem::Problem;
 
 const QUOTE_TEXT: &str = "put text, times and percentages in quotation marks, such as \"10s\"";
 

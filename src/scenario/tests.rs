@@ -2,10 +2,10 @@ use std::fmt::Write;
 
 use proptest::prelude::*;
 use ticketcd_judge::known_bugs::KNOWN_BUGS;
+use ticketcd_testbed::testbed::PerMember;
 
 use super::units::{Rate, Span};
 use super::{CANARIES, LESSONS, LOCAL_SUITE, RUSH_SUITE, STORE_SUITE, SUITE, Scenario, library, load, parse};
-use crate::testbed::PerMember;
 
 /// The error of a scenario that cannot be used.
 fn mistake(text: &str) -> String {

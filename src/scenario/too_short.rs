@@ -42,7 +42,7 @@ impl Scenario {
 
     fn schedule(&self) -> Vec<Scheduled> {
         // Random faults are left out of the plan, so the seed does not matter.
-        let plan = crate::fault::Plan::generate(&self.faults, None, self.load.duration, 0);
+        let plan = ticketcd_testbed::fault::Plan::generate(&self.faults, None, self.load.duration, 0);
         let faults = (1..).zip(&plan.faults).map(|(number, fault)| {
             let at_the_earliest = if fault.follows.is_some() { " at the earliest" } else { "" };
             let clause = format!("fault {number} ({}) starts at {}{at_the_earliest}", fault.inject.name(), Span(fault.due));

@@ -5,19 +5,19 @@ use serde::{Deserialize, Serialize};
 use ticketcd_model::Keyspace;
 
 pub use super::program::Program;
-use crate::fault::Plan;
-pub use crate::fault::settings::{RandomFaults, ScheduledFault};
-pub use crate::fault::{Direction, Inject, LinkSet};
-pub use crate::load::settings::Load;
-pub use crate::load::table::*;
-use crate::load::workload::WorkloadPlan;
-use crate::report::coverage_points::CoveragePoint;
-pub use crate::settings::types::*;
-pub use crate::shop::purchase::{
+pub use ticketcd_base::settings::types::*;
+pub use ticketcd_load::settings::Load;
+pub use ticketcd_load::table::*;
+use ticketcd_load::workload::WorkloadPlan;
+use ticketcd_report::coverage_points::CoveragePoint;
+pub use ticketcd_shop::shop::purchase::{
     Alternatives, BatchedSettings, CommandSettings, FencedLockSettings, HoldSettings, LockSettings, NaiveSettings, OptimisticSettings,
     QuotedSettings, Retry, ShardedSettings, Stall, Strategy,
 };
-pub use crate::testbed::Cluster;
+use ticketcd_testbed::fault::Plan;
+pub use ticketcd_testbed::fault::settings::{RandomFaults, ScheduledFault};
+pub use ticketcd_testbed::fault::{Direction, Inject, LinkSet};
+pub use ticketcd_testbed::testbed::Cluster;
 
 /// A scenario: a cluster, a shop, a load, what breaks, and what is expected of it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

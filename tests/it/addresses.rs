@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use serde_json::Value;
 use tempfile::TempDir;
-use ticketcd::etcd::Client;
-use ticketcd::record::Sink;
-use ticketcd::testbed::{Route, Testbed, local};
+use ticketcd_client::etcd::Client;
+use ticketcd_client::record::Sink;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Put, Range, Request, ResponseBody};
+use ticketcd_testbed::testbed::{Route, Testbed, local};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;

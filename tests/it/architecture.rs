@@ -10,12 +10,12 @@ const OF_BASE: &[&str] = &["platform", "printable", "terminal", "settings"];
 /// The folders of the report, each of which uses only those before it, and numbers and tables.
 const OF_REPORT: &[&str] = &["measuring", "deciding", "rendering"];
 
-/// The modules of the packages that work with a cluster, each of which uses only those before it in its package, and all of the above.
+/// The modules of the packages that work with a cluster, each of which uses only those before it in its package.
 const OF_CLIENT: &[&str] = &["record", "etcd"];
 const OF_SHOP: &[&str] = &["shop", "dataset"];
 const OF_TESTBED: &[&str] = &["bolt", "protocol", "net", "release", "snapshot", "testbed", "fault"];
 
-/// The modules of the program, each of which uses only those before it, all of the above, and the report.
+/// The modules of the program, each of which uses only those before it.
 const OF_PROGRAM: &[&str] = &["scenario", "drivers", "live", "run", "hunt", "cli"];
 
 /// The packages, each of which uses only those before it; the program comes last.
@@ -82,22 +82,20 @@ fn top_level_names(group: &str) -> Vec<String> {
 
 #[test]
 fn every_module_uses_only_those_before_it() {
-    let with_client = [OF_BASE, OF_CLIENT].concat();
-    let before_program = [&with_client, OF_SHOP, OF_TESTBED, &["load", "report"]].concat();
     let packages = [
-        ("crates/base/src", OF_BASE, &[][..]),
-        ("crates/client/src", OF_CLIENT, OF_BASE),
-        ("crates/shop/src", OF_SHOP, &with_client),
-        ("crates/testbed/src", OF_TESTBED, &with_client),
-        ("src", OF_PROGRAM, &before_program),
+        ("crates/base/src", OF_BASE),
+        ("crates/client/src", OF_CLIENT),
+        ("crates/shop/src", OF_SHOP),
+        ("crates/testbed/src", OF_TESTBED),
+        ("src", OF_PROGRAM),
     ];
-    for (source, order, others) in packages {
+    for (source, order) in packages {
         for (position, module) in order.iter().enumerate() {
             let files = rust_files(&root().join(source).join(module));
             assert!(!files.is_empty(), "{source}/{module} was not found");
             for file in files {
                 for named in named_modules(&fs::read_to_string(&file).unwrap()) {
-                    let allowed = order[..=position].contains(&named.as_str()) || others.contains(&named.as_str());
+                    let allowed = order[..=position].contains(&named.as_str());
                     assert!(allowed, "{} uses crate::{named}, which does not come before {module}", file.display());
                 }
             }

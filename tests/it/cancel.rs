@@ -3,19 +3,19 @@
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
-use ticketcd::etcd::{Client, RecordingClient};
-use ticketcd::load::{Load, OrderGenerator, ShopWorkload};
 use ticketcd::scenario::streams::stream;
 use ticketcd::scenario::types::{self, Mix, Scenario};
-use ticketcd::shop::{Cancel, Cancelling, Order, RetryPolicy, Shop, StockCache, StrategyContext};
+use ticketcd_client::etcd::{Client, RecordingClient};
 use ticketcd_history::annotation::{OrderOutcome, Purpose};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::{Event, Phase};
 use ticketcd_history::request::{CompareTarget, Delete, Put, Range, Relation, Request, ResponseBody, TxnOp};
 use ticketcd_history::{Blob, MemberIndex, OrderKey};
+use ticketcd_load::{Load, OrderGenerator, ShopWorkload};
 use ticketcd_model::keys::prefix_end;
 use ticketcd_model::records::{EventRecord, Purchase, Shard, Ticket, parse_purchases};
 use ticketcd_model::{Cents, Keyspace};
+use ticketcd_shop::shop::{Cancel, Cancelling, Order, RetryPolicy, Shop, StockCache, StrategyContext};
 use tokio_util::sync::CancellationToken;
 
 use crate::member::{Kept, Member, TIMEOUT};

@@ -11,7 +11,7 @@ use std::sync::OnceLock;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use rcgen::{CertificateParams, CustomExtension, KeyPair};
-use ticketcd::etcd::Security;
+use ticketcd_client::etcd::Security;
 
 use self::cases::{Case, Expected};
 use self::openssl::{Files, openssl};

@@ -8,7 +8,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
-use ticketcd::etcd::{CertificateFault, Client, ClientError, ConnectFailure, Endpoint, Security};
+use ticketcd_client::etcd::{CertificateFault, Client, ClientError, ConnectFailure, Endpoint, Security};
 use tokio::net::TcpSocket;
 use tokio::process::Command;
 

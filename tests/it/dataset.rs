@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use ticketcd::dataset::{Dataset, DatasetError, LoadOptions, RETRY_TIMEOUT, Target, clean, load, verify};
-use ticketcd::record::Sink;
 use ticketcd::scenario::types;
+use ticketcd_client::record::Sink;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Put, Range, Request, ResponseBody};
 use ticketcd_model::Keyspace;
+use ticketcd_shop::dataset::{Dataset, DatasetError, LoadOptions, RETRY_TIMEOUT, Target, clean, load, verify};
 use tokio_util::sync::CancellationToken;
 
 use crate::member::{Member, TIMEOUT};

@@ -5,9 +5,9 @@ use std::path::Path;
 
 use clap::Parser;
 use ticketcd::cli::Cli;
-use ticketcd::dataset::Dataset;
 use ticketcd::scenario::{self, types};
 use ticketcd_model::Keyspace;
+use ticketcd_shop::dataset::Dataset;
 
 /// Every page, by its path.
 pub fn pages() -> Vec<(String, String)> {

@@ -11,16 +11,16 @@ use etcd_client::{
     Client, Compare, CompareOp, ConnectOptions, Error, GetOptions, LeaseGrantOptions, MemberAddOptions, Permission, PutOptions, SortOrder,
     SortTarget, Txn, TxnOp,
 };
-use ticketcd::etcd::errors::{self, Effect};
-use ticketcd::net::{Flow, Link, LinkState};
-use ticketcd::record::Recorder;
-use ticketcd::release::EtcdBinary;
-use ticketcd::settings::units::Span;
-use ticketcd::testbed::Testbed;
-use ticketcd::testbed::local::{self, LocalOptions};
+use ticketcd_base::settings::units::Span;
+use ticketcd_client::etcd::errors::{self, Effect};
+use ticketcd_client::record::Recorder;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Put, Request};
+use ticketcd_testbed::net::{Flow, Link, LinkState};
+use ticketcd_testbed::release::EtcdBinary;
+use ticketcd_testbed::testbed::Testbed;
+use ticketcd_testbed::testbed::local::{self, LocalOptions};
 
 use crate::support::{etcd, etcd_binary, eventually, local_options};
 
@@ -31,8 +31,8 @@ const MEBIBYTE: usize = 1 << 20;
 /// The etcd binaries to provoke.
 fn binaries() -> Vec<EtcdBinary> {
     match std::env::var("TICKETCD_TEST_ETCD") {
-        Ok(versions) => versions.split(',').map(|version| ticketcd::release::resolve(Some(version)).unwrap()).collect(),
-        Err(_) => vec![etcd(), ticketcd::release::resolve(Some("3.5.1")).unwrap()],
+        Ok(versions) => versions.split(',').map(|version| ticketcd_testbed::release::resolve(Some(version)).unwrap()).collect(),
+        Err(_) => vec![etcd(), ticketcd_testbed::release::resolve(Some("3.5.1")).unwrap()],
     }
 }
 
@@ -419,8 +419,8 @@ fn every_text_of_the_table_is_in_the_newest_binary() {
 /// The report knows errors by their text alone.
 #[test]
 fn errors_of_auth_and_quota_invalidate_a_run_and_those_of_a_request_do_not() {
-    use ticketcd::etcd::errors::{Cause, cause, etcd_texts};
-    use ticketcd::report::environment_failures::EnvironmentFailure;
+    use ticketcd_client::etcd::errors::{Cause, cause, etcd_texts};
+    use ticketcd_report::environment_failures::EnvironmentFailure;
 
     for text in etcd_texts() {
         let Some(cause) = cause("Unknown", text) else { continue };

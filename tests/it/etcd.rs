@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use ticketcd::etcd::audit::audit;
-use ticketcd::etcd::barrier::barrier;
-use ticketcd::etcd::{Client, Collectors, Endpoint, Security};
+use ticketcd_client::etcd::audit::audit;
+use ticketcd_client::etcd::barrier::barrier;
+use ticketcd_client::etcd::{Client, Collectors, Endpoint, Security};
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::audit::AuditStage;
 use ticketcd_history::call::CallOutcome;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use ticketcd::etcd::watches::{Delivery, Start, WatchRequest};
-use ticketcd::etcd::{Collectors, RecordingClient, Watches};
-use ticketcd::record::{Recorder, Sink};
 use ticketcd::scenario::types::Watchers;
+use ticketcd_client::etcd::watches::{Delivery, Start, WatchRequest};
+use ticketcd_client::etcd::{Collectors, RecordingClient, Watches};
+use ticketcd_client::record::{Recorder, Sink};
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::api_error::ApiError;
 use ticketcd_history::call::CallOutcome;

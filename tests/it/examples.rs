@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::Value;
-use ticketcd::report::{RunResult, RunVerdict};
+use ticketcd_report::{RunResult, RunVerdict};
 
 /// The files of a run that a reader expects.
 const FILES: [&str; 9] =

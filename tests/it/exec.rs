@@ -16,11 +16,11 @@ use std::process::{Child, Command, Stdio};
 
 use serde_json::Value;
 use tempfile::TempDir;
-use ticketcd::report::RunResult;
-use ticketcd::report::program::ProgramResult;
 use ticketcd_history::event::Event;
 use ticketcd_history::reader::HistoryReader;
 use ticketcd_judge::core::verdict::Finding;
+use ticketcd_report::RunResult;
+use ticketcd_report::program::ProgramResult;
 
 use crate::support::{eventually, ticketcd_binary};
 

@@ -11,11 +11,11 @@ use std::time::Duration;
 use etcd_client::{Client, GetOptions, Permission, Txn, TxnOp};
 use serde_json::Value;
 use tempfile::TempDir;
-use ticketcd::etcd::Endpoint;
-use ticketcd::record::Recorder;
-use ticketcd::testbed::local::{self, LocalOptions};
-use ticketcd::testbed::{Access, Route, Testbed};
+use ticketcd_client::etcd::Endpoint;
+use ticketcd_client::record::Recorder;
 use ticketcd_history::MemberIndex;
+use ticketcd_testbed::testbed::local::{self, LocalOptions};
+use ticketcd_testbed::testbed::{Access, Route, Testbed};
 use tokio::process::Command;
 use tokio::task::JoinHandle;
 
@@ -51,7 +51,7 @@ impl Cluster {
     async fn start(release: Option<&str>, role: &str, flags: &[&str]) -> Self {
         let directory = tempfile::Builder::new().prefix("t").tempdir().unwrap();
         let (sink, _recorder) = Recorder::start(Vec::new()).unwrap();
-        let etcd = ticketcd::release::resolve(release).unwrap().into();
+        let etcd = ticketcd_testbed::release::resolve(release).unwrap().into();
         let mut options = LocalOptions { etcd, ..local_options(directory.path(), 3) };
         options.cluster.flags = flags.iter().map(|&flag| flag.to_owned()).collect();
         (options.cluster.tls, options.cluster.auth) = (true, true);
@@ -78,7 +78,7 @@ impl Cluster {
 
     /// A client who may do everything.
     async fn root(&self) -> Client {
-        ticketcd::etcd::client::open(&Endpoint::Url(self.urls().remove(0)), &self.access(0).security).await.unwrap()
+        ticketcd_client::etcd::client::open(&Endpoint::Url(self.urls().remove(0)), &self.access(0).security).await.unwrap()
     }
 
     /// This program, with what a user of the cluster would set.

@@ -5,14 +5,11 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use ticketcd::etcd::{Balancer, Client, Endpoint, RecordingClient, Security};
-use ticketcd::platform;
-use ticketcd::record::Sink;
-use ticketcd::report::RunResult;
-use ticketcd::report::failure_causes::FailureCause;
-use ticketcd::report::objectives::ObjectiveOutcome;
 use ticketcd::scenario::types::KeepAlive;
-use ticketcd::settings::units::Span;
+use ticketcd_base::platform;
+use ticketcd_base::settings::units::Span;
+use ticketcd_client::etcd::{Balancer, Client, Endpoint, RecordingClient, Security};
+use ticketcd_client::record::Sink;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::{CallOutcome, Invoke, Return};
 use ticketcd_history::event::Event;
@@ -20,6 +17,9 @@ use ticketcd_history::reader::HistoryReader;
 use ticketcd_history::request::{Put, Request};
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::{MemberIndex, Nanos};
+use ticketcd_report::RunResult;
+use ticketcd_report::failure_causes::FailureCause;
+use ticketcd_report::objectives::ObjectiveOutcome;
 use tokio::io::AsyncWriteExt as _;
 
 use crate::support::{eventually, ticketcd_binary};

@@ -3,23 +3,23 @@
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use ticketcd::etcd::Client;
-use ticketcd::etcd::sampler::{Sampler, View, await_view};
-use ticketcd::fault::{
-    BlackHole, CrashLoop, Ends, Inject, Injector, Intervention, Kill, Latency, LinkSet, Partition, Pause, Plan, PlannedFault, Reset,
-    Restart, SlowCpu, Terminate,
-};
-use ticketcd::net::{Link, LinkState};
-use ticketcd::record::{Reader, Recorder, Sink};
-use ticketcd::settings::units::{Span, Target};
-use ticketcd::testbed::local::{self, LocalOptions};
-use ticketcd::testbed::{Route, Testbed};
+use ticketcd_base::settings::units::{Span, Target};
+use ticketcd_client::etcd::Client;
+use ticketcd_client::etcd::sampler::{Sampler, View, await_view};
+use ticketcd_client::record::{Reader, Recorder, Sink};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::{Event, FaultStage, MemberChange};
 use ticketcd_history::fault::{FaultEffect, NoTarget, NotInjected};
 use ticketcd_history::member::ProcessExit;
 use ticketcd_history::request::{Put, Request};
+use ticketcd_testbed::fault::{
+    BlackHole, CrashLoop, Ends, Inject, Injector, Intervention, Kill, Latency, LinkSet, Partition, Pause, Plan, PlannedFault, Reset,
+    Restart, SlowCpu, Terminate,
+};
+use ticketcd_testbed::net::{Link, LinkState};
+use ticketcd_testbed::testbed::local::{self, LocalOptions};
+use ticketcd_testbed::testbed::{Route, Testbed};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 

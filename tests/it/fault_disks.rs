@@ -6,13 +6,13 @@ use std::os::unix::fs::FileExt;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use ticketcd::fault::{Disk as DiskFault, DiskTrouble, Inject, PowerLoss};
-use ticketcd::settings::streams::stream;
-use ticketcd::settings::units::{Span, Target};
-use ticketcd::testbed::{Disk, DiskState, Loss, NameOrder, Refusal, Route};
+use ticketcd_base::settings::streams::stream;
+use ticketcd_base::settings::units::{Span, Target};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::fault::FaultEffect;
 use ticketcd_history::request::{Put, Request};
+use ticketcd_testbed::fault::{Disk as DiskFault, DiskTrouble, Inject, PowerLoss};
+use ticketcd_testbed::testbed::{Disk, DiskState, Loss, NameOrder, Refusal, Route};
 use tokio_util::sync::CancellationToken;
 
 use crate::fault::{Bench, FOR_EVER, M2, PATIENCE, put};

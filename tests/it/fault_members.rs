@@ -1,11 +1,11 @@
 //! Faults of the membership, and of single messages between members.
 
-use ticketcd::etcd::sampler::{View, await_view};
-use ticketcd::fault::{Congestion, Direction, HoldMessages, Inject, LinkSet, MoveLeader, NewDisk};
-use ticketcd::settings::units::{Span, Target};
-use ticketcd::testbed::Route;
+use ticketcd_base::settings::units::{Span, Target};
+use ticketcd_client::etcd::sampler::{View, await_view};
 use ticketcd_history::fault::{FaultEffect, RaftMessage};
 use ticketcd_judge::known_bugs::KnownBug;
+use ticketcd_testbed::fault::{Congestion, Direction, HoldMessages, Inject, LinkSet, MoveLeader, NewDisk};
+use ticketcd_testbed::testbed::Route;
 use tokio_util::sync::CancellationToken;
 
 use crate::fault::{Bench, FOR_EVER, PATIENCE, elected, put};
@@ -82,7 +82,7 @@ async fn packets_that_are_lost_are_sent_again() {
             eventually("a packet is lost", async || {
                 assert!(put(&client, PATIENCE).await, "it arrives all the same");
                 let links = bench.testbed.links();
-                links.stalls(ticketcd::net::Link::ToMember(leader)) > 0
+                links.stalls(ticketcd_testbed::net::Link::ToMember(leader)) > 0
             })
             .await;
         })

@@ -7,7 +7,7 @@ mod server;
 use std::process::{Output, Stdio};
 use std::time::Duration;
 
-use ticketcd::printable::is_hidden;
+use ticketcd_base::printable::is_hidden;
 use tokio::process::Command;
 use tokio::task::JoinSet;
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::{Command, Output};
 
 use serde_json::Value;
-use ticketcd::printable::is_hidden;
+use ticketcd_base::printable::is_hidden;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Put, Request};
 

@@ -3,17 +3,17 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use ticketcd::etcd::{Client, Collectors};
-use ticketcd::load::Housekeeping;
-use ticketcd::record::Sink;
 use ticketcd::scenario::types;
 use ticketcd::scenario::units::Span;
+use ticketcd_client::etcd::{Client, Collectors};
+use ticketcd_client::record::Sink;
 use ticketcd_history::Revision;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{Compact, Put, Request};
 use ticketcd_history::watch::WatchBody;
+use ticketcd_load::Housekeeping;
 use tokio_util::sync::CancellationToken;
 
 use crate::member::{Kept, Member, TIMEOUT};

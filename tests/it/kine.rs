@@ -10,7 +10,7 @@ use std::time::Duration;
 use etcd_client::GetOptions;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use ticketcd::etcd::{Endpoint, Security};
+use ticketcd_client::etcd::{Endpoint, Security};
 use tokio::process::{Child, Command};
 
 use crate::support::{Prerequisite, eventually, require, ticketcd_binary, unwrapped};
@@ -82,7 +82,7 @@ impl Kine {
 
     /// Its revision, and every key with its last write.
     async fn content(&self) -> (i64, Vec<(String, i64)>) {
-        let mut client = ticketcd::etcd::client::open(&Endpoint::Url(self.url.clone()), &Security::default()).await.unwrap();
+        let mut client = ticketcd_client::etcd::client::open(&Endpoint::Url(self.url.clone()), &Security::default()).await.unwrap();
         let found = client.get("", Some(GetOptions::new().with_all_keys())).await.unwrap();
         let keys: Vec<_> = found.kvs().iter().map(|kv| (kv.key_str().unwrap().to_owned(), kv.mod_revision())).collect();
         assert!(!keys.is_empty(), "kine has keys of its own");

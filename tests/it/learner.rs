@@ -6,11 +6,11 @@ use std::process::{Output, Stdio};
 use std::time::Duration;
 
 use etcd_client::{Client, ConnectOptions, MemberAddOptions};
-use ticketcd::etcd::{Endpoint, Security, page};
-use ticketcd::net::{LinkTable, Proxy, ProxyOptions, Side};
-use ticketcd::record::Sink;
-use ticketcd::testbed::{Route, local};
+use ticketcd_client::etcd::{Endpoint, Security, page};
+use ticketcd_client::record::Sink;
 use ticketcd_history::MemberIndex;
+use ticketcd_testbed::net::{LinkTable, Proxy, ProxyOptions, Side};
+use ticketcd_testbed::testbed::{Route, local};
 use tokio::process::{Child, Command};
 
 use crate::support::{etcd_binary, eventually, local_options, ticketcd_binary};

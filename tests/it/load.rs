@@ -4,21 +4,21 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use ticketcd::etcd::{Client, RecordingClient};
-use ticketcd::load::{Counts, Load, OrderGenerator, ShopWorkload};
-use ticketcd::record::{Reader, Recorder, Sink};
 use ticketcd::scenario::streams::stream;
 use ticketcd::scenario::types::{self, Arrivals, Constant, Mix, NaiveSettings, Scenario};
 use ticketcd::scenario::units::{Rate, Span};
-use ticketcd::shop::queries::{Search, orders_of, revenue_of, search};
-use ticketcd::shop::{Order, Shop, StockCache, StrategyContext};
+use ticketcd_client::etcd::{Client, RecordingClient};
+use ticketcd_client::record::{Reader, Recorder, Sink};
 use ticketcd_history::annotation::{OrderOutcome, Purpose};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::{Event, Phase};
 use ticketcd_history::request::{Put, Range, Request, ResponseBody};
 use ticketcd_history::{Blob, MemberIndex, OrderKey};
+use ticketcd_load::{Counts, Load, OrderGenerator, ShopWorkload};
 use ticketcd_model::records::{EventRecord, Ticket};
 use ticketcd_model::{Cents, Keyspace};
+use ticketcd_shop::shop::queries::{Search, orders_of, revenue_of, search};
+use ticketcd_shop::shop::{Order, Shop, StockCache, StrategyContext};
 use tokio_util::sync::CancellationToken;
 
 use crate::member::Member;

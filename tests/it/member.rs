@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
-use ticketcd::etcd::{Client, Endpoint, Security};
-use ticketcd::record::{Reader, Recorder, Sink};
+use ticketcd_client::etcd::{Client, Endpoint, Security};
+use ticketcd_client::record::{Reader, Recorder, Sink};
 use ticketcd_history::event::Event;
 
 use crate::support::etcd_binary;

@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use ticketcd::record::Sink;
-use ticketcd::release::EtcdBinary;
-use ticketcd::testbed::local::{self, LocalOptions};
-use ticketcd::testbed::{Testbed, TestbedError};
+use ticketcd_client::record::Sink;
 use ticketcd_history::MemberIndex;
+use ticketcd_testbed::release::EtcdBinary;
+use ticketcd_testbed::testbed::local::{self, LocalOptions};
+use ticketcd_testbed::testbed::{Testbed, TestbedError};
 
 use crate::support::{etcd_binary, eventually, local_options, ticketcd_binary, unwrapped};
 

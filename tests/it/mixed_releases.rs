@@ -3,15 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ticketcd::etcd::sampler::Sampler;
-use ticketcd::fault::FaultExecutor;
-use ticketcd::record::Recorder;
-use ticketcd::release::EtcdBinary;
-use ticketcd::testbed::Route;
-use ticketcd::testbed::local::{self, LocalOptions};
+use ticketcd_client::etcd::sampler::Sampler;
+use ticketcd_client::record::Recorder;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::fault::ProcessOperation;
 use ticketcd_history::request::{Put, Range, Request};
+use ticketcd_testbed::fault::FaultExecutor;
+use ticketcd_testbed::release::EtcdBinary;
+use ticketcd_testbed::testbed::Route;
+use ticketcd_testbed::testbed::local::{self, LocalOptions};
 
 use crate::support::{local_options, newest_of_line};
 

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use ticketcd::etcd::Endpoint;
-use ticketcd::net::{Flow, Link, LinkState, LinkTable, Proxy, ProxyOptions, Side};
+use ticketcd_client::etcd::Endpoint;
 use ticketcd_history::MemberIndex;
+use ticketcd_testbed::net::{Flow, Link, LinkState, LinkTable, Proxy, ProxyOptions, Side};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 

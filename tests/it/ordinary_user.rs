@@ -4,7 +4,7 @@
 use std::process::Stdio;
 
 use etcd_client::Permission;
-use ticketcd::etcd::Security;
+use ticketcd_client::etcd::Security;
 use tokio::process::Command;
 
 use crate::member::Member;
@@ -36,7 +36,7 @@ async fn rights_on_the_shop_are_enough_for_the_shop() {
     let (code, text) = run(&member, "shop", &["query", "search"]).await;
     assert_eq!(code, 0, "{text}");
 
-    let mut root = ticketcd::etcd::client::open(&member.endpoint(), &Security::default()).await.unwrap();
+    let mut root = ticketcd_client::etcd::client::open(&member.endpoint(), &Security::default()).await.unwrap();
     for (user, role) in [("shop", "shop"), ("stranger", "nothing"), ("root", "root")] {
         if role != "root" {
             root.role_add(role).await.unwrap();

@@ -6,13 +6,13 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use ticketcd::report::matrix::{MatrixResult, MatrixRow};
 use ticketcd_history::event::Event;
 use ticketcd_history::integrity::Tail;
 use ticketcd_history::invalid::{Invalid, InvalidReason, RunStep};
 use ticketcd_history::reader::HistoryReader;
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::writer::HistoryWriter;
+use ticketcd_report::matrix::{MatrixResult, MatrixRow};
 
 use crate::browser::{OpenPage, end, headless};
 use crate::support::chromium;

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 use tempfile::TempDir;
-use ticketcd::platform;
-use ticketcd::record::Sink;
+use ticketcd_base::platform;
+use ticketcd_client::record::Sink;
 use ticketcd_history::run_dir::RunDir;
 use tokio::process::Command;
 

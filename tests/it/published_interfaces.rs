@@ -73,7 +73,7 @@ fn every_key_of_the_schema_is_documented() {
 #[test]
 fn every_fault_is_documented_with_an_example() {
     let page = page("reference/faults.md");
-    for name in ticketcd::fault::Inject::NAMES {
+    for name in ticketcd_testbed::fault::Inject::NAMES {
         assert!(page.contains(&format!("`inject.{name} = {{")), "docs/reference/faults.md has no example of {name}");
     }
 }

@@ -10,21 +10,21 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use naive::{Everything, Stock};
-use ticketcd::dataset::{Catalogue, Dataset, LoadOptions, Target, load};
-use ticketcd::etcd::{Client, RecordingClient};
-use ticketcd::record::Sink;
 use ticketcd::scenario::streams::stream;
 use ticketcd::scenario::types;
-use ticketcd::shop::queries::{
-    FoundEvent, PAGE_KEYS_MAX, QueryError, Search, account_of, event_of, events_of, revenue_of, revenue_of_all, search,
-};
-use ticketcd::shop::{Order, Shop, StockCache, StrategyContext};
+use ticketcd_client::etcd::{Client, RecordingClient};
+use ticketcd_client::record::Sink;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{Delete, KeyValue, Put, Request, ResponseBody, ResponseOp};
 use ticketcd_history::{MemberIndex, OrderKey};
 use ticketcd_model::Keyspace;
+use ticketcd_shop::dataset::{Catalogue, Dataset, LoadOptions, Target, load};
+use ticketcd_shop::shop::queries::{
+    FoundEvent, PAGE_KEYS_MAX, QueryError, Search, account_of, event_of, events_of, revenue_of, revenue_of_all, search,
+};
+use ticketcd_shop::shop::{Order, Shop, StockCache, StrategyContext};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -176,7 +176,7 @@ impl Fixture {
 }
 
 fn same_event(event: &FoundEvent, all: &Everything) {
-    let stock = |ticket: &ticketcd::shop::queries::TicketStock| Stock {
+    let stock = |ticket: &ticketcd_shop::shop::queries::TicketStock| Stock {
         total: ticket.total,
         left: ticket.left,
         held: ticket.held,

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use etcd_client::{Client, GetOptions};
 use serde_json::Value;
-use ticketcd::etcd::audit::audit_under_prefix;
-use ticketcd::etcd::{Endpoint, Security};
-use ticketcd::record::Sink;
+use ticketcd_client::etcd::audit::audit_under_prefix;
+use ticketcd_client::etcd::{Endpoint, Security};
+use ticketcd_client::record::Sink;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::audit::AuditClosed;
 use ticketcd_history::event::Event;
@@ -94,7 +94,7 @@ async fn an_audit_whose_connection_is_reset_is_repeated() {
     // The next one is reset.
     let counts = Arc::new(Counts { connections: AtomicUsize::new(RESET_EVERY - 1), ..Counts::default() });
     let proxy = ResettingProxy::start(url, Arc::clone(&counts)).await;
-    let member = ticketcd::etcd::Client::connect(&Endpoint::Url(proxy.url.clone()), &Security::default(), 1).await.unwrap();
+    let member = ticketcd_client::etcd::Client::connect(&Endpoint::Url(proxy.url.clone()), &Security::default(), 1).await.unwrap();
     let (kept, sink, recorder) = Kept::start();
     audit_under_prefix("run/", &[member], &sink).await;
     drop(sink);

@@ -5,12 +5,12 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use ticketcd::report::{RunResult, RunVerdict};
 use ticketcd_history::Nanos;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage};
 use ticketcd_history::reader::HistoryReader;
 use ticketcd_history::run_dir::RunDir;
+use ticketcd_report::{RunResult, RunVerdict};
 
 use crate::support::{Prerequisite, require, ticketcd_binary, unwrapped};
 

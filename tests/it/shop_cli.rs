@@ -3,7 +3,7 @@
 use std::process::{Command, Output};
 
 use serde_json::{Value, json};
-use ticketcd::etcd::Client;
+use ticketcd_client::etcd::Client;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Put, Range, Request, ResponseBody};
 

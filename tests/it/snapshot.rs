@@ -6,7 +6,7 @@ mod origin;
 use std::fs;
 
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, PutOptions, UserAddOptions};
-use ticketcd::snapshot::{Destination, Snapshot};
+use ticketcd_testbed::snapshot::{Destination, Snapshot};
 
 use crate::support::{etcd, newest_of_line, restoring};
 use origin::{Origin, Outcome, contents, gzip, zip};

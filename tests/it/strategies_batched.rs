@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ticketcd::scenario::types::{BatchedSettings, Load, Strategy};
-use ticketcd::shop::PurchaseResult;
 use ticketcd_history::annotation::{OrderOutcome, Purpose};
 use ticketcd_history::call::Invoke;
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{Request, TxnOp};
+use ticketcd_shop::shop::PurchaseResult;
 use tokio::task::JoinSet;
 
 use crate::fixtures::shop::{ShopFixture, is_sold, memory, order, purchases};

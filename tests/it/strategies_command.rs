@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use ticketcd::scenario::types::{self, CommandSettings, Load};
 use ticketcd::scenario::units::Span;
-use ticketcd::shop::{PurchaseResult, Shop, StrategyContext, StrategyError, Supervision};
 use ticketcd_history::annotation::OrderOutcome;
+use ticketcd_shop::shop::{PurchaseResult, Shop, StrategyContext, StrategyError, Supervision};
 use tokio::task::JoinSet;
 
 use crate::fixtures::shop::{EVENT, ShopFixture, is_sold, order};

@@ -21,7 +21,7 @@ fn settings(abandon_percent: u8, cancel_percent: u8, pay: Span) -> HoldSettings 
 }
 
 /// Settles, and says what there is then.
-async fn settled(fixture: &ContentionFixture, shop: &ticketcd::shop::Shop) -> Contents {
+async fn settled(fixture: &ContentionFixture, shop: &ticketcd_shop::shop::Shop) -> Contents {
     let (_, sink, recorder) = Kept::start();
     let mut caller = fixture.caller(&sink);
     shop.restore(&mut caller, &["e1".to_owned()]).await.unwrap();

@@ -3,15 +3,15 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
-use ticketcd::etcd::{Client, Endpoint, Security};
-use ticketcd::net::{Flow, Link, LinkState, LinkTable, Proxy, ProxyOptions, Side};
 use ticketcd::scenario::types::{Load, OptimisticSettings, ReadMode, Retry, Strategy};
-use ticketcd::shop::PurchaseResult;
+use ticketcd_client::etcd::{Client, Endpoint, Security};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{Request, TxnOp};
+use ticketcd_shop::shop::PurchaseResult;
+use ticketcd_testbed::net::{Flow, Link, LinkState, LinkTable, Proxy, ProxyOptions, Side};
 
 use crate::fixtures::shop::{ShopFixture, is_sold, memory, order, purchases};
 use crate::member::Kept;

@@ -1,15 +1,15 @@
 //! Buying with serializable reads, at a member that has lost the others: what it has may be out of date, and it cannot know.
 
-use ticketcd::etcd::{Client, RecordingClient};
-use ticketcd::record::Sink;
 use ticketcd::scenario::types::{self, ReadMode};
-use ticketcd::shop::{Shop, StrategyContext};
-use ticketcd::testbed::{Route, Testbed};
+use ticketcd_client::etcd::{Client, RecordingClient};
+use ticketcd_client::record::Sink;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Put, Range, Request, ResponseBody};
 use ticketcd_model::Keyspace;
+use ticketcd_shop::shop::{Shop, StrategyContext};
+use ticketcd_testbed::testbed::{Route, Testbed};
 
 use crate::fixtures::shop::{EVENT, memory, order};
 use crate::member::{Kept, TIMEOUT};

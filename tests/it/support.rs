@@ -7,19 +7,19 @@ use std::process::Command;
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-use ticketcd::dataset::{Catalogue, CatalogueEvent, CatalogueTicket};
-use ticketcd::record::Sink;
-use ticketcd::release::{EtcdBinary, Etcdutl, ReleaseError};
-use ticketcd::settings::units::Span;
-use ticketcd::testbed::local::{self, LocalOptions};
-use ticketcd::testbed::{Cluster, StartOptions, Testbed, TestbedError};
+use ticketcd_base::settings::units::Span;
+use ticketcd_client::record::Sink;
 use ticketcd_model::Cents;
 use ticketcd_model::records::EventRecord;
+use ticketcd_shop::dataset::{Catalogue, CatalogueEvent, CatalogueTicket};
+use ticketcd_testbed::release::{EtcdBinary, Etcdutl, ReleaseError};
+use ticketcd_testbed::testbed::local::{self, LocalOptions};
+use ticketcd_testbed::testbed::{Cluster, StartOptions, Testbed, TestbedError};
 
 /// The etcd that tests run: the one that runs use by default.
 pub fn etcd() -> EtcdBinary {
     static BINARY: OnceLock<EtcdBinary> = OnceLock::new();
-    BINARY.get_or_init(|| ticketcd::release::resolve(None).unwrap_or_else(|error| panic!("{error}"))).clone()
+    BINARY.get_or_init(|| ticketcd_testbed::release::resolve(None).unwrap_or_else(|error| panic!("{error}"))).clone()
 }
 
 /// Its file.
@@ -142,7 +142,7 @@ pub fn chromium() -> Option<PathBuf> {
 const RELEASES: &str = "TICKETCD_TEST_RELEASES";
 
 fn find_newest_of_line(minor: u16) -> Option<EtcdBinary> {
-    let installed = ticketcd::release::installed().unwrap().into_iter().map(|installed| installed.path);
+    let installed = ticketcd_testbed::release::installed().unwrap().into_iter().map(|installed| installed.path);
     let named = std::env::var(RELEASES).unwrap_or_default();
     let named = named.split(',').filter(|path| path.contains('/')).map(PathBuf::from);
     let binaries = named.chain(installed).map(|path| EtcdBinary::at(&path).unwrap());

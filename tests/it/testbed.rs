@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 use etcd_client::Client;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use ticketcd::net::{Flow, Link, LinkState};
-use ticketcd::record::{Reader, Recorder};
-use ticketcd::testbed::{MemberControl, Termination, Testbed, TestbedError};
+use ticketcd_client::record::{Reader, Recorder};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::event::{Event, MemberChange};
 use ticketcd_history::member::ProcessExit;
+use ticketcd_testbed::net::{Flow, Link, LinkState};
+use ticketcd_testbed::testbed::{MemberControl, Termination, Testbed, TestbedError};
 
 use crate::support::{etcd_binary, eventually, is_alive, is_stopped, start_testbed, ticketcd_binary};
 

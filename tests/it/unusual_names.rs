@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use etcd_client::GetOptions;
-use ticketcd::etcd::Security;
+use ticketcd_client::etcd::Security;
 
 use crate::certificates::{fixture, serve, server_flags};
 use crate::support::{etcd_binary, ticketcd_binary};
@@ -51,7 +51,7 @@ async fn certificates_a_user_a_password_file_and_a_prefix_reach_an_existing_clus
     let server = fixture("rsa/server.pem");
     let (_member, endpoint) = serve("https", &server_flags(&server, &server)).await;
     let security = Security { ca_certificate: Some(fixture("rsa/ca.pem")), ..Security::default() };
-    let mut root = ticketcd::etcd::client::open(&endpoint, &security).await.unwrap();
+    let mut root = ticketcd_client::etcd::client::open(&endpoint, &security).await.unwrap();
     let prefix = format!("{NAME}/");
     for user in ["root", NAME] {
         root.user_add(user, NAME, None).await.unwrap();
@@ -69,7 +69,7 @@ async fn certificates_a_user_a_password_file_and_a_prefix_reach_an_existing_clus
     tokio::task::block_in_place(|| ticketcd(at, &[&["run", "kv", "--keep-data"], &cluster[..], &user, &SHORT].concat()));
 
     let security = Security { user: Some(("root".to_owned(), NAME.to_owned())), ..security };
-    let mut root = ticketcd::etcd::client::open(&endpoint, &security).await.unwrap();
+    let mut root = ticketcd_client::etcd::client::open(&endpoint, &security).await.unwrap();
     let all = root.get("", Some(GetOptions::new().with_all_keys().with_keys_only())).await.unwrap();
     assert!(!all.kvs().is_empty());
     assert!(all.kvs().iter().all(|kv| kv.key().starts_with(prefix.as_bytes())));

@@ -6,12 +6,12 @@ use std::path::Path;
 use std::process::{Command, Output};
 
 use serde_json::Value;
-use ticketcd::record::Sink;
-use ticketcd::report::matrix::MatrixResult;
-use ticketcd::report::verification::Verification;
-use ticketcd::testbed::Route;
+use ticketcd_client::record::Sink;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::request::{Range, ResponseBody};
+use ticketcd_report::matrix::MatrixResult;
+use ticketcd_report::verification::Verification;
+use ticketcd_testbed::testbed::Route;
 
 use crate::fault::PATIENCE;
 use crate::support::{Prerequisite, etcd_binary, require, start_testbed, ticketcd_binary};

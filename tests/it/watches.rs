@@ -4,18 +4,18 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 use etcd_client::Permission;
-use ticketcd::etcd::watches::{Start, WatchRequest, Watches};
-use ticketcd::etcd::{Client, Collectors, Security};
-use ticketcd::record::Sink;
 use ticketcd::scenario::types;
 use ticketcd::scenario::units::Span;
-use ticketcd::testbed::{Route, Testbed};
+use ticketcd_client::etcd::watches::{Start, WatchRequest, Watches};
+use ticketcd_client::etcd::{Client, Collectors, Security};
+use ticketcd_client::record::Sink;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{Put, Request};
 use ticketcd_history::watch::{WatchBody, WatchEvent, WatchOpened, WatchRole};
 use ticketcd_history::{MemberIndex, Revision};
 use ticketcd_model::keys::prefix_end;
+use ticketcd_testbed::testbed::{Route, Testbed};
 
 use crate::member::{Kept, Member, TIMEOUT};
 use crate::support::{eventually, start_testbed};
@@ -358,7 +358,7 @@ async fn a_watch_gets_a_new_token_and_fails_only_without_permission() {
     let endpoint = etcd.endpoint();
     let user = |name: &str| Security { user: Some((name.to_owned(), PASSWORD.to_owned())), ..Security::default() };
     etcd.client().await.enable_authentication("root", PASSWORD, PATIENCE).await.unwrap();
-    let mut root = ticketcd::etcd::client::open(&endpoint, &user("root")).await.unwrap();
+    let mut root = ticketcd_client::etcd::client::open(&endpoint, &user("root")).await.unwrap();
     root.role_add("reader").await.unwrap();
     root.role_grant_permission("reader", Permission::read("a:").with_prefix()).await.unwrap();
     root.user_add("reader", PASSWORD, None).await.unwrap();

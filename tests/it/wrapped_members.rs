@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use ticketcd::etcd::Endpoint;
-use ticketcd::record::{Recorder, Sink};
-use ticketcd::release::EtcdBinary;
-use ticketcd::testbed::local::{self, LocalOptions};
-use ticketcd::testbed::{MemberControl, Route, Server, Termination, Testbed, TestbedError};
+use ticketcd_client::etcd::Endpoint;
+use ticketcd_client::record::{Recorder, Sink};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::event::Event;
 use ticketcd_history::invalid::{Invalid, InvalidReason};
+use ticketcd_testbed::release::EtcdBinary;
+use ticketcd_testbed::testbed::local::{self, LocalOptions};
+use ticketcd_testbed::testbed::{MemberControl, Route, Server, Termination, Testbed, TestbedError};
 use tokio::net::{UnixListener, UnixStream};
 
 use crate::member::Kept;

@@ -2,8 +2,6 @@
 //!
 //! Every module uses only those before it in this list: record, etcd.
 
-use ticketcd_base::{printable, settings};
-
 pub mod record;
 
 pub mod etcd;

@@ -24,9 +24,6 @@ pub mod not_checked;
 pub mod program;
 pub mod shop;
 
-pub use ticketcd_history as history;
-pub use ticketcd_model as model;
-
 #[cfg(test)]
 pub(crate) mod testing {
     pub use ticketcd_synth::testing::{Etcd, HeldOrder, Record, RequestOutcome, Shape, Simulation, run_info};

@@ -2,9 +2,6 @@
 //!
 //! Every module uses only those before it in this list: shop, dataset.
 
-use ticketcd_base::{printable, settings};
-use ticketcd_client::{etcd, record};
-
 pub mod shop;
 
 pub mod dataset;

@@ -2,9 +2,6 @@
 //!
 //! Every module uses only those before it in this list: bolt, protocol, net, release, snapshot, testbed, fault.
 
-use ticketcd_base::{platform, printable, settings, terminal};
-use ticketcd_client::{etcd, record};
-
 mod bolt;
 
 pub mod protocol;

@@ -5,20 +5,20 @@ use std::io::BufReader;
 use std::time::Instant;
 
 use serde_json::json;
+use ticketcd_base::printable;
+use ticketcd_base::terminal::{Screen, note};
 use ticketcd_history::text::TextReader;
 use ticketcd_judge::linearizability::import::{jepsen, json_lines};
 use ticketcd_judge::linearizability::register::{Judgement, judge};
 use ticketcd_judge::linearizability::{Decision, Limit};
+use ticketcd_report::RunVerdict;
+use ticketcd_report::decide::unmet;
+use ticketcd_report::numbers::{count, counted};
 
 use super::{Args, Format};
 use crate::cli::{Exit, Failure, cannot, print_as};
-use crate::printable;
-use crate::report::RunVerdict;
-use crate::report::decide::unmet;
-use crate::report::numbers::{count, counted};
 use crate::scenario::Expectation;
 use crate::scenario::units::Span;
-use crate::terminal::{Screen, note};
 
 /// The default time limit of the search.
 const TIMEOUT: Span = Span::seconds(60);

@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 
 use clap::{ValueEnum, ValueHint};
 use itertools::Itertools;
+use ticketcd_base::printable::shell;
 use ticketcd_history::reader::HistoryError;
 use ticketcd_history::run_dir::{RunDir, RunDirError};
+use ticketcd_report::{Report, ReportError, RunResult};
 
-use crate::printable::shell;
-use crate::report::{self, Report, ReportError, RunResult};
 use crate::scenario::{self, units::Span};
 
 use super::memory::Memory;
@@ -68,7 +68,7 @@ pub(super) fn execute(args: Args) -> Result<Exit, Failure> {
 pub(super) fn judge(directory: &Path, memory: Option<Memory>, verb: &str) -> Result<Report, Failure> {
     let refused = |error| Failure::Usage(format!("cannot {verb} {}: {error}\n{}", directory.display(), remedy(directory, &error)));
     let path = directory.to_owned();
-    Memory::bound(memory, move || report::build(&path, scenario::terms))?.map_err(refused)
+    Memory::bound(memory, move || ticketcd_report::build(&path, scenario::terms))?.map_err(refused)
 }
 
 /// Most runs that are listed; a directory may have hundreds.

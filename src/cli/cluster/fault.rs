@@ -15,17 +15,17 @@ use clap::Subcommand;
 use itertools::Itertools;
 use nix::unistd::geteuid;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::units::Target;
+use ticketcd_base::terminal::note;
 use ticketcd_history::{MemberIndex, io_reason};
+use ticketcd_testbed::fault::isolating;
+use ticketcd_testbed::net::{Flow, LinkState};
+use ticketcd_testbed::testbed::Testbed;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{UnixListener, UnixStream};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::cli::{Exit, Failure, print};
-use crate::fault::isolating;
-use crate::net::{Flow, LinkState};
-use crate::settings::units::Target;
-use crate::terminal::note;
-use crate::testbed::Testbed;
 
 /// A request has a few dozen bytes.
 const REQUEST_BYTES_MAX: u64 = 4096;

@@ -7,18 +7,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Subcommand;
+use ticketcd_base::platform;
+use ticketcd_base::terminal::note;
+use ticketcd_client::etcd::Security;
+use ticketcd_client::record::{Reader, Recorder, Sink};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::event::{Event, MemberChange};
 use ticketcd_judge::explain::Explain;
+use ticketcd_testbed::testbed::{Cluster, Prepared, Route, StartOptions, Testbed, TestbedError};
 use tokio_util::sync::CancellationToken;
 
 use super::run_flags::ClusterFlags;
 use super::{Exit, Failure, cannot, interruptible, note_wrapped, print};
-use crate::etcd::Security;
-use crate::platform;
-use crate::record::{Reader, Recorder, Sink};
-use crate::terminal::note;
-use crate::testbed::{Cluster, Prepared, Route, StartOptions, Testbed, TestbedError};
 use fault::ControlSocket;
 
 /// How long a healthy member may take to describe itself.

@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
 use itertools::Itertools as _;
+use ticketcd_base::printable;
 
 use super::listing::{self, Content, Entry};
 use super::script::{Script, interpreter_by_extension};
@@ -11,7 +12,6 @@ use super::ungradable::Ungradable;
 use super::unpack::Unpacker;
 use crate::cli::matrix::distinct;
 use crate::cli::{Failure, cannot};
-use crate::printable;
 
 /// What Moodle appends to the name of a student's folder.
 const MOODLE_SUFFIX: &str = "_assignsubmission_file";

@@ -5,9 +5,10 @@ use std::io::{self, Read};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
+use ticketcd_testbed::release::zip::{self, ZipEntry};
+
 use super::encoding;
 use super::ungradable::Ungradable;
-use crate::release::zip::{self, ZipEntry};
 
 /// What operating systems and Python leave in folders, besides hidden files.
 const LITTER: [&str; 4] = ["__MACOSX", "__pycache__", "Thumbs.db", "desktop.ini"];

@@ -15,17 +15,17 @@ use std::path::{Path, PathBuf};
 
 use clap::ValueHint;
 use itertools::Itertools;
+use ticketcd_base::printable;
+use ticketcd_base::terminal::{Screen, Table, note};
+use ticketcd_report::matrix::{MatrixResult, MatrixRow};
+use ticketcd_report::numbers::count;
+use ticketcd_report::summary::verdict_word;
+use ticketcd_report::{PAGE, RunVerdict};
 use toml::Value;
 
-use crate::printable;
-use crate::report::matrix::{MatrixResult, MatrixRow};
-use crate::report::numbers::count;
-use crate::report::summary::verdict_word;
-use crate::report::{PAGE, RunVerdict};
 use crate::run::suite::{Ended, Suite, run_suite};
 use crate::run::{self, RunOptions};
 use crate::scenario::{self, Override, Scenario};
-use crate::terminal::{Screen, Table, note};
 
 use self::class::{Class, Submission};
 use self::ungradable::Ungradable;

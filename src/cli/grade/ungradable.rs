@@ -3,9 +3,8 @@
 use std::io;
 
 use ticketcd_history::io_reason;
-
-use crate::release::zip::{self, ZipError};
-use crate::report::numbers::count;
+use ticketcd_report::numbers::count;
+use ticketcd_testbed::release::zip::{self, ZipError};
 
 #[derive(Clone, Debug, thiserror::Error)]
 pub(super) enum Ungradable {

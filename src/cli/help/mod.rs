@@ -12,8 +12,9 @@ use itertools::Itertools;
 
 pub(super) use pages::examples;
 
+use ticketcd_base::terminal::Screen;
+
 use super::exit;
-use crate::terminal::Screen;
 
 /// Headings and the commands below them, in order.
 const GROUPS: [(&str, &[&str]); 6] = [

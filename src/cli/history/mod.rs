@@ -8,16 +8,16 @@ use std::path::PathBuf;
 
 use clap::builder::PossibleValuesParser;
 use clap::{Subcommand, ValueHint};
+use ticketcd_base::printable;
+use ticketcd_base::terminal::note;
 use ticketcd_history::event::Event;
 use ticketcd_history::reader::HistoryReader;
 use ticketcd_history::run_dir::RunDir;
+use ticketcd_report::flaws;
 use ticketcd_synth::guide::{self, GuideError};
 
 use super::memory::Memory;
 use super::{Exit, Failure, cannot, print};
-use crate::printable;
-use crate::report::flaws;
-use crate::terminal::note;
 
 #[derive(Subcommand)]
 pub(super) enum Command {

@@ -5,16 +5,16 @@ use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
 use clap::ValueHint;
+use ticketcd_base::printable::shell;
 use ticketcd_history::event::Event;
 use ticketcd_history::io_reason;
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::run_info::RunInfo;
 use ticketcd_history::text::{self, TextReader};
 use ticketcd_history::writer::HistoryWriter;
+use ticketcd_report::numbers::counted;
 
 use crate::cli::{Exit, Failure, cannot, cannot_write, print};
-use crate::printable::shell;
-use crate::report::numbers::counted;
 use crate::run::directory;
 
 #[derive(clap::Args)]

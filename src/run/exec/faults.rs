@@ -6,6 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use itertools::Itertools as _;
+use ticketcd_client::etcd::{Client, CollectorProgress, RecordingClient};
+use ticketcd_client::record::Sink;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::fault::{FaultAction, FaultEffect, InstanceOperation, InstanceRole};
@@ -13,14 +15,12 @@ use ticketcd_history::program::{Instance, queue_of};
 use ticketcd_history::request::{Range, Request, Response, ResponseBody, Sort, SortOrder, SortTarget, prefix_end};
 use ticketcd_history::{Blob, MemberIndex, Revision};
 use ticketcd_proxy::{Closed, Gates, Losing};
+use ticketcd_shop::shop::{delete, get, put};
+use ticketcd_testbed::fault::{self, Healing, Injection, OnInstances, Pending};
+use ticketcd_testbed::testbed::program::Processes;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::instances::Instances;
-use crate::etcd::{Client, CollectorProgress, RecordingClient};
-use crate::fault::{self, Healing, Injection, OnInstances, Pending};
-use crate::record::Sink;
-use crate::shop::{delete, get, put};
-use crate::testbed::program::Processes;
 
 /// How long a fault waits for an instance to hold something, and then for a write of that one.
 const HOLDER_WAIT: Duration = Duration::from_secs(5);

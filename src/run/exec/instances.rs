@@ -11,21 +11,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use itertools::Itertools as _;
+use ticketcd_base::platform::{self, Process};
+use ticketcd_client::record::Sink;
 use ticketcd_history::event::{Event, Invalid};
 use ticketcd_history::invalid::RunStep;
 use ticketcd_history::member::ProcessExit;
 use ticketcd_history::program::{Instance, ProgramChange, ProgramEvent, ProgramStop};
+use ticketcd_testbed::testbed::program::{Processes, Program};
 use tokio::sync::{Mutex, watch};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::output::Output;
-use crate::platform::{self, Process};
-use crate::record::Sink;
 use crate::run::context::failed;
 use crate::scenario::types;
-use crate::testbed::program::{Processes, Program};
 
 /// The free ports of an instance: the placeholder and the variable of each.
 const PORTS: [(&str, &str); 3] = [("{port}", "TICKETCD_PORT"), ("{port2}", "TICKETCD_PORT2"), ("{port3}", "TICKETCD_PORT3")];

@@ -10,6 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use itertools::Itertools as _;
+use ticketcd_base::printable;
+use ticketcd_client::etcd::{Security, variables};
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Phase;
@@ -19,8 +21,12 @@ use ticketcd_history::program::{ProgramInfo, ProgramStop};
 use ticketcd_history::request::Request;
 use ticketcd_history::run_info::{RunInfo, StockLayout, WorkloadKind};
 use ticketcd_history::{MemberIndex, Nanos, io_reason};
+use ticketcd_load::write_dataset;
 use ticketcd_model::Keyspace;
 use ticketcd_proxy::{Gates, Options, Ports, Proxy, Tls, TlsFiles, Values};
+use ticketcd_testbed::fault::{self, Plan};
+use ticketcd_testbed::net::own_process;
+use ticketcd_testbed::testbed::{Capabilities, Route, local, program};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -31,13 +37,7 @@ use super::context::{HEALTH_TIMEOUT, RunContext, SEED_TIMEOUT, failed, unless_st
 use super::drain_and_audit::OpenShop;
 use super::load_source::LoadSource;
 use super::setup::RunError;
-use crate::etcd::{Security, variables};
-use crate::fault::{self, Plan};
-use crate::load::write_dataset;
-use crate::net::own_process;
-use crate::printable;
 use crate::scenario::Scenario;
-use crate::testbed::{Capabilities, Route, local, program};
 
 /// Workers that revoke the leases that the program has left.
 const REVOKING_WORKERS: usize = 16;

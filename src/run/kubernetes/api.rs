@@ -9,11 +9,11 @@ use std::time::Duration;
 use async_trait::async_trait;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use ticketcd_testbed::testbed::kubernetes::{DeletionGuard, Deployment, KubernetesError, Pod, PodDeleter, REPLACEMENT_TIMEOUT, RelayError};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::protocol::{FromCoordinator, Outbox, Request};
-use crate::testbed::kubernetes::{DeletionGuard, Deployment, KubernetesError, Pod, PodDeleter, REPLACEMENT_TIMEOUT, RelayError};
 
 /// A command that takes longer to respond counts as gone: a connection can break without being closed.
 const RESPONSE_TIMEOUT: Duration = REPLACEMENT_TIMEOUT.saturating_mul(2);

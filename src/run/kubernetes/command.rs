@@ -7,8 +7,14 @@ use std::process::{Child, ChildStdout};
 use std::sync::Arc;
 use std::thread;
 
+use ticketcd_base::printable;
+use ticketcd_base::terminal::announce;
 use ticketcd_history::run_info::{EtcdInfo, PodInfo};
 use ticketcd_history::{MemberIndex, io_reason};
+use ticketcd_testbed::net::control::{self, Token};
+use ticketcd_testbed::testbed::kubernetes::manifests::{COORDINATOR, Manifests};
+use ticketcd_testbed::testbed::kubernetes::{self, Deployment, Kubectl, KubernetesError, Layout, Pod, RelayError, UNUSED_TIMEOUT};
+use ticketcd_testbed::testbed::{Capability, Cluster, CoordinatorSite, Prepared, TestbedError};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -17,15 +23,9 @@ use super::api::Api;
 use super::existing::ExistingPods;
 use super::protocol::{FromCoordinator, Job, Order, Outbox, ToCoordinator, VERSION};
 use super::{loss, mirror};
-use crate::net::control::{self, Token};
-use crate::printable;
 use crate::run::setup::{blocking, check_capabilities};
 use crate::run::{Recorded, RunError, RunOptions, directory, interrupt, note_left_out};
 use crate::scenario::Scenario;
-use crate::terminal::announce;
-use crate::testbed::kubernetes::manifests::{COORDINATOR, Manifests};
-use crate::testbed::kubernetes::{self, Deployment, Kubectl, KubernetesError, Layout, Pod, RelayError, UNUSED_TIMEOUT};
-use crate::testbed::{Capability, Cluster, CoordinatorSite, Prepared, TestbedError};
 
 impl From<KubernetesError> for RunError {
     fn from(error: KubernetesError) -> Self {

@@ -9,24 +9,25 @@ use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use ticketcd_base::terminal::announce;
+use ticketcd_client::record::Sink;
 use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::run_info::PodInfo;
 use ticketcd_model::Keyspace;
+use ticketcd_report::numbers::counted;
+use ticketcd_shop::dataset;
+use ticketcd_testbed::net::control::{self, Token};
+use ticketcd_testbed::testbed::Prepared;
+use ticketcd_testbed::testbed::kubernetes::manifests::WORK_DIRECTORY;
+use ticketcd_testbed::testbed::kubernetes::{self, Disruption, Layout, RunPods, UNUSED_TIMEOUT};
 use tokio_util::sync::CancellationToken;
 
 use super::api::ApiClient;
 use super::mirror::Original;
 use super::protocol::{FromCoordinator, Job, Order, Outbox, Request, ToCoordinator, VERSION};
-use crate::net::control::{self, Token};
-use crate::record::Sink;
-use crate::report::numbers::counted;
 use crate::run::context::target;
 use crate::run::{RunError, RunOptions, prepare, record};
-use crate::terminal::announce;
-use crate::testbed::Prepared;
-use crate::testbed::kubernetes::manifests::WORK_DIRECTORY;
-use crate::testbed::kubernetes::{self, Disruption, Layout, RunPods, UNUSED_TIMEOUT};
-use crate::{dataset, scenario};
+use crate::scenario;
 
 /// How far the copy of the run directory is behind, on a fast connection.
 const MIRROR_INTERVAL: Duration = Duration::from_millis(500);

@@ -1,10 +1,11 @@
 //! The pods of an existing cluster, as the user's command checks them before it creates anything.
 
-use crate::fault::{Plan, PlannedFault};
+use ticketcd_testbed::fault::{Plan, PlannedFault};
+use ticketcd_testbed::testbed::kubernetes::{self, DeletionGuard, Kubectl, Pod};
+use ticketcd_testbed::testbed::{Capabilities, Capability};
+
 use crate::run::{RunError, RunOptions};
 use crate::scenario::limits;
-use crate::testbed::kubernetes::{self, DeletionGuard, Kubectl, Pod};
-use crate::testbed::{Capabilities, Capability};
 
 pub(super) struct ExistingPods {
     /// None without a selector.
@@ -65,9 +66,10 @@ fn most_down_at_once(plan: &Plan, capabilities: &Capabilities, members: usize) -
 
 #[cfg(test)]
 mod tests {
+    use ticketcd_testbed::testbed::local;
+
     use super::*;
     use crate::scenario;
-    use crate::testbed::local;
 
     #[test]
     fn overlapping_faults_add_up_and_skipped_ones_do_not_count() {

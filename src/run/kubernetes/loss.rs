@@ -5,19 +5,19 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::time::Duration;
 
+use ticketcd_base::printable::shell;
+use ticketcd_base::terminal::{announce, note};
 use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::io_reason;
 use ticketcd_history::run_dir::RunDir;
+use ticketcd_testbed::testbed::kubernetes::KubernetesError;
+use ticketcd_testbed::testbed::kubernetes::manifests::COORDINATOR;
 use tokio_util::sync::CancellationToken;
 
 use super::api::Api;
 use super::mirror;
-use crate::printable::shell;
 use crate::run::RunError;
 use crate::scenario::Scenario;
-use crate::terminal::{announce, note};
-use crate::testbed::kubernetes::KubernetesError;
-use crate::testbed::kubernetes::manifests::COORDINATOR;
 
 /// How long the command waits for a coordinator that it cannot reach. That goes on afterwards.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(120);

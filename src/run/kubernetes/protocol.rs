@@ -5,11 +5,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use serde::{Deserialize, Serialize};
 use ticketcd_history::run_info::{EtcdInfo, PodInfo};
+use ticketcd_testbed::net::control;
+use ticketcd_testbed::testbed::TestbedError;
+use ticketcd_testbed::testbed::kubernetes::{Layout, RelayError};
 
-use crate::net::control;
 use crate::run::RunError;
-use crate::testbed::TestbedError;
-use crate::testbed::kubernetes::{Layout, RelayError};
 
 /// Both must be the same program: the messages are no interface.
 pub(super) const VERSION: &str = env!("CARGO_PKG_VERSION");

@@ -1,15 +1,15 @@
 //! The load.
 
+use ticketcd_base::settings::problem::{span, span_or_none, within_load};
 use ticketcd_history::driver::DRIVERS_MAX;
+use ticketcd_load::workload::check_weights;
+use ticketcd_shop::shop::purchase::StrategyScope;
+use ticketcd_testbed::testbed::{Backend, CoordinatorSite};
 
 use super::super::limits;
 use super::super::types::{Arrivals, Cancellations, Dataset, Housekeeping, Load, Pinning, Queries, Scenario, Strategy, Watchers, Workload};
 use super::super::units::Rate;
 use super::{Checked, Problem, between};
-use crate::load::workload::check_weights;
-use crate::settings::problem::{span, span_or_none, within_load};
-use crate::shop::purchase::StrategyScope;
-use crate::testbed::{Backend, CoordinatorSite};
 
 pub(super) fn load(Scenario { load, dataset, cluster, .. }: &Scenario) -> Checked {
     between("load.buyers", load.buyers, 1, limits::BUYERS_MAX)?;

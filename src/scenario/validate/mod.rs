@@ -3,11 +3,12 @@
 mod load;
 mod objectives;
 
+use ticketcd_base::settings::problem::{Checked, Problem, between};
+use ticketcd_testbed::fault::settings::{check_random, check_timetable};
+
 use super::Expectation;
 use super::limits;
 use super::types::{Dataset, Lesson, Scenario};
-use crate::fault::settings::{check_random, check_timetable};
-use crate::settings::problem::{Checked, Problem, between};
 
 /// The first thing that does not make sense, in the order of the file format.
 pub(super) fn validate(scenario: &Scenario) -> Checked {

@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
-use ticketcd::report::coverage::Guarantee;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage};
 use ticketcd_history::watch::{WatchBatch, WatchBody, WatchRole};
 use ticketcd_judge::core::verdict::Verdict;
+use ticketcd_report::coverage::Guarantee;
 
 use super::{Ended, Run};
 use crate::support::{Prerequisite, go_build_in, require};

@@ -4,8 +4,8 @@ use std::process::Command;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use ticketcd::report::RunVerdict;
 use ticketcd_judge::core::verdict::Verdict;
+use ticketcd_report::RunVerdict;
 
 use super::{CALM, Given, Run};
 use crate::support::{eventually, is_alive, ticketcd_binary, unwrapped};

@@ -4,7 +4,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::{env, fs, thread};
 
 use etcd_client::Client;
-use ticketcd::platform;
+use ticketcd_base::platform;
 use ticketcd_history::event::Event;
 use ticketcd_judge::core::verdict::Verdict;
 use ticketcd_judge::program::{Conduct, Unchecked};
@@ -85,6 +85,6 @@ async fn where_processes_are_unknown_every_output_says_that_warnings_were_not_ch
     // Without the flag the run passes, and still says so.
     let scenario = ended.run.read("run/scenario.toml").replace("fail_on_warnings = true", "fail_on_warnings = false");
     fs::write(ended.run.path("run/scenario.toml"), scenario).unwrap();
-    let lenient = ticketcd::report::build(&ended.run.path("run"), ticketcd::scenario::terms).unwrap().result;
+    let lenient = ticketcd_report::build(&ended.run.path("run"), ticketcd::scenario::terms).unwrap().result;
     assert_eq!((lenient.exit_code, lenient.program.unwrap().warnings_unchecked.as_ref()), (0, Some(reason)));
 }

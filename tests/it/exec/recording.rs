@@ -5,16 +5,16 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use etcd_client::{Client, Compare, CompareOp, ConnectOptions, GetOptions, PutOptions, SortOrder, SortTarget, Txn, TxnOp, WatchOptions};
-use ticketcd::etcd::{Endpoint, Security};
-use ticketcd::proxy::{Options, Ports, Proxy};
-use ticketcd::record::{Reader, Recorder, Sink};
-use ticketcd::testbed::Route;
+use ticketcd_client::etcd::{Endpoint, Security};
+use ticketcd_client::record::{Reader, Recorder, Sink};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::call::{CallOutcome, Return};
 use ticketcd_history::event::Event;
 use ticketcd_history::request::{self, Request};
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_judge::core::verdict::Verdict;
+use ticketcd_proxy::{Options, Ports, Proxy};
+use ticketcd_testbed::testbed::Route;
 use tokio::time::timeout;
 
 use super::{Ended, Run};
@@ -152,7 +152,7 @@ async fn members_are_listed_with_the_proxy_and_what_it_does_not_know_is_passed_o
     let endpoint = &given.endpoints[0];
     assert_eq!(raw_call(endpoint, "future.Service/Method", b"\0\0\0\0\0").await, "12", "etcd's own answer: unimplemented");
     assert_ne!(raw_call(endpoint, "etcdserverpb.KV/Put", b"\x01\0\0\0\x01x").await, "0");
-    let health = ticketcd::etcd::page::get(&Endpoint::Url(endpoint.clone()), &Security::default(), "/health", 1_000).await.unwrap();
+    let health = ticketcd_client::etcd::page::get(&Endpoint::Url(endpoint.clone()), &Security::default(), "/health", 1_000).await.unwrap();
     assert!(health.contains("true"));
 
     let lease = etcd.lease_grant(600, None).await.unwrap().id();
@@ -176,7 +176,7 @@ async fn members_are_listed_with_the_proxy_and_what_it_does_not_know_is_passed_o
 async fn requests_past_the_proxy_give_unknown_and_no_violation() {
     let (run, given) = Run::waiting(&[], "").await;
     let member = RunDir::new(run.path("run")).read_info().unwrap().members.remove(0).endpoint;
-    let mut past = ticketcd::etcd::client::open(&Endpoint::parse(&member, false).unwrap(), &Security::default()).await.unwrap();
+    let mut past = ticketcd_client::etcd::client::open(&Endpoint::parse(&member, false).unwrap(), &Security::default()).await.unwrap();
     let mut etcd = given.connect().await;
     // They look like a write that was applied twice, a lease that expired early, and a compaction that nobody requested.
     etcd.put("key", "value", None).await.unwrap();
@@ -258,7 +258,7 @@ async fn a_recorder_that_is_behind_holds_the_program_back_and_loses_nothing() {
     let (sink, recorder) = Recorder::start(vec![Box::new(Held(held, responded))]).unwrap();
     let ports = Ports::bind(1).unwrap();
     let members = vec![testbed.access(MemberIndex(0), Route::Load).unwrap().endpoint];
-    let options = Options::new(members, ticketcd::net::own_process);
+    let options = Options::new(members, ticketcd_testbed::net::own_process);
     let proxy = Proxy::start(&ports, options, sink.clone()).unwrap();
 
     let mut etcd = Client::connect(ports.urls(), None).await.unwrap();

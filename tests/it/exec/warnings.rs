@@ -97,8 +97,8 @@ async fn a_careless_client_is_warned_about_and_etcd_is_not_accused() {
     // They are warnings unless the scenario says otherwise.
     let scenario = ended.run.read("run/scenario.toml").replace("fail_on_warnings = true", "fail_on_warnings = false");
     std::fs::write(ended.run.path("run/scenario.toml"), scenario).unwrap();
-    let lenient = ticketcd::report::build(&ended.run.path("run"), ticketcd::scenario::terms).unwrap().result;
-    let summary = ticketcd::report::summary::render(&lenient, ticketcd::terminal::Screen::plain(200));
+    let lenient = ticketcd_report::build(&ended.run.path("run"), ticketcd::scenario::terms).unwrap().result;
+    let summary = ticketcd_report::summary::render(&lenient, ticketcd_base::terminal::Screen::plain(200));
     assert!(summary.contains("WARNING") && summary.contains("lost an update") && !summary.contains("PASS"), "{summary}");
     assert_eq!((lenient.exit_code, lenient.program.unwrap().warnings.len()), (0, 3));
 }

@@ -1,7 +1,7 @@
 //! Writes of a shop made by hand: what strategies do to stock and purchases, without them.
 
 use serde_json::{Value, json};
-use ticketcd::etcd::Client;
+use ticketcd_client::etcd::Client;
 use ticketcd_history::Blob;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{

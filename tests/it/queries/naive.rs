@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
-use ticketcd::etcd::Client;
+use ticketcd_client::etcd::Client;
 use ticketcd_history::request::{Range, ResponseBody};
 use ticketcd_model::keys::prefix_end;
 

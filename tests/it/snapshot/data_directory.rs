@@ -6,10 +6,10 @@ use std::net::TcpListener;
 use std::process::Command;
 
 use etcd_client::MemberAddOptions;
-use ticketcd::release::{self, EtcdBinary};
-use ticketcd::snapshot::{self, Destination, Snapshot};
-use ticketcd::testbed::Route;
 use ticketcd_history::MemberIndex;
+use ticketcd_testbed::release::{self, EtcdBinary};
+use ticketcd_testbed::snapshot::{self, Destination, Snapshot};
+use ticketcd_testbed::testbed::Route;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 

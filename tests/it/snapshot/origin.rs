@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use serde_json::Value;
 use tempfile::TempDir;
-use ticketcd::record::Sink;
-use ticketcd::release::EtcdBinary;
-use ticketcd::testbed::local::{self, LocalOptions};
-use ticketcd::testbed::{Route, Testbed};
+use ticketcd_client::record::Sink;
 use ticketcd_history::MemberIndex;
+use ticketcd_testbed::release::EtcdBinary;
+use ticketcd_testbed::testbed::local::{self, LocalOptions};
+use ticketcd_testbed::testbed::{Route, Testbed};
 
 use crate::support::{eventually, local_options, ticketcd_binary, unwrapped};
 
@@ -34,7 +34,7 @@ impl Origin {
         let testbed = local::start(options, Sink::discarding()).await.unwrap();
         testbed.await_healthy(PATIENCE).await.unwrap();
         let access = testbed.access(M1, Route::Harness).unwrap();
-        let client = ticketcd::etcd::client::open(&access.endpoint, &access.security).await.unwrap();
+        let client = ticketcd_client::etcd::client::open(&access.endpoint, &access.security).await.unwrap();
         let origin = Self { testbed, client, directory };
         origin.await_version(etcd).await;
         origin
@@ -44,7 +44,7 @@ impl Origin {
     async fn await_version(&self, etcd: &EtcdBinary) {
         let access = self.testbed.access(M1, Route::Harness).unwrap();
         eventually("the cluster has its version", async || {
-            let versions = ticketcd::etcd::cluster_version::read(&access.endpoint, &access.security, PATIENCE).await;
+            let versions = ticketcd_client::etcd::cluster_version::read(&access.endpoint, &access.security, PATIENCE).await;
             versions.is_some_and(|versions| versions.are(etcd.version.line()))
         })
         .await;

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
+use ticketcd_base::settings::types::KeepAlive;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::code::Code;
@@ -22,7 +23,6 @@ use super::client::Client;
 use super::client_error::ClientError;
 use super::connection::Remote;
 use super::readiness::Readiness;
-use crate::settings::types::KeepAlive;
 
 /// gRPC's pause after a connection attempt has failed: it grows from the first to the longest, and varies by the jitter.
 const RECONNECT_PAUSE_FIRST: Duration = Duration::from_secs(1);

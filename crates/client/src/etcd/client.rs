@@ -8,6 +8,7 @@ use etcd_client::{
     CompactionOptions, DowngradeOptions, LeaseGrantOptions, LeaseTimeToLiveOptions, LockOptions, MemberAddOptions, ResponseHeader,
 };
 use itertools::Itertools as _;
+use ticketcd_base::settings::units::ReleaseLine;
 use ticketcd_history::Revision;
 use ticketcd_history::auth::ANONYMOUS;
 use ticketcd_history::call::CallOutcome;
@@ -27,7 +28,6 @@ use super::endpoint::{Endpoint, Security};
 use super::errors::{self, Cause};
 use super::fit::{self, InvalidResponse};
 use super::{lock_queue, services};
-use crate::settings::units::ReleaseLine;
 
 /// A client of one member. Cloning shares its connections. Connecting is lazy: the first call fails when the member is down.
 ///

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use ticketcd_base::printable;
+
 use super::connect_failure::ConnectFailure;
 use super::endpoint::Endpoint;
 use super::errors::{self, Cause};
 use super::fit::InvalidResponse;
 use super::tls::CredentialError;
-use crate::printable;
 
 /// A client could not be made, or a call that is not part of the record failed.
 #[derive(Debug, thiserror::Error)]

@@ -5,10 +5,10 @@
 use std::time::Duration;
 
 use serde::Deserialize;
+use ticketcd_base::settings::units::ReleaseLine;
 
 use super::endpoint::{Endpoint, Security};
 use super::page;
-use crate::settings::units::ReleaseLine;
 
 /// The page has less than a hundred bytes.
 const PAGE_BYTES_MAX: u64 = 4096;

@@ -12,6 +12,8 @@ use std::time::Duration;
 
 use etcd_client::{ConnectOptions, Error};
 use ticketcd_base::platform;
+use ticketcd_base::settings::types::KeepAlive;
+use ticketcd_base::settings::units::Span;
 use ticketcd_history::io_reason;
 use ticketcd_wire::transport::{self, Connector, Stream, Transport};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
@@ -28,8 +30,6 @@ use super::errors::{self, Cause};
 use super::public_status::PublicStatus;
 use super::readiness::{FrameObserver, Readiness};
 use super::tls::Tls;
-use crate::settings::types::KeepAlive;
-use crate::settings::units::Span;
 
 /// Longest time to connect, to agree on TLS, and to authenticate.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);

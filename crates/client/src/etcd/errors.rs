@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use etcd_client::Error;
+use ticketcd_base::printable;
 use ticketcd_history::api_error::ApiError;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::code::Code;
@@ -13,7 +14,6 @@ use ticketcd_wire::transport::TransportError;
 use tonic::Status;
 
 use super::connect_failure::ConnectFailure;
-use crate::printable;
 
 /// The cause of an error, by the name of its code and its message.
 pub fn cause(code: &str, message: &str) -> Option<Cause> {

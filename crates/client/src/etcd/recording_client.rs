@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ticketcd_base::settings::types::ReadMode;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::auth::{ANONYMOUS, AuthRequest};
 use ticketcd_history::call::{CallId, CallOutcome, Invoke, Return};
@@ -15,7 +16,6 @@ use super::balancer::Balancer;
 use super::client::Client;
 use super::errors;
 use crate::record::Sink;
-use crate::settings::types::ReadMode;
 
 /// One worker: it makes one call after another, and all are recorded. It has a client for each member and sends to one member
 /// at a time, or leaves the choice to a balancer.

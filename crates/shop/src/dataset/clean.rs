@@ -1,11 +1,11 @@
 //! Removing everything under a prefix, and nothing else.
 
+use ticketcd_client::etcd::InvalidResponse;
+use ticketcd_client::etcd::audit::successor;
 use ticketcd_history::request::{Delete, KeyValue, Range, Request, Response, ResponseBody, Txn, TxnOp};
 use ticketcd_model::Keyspace;
 
 use super::{DatasetError, Progress, READ, Seeder, Target};
-use crate::etcd::InvalidResponse;
-use crate::etcd::audit::successor;
 
 /// Keys in a page: one deletion each, so that no single request holds the cluster up.
 const PAGE_KEYS: i64 = 1000;

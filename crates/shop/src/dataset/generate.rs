@@ -7,14 +7,14 @@ use std::sync::Arc;
 
 use rand::{Rng, RngExt};
 use rand_chacha::ChaCha8Rng;
+use ticketcd_base::settings::streams::stream;
+use ticketcd_base::settings::types;
 use ticketcd_history::Blob;
 use ticketcd_model::records::{EventRecord, Ticket, User};
 use ticketcd_model::{Cents, Keyspace, ShopKey};
 
 use super::DatasetError;
 use super::vocabulary::{ADJECTIVES, ATTRACTIONS, EVENT_TYPES, FIRST_NAMES, LAST_NAMES, LOCATIONS, NOUNS, TICKET_TYPES};
-use crate::settings::streams::stream;
-use crate::settings::types;
 use crate::shop::json;
 
 /// Words shorter than this are not searched for.

@@ -2,13 +2,13 @@
 
 use std::ops::Range;
 
+use ticketcd_client::etcd::{InvalidResponse, fit};
 use ticketcd_history::request::{self, Request, ResponseBody, ResponseOp, Txn, TxnOp, TxnResponse};
 use ticketcd_history::{Blob, Revision};
 use tokio::task::JoinSet;
 
 use super::marker::{self, Marker};
 use super::{Dataset, DatasetError, Entry, Progress, Seeder, Target, clean};
-use crate::etcd::{InvalidResponse, fit};
 use crate::shop::{created, get, put};
 
 /// Keys in a transaction: etcd's own limit (`--max-txn-ops`, 128) without the marker.

@@ -1,14 +1,14 @@
 //! `meta:dataset`: what a prefix was filled from, so that loading can resume and nothing foreign is overwritten.
 
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::types;
+use ticketcd_client::etcd::{CallError, RecordingClient};
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::request::{Request, ResponseBody, Txn, TxnOp};
 use ticketcd_history::{Blob, Revision};
 use ticketcd_model::Keyspace;
 
 use super::{Dataset, DatasetError, Seeder};
-use crate::etcd::{CallError, RecordingClient};
-use crate::settings::types;
 use crate::shop::{self, get, json, put};
 
 const FORMAT: u32 = 1;

@@ -15,16 +15,15 @@ pub use verify::{Verified, verify};
 
 use std::time::Duration;
 
+use ticketcd_base::printable;
+use ticketcd_client::etcd::errors::{Cause, is_refusal};
+use ticketcd_client::etcd::{CallError, Client, InvalidResponse, RecordingClient, fit, member_of_worker};
+use ticketcd_client::record::Sink;
 use ticketcd_history::Revision;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::request::{Range, RangeResponse, Request, Response};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-
-use crate::etcd::errors::{Cause, is_refusal};
-use crate::etcd::{CallError, Client, InvalidResponse, RecordingClient, fit, member_of_worker};
-use crate::printable;
-use crate::record::Sink;
 
 /// How long a request is tried: several elections long.
 pub const RETRY_TIMEOUT: Duration = Duration::from_secs(30);

@@ -1,12 +1,12 @@
 //! Reading a dataset back and comparing it, key by key, at one revision.
 
+use ticketcd_client::etcd::audit::successor;
+use ticketcd_client::etcd::fit;
 use ticketcd_history::Revision;
 use ticketcd_history::request::{KeyValue, Range};
 use ticketcd_model::{Keyspace, ShopKey};
 
 use super::{Dataset, DatasetError, Entry, Progress, READ, Seeder, Target};
-use crate::etcd::audit::successor;
-use crate::etcd::fit;
 
 const PAGE_KEYS: i64 = 1000;
 

@@ -15,6 +15,7 @@
 //! **Cost.** Two round trips: the prices that were paid are in the array and nowhere else. A conflict costs one more, for
 //! the failure branch reads the same keys. A cancellation without a response is never tried again.
 
+use ticketcd_client::etcd::RecordingClient;
 use ticketcd_history::annotation::{CancelPlaced, OrderOutcome, Purpose, RejectionCause};
 use ticketcd_history::{Blob, Nanos, OrderKey};
 use ticketcd_model::Cents;
@@ -25,7 +26,6 @@ use super::purchase::stock::{ReadError, Stock, fetch, reads_with_parts};
 use super::purchase::write::{Change, append, change, guarded, price_of};
 use super::purchase::{PurchaseResult, RetryPolicy, Sale, StockCache, TxnOutcome, send};
 use super::{Order, Shop, json, put};
-use crate::etcd::RecordingClient;
 
 /// A cancellation of an order.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -14,12 +14,11 @@ pub use requests::{created, delete, get, json, put, scan, unchanged};
 use std::sync::Arc;
 
 use itertools::Itertools;
+use ticketcd_client::etcd::RecordingClient;
 use ticketcd_history::annotation::OrderPlaced;
 use ticketcd_history::{Nanos, OrderId, OrderKey};
 use ticketcd_model::Keyspace;
 use tokio_util::sync::CancellationToken;
-
-use crate::etcd::RecordingClient;
 
 /// A shop: where its keys are, and how tickets are bought in it.
 #[derive(Clone, Debug)]

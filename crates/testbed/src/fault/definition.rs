@@ -3,11 +3,11 @@
 use std::pin::Pin;
 use std::time::Duration;
 
+use ticketcd_base::settings::problem::Checked;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::fault::{FaultAction, FaultEffect, NotRecovered};
 
 use super::{Aim, FaultExecutor, ResolvedTarget, Scope};
-use crate::settings::problem::Checked;
 use crate::testbed::{Capabilities, Capability, MissingCapability};
 
 /// Work that is in progress.

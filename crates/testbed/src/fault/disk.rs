@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::limits;
+use ticketcd_base::settings::problem::{Checked, span};
+use ticketcd_base::settings::units::{Span, Target};
 use ticketcd_history::fault::{DiskChange, FaultAction, FaultEffect, ProcessOperation};
 use ticketcd_history::nanos;
 
 use super::{Aim, Facts, Fault, FaultExecutor, Healing, Injected, Injection, Pending, ResolvedTarget, Scope};
-use crate::settings::limits;
-use crate::settings::problem::{Checked, span};
-use crate::settings::units::{Span, Target};
 use crate::testbed::{Capabilities, Capability, DiskCounts, DiskState, Refusal};
 
 /// How long a member that could not write may take to exit after the fault: it logs why first.

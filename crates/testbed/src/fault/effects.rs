@@ -4,10 +4,9 @@
 
 use std::collections::BTreeSet;
 
+use ticketcd_client::etcd::sampler::{Leadership, View};
 use ticketcd_history::fault::FaultEffect;
 use ticketcd_history::{MemberIndex, Nanos};
-
-use crate::etcd::sampler::{Leadership, View};
 
 /// Notices what changes under a fault, each change once.
 #[derive(Debug)]

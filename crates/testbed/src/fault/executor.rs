@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use ticketcd_client::etcd::sampler::View;
 use ticketcd_history::fault::{ActionFailure, ActionOutcome, NoTarget, ProcessAction, ProcessOperation};
 use ticketcd_history::{MemberIndex, nanos};
 use tokio::task::JoinSet;
@@ -11,7 +12,6 @@ use super::Instances;
 use super::links::Links;
 use super::ownership::FaultOwnership;
 use super::target::{self, Aim, Claim, ClusterState, MemberHealth, ResolvedTarget};
-use crate::etcd::sampler::View;
 use crate::release::EtcdBinary;
 use crate::testbed::{Termination, Testbed, TestbedError, lock};
 

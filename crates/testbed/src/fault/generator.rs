@@ -2,14 +2,14 @@
 
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
+use ticketcd_base::settings::generator as settings;
+use ticketcd_base::settings::units::{Span, Target};
 use ticketcd_history::fault::RaftMessage;
 
 use super::link_faults::{BlackHole, Congestion, HoldMessages, Latency, Reset};
 use super::membership::{MEMBERS_MIN, MoveLeader, NewDisk};
 use super::process_faults::{CrashLoop, Kill, Pause, Restart, SlowCpu, Terminate};
 use super::{Direction, Disk, DiskTrouble, Inject, LinkSet, Partition, PowerLoss};
-use crate::settings::generator as settings;
-use crate::settings::units::{Span, Target};
 use crate::testbed::NameOrder;
 
 /// Draws a fault that passes its `check`.
@@ -194,8 +194,9 @@ impl<'a> FaultGenerator<'a> {
 
 #[cfg(test)]
 mod tests {
+    use ticketcd_base::settings::streams::stream;
+
     use super::*;
-    use crate::settings::streams::stream;
 
     #[test]
     fn every_fault_is_drawn_by_its_name_or_left_out_on_purpose() {

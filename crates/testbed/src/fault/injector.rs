@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use ticketcd_client::etcd::sampler::{NotInTime, View, await_view};
+use ticketcd_client::record::Sink;
 use ticketcd_history::event::{Event, FaultEvent, FaultStage, Invalid};
 use ticketcd_history::fault::{FaultEffect, NoTarget, NotInjected, NotRecovered};
 use ticketcd_history::invalid::InvalidReason;
@@ -19,10 +21,8 @@ use super::executor::FaultExecutor;
 use super::plan::{Plan, PlannedFault};
 use super::target::{Aim, ResolvedTarget};
 use super::{Inject, Instances};
-use crate::etcd::sampler::{NotInTime, View, await_view};
 use crate::protocol::log_lines::LogLines;
 use crate::protocol::trigger::{Fired, Trigger, TriggerEvent};
-use crate::record::Sink;
 use crate::testbed::Testbed;
 
 /// How long a fault that is due waits for its target: an election after another fault takes up to a few seconds.

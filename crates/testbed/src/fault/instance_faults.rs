@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::problem::Checked;
+use ticketcd_base::settings::units::Span;
 use ticketcd_history::fault::{InstanceOperation, InstanceRole};
 use ticketcd_history::program::Instance;
 
 use super::{Aim, Facts, Fault, FaultExecutor, Injected, Injection, Pending, ResolvedTarget, Scope};
-use crate::settings::problem::Checked;
-use crate::settings::units::Span;
 
 /// The instances of a program, as faults reach them.
 pub trait Instances: Debug + Send + Sync {

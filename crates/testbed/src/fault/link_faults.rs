@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::limits;
+use ticketcd_base::settings::problem::{Checked, Problem, between, span_or_none};
+use ticketcd_base::settings::units::Span;
 use ticketcd_history::fault::{FaultAction, FaultEffect, LinkChange, RaftMessage};
 use ticketcd_history::nanos;
 
 use super::{Facts, Fault, FaultExecutor, Healing, Injected, Injection, LinkSet, Pending, ResolvedTarget, Scope};
 use crate::net::{Flow, Link, LinkState, LinkTable};
-use crate::settings::limits;
-use crate::settings::problem::{Checked, Problem, between, span_or_none};
-use crate::settings::units::Span;
 
 /// More is no congestion: a link that loses nearly everything is cut.
 const LOSS_PERCENT_MAX: u32 = 90;

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::problem::{Checked, Problem};
+use ticketcd_base::settings::units::Target;
 
 use super::{Aim, Facts, Scope};
-use crate::settings::problem::{Checked, Problem};
-use crate::settings::units::Target;
 use crate::testbed::Capability;
 
 /// The links to affect.

@@ -8,6 +8,9 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::problem::{Checked, Problem};
+use ticketcd_base::settings::units::{Span, Target};
+use ticketcd_client::etcd::{Client, ClientError, ListedMember};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::fault::{ActionFailure, ActionOutcome, FaultAction, FaultEffect, MembershipChange, ProcessOperation};
 use tokio::time::Instant;
@@ -15,9 +18,6 @@ use tokio::time::Instant;
 use super::process_faults::take_down;
 use super::settings::{Scope, one_second};
 use super::{Aim, Facts, Fault, FaultExecutor, Healing, Injected, Injection, Pending, ResolvedTarget};
-use crate::etcd::{Client, ClientError, ListedMember};
-use crate::settings::problem::{Checked, Problem};
-use crate::settings::units::{Span, Target};
 use crate::testbed::{Capability, Route, Testbed};
 
 /// The fewest members of which one can be removed while it is down.

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::problem::{Checked, Problem};
+use ticketcd_base::settings::units::{Span, Target};
 use ticketcd_history::fault::LinkChange;
 
 use super::link_faults::shape;
 use super::{Aim, Direction, Facts, Fault, FaultExecutor, Injected, Pending, ResolvedTarget, Scope};
 use crate::net::{Flow, LinkState};
-use crate::settings::problem::{Checked, Problem};
-use crate::settings::units::{Span, Target};
 use crate::testbed::Capability;
 
 /// Drops traffic between members. Set exactly one of `isolate`, `split` and `one_way`.

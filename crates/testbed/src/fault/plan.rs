@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;
+use ticketcd_base::settings::streams::stream;
+use ticketcd_base::settings::units::Span;
 use ticketcd_history::fault::InstanceRole;
 
 use super::settings::{RandomFaults, ScheduledFault};
 use super::{Aim, Inject};
 use crate::protocol::trigger::Trigger;
-use crate::settings::streams::stream;
-use crate::settings::units::Span;
 use crate::testbed::{Capabilities, Capability, MissingCapability};
 
 /// How long members usually need to be back after a fault was healed: an election and a start. Without overlap the next
@@ -198,10 +198,10 @@ fn generate_random(random: &RandomFaults, load: Span, seed: u64) -> Vec<PlannedF
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use ticketcd_base::settings::units::Target;
 
     use super::*;
     use crate::fault::{BlackHole, Kill, LinkSet, Pause};
-    use crate::settings::units::Target;
     use crate::testbed::local;
 
     fn kill(restart_after: Span) -> Inject {

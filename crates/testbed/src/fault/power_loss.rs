@@ -6,6 +6,9 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::problem::Checked;
+use ticketcd_base::settings::streams::stream;
+use ticketcd_base::settings::units::{Span, Target};
 use ticketcd_history::fault::{ActionFailure, ActionResult, DiskChange, FaultAction, FaultEffect, ProcessAction, ProcessOperation};
 use ticketcd_history::{MemberIndex, io_reason};
 use tokio::task::{JoinSet, spawn_blocking};
@@ -13,9 +16,6 @@ use tokio::task::{JoinSet, spawn_blocking};
 use super::process_faults::{sort_out, undo};
 use super::settings::{Scope, one_second};
 use super::{Aim, Facts, Fault, FaultExecutor, Healing, Injected, Injection, Pending, ResolvedTarget};
-use crate::settings::problem::Checked;
-use crate::settings::streams::stream;
-use crate::settings::units::{Span, Target};
 use crate::testbed::{Capabilities, Capability, Disk, Loss, NameOrder};
 
 /// How long members run on after their disks went off. To etcd this is a slow sync that the cut interrupts; a build that acknowledges

@@ -9,6 +9,9 @@ use std::time::{Duration, Instant};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::limits;
+use ticketcd_base::settings::problem::{Checked, between, span};
+use ticketcd_base::settings::units::{Span, Target};
 use ticketcd_history::fault::{FaultAction, FaultEffect, ProcessAction, ProcessOperation};
 use ticketcd_history::{MemberIndex, Nanos, nanos};
 use tokio::time::sleep;
@@ -17,9 +20,6 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::settings::{Scope, one_second};
 use super::{Aim, Facts, Fault, FaultExecutor, Healing, Injected, Injection, Pending, ResolvedTarget};
-use crate::settings::limits;
-use crate::settings::problem::{Checked, between, span};
-use crate::settings::units::{Span, Target};
 use crate::testbed::Capability;
 
 /// With `slow_cpu` the process runs once in each period. It is as long as etcd's default heartbeat interval.

@@ -4,11 +4,11 @@
 //! the last one is replaced. From then on a release of an older line does not start: it panics ("invalid downgrade").
 
 use itertools::Itertools as _;
+use ticketcd_base::settings::units::Target;
 
 use super::plan::Plan;
 use super::{ClusterVersion, Inject, Replace};
 use crate::release::{self, EtcdBinary, ReleaseError, Version};
-use crate::settings::units::Target;
 
 /// Why members cannot run the releases of a scenario. `fault` is a position in the plan, from 1; `cluster` is a minor version.
 #[derive(Debug, thiserror::Error)]
@@ -99,9 +99,10 @@ fn check(plan: &Plan, members: &[Version], version_of: impl Fn(&str) -> Result<V
 
 #[cfg(test)]
 mod tests {
+    use ticketcd_base::settings::units::{ReleaseLine, Span};
+
     use super::*;
     use crate::fault::settings::ScheduledFault;
-    use crate::settings::units::{ReleaseLine, Span};
 
     /// What is wrong with replacing members of these releases by others, one fault after the other.
     fn refusal(members: [&str; 3], replacements: &[(Target, &str)]) -> Option<String> {

@@ -2,12 +2,12 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::limits;
+use ticketcd_base::settings::problem::{Checked, Problem, span, span_or_none, within_load};
+use ticketcd_base::settings::units::{Span, Target};
 
 use super::Inject;
 use crate::protocol::trigger::{Trigger, TriggerEvent};
-use crate::settings::limits;
-use crate::settings::problem::{Checked, Problem, span, span_or_none, within_load};
-use crate::settings::units::{Span, Target};
 
 /// A scheduled fault.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]

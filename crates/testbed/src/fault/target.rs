@@ -2,13 +2,13 @@
 
 use itertools::Itertools;
 use rand::seq::SliceRandom;
+use ticketcd_base::settings::streams::stream;
+use ticketcd_base::settings::units::Target;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::fault::{FaultTarget, InstanceRole, NoTarget};
 
 use super::links;
 use crate::net::Link;
-use crate::settings::streams::stream;
-use crate::settings::units::Target;
 
 #[derive(Clone, Copy, Debug)]
 pub enum Aim<'a> {

@@ -8,18 +8,18 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::problem::{Checked, Problem};
+use ticketcd_base::settings::units::{ReleaseLine, Target};
+use ticketcd_client::etcd::ClientError;
+use ticketcd_client::etcd::cluster_version::{Versions, read};
 use ticketcd_history::fault::{ActionFailure, FaultAction, FaultEffect, NotRecovered, ProcessAction, ProcessOperation};
 use ticketcd_history::{MemberIndex, nanos};
 use tokio::time::Instant;
 
 use super::process_faults::sort_out;
 use super::{Aim, Facts, Fault, FaultExecutor, Injected, Injection, Pending, ResolvedTarget, Scope};
-use crate::etcd::ClientError;
-use crate::etcd::cluster_version::{Versions, read};
 use crate::release;
 use crate::release::versions::DOWNGRADES_FROM;
-use crate::settings::problem::{Checked, Problem};
-use crate::settings::units::{ReleaseLine, Target};
 use crate::testbed::{Capability, Route, Testbed, TestbedError};
 
 /// How long the version may take to be the wanted one. etcd looks every few seconds what there is to do.

@@ -20,6 +20,6 @@ pub use raft_stream::RaftMessages;
 /// The process at the other end of a loopback connection; none if it is another user's. If it is not found, the result is 0, which the
 /// history has for an unknown process.
 pub fn own_process(dialer: SocketAddr, own: SocketAddr) -> Option<u32> {
-    let platform = crate::platform::current();
+    let platform = ticketcd_base::platform::current();
     (!platform.is_other_user(dialer, own)).then(|| platform.dialing_process(dialer, own).unwrap_or(0))
 }

@@ -6,6 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use ticketcd_base::platform;
+use ticketcd_client::etcd::{Endpoint, unix_socket};
 use ticketcd_history::MemberIndex;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream};
@@ -15,8 +17,6 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::link_table::{Connection, Dialer, Direction, Flow, LinkTable};
 use super::peer_header::{self, HEADER_BYTES_MAX};
 use super::pump::{Cut, Pump, Stream};
-use crate::etcd::{Endpoint, unix_socket};
-use crate::platform;
 
 /// Pause after a failed accept: the process is out of descriptors, and some other connection has to end first.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(20);

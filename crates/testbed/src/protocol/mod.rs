@@ -24,7 +24,7 @@ pub(crate) use transit::InTransit;
 use trigger::Triggers;
 pub(crate) use wal_tap::WalTap;
 
-use crate::record::Sink;
+use ticketcd_client::record::Sink;
 
 /// Bytes that are not in the format of etcd 3.4 to 3.7.
 #[derive(Debug, PartialEq, Eq)]

@@ -129,7 +129,7 @@ fn the_nth_event_of_the_member_is_held_until_its_fault_lets_go() {
     let event = TriggerEvent::Sync(trigger::FileKind::Wal);
     let mut armed = triggers.arm(trigger::Trigger {
         event: event.clone(),
-        member: crate::settings::units::Target::Member(1),
+        member: ticketcd_base::settings::units::Target::Member(1),
         to: None,
         nth: 2,
         nth_max: None,

@@ -9,14 +9,14 @@ use std::time::{Duration, Instant};
 use rand::RngExt as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::streams::stream;
+use ticketcd_base::settings::units::Target;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::protocol::{Message, MessageBody};
 use tokio::sync::oneshot;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::WalTap;
-use crate::settings::streams::stream;
-use crate::settings::units::Target;
 
 /// A step is held at most this long, as when its fault finds no target.
 const HOLD_MAX: Duration = Duration::from_secs(2);

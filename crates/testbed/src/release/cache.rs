@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use itertools::Itertools as _;
 use tempfile::TempDir;
+use ticketcd_base::terminal::note;
 use ticketcd_history::io_reason;
 
 use super::builds::{Source, write_note};
 use super::versions::{NEWEST_KNOWN_GOOD, is_good, is_wanted};
 use super::{Environment, EtcdBinary, ReleaseError, Version};
-use crate::terminal::note;
 
 /// The programs that are kept beside etcd where its source has them.
 pub(super) const TOOLS: [&str; 2] = ["etcdutl", "etcdctl"];

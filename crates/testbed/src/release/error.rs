@@ -4,13 +4,13 @@ use std::env::consts::{ARCH, OS};
 use std::io;
 use std::path::PathBuf;
 
+use ticketcd_base::settings::units::ReleaseLine;
 use ticketcd_history::io_reason;
 use tokio_rustls::rustls::CertificateError;
 
 use super::Version;
 use super::process::ProcessError;
 use super::zip::ZipError;
-use crate::settings::units::ReleaseLine;
 
 /// Why there is no etcd to run.
 #[derive(Debug, thiserror::Error)]

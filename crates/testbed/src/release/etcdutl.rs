@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use ticketcd_base::printable;
+use ticketcd_base::terminal::note;
+
 use super::error::FetchError;
 use super::go_build::Go;
 use super::process::{run, run_checked};
 use super::{Environment, EtcdBinary, ReleaseError, Version, archive, cache};
-use crate::printable;
-use crate::terminal::note;
 
 const NAME: &str = "etcdutl";
 /// The first release that has it.

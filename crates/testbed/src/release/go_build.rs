@@ -9,12 +9,12 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use itertools::Itertools as _;
+use ticketcd_base::terminal::note;
 use tokio_util::sync::CancellationToken;
 
 use super::error::FetchError;
 use super::process::{Output, count_lines, run};
 use super::{Environment, Version};
-use crate::terminal::note;
 
 /// The module of the server. Its first release is 3.5.0.
 const SERVER: &str = "go.etcd.io/etcd/server/v3";

@@ -4,6 +4,8 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use itertools::Itertools as _;
+use ticketcd_base::settings::units::ReleaseLine;
+use ticketcd_base::terminal::note;
 use tokio_util::sync::CancellationToken;
 
 use super::builds::{Source, wheel_sha256};
@@ -11,8 +13,6 @@ use super::error::FetchError;
 use super::go_build::{Commit, Go, OLDEST, find_go, is_hash};
 use super::versions::{DEBIAN_SUITES_FOR_NEWEST, NEWEST_KNOWN_GOOD, debian_suites, is_good, may_be_default, newest_of};
 use super::{Environment, EtcdBinary, ReleaseError, Version, archive, cache, debian, wheel};
-use crate::settings::units::ReleaseLine;
-use crate::terminal::note;
 
 /// Releases of a line that are tried, the newest first: one may be listed before it can be had.
 const TRIED_OF_LINE_MAX: usize = 2;

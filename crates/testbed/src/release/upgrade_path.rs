@@ -1,10 +1,10 @@
 //! The way from one release of etcd to another, as etcd supports it: one release line at a time, through patch releases that are new enough.
 
+use ticketcd_base::settings::units::ReleaseLine;
 use tokio_util::sync::CancellationToken;
 
 use super::versions::{DOWNGRADES_FROM, is_good};
 use super::{EtcdBinary, ReleaseError, Version, install_until, installed, resolve};
-use crate::settings::units::ReleaseLine;
 
 /// The minor versions of the lines that a way may lead through.
 const MINORS: std::ops::RangeInclusive<u16> = 4..=7;

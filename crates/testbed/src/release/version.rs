@@ -4,8 +4,9 @@ use std::cmp::Ordering;
 use std::fmt;
 use std::str::FromStr;
 
+use ticketcd_base::settings::units::ReleaseLine;
+
 use super::ReleaseError;
-use crate::settings::units::ReleaseLine;
 
 /// A version such as `3.5.30` or `3.6.0-rc.1`. A pre-release comes before its release.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -1,10 +1,10 @@
 //! What differs between releases of etcd: which are good (without a serious known bug), which is the newest, where each can be had.
 
 use itertools::Itertools as _;
+use ticketcd_base::settings::units::ReleaseLine;
 use ticketcd_judge::known_bugs::{KnownBug, Severity, serious_bugs};
 
 use super::Version;
-use crate::settings::units::ReleaseLine;
 
 /// Why a release must not be chosen unless it was asked for, if so: what it does, as the rest of a sentence that begins with the release,
 /// and the first release that does not.

@@ -4,13 +4,13 @@
 
 use std::fmt;
 
+use ticketcd_base::printable;
+use ticketcd_base::settings::units::ReleaseLine;
 use ticketcd_judge::explain::quantity::counted;
 
 use super::Destination;
 use super::database::Database;
 use super::raft::{RaftState, V2Request};
-use crate::printable;
-use crate::settings::units::ReleaseLine;
 
 const WITHOUT_V2: ReleaseLine = ReleaseLine { major: 3, minor: 6 };
 /// With this flag etcd 3.6 ignores the content of the v2 store, but not the requests in the WAL.

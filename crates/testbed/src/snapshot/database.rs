@@ -8,12 +8,12 @@ use std::os::unix::fs::FileExt as _;
 use prost::Message as _;
 use serde::Deserialize;
 use sha2::{Digest as _, Sha256};
+use ticketcd_base::settings::units::ReleaseLine;
 use ticketcd_history::Blob;
 
 use super::Problem;
 use super::progress::Progress;
 use crate::bolt::{self, Bolt, Bucket, Entry};
-use crate::settings::units::ReleaseLine;
 
 const HASH_BYTES: u64 = 32;
 /// A database is a multiple of this, so that the hash behind it shows in the length of a file.

@@ -4,6 +4,7 @@ use std::io;
 use std::path::PathBuf;
 
 use itertools::Itertools as _;
+use ticketcd_base::settings::units::ReleaseLine;
 use ticketcd_history::io_reason;
 use ticketcd_judge::explain::quantity::count;
 
@@ -11,7 +12,6 @@ use super::{Blocker, size};
 use crate::bolt::BoltError;
 use crate::release::zip::ZipError;
 use crate::release::{ReleaseError, Version};
-use crate::settings::units::ReleaseLine;
 
 /// What is wrong with the snapshot or the data directory at a path.
 #[derive(Debug, thiserror::Error)]

@@ -28,9 +28,10 @@ use ticketcd_judge::explain::quantity::{count, counted};
 pub use blockers::Blocker;
 pub use error::{Problem, SnapshotError};
 
-use crate::platform;
+use ticketcd_base::platform;
+use ticketcd_base::settings::units::ReleaseLine;
+
 use crate::release::{EtcdBinary, Etcdutl, ReleaseError, RestoredMember, Version};
-use crate::settings::units::ReleaseLine;
 use database::Database;
 use files::Files;
 use raft::RaftState;

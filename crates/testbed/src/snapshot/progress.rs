@@ -2,8 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use ticketcd_base::terminal::note;
+
 use super::size;
-use crate::terminal::note;
 
 const INTERVAL: Duration = Duration::from_secs(5);
 

@@ -7,6 +7,7 @@ use std::io::{self, BufReader, Read, Seek as _};
 use prost::Message;
 use prost::bytes::Bytes;
 use serde::Deserialize;
+use ticketcd_base::settings::units::ReleaseLine;
 
 use super::Problem;
 use super::database::Database;
@@ -15,7 +16,6 @@ use super::progress::Progress;
 use crate::protocol::raftpb::{
     ENTRY_RECORD, Entry, HardState, Membership, Metadata, REQUEST, RaftSnapshot, Record, SNAPSHOT_RECORD, STATE_RECORD, SnapshotRecord,
 };
-use crate::settings::units::ReleaseLine;
 
 /// The kind of entry that changes the membership.
 const MEMBERSHIP_CHANGE: u64 = 1;

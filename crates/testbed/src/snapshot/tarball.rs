@@ -195,7 +195,7 @@ pub(super) mod tests {
     /// Other systems have another `tar`, with other options.
     #[test]
     fn every_sparse_format_of_gnu_tar_is_expanded() {
-        if !crate::platform::current().is_linux() {
+        if !ticketcd_base::platform::current().is_linux() {
             return;
         }
         const EXTENT_DISTANCE: u64 = 16 << 10;

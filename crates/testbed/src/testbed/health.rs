@@ -6,11 +6,11 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use serde::Deserialize;
+use ticketcd_base::printable;
+use ticketcd_client::etcd::page;
 
 use super::member::{Member, MemberControl};
 use super::{Server, TestbedError};
-use crate::etcd::page;
-use crate::printable;
 
 /// A response has a few hundred bytes.
 const RESPONSE_BYTES_MAX: u64 = 16 * 1024;

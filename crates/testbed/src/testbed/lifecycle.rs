@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use ticketcd_client::etcd::{Endpoint, Security, page};
+use ticketcd_client::record::Sink;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::event::{Event, MemberChange, MemberEvent};
 use ticketcd_history::member::ProcessExit;
 use tokio::sync::watch;
 
 use super::TestbedError;
-use crate::etcd::{Endpoint, Security, page};
-use crate::record::Sink;
 
 /// How long a member may take to answer others; it takes less than a tenth of a second unless the machine is busy.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);

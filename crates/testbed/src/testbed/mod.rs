@@ -44,10 +44,11 @@ pub use prepare::{Prepared, StartOptions};
 pub use runner::Server;
 pub use settings::{Backend, Cluster, External, Kubernetes, Maintenance, PerMember, SecretKeys};
 
-use crate::etcd::sampler::Sampler;
-use crate::etcd::{Client, ClientError, Endpoint, Security};
+use ticketcd_client::etcd::sampler::Sampler;
+use ticketcd_client::etcd::{Client, ClientError, Endpoint, Security};
+use ticketcd_client::record::Sink;
+
 use crate::net::{LinkTable, Proxy, ProxyOptions, Side};
-use crate::record::Sink;
 use host::scratch::Cleaner;
 
 /// Where link proxies listen for what is on this machine.

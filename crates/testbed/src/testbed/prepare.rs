@@ -7,11 +7,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use ticketcd_client::record::Sink;
 use ticketcd_history::run_info::EtcdInfo;
 
 use super::settings::external::DEFAULT_PREFIX;
 use super::{Capabilities, Cluster, LOOPBACK, Testbed, TestbedError};
-use crate::record::Sink;
 use crate::release::Version;
 use crate::snapshot::Snapshot;
 

@@ -3,8 +3,7 @@
 use std::path::PathBuf;
 
 use chrono::DateTime;
-
-use crate::printable;
+use ticketcd_base::printable;
 
 /// Each text continues "its certificate".
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

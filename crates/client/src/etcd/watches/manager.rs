@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use ticketcd_base::settings::types;
 use ticketcd_history::event::{Event, TokensRenewed};
 use ticketcd_history::watch::{
     ProgressRequested, StreamProgress, WatchBatch, WatchBody, WatchClosed, WatchEnd, WatchOpened, WatchOptions, WatchRole,
@@ -19,7 +20,6 @@ use crate::etcd::client::Client;
 use crate::etcd::collector::CollectorProgress;
 use crate::etcd::errors::is_watch_token_refused;
 use crate::record::Sink;
-use crate::settings::types;
 
 /// How often due work is checked.
 const TICK: Duration = Duration::from_millis(50);

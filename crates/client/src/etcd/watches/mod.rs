@@ -12,6 +12,7 @@ mod stream;
 
 use std::time::Duration;
 
+use ticketcd_base::settings::types;
 use ticketcd_history::run_info::EtcdInfo;
 use ticketcd_history::store::Feature;
 use ticketcd_history::{Blob, MemberIndex, Revision};
@@ -20,7 +21,6 @@ use tokio::sync::{mpsc, oneshot};
 use super::client::Client;
 use super::collector::CollectorProgress;
 use crate::record::Sink;
-use crate::settings::types;
 
 use manager::WatchManager;
 

@@ -5,6 +5,8 @@ use std::time::{Duration, Instant};
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
+use ticketcd_base::settings::units::Span;
+use ticketcd_client::etcd::{CallError, RecordingClient};
 use ticketcd_history::annotation::{OrderOutcome, Purpose};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Request, Response, ResponseBody, Txn, TxnResponse};
@@ -14,8 +16,6 @@ use ticketcd_model::Cents;
 use super::refusal::refused;
 use super::session::Session;
 use super::stock::{Stock, fetch, reads, reads_with_parts};
-use crate::etcd::{CallError, RecordingClient};
-use crate::settings::units::Span;
 use crate::shop::{Order, Shop};
 
 #[derive(Clone, Debug, PartialEq, Eq)]

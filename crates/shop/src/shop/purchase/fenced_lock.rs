@@ -23,6 +23,9 @@ use std::time::Duration;
 use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::limits;
+use ticketcd_base::settings::problem::{Checked, between};
+use ticketcd_base::settings::units::Span;
 use ticketcd_history::annotation::OrderOutcome;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -30,9 +33,6 @@ use super::checkout::Checkout;
 use super::naive::get_check_put;
 use super::session::Session;
 use super::strategy::{ActiveStrategy, Buying, StrategyContext, StrategyGenerator, StrategyScope, StrategySettings};
-use crate::settings::limits;
-use crate::settings::problem::{Checked, between};
-use crate::settings::units::Span;
 
 /// Reads, checks and writes the stock under an etcd lock, in a transaction that verifies that the lock is still held, which makes it safe.
 /// Reads are always linearizable, because the fence cannot verify that the stock was read after the lock was acquired.

@@ -20,12 +20,12 @@ use std::sync::Arc;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::problem::Checked;
+use ticketcd_base::settings::types::ReadMode;
+use ticketcd_base::settings::units::Span;
 
 use super::fenced_lock::{FencedLockSettings, Locking, Stall};
 use super::strategy::{ActiveStrategy, StrategyContext, StrategyGenerator, StrategyScope, StrategySettings};
-use crate::settings::problem::Checked;
-use crate::settings::types::ReadMode;
-use crate::settings::units::Span;
 
 /// Reads, checks and writes the stock under an etcd lock. This oversells if the lock holder stalls for longer than its lease.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -16,15 +16,15 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::problem::Checked;
+use ticketcd_base::settings::types::ReadMode;
+use ticketcd_base::settings::units::Span;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::request::{Compare, Txn};
 
 use super::checkout::{Checkout, Sale, TxnOutcome};
 use super::strategy::{ActiveStrategy, Buying, StrategyContext, StrategyGenerator, StrategyScope, StrategySettings};
 use super::write::decide;
-use crate::settings::problem::Checked;
-use crate::settings::types::ReadMode;
-use crate::settings::units::Span;
 
 /// Reads, checks and writes the stock with no protection. This oversells when buyers run concurrently.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -23,6 +23,9 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::problem::Checked;
+use ticketcd_base::settings::types::{ATTEMPTS, BACK_OFF, ReadMode};
+use ticketcd_base::settings::units::Span;
 use ticketcd_history::annotation::{OrderOutcome, Purpose};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Range, Request, Response, ResponseBody, Txn};
@@ -33,9 +36,6 @@ use super::checkout::{Checkout, RetryPolicy, TxnOutcome};
 use super::stock::{Seen, Stock, raw};
 use super::strategy::{ActiveStrategy, Buying, Retry, StrategyContext, StrategyGenerator, StrategyScope, StrategySettings};
 use super::write::decide;
-use crate::settings::problem::Checked;
-use crate::settings::types::{ATTEMPTS, BACK_OFF, ReadMode};
-use crate::settings::units::Span;
 use crate::shop::get;
 
 /// Copies that are sent after the first.

@@ -20,15 +20,15 @@ use std::sync::Arc;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::problem::Checked;
+use ticketcd_base::settings::types::{ATTEMPTS, BACK_OFF, ReadMode};
+use ticketcd_base::settings::units::Span;
 use ticketcd_history::request::{Range, TxnOp};
 
 use super::checkout::{Checkout, RetryPolicy, TxnOutcome};
 use super::stock::Stock;
 use super::strategy::{ActiveStrategy, Buying, StrategyContext, StrategyGenerator, StrategyScope, StrategySettings};
 use super::write::decide;
-use crate::settings::problem::Checked;
-use crate::settings::types::{ATTEMPTS, BACK_OFF, ReadMode};
-use crate::settings::units::Span;
 use crate::shop::{Order, Shop, get};
 
 /// Buys at the price from an earlier revision, which the transaction reads again. This is safe only on a correct etcd, and it triggers a

@@ -1,10 +1,10 @@
 //! Why an order is rejected: a cause that can be counted, and the details in words. Nothing was written.
 
+use ticketcd_client::etcd::CallError;
 use ticketcd_history::annotation::{OrderOutcome, RejectionCause};
 use ticketcd_history::code::Code;
 
 use super::stock::ReadError;
-use crate::etcd::CallError;
 
 /// The outcome of an order that is rejected for something other than too few tickets.
 pub fn rejected(cause: RejectionCause, reason: impl Into<String>) -> OrderOutcome {

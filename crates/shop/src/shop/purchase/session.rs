@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use ticketcd_client::etcd::errors::{self, Cause};
+use ticketcd_client::etcd::{CallError, RecordingClient};
 use ticketcd_history::annotation::{OrderOutcome, Purpose, RejectionCause};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Compare, Relation, Request, Response, ResponseBody};
@@ -9,8 +11,6 @@ use ticketcd_history::{Blob, Revision};
 use tokio_util::sync::CancellationToken;
 
 use super::refusal::rejected;
-use crate::etcd::errors::{self, Cause};
-use crate::etcd::{CallError, RecordingClient};
 use crate::shop::{created, delete, get};
 
 /// A lease from its owner's view: etcd counts its time from when it handles the request, which is later than when the owner

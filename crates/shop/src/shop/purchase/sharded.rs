@@ -25,6 +25,11 @@ use std::sync::Arc;
 use itertools::Itertools;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::limits;
+use ticketcd_base::settings::problem::{Checked, Problem, between};
+use ticketcd_base::settings::types::{ATTEMPTS, BACK_OFF, ReadMode};
+use ticketcd_base::settings::units::Span;
+use ticketcd_client::etcd::{CallError, RecordingClient};
 use ticketcd_history::annotation::{OrderOutcome, Purpose};
 use ticketcd_history::request::{Request, Response, ResponseBody, Txn, TxnOp};
 use ticketcd_history::run_info::StockLayout;
@@ -37,11 +42,6 @@ use super::strategy::{
     ActiveStrategy, Buying, MovingStock, StrategyContext, StrategyError, StrategyGenerator, StrategyScope, StrategySettings,
 };
 use super::write::{Write, change, guarded, no_ticket, price_of};
-use crate::etcd::{CallError, RecordingClient};
-use crate::settings::limits;
-use crate::settings::problem::{Checked, Problem, between};
-use crate::settings::types::{ATTEMPTS, BACK_OFF, ReadMode};
-use crate::settings::units::Span;
 use crate::shop::{Order, Shop, delete, json, put, scan, unchanged};
 
 /// Attempts at one step of moving the stock before and after the sale, after conflicts or lost responses.

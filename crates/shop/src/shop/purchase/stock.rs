@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use ticketcd_base::printable;
+use ticketcd_client::etcd::{CallError, RecordingClient};
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::request::{KeyValue, Request, Response, ResponseBody, ResponseOp, Txn, TxnOp, TxnResponse};
 use ticketcd_history::{Blob, Revision};
 use ticketcd_model::records::{self, EventRecord, Shard, Ticket};
 use ticketcd_model::{Keyspace, ShopKey};
 
-use crate::etcd::{CallError, RecordingClient};
-use crate::printable;
 use crate::shop::{get, scan};
 
 /// A value and the revision of the write it came from; 0 for a key that does not exist.

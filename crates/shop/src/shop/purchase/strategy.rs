@@ -7,17 +7,17 @@ use std::sync::Arc;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::generator::Generator;
+use ticketcd_base::settings::limits;
+use ticketcd_base::settings::problem::{Checked, Problem, between, span, span_or_none};
+use ticketcd_base::settings::types::ReadMode;
+use ticketcd_base::settings::units::Span;
+use ticketcd_client::etcd::RecordingClient;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::run_info::StockLayout;
 use tokio_util::sync::CancellationToken;
 
 use super::checkout::{Checkout, Sale};
-use crate::etcd::RecordingClient;
-use crate::settings::generator::Generator;
-use crate::settings::limits;
-use crate::settings::problem::{Checked, Problem, between, span, span_or_none};
-use crate::settings::types::ReadMode;
-use crate::settings::units::Span;
 use crate::shop::Shop;
 
 /// Work that is in progress.

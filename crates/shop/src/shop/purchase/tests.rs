@@ -1,5 +1,6 @@
 use std::sync::Arc;
 
+use ticketcd_base::settings::streams::stream;
 use ticketcd_history::OrderKey;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::request::{CompareTarget, KeyValue, RangeResponse, Relation, ResponseOp, TxnOp, TxnResponse};
@@ -9,7 +10,6 @@ use ticketcd_model::{Cents, Keyspace};
 use super::stock::{Seen, Stock, reads};
 use super::write::{Write, decide};
 use super::{OptimisticSettings, StockCache, naive};
-use crate::settings::streams::stream;
 use crate::shop::{Order, Shop};
 
 pub(super) fn shop() -> Shop {

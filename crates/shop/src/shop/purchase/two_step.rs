@@ -14,6 +14,9 @@ use std::sync::Arc;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::problem::Checked;
+use ticketcd_base::settings::types::{ATTEMPTS, BACK_OFF};
+use ticketcd_base::settings::units::Span;
 use ticketcd_history::Revision;
 use ticketcd_history::annotation::OrderOutcome;
 
@@ -21,9 +24,6 @@ use super::checkout::{Checkout, RetryPolicy, Sale, TxnOutcome};
 use super::stock::Stock;
 use super::strategy::{ActiveStrategy, Buying, StrategyContext, StrategyGenerator, StrategyScope, StrategySettings};
 use super::write::{Change, transaction};
-use crate::settings::problem::Checked;
-use crate::settings::types::{ATTEMPTS, BACK_OFF};
-use crate::settings::units::Span;
 
 /// Updates the stock in one transaction and records the purchase in another. This never oversells, but tickets can be lost between the two
 /// steps.

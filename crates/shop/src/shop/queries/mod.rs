@@ -14,10 +14,9 @@ pub use search::{Found, FoundEvent, Search, event_of, events_of, search};
 pub use snapshot::{PAGE_KEYS_MAX, QUERY_BYTES_MAX};
 pub use stock::TicketStock;
 
+use ticketcd_base::printable;
+use ticketcd_client::etcd::{CallError, InvalidResponse};
 use ticketcd_history::Revision;
-
-use crate::etcd::{CallError, InvalidResponse};
-use crate::printable;
 
 /// A query was not answered.
 #[derive(Debug, thiserror::Error)]

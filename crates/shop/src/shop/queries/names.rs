@@ -1,13 +1,13 @@
 //! Similar names that exist, for a mistyped one.
 
+use ticketcd_base::settings::nearest;
+use ticketcd_client::etcd::{CallError, RecordingClient, fit};
 use ticketcd_history::Blob;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::request::{KeyValue, Range, Request};
 use ticketcd_model::Keyspace;
 
 use super::QueryError;
-use crate::etcd::{CallError, RecordingClient, fit};
-use crate::settings::nearest;
 use crate::shop::{get, scan};
 
 /// Names that are looked at for each beginning: what is not among them is not offered.

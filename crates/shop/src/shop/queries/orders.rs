@@ -1,5 +1,6 @@
 //! Query 1: everything a user has bought.
 
+use ticketcd_client::etcd::RecordingClient;
 use ticketcd_history::Revision;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::request::KeyValue;
@@ -8,7 +9,6 @@ use ticketcd_model::{Keyspace, ShopKey};
 
 use super::QueryError;
 use super::snapshot::{Snapshot, at_one_revision, parse};
-use crate::etcd::RecordingClient;
 use crate::shop::{get, scan};
 
 /// Everything a user has bought, with the events it was bought of, at one revision.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ticketcd_client::etcd::RecordingClient;
 use ticketcd_history::Revision;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::request::Range;
@@ -10,7 +11,6 @@ use ticketcd_model::{Keyspace, ShopKey};
 use super::QueryError;
 use super::snapshot::{Snapshot, at_one_revision, parse};
 use super::stock::{Stocks, elsewhere, stock_of};
-use crate::etcd::RecordingClient;
 use crate::shop::{get, scan};
 
 /// The revenue of one event type.

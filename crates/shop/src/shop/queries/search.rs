@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use itertools::Itertools;
+use ticketcd_client::etcd::RecordingClient;
 use ticketcd_history::Revision;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::request::{KeyValue, Range};
@@ -12,7 +13,6 @@ use ticketcd_model::{Keyspace, ShopKey};
 use super::QueryError;
 use super::snapshot::{Snapshot, at_one_revision, parse};
 use super::stock::{TicketStock, elsewhere, stock_of};
-use crate::etcd::RecordingClient;
 use crate::shop::{get, scan};
 
 /// What to search for. An event must match everything that is given; when nothing is given, every event matches.

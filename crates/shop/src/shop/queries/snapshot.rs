@@ -5,6 +5,9 @@
 
 use std::collections::VecDeque;
 
+use ticketcd_client::etcd::audit::successor;
+use ticketcd_client::etcd::errors::Cause;
+use ticketcd_client::etcd::{CallError, InvalidResponse, RecordingClient, fit};
 use ticketcd_history::Revision;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::CallOutcome;
@@ -12,9 +15,6 @@ use ticketcd_history::request::{KeyValue, Range, RangeResponse, Request, Respons
 use ticketcd_model::Keyspace;
 
 use super::QueryError;
-use crate::etcd::audit::successor;
-use crate::etcd::errors::Cause;
-use crate::etcd::{CallError, InvalidResponse, RecordingClient, fit};
 
 /// Keys in one response, at most.
 pub const PAGE_KEYS_MAX: usize = 512;

@@ -16,11 +16,11 @@ use testcontainers::bollard::query_parameters::{
     AttachContainerOptionsBuilder, KillContainerOptionsBuilder, LogsOptionsBuilder, WaitContainerOptionsBuilder,
 };
 use testcontainers::{ContainerAsync, ContainerRequest, GenericImage, ImageExt};
+use ticketcd_client::etcd::Endpoint;
 use ticketcd_history::member::ProcessExit;
 use tokio_stream::{Stream, StreamExt as _};
 
 use super::{CLIENT_PORT, DATA_VOLUME, EngineError, PEER_PORT, failed};
-use crate::etcd::Endpoint;
 use crate::net::Proxy;
 use crate::testbed::TestbedError;
 use crate::testbed::host::capped_log;

@@ -28,6 +28,9 @@ pub use super::error::EngineError;
 pub use super::host::supervisor::await_end_of_run;
 
 use member::DockerMember;
+use ticketcd_base::platform;
+use ticketcd_client::etcd::{Endpoint, Security};
+use ticketcd_client::record::Sink;
 
 use super::flags::{self, Setting};
 use super::host::scratch::{self, Cleaner};
@@ -35,10 +38,7 @@ use super::lifecycle::Lifecycle;
 use super::member::Member;
 use super::prepare::Source;
 use super::{Access, Capabilities, Capability, Cluster, LOOPBACK, Prepared, StartOptions, Testbed, TestbedError, start_proxy};
-use crate::etcd::{Endpoint, Security};
 use crate::net::{LinkTable, Proxy, Side};
-use crate::platform;
-use crate::record::Sink;
 use crate::release::{self, EtcdBinary};
 
 /// Where members listen for each other, in their containers.

@@ -10,9 +10,9 @@ use testcontainers::bollard::query_parameters::{
     ListContainersOptionsBuilder, ListImagesOptionsBuilder, ListNetworksOptionsBuilder, RemoveContainerOptionsBuilder,
     RemoveImageOptionsBuilder,
 };
+use ticketcd_base::platform;
 
 use super::{EngineError, failed};
-use crate::platform;
 
 /// The label of everything that this program makes. Its value is the owner's.
 pub(super) const OWNER: &str = "ticketcd.owner";

@@ -6,6 +6,8 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use ticketcd_base::printable;
+use ticketcd_client::etcd::ClientError;
 use ticketcd_history::member::ProcessExit;
 use ticketcd_history::{MemberIndex, io_reason};
 use ticketcd_judge::explain::Explain;
@@ -13,8 +15,6 @@ use ticketcd_judge::explain::Explain;
 use hazard::Hazard;
 
 use super::MissingCapability;
-use crate::etcd::ClientError;
-use crate::printable;
 use crate::release::ReleaseError;
 use crate::snapshot::SnapshotError;
 

@@ -6,6 +6,8 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::sync::Arc;
 
+use ticketcd_base::printable::shell;
+use ticketcd_client::etcd::{Client, ClientError, Security, variables};
 use ticketcd_history::io_reason;
 use ticketcd_history::run_info::EtcdInfo;
 use ticketcd_history::store::CompatibleStore;
@@ -16,8 +18,6 @@ use super::discovery::{Notice, TIMEOUT, discover};
 use super::leftovers::{self, Leftover, OpenRun, Registration};
 use super::preflight::{self, FoundMember};
 use super::{DEFAULT_PREFIX, External, ExternalError, capabilities, store};
-use crate::etcd::{Client, ClientError, Security, variables};
-use crate::printable::shell;
 use crate::release::{self, Version};
 use crate::testbed::{Cluster, Prepared, TestbedError};
 

@@ -9,15 +9,15 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use itertools::Itertools;
+use ticketcd_base::printable;
+use ticketcd_base::settings::limits;
+use ticketcd_client::etcd::errors::Cause;
+use ticketcd_client::etcd::{Client, ClientError, Endpoint, ListedMember, Security, uses_requested_watch_id};
 use ticketcd_history::event::MemberStatus;
 use ticketcd_history::run_info::Gateway;
 use tokio::task::JoinSet;
 
 use super::ExternalError;
-use crate::etcd::errors::Cause;
-use crate::etcd::{Client, ClientError, Endpoint, ListedMember, Security, uses_requested_watch_id};
-use crate::printable;
-use crate::settings::limits;
 
 /// How long a member may take for one response.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(5);

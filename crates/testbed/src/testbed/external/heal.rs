@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::units::Span;
 use ticketcd_history::MemberIndex;
 use ticketcd_history::run_file;
 
 use super::ExternalError;
 use super::hooks;
-use crate::settings::units::Span;
 use crate::testbed::settings::hooks::HookKind;
 use crate::testbed::{TestbedError, ignore_missing, lock};
 

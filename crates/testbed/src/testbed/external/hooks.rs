@@ -6,12 +6,12 @@ use std::process::Stdio;
 
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
+use ticketcd_base::printable;
+use ticketcd_base::settings::units::Span;
 use ticketcd_history::io_reason;
 use tokio::process::Command;
 
 use super::ExternalError;
-use crate::printable;
-use crate::settings::units::Span;
 use crate::testbed::settings::hooks::HookKind;
 
 /// What is kept of a command's standard error, bytes.

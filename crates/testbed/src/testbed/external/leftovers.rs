@@ -9,13 +9,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use ticketcd_base::printable::shell;
+use ticketcd_client::etcd::{Client, Endpoint};
 use ticketcd_history::Blob;
 use ticketcd_history::request::{Range, ResponseBody, prefix_end};
 use ticketcd_judge::explain::quantity::counted;
 
 use super::{DEFAULT_PREFIX, heal};
-use crate::etcd::{Client, Endpoint};
-use crate::printable::shell;
 use crate::release;
 
 /// How long the cluster may take for one response: nobody waits for this.

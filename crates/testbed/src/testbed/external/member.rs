@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use nix::sys::signal::Signal;
+use ticketcd_client::etcd::Client;
 use ticketcd_history::member::ProcessExit;
 
 use super::ExternalError;
 use super::heal::{Heal, PendingHeals};
 use super::hooks;
 use super::preflight::FoundMember;
-use crate::etcd::Client;
 use crate::testbed::TestbedError;
 use crate::testbed::lifecycle::Lifecycle;
 use crate::testbed::runner::MemberRunner;

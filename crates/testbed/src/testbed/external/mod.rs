@@ -27,15 +27,15 @@ pub use preflight::FoundMember;
 use cluster::ExternalCluster;
 use heal::PendingHeals;
 use member::ExternalMember;
+use ticketcd_client::etcd::{ClientError, Endpoint};
+use ticketcd_client::record::Sink;
 
 use super::lifecycle::Lifecycle;
 use super::member::Member;
 use super::prepare::Source;
 use super::settings::external::DEFAULT_PREFIX;
 use super::{Access, Capabilities, Prepared, StartOptions, Testbed, TestbedError, start_proxy};
-use crate::etcd::{ClientError, Endpoint};
 use crate::net::{LinkTable, Side};
-use crate::record::Sink;
 
 impl ExternalError {
     /// A member cannot be reached, or refuses the credentials.

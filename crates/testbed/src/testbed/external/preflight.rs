@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use ticketcd_base::printable;
+use ticketcd_client::etcd::{Client, Endpoint, Security, member_at, metrics};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Put, Range, Request, ResponseBody, Txn, TxnOp};
 use ticketcd_history::run_info::Gateway;
@@ -11,8 +13,6 @@ use tokio::task::JoinSet;
 
 use super::ExternalError;
 use super::discovery::{PERMISSION_DENIED, TIMEOUT, Used};
-use crate::etcd::{Client, Endpoint, Security, member_at, metrics};
-use crate::printable;
 
 /// Requests whose median is shown as the response time of a member.
 const PROBES: usize = 9;

@@ -6,6 +6,8 @@
 
 use std::collections::BTreeSet;
 
+use ticketcd_client::etcd::{CallError, Client, Watch, WatchRange, features};
+use ticketcd_client::record::clock::wall_time;
 use ticketcd_history::request::{Delete, Put, Range, Request, Response, ResponseBody, ResponseOp, Txn, TxnOp};
 use ticketcd_history::store::{CompatibleStore, Feature};
 use ticketcd_history::watch::{WatchBody, WatchEvent};
@@ -14,8 +16,6 @@ use tokio::time::timeout;
 
 use super::ExternalError;
 use super::discovery::{TIMEOUT, Used};
-use crate::etcd::{CallError, Client, Watch, WatchRange, features};
-use crate::record::clock::wall_time;
 
 /// What the first endpoint is, unless it is etcd. `prefix` is one that the user may write below.
 pub(super) async fn identify(used: &[Used], prefix: &str) -> Option<CompatibleStore> {

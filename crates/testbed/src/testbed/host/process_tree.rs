@@ -8,8 +8,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{self, Signal};
 use nix::unistd::Pid;
-
-use crate::platform::{self, Process};
+use ticketcd_base::platform::{self, Process};
 
 /// How often a signal is sent again to processes that were started meanwhile.
 const ROUNDS_MAX: usize = 50;

@@ -9,13 +9,13 @@ use std::time::Duration;
 use nix::errno::Errno;
 use nix::sys::signal::Signal;
 use nix::unistd::{AccessFlags, access};
+use ticketcd_base::platform::{self, Process};
 use ticketcd_history::member::ProcessExit;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command};
 
 use super::process_tree::ProcessTree;
 use super::supervisor::Report;
-use crate::platform::{self, Process};
 
 /// A program that was started. Dropping it kills all of its processes.
 pub struct Program {

@@ -11,8 +11,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use ticketcd_base::platform;
+
 use super::supervisor;
-use crate::platform;
 use crate::testbed::{TestbedError, ignore_missing};
 
 /// How long the cleaner tries: members that are being killed may write a moment longer.

@@ -26,12 +26,12 @@ use nix::sys::signal::{SigSet, Signal};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, dup2_stdout, getppid};
 use serde::{Deserialize, Serialize};
+use ticketcd_base::platform;
 use ticketcd_history::member::ProcessExit;
 
 use super::capped_log;
 use super::process_tree::{ProcessTree, end_the_rest};
-use crate::platform;
-pub use crate::platform::THIS_PROGRAM;
+pub use ticketcd_base::platform::THIS_PROGRAM;
 
 /// How long the processes that a member leaves behind may take to end by themselves: a wrapper may end before its etcd.
 const REST_GRACE: Duration = Duration::from_secs(5);

@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 
 use itertools::Itertools as _;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::terminal::{Screen, note};
 use tokio_util::sync::CancellationToken;
 
 use super::kubectl::{Kubectl, Permission};
 use super::manifests::{COORDINATOR, Manifests};
 use super::pod::{Pod, StartFailure};
 use super::{KubernetesError, START_TIMEOUT};
-use crate::terminal::{Screen, note};
 
 /// What every run needs. `deploy/kubernetes/role.yaml` grants it.
 const PERMISSIONS: [Permission; 7] = [

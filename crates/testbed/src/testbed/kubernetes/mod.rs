@@ -34,6 +34,8 @@ pub use kubectl::Kubectl;
 pub use pod::Pod;
 
 use member::PodMember;
+use ticketcd_client::etcd::{Endpoint, Security};
+use ticketcd_client::record::Sink;
 
 use super::flags::{self, Setting};
 use super::host::scratch;
@@ -41,10 +43,8 @@ use super::lifecycle::Lifecycle;
 use super::member::Member;
 use super::prepare::Source;
 use super::{Access, Capabilities, Capability, Cluster, Prepared, StartOptions, Testbed, TestbedError, lock, start_proxy};
-use crate::etcd::{Endpoint, Security};
 use crate::net::control::Token;
 use crate::net::{LinkTable, Side};
-use crate::record::Sink;
 use crate::release::{Reported, Version, known_bad};
 
 /// How long all pods of a run may take to run, their images pulled. A pod that nobody connects to ends a minute later.

@@ -3,11 +3,11 @@
 use std::net::IpAddr;
 
 use serde_json::Value;
+use ticketcd_base::printable;
 use ticketcd_history::driver::DriverIndex;
 
 use super::manifests::{DRIVER, ROLE_LABEL};
 use super::object;
-use crate::printable;
 
 /// Why a container waits for its image. The kubelet tries again.
 const PULL_FAILURES: [&str; 2] = ["ErrImagePull", "ImagePullBackOff"];

@@ -18,11 +18,11 @@ use nix::sys::signal::{SigSet, Signal, killpg};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::platform;
 use ticketcd_history::io_reason;
 use ticketcd_history::member::ProcessExit;
 
 use crate::net::control;
-use crate::platform;
 use crate::testbed::{flags, lock};
 
 /// How often a supervisor shows that it is there.

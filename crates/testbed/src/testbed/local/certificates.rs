@@ -9,8 +9,7 @@ use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair,
     KeyUsagePurpose,
 };
-
-use crate::etcd::Security;
+use ticketcd_client::etcd::Security;
 
 /// The names that the members are reached by on this machine.
 const NAMES: [&str; 2] = ["localhost", "127.0.0.1"];

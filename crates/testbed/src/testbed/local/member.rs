@@ -10,6 +10,8 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use nix::sys::signal::Signal;
+use ticketcd_base::platform::{self, Process};
+use ticketcd_client::etcd::unix_socket;
 use ticketcd_history::event::{Event, Invalid};
 use ticketcd_history::invalid::InvalidReason;
 use ticketcd_history::io_reason;
@@ -18,8 +20,6 @@ use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
 use super::{CLIENT_SOCKET, DATA, Disk, PEER_SOCKET};
-use crate::etcd::unix_socket;
-use crate::platform::{self, Process};
 use crate::release::EtcdBinary;
 use crate::testbed::flags::{self, Setting};
 use crate::testbed::host::process_tree::ProcessTree;

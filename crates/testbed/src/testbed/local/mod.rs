@@ -21,19 +21,19 @@ pub use super::host::disk::Disk;
 pub use super::host::{disk, scratch, supervisor};
 
 use member::LocalMember;
+use ticketcd_base::terminal::announce;
+use ticketcd_client::etcd::Endpoint;
+use ticketcd_client::record::Sink;
 
 use super::flags::Setting;
 use super::lifecycle::Lifecycle;
 use super::member::Member;
 use super::prepare::Source;
 use super::{Access, Capabilities, Capability, Cluster, LOOPBACK, PerMember, Prepared, StartOptions, Testbed, TestbedError, start_proxy};
-use crate::etcd::Endpoint;
 use crate::net::{LinkTable, Side};
 use crate::protocol::Observer;
-use crate::record::Sink;
 use crate::release::{self, EtcdBinary, RestoredMember};
 use crate::snapshot::{Destination, Snapshot};
-use crate::terminal::announce;
 
 /// What may be done on a local testbed of members with etcd's default settings, on any machine.
 pub const CAPABILITIES: Capabilities = Capabilities::OF_OWN_MEMBERS;

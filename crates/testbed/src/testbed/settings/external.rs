@@ -4,12 +4,12 @@ use std::path::PathBuf;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::limits;
+use ticketcd_base::settings::problem::{Checked, Problem};
+use ticketcd_base::settings::units::Bound;
+use ticketcd_client::etcd::{Endpoint, EndpointError};
 
 use super::hooks::{HookKind, Hooks};
-use crate::etcd::{Endpoint, EndpointError};
-use crate::settings::limits;
-use crate::settings::problem::{Checked, Problem};
-use crate::settings::units::Bound;
 use crate::testbed::capabilities::{Capabilities, Capability};
 
 /// The prefix of every run that has none of its own.

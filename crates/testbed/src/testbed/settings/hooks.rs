@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::problem::{Checked, Problem, span};
+use ticketcd_base::settings::units::Span;
 use ticketcd_history::MemberIndex;
 
-use crate::settings::problem::{Checked, Problem, span};
-use crate::settings::units::Span;
 use crate::testbed::error::ExternalError;
 
 /// The longest time that a command may be given.

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::problem::{Checked, Problem, between, span};
+use ticketcd_base::settings::units::Span;
 
 use super::pod::PodSettings;
-use crate::settings::problem::{Checked, Problem, between, span};
-use crate::settings::units::Span;
 
 /// The longest that a pod may wait for a node or an image: all pods must run within five minutes.
 const TIMEOUT_MAX: Duration = Duration::from_secs(300);

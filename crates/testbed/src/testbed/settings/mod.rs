@@ -14,10 +14,11 @@ use ticketcd_judge::explain::quantity::counted;
 pub use external::{External, Maintenance};
 pub use kubernetes::{Kubernetes, SecretKeys};
 
+use ticketcd_base::settings::limits;
+use ticketcd_base::settings::problem::{Checked, Problem, between, span};
+use ticketcd_base::settings::units::Span;
+
 use super::capabilities::Capabilities;
-use crate::settings::limits;
-use crate::settings::problem::{Checked, Problem, between, span};
-use crate::settings::units::Span;
 
 /// Flags that the harness sets: a second value would move a member out of its reach.
 const OWN_FLAGS: [&str; 13] = [

@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-
-use crate::settings::problem::{Checked, Problem};
+use ticketcd_base::settings::problem::{Checked, Problem};
 
 /// Labels and annotations by which the run and the Job controller find the pods.
 const RESERVED_PREFIXES: [&str; 2] = ["ticketcd/", "batch.kubernetes.io/"];

@@ -3,6 +3,8 @@
 use std::collections::VecDeque;
 
 use itertools::Itertools;
+use ticketcd_client::etcd::errors::Cause;
+use ticketcd_client::etcd::{CallError, RecordingClient};
 use ticketcd_history::annotation::{OrderOutcome, Purpose};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Request, Response, ResponseBody};
@@ -14,8 +16,6 @@ use super::super::checkout::Sale;
 use super::super::refusal::refused;
 use super::super::stock::{ReadError, fetch, reads};
 use super::batch::{Batch, BatchContext, Known, fitting};
-use crate::etcd::errors::Cause;
-use crate::etcd::{CallError, RecordingClient};
 use crate::shop::Order;
 
 /// A queued order, and the channel on which its buyer waits for the result.

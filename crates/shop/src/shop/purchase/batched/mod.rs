@@ -28,6 +28,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use rustc_hash::FxHashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::limits;
+use ticketcd_base::settings::problem::{Checked, Problem, between};
+use ticketcd_base::settings::types::{ATTEMPTS, ReadMode};
 use ticketcd_history::annotation::{OrderOutcome, RejectionCause};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -37,9 +40,6 @@ use self::batcher::{Batcher, Job};
 use super::checkout::Checkout;
 use super::refusal::rejected;
 use super::strategy::{ActiveStrategy, Buying, Pending, StrategyContext, StrategyGenerator, StrategyScope, StrategySettings};
-use crate::settings::limits;
-use crate::settings::problem::{Checked, Problem, between};
-use crate::settings::types::{ATTEMPTS, ReadMode};
 
 /// Orders that may be queued at a batcher before buyers have to wait.
 const QUEUE_LENGTH: usize = 1024;

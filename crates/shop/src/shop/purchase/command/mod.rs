@@ -23,6 +23,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::problem::{Checked, Problem};
+use ticketcd_base::settings::types::ReadMode;
+use ticketcd_base::settings::units::Span;
+use ticketcd_client::etcd::RecordingClient;
 use ticketcd_history::Blob;
 use ticketcd_history::annotation::{OrderOutcome, Purpose, RejectionCause};
 use ticketcd_history::call::CallOutcome;
@@ -41,10 +45,6 @@ use super::checkout::{Checkout, Sale};
 use super::refusal::rejected;
 use super::strategy::{ActiveStrategy, Buying, MovingStock, Pending, StrategyContext, StrategyScope, StrategySettings};
 use super::write::price_of;
-use crate::etcd::RecordingClient;
-use crate::settings::problem::{Checked, Problem};
-use crate::settings::types::ReadMode;
-use crate::settings::units::Span;
 use crate::shop::{Order, Shop};
 
 /// Processes of the script, at most.

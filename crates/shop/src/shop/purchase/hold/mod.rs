@@ -34,6 +34,10 @@ use rand_chacha::ChaCha8Rng;
 use rand_distr::Exp1;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::settings::problem::{Checked, Problem, between};
+use ticketcd_base::settings::types::{ATTEMPTS, BACK_OFF, ReadMode};
+use ticketcd_base::settings::units::Span;
+use ticketcd_client::etcd::RecordingClient;
 use ticketcd_history::annotation::{OrderOutcome, RejectionCause};
 use ticketcd_history::run_info::StockLayout;
 use tokio_util::sync::CancellationToken;
@@ -44,10 +48,6 @@ use super::checkout::{Checkout, RetryPolicy, Sale, TxnOutcome};
 use super::refusal::rejected;
 use super::session::{Lease, revoke};
 use super::strategy::{ActiveStrategy, Buying, MovingStock, Pending, StrategyContext, StrategyGenerator, StrategyScope, StrategySettings};
-use crate::etcd::RecordingClient;
-use crate::settings::problem::{Checked, Problem, between};
-use crate::settings::types::{ATTEMPTS, BACK_OFF, ReadMode};
-use crate::settings::units::Span;
 use crate::shop::Shop;
 
 /// Reserves tickets under a lease, and confirms the reservation after payment. Unpaid reservations expire, and the strategy is safe.
@@ -247,8 +247,9 @@ fn lost(reason: &str) -> OrderOutcome {
 
 #[cfg(test)]
 mod tests {
+    use ticketcd_base::settings::streams::stream;
+
     use super::*;
-    use crate::settings::streams::stream;
 
     #[test]
     fn abandon_and_cancel_shares_match_the_scenario() {

@@ -4,6 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use ticketcd_client::etcd::audit::successor;
+use ticketcd_client::etcd::{CallError, RecordingClient};
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::request::{Range, Request, ResponseBody, Txn, TxnOp};
 use ticketcd_model::{Keyspace, ShopKey};
@@ -11,8 +13,6 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::reservation::HoldEntry;
-use crate::etcd::audit::successor;
-use crate::etcd::{CallError, RecordingClient};
 use crate::shop::purchase::StrategyError;
 use crate::shop::purchase::stock::{ReadError, Seen, Stock, fetch, found, reads, record};
 use crate::shop::purchase::write::{change, guarded};

@@ -276,8 +276,9 @@ fn to_usize(bytes: u64) -> io::Result<usize> {
 mod tests {
     use std::collections::BTreeSet;
 
+    use ticketcd_base::settings::streams::stream;
+
     use super::*;
-    use crate::settings::streams::stream;
 
     const SECTOR: usize = 512;
 

@@ -177,7 +177,7 @@ impl Files {
         self.disk.check_write(&file, offset + length)?;
         let new_length = file.metadata()?.len().max(offset + length);
         lock(&self.disk.cache).contents.before_resize(number, &file, new_length)?;
-        crate::platform::current().allocate(&file, mode, offset, length)
+        ticketcd_base::platform::current().allocate(&file, mode, offset, length)
     }
 
     fn sync(&self, handle: FileHandle, scope: SyncScope) -> io::Result<()> {

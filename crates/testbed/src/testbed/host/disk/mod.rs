@@ -28,9 +28,9 @@ use nix::errno::Errno;
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use ticketcd_base::platform;
 use ticketcd_history::MemberIndex;
 
-use crate::platform;
 use crate::protocol::trigger::{Moment, TriggerEvent, Triggers};
 use crate::protocol::{Observer, StorageTap, WalTap};
 use crate::testbed::lock;

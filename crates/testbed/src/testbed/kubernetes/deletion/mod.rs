@@ -22,10 +22,11 @@ use tokio::task::JoinSet;
 pub use guard::{DeletionGuard, REPLACEMENT_TIMEOUT};
 pub use survey::Survey;
 
+use ticketcd_client::etcd::{Client, Endpoint};
+use ticketcd_client::record::Sink;
+
 use super::{KubernetesError, RelayError, RunPods};
-use crate::etcd::{Client, Endpoint};
 use crate::net::{LinkTable, Proxy, Side};
-use crate::record::Sink;
 use crate::testbed::lifecycle::Lifecycle;
 use crate::testbed::prepare::Source;
 use crate::testbed::runner::MemberRunner;
