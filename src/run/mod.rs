@@ -255,7 +255,8 @@ async fn judge(Recorded { directory: path, conducted }: Recorded, page: Option<P
         // Every test on a cluster passes through here. A cluster that broke no rule had one leader in each term.
         debug_assert!(
             report.result.verdict != ticketcd_report::RunVerdict::Pass || report.term_with_two_leaders().is_none(),
-            "the run passed, but it reported two leaders in one term"
+            "the run passed, but it reported two leaders in term {:?}",
+            report.term_with_two_leaders()
         );
         ticketcd_report::write(&report, &directory).map(|()| report.result)
     };

@@ -1,5 +1,7 @@
 //! Who leads the cluster, going by the status that its members report. The live output, the faults and the report all ask here.
 
+use std::collections::BTreeMap;
+
 use crate::MemberIndex;
 use crate::event::MemberStatus;
 use crate::fault::Leadership;
@@ -9,8 +11,8 @@ use crate::fault::Leadership;
 pub struct LeaderTracker {
     /// The latest report of each member; none while it does not respond.
     reports: Vec<Option<Report>>,
-    /// The leader of the highest term that has had one.
-    latest: Option<Leadership>,
+    /// The leader of each term that has had one.
+    leaders: BTreeMap<u64, MemberIndex>,
 }
 
 /// What one member says about the leader.
@@ -27,7 +29,7 @@ struct Report {
 impl LeaderTracker {
     /// For a cluster of known size. The default learns the size from the reports.
     pub fn with_members(members: usize) -> Self {
-        Self { reports: vec![None; members], latest: None }
+        Self { reports: vec![None; members], leaders: BTreeMap::new() }
     }
 
     /// How many members the cluster has.
@@ -47,7 +49,7 @@ impl LeaderTracker {
             is_term_certain: status.leader_term.is_some(),
             lacks_raft: status.lacks_raft(),
         });
-        self.latest = self.current().or(self.latest);
+        self.leaders.extend(self.current().map(|leader| (leader.term, leader.member)));
     }
 
     /// The member that calls itself the leader and that a majority follows in the same term. Neither a claim alone nor the highest
@@ -71,8 +73,9 @@ impl LeaderTracker {
     }
 
     /// Whether another member led in this term. The claim then pairs a new leader with the term of its last applied entry.
+    /// That can be several terms ago: when all members shut down, the leadership moves on before anything is committed.
     fn is_term_taken(&self, claim: Leadership) -> bool {
-        self.latest.is_some_and(|latest| latest.term == claim.term && latest.member != claim.member)
+        self.leaders.get(&claim.term).is_some_and(|leader| *leader != claim.member)
     }
 }
 
@@ -103,5 +106,13 @@ mod tests {
         assert_eq!(report(&mut tracker, 1, 2, None), Some(("m1".to_owned(), 2)));
         assert_eq!(report(&mut tracker, 2, 2, None), None);
         assert_eq!(report(&mut tracker, 2, 3, None), Some(("m2".to_owned(), 3)));
+    }
+
+    #[test]
+    fn a_leader_is_not_paired_with_a_term_from_two_elections_ago() {
+        let mut tracker = LeaderTracker::with_members(3);
+        report(&mut tracker, 1, 4, Some(4));
+        assert_eq!(report(&mut tracker, 2, 4, Some(5)), Some(("m2".to_owned(), 5)));
+        assert_eq!(report(&mut tracker, 3, 4, None), None);
     }
 }
