@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ticketcd::scenario::types;
-use ticketcd::scenario::units::Span;
+use ticketcd_base::settings::units::Span;
 use ticketcd_client::etcd::{Client, Collectors};
 use ticketcd_client::record::Sink;
 use ticketcd_history::Revision;

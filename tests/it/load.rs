@@ -4,9 +4,9 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use ticketcd::scenario::streams::stream;
 use ticketcd::scenario::types::{self, Arrivals, Constant, Mix, NaiveSettings, Scenario};
-use ticketcd::scenario::units::{Rate, Span};
+use ticketcd_base::settings::streams::stream;
+use ticketcd_base::settings::units::{Rate, Span};
 use ticketcd_client::etcd::{Client, RecordingClient};
 use ticketcd_client::record::{Reader, Recorder, Sink};
 use ticketcd_history::annotation::{OrderOutcome, Purpose};

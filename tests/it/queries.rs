@@ -10,8 +10,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use naive::{Everything, Stock};
-use ticketcd::scenario::streams::stream;
 use ticketcd::scenario::types;
+use ticketcd_base::settings::streams::stream;
 use ticketcd_client::etcd::{Client, RecordingClient};
 use ticketcd_client::record::Sink;
 use ticketcd_history::annotation::OrderOutcome;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ticketcd::scenario::types::{self, CommandSettings, Load};
-use ticketcd::scenario::units::Span;
+use ticketcd_base::settings::units::Span;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_shop::shop::{PurchaseResult, Shop, StrategyContext, StrategyError, Supervision};
 use tokio::task::JoinSet;

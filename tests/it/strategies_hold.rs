@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ticketcd::scenario::types::{self, HoldSettings, QuotedSettings, Strategy};
-use ticketcd::scenario::units::Span;
+use ticketcd_base::settings::units::Span;
 use ticketcd_history::annotation::{OrderOutcome, RejectionCause};
 use ticketcd_history::request::Request;
 use ticketcd_model::{Cents, ShopKey};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ticketcd::scenario::types::{self, FencedLockSettings, LockSettings, Stall, Strategy};
-use ticketcd::scenario::units::Span;
+use ticketcd_base::settings::units::Span;
 use ticketcd_history::Blob;
 use ticketcd_history::annotation::OrderOutcome;
 use ticketcd_history::request::{Delete, Request, Response, ResponseBody};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use etcd_client::Permission;
 use ticketcd::scenario::types;
-use ticketcd::scenario::units::Span;
+use ticketcd_base::settings::units::Span;
 use ticketcd_client::etcd::watches::{Start, WatchRequest, Watches};
 use ticketcd_client::etcd::{Client, Collectors, Security};
 use ticketcd_client::record::Sink;
