@@ -45,6 +45,10 @@ fn rust_files(directory: &Path) -> Vec<PathBuf> {
     files
 }
 
+fn files_containing(directory: &Path, text: &str) -> Vec<PathBuf> {
+    rust_files(directory).into_iter().filter(|file| fs::read_to_string(file).unwrap().contains(text)).collect()
+}
+
 /// The modules of the program that a file names, wherever it does: `use crate::x`, `crate::x::y`, `use crate::{x, y}`.
 fn named_modules(source: &str) -> Vec<String> {
     let code: String = source.lines().filter(|line| !line.trim_start().starts_with("//")).collect::<Vec<_>>().join("\n");
@@ -202,13 +206,32 @@ fn circle(mut uses: BTreeMap<String, BTreeSet<String>>) -> BTreeMap<String, BTre
 
 #[test]
 fn the_modules_of_a_crate_form_no_circle() {
-    // The modules of `wire` do not use each other. The settings of a load contain a workload, which is checked against them.
-    for name in CRATES.into_iter().filter(|name| !["wire", "load"].contains(name)) {
+    let mut found_an_import = false;
+    for name in CRATES {
         let uses = module_uses(&root().join("crates").join(name).join("src"));
-        assert!(uses.len() > 1 && uses.values().any(|used| !used.is_empty()), "the modules of {name} were not found");
+        assert!(!uses.is_empty(), "the modules of {name} were not found");
+        found_an_import |= uses.values().any(|used| !used.is_empty());
         let circle = circle(uses);
         assert!(circle.is_empty(), "modules of crates/{name} use each other in a circle: {circle:#?}");
     }
+    assert!(found_an_import, "no imports between modules were found in any crate");
+}
+
+/// Starting and breaking a cluster must not depend on how its history is checked.
+#[test]
+fn the_testbed_does_not_depend_on_the_judge() {
+    let dependencies = dependencies(&root().join("crates/testbed/Cargo.toml"));
+    assert!(!dependencies.iter().any(|dependency| dependency == "ticketcd-judge"), "crates/testbed depends on ticketcd-judge");
+}
+
+/// The shop is one workload among several, so the other workloads and the code that drives them must work without it.
+#[test]
+fn only_the_shop_workload_and_the_table_of_workloads_use_the_shop() {
+    let source = root().join("crates/load/src");
+    let mut users = files_containing(&source, "ticketcd_shop");
+    assert!(!users.is_empty(), "the shop workload was not found");
+    users.retain(|file| !file.starts_with(source.join("shop")) && *file != source.join("table.rs"));
+    assert!(users.is_empty(), "these files use ticketcd_shop: {users:#?}");
 }
 
 #[test]
