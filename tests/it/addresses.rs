@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
-use std::process::{Output, Stdio};
+use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -21,7 +21,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::support::{etcd_binary, eventually, is_stopped, local_options, newest_of_line};
+use crate::support::{
+    Output, Ticketcd, etcd_binary, eventually, find_check, is_stopped, local_options, newest_of_line, read_json, ticketcd, unwrapped,
+};
 
 /// How long a command may take at the very most: a child that hangs fails the test.
 const PATIENCE: Duration = Duration::from_secs(240);
@@ -68,24 +70,20 @@ impl Cluster {
     }
 
     /// This program, as it is started by a user who has nothing but an address.
-    fn command(&self, arguments: &[&str], endpoints: &str) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_ticketcd"));
-        command.args(arguments).args(["--endpoints", endpoints]).current_dir(self.directory.path());
-        command.env("TICKETCD_CACHE", self.directory.path().join("cache"));
-        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
-        command
+    fn command(&self, arguments: &[&str], endpoints: &str) -> Ticketcd {
+        ticketcd(arguments)
+            .args(&["--endpoints", endpoints])
+            .current_dir(self.directory.path())
+            .env("TICKETCD_CACHE", self.directory.path().join("cache"))
+            .stdin(Stdio::null())
     }
 
-    async fn ended(&self, arguments: &[&str], endpoints: &str) -> (i32, String) {
-        let output = tokio::time::timeout(PATIENCE, self.command(arguments, endpoints).output()).await;
-        let Output { status, stdout, stderr } = output.expect("the command hangs").unwrap();
-        // Lines are wrapped to the width of a terminal.
-        let text = format!("{}{}", String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr));
-        (status.code().unwrap(), text.split_whitespace().collect::<Vec<_>>().join(" "))
+    async fn run(&self, arguments: &[&str], endpoints: &str) -> Output {
+        self.command(arguments, endpoints).run_within(PATIENCE).await
     }
 
     fn result(&self, run: &str) -> Value {
-        let result: Value = serde_json::from_slice(&fs::read(self.directory.path().join(run).join("result.json")).unwrap()).unwrap();
+        let result = read_json(&self.directory.path().join(run).join("result.json"));
         assert_eq!(result["etcd"]["compatible"], Value::Null, "etcd is etcd, whatever is in front of it");
         result
     }
@@ -150,8 +148,7 @@ async fn closed_door() -> (String, AbortOnDropHandle<()>) {
 
 /// The evidence of a check that passed.
 fn passed<'result>(result: &'result Value, check: &str) -> &'result Value {
-    let found = result["checks"].as_array().unwrap().iter().find(|found| found["name"] == check);
-    let found = found.unwrap_or_else(|| panic!("no {check} in {result:#}"));
+    let found = find_check(result, check);
     assert_eq!(found["verdict"], "pass", "{found:#}");
     &found["evidence"]
 }
@@ -170,9 +167,11 @@ async fn one_endpoint_leads_to_every_member_that_answers() {
         status.leader_id != 0
     })
     .await;
-    let (code, text) = cluster.ended(&["run", "small.toml", "--seed", "1", "--out", "one"], &cluster.url(follower)).await;
-    assert_eq!(code, 0, "{text}");
-    assert!(text.contains("found in the cluster's list of members, and used too"), "{text}");
+    cluster
+        .run(&["run", "small.toml", "--seed", "1", "--out", "one"], &cluster.url(follower))
+        .await
+        .expect_code(0)
+        .expect_unwrapped("found in the cluster's list of members, and used too");
     let result = cluster.result("one");
     assert_eq!(result["members"].as_array().unwrap().len(), 3);
     assert_eq!(passed(&result, "replicas")["comparisons"], 2);
@@ -182,9 +181,9 @@ async fn one_endpoint_leads_to_every_member_that_answers() {
 
     // Behind one address they are used directly, too.
     let balancer = Balancer::start((0..3).map(|member| cluster.url(member)).collect()).await;
-    let (code, text) = cluster.ended(&["run", "small.toml", "--dry-run"], &balancer.url).await;
-    assert!(code == 0 && text.contains("leads to several members, which are used directly instead"), "{text}");
-    assert!((0..3).all(|member| text.contains(&cluster.url(member))), "{text}");
+    let output = cluster.run(&["run", "small.toml", "--dry-run"], &balancer.url).await;
+    output.expect_code(0).expect_unwrapped("leads to several members, which are used directly instead");
+    assert!((0..3).all(|member| output.unwrapped().contains(&cluster.url(member))), "{output}");
     cluster.testbed.stop().await;
 }
 
@@ -193,9 +192,11 @@ async fn members_that_are_reached_through_a_balancer_only_are_judged_by_what_one
     let (door, _task) = closed_door().await;
     let cluster = Cluster::start(3, &[format!("--advertise-client-urls={door}")]).await;
     let balancer = Balancer::start((0..3).map(|member| cluster.url(member)).collect()).await;
-    let (code, text) = cluster.ended(&["run", "small.toml", "--seed", "1", "--out", "behind"], &balancer.url).await;
-    assert_eq!(code, 0, "{text}");
-    assert!(text.contains("cannot be reached one by one"), "{text}");
+    cluster
+        .run(&["run", "small.toml", "--seed", "1", "--out", "behind"], &balancer.url)
+        .await
+        .expect_code(0)
+        .expect_unwrapped("cannot be reached one by one");
     assert_eq!(balancer.reached.lock().unwrap().len(), 3);
     let result = cluster.result("behind");
     assert!(!has(&result, "replicas") && result["notes"].to_string().contains("Several members responded at one address"), "{result:#}");
@@ -216,9 +217,11 @@ async fn the_cache_and_the_watch_ids_of_a_grpc_proxy_are_no_violations_of_etcd()
         Command::new(etcd_binary()).args(arguments).stdout(log.try_clone().unwrap()).stderr(log).kill_on_drop(true).spawn().unwrap();
     eventually("the proxy listens", async || TcpStream::connect(&address).await.is_ok()).await;
 
-    let (code, text) = cluster.ended(&["run", "small.toml", "--seed", "1", "--out", "proxied"], &address).await;
-    assert_eq!(code, 0, "{text}");
-    assert!(text.contains("is a grpc-proxy"), "{text}");
+    cluster
+        .run(&["run", "small.toml", "--seed", "1", "--out", "proxied"], &address)
+        .await
+        .expect_code(0)
+        .expect_unwrapped("is a grpc-proxy");
     let result = cluster.result("proxied");
     assert!(passed(&result, "watch")["events"].as_u64() > Some(0));
     assert!(!has(&result, "serializable") && !has(&result, "replicas"), "{result:#}");
@@ -232,19 +235,25 @@ async fn a_healthy_run_on_one_member_passes_without_the_faults_that_it_lacks() {
     let cluster = Cluster::start(1, &[]).await;
     let faults = "[[fault]]\nat = \"1s\"\ninject.partition = { isolate = \"follower\", for = \"1s\" }\n";
     fs::write(cluster.directory.path().join("broken.toml"), format!("{SCENARIO}{faults}")).unwrap();
-    let (code, text) = cluster.ended(&["run", "broken.toml", "--out", "refused"], &cluster.url(0)).await;
-    assert!(code == 64 && text.contains("--skip-unavailable-faults"), "{text}");
-    let (code, text) =
-        cluster.ended(&["run", "broken.toml", "--seed", "1", "--skip-unavailable-faults", "--out", "one"], &cluster.url(0)).await;
-    assert_eq!(code, 0, "{text}");
-    assert!(text.contains("skipped: partition"), "{text}");
+    cluster
+        .run(&["run", "broken.toml", "--out", "refused"], &cluster.url(0))
+        .await
+        .expect_code(64)
+        .expect_unwrapped("--skip-unavailable-faults");
+    cluster
+        .run(&["run", "broken.toml", "--seed", "1", "--skip-unavailable-faults", "--out", "one"], &cluster.url(0))
+        .await
+        .expect_code(0)
+        .expect_unwrapped("skipped: partition");
     assert!(!has(&cluster.result("one"), "replicas"));
 
     // What a load will write is not known beforehand: it is measured, and never a reason to refuse a cluster with etcd's default quota.
     for duration in ["load.duration=\"2s\"", "load.duration=\"90s\""] {
-        let (code, text) =
-            cluster.ended(&["run", "kv", "--set", duration, "--skip-unavailable-faults", "--dry-run"], &cluster.url(0)).await;
-        assert!(code == 0 && text.contains("2,048 MiB"), "{text}");
+        cluster
+            .run(&["run", "kv", "--set", duration, "--skip-unavailable-faults", "--dry-run"], &cluster.url(0))
+            .await
+            .expect_code(0)
+            .expect_unwrapped("2,048 MiB");
     }
     assert_eq!(cluster.keys().await, [""; 0]);
     cluster.testbed.stop().await;
@@ -254,10 +263,8 @@ async fn a_healthy_run_on_one_member_passes_without_the_faults_that_it_lacks() {
 async fn a_quota_can_be_named() {
     let cluster = Cluster::start(1, &[]).await;
     let url = cluster.url(0);
-    let (code, text) = cluster.ended(&["run", "small.toml", "--quota", "48MiB", "--dry-run"], &url).await;
-    assert!(code == 0 && text.contains("48 MiB"), "{text}");
-    let (code, text) = cluster.ended(&["run", "small.toml", "--quota", "5s", "--dry-run"], &url).await;
-    assert!(code == 64 && text.contains("is not a size"), "{text}");
+    cluster.run(&["run", "small.toml", "--quota", "48MiB", "--dry-run"], &url).await.expect_code(0).expect_unwrapped("48 MiB");
+    cluster.run(&["run", "small.toml", "--quota", "5s", "--dry-run"], &url).await.expect_code(64).expect_unwrapped("is not a size");
     cluster.testbed.stop().await;
 }
 
@@ -271,17 +278,20 @@ async fn a_hidden_quota_is_kept_when_it_is_named_and_invalidates_the_run_when_it
     options.cluster.flags = vec!["--listen-client-http-urls=unix://pages:1".to_owned(), format!("--quota-backend-bytes={}", 32 << 20)];
     let cluster = Cluster { testbed: local::start(options, Sink::discarding()).await.unwrap(), directory };
     let url = cluster.url(0);
-    eventually("it has a leader", async || cluster.ended(&["run", "kv", "--dry-run"], &url).await.0 == 0).await;
+    eventually("it has a leader", async || cluster.run(&["run", "kv", "--dry-run"], &url).await.code == Some(0)).await;
     let large = "name = \"large\"\n[load]\nbuyers = 8\narrivals.closed = { think = \"50ms\" }\nwarm_up = \"100ms\"\nduration = \"200s\"\nworkload.kv = { put = 1, val_size = 30000, key_space_size = 20 }\n";
     fs::write(cluster.directory.path().join("large.toml"), large).unwrap();
 
-    let (code, text) = cluster.ended(&["run", "large.toml", "--quota", "16MiB", "--out", "named"], &url).await;
-    assert!(matches!(code, 0 | 2) && text.contains("Stopping the load before the cluster rejects writes"), "{text}");
+    let output = cluster.run(&["run", "large.toml", "--quota", "16MiB", "--out", "named"], &url).await;
+    assert!(
+        matches!(output.code, Some(0 | 2)) && output.unwrapped().contains("Stopping the load before the cluster rejects writes"),
+        "{output}"
+    );
     cluster.put("others").await;
 
-    let (code, text) = cluster.ended(&["run", "large.toml", "--out", "hidden"], &url).await;
-    assert!(code == 4 && text.contains("pass it with --quota") && text.contains("etcdctl alarm disarm"), "{text}");
-    assert!(cluster.result("hidden")["load"]["seconds"].as_f64().unwrap() < 190.0, "{text}");
+    let output = cluster.run(&["run", "large.toml", "--out", "hidden"], &url).await;
+    output.expect_code(4).expect_unwrapped("pass it with --quota").expect_unwrapped("etcdctl alarm disarm");
+    assert!(cluster.result("hidden")["load"]["seconds"].as_f64().unwrap() < 190.0, "{output}");
     assert_eq!(cluster.keys().await, ["others=theirs"]);
     cluster.testbed.stop().await;
 }
@@ -293,10 +303,9 @@ async fn the_load_ends_before_the_quota_is_reached() {
     let cluster = Cluster::start(1, &[format!("--quota-backend-bytes={QUOTA}")]).await;
     let large = "name = \"large\"\n[load]\nbuyers = 8\narrivals.closed = { think = \"100ms\" }\nwarm_up = \"100ms\"\nduration = \"120s\"\nworkload.kv = { val_size = 30000, key_space_size = 50 }\n";
     fs::write(cluster.directory.path().join("large.toml"), large).unwrap();
-    let (code, text) = cluster.ended(&["run", "large.toml", "--seed", "1", "--out", "large"], &cluster.url(0)).await;
-    assert_eq!(code, 0, "{text}");
-    assert!(text.contains("Stopping the load before the cluster rejects writes"), "{text}");
-    assert!(cluster.result("large")["notes"].to_string().contains("The load was stopped early"), "{text}");
+    let output = cluster.run(&["run", "large.toml", "--seed", "1", "--out", "large"], &cluster.url(0)).await;
+    output.expect_code(0).expect_unwrapped("Stopping the load before the cluster rejects writes");
+    assert!(cluster.result("large")["notes"].to_string().contains("The load was stopped early"), "{output}");
     let status = cluster.client(0).await.status(TIMEOUT).await.unwrap();
     assert!(status.errors.is_empty() && status.database_bytes.unsigned_abs() < QUOTA, "{status:?}");
     // Others can still write.
@@ -317,8 +326,8 @@ async fn the_next_command_names_what_a_killed_run_has_left_and_how_to_remove_it(
     let long = SCENARIO.replace("4s", "100s");
     fs::write(cluster.directory.path().join("killed.toml"), format!("{long}{faults}")).unwrap();
     let endpoints = (0..3).map(|member| cluster.url(member)).collect::<Vec<_>>().join(",");
-    let mut run = cluster.command(&["run", "killed.toml", "--seed", "1", "--out", "killed"], &endpoints);
-    let mut run = run.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    let run = cluster.command(&["run", "killed.toml", "--seed", "1", "--out", "killed"], &endpoints);
+    let mut run = run.stdout(Stdio::null()).stderr(Stdio::null()).into_tokio().spawn().unwrap();
     // Not `heal.json`: it is written before the hook runs.
     eventually("the member is paused", async || is_stopped(pid)).await;
     // SIGKILL.
@@ -326,33 +335,27 @@ async fn the_next_command_names_what_a_killed_run_has_left_and_how_to_remove_it(
 
     let directory = cluster.directory.path().join("killed");
     let left = [format!("`ticketcd heal {}`", directory.display()), "`ticketcd dataset clean --prefix ticketcd/r".to_owned()];
-    let (_, text) = cluster.ended(&["query", "search"], &cluster.url(0)).await;
-    assert!(left.iter().all(|command| text.contains(command)), "{text}");
+    let output = cluster.run(&["query", "search"], &cluster.url(0)).await;
+    assert!(left.iter().all(|command| output.unwrapped().contains(command)), "{output}");
     // A run needs the member that is broken.
-    let (code, text) = cluster.ended(&["run", "small.toml", "--dry-run"], &endpoints).await;
-    assert!(code == 6 && text.contains(&left[0]), "{text}");
+    cluster.run(&["run", "small.toml", "--dry-run"], &endpoints).await.expect_code(6).expect_unwrapped(&left[0]);
 
-    let mut healing = Command::new(env!("CARGO_BIN_EXE_ticketcd"));
-    assert!(healing.args(["heal", "--yes"]).arg(&directory).status().await.unwrap().success());
+    assert!(ticketcd(&["heal", "--yes"]).arg(&directory).into_tokio().status().await.unwrap().success());
     cluster.testbed.await_healthy(Duration::from_secs(60)).await.unwrap();
-    let (code, text) = cluster.ended(&["run", "small.toml", "--dry-run"], &endpoints).await;
-    assert!(code == 0 && !text.contains(&left[0]) && text.contains(&left[1]), "{text}");
+    let output = cluster.run(&["run", "small.toml", "--dry-run"], &endpoints).await;
+    assert!(output.code == Some(0) && !output.unwrapped().contains(&left[0]) && output.unwrapped().contains(&left[1]), "{output}");
     // On another machine the keys alone tell.
-    let elsewhere = async |arguments: &[&str]| {
-        let mut command = cluster.command(arguments, &endpoints);
-        let output = command.env("TICKETCD_CACHE", cluster.directory.path().join("elsewhere")).output().await.unwrap();
-        String::from_utf8_lossy(&output.stdout).split_whitespace().collect::<Vec<_>>().join(" ")
-    };
-    let text = elsewhere(&["run", "small.toml", "--dry-run"]).await;
-    assert!(text.contains("unless it is still going on") && text.contains(&left[1]), "{text}");
+    let elsewhere = cluster.directory.path().join("elsewhere");
+    let output = cluster.command(&["run", "small.toml", "--dry-run"], &endpoints).env("TICKETCD_CACHE", elsewhere).run_async().await;
+    let plan = unwrapped(&output.stdout);
+    assert!(plan.contains("unless it is still going on") && plan.contains(&left[1]), "{output}");
 
     let keys = cluster.keys().await;
     let prefix = keys.iter().find_map(|key| Some(format!("ticketcd/{}/", key.strip_prefix("ticketcd/")?.split('/').next()?))).unwrap();
-    let (code, text) = cluster.ended(&["dataset", "clean", "--prefix", &prefix], &endpoints).await;
-    assert_eq!(code, 0, "{text}");
+    cluster.run(&["dataset", "clean", "--prefix", &prefix], &endpoints).await.expect_code(0);
     assert_eq!(cluster.keys().await, ["other/key=theirs"], "nothing of others was touched");
-    let (code, text) = cluster.ended(&["run", "small.toml", "--dry-run"], &endpoints).await;
-    assert!(code == 0 && !text.contains("left over") && !text.contains("killed"), "{text}");
+    let output = cluster.run(&["run", "small.toml", "--dry-run"], &endpoints).await;
+    assert!(output.code == Some(0) && !output.unwrapped().contains("left over") && !output.unwrapped().contains("killed"), "{output}");
     assert!(is_empty(&cluster.directory.path().join("cache/runs")));
     cluster.testbed.stop().await;
 }

@@ -279,6 +279,14 @@ fn what_judges_etcd_knows_no_shop() {
     }
 }
 
+/// Tests start the binary with `support::ticketcd`, so that every failure shows the command and its output.
+#[test]
+fn only_the_support_module_locates_the_binary() {
+    // Written in two parts so that this file does not contain it.
+    let variable = concat!("CARGO_BIN_", "EXE_ticketcd");
+    assert_eq!(files_containing(&root().join("tests"), variable), [root().join("tests/it/support/program.rs")]);
+}
+
 #[test]
 fn a_circle_of_modules_is_found() {
     let uses = |list: &[(&str, &[&str])]| {

@@ -3,20 +3,17 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::{Command, Output};
 
-fn ticketcd(directory: &Path, arguments: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_ticketcd")).args(arguments).current_dir(directory).output().unwrap()
-}
+use crate::support::{Output, Ticketcd, ticketcd};
 
-/// Runs a scenario of this text, and gives the exit code and what standard error says.
-fn run_text(text: &[u8]) -> (i32, String) {
+/// Runs a scenario of this text, which must be refused before anything is run or written.
+fn run_text(text: &[u8]) -> Output {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("mine.toml"), text).unwrap();
-    let output = ticketcd(directory.path(), &["run", "mine.toml"]);
-    assert!(output.stdout.is_empty(), "nothing was run: {}", String::from_utf8_lossy(&output.stdout));
+    let output = ticketcd(&["run", "mine.toml"]).current_dir(directory.path()).run();
+    assert!(output.stdout.is_empty(), "nothing was run: {}", output.stdout);
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1, "nothing was written");
-    (output.status.code().unwrap(), String::from_utf8(output.stderr).unwrap())
+    output
 }
 
 #[test]
@@ -38,39 +35,35 @@ fn a_scenario_that_is_wrong_is_refused_with_its_position() {
         ("description = \"x\"", &["mine.toml", "missing the key `name`"]),
     ];
     for (text, wanted) in cases {
-        let (code, error) = run_text(text.as_bytes());
-        assert_eq!(code, 64, "{text}\n{error}");
+        let output = run_text(text.as_bytes());
+        assert_eq!(output.code, Some(64), "{text}\n{output}");
         for part in wanted {
-            assert!(error.contains(part), "{part:?} is not in:\n{error}");
+            output.expect_stderr(part);
         }
-        assert!(!error.contains("panicked"), "{error}");
+        assert!(!output.stderr.contains("panicked"), "{output}");
     }
 }
 
 #[test]
 fn random_bytes_are_no_scenario() {
     let noise: Vec<u8> = (0..4096_u32).map(|index| (index.wrapping_mul(2_654_435_761) >> 24) as u8).collect();
-    let (code, error) = run_text(&noise);
-    assert_eq!(code, 64, "{error}");
-    assert!(error.contains("mine.toml"), "{error}");
+    run_text(&noise).expect_code(64).expect_stderr("mine.toml");
 }
 
 #[test]
 fn a_scenario_that_is_not_there_names_its_neighbours() {
     let directory = tempfile::tempdir().unwrap();
-    let output = ticketcd(directory.path(), &["run", "flash-sail"]);
-    let error = String::from_utf8(output.stderr).unwrap();
-    assert_eq!(output.status.code(), Some(64), "{error}");
-    assert!(error.contains("flash-sale"), "{error}");
+    ticketcd(&["run", "flash-sail"]).current_dir(directory.path()).run().expect_code(64).expect_stderr("flash-sale");
 }
 
 #[test]
 fn etcd_that_is_not_there_is_refused_before_anything_is_written() {
     let directory = tempfile::tempdir().unwrap();
-    let output = ticketcd(directory.path(), &["run", "quickstart", "--etcd", "./nowhere/etcd"]);
-    let error = String::from_utf8(output.stderr).unwrap();
-    assert_eq!(output.status.code(), Some(64), "{error}");
-    assert!(error.contains("nowhere/etcd"), "{error}");
+    ticketcd(&["run", "quickstart", "--etcd", "./nowhere/etcd"])
+        .current_dir(directory.path())
+        .run()
+        .expect_code(64)
+        .expect_stderr("nowhere/etcd");
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 0);
 }
 
@@ -81,10 +74,7 @@ fn a_directory_that_cannot_be_used_is_left_alone() {
     fs::create_dir(&full).unwrap();
     fs::write(full.join("precious"), b"mine").unwrap();
     for out in ["full", "full/precious", "full/precious/deeper", "/proc/nowhere"] {
-        let output = ticketcd(directory.path(), &["run", "quickstart", "--out", out]);
-        let error = String::from_utf8(output.stderr).unwrap();
-        assert_eq!(output.status.code(), Some(64), "{out}: {error}");
-        assert!(error.contains("--out"), "{error}");
+        ticketcd(&["run", "quickstart", "--out", out]).current_dir(directory.path()).run().expect_code(64).expect_stderr("--out");
     }
     assert_eq!(fs::read(full.join("precious")).unwrap(), b"mine");
     assert_eq!(fs::read_dir(&full).unwrap().count(), 1);
@@ -105,8 +95,8 @@ fn a_command_line_that_is_wrong_exits_with_64() {
         &["rerun", "nowhere"],
     ];
     for arguments in cases {
-        let output = ticketcd(directory.path(), arguments);
-        assert_eq!(output.status.code(), Some(64), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
+        let output = ticketcd(arguments).current_dir(directory.path()).run();
+        output.expect_code(64);
         assert!(!output.stderr.is_empty() && output.stdout.is_empty());
     }
 }
@@ -114,8 +104,7 @@ fn a_command_line_that_is_wrong_exits_with_64() {
 /// Generates a synthetic run in `name` of the directory.
 fn generate(directory: &Path, name: &str) {
     let arguments = ["history", "generate", "--operations", "300", "--mutation", "oversell", "--out", name];
-    let output = ticketcd(directory, &arguments);
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    ticketcd(&arguments).current_dir(directory).run().expect_code(0);
 }
 
 #[test]
@@ -139,11 +128,9 @@ fn each_cause_of_an_unusable_run_has_its_own_remedy() {
         ("runs/broken", "run.json is damaged"),
     ];
     for (run, remedy) in cases {
-        let output = ticketcd(directory.path(), &["check", run]);
-        let error = String::from_utf8(output.stderr).unwrap();
-        assert_eq!(output.status.code(), Some(64), "{run}: {error}");
-        assert!(error.contains(remedy), "{run}: {error}");
-        assert!(!error.contains("os error"), "{run}: {error}");
+        let output = ticketcd(&["check", run]).current_dir(directory.path()).run();
+        output.expect_code(64).expect_stderr(remedy);
+        assert!(!output.stderr.contains("os error"), "{run}: {output}");
     }
 }
 
@@ -152,20 +139,19 @@ fn a_run_directory_is_no_scenario_and_a_synthetic_run_is_generated_again() {
     let directory = tempfile::tempdir().unwrap();
     generate(directory.path(), "g");
     for named in ["g", "./g/"] {
-        let output = ticketcd(directory.path(), &["run", named]);
-        let error = String::from_utf8(output.stderr).unwrap();
-        assert_eq!(output.status.code(), Some(64), "{error}");
-        assert!(error.contains("ticketcd rerun ") && error.contains("g/scenario.toml"), "{error}");
+        ticketcd(&["run", named])
+            .current_dir(directory.path())
+            .run()
+            .expect_code(64)
+            .expect_stderr("ticketcd rerun ")
+            .expect_stderr("g/scenario.toml");
     }
     let again = "ticketcd history generate --operations 300 --tickets 1 --buyers 100 --seed 1 --mutation oversell --out NEW_DIR";
-    let output = ticketcd(directory.path(), &["rerun", "g"]);
-    let error = String::from_utf8(output.stderr).unwrap();
-    assert!(output.status.code() == Some(64) && error.contains(again), "{error}");
-    let output = ticketcd(directory.path(), &["check", "g"]);
-    let said = String::from_utf8(output.stdout).unwrap();
-    assert!(output.status.code() == Some(1) && said.ends_with(&format!("rerun: {again}\n")), "{said}");
+    ticketcd(&["rerun", "g"]).current_dir(directory.path()).run().expect_code(64).expect_stderr(again);
+    let output = ticketcd(&["check", "g"]).current_dir(directory.path()).run();
+    assert!(output.code == Some(1) && output.stdout.ends_with(&format!("rerun: {again}\n")), "{output}");
     let arguments: Vec<&str> = again.split(' ').skip(1).map(|word| if word == "NEW_DIR" { "h" } else { word }).collect();
-    assert!(ticketcd(directory.path(), &arguments).status.success());
+    ticketcd(&arguments).current_dir(directory.path()).run().expect_code(0);
     let history = |name: &str| fs::read(directory.path().join(name).join("history.zst")).unwrap();
     assert_eq!(history("g"), history("h"), "it is the same run");
 }
@@ -175,13 +161,11 @@ fn an_unexpected_verdict_is_reported() {
     let directory = tempfile::tempdir().unwrap();
     generate(directory.path(), "g");
     let difference = "expected violation:logs, got violation (";
-    let output = ticketcd(directory.path(), &["check", "g", "--expect", "violation:logs"]);
-    let said = String::from_utf8(output.stdout).unwrap();
-    assert_eq!(output.status.code(), Some(5), "{said}");
-    assert!(said.lines().rev().nth(1).is_some_and(|line| line.starts_with(difference)), "{said}");
-    let output = ticketcd(directory.path(), &["check", "g", "--expect", "violation:logs", "--json"]);
-    let said = String::from_utf8(output.stderr).unwrap();
-    assert!(said.starts_with(difference), "{said}");
+    let output = ticketcd(&["check", "g", "--expect", "violation:logs"]).current_dir(directory.path()).run();
+    output.expect_code(5);
+    assert!(output.stdout.lines().rev().nth(1).is_some_and(|line| line.starts_with(difference)), "{output}");
+    let output = ticketcd(&["check", "g", "--expect", "violation:logs", "--json"]).current_dir(directory.path()).run();
+    assert!(output.stderr.starts_with(difference), "{output}");
 }
 
 /// An etcd that only reads its flags, of which it refuses one.
@@ -199,19 +183,18 @@ fn a_flag_that_one_of_several_releases_lacks_is_refused_before_the_first_run() {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("mine.toml"), "name = \"x\"\n[cluster]\nflags = [\"--enable-v2\"]\n").unwrap();
     let (old, new) = (reader_of_flags(directory.path(), "3.5.30", "nothing"), reader_of_flags(directory.path(), "3.7.4", "enable-v2"));
-    let output = ticketcd(directory.path(), &["run", "mine.toml", "--etcd", &format!("{old},{new}"), "--out", "runs"]);
-    let error = String::from_utf8(output.stderr).unwrap();
-    assert_eq!(output.status.code(), Some(64), "{error}");
-    assert!(error.contains("etcd 3.7.4 rejects the flags of the cluster: it has no flag --enable-v2"), "{error}");
+    ticketcd(&["run", "mine.toml", "--etcd", &format!("{old},{new}"), "--out", "runs"])
+        .current_dir(directory.path())
+        .run()
+        .expect_code(64)
+        .expect_stderr("etcd 3.7.4 rejects the flags of the cluster: it has no flag --enable-v2");
     assert!(!directory.path().join("runs").exists(), "nothing was run");
 }
 
-/// Runs a command line without etcd or a cache, so that it could not start a cluster. Returns the exit code and all output.
-fn without_etcd(directory: &Path, line: &str) -> (i32, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_ticketcd"));
-    command.env_clear().env("HOME", directory).env("PATH", "/nonexistent").env("COLUMNS", "1000").current_dir(directory);
-    let output = command.args(crate::documented_commands::words(line)).output().unwrap();
-    (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+/// Runs a command line without etcd or a cache, so that it could not start a cluster.
+fn without_etcd(directory: &Path, line: &str) -> Output {
+    let command = crate::documented_commands::words(line).iter().fold(ticketcd(&[]), Ticketcd::arg);
+    command.env_clear().env("HOME", directory).env("PATH", "/nonexistent").env("COLUMNS", "1000").current_dir(directory).run()
 }
 
 #[test]
@@ -261,8 +244,7 @@ fn ordinary_mistakes_get_the_right_advice() {
         ("run kv --dry-run --strategy optimistic,hodl", "did you mean `hold`?"),
         ("run kv --dry-run --etcd ./nowhere", "no etcd at ./nowhere"),
     ] {
-        let (code, error) = without_etcd(directory.path(), line);
-        assert!(code == 64 && error.contains(advice), "{line}: exit code {code}\n{error}");
+        without_etcd(directory.path(), line).expect_code(64).expect_text(advice);
     }
 }
 
@@ -271,13 +253,17 @@ fn the_shorthands_work_on_every_built_in_scenario_and_so_does_their_advice() {
     let directory = tempfile::tempdir().unwrap();
     for scenario in ticketcd::scenario::library().iter().filter(|scenario| !scenario.name.starts_with("exec")) {
         let dry_run = |flags: &str| without_etcd(directory.path(), &format!("run {} --dry-run {flags}", scenario.name));
-        let (code, plan) = dry_run("--clients 7 --rate 500 --duration 11m");
-        assert!(code == 0 && plan.contains(" 7 ") && plan.contains("s for 660 s") && plan.contains("a constant 500/s"), "{plan}");
-        let (code, error) = dry_run("--duration 1s");
-        if code != 0 {
+        dry_run("--clients 7 --rate 500 --duration 11m")
+            .expect_code(0)
+            .expect_text(" 7 ")
+            .expect_text("s for 660 s")
+            .expect_text("a constant 500/s");
+        let too_short = dry_run("--duration 1s");
+        if too_short.code != Some(0) {
+            let error = too_short.text();
             let enough = error.split_once("use --duration ").unwrap().1.split(' ').next().unwrap();
-            assert_eq!(dry_run(&format!("--duration {enough}")).0, 0, "{error}");
-            assert_eq!(dry_run("--duration 1s --no-faults").0 == 0, error.contains("--no-faults"), "{error}");
+            dry_run(&format!("--duration {enough}")).expect_code(0);
+            assert_eq!(dry_run("--duration 1s --no-faults").code == Some(0), error.contains("--no-faults"), "{too_short}");
         }
     }
 }
@@ -293,8 +279,8 @@ fn a_dry_run_prints_the_plan_and_leaves_nothing_behind() {
         ("exec --instances 2 --no-faults --duration 5s", &["2 instances of your program, for 5 s", "Faults      none"]),
         ("capacity kv", &["searching for the highest rate"]),
     ] {
-        let (code, plan) = without_etcd(directory.path(), &format!("{line} --dry-run"));
-        assert!(code == 0 && parts.iter().all(|part| plan.contains(part)), "{line}: {plan}");
+        let output = without_etcd(directory.path(), &format!("{line} --dry-run"));
+        assert!(output.code == Some(0) && parts.iter().all(|part| output.text().contains(part)), "{output}");
     }
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 0);
 }

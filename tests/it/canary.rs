@@ -1,23 +1,16 @@
 //! `ticketcd canary` shows a known bug on a release that has it, and not on one without it.
 
-use std::process::Command;
-
 use serde_json::Value;
 
-use crate::support::ticketcd_binary;
+use crate::support::ticketcd;
 
 /// The exit code, and the only bug of the result.
 fn canary(bug: &str, arguments: &[&str]) -> (Option<i32>, Value) {
     let directory = tempfile::tempdir().unwrap();
-    let output = Command::new(ticketcd_binary())
-        .args(["canary", "--only", bug, "--json"])
-        .args(arguments)
-        .current_dir(directory.path())
-        .output()
-        .unwrap();
-    let result: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {output:?}"));
+    let output = ticketcd(&["canary", "--only", bug, "--json"]).args(arguments).current_dir(directory.path()).run();
+    let result = output.json();
     assert_eq!(result["defects"].as_array().unwrap().len(), 1);
-    (output.status.code(), result["defects"][0].clone())
+    (output.code, result["defects"][0].clone())
 }
 
 #[test]

@@ -1,10 +1,8 @@
 //! `ticketcd capacity`, with a load that is over soon.
 
-use std::process::Command;
-
 use serde_json::Value;
 
-use crate::support::ticketcd_binary;
+use crate::support::{read_json, ticketcd};
 
 #[test]
 fn a_search_ends_with_a_rate_that_was_held_and_one_that_was_not() {
@@ -15,8 +13,8 @@ fn a_search_ends_with_a_rate_that_was_held_and_one_that_was_not() {
     let slow_links = r#"fault=[{at="0s",inject.latency={on.peers="all",delay="5ms",for="29s"}}]"#;
     let arguments = ["capacity", "kv", "--objective", "put.response.p99 below 1s", "--set", "load.buyers=4", "--set", slow_links];
     let shorter = ["--set", "load.arrivals.search.step=1s", "--set", "load.duration=30s", "--json", "--out", &out];
-    let output = Command::new(ticketcd_binary()).args(arguments).args(shorter).output().unwrap();
-    let result: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", String::from_utf8_lossy(&output.stderr)));
+    let output = ticketcd(&arguments).args(&shorter).run();
+    let result = output.json();
     let capacity = &result["capacity"];
     let missed_at = capacity["missed_at_per_second"].as_f64().unwrap_or_else(|| panic!("{capacity}"));
     let steps = capacity["steps"].as_array().unwrap();
@@ -28,17 +26,16 @@ fn a_search_ends_with_a_rate_that_was_held_and_one_that_was_not() {
 
     let is_development = cfg!(debug_assertions);
     assert_eq!(result["tool_profile"], if is_development { "dev" } else { "release" });
-    for text in [String::from_utf8_lossy(&output.stderr).into_owned(), result["notes"].to_string()] {
+    for text in [output.stderr, result["notes"].to_string()] {
         assert_eq!(text.contains("development build"), is_development, "{text}");
     }
 
-    let alone: Value = serde_json::from_slice(&std::fs::read(directory.path().join("run/capacity.json")).unwrap()).unwrap();
+    let alone = read_json(&directory.path().join("run/capacity.json"));
     let schema: Value = serde_json::from_str(include_str!("../../docs/capacity.schema.json")).unwrap();
     jsonschema::validate(&schema, &alone).unwrap();
     assert_eq!((&alone["steps"], &alone["verdict"]), (&capacity["steps"], &result["verdict"]));
 
-    let again = Command::new(ticketcd_binary()).args(["check", &out, "--json"]).output().unwrap();
-    let again: Value = serde_json::from_slice(&again.stdout).unwrap();
+    let again = ticketcd(&["check", &out, "--json"]).run().json();
     assert_eq!(&again["capacity"], capacity, "the answer is in the record");
 }
 
@@ -48,8 +45,7 @@ fn a_member_with_a_slow_cpu_has_the_highest_status_latency() {
     let out = directory.path().join("run");
     let slow = r#"fault=[{at="0s",inject.slow_cpu={target="m2",share_percent=10,for="4s"}}]"#;
     let arguments = ["run", "kv", "--seed", "1", "--json", "--set", slow, "--set", "load.duration=4s", "--set", "load.buyers=4"];
-    let output = Command::new(ticketcd_binary()).args(arguments).arg("--out").arg(out).output().unwrap();
-    let result: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", String::from_utf8_lossy(&output.stderr)));
+    let result = ticketcd(&arguments).arg("--out").arg(out).run().json();
     let members = result["resources"]["members"].as_array().unwrap();
     let slowest = members.iter().max_by(|one, other| one["status_ms"].as_f64().unwrap().total_cmp(&other["status_ms"].as_f64().unwrap()));
     assert_eq!(slowest.unwrap()["name"], "m2", "{members:#?}");

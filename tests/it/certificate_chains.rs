@@ -17,7 +17,7 @@ use self::cases::{Case, Expected};
 use self::openssl::{Files, openssl};
 use crate::certificates::{fixture, serve, server_flags};
 use crate::member::Member;
-use crate::support::{Prerequisite, go_build, require, ticketcd_binary};
+use crate::support::{Prerequisite, go_build, require, ticketcd, unwrapped};
 
 /// A member whose certificates can be replaced: etcd reads them for each connection.
 struct Server {
@@ -46,7 +46,7 @@ impl Server {
         fs::copy(&files.server, self.directory.path().join("served.pem")).unwrap();
         let endpoint = format!("https://{host}:{}", self.port);
         let theirs = etcdctl(&endpoint, &files.trusted);
-        let ours = ticketcd(&endpoint, &files.trusted);
+        let ours = query(&endpoint, &files.trusted);
         let is_expected = match (expected, &theirs, &ours) {
             (Expected::Accepted, Ok(()), Ok(())) => true,
             (Expected::Rejected(words), Err(_), Err(message)) | (Expected::Unsupported(words), Ok(()), Err(message)) => {
@@ -86,12 +86,9 @@ fn etcdctl(endpoint: &str, trusted: &Path) -> Result<(), String> {
     rejection.map_or(Ok(()), Err)
 }
 
-fn ticketcd(endpoint: &str, trusted: &Path) -> Result<(), String> {
-    let mut command = Command::new(ticketcd_binary());
-    command.args(["query", "search", "--endpoints", endpoint, "--cacert"]).arg(trusted);
-    let message = String::from_utf8(command.output().unwrap().stderr).unwrap();
-    let message = message.split_whitespace().collect::<Vec<_>>().join(" ");
-    // Only a member that answered can tell.
+fn query(endpoint: &str, trusted: &Path) -> Result<(), String> {
+    let message = unwrapped(&ticketcd(&["query", "search", "--endpoints", endpoint, "--cacert"]).arg(trusted).run().stderr);
+    // Only a member that responded can tell.
     if message.contains("there is no shop") { Ok(()) } else { Err(message) }
 }
 

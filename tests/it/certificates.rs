@@ -10,9 +10,9 @@ use std::time::Duration;
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 use ticketcd_client::etcd::{CertificateFault, Client, ClientError, ConnectFailure, Endpoint, Security};
 use tokio::net::TcpSocket;
-use tokio::process::Command;
 
 use crate::member::Member;
+use crate::support::ticketcd;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -117,16 +117,13 @@ async fn certificates_that_etcd_makes_for_itself_connect() {
 async fn the_certificates_of_the_machine_are_used_when_no_ca_is_given() {
     let server = fixture("p384-sha512/server.pem");
     let (_member, endpoint) = serve("https", &server_flags(&server, &server)).await;
-    let run = async |variables: &[(&str, PathBuf)]| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_ticketcd"));
-        command.args(["query", "search", "--endpoints", &endpoint.to_string()]).envs(variables.iter().cloned()).stdin(Stdio::null());
-        String::from_utf8(command.output().await.unwrap().stderr).unwrap()
+    let run = async |trusted: &str| {
+        let query = ticketcd(&["query", "search", "--endpoints", &endpoint.to_string()]);
+        query.env("SSL_CERT_FILE", fixture(trusted)).stdin(Stdio::null()).run_async().await
     };
     // The variable that Go and openssl read, too, stands for a machine where the CA is installed.
-    let installed = run(&[("SSL_CERT_FILE", fixture("p384-sha512/ca.pem"))]).await;
-    assert!(installed.contains("there is no shop"), "{installed}");
-    let unknown = run(&[("SSL_CERT_FILE", fixture("rsa/ca.pem"))]).await;
-    assert!(unknown.contains("was not issued by a CA that this machine trusts") && unknown.contains("--cacert"), "{unknown}");
+    run("p384-sha512/ca.pem").await.expect_stderr("there is no shop");
+    run("rsa/ca.pem").await.expect_stderr("was not issued by a CA that this machine trusts").expect_stderr("--cacert");
 }
 
 #[tokio::test]

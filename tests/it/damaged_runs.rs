@@ -3,19 +3,16 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+
+use crate::support::{Output, read_json, ticketcd, ticketcd_via};
 
 const FILES: [&str; 4] = ["run.json", "history.zst", "faults.jsonl", "scenario.toml"];
 
-fn ticketcd(arguments: &[&str], run: &Path) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_ticketcd")).args(arguments).arg(run).output().unwrap()
-}
-
 /// Judges a damaged run and gives the exit code.
 fn judged(run: &Path, what: &str) -> i32 {
-    let output = ticketcd(&["check"], run);
-    let said = format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    let code = output.status.code().unwrap_or_else(|| panic!("{what}: ended by a signal: {said}"));
+    let output = ticketcd(&["check"]).arg(run).run();
+    let said = output.text();
+    let code = output.code.unwrap_or_else(|| panic!("{what}: ended by a signal: {said}"));
     assert!([0, 2, 64].contains(&code), "{what}: {code}: {said}");
     assert!(!said.contains("panicked") && !said.trim().is_empty(), "{what}: {said}");
     if code == 64 {
@@ -34,7 +31,7 @@ impl Runs {
     fn new() -> Self {
         let directory = tempfile::tempdir().unwrap();
         let arguments = ["history", "generate", "--operations", "4000", "--tickets", "3", "--buyers", "20", "--seed", "4", "--out"];
-        assert!(ticketcd(&arguments, &directory.path().join("whole")).status.success());
+        ticketcd(&arguments).arg(directory.path().join("whole")).run().expect_code(0);
         Self { directory, copies: 0 }
     }
 
@@ -82,7 +79,7 @@ fn damage_is_said_first_and_once() {
     let middle = bytes.len() / 2;
     bytes[middle] ^= 0x55;
     fs::write(&history, &bytes).unwrap();
-    let said = String::from_utf8(ticketcd(&["check"], &run).stdout).unwrap();
+    let said = ticketcd(&["check"]).arg(&run).run().stdout;
     let reason = said.lines().skip_while(|line| !line.starts_with("  UNKNOWN")).nth(1).unwrap_or_default();
     assert!(reason.contains(" bytes at the end of the history are damaged or truncated"), "{said}");
     assert_eq!(said.matches("damaged or truncated").count(), 1, "{said}");
@@ -115,7 +112,7 @@ fn a_description_of_another_run_is_refused() {
     let mut runs = Runs::new();
     let run = runs.copy();
     let path = run.join("run.json");
-    let mut info: serde_json::Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    let mut info = read_json(&path);
     let write = |info: &serde_json::Value| fs::write(&path, serde_json::to_vec(info).unwrap()).unwrap();
     for member in info["members"].as_array_mut().unwrap().iter_mut().skip(1) {
         member["member_id"] = 77.into();
@@ -175,10 +172,9 @@ fn a_history_whose_frames_were_changed_is_unknown() {
         ];
         for (what, order) in edits {
             write(&order);
-            let output = ticketcd(&["check"], &run);
-            let said = String::from_utf8(output.stdout).unwrap();
-            assert_eq!(output.status.code(), Some(2), "frame {frame} {what}: {said}");
-            assert!(said.contains("The history was modified after the run"), "frame {frame} {what}: {said}");
+            let output = ticketcd(&["check"]).arg(&run).run();
+            assert_eq!(output.code, Some(2), "frame {frame} {what}: {output}");
+            assert!(output.stdout.contains("The history was modified after the run"), "frame {frame} {what}: {output}");
         }
     }
     write(&all[..all.len() - 1]);
@@ -191,52 +187,43 @@ fn a_file_that_was_changed_after_the_run_is_named() {
     let directory = tempfile::tempdir().unwrap();
     let run = directory.path().join("run");
     let arguments = ["history", "generate", "--operations", "500", "--mutation", "log-panic", "--out"];
-    assert!(ticketcd(&arguments, &run).status.success());
-    let check = || {
-        let output = ticketcd(&["check"], &run);
-        (output.status.code(), String::from_utf8(output.stdout).unwrap())
-    };
-    assert_eq!(check().0, Some(1));
+    ticketcd(&arguments).arg(&run).run().expect_code(0);
+    let check = || ticketcd(&["check"]).arg(&run).run();
+    check().expect_code(1);
     let log = run.join("members/m2.log");
     let before = fs::read(&log).unwrap();
     fs::write(&log, [&before[..], b"{\"level\":\"fatal\",\"msg\":\"x\"}\n"].concat()).unwrap();
-    let (code, said) = check();
-    assert!(code == Some(2) && said.contains("members/m2.log was modified after the run"), "{said}");
+    check().expect_code(2).expect_stdout("members/m2.log was modified after the run");
     fs::write(&log, before).unwrap();
-    assert_eq!(check().0, Some(1));
+    check().expect_code(1);
     let info = run.join("run.json");
     let text = fs::read_to_string(&info).unwrap();
     fs::write(&info, text.replace("\"seed\": 1,", "\"seed\": 2,")).unwrap();
-    let (code, said) = check();
-    assert!(code == Some(2) && said.contains("run.json was modified after the run"), "{said}");
+    check().expect_code(2).expect_stdout("run.json was modified after the run");
 }
 
 #[test]
 fn packing_what_was_printed_gives_the_same_history() {
     let directory = tempfile::tempdir().unwrap();
     let [whole, packed, lines] = ["whole", "packed", "lines"].map(|name| directory.path().join(name));
-    assert!(ticketcd(&["history", "generate", "--operations", "2000", "--out"], &whole).status.success());
-    let printed = ticketcd(&["history", "cat"], &whole).stdout;
+    ticketcd(&["history", "generate", "--operations", "2000", "--out"]).arg(&whole).run().expect_code(0);
+    let printed = ticketcd(&["history", "cat"]).arg(&whole).run().stdout;
     fs::write(&lines, &printed).unwrap();
     let info = whole.join("run.json");
     let arguments = ["history", "pack", lines.to_str().unwrap(), "--run-info", info.to_str().unwrap(), "--out"];
-    let output = ticketcd(&arguments, &packed);
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    assert_eq!(ticketcd(&["history", "cat"], &packed).stdout, printed);
+    ticketcd(&arguments).arg(&packed).run().expect_code(0);
+    assert_eq!(ticketcd(&["history", "cat"]).arg(&packed).run().stdout, printed);
     // The line that is wrong is named.
-    fs::write(&lines, [&printed[..], b"{\"nothing\":1}\n"].concat()).unwrap();
-    let output = ticketcd(&arguments, &directory.path().join("other"));
-    let said = String::from_utf8(output.stderr).unwrap();
-    let number = printed.iter().filter(|byte| **byte == b'\n').count() + 1;
-    assert!(output.status.code() == Some(64) && said.contains(&format!("lines:{number}: not an event")), "{said}");
+    fs::write(&lines, [&printed, "{\"nothing\":1}\n"].concat()).unwrap();
+    let output = ticketcd(&arguments).arg(directory.path().join("other")).run();
+    let number = printed.matches('\n').count() + 1;
+    output.expect_code(64).expect_stderr(&format!("lines:{number}: not an event"));
 }
 
-/// Waits for `ticketcd check` on a run directory, which must not take long, and gives its exit code and what it printed.
-fn checked_in_time(run: &Path) -> (i32, String) {
+/// Runs `ticketcd check` on a run directory, which must not take long.
+fn checked_in_time(run: &Path) -> Output {
     // As in CI: a command that hangs is ended, with an exit code of its own.
-    let output = Command::new("timeout").args(["30", env!("CARGO_BIN_EXE_ticketcd"), "check"]).arg(run).output().unwrap();
-    let text = format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    (output.status.code().unwrap_or_else(|| panic!("{text}")), text)
+    ticketcd_via(&["timeout", "30"], &["check"]).arg(run).run()
 }
 
 #[test]
@@ -258,12 +245,12 @@ fn pipes_devices_and_links_in_a_shared_run_are_refused_without_waiting() {
                 "device" => std::os::unix::fs::symlink("/dev/zero", &path).unwrap(),
                 _ => std::os::unix::fs::symlink(whole.join(file), &path).unwrap(),
             }
-            let (code, text) = checked_in_time(&run);
+            let output = checked_in_time(&run);
             let expected = if ["run.json", "history.zst"].contains(&file) { 64 } else { 2 };
-            assert_eq!(code, expected, "{file} is a {kind}: {text}");
+            assert_eq!(output.code, Some(expected), "{file} is a {kind}: {output}");
             let named = if kind == "pipe" { "not a regular file" } else { "symbolic link" };
-            let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
-            assert!(file == "members/m1.log" || words.contains(named), "{file} is a {kind}: {text}");
+            let words = output.unwrapped();
+            assert!(file == "members/m1.log" || words.contains(named), "{file} is a {kind}: {output}");
         }
     }
 }
@@ -279,9 +266,9 @@ fn a_log_outside_of_the_run_directory_is_no_evidence() {
         let mut info: serde_json::Value = serde_json::from_str(&text).unwrap();
         info["members"][0]["log"] = name.into();
         fs::write(run.join("run.json"), info.to_string()).unwrap();
-        let (code, text) = checked_in_time(&run);
-        assert_eq!(code, 2, "{text}");
-        assert!(!text.contains("nobody's business"), "{text}");
+        let output = checked_in_time(&run);
+        output.expect_code(2);
+        assert!(!output.text().contains("nobody's business"), "{output}");
     }
 }
 
@@ -290,7 +277,7 @@ fn a_run_directory_is_for_its_owner_alone() {
     use std::os::unix::fs::PermissionsExt;
     let runs = Runs::new();
     let whole = runs.directory.path().join("whole");
-    assert!(ticketcd(&["report"], &whole).status.success());
+    ticketcd(&["report"]).arg(&whole).run().expect_code(0);
     let mut open = vec![whole];
     while let Some(path) = open.pop() {
         let metadata = fs::metadata(&path).unwrap();

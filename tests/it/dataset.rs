@@ -11,6 +11,7 @@ use ticketcd_shop::dataset::{Dataset, DatasetError, LoadOptions, RETRY_TIMEOUT, 
 use tokio_util::sync::CancellationToken;
 
 use crate::member::{Member, TIMEOUT};
+use crate::support::ticketcd;
 
 const OPTIONS: LoadOptions = LoadOptions { workers: 4, force: false };
 
@@ -150,38 +151,29 @@ async fn a_loader_that_was_killed_is_continued_by_the_next() {
     let member = Member::start(&[]).await;
     let target = target(&member).await;
     let endpoint = member.endpoint().to_string();
-    let program = |command: &str| {
-        let mut program = std::process::Command::new(crate::support::ticketcd_binary());
-        program.args(["dataset", command, "--users", "30000", "--events", "500", "--endpoints", &endpoint]);
-        program
-    };
+    let program = |command: &str| ticketcd(&["dataset", command, "--users", "30000", "--events", "500", "--endpoints", &endpoint]);
     let everything = Range { key: "ticketcd/".into(), range_end: "ticketcd0".into(), count_only: true, ..Range::default() };
     let count = async || match target.clients[0].range(&everything, TIMEOUT).await.unwrap().body {
         ResponseBody::Range(found) => found.count,
         other => panic!("{other:?}"),
     };
-    let mut loader = program("load").stdout(std::process::Stdio::null()).spawn().unwrap();
+    let mut loader = program("load").stdout(std::process::Stdio::null()).spawn();
     while count().await < 1000 {
         assert!(loader.try_wait().unwrap().is_none(), "it ended before it could be killed");
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
     loader.kill().unwrap();
     assert!(!loader.wait().unwrap().success());
-    let query = || {
-        let mut query = std::process::Command::new(crate::support::ticketcd_binary());
-        let output = query.args(["query", "revenue", "--endpoints", &endpoint]).output().unwrap();
-        String::from_utf8(output.stderr).unwrap()
-    };
+    let query = || ticketcd(&["query", "revenue", "--endpoints", &endpoint]).run().stderr;
     let warning = query();
     let resume = "ticketcd dataset load --users 30000 --events 500 --ticket-types 3 --stock 50..500 --seed 1 --prefix ticketcd/";
     assert!(warning.contains("a part of a dataset of 30000 users and 500 events") && warning.contains(resume), "{warning}");
-    let resumed = program("load").output().unwrap();
-    let said = String::from_utf8(resumed.stdout).unwrap();
-    let numbers: Vec<i64> = said.split_whitespace().filter_map(|word| word.replace(',', "").parse().ok()).collect();
-    let [written, skipped, ..] = numbers[..] else { panic!("{said}") };
-    assert!(written > 0 && skipped >= 900, "{said}");
-    assert_eq!(written + skipped + 1, count().await, "{said}");
-    assert!(program("verify").output().unwrap().status.success());
+    let resumed = program("load").run();
+    let numbers: Vec<i64> = resumed.stdout.split_whitespace().filter_map(|word| word.replace(',', "").parse().ok()).collect();
+    let [written, skipped, ..] = numbers[..] else { panic!("{resumed}") };
+    assert!(written > 0 && skipped >= 900, "{resumed}");
+    assert_eq!(written + skipped + 1, count().await, "{resumed}");
+    program("verify").run().expect_code(0);
     assert_eq!(query(), "", "a whole dataset needs no warning");
 }
 

@@ -4,13 +4,13 @@ use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use crate::support::{Prerequisite, require};
+use crate::support::{Output, Prerequisite, read_json, require, ticketcd_via};
 
 /// A shell that leaves a file open, as a CI system may.
 #[test]
@@ -22,44 +22,39 @@ fn a_started_program_inherits_no_descriptors() {
     fs::write(&etcd, format!("#!/bin/sh\nls -l /proc/$$/fd >> {}\nexit 1\n", seen.display())).unwrap();
     fs::set_permissions(&etcd, fs::Permissions::from_mode(0o755)).unwrap();
     let script = format!("exec 7<{}; exec \"$0\" cluster up --etcd {}", secret.display(), etcd.display());
-    let status =
-        Command::new("bash").args(["-c", &script, env!("CARGO_BIN_EXE_ticketcd")]).stdout(Stdio::null()).stderr(Stdio::null()).status();
-    assert_eq!(status.unwrap().code(), Some(6));
+    ticketcd_via(&["bash", "-c", &script], &[]).stdout(Stdio::null()).stderr(Stdio::null()).spawn().finish().expect_code(6);
     let seen = fs::read_to_string(&seen).unwrap();
     assert!(seen.contains(" 0 -> "), "{seen}");
     assert!(!seen.contains("secret"), "{seen}");
 }
 
-/// The exit code and the output of a run with 192 connections, under a limit that `ulimit` sets with these arguments.
-fn run_under(limit: &str, faults: &str) -> (Option<i32>, String) {
+/// Runs a load with 192 connections, under a limit that `ulimit` sets with these arguments.
+fn run_under(limit: &str, faults: &str) -> Output {
     let directory = tempfile::tempdir().unwrap();
     let load = "--set load.warm_up=0s --set load.duration=4s --set load.buyers=192 --set load.channels=64";
     let script =
         format!("ulimit {limit} && exec \"$0\" run kv --seed 1 {load} --set load.timeout=10s --set 'fault=[{faults}]' --out run 2>&1");
-    let mut shell = Command::new("bash");
-    shell.args(["-c", &script, env!("CARGO_BIN_EXE_ticketcd")]).env("COLUMNS", "1000").current_dir(directory.path());
-    let output = shell.output().unwrap();
-    (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
+    ticketcd_via(&["bash", "-c", &script], &[]).env("COLUMNS", "1000").current_dir(directory.path()).run()
 }
 
 #[test]
 fn the_soft_limit_of_open_files_is_raised() {
-    let (code, text) = run_under("-Sn 160", "");
-    assert!(code == Some(0) && !text.contains("open files"), "{text}");
+    let output = run_under("-Sn 160", "");
+    assert!(output.code == Some(0) && !output.stdout.contains("open files"), "{output}");
 }
 
 #[test]
 fn a_run_that_reaches_the_hard_limit_of_open_files_is_invalid() {
-    let (code, text) = run_under("-n 160", "");
-    assert!(code == Some(4) && text.contains("reached the limit of open files"), "{text}");
+    run_under("-n 160", "").expect_code(4).expect_stdout("reached the limit of open files");
 }
 
 /// This program opens the files of a member whose disk a fault reaches.
 #[test]
 fn a_member_that_cannot_restart_for_lack_of_our_descriptors_is_no_violation() {
     if require(Prerequisite::Fuse) {
-        let (code, text) = run_under("-n 160", r#"{at="1s",inject.power_loss={target="m1",restart_after="500ms"}}"#);
-        assert!(code == Some(4) && text.contains("reached the limit of open files"), "{text}");
+        run_under("-n 160", r#"{at="1s",inject.power_loss={target="m1",restart_after="500ms"}}"#)
+            .expect_code(4)
+            .expect_stdout("reached the limit of open files");
     }
 }
 
@@ -70,9 +65,7 @@ fn a_run_without_spare_descriptors_is_invalid_although_no_request_fails() {
     let directory = tempfile::tempdir().unwrap();
     let settings = "--set cluster.members=1 --set load.warm_up=0s --set load.duration=5m --set load.arrivals.constant.rate=50";
     let script = format!("ulimit -n {LIMIT} && exec \"$0\" run kv {settings} --live=0 --out run >output 2>&1");
-    let mut shell = Command::new("bash");
-    shell.args(["-c", &script, env!("CARGO_BIN_EXE_ticketcd")]).env("COLUMNS", "1000").current_dir(directory.path());
-    let mut run = shell.spawn().unwrap();
+    let mut run = ticketcd_via(&["bash", "-c", &script], &[]).env("COLUMNS", "1000").current_dir(directory.path()).spawn();
     let output = || fs::read_to_string(directory.path().join("output")).unwrap_or_default();
     let address = wait_for("the page", || Some(output().split_once("live: http://")?.1.split_once('/')?.0.to_owned()));
     let mut viewer = TcpStream::connect(&address).unwrap();
@@ -89,7 +82,7 @@ fn a_run_without_spare_descriptors_is_invalid_although_no_request_fails() {
     drop((idle, viewer));
     kill(Pid::from_raw(run.id().try_into().unwrap()), Signal::SIGINT).unwrap();
     run.wait().unwrap();
-    let result: serde_json::Value = serde_json::from_slice(&fs::read(directory.path().join("run/result.json")).unwrap()).unwrap();
+    let result = read_json(&directory.path().join("run/result.json"));
     assert_eq!(result["verdict"], "invalid", "{}", output());
     assert!(result["reasons"].to_string().contains("reached the limit of open files (200)"), "{}", result["reasons"]);
 }

@@ -3,22 +3,23 @@
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Command;
 
 use flate2::read::GzDecoder;
 
+use crate::support::{Output, ticketcd_via};
+
 /// Packs the tested program into `out`.
 fn pack(out: &Path) -> Output {
-    let mut command = Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("deploy/dist.sh"));
-    command.arg(env!("CARGO_BIN_EXE_ticketcd")).arg(out).output().unwrap()
+    ticketcd_via(&[concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/dist.sh")], &[]).arg(out).run()
 }
 
 #[test]
 fn the_archive_holds_what_people_need_and_matches_its_checksum() {
     let directory = tempfile::tempdir().unwrap();
     let output = pack(directory.path());
-    assert!(output.status.success(), "{output:?}");
-    let archive = String::from_utf8(output.stdout).unwrap().trim_end().to_owned();
+    output.expect_code(0);
+    let archive = output.stdout.trim_end().to_owned();
     let name = Path::new(&archive).file_name().unwrap().to_str().unwrap().strip_suffix(".tar.gz").unwrap().to_owned();
     assert!(name.starts_with(concat!("ticketcd-", env!("CARGO_PKG_VERSION"), "-")) && name.contains("linux"), "{name}");
 

@@ -3,7 +3,7 @@
 use std::fs;
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
@@ -14,7 +14,7 @@ use testcontainers::bollard::query_parameters::{
     ListContainersOptionsBuilder, ListImagesOptionsBuilder, ListNetworksOptionsBuilder, RemoveContainerOptionsBuilder,
 };
 
-use crate::support::{Prerequisite, etcd_binary, eventually, require, ticketcd_binary};
+use crate::support::{Prerequisite, etcd_binary, eventually, find_check, read_json, require, ticketcd};
 
 /// The label of everything that the program makes, `…/PID/START`.
 const OWNER: &str = "ticketcd.owner";
@@ -60,12 +60,6 @@ async fn belongings(docker: &Docker, pid: u32) -> Vec<String> {
     found
 }
 
-fn ticketcd(arguments: &[&str]) -> Command {
-    let mut command = Command::new(ticketcd_binary());
-    command.args(arguments).stdin(Stdio::null());
-    command
-}
-
 const SCENARIO: &str = r#"
 name = "contained"
 [cluster]
@@ -93,32 +87,26 @@ at = "9s"
 inject.disconnect = { target = "leader", for = "2s" }
 "#;
 
-fn result(run: &Path) -> Value {
-    serde_json::from_slice(&fs::read(run.join("result.json")).unwrap()).unwrap()
-}
-
 #[tokio::test]
 async fn a_run_under_faults_passes_and_leaves_nothing() {
     let Some(docker) = engine().await else { return };
     let directory = tempfile::tempdir().unwrap();
     let at = |name: &str| directory.path().join(name).display().to_string();
     fs::write(at("contained.toml"), SCENARIO).unwrap();
-    let mut child = ticketcd(&["run", &at("contained.toml"), "--seed", "3", "--out", &at("run")]);
-    child.arg("--etcd").arg(etcd_binary()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let child = child.spawn().unwrap();
+    let child = ticketcd(&["run", &at("contained.toml"), "--seed", "3", "--out", &at("run")])
+        .stdin(Stdio::null())
+        .arg("--etcd")
+        .arg(etcd_binary())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn();
     let pid = child.id();
-    let output = child.wait_with_output().unwrap();
-    let (text, notes) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    assert_eq!(output.status.code(), Some(0), "{text}{notes}");
+    child.finish().expect_code(0);
     assert_eq!(belongings(&docker, pid).await, Vec::<String>::new());
-    let result = result(&directory.path().join("run"));
-    let verdict = |check: &str| {
-        let checks = result["checks"].as_array().unwrap().iter();
-        checks.clone().find(|found| found["name"] == check).unwrap_or_else(|| panic!("no {check}"))["verdict"].clone()
-    };
+    let result = read_json(&directory.path().join("run/result.json"));
     // The audit after the restart, and the logs that were copied from the containers.
     for check in ["oversell", "ledger", "recovery", "replicas", "logs"] {
-        assert_eq!(verdict(check), "pass", "{check}");
+        assert_eq!(find_check(&result, check)["verdict"], "pass", "{check}");
     }
     let faults = result["faults"].as_array().unwrap();
     assert_eq!(faults.len(), 4, "{faults:?}");
@@ -141,12 +129,16 @@ async fn an_oversell_is_found() {
     let Some(docker) = engine().await else { return };
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().join("run").display().to_string();
-    let mut command = ticketcd(&["run", "demo-naive", "--backend", "docker", "--seed", "1", "--out", &out]);
-    let child = command.arg("--etcd").arg(etcd_binary()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    let child = ticketcd(&["run", "demo-naive", "--backend", "docker", "--seed", "1", "--out", &out])
+        .stdin(Stdio::null())
+        .arg("--etcd")
+        .arg(etcd_binary())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn();
     let pid = child.id();
-    let output = child.wait_with_output().unwrap();
-    assert_eq!(output.status.code(), Some(1), "{}", String::from_utf8_lossy(&output.stdout));
-    assert_eq!(result(Path::new(&out))["verdict"], "violation");
+    child.finish().expect_code(1);
+    assert_eq!(read_json(&Path::new(&out).join("result.json"))["verdict"], "violation");
     assert_eq!(belongings(&docker, pid).await, Vec::<String>::new());
 }
 
@@ -155,8 +147,13 @@ async fn a_container_that_someone_removes_ends_the_run_with_its_name() {
     let Some(docker) = engine().await else { return };
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().join("run").display().to_string();
-    let mut command = ticketcd(&["run", "demo-safe", "--backend", "docker", "--seed", "1", "--set", "load.duration=10m", "--out", &out]);
-    let mut child = command.arg("--etcd").arg(etcd_binary()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut child = ticketcd(&["run", "demo-safe", "--backend", "docker", "--seed", "1", "--set", "load.duration=10m", "--out", &out])
+        .stdin(Stdio::null())
+        .arg("--etcd")
+        .arg(etcd_binary())
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
+        .spawn();
     let pid = child.id();
     let mut notes = BufReader::new(child.stderr.take().unwrap()).lines().map(Result::unwrap);
     assert!(notes.any(|line| line.contains("measuring")), "there never was any load");
@@ -169,7 +166,7 @@ async fn a_container_that_someone_removes_ends_the_run_with_its_name() {
     assert_eq!(child.wait().unwrap().code(), Some(4), "{notes}");
     assert!(removed.elapsed() < END_TIMEOUT, "it took {} s to end", removed.elapsed().as_secs());
     let expected = format!("the container of m2 disappeared during the run: something other than ticketcd removed {}", name.unwrap());
-    let reasons = result(Path::new(&out))["reasons"].to_string();
+    let reasons = read_json(&Path::new(&out).join("result.json"))["reasons"].to_string();
     assert!(notes.contains(&expected) && reasons.contains(&expected), "{reasons}: {notes}");
     assert_eq!(belongings(&docker, pid).await, Vec::<String>::new());
 }
@@ -178,9 +175,15 @@ async fn a_container_that_someone_removes_ends_the_run_with_its_name() {
 async fn a_harness_that_is_killed_leaves_nothing_and_a_named_image_is_run() {
     let Some(docker) = engine().await else { return };
     let logs = tempfile::tempdir().unwrap();
-    let mut up = ticketcd(&["cluster", "up", "--backend", "docker", "--members", "1"]);
-    up.env("TMPDIR", logs.path()).env_remove("XDG_RUNTIME_DIR");
-    let mut up = up.arg("--etcd").arg(etcd_binary()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    let mut up = ticketcd(&["cluster", "up", "--backend", "docker", "--members", "1"])
+        .stdin(Stdio::null())
+        .env("TMPDIR", logs.path())
+        .env_remove("XDG_RUNTIME_DIR")
+        .arg("--etcd")
+        .arg(etcd_binary())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn();
     let mut lines = BufReader::new(up.stdout.take().unwrap()).lines().map(Result::unwrap);
     assert!(lines.any(|line| line.starts_with("ready")), "the cluster never was ready");
     let owned = belongings(&docker, up.id()).await;
@@ -193,9 +196,12 @@ async fn a_harness_that_is_killed_leaves_nothing_and_a_named_image_is_run() {
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().join("run").display().to_string();
     let shorter = ["--set", "load.duration=2s", "--set", "cluster.members=1"];
-    let run = ticketcd(&["run", "demo-safe", "--image", image, "--seed", "1", "--out", &out]).args(shorter).output().unwrap();
-    assert_eq!(run.status.code(), Some(0), "{}{}", String::from_utf8_lossy(&run.stdout), String::from_utf8_lossy(&run.stderr));
-    let info: Value = serde_json::from_slice(&fs::read(directory.path().join("run/run.json")).unwrap()).unwrap();
+    ticketcd(&["run", "demo-safe", "--image", image, "--seed", "1", "--out", &out])
+        .stdin(Stdio::null())
+        .args(&shorter)
+        .run()
+        .expect_code(0);
+    let info = read_json(&directory.path().join("run/run.json"));
     assert_eq!(info["etcd"]["path"], image);
     assert!(info["etcd"]["version"].as_str().unwrap().starts_with("3."), "{info}");
 
@@ -210,10 +216,14 @@ async fn a_harness_that_is_killed_leaves_nothing_and_a_named_image_is_run() {
 
 #[test]
 fn without_an_engine_nothing_is_carried_out() {
-    let mut command = ticketcd(&["run", "quickstart", "--backend", "docker"]);
-    let output = command.env("DOCKER_HOST", "unix:///nowhere/docker.sock").arg("--etcd").arg(etcd_binary()).output().unwrap();
-    let text = String::from_utf8_lossy(&output.stderr).replace('\n', " ");
-    assert_eq!(output.status.code(), Some(6), "{text}");
+    let output = ticketcd(&["run", "quickstart", "--backend", "docker"])
+        .stdin(Stdio::null())
+        .env("DOCKER_HOST", "unix:///nowhere/docker.sock")
+        .arg("--etcd")
+        .arg(etcd_binary())
+        .run();
+    let text = output.stderr.replace('\n', " ");
+    output.expect_code(6);
     assert!(text.contains("no container engine can be reached") && text.contains("start Docker"), "{text}");
 }
 
@@ -226,9 +236,9 @@ fn an_image_is_for_containers_and_excludes_a_binary() {
         (["--image", "etcd:v3.5.30", "--etcd", "latest"], "both name an etcd"),
         (["--image", "", "--seed", "1"], "is empty"),
     ] {
-        let output = ticketcd(&["run", "quickstart"]).args(flags).output().unwrap();
-        let text = String::from_utf8_lossy(&output.stderr).replace('\n', " ");
-        assert_eq!(output.status.code(), Some(64), "{text}");
+        let output = ticketcd(&["run", "quickstart"]).stdin(Stdio::null()).args(&flags).run();
+        let text = output.stderr.replace('\n', " ");
+        output.expect_code(64);
         assert!(text.contains(expected), "{text}");
     }
 }

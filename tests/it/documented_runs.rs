@@ -15,7 +15,7 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 
 use crate::documented_commands::{pages, value, words};
-use crate::support::{etcd_binary, ticketcd_binary};
+use crate::support::{etcd_binary, read_json, ticketcd_binary};
 
 const ON_KUBERNETES: &str = "it needs Kubernetes; tests/kubernetes makes runs there";
 
@@ -254,7 +254,7 @@ fn copy_for_comparison(directory: &Path, names: &[String]) {
         for file in ["latency.hlog", "scenario.toml"] {
             fs::copy(from.join(file), to.join(file)).unwrap();
         }
-        let mut result: serde_json::Value = serde_json::from_slice(&fs::read(from.join("result.json")).unwrap()).unwrap();
+        let mut result = read_json(&from.join("result.json"));
         result["started"] = format!("2026-01-01T00:00:0{index}Z").into();
         // Other tests run beside it, and two seconds are little evidence; neither is what a comparison is documented with.
         (result["verdict"], result["exit_code"]) = ("pass".into(), 0.into());

@@ -12,13 +12,12 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair}
 use sha2::{Digest, Sha256};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::process::Command;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::support::ticketcd_binary;
+use crate::support::ticketcd;
 
 /// A version that no other source is asked for.
 const VERSION: &str = "3.3.99";
@@ -59,14 +58,18 @@ impl Company {
     /// Installs from the mirror under this host name into an empty cache, with these variables only. Returns the binary or the error.
     async fn install(&self, host: &str, variables: &[(&str, &str)]) -> Result<PathBuf, String> {
         let cache = tempfile::tempdir_in(self.directory.path()).unwrap().keep();
-        let mut command = Command::new(ticketcd_binary());
-        command.args(["etcd", "install", VERSION]).env_clear().envs(variables.iter().copied());
-        command.env("TICKETCD_CACHE", cache).env("TICKETCD_ETCD_BASE_URL", format!("https://{host}:{}", self.mirror.port()));
-        let output = command.env("COLUMNS", "1000").output().await.unwrap();
-        match output.status.code() {
-            Some(0) => Ok(String::from_utf8_lossy(&output.stdout).trim().into()),
-            Some(6) => Err(String::from_utf8_lossy(&output.stderr).into_owned()),
-            _ => panic!("{output:?}"),
+        let output = ticketcd(&["etcd", "install", VERSION])
+            .env_clear()
+            .envs(variables)
+            .env("TICKETCD_CACHE", cache)
+            .env("TICKETCD_ETCD_BASE_URL", format!("https://{host}:{}", self.mirror.port()))
+            .env("COLUMNS", "1000")
+            .run_async()
+            .await;
+        match output.code {
+            Some(0) => Ok(output.stdout.trim().into()),
+            Some(6) => Err(output.stderr),
+            _ => panic!("{output}"),
         }
     }
 

@@ -1,7 +1,7 @@
 //! Load from several processes with wrong clocks, on real etcd. `tests/kubernetes` has them in pods.
 
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -11,7 +11,7 @@ use ticketcd_history::event::Event;
 use ticketcd_history::reader::HistoryReader;
 
 use crate::seeded_bugs::seeded_etcd;
-use crate::support::{Prerequisite, eventually, require, ticketcd_binary, unwrapped};
+use crate::support::{Prerequisite, Ticketcd, eventually, find_check, require, ticketcd, unwrapped};
 
 const SKEW: &str = "2000:200,-2000:-200,0:0";
 
@@ -22,22 +22,8 @@ const WAIVER: &str = r#"known=[
 ]"#;
 
 /// A run of three drivers whose clocks are wrong, into the folder `run`.
-fn command(directory: &Path, scenario: &str, settings: &[&str]) -> Command {
-    let mut command = Command::new(ticketcd_binary());
-    command
-        .args(["run", scenario, "--drivers", "3", "--json", "--out", "run"])
-        .args(settings.iter().flat_map(|setting| ["--set", setting]));
-    command.env(SKEW_VARIABLE, SKEW).current_dir(directory);
-    command
-}
-
-fn result(command: &mut Command) -> Value {
-    let output = command.output().unwrap();
-    serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", String::from_utf8_lossy(&output.stderr)))
-}
-
-fn check<'a>(result: &'a Value, name: &str) -> &'a Value {
-    result["checks"].as_array().unwrap().iter().find(|check| check["name"] == name).unwrap_or_else(|| panic!("no check {name}"))
+fn command(directory: &Path, scenario: &str, settings: &[&str]) -> Ticketcd {
+    ticketcd(&["run", scenario, "--drivers", "3", "--json", "--out", "run"]).set(settings).env(SKEW_VARIABLE, SKEW).current_dir(directory)
 }
 
 fn explanation(anomaly: &Value) -> String {
@@ -48,12 +34,12 @@ fn explanation(anomaly: &Value) -> String {
 fn wrong_clocks_are_measured_and_accuse_nobody_under_leases_watches_and_faults() {
     let directory = tempfile::tempdir().unwrap();
     let settings = ["load.buyers=30", "load.duration=15s", "load.mix.board=5", "load.housekeeping.compact_every=2s", WAIVER];
-    let result = result(&mut command(directory.path(), "holds", &settings));
+    let result = command(directory.path(), "holds", &settings).run().json();
     assert_eq!(result["verdict"], "pass", "{}", result["reasons"]);
     for (name, evidence) in
         [("real_time", "operations_compared"), ("sessions", "operations_compared"), ("watch", "events"), ("leases", "leases")]
     {
-        assert!(check(&result, name)["evidence"][evidence].as_u64().unwrap_or(0) > 0, "{}", check(&result, name));
+        assert!(find_check(&result, name)["evidence"][evidence].as_u64().unwrap_or(0) > 0, "{}", find_check(&result, name));
     }
     for (driver, offset_ms) in result["drivers"].as_array().unwrap().iter().zip([2_000.0, -2_000.0, 0.0]) {
         // The clocks have drifted by some milliseconds, and the error is at most 25 ms.
@@ -67,7 +53,7 @@ fn every_kind_of_request_and_compactions_from_several_drivers_pass() {
     let directory = tempfile::tempdir().unwrap();
     let settings =
         ["load.duration=8s", "load.housekeeping.compact_every=500ms", "load.housekeeping.keep_revisions=200", "cluster.members=1", WAIVER];
-    let result = result(&mut command(directory.path(), "api", &settings));
+    let result = command(directory.path(), "api", &settings).run().json();
     assert_eq!(result["verdict"], "pass", "{}", result["reasons"]);
     // `RangeStream` came with etcd 3.7.
     let has_range_stream = crate::support::etcd().version.minor >= 7;
@@ -83,7 +69,7 @@ fn every_kind_of_request_and_compactions_from_several_drivers_pass() {
 fn drivers_share_an_open_loop_rate() {
     let directory = tempfile::tempdir().unwrap();
     let settings = ["cluster.members=1", "load.duration=4s", "load.arrivals={constant={rate=\"30/s\"}}", "fault=[]", WAIVER];
-    let result = result(&mut command(directory.path(), "kubernetes", &settings));
+    let result = command(directory.path(), "kubernetes", &settings).run().json();
     assert_eq!(result["verdict"], "pass", "{}", result["reasons"]);
     // A driver may begin late on a busy machine, and is stopped on time.
     assert!((60..=120).contains(&result["load"]["offered"].as_u64().unwrap()), "{}", result["load"]);
@@ -99,8 +85,8 @@ fn a_stale_read_across_drivers_is_detected() {
     let lag = r#"fault=[{at="500ms",inject.latency={on={peers="follower"},delay="300ms",for="4s"}}]"#;
     let settings = ["load.buyers=3", "load.duration=5s", "load.workload.kv.range=100", "load.workload.kv.key_space_size=10", lag];
     let result =
-        result(command(directory.path(), "kv", &settings).arg("--etcd").arg(seeded_etcd()).env("SEEDED_BUG", "range-serializable"));
-    let stale = &check(&result, "real_time")["anomalies"][0];
+        command(directory.path(), "kv", &settings).arg("--etcd").arg(seeded_etcd()).env("SEEDED_BUG", "range-serializable").run().json();
+    let stale = &find_check(&result, "real_time")["anomalies"][0];
     assert_eq!((&result["verdict"], &stale["kind"]), (&"violation".into(), &"stale_read".into()), "{}", result["reasons"]);
     let text = explanation(&stale["worst"]);
     let workers: Vec<u32> = text.split(' ').filter_map(|word| word.split_once('/')?.0.parse().ok()).collect();
@@ -111,8 +97,8 @@ fn a_stale_read_across_drivers_is_detected() {
 fn an_oversell_is_explained_by_orders_of_different_drivers() {
     let directory = tempfile::tempdir().unwrap();
     let settings = ["cluster.members=1", "load.buyers=3", "load.duration=3s", "dataset.events=1", "dataset.ticket_types=1"];
-    let result = result(&mut command(directory.path(), "naive-oversell", &settings));
-    let groups = check(&result, "conservation")["anomalies"].as_array().unwrap();
+    let result = command(directory.path(), "naive-oversell", &settings).run().json();
+    let groups = find_check(&result, "conservation")["anomalies"].as_array().unwrap();
     let text = explanation(&groups.iter().find(|group| group["kind"] == "lost_update").unwrap()["first"]);
     assert!(text.contains("Driver d") && text.matches(" placed ").count() >= 2, "{text}");
 }
@@ -130,7 +116,7 @@ fn drivers_of(coordinator: u32) -> Vec<i32> {
 async fn a_lost_driver_makes_unknown_what_depends_on_it() {
     let directory = tempfile::tempdir().unwrap();
     let settings = ["fault=[]", "load.buyers=30", "load.duration=6s", "load.warm_up=0s", "load.arrivals.closed.think=0s"];
-    let run = command(directory.path(), "quickstart", &settings).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    let run = command(directory.path(), "quickstart", &settings).stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
     let orders = || {
         let events = HistoryReader::open(&directory.path().join("run/history.zst")).into_iter().flatten().flatten();
         events.filter(|event| matches!(event, Event::OrderClosed(_))).count()
@@ -139,10 +125,10 @@ async fn a_lost_driver_makes_unknown_what_depends_on_it() {
     let drivers = drivers_of(run.id());
     assert_eq!(drivers.len(), 3);
     kill(Pid::from_raw(drivers[0]), Signal::SIGKILL).unwrap();
-    let result: Value = serde_json::from_slice(&run.wait_with_output().unwrap().stdout).unwrap();
+    let result = run.finish().json();
     assert_eq!(result["verdict"], "unknown", "{}", result["reasons"]);
     assert!(result["reasons"][0].as_str().unwrap().contains("was lost (its connection ended)"), "{}", result["reasons"]);
-    let verdicts = ["ledger", "authorship", "real_time", "divergence"].map(|name| check(&result, name)["verdict"].as_str().unwrap());
+    let verdicts = ["ledger", "authorship", "real_time", "divergence"].map(|name| find_check(&result, name)["verdict"].as_str().unwrap());
     assert_eq!(verdicts, ["unknown", "unknown", "pass", "pass"]);
     assert!(drivers.iter().all(|pid| !crate::support::is_alive(pid.cast_unsigned())));
 }
@@ -165,18 +151,11 @@ fn what_cannot_run_in_drivers_or_pods_is_rejected_before_anything_starts() {
     ];
     for (arguments, expected) in cases {
         let directory = tempfile::tempdir().unwrap();
-        let mut command = Command::new(ticketcd_binary());
+        let arguments: Vec<&str> = arguments.split(' ').collect();
         // Without kubectl, nothing can reach a cluster of whoever runs the tests.
-        let output = command
-            .arg("run")
-            .args(arguments.split(' '))
-            .env_clear()
-            .env("PATH", directory.path())
-            .current_dir(&directory)
-            .output()
-            .unwrap();
+        let output = ticketcd(&["run"]).args(&arguments).env_clear().env("PATH", directory.path()).current_dir(&directory).run();
         let printed = unwrapped(&output.stderr);
-        assert!(output.status.code() == Some(64) && printed.contains(expected), "{arguments}: {printed}");
-        assert_eq!(directory.path().read_dir().unwrap().count(), 0, "{arguments}");
+        assert!(output.code == Some(64) && printed.contains(expected), "{output}");
+        assert_eq!(directory.path().read_dir().unwrap().count(), 0, "{output}");
     }
 }

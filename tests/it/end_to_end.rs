@@ -2,10 +2,12 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+
+use crate::support::{Ticketcd, find_check, read_json, ticketcd, ticketcd_binary};
 
 /// Small enough to be quick, large enough that a killed leader is felt.
 const SMALL: &[&str] = &[
@@ -44,14 +46,8 @@ impl Runs {
         self.directory.path().join(name)
     }
 
-    fn command(&self, arguments: &[&str]) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_ticketcd"));
-        command.args(arguments).current_dir(self.directory.path()).env("TMPDIR", self.path("t"));
-        command
-    }
-
-    fn ticketcd(&self, arguments: &[&str]) -> Output {
-        self.command(arguments).output().unwrap()
+    fn command(&self, arguments: &[&str]) -> Ticketcd {
+        ticketcd(arguments).current_dir(self.directory.path()).env("TMPDIR", self.path("t"))
     }
 
     /// A scenario file with these faults, and the arguments that run it small.
@@ -62,16 +58,12 @@ impl Runs {
     }
 
     fn result(&self, name: &str) -> Value {
-        serde_json::from_slice(&fs::read(self.path(name).join("result.json")).unwrap()).unwrap()
+        read_json(&self.path(name).join("result.json"))
     }
 }
 
 fn words(arguments: &[String]) -> Vec<&str> {
     arguments.iter().map(String::as_str).collect()
-}
-
-fn said(output: &Output) -> String {
-    format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
 }
 
 /// Processes whose command line names this directory.
@@ -99,22 +91,17 @@ fn await_until(what: &str, limit: Duration, mut condition: impl FnMut() -> bool)
 fn await_sales(child: &mut Child, run: &Path) {
     await_until("the sale", Duration::from_secs(60), || {
         assert!(child.try_wait().unwrap().is_none(), "the run ended before it began to sell");
-        let shown = Command::new(env!("CARGO_BIN_EXE_ticketcd"))
-            .args(["history", "cat", "--kind", "order_closed"])
-            .arg(run)
-            .stderr(Stdio::null())
-            .output()
-            .unwrap();
-        shown.stdout.iter().filter(|byte| **byte == b'\n').count() > 50
+        let shown = ticketcd(&["history", "cat", "--kind", "order_closed"]).arg(run).stderr(Stdio::null()).run();
+        shown.stdout.matches('\n').count() > 50
     });
 }
 
 #[test]
 fn a_sale_with_a_killed_leader_passes_and_is_judged_alike_afterwards() {
     let runs = Runs::new();
-    let output = runs.ticketcd(&words(&runs.scenario("sale", KILL_LEADER)));
-    assert_eq!(output.status.code(), Some(0), "{}", said(&output));
-    let last = String::from_utf8_lossy(&output.stdout).lines().last().unwrap().to_owned();
+    let output = runs.command(&words(&runs.scenario("sale", KILL_LEADER))).run();
+    output.expect_code(0);
+    let last = output.stdout.lines().last().unwrap().to_owned();
     assert!(last.starts_with("pass · seed 3 · ") && last.contains("ticketcd rerun"), "{last}");
 
     let result = runs.result("sale");
@@ -134,12 +121,12 @@ fn a_sale_with_a_killed_leader_passes_and_is_judged_alike_afterwards() {
     }
     assert!(result["faults"][0]["availability"]["leader_outage"]["seconds"].as_f64().unwrap() >= 0.5, "the leader was down that long");
 
-    let rerun = String::from_utf8(runs.ticketcd(&["scenario", "show", "sale/scenario.toml", "--resolved"]).stdout).unwrap();
+    let rerun = runs.command(&["scenario", "show", "sale/scenario.toml", "--resolved"]).run().stdout;
     assert!(rerun.contains("buyers = 40") && rerun.contains("target = \"leader\""), "what ran can be run again: {rerun}");
 
-    let again = runs.ticketcd(&["check", "sale", "--json"]);
-    assert_eq!(again.status.code(), Some(0), "{}", said(&again));
-    let judged: Value = serde_json::from_slice(&again.stdout).unwrap();
+    let again = runs.command(&["check", "sale", "--json"]).run();
+    again.expect_code(0);
+    let judged = again.json();
     assert_eq!(judged["checks"], result["checks"]);
     assert_eq!(judged["load"], result["load"]);
     assert_eq!(runs.remains(), Vec::<String>::new());
@@ -148,27 +135,23 @@ fn a_sale_with_a_killed_leader_passes_and_is_judged_alike_afterwards() {
 #[test]
 fn naive_buyers_oversell_and_the_report_says_how() {
     let runs = Runs::new();
-    let output = runs.ticketcd(&["run", "naive-oversell", "--seed", "5", "--out", "naive"]);
-    assert_eq!(output.status.code(), Some(1), "{}", said(&output));
+    runs.command(&["run", "naive-oversell", "--seed", "5", "--out", "naive"]).run().expect_code(1);
     let result = runs.result("naive");
-    let oversell = result["checks"].as_array().unwrap().iter().find(|check| check["name"] == "oversell").unwrap();
+    let oversell = find_check(&result, "oversell");
     assert_eq!(oversell["verdict"], "violation");
     let first = &oversell["anomalies"][0]["first"];
     assert!(!first["orders"].as_array().unwrap().is_empty() && first["revision"].as_i64().is_some(), "{first:#}");
     assert!(!first["keys"].as_array().unwrap().is_empty() && !first["explanation"].as_array().unwrap().is_empty(), "{first:#}");
 
-    let expected = runs.ticketcd(&["check", "naive", "--expect", "violation:oversell"]);
-    assert_eq!(expected.status.code(), Some(0));
-    let unexpected = runs.ticketcd(&["check", "naive", "--expect", "pass"]);
-    assert_eq!(unexpected.status.code(), Some(5));
+    runs.command(&["check", "naive", "--expect", "violation:oversell"]).run().expect_code(0);
+    runs.command(&["check", "naive", "--expect", "pass"]).run().expect_code(5);
 }
 
 #[test]
 fn a_killed_harness_leaves_no_process_and_a_record_that_raises_no_false_alarm() {
     let runs = Runs::new();
     let arguments = runs.scenario("killed", "");
-    let mut child =
-        runs.command(&words(&arguments)).args(["--set", "load.duration=60s"]).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    let mut child = runs.command(&words(&arguments)).set(&["load.duration=60s"]).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
     await_sales(&mut child, &runs.path("killed"));
     let supervised = descendants(child.id());
     assert!(supervised.len() >= 6, "three members ran, each with its supervisor: {supervised:?}");
@@ -178,8 +161,7 @@ fn a_killed_harness_leaves_no_process_and_a_record_that_raises_no_false_alarm() 
     await_until("the end of every member", Duration::from_secs(2), || {
         supervised.iter().all(|pid| !alive(*pid)) && runs.remains().is_empty()
     });
-    let output = runs.ticketcd(&["check", "killed"]);
-    assert_eq!(output.status.code(), Some(2), "{}", said(&output));
+    runs.command(&["check", "killed"]).run().expect_code(2);
 }
 
 #[test]
@@ -187,8 +169,7 @@ fn an_interrupted_run_is_healed_stopped_kept_and_judged() {
     let runs = Runs::new();
     let pause = "[[fault]]\nat = \"500ms\"\ninject.pause = { target = \"follower\", for = \"40s\" }\n";
     let arguments = runs.scenario("stopped", pause);
-    let mut child =
-        runs.command(&words(&arguments)).args(["--set", "load.duration=60s"]).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    let mut child = runs.command(&words(&arguments)).set(&["load.duration=60s"]).stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
     await_sales(&mut child, &runs.path("stopped"));
     await_until("the pause", Duration::from_secs(20), || {
         fs::read_to_string(runs.path("stopped/faults.jsonl")).is_ok_and(|text| text.contains("injected"))
@@ -196,17 +177,16 @@ fn an_interrupted_run_is_healed_stopped_kept_and_judged() {
     let supervised = descendants(child.id());
     let interrupted = Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap();
     assert!(interrupted.success());
-    let output = child.wait_with_output().unwrap();
-    assert_eq!(output.status.code(), Some(130), "{}", said(&output));
+    let output = child.finish();
+    output.expect_code(130);
     assert!(fs::read_to_string(runs.path("stopped/faults.jsonl")).unwrap().contains("healed"));
     assert!(supervised.iter().all(|pid| !alive(*pid)));
     assert_eq!(runs.remains(), Vec::<String>::new());
     let result = runs.result("stopped");
-    assert_eq!((&result["verdict"], &result["interrupted"]), (&Value::from("pass"), &Value::from(true)), "{}", said(&output));
-    assert!(said(&output).contains("The run was interrupted"), "{}", said(&output));
+    assert_eq!((&result["verdict"], &result["interrupted"]), (&Value::from("pass"), &Value::from(true)), "{output}");
+    output.expect_text("The run was interrupted");
     // Whoever checks it later interrupted nothing.
-    let checked = runs.ticketcd(&["check", "stopped"]);
-    assert_eq!(checked.status.code(), Some(0), "{}", said(&checked));
+    runs.command(&["check", "stopped"]).run().expect_code(0);
 }
 
 /// The process and every process below it, but not the process itself.
@@ -235,14 +215,13 @@ fn a_second_interrupt_leaves_at_once_and_leaves_nothing_even_when_every_member_i
     let runs = Runs::new();
     let arguments = runs.scenario("twice", "");
     let log = fs::File::create(runs.path("twice.log")).unwrap();
-    let mut child =
-        runs.command(&words(&arguments)).args(["--set", "load.duration=500ms"]).stdout(Stdio::null()).stderr(log).spawn().unwrap();
+    let mut child = runs.command(&words(&arguments)).set(&["load.duration=500ms"]).stdout(Stdio::null()).stderr(log).spawn();
     await_until("the audit", Duration::from_secs(60), || {
         fs::read_to_string(runs.path("twice.log")).unwrap().contains("auditing every member")
     });
     await_until("the end of a member", Duration::from_secs(20), || {
-        let shown = runs.ticketcd(&["history", "cat", "--kind", "member", "twice"]);
-        String::from_utf8_lossy(&shown.stdout).contains("exited")
+        let shown = runs.command(&["history", "cat", "--kind", "member", "twice"]).run();
+        shown.stdout.contains("exited")
     });
     for _ in 0..2 {
         let interrupted = Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap();
@@ -262,12 +241,10 @@ fn members_keep_their_data_in_a_tmpdir_that_is_too_long_for_the_address_of_a_soc
     let partition = "[[fault]]\nat = \"500ms\"\ninject.partition = { isolate = \"follower\", for = \"500ms\" }\n";
     for (name, faults) in [("direct", KILL_LEADER), ("proxied", partition)] {
         let arguments = runs.scenario(name, faults);
-        let mut child =
-            runs.command(&words(&arguments)).env("TMPDIR", &long).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut child = runs.command(&words(&arguments)).env("TMPDIR", &long).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
         await_sales(&mut child, &runs.path(name));
         assert!(fs::read_dir(&long).unwrap().any(|entry| entry.unwrap().path().join("m1/data").is_dir()));
-        let output = child.wait_with_output().unwrap();
-        assert_eq!(output.status.code(), Some(0), "{}", said(&output));
+        child.finish().expect_code(0);
         assert_eq!(runs.remains(), [long.display().to_string()]);
     }
 }
@@ -277,13 +254,14 @@ fn members_restart_after_the_binary_of_the_program_was_replaced() {
     let runs = Runs::new();
     let program = runs.path("ticketcd");
     // Written by another process: a child of this one could inherit the open file, which then cannot be executed.
-    assert!(Command::new("cp").arg(env!("CARGO_BIN_EXE_ticketcd")).arg(&program).status().unwrap().success());
-    let mut command = Command::new(&program);
-    command.args(runs.scenario("replaced", KILL_LEADER)).current_dir(runs.directory.path()).env("TMPDIR", runs.path("t"));
-    let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    assert!(Command::new("cp").arg(ticketcd_binary()).arg(&program).status().unwrap().success());
+    let command = Ticketcd::at(&program)
+        .args(&words(&runs.scenario("replaced", KILL_LEADER)))
+        .current_dir(runs.directory.path())
+        .env("TMPDIR", runs.path("t"));
+    let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
     fs::remove_file(&program).unwrap();
     fs::write(&program, "half a binary").unwrap();
-    let output = child.wait_with_output().unwrap();
-    assert_eq!(output.status.code(), Some(0), "{}", said(&output));
+    child.finish().expect_code(0);
     assert_eq!(runs.remains(), Vec::<String>::new());
 }

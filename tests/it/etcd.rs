@@ -17,10 +17,7 @@ use ticketcd_history::{Blob, MemberIndex, Revision};
 use ticketcd_model::Keyspace;
 
 use crate::member::{Kept, Member, TIMEOUT, eventually};
-
-fn put(key: &str, value: &str) -> Put {
-    Put { key: key.into(), value: value.into(), ..Put::default() }
-}
+use crate::support::put;
 
 fn get(key: &str) -> Range {
     Range { key: key.into(), ..Range::default() }

@@ -21,10 +21,7 @@ use ticketcd_judge::core::engine::Judge;
 use ticketcd_judge::core::verdict::{Finding, Verdict};
 
 use crate::member::{Kept, Member, TIMEOUT};
-
-fn put(key: &str, value: &str) -> Put {
-    Put { key: key.into(), value: value.into(), ..Put::default() }
-}
+use crate::support::put;
 
 fn all() -> Range {
     Range { key: "a".into(), range_end: "z".into(), ..Range::default() }

@@ -4,13 +4,13 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use crate::support::{Prerequisite, is_alive, require};
+use crate::support::{Output, Prerequisite, Ticketcd, is_alive, require, ticketcd};
 
 /// It notes each build, in a directory beside it, and knows three releases and a branch.
 const GO: &str = r#"#!/bin/sh
@@ -51,11 +51,13 @@ impl Machine {
         Self { root }
     }
 
-    fn install(&self, what: &str) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_ticketcd"));
-        command.args(["etcd", "install", what]).env("TICKETCD_CACHE", self.cache()).env("TICKETCD_ETCD_BASE_URL", "ftp://nowhere.invalid");
-        command.env("PATH", self.root.path().join("bin")).stdout(Stdio::piped()).stderr(Stdio::piped());
-        command
+    fn install(&self, what: &str) -> Ticketcd {
+        ticketcd(&["etcd", "install", what])
+            .env("TICKETCD_CACHE", self.cache())
+            .env("TICKETCD_ETCD_BASE_URL", "ftp://nowhere.invalid")
+            .env("PATH", self.root.path().join("bin"))
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
     }
 
     /// Puts a program of the real machine on its PATH.
@@ -67,9 +69,7 @@ impl Machine {
 
     /// What `etcd verify` prints.
     fn verified(&self, version: &str) -> String {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_ticketcd"));
-        command.args(["etcd", "verify", version]).env("TICKETCD_CACHE", self.cache()).env("COLUMNS", "200");
-        String::from_utf8(command.output().unwrap().stdout).unwrap()
+        ticketcd(&["etcd", "verify", version]).env("TICKETCD_CACHE", self.cache()).env("COLUMNS", "200").run().stdout
     }
 
     fn cache(&self) -> PathBuf {
@@ -93,16 +93,16 @@ impl Machine {
 }
 
 fn installed(output: &Output) -> PathBuf {
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    Path::new(String::from_utf8_lossy(&output.stdout).trim()).to_owned()
+    output.expect_code(0);
+    Path::new(output.stdout.trim()).to_owned()
 }
 
 #[test]
 fn the_newest_release_of_a_line_is_built_once_however_many_ask_for_it() {
     let machine = Machine::new(true);
-    let asked: Vec<_> = (0..3).map(|_| machine.install("3.7").spawn().unwrap()).collect();
+    let asked: Vec<_> = (0..3).map(|_| machine.install("3.7").spawn()).collect();
     for child in asked {
-        let path = installed(&child.wait_with_output().unwrap());
+        let path = installed(&child.finish());
         assert_eq!(path, machine.cache().join("etcd/3.7.91/etcd"));
     }
     assert_eq!((machine.builds().len(), machine.cached()), (1, vec!["3.7.91".to_owned()]));
@@ -113,7 +113,7 @@ fn the_newest_release_of_a_line_is_built_once_however_many_ask_for_it() {
 fn a_branch_is_built_under_the_version_of_its_commit() {
     let machine = Machine::new(true);
     for _ in 0..2 {
-        let path = installed(&machine.install("main").output().unwrap());
+        let path = installed(&machine.install("main").run());
         assert_eq!(path, machine.cache().join("etcd/3.8.0-alpha.0.0123456789ab/etcd"));
     }
     assert_eq!(machine.builds().len(), 1, "the commit is there already");
@@ -123,27 +123,23 @@ fn a_branch_is_built_under_the_version_of_its_commit() {
 fn an_interrupted_build_leaves_nothing() {
     let machine = Machine::new(true);
     fs::write(machine.root.path().join("bin/slow"), "").unwrap();
-    let child = machine.install("3.6.17").spawn().unwrap();
+    let child = machine.install("3.6.17").spawn();
     let deadline = Instant::now() + Duration::from_secs(60);
     while machine.builds().is_empty() {
         assert!(Instant::now() < deadline, "no build began");
         std::thread::sleep(Duration::from_millis(10));
     }
     kill(Pid::from_raw(i32::try_from(child.id()).unwrap()), Signal::SIGINT).unwrap();
-    let output = child.wait_with_output().unwrap();
-    assert_eq!(output.status.code(), Some(130), "{}", String::from_utf8_lossy(&output.stderr));
+    child.finish().expect_code(130);
     assert_eq!((machine.cached(), is_alive(machine.builds()[0])), (vec![], false));
 }
 
 #[test]
 fn latest_never_starts_a_build_and_without_go_the_error_names_it() {
     let machine = Machine::new(true);
-    let latest = machine.install("latest").output().unwrap();
-    assert_eq!((latest.status.code(), machine.builds().len()), (Some(6), 0));
-    let bare = Machine::new(false).install("3.7.4").output().unwrap();
-    let text = String::from_utf8_lossy(&bare.stderr).into_owned();
-    assert_eq!(bare.status.code(), Some(6));
-    assert!(text.contains("Go: go is not on the PATH"), "{text}");
+    let latest = machine.install("latest").run();
+    assert_eq!((latest.code, machine.builds().len()), (Some(6), 0));
+    Machine::new(false).install("3.7.4").run().expect_code(6).expect_stderr("Go: go is not on the PATH");
 }
 
 #[test]
@@ -153,7 +149,7 @@ fn debians_tools_are_kept_beside_its_etcd() {
     }
     let machine = Machine::new(true);
     let path = format!("{}:{}", machine.root.path().join("bin").display(), std::env::var("PATH").unwrap());
-    let etcd = installed(&machine.install("3.5.16").env("PATH", path).output().unwrap());
+    let etcd = installed(&machine.install("3.5.16").env("PATH", path).run());
     assert!(machine.verified("3.5.16").contains("Debian package") && machine.builds().is_empty());
     for tool in ["etcdutl", "etcdctl"] {
         let output = Command::new(etcd.with_file_name(tool)).arg("version").output().unwrap();
@@ -170,9 +166,9 @@ fn a_third_partys_copy_is_the_last_resort_and_is_named() {
     for (has_go, source) in [(true, "built with Go"), (false, "third party's copy")] {
         let machine = Machine::new(has_go);
         machine.provide("python3");
-        let output = machine.install("3.5.1").output().unwrap();
+        let output = machine.install("3.5.1").run();
         installed(&output);
-        assert_eq!(String::from_utf8_lossy(&output.stderr).contains("is a third party's copy"), !has_go, "{output:?}");
+        assert_eq!(output.stderr.contains("is a third party's copy"), !has_go, "{output}");
         assert!(machine.verified("3.5.1").contains(source), "{}", machine.verified("3.5.1"));
     }
 }

@@ -2,10 +2,11 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use serde_json::Value;
 use ticketcd_report::{RunResult, RunVerdict};
+
+use crate::support::ticketcd;
 
 /// The files of a run that a reader expects.
 const FILES: [&str; 9] =
@@ -63,10 +64,12 @@ fn the_examples_show_a_pass_despite_a_fault_and_a_violation() {
 
 #[test]
 fn the_summary_in_the_manual_is_that_of_the_example() {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_ticketcd"));
-    command.args(["check", "reports/example/pass"]).current_dir(env!("CARGO_MANIFEST_DIR"));
-    let output = command.env_remove("GITHUB_STEP_SUMMARY").env_remove("COLUMNS").output().unwrap();
-    let block = format!("```text\n{}```", String::from_utf8(output.stdout).unwrap());
+    let output = ticketcd(&["check", "reports/example/pass"])
+        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .env_remove("GITHUB_STEP_SUMMARY")
+        .env_remove("COLUMNS")
+        .run();
+    let block = format!("```text\n{}```", output.stdout);
     assert!(
         include_str!("../../docs/reference/results.md").contains(&block),
         "docs/reference/results.md is out of date; its summary is now:\n{block}"
@@ -76,11 +79,10 @@ fn the_summary_in_the_manual_is_that_of_the_example() {
 #[test]
 fn a_check_of_the_examples_says_what_their_result_says() {
     for name in ["pass", "violation"] {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_ticketcd"));
-        let output = command.args(["check", "--json"]).arg(example(name)).env_remove("GITHUB_STEP_SUMMARY").output().unwrap();
-        let checked: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {output:?}"));
+        let output = ticketcd(&["check", "--json"]).arg(example(name)).env_remove("GITHUB_STEP_SUMMARY").run();
+        let checked = output.json();
         let (published, result) = published(name);
         assert_eq!(verdicts(&checked), verdicts(&published), "{name}: make example, when a check has changed on purpose");
-        assert_eq!(output.status.code(), Some(i32::from(result.exit_code)), "{output:?}");
+        output.expect_code(i32::from(result.exit_code));
     }
 }

@@ -12,7 +12,7 @@ mod watches;
 
 use std::fs;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::Stdio;
 
 use serde_json::Value;
 use tempfile::TempDir;
@@ -22,7 +22,7 @@ use ticketcd_judge::core::verdict::Finding;
 use ticketcd_report::RunResult;
 use ticketcd_report::program::ProgramResult;
 
-use crate::support::{eventually, ticketcd_binary};
+use crate::support::{Running, eventually, read_json, ticketcd};
 
 /// A program that publishes what it was given, and waits for the test. It starts a child in a session of its own.
 const WAITING: &str = r#"setsid sleep 600 & echo "$ETCDCTL_ENDPOINTS {endpoints} $$ $! $ETCDCTL_PASSWORD" >given.new; mv given.new given
@@ -34,7 +34,7 @@ const CALM: [&str; 6] = ["--set", "fault=[]", "--set", "load.duration=10m", "--s
 /// A run in a directory of its own. Dropping it kills the run.
 struct Run {
     directory: TempDir,
-    ticketcd: Child,
+    ticketcd: Running,
 }
 
 /// What the program of [`WAITING`] was given.
@@ -62,11 +62,18 @@ impl Run {
     fn start_with(environment: &[(&str, &str)], arguments: &[&str], command: &[&str]) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let file = |name: &str| fs::File::create(directory.path().join(name)).unwrap();
-        let mut exec = Command::new(ticketcd_binary());
-        exec.args(["exec", "--seed", "1", "--out", "run"]).args(arguments).arg("--").args(command).current_dir(directory.path());
-        exec.envs(environment.iter().copied());
-        let ticketcd = exec.env_remove("GITHUB_STEP_SUMMARY").stdin(Stdio::null()).stdout(file("stdout")).stderr(file("stderr")).spawn();
-        Self { ticketcd: ticketcd.unwrap(), directory }
+        let ticketcd = ticketcd(&["exec", "--seed", "1", "--out", "run"])
+            .args(arguments)
+            .arg("--")
+            .args(command)
+            .current_dir(directory.path())
+            .envs(environment)
+            .env_remove("GITHUB_STEP_SUMMARY")
+            .stdin(Stdio::null())
+            .stdout(file("stdout"))
+            .stderr(file("stderr"))
+            .spawn();
+        Self { ticketcd, directory }
     }
 
     /// Runs [`WAITING`] after some more of a shell script.
@@ -114,10 +121,10 @@ impl Run {
         let summary = self.read("stdout");
         // The test harness shows it when the test fails.
         println!("{}\n{summary}", self.read("stderr"));
-        let result: Value = serde_json::from_str(&self.read("run/result.json")).unwrap();
+        let result = read_json(&self.path("run/result.json"));
         let schema: Value = serde_json::from_str(include_str!("../../docs/result.schema.json")).unwrap();
         jsonschema::validate(&schema, &result).unwrap();
-        Ended { code, summary: crate::support::unwrapped(summary.as_bytes()), result: serde_json::from_value(result).unwrap(), run: self }
+        Ended { code, summary: crate::support::unwrapped(&summary), result: serde_json::from_value(result).unwrap(), run: self }
     }
 }
 

@@ -3,23 +3,21 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
-use std::process::{Output, Stdio};
+use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use etcd_client::{Client, GetOptions, Permission, Txn, TxnOp};
-use serde_json::Value;
 use tempfile::TempDir;
 use ticketcd_client::etcd::Endpoint;
 use ticketcd_client::record::Recorder;
 use ticketcd_history::MemberIndex;
 use ticketcd_testbed::testbed::local::{self, LocalOptions};
 use ticketcd_testbed::testbed::{Access, Route, Testbed};
-use tokio::process::Command;
 use tokio::task::JoinHandle;
 
-use crate::support::{local_options, start_testbed};
+use crate::support::{Output, Ticketcd, local_options, read_json, start_testbed, ticketcd};
 
 /// The user of the runs, and a role that may use one prefix only.
 const USER: &str = "shop";
@@ -82,20 +80,21 @@ impl Cluster {
     }
 
     /// This program, with what a user of the cluster would set.
-    fn command(&self, arguments: &[&str]) -> Command {
+    fn command(&self, arguments: &[&str]) -> Ticketcd {
         self.command_at(&self.urls(), arguments)
     }
 
-    fn command_at(&self, endpoints: &[String], arguments: &[&str]) -> Command {
+    fn command_at(&self, endpoints: &[String], arguments: &[&str]) -> Ticketcd {
         let security = self.access(0).security;
-        let mut command = Command::new(env!("CARGO_BIN_EXE_ticketcd"));
-        command.args(arguments).args(["--endpoints", &endpoints.join(",")]).current_dir(self.directory.path());
-        for (name, path) in [("CACERT", security.ca_certificate), ("CERT", security.certificate), ("KEY", security.key)] {
-            command.env(format!("ETCDCTL_{name}"), path.unwrap());
-        }
-        command.env("ETCDCTL_USER", USER).env("ETCDCTL_PASSWORD", PASSWORD);
-        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
-        command
+        ticketcd(arguments)
+            .args(&["--endpoints", &endpoints.join(",")])
+            .current_dir(self.directory.path())
+            .env("ETCDCTL_CACERT", security.ca_certificate.unwrap())
+            .env("ETCDCTL_CERT", security.certificate.unwrap())
+            .env("ETCDCTL_KEY", security.key.unwrap())
+            .env("ETCDCTL_USER", USER)
+            .env("ETCDCTL_PASSWORD", PASSWORD)
+            .stdin(Stdio::null())
     }
 
     /// Every key of others with its value.
@@ -128,11 +127,10 @@ async fn obey(testbed: Arc<Testbed>, hooks: PathBuf) {
     }
 }
 
-async fn ended(mut command: Command) -> (i32, String) {
-    let Output { status, stdout, stderr } = tokio::time::timeout(PATIENCE, command.output()).await.expect("the command hangs").unwrap();
-    let text = format!("{}{}", String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr));
-    assert!(!text.contains("is not etcd"), "a request that this user may not send shows no missing feature: {text}");
-    (status.code().unwrap_or_else(|| panic!("killed: {text}")), text)
+async fn ended(command: Ticketcd) -> Output {
+    let output = command.run_within(PATIENCE).await;
+    assert!(!output.text().contains("is not etcd"), "a request that this user may not send shows no missing feature: {output}");
+    output
 }
 
 /// Clients of others, who write until the run is over. Each returns how often it has written.
@@ -220,7 +218,7 @@ async fn a_shared_cluster_is_tested_below_a_prefix_and_left_as_it_was() {
         }
         looks
     };
-    let ((code, text), looks) = tokio::join!(
+    let (output, looks) = tokio::join!(
         async {
             let ended = safe.await;
             over.store(true, Ordering::Relaxed);
@@ -228,19 +226,23 @@ async fn a_shared_cluster_is_tested_below_a_prefix_and_left_as_it_was() {
         },
         watching
     );
-    assert_eq!(code, 0, "{text}");
-    assert!(looks > 10 && text.contains("killed m"), "{text}");
+    output.expect_code(0);
+    assert!(looks > 10 && output.text().contains("killed m"), "{output}");
 
     // An unsafe strategy on the same cluster.
     fs::write(cluster.directory.path().join("unsafe.toml"), SCENARIO).unwrap();
-    let (code, text) = ended(cluster.command(&["run", "unsafe.toml", "--strategy", "naive", "--seed", "1", "--out", "naive"])).await;
-    assert_eq!(code, 1, "{text}");
-    assert!(text.contains("oversell"), "{text}");
+    ended(cluster.command(&["run", "unsafe.toml", "--strategy", "naive", "--seed", "1", "--out", "naive"]))
+        .await
+        .expect_code(1)
+        .expect_text("oversell");
 
     // Without a prefix it could not tell its own keys from those of others. Only a user who may read all keys gets that far.
     root.user_grant_role(USER, "root").await.unwrap();
-    let (code, text) = ended(cluster.command(&["run", "unsafe.toml", "--prefix", "", "--out", "refused"])).await;
-    assert!(code == 6 && text.contains("a run cannot tell its own from those of others") && text.contains("omit --prefix"), "{text}");
+    ended(cluster.command(&["run", "unsafe.toml", "--prefix", "", "--out", "refused"]))
+        .await
+        .expect_code(6)
+        .expect_text("a run cannot tell its own from those of others")
+        .expect_text("omit --prefix");
 
     // Others find what they wrote, and nothing else has changed.
     let mut after = cluster.foreign().await;
@@ -277,33 +279,35 @@ async fn a_cluster_that_does_not_fit_is_refused_with_the_reason_and_left_alone()
         ("ETCDCTL_USER", USER, &["--set", kills], 64, "cannot kill a member"),
     ];
     for (variable, value, flags, expected, words) in cases {
-        let mut command = cluster.command(&["run", "shared.toml", "--out", "refused"]);
-        command.env(variable, value).args(flags);
-        let (code, text) = ended(command).await;
-        assert_eq!(code, expected, "{words}: {text}");
-        assert!(text.contains(words) && !text.contains("panicked"), "{words}: {text}");
+        let command = cluster.command(&["run", "shared.toml", "--out", "refused"]).env(variable, value).args(flags);
+        let output = ended(command).await;
+        output.expect_code(expected);
+        assert!(output.text().contains(words) && !output.text().contains("panicked"), "{words}: {output}");
     }
     // One member twice.
     let first = cluster.urls()[0].clone();
     let endpoints = [first.replace("127.0.0.1", "localhost"), first];
-    let (code, text) = ended(cluster.command_at(&endpoints, &["run", "shared.toml", "--dry-run"])).await;
-    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(code == 0 && text.contains("are the same member, which is used once"), "{text}");
+    ended(cluster.command_at(&endpoints, &["run", "shared.toml", "--dry-run"]))
+        .await
+        .expect_code(0)
+        .expect_unwrapped("are the same member, which is used once");
     // A member of another cluster.
     let elsewhere = tempfile::Builder::new().prefix("t").tempdir().unwrap();
     let (sink, _recorder) = Recorder::start(Vec::new()).unwrap();
     let other = start_testbed(elsewhere.path(), 1, sink).await.unwrap();
     other.await_healthy(Duration::from_secs(60)).await.unwrap();
     let endpoints = [cluster.urls()[0].clone(), other.advertised_url(MemberIndex(0)).unwrap()];
-    let mut mixed = cluster.command_at(&endpoints, &["run", "shared.toml", "--dry-run"]);
     // It demands no user.
-    mixed.env_remove("ETCDCTL_USER").env_remove("ETCDCTL_PASSWORD");
-    let (code, text) = ended(mixed).await;
-    assert!(code == 6 && text.contains("members of different clusters"), "{text}");
+    let mixed =
+        cluster.command_at(&endpoints, &["run", "shared.toml", "--dry-run"]).env_remove("ETCDCTL_USER").env_remove("ETCDCTL_PASSWORD");
+    ended(mixed).await.expect_code(6).expect_text("members of different clusters");
     other.stop().await;
     // What would be done is shown, and is not.
-    let (code, text) = ended(cluster.command(&["run", "shared.toml", "--dry-run"])).await;
-    assert!(code == 0 && text.contains("removed at the end") && text.contains("leader"), "{text}");
+    ended(cluster.command(&["run", "shared.toml", "--dry-run"]))
+        .await
+        .expect_code(0)
+        .expect_text("removed at the end")
+        .expect_text("leader");
     assert_eq!(cluster.keys_below_prefix().await, 0);
     assert!(!cluster.directory.path().join("refused").exists());
     cluster.testbed.stop().await;
@@ -324,12 +328,12 @@ async fn tokens_that_expire_or_are_revoked_during_a_run_are_renewed_and_nothing_
             cluster.root().await.user_change_password(USER, PASSWORD).await.unwrap();
         }
     };
-    let ((code, text), ()) = tokio::join!(ended(cluster.command(&["run", "shared.toml", "--seed", "1", "--out", "renewed"])), revoking);
-    assert_eq!(code, 0, "{text}");
-    let result: Value = serde_json::from_slice(&fs::read(cluster.directory.path().join("renewed/result.json")).unwrap()).unwrap();
+    let (output, ()) = tokio::join!(ended(cluster.command(&["run", "shared.toml", "--seed", "1", "--out", "renewed"])), revoking);
+    output.expect_code(0);
+    let result = read_json(&cluster.directory.path().join("renewed/result.json"));
     let load = &result["load"];
-    assert!(load["sold"].as_u64().unwrap() > 0 && load["rejected"] == 0 && load["failed"] == 0, "{load}: {text}");
-    assert!(result["notes"].to_string().contains("renewed during the run"), "{text}");
+    assert!(load["sold"].as_u64().unwrap() > 0 && load["rejected"] == 0 && load["failed"] == 0, "{load}: {output}");
+    assert!(result["notes"].to_string().contains("renewed during the run"), "{output}");
     cluster.testbed.stop().await;
 }
 
@@ -356,13 +360,18 @@ async fn a_quota_that_others_reach_during_a_run_ends_it_with_the_reason() {
         }
     };
     let mut run = pin!(ended(cluster.command(&["run", "shared.toml", "--out", "full"])));
-    let (code, text) = tokio::select! {
+    let output = tokio::select! {
         refused = &mut run => refused,
         () = filling => run.await,
     };
     // Nothing is wrong with what was sold; what was refused during the drain may be beyond judging.
-    assert!(code == 0 || code == 2 || code == 4 && text.contains("the database reached its quota"), "{text}");
-    assert!(text.contains("Stopping the load"), "{text}");
+    assert!(
+        output.code == Some(0)
+            || output.code == Some(2)
+            || output.code == Some(4) && output.text().contains("the database reached its quota"),
+        "{output}"
+    );
+    output.expect_text("Stopping the load");
     assert_eq!(cluster.keys_below_prefix().await, 0, "keys are removed all the same");
     cluster.testbed.stop().await;
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use ticketcd::scenario::types::KeepAlive;
@@ -22,7 +21,7 @@ use ticketcd_report::failure_causes::FailureCause;
 use ticketcd_report::objectives::ObjectiveOutcome;
 use tokio::io::AsyncWriteExt as _;
 
-use crate::support::{eventually, ticketcd_binary};
+use crate::support::{eventually, ticketcd};
 
 const CLIENTS: u64 = 12;
 
@@ -38,19 +37,14 @@ impl Run {
     fn of(settings: &[&str], exit_code: i32) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let out = directory.path().join("run");
-        let mut command = Command::new(ticketcd_binary());
-        command.args(["run", "kv", "--verbose", "--seed", "1", "--out"]).arg(&out);
         let buyers = format!("load.buyers={CLIENTS}");
         let common =
             ["load.members=failover", "load.workload.kv={put=50,range=50,txn=0,key_space_size=100}", "load.arrivals.closed.think=10ms"];
-        for setting in common.iter().chain(&[&buyers, "load.ends_with_faults=true", "load.duration=120s"]).chain(settings) {
-            command.args(["--set", setting]);
-        }
-        let output = command.output().unwrap();
-        let summary = String::from_utf8_lossy(&output.stdout).into_owned();
-        assert_eq!(output.status.code(), Some(exit_code), "{summary}{}", String::from_utf8_lossy(&output.stderr));
+        let command = ticketcd(&["run", "kv", "--verbose", "--seed", "1", "--out"]).arg(&out);
+        let output = command.set(&common).set(&[&buyers, "load.ends_with_faults=true", "load.duration=120s"]).set(settings).run();
+        output.expect_code(exit_code);
         let result = serde_json::from_slice(&std::fs::read(RunDir::new(&out).result()).unwrap()).unwrap();
-        Self { result, summary, calls: calls(&out) }
+        Self { result, summary: output.stdout, calls: calls(&out) }
     }
 
     /// A moment so many seconds after the first fault was injected.

@@ -3,7 +3,6 @@
 use std::fs::{self, File, OpenOptions};
 use std::io::{ErrorKind, Write};
 use std::os::unix::fs::FileExt;
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use ticketcd_base::settings::streams::stream;
@@ -16,7 +15,7 @@ use ticketcd_testbed::testbed::{Disk, DiskState, Loss, NameOrder, Refusal, Route
 use tokio_util::sync::CancellationToken;
 
 use crate::fault::{Bench, FOR_EVER, M2, PATIENCE, put};
-use crate::support::{Prerequisite, eventually, require, ticketcd_binary};
+use crate::support::{Prerequisite, eventually, require, ticketcd, ticketcd_via};
 
 /// Whether this machine can have such disks. Where it cannot, runs with these faults are refused, and there is nothing to test.
 fn is_possible() -> bool {
@@ -234,9 +233,7 @@ fn a_cluster_that_never_syncs_fails_after_a_power_cut() {
     }
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("no-fsync.toml"), SCENARIO).unwrap();
-    let mut command = Command::new(ticketcd_binary());
-    let output = command.args(["run", "no-fsync.toml", "--seed", "1", "--fail-fast"]).current_dir(directory.path()).output().unwrap();
-    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    ticketcd(&["run", "no-fsync.toml", "--seed", "1", "--fail-fast"]).current_dir(directory.path()).run().expect_code(1);
 }
 
 #[test]
@@ -245,11 +242,13 @@ fn faults_of_disks_are_left_out_where_the_device_opens_and_a_mount_is_forbidden(
         return;
     }
     // As in a container that has the device and not the capability.
-    let mut command = Command::new("setpriv");
-    command.args(["--no-new-privs", "--bounding-set=-sys_admin", "--inh-caps=-sys_admin", env!("CARGO_BIN_EXE_ticketcd")]);
-    command.args(["run", "kv", "--set", r#"fault=[{at="1s",inject.power_loss={target="m1",restart_after="1s"}}]"#]);
+    let without_capability = ["setpriv", "--no-new-privs", "--bounding-set=-sys_admin", "--inh-caps=-sys_admin"];
     let directory = tempfile::tempdir().unwrap();
-    command.args(["--set", "cluster.members=1", "--set", "load.duration=3s", "--skip-unavailable-faults"]).current_dir(directory.path());
-    let output = command.output().unwrap();
-    assert!(output.status.success() && String::from_utf8_lossy(&output.stderr).contains("skipped: power"), "{output:?}");
+    ticketcd_via(&without_capability, &["run", "kv"])
+        .set(&[r#"fault=[{at="1s",inject.power_loss={target="m1",restart_after="1s"}}]"#, "cluster.members=1", "load.duration=3s"])
+        .arg("--skip-unavailable-faults")
+        .current_dir(directory.path())
+        .run()
+        .expect_code(0)
+        .expect_stderr("skipped: power");
 }

@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use ticketcd_history::event::Event;
 use ticketcd_history::reader::HistoryReader;
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_judge::checks::check_run;
 use ticketcd_judge::core::verdict::Verdict;
+
+use crate::support::ticketcd;
 
 /// What a golden run must give.
 #[derive(serde::Deserialize)]
@@ -77,15 +79,12 @@ fn a_golden_run_keeps_its_verdict_and_its_evidence() {
 
 #[test]
 fn a_golden_run_can_be_printed_and_packed_again() {
-    let ticketcd = || Command::new(env!("CARGO_BIN_EXE_ticketcd"));
     for directory in golden() {
         let (run, scratch) = (directory.join("run"), tempfile::tempdir().unwrap());
         let (lines, packed) = (scratch.path().join("lines"), scratch.path().join("packed"));
-        let printed = ticketcd().args(["history", "cat"]).arg(&run).stdout(File::create(&lines).unwrap()).status().unwrap();
-        assert!(printed.success());
-        let mut pack = ticketcd();
-        pack.args(["history", "pack"]).arg(&lines).arg("--run-info").arg(run.join("run.json")).arg("--out").arg(&packed);
-        assert!(pack.stdout(Stdio::null()).status().unwrap().success());
+        ticketcd(&["history", "cat"]).arg(&run).stdout(File::create(&lines).unwrap()).spawn().finish().expect_code(0);
+        let pack = ticketcd(&["history", "pack"]).arg(&lines).arg("--run-info").arg(run.join("run.json")).arg("--out").arg(&packed);
+        pack.stdout(Stdio::null()).spawn().finish().expect_code(0);
         assert_eq!(events(&packed), events(&run), "{}", directory.display());
     }
 }

@@ -7,13 +7,12 @@ use std::io::Write;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::symlink;
 use std::path::Path;
-use std::process::{Command, Output};
 
 use flate2::Compression;
 use flate2::write::DeflateEncoder;
 use serde_json::Value;
 
-use crate::support::ticketcd_binary;
+use crate::support::{Output, read_json, ticketcd};
 
 /// Scripts that answer every order with a conflict. Only bash runs the second.
 const PYTHON: &str = "import sys\nfor _ in sys.stdin:\n    print('{\"conflict\": true}', flush=True)\n";
@@ -65,28 +64,25 @@ fn write(folder: &Path, files: &[Zipped<'_>]) {
 }
 
 fn grade(directory: &Path, export: &str) -> Output {
-    let mut command = Command::new(ticketcd_binary());
-    command.args(["grade", export, "--seeds", "1", "--out", "out"]).current_dir(directory).env("COLUMNS", "400");
-    let quick = ["cluster.members=1", "cluster.election_timeout=100ms", "cluster.heartbeat_interval=10ms", "dataset.users=5"];
-    for setting in ["load.duration=1s", "load.buyers=1", "load.strategy.command.timeout=30s"].into_iter().chain(quick) {
-        command.args(["--set", setting]);
-    }
-    command.output().unwrap()
+    ticketcd(&["grade", export, "--seeds", "1", "--out", "out"])
+        .set(&["load.duration=1s", "load.buyers=1", "load.strategy.command.timeout=30s"])
+        .set(&["cluster.members=1", "cluster.election_timeout=100ms", "cluster.heartbeat_interval=10ms", "dataset.users=5"])
+        .current_dir(directory)
+        .env("COLUMNS", "400")
+        .run()
 }
 
 /// Asserts that the table has these rows and no other: those whose script answered orders, and those with a reason instead.
 fn assert_rows(directory: &Path, output: &Output, responded: &[&str], not_run: &[(&str, &str)]) {
-    let table = String::from_utf8_lossy(&output.stdout);
-    let context = format!("{table}{}", String::from_utf8_lossy(&output.stderr));
-    let rows: BTreeMap<&str, &str> = table.lines().skip(1).filter_map(|line| line.split_once("  ")).collect();
-    assert_eq!(rows.len(), responded.len() + not_run.len(), "{context}");
-    let matrix: Value = serde_json::from_slice(&fs::read(directory.join("out/matrix.json")).unwrap()).unwrap();
+    let rows: BTreeMap<&str, &str> = output.stdout.lines().skip(1).filter_map(|line| line.split_once("  ")).collect();
+    assert_eq!(rows.len(), responded.len() + not_run.len(), "{output}");
+    let matrix = read_json(&directory.join("out/matrix.json"));
     for name in responded {
         let run = matrix["rows"].as_array().unwrap().iter().find(|run| run["variant"] == *name);
-        assert!(rows.contains_key(name) && run.is_some_and(|run| run["conflict"].as_u64() > Some(0)), "{name}: {context}");
+        assert!(rows.contains_key(name) && run.is_some_and(|run| run["conflict"].as_u64() > Some(0)), "{name}: {output}");
     }
     for (name, reason) in not_run {
-        assert!(rows.get(name).is_some_and(|row| row.contains("not run") && row.contains(reason)), "{name}: {context}");
+        assert!(rows.get(name).is_some_and(|row| row.contains("not run") && row.contains(reason)), "{name}: {output}");
         let is_listed = |text: &Value| text.as_str().unwrap().starts_with(&format!("{name}: "));
         assert!(matrix["not_run"].as_array().unwrap().iter().any(is_listed), "{name}: {matrix}");
     }
@@ -124,7 +120,7 @@ fn scripts_are_run_as_students_save_them_and_keep_their_names() {
     );
     symlink("..", class.join("late/circle")).unwrap();
     let output = grade(directory.path(), "class");
-    assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
+    output.expect_code(0);
     let responded = ["e\u{301}le\u{300}ve \"1\"", "अनन्या", "张伟", "Müller", "Student A_4711", "two/first.sh", "two/second.sh"];
     let not_run = [
         ("many", "it has 4 scripts"),
@@ -168,7 +164,7 @@ fn zips_are_unpacked_within_their_folders_and_none_stops_the_class() {
     ]);
     fs::write(directory.path().join("export.zip"), export).unwrap();
     let output = grade(directory.path(), "export.zip");
-    assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
+    output.expect_code(0);
     let not_run = [
         ("deep", "nested too deeply"),
         ("cut", "damaged or incomplete"),
@@ -193,7 +189,7 @@ fn a_run_that_fails_does_not_stop_the_class() {
     let greedy = BASH.replace("while", "mkdir -p out/b-1/taken\nwhile");
     write(&directory.path().join("class"), &[file("a.sh", &greedy), file("b.sh", BASH), file("c.sh", BASH)]);
     let output = grade(directory.path(), "class");
-    assert_eq!(output.status.code(), Some(6), "{}", String::from_utf8_lossy(&output.stderr));
+    output.expect_code(6);
     assert_rows(directory.path(), &output, &["a", "c"], &[("b", "its run failed")]);
 }
 
@@ -204,9 +200,7 @@ fn an_export_without_a_script_is_refused_with_the_reasons() {
     for (export, words) in
         [("class", "ana: it has no script, only buy.rar"), ("export.rar", "pass a folder or a zip"), ("none", "No such file")]
     {
-        let output = grade(directory.path(), export);
-        let message = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.code() == Some(64) && message.contains(words), "{message}");
+        grade(directory.path(), export).expect_code(64).expect_stderr(words);
         assert_eq!(fs::read_dir(directory.path().join("out")).into_iter().flatten().count(), 0);
     }
 }

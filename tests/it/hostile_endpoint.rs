@@ -4,14 +4,15 @@
 mod protobuf;
 mod server;
 
-use std::process::{Output, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 
 use ticketcd_base::printable::is_hidden;
-use tokio::process::Command;
 use tokio::task::JoinSet;
 
 use server::{EVERY, Endpoint, Wrong};
+
+use crate::support::{Output, ticketcd};
 
 /// Every command that takes `--endpoints`.
 const COMMANDS: [&[&str]; 7] = [
@@ -29,27 +30,18 @@ const LIMIT: &str = "2s";
 const PATIENCE: Duration = Duration::from_secs(20);
 
 async fn run(command: &[&str], endpoints: &str) -> Output {
-    let child = Command::new(env!("CARGO_BIN_EXE_ticketcd"))
-        .args(command)
-        .args(["--endpoints", endpoints, "--command-timeout", LIMIT])
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .kill_on_drop(true)
-        .spawn()
-        .unwrap();
-    tokio::time::timeout(PATIENCE, child.wait_with_output()).await.expect("the command hangs").unwrap()
+    ticketcd(command).args(&["--endpoints", endpoints, "--command-timeout", LIMIT]).stdin(Stdio::null()).run_within(PATIENCE).await
 }
 
 /// Runs a command against an endpoint that answers in this way. Returns its exit code and its standard error, which is short and safe.
 async fn against(wrong: Wrong, command: &[&str]) -> (i32, String) {
     let endpoint = Endpoint::start(wrong).await;
     let output = run(command, &endpoint.address.to_string()).await;
-    let text = String::from_utf8(output.stderr).unwrap();
+    let text = output.stderr;
     assert!(!text.contains("panicked") && text.len() < 20_000, "{wrong:?} {command:?}: {text}");
     assert!(!text.chars().any(|letter| letter != '\n' && is_hidden(letter)), "{wrong:?} {command:?}: {text:?}");
     assert!(!text.lines().any(|line| line.starts_with("FORGED")), "{wrong:?} {command:?}: {text:?}");
-    (output.status.code().unwrap_or_else(|| panic!("{wrong:?} {command:?} was killed: {text}")), text)
+    (output.code.unwrap_or_else(|| panic!("{wrong:?} {command:?} was killed: {text}")), text)
 }
 
 /// What a command ends with. `Wrong::Nothing` has only the responses of a shop that is never written to.
@@ -129,9 +121,9 @@ async fn every_command_ends_in_time_whatever_is_answered() {
 async fn endpoints_of_different_clusters_are_refused() {
     let (first, second) = (Endpoint::start(Wrong::Nothing).await, Endpoint::of_cluster(Wrong::Nothing, 8).await);
     for command in COMMANDS {
-        let output = run(command, &format!("{},{}", first.address, second.address)).await;
-        let text = String::from_utf8(output.stderr).unwrap();
-        assert_eq!(output.status.code(), Some(64), "{command:?}: {text}");
-        assert!(text.contains("are members of different clusters"), "{command:?}: {text}");
+        run(command, &format!("{},{}", first.address, second.address))
+            .await
+            .expect_code(64)
+            .expect_stderr("are members of different clusters");
     }
 }

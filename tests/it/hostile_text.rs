@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Output};
 
 use serde_json::Value;
 use ticketcd_base::printable::is_hidden;
@@ -10,13 +9,10 @@ use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Put, Request};
 
 use crate::member::{Member, TIMEOUT};
+use crate::support::{read_json, ticketcd};
 
 /// Fills the clipboard, clears the screen, forges a line, turns the text around, and hides a part of it.
 const HOSTILE: &str = "x\u{1b}]52;c;eA==\u{7}\u{1b}[2J\u{9b}31m\nFORGED\r\u{202e}y\u{200b}\u{feff}\u{e0041}";
-
-fn ticketcd(arguments: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_ticketcd")).args(arguments).output().unwrap()
-}
 
 fn assert_shown(what: &str, bytes: &[u8]) {
     let text = String::from_utf8(bytes.to_vec()).unwrap();
@@ -45,21 +41,21 @@ fn every_report_of_a_shared_run_shows_what_it_would_otherwise_obey() {
     let run = directory.path().join("run");
     let path = run.to_str().unwrap();
     let generated = ["history", "generate", "--operations", "2000", "--tickets", "3", "--buyers", "20", "--seed", "4", "--out", path];
-    assert!(ticketcd(&generated).status.success());
-    let mut info: Value = serde_json::from_slice(&fs::read(run.join("run.json")).unwrap()).unwrap();
+    ticketcd(&generated).run().expect_code(0);
+    let mut info = read_json(&run.join("run.json"));
     spoil(&mut info);
     fs::write(run.join("run.json"), info.to_string()).unwrap();
     for arguments in [&["check"][..], &["check", "--json"], &["report"], &["history", "cat"]] {
-        let output = ticketcd(&[arguments, &[path]].concat());
-        assert!([0, 2].contains(&output.status.code().unwrap()), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
-        assert_shown(&format!("{arguments:?}"), &output.stdout);
-        assert_shown(&format!("standard error of {arguments:?}"), &output.stderr);
+        let output = ticketcd(&[arguments, &[path]].concat()).run();
+        assert!([0, 2].contains(&output.code.unwrap()), "{arguments:?}: {}", output.stderr);
+        assert_shown(&format!("{arguments:?}"), output.stdout.as_bytes());
+        assert_shown(&format!("standard error of {arguments:?}"), output.stderr.as_bytes());
     }
     for file in ["report.html", "junit.xml", "summary.md", "result.json"] {
         assert_shown(file, &fs::read(run.join(file)).unwrap());
     }
     // For programs it is exact.
-    let result: Value = serde_json::from_slice(&fs::read(run.join("result.json")).unwrap()).unwrap();
+    let result = read_json(&run.join("result.json"));
     assert!(result["scenario"].as_str().unwrap().ends_with(HOSTILE));
 }
 
@@ -67,11 +63,10 @@ fn every_report_of_a_shared_run_shows_what_it_would_otherwise_obey() {
 fn an_error_shows_the_name_of_a_file_that_it_would_otherwise_obey() {
     let path = format!("/no/such/{HOSTILE}");
     for arguments in [["check", &path], ["scenario", "show"]] {
-        let output = ticketcd(&[arguments[0], arguments[1], &path][..if arguments[0] == "check" { 2 } else { 3 }]);
-        assert!(!output.status.success());
+        let output = ticketcd(&[arguments[0], arguments[1], &path][..if arguments[0] == "check" { 2 } else { 3 }]).run();
+        assert!(output.code != Some(0));
         assert!(Path::new(&path).parent().is_some_and(|parent| !parent.exists()));
-        let text = String::from_utf8(output.stderr).unwrap();
-        assert!(!text.chars().any(|letter| letter != '\n' && is_hidden(letter)), "{text:?}");
+        assert!(!output.stderr.chars().any(|letter| letter != '\n' && is_hidden(letter)), "{:?}", output.stderr);
     }
 }
 
@@ -93,13 +88,11 @@ async fn a_query_of_hostile_and_huge_values_shows_them_cut() {
     put("search:type:concert", format!(r#"["e1","{huge}"]"#)).await;
     let endpoint = member.endpoint().to_string();
     let query = ["query", "search", "--type", "concert", "--endpoints", &endpoint];
-    let output = ticketcd(&query);
-    assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
-    assert_shown("query search", &output.stdout);
-    let text = String::from_utf8(output.stdout).unwrap();
-    assert!(text.contains('…') && text.len() < 10_000, "{} bytes", text.len());
-    let output = ticketcd(&[&query[..], &["--json"]].concat());
-    let response: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let output = ticketcd(&query).run();
+    output.expect_code(0);
+    assert_shown("query search", output.stdout.as_bytes());
+    assert!(output.stdout.contains('…') && output.stdout.len() < 10_000, "{} bytes", output.stdout.len());
+    let response = ticketcd(&[&query[..], &["--json"]].concat()).run().json();
     assert!(response["events"].as_array().unwrap().iter().any(|event| event["name"] == HOSTILE));
 }
 
@@ -111,10 +104,9 @@ fn a_wrong_argument_is_shown_and_not_obeyed() {
         &["check", "--memory", HOSTILE, "x"],
         &["hunt", "--out", HOSTILE, "--runs", "1", "--etcd", "x"],
     ] {
-        let output = ticketcd(arguments);
-        assert_eq!(output.status.code(), Some(64), "{arguments:?}");
-        let text = String::from_utf8(output.stderr).unwrap();
-        assert!(!text.chars().any(|letter| letter != '\n' && is_hidden(letter)), "{arguments:?}: {text:?}");
+        let output = ticketcd(arguments).run();
+        output.expect_code(64);
+        assert!(!output.stderr.chars().any(|letter| letter != '\n' && is_hidden(letter)), "{arguments:?}: {:?}", output.stderr);
     }
 }
 
@@ -134,8 +126,8 @@ async fn a_purchase_at_a_hostile_event_forges_no_line() {
     }
     let endpoint = member.endpoint().to_string();
     for (quantity, code) in [("pink=1", 0), ("pink=9", 1)] {
-        let output = ticketcd(&["buy", "e1", "--buyer", "ann", quantity, "--endpoints", &endpoint]);
-        assert_eq!(output.status.code(), Some(code), "{}", String::from_utf8_lossy(&output.stderr));
-        assert_shown("buy", &output.stdout);
+        let output = ticketcd(&["buy", "e1", "--buyer", "ann", quantity, "--endpoints", &endpoint]).run();
+        output.expect_code(code);
+        assert_shown("buy", output.stdout.as_bytes());
     }
 }

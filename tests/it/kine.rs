@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use ticketcd_client::etcd::{Endpoint, Security};
 use tokio::process::{Child, Command};
 
-use crate::support::{Prerequisite, eventually, require, ticketcd_binary, unwrapped};
+use crate::support::{Output, Prerequisite, eventually, read_json, require, ticketcd};
 
 /// How long a command may take at the very most: a child that hangs fails the test.
 const PATIENCE: Duration = Duration::from_secs(240);
@@ -61,15 +61,17 @@ impl Kine {
         Some(Self { _process: process, url: url()?, directory })
     }
 
-    async fn ended(&self, arguments: &[&str]) -> (i32, String) {
-        self.ended_at(&self.url, arguments).await
+    async fn run(&self, arguments: &[&str]) -> Output {
+        self.run_at(&self.url, arguments).await
     }
 
-    async fn ended_at(&self, endpoints: &str, arguments: &[&str]) -> (i32, String) {
-        let mut command = Command::new(ticketcd_binary());
-        command.args(arguments).args(["--endpoints", endpoints]).current_dir(self.directory.path()).stdin(Stdio::null()).kill_on_drop(true);
-        let output = tokio::time::timeout(PATIENCE, command.output()).await.expect("the command hangs").unwrap();
-        (output.status.code().unwrap(), unwrapped(&[output.stdout, output.stderr].concat()))
+    async fn run_at(&self, endpoints: &str, arguments: &[&str]) -> Output {
+        ticketcd(arguments)
+            .args(&["--endpoints", endpoints])
+            .current_dir(self.directory.path())
+            .stdin(Stdio::null())
+            .run_within(PATIENCE)
+            .await
     }
 
     fn text(&self, file: &str) -> String {
@@ -77,7 +79,7 @@ impl Kine {
     }
 
     fn json(&self, file: &str) -> Value {
-        serde_json::from_str(&self.text(file)).unwrap()
+        read_json(&self.directory.path().join(file))
     }
 
     /// Its revision, and every key with its last write.
@@ -104,8 +106,8 @@ async fn kine_gets_a_verdict_that_names_what_was_not_checked_and_is_left_clean()
     let Some(kine) = Kine::start(&[]).await else { return };
     let (_, before) = kine.content().await;
     let run = ["run", "kubernetes", "--skip-unavailable-faults", "--set", "load.duration=6s", "--out", "run"];
-    let (exit, text) = kine.ended(&[&run[..], &WITHOUT_CANCELLATIONS, &["--set", "load.workload.kubernetes.watch=3"]].concat()).await;
-    assert_eq!(exit, 0, "{text}");
+    let output = kine.run(&[&run[..], &WITHOUT_CANCELLATIONS, &["--set", "load.workload.kubernetes.watch=3"]].concat()).await;
+    output.expect_code(0);
     assert_eq!(kine.content().await.1, before);
 
     let result = kine.json("run/result.json");
@@ -130,7 +132,7 @@ async fn kine_gets_a_verdict_that_names_what_was_not_checked_and_is_left_clean()
         assert!(evidence(check, of) > 0, "{check} has no {of}");
     }
     assert!(checks.iter().all(|check| check["name"] != "leases"), "{checks:?}");
-    for shown in [text, kine.text("run/report.html"), kine.text("run/summary.md"), result["notes"].to_string()] {
+    for shown in [output.unwrapped(), kine.text("run/report.html"), kine.text("run/summary.md"), result["notes"].to_string()] {
         for part in ["This store is not etcd", "DeleteRange; serializable reads", "the version of a key"] {
             assert!(shown.contains(part), "{part} is not in {shown}");
         }
@@ -142,19 +144,19 @@ async fn verify_runs_what_the_store_supports_and_applies_no_bug_of_the_version_t
     // This release of etcd loses data.
     let Some(kine) = Kine::start(&["--emulated-etcd-version", "3.5.1"]).await else { return };
     let (_, before) = kine.content().await;
-    let (exit, text) = kine.ended(&["verify", "--verbose", "--out", "verify"]).await;
+    let output = kine.run(&["verify", "--verbose", "--out", "verify"]).await;
     let result = kine.json("verify/kubernetes/result.json");
     // Whether an event follows a cancellation is up to a race.
     let mut found = anomalies(&result);
-    assert_eq!((exit, found.len()), if found.contains(AFTER_CANCELLATION) { (1, 1) } else { (0, 0) }, "{text}");
+    assert_eq!((output.code, found.len()), if found.contains(AFTER_CANCELLATION) { (Some(1), 1) } else { (Some(0), 0) }, "{output}");
     found.remove(AFTER_CANCELLATION);
-    assert!(found.is_empty(), "{text}");
+    assert!(found.is_empty(), "{output}");
     assert_eq!(kine.content().await.1, before);
 
     assert_eq!(kine.json("verify/matrix.json")["verification"]["open_bugs"], json!([]));
     assert_eq!((&result["etcd"]["version"], &result["etcd"]["known_bad"]), (&json!("3.5.1"), &Value::Null));
-    assert!(!text.contains("etcd#") && !text.contains("etcd 3.5.1"), "{text}");
-    for shown in [text, kine.text("verify/report.html")] {
+    assert!(!output.unwrapped().contains("etcd#") && !output.unwrapped().contains("etcd 3.5.1"), "{output}");
+    for shown in [output.unwrapped(), kine.text("verify/report.html")] {
         for part in ["The scenario sale was skipped", "The scenario api was skipped", "The scenario locks was skipped", "version of a key"]
         {
             assert!(shown.contains(part), "{part} is not in {shown}");
@@ -169,11 +171,11 @@ async fn capacity_measures_the_store_and_leaves_it_clean() {
     let capacity = ["capacity", "kubernetes", "--objective", "update.response.p50 below 5s", "--out", "run"];
     let short = ["--set", "load.duration=12s", "--set", "load.arrivals.search.step=1s"];
     let small = ["--set", "load.buyers=32", "--set", "load.workload.kubernetes.objects=100"];
-    let (exit, text) = kine.ended(&[&capacity[..], &short, &small, &WITHOUT_CANCELLATIONS].concat()).await;
+    let output = kine.run(&[&capacity[..], &short, &small, &WITHOUT_CANCELLATIONS].concat()).await;
     let result = kine.json("run/result.json");
     // Whether a rate is sustained in so short a search is up to the machine.
-    assert_eq!(exit, if result["capacity"]["per_second"].is_null() { 3 } else { 0 }, "{text}");
-    assert!(!result["capacity"]["steps"].as_array().unwrap().is_empty() && text.contains("skipped: compaction"), "{text}");
+    output.expect_code(if result["capacity"]["per_second"].is_null() { 3 } else { 0 });
+    assert!(!result["capacity"]["steps"].as_array().unwrap().is_empty() && output.unwrapped().contains("skipped: compaction"), "{output}");
     assert_eq!(kine.content().await.1, before);
 }
 
@@ -186,9 +188,10 @@ async fn a_guarded_deletion_that_succeeds_on_a_key_that_is_gone_is_a_violation()
     for seconds in [4, 12, 40] {
         let (out, duration) = (format!("run-{seconds}"), format!("load.duration={seconds}s"));
         let deleting = ["--set", "load.workload.kubernetes={objects=120,create=30,delete=40,watch=0}", "--set", &duration, "--out", &out];
-        let (exit, text) = kine.ended(&[&run[..], &deleting].concat()).await;
+        let output = kine.run(&[&run[..], &deleting].concat()).await;
         if anomalies(&kine.json(&format!("{out}/result.json"))).contains("branch guard_ignored") {
-            return assert_eq!(exit, 1, "{text}");
+            output.expect_code(1);
+            return;
         }
     }
     panic!("no deletion of a compacted key succeeded");
@@ -199,15 +202,13 @@ async fn what_the_store_cannot_run_is_refused_before_anything_is_written() {
     let Some(kine) = Kine::start(&[]).await else { return };
     let before = kine.content().await;
     for scenario in ["quickstart", "kv", "api"] {
-        let (exit, text) = kine.ended(&["run", scenario, "--set", "cluster.flags=[]", "--out", "run"]).await;
-        assert_eq!(exit, 64, "{text}");
-        assert!(
-            text.contains(&format!("the scenario {scenario} needs: transactions")) && text.contains("Run the scenario kubernetes"),
-            "{text}"
-        );
+        kine.run(&["run", scenario, "--set", "cluster.flags=[]", "--out", "run"])
+            .await
+            .expect_code(64)
+            .expect_unwrapped(&format!("the scenario {scenario} needs: transactions"))
+            .expect_unwrapped("Run the scenario kubernetes");
     }
-    let (exit, text) = kine.ended(&["run", "verify-kubernetes", "--dry-run"]).await;
-    assert!(exit == 0 && text.contains("This store is not etcd"), "{text}");
+    kine.run(&["run", "verify-kubernetes", "--dry-run"]).await.expect_code(0).expect_unwrapped("This store is not etcd");
     assert_eq!(kine.content().await, before, "not even the revision has changed");
     assert!(!kine.directory.path().join("run").exists());
 }
@@ -218,14 +219,14 @@ async fn keys_that_were_kept_are_removed_by_dataset_clean() {
     let (_, before) = kine.content().await;
     // More than a page of keys.
     let small = ["--set", "load.duration=1s", "--set", "load.workload.kubernetes={objects=1100,object_size=16,watch=0}"];
-    let (exit, text) =
-        kine.ended(&[&["run", "verify-kubernetes", "--prefix", "kept/", "--keep-data", "--out", "run"][..], &small].concat()).await;
-    assert_eq!(exit, 0, "{text}");
+    kine.run(&[&["run", "verify-kubernetes", "--prefix", "kept/", "--keep-data", "--out", "run"][..], &small].concat())
+        .await
+        .expect_code(0);
     let (_, kept) = kine.content().await;
     let (ours, others): (Vec<_>, Vec<_>) = kept.into_iter().partition(|(key, _)| key.starts_with("kept/"));
     assert!(ours.len() > 1_000 && others == before, "{others:?}");
-    let (exit, text) = kine.ended(&["dataset", "clean", "--prefix", "kept/"]).await;
-    assert!(exit == 0 && text.replace(',', "").contains(&format!("Removed {} keys", ours.len())), "{text}");
+    let output = kine.run(&["dataset", "clean", "--prefix", "kept/"]).await;
+    assert!(output.code == Some(0) && output.unwrapped().replace(',', "").contains(&format!("Removed {} keys", ours.len())), "{output}");
     assert_eq!(kine.content().await.1, before);
 }
 
@@ -234,7 +235,10 @@ async fn keys_that_were_kept_are_removed_by_dataset_clean() {
 async fn endpoints_of_two_stores_are_refused() {
     let (Some(first), Some(second)) = (Kine::start(&[]).await, Kine::start(&[]).await) else { return };
     let (_, before) = first.content().await;
-    let (exit, text) = first.ended_at(&format!("{},{}", first.url, second.url), &["run", "verify-kubernetes", "--out", "run"]).await;
-    assert!(exit == 6 && text.contains("may belong to different stores"), "{exit}: {text}");
+    first
+        .run_at(&format!("{},{}", first.url, second.url), &["run", "verify-kubernetes", "--out", "run"])
+        .await
+        .expect_code(6)
+        .expect_unwrapped("may belong to different stores");
     assert_eq!(first.content().await.1, before);
 }

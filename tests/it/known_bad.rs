@@ -1,8 +1,8 @@
 //! A known-bad release of etcd must be convicted by the whole tool.
 
-use std::process::Command;
-
 use serde_json::Value;
+
+use crate::support::ticketcd;
 
 /// How often it may get away.
 const TRIES: u64 = 5;
@@ -12,18 +12,16 @@ fn etcd_3_5_1_is_convicted_of_letting_members_drift_apart() {
     let directory = tempfile::tempdir().unwrap();
     for seed in 1..=TRIES {
         let out = format!("run-{seed}");
-        let output = Command::new(env!("CARGO_BIN_EXE_ticketcd"))
-            .args(["run", "crash-recovery", "--etcd", "3.5.1", "--fail-fast", "--json", "--seed", &seed.to_string(), "--out", &out])
-            .current_dir(directory.path())
-            .output()
-            .unwrap();
-        let said = String::from_utf8_lossy(&output.stderr);
-        let result: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {said}"));
+        let output =
+            ticketcd(&["run", "crash-recovery", "--etcd", "3.5.1", "--fail-fast", "--json", "--seed", &seed.to_string(), "--out", &out])
+                .current_dir(directory.path())
+                .run();
+        let result = output.json();
         assert!(result["etcd"]["known_bad"].as_str().is_some_and(|bug| bug.contains("13766")), "the run says what it ran on");
-        match output.status.code() {
+        match output.code {
             Some(1) => return convicted_of_divergence(&result),
             Some(0) => {}
-            code => panic!("exit {code:?}: {said}"),
+            _ => panic!("{output}"),
         }
     }
     panic!("not convicted in {TRIES} tries");

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Output, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 
 use etcd_client::{Client, ConnectOptions, MemberAddOptions};
@@ -13,7 +13,7 @@ use ticketcd_testbed::net::{LinkTable, Proxy, ProxyOptions, Side};
 use ticketcd_testbed::testbed::{Route, local};
 use tokio::process::{Child, Command};
 
-use crate::support::{etcd_binary, eventually, local_options, ticketcd_binary};
+use crate::support::{etcd_binary, eventually, local_options, ticketcd};
 
 const VOTER: MemberIndex = MemberIndex(0);
 const LEARNER: MemberIndex = MemberIndex(1);
@@ -80,22 +80,25 @@ async fn a_learner_among_the_endpoints_is_named_and_nothing_is_written() {
         let before = client.get("key", None).await.unwrap().header().unwrap().revision();
 
         for endpoints in [learner.url.clone(), format!("{voter},{}", learner.url), format!("{},{voter}", learner.url)] {
-            let mut command = Command::new(ticketcd_binary());
-            command.args(["run", "demo-safe", "--seed", "1", "--out", "refused", "--endpoints", &endpoints]).current_dir(directory.path());
+            let mut command =
+                ticketcd(&["run", "demo-safe", "--seed", "1", "--out", "refused", "--endpoints", &endpoints]).current_dir(directory.path());
             if let Some((name, password)) = &user {
-                command.env("ETCDCTL_USER", name).env("ETCDCTL_PASSWORD", password);
+                command = command.env("ETCDCTL_USER", name).env("ETCDCTL_PASSWORD", password);
             }
-            let Output { status, stderr, .. } = command.output().await.unwrap();
-            let text = String::from_utf8_lossy(&stderr);
-            assert_eq!(status.code(), Some(6), "{text}");
-            assert!(text.contains(&format!("{} is a learner", learner.url)) && text.contains("omit it, or promote it"), "{text}");
+            command
+                .run_async()
+                .await
+                .expect_code(6)
+                .expect_stderr(&format!("{} is a learner", learner.url))
+                .expect_stderr("omit it, or promote it");
         }
         // It is named, too, where it is no endpoint.
         if !auth {
-            let mut command = Command::new(ticketcd_binary());
-            let output = command.args(["run", "kv", "--dry-run", "--endpoints", &voter]).output().await.unwrap();
-            let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-            assert!(output.status.success() && text.contains("learner is a learner: it gets no requests"), "{text}");
+            ticketcd(&["run", "kv", "--dry-run", "--endpoints", &voter])
+                .run_async()
+                .await
+                .expect_code(0)
+                .expect_text("learner is a learner: it gets no requests");
         }
         assert_eq!(client.get("key", None).await.unwrap().header().unwrap().revision(), before);
         assert!(!directory.path().join("refused").exists());

@@ -1,29 +1,21 @@
 //! `ticketcd lesson`, as a class sees it.
 
-use std::process::{Command, Output};
-
 use itertools::Itertools as _;
 
-use crate::support::{Prerequisite, require, ticketcd_binary};
-
-fn lesson(arguments: &[&str]) -> (Output, String) {
-    let output = Command::new(ticketcd_binary()).arg("lesson").args(arguments).output().unwrap();
-    let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    (output, text)
-}
+use crate::support::{Prerequisite, require, ticketcd};
 
 #[test]
 fn a_lesson_asks_runs_and_explains() {
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().join("run").display().to_string();
-    let (output, text) = lesson(&["oversell", "--no-wait", "--out", &out]);
-    assert_eq!(output.status.code(), Some(0), "{text}{}", String::from_utf8_lossy(&output.stderr));
-    let place = |part: &str| text.find(part).unwrap_or_else(|| panic!("no {part:?} in {text}"));
+    let output = ticketcd(&["lesson", "oversell", "--no-wait", "--out", &out]).run();
+    output.expect_code(0);
+    let place = |part: &str| output.stdout.find(part).unwrap_or_else(|| panic!("no {part:?} in {output}"));
     let order =
         ["60 buyers want the same tickets", "  2  more than exist", "VIOLATION", "should be", "(r reads the stock", "Answer 2", &out];
-    assert!(order.map(place).is_sorted(), "{text}");
+    assert!(order.map(place).is_sorted(), "{output}");
     // Both buyers of the violation are drawn.
-    assert!(text.lines().filter(|line| line.trim_start().starts_with("buyer ") && line.contains('W')).count() >= 2, "{text}");
+    assert!(output.stdout.lines().filter(|line| line.trim_start().starts_with("buyer ") && line.contains('W')).count() >= 2, "{output}");
 }
 
 #[test]
@@ -32,10 +24,10 @@ fn one_purchase_is_drawn_from_its_request_to_its_commit() {
         return;
     }
     let directory = tempfile::tempdir().unwrap();
-    let (output, text) = lesson(&["purchase", "--no-wait", "--out", directory.path().to_str().unwrap()]);
-    assert_eq!(output.status.code(), Some(0), "{output:?}");
+    let output = ticketcd(&["lesson", "purchase", "--no-wait", "--out", directory.path().to_str().unwrap()]).run();
+    let text = &output.expect_code(0).stdout;
     let page = std::fs::read_to_string(directory.path().join("report.html")).unwrap();
-    for shown in [&text, &page] {
+    for shown in [text, &page] {
         let (_, diagram) = shown.split_once("  request\n").unwrap_or_else(|| panic!("{shown}"));
         let (in_flight, _) = diagram.split_once("response: OK").unwrap();
         assert!(in_flight.matches("fsync of entr").count() >= 2 && in_flight.contains("MsgAppResp"), "{in_flight}");
@@ -45,11 +37,9 @@ fn one_purchase_is_drawn_from_its_request_to_its_commit() {
 
 #[test]
 fn lessons_are_listed_and_another_scenario_is_none() {
-    let (output, text) = lesson(&[]);
-    assert!(output.status.success() && ["oversell", "quorum", "upgrade"].iter().all(|name| text.contains(name)), "{text}");
-    let (output, _) = lesson(&["quickstart"]);
-    assert_eq!(output.status.code(), Some(64));
-    assert!(String::from_utf8_lossy(&output.stderr).contains("no [lesson] table"));
+    let output = ticketcd(&["lesson"]).run();
+    assert!(output.code == Some(0) && ["oversell", "quorum", "upgrade"].iter().all(|name| output.stdout.contains(name)), "{output}");
+    ticketcd(&["lesson", "quickstart"]).run().expect_code(64).expect_stderr("no [lesson] table");
 }
 
 #[test]
@@ -77,16 +67,15 @@ fn scripts_are_ranked_by_what_they_did_and_none_stays_behind() {
         std::fs::write(scripts.join(name), text).unwrap();
     }
     let out = directory.path().join("out");
-    let mut command = Command::new(ticketcd_binary());
-    command.args(["grade", "--seeds", "1", "--out"]).arg(&out).arg(&scripts);
     // The first order of a process includes the start of Python, which takes seconds on an overloaded machine.
     let patient = ["load.strategy.command.timeout=20s", "load.timeout=20s"];
-    for setting in ["load.duration=3s", "load.buyers=3", "dataset.events=1", "cluster.members=1"].into_iter().chain(patient) {
-        command.args(["--set", setting]);
-    }
-    let output = command.output().unwrap();
-    let text = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let output = ticketcd(&["grade", "--seeds", "1", "--out"])
+        .arg(&out)
+        .arg(&scripts)
+        .set(&["load.duration=3s", "load.buyers=3", "dataset.events=1", "cluster.members=1"])
+        .set(&patient)
+        .run();
+    let text = &output.expect_code(0).stdout;
     let place = |name: &str| text.find(name).unwrap_or_else(|| panic!("no {name} in {text}"));
     assert!(place("d-correct") < place("b-hanging") && place("d-correct") < place("c-foreign"), "{text}");
     assert!(place("b-hanging") < place("a-racy") && place("c-foreign") < place("a-racy"), "{text}");

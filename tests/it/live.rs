@@ -3,14 +3,11 @@
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::thread::JoinHandle;
 
-use serde_json::Value;
-
 use crate::browser::OpenPage;
-use crate::support::chromium;
-use crate::support::ticketcd_binary;
+use crate::support::{Running, chromium, read_json, ticketcd, ticketcd_binary};
 
 /// A projector.
 const SIZE: (u32, u32) = (1280, 720);
@@ -20,7 +17,7 @@ const PICTURES: &str = "TICKETCD_TEST_PICTURES";
 
 /// A run with a page.
 struct Run {
-    process: Child,
+    process: Running,
     url: String,
     /// Reads the rest of standard error, so that the run never waits for us.
     log: Option<JoinHandle<String>>,
@@ -28,12 +25,10 @@ struct Run {
 
 impl Run {
     fn start(arguments: &[&str], out: &Path, token: Option<&str>) -> Self {
-        let mut command = Command::new(ticketcd_binary());
         // Flags come before the `--` of `exec`.
-        command.arg(arguments[0]).arg("--live=0").arg("--out").arg(out).args(&arguments[1..]);
-        command.envs(token.map(|token| ("TICKETCD_LIVE_TOKEN", token)));
-        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
-        let mut process = command.spawn().unwrap();
+        let command = ticketcd(&[arguments[0], "--live=0", "--out"]).arg(out).args(&arguments[1..]);
+        let token = token.map(|token| ("TICKETCD_LIVE_TOKEN", token));
+        let mut process = command.envs(token.as_slice()).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
         let mut log = BufReader::new(process.stderr.take().unwrap());
         let mut line = String::new();
         while !line.contains("live: http://") {
@@ -123,7 +118,7 @@ fn a_viewer_sees_sales_rise_kills_the_leader_and_sees_the_next_one_and_the_verdi
     page.wait_for("document.querySelector('.verdict strong') !== null && document.getElementById('throughput') !== null");
     let log = run.end(130);
     assert!(page.evaluate("document.body.innerText").as_str().unwrap().contains("kill"), "the fault is part of the report");
-    let result: Value = serde_json::from_slice(&std::fs::read(out.join("result.json")).unwrap()).unwrap();
+    let result = read_json(&out.join("result.json"));
     assert_eq!(result["faults"].as_array().unwrap().len(), 2, "{:#}", result["faults"]);
     let verdict = page.evaluate("document.querySelector('.verdict strong').textContent");
     assert_eq!(verdict.as_str().unwrap(), result["verdict"].as_str().unwrap().replace('_', " "), "{log}");
@@ -151,7 +146,7 @@ fn the_buttons_inject_faults_into_the_load_of_a_program_and_of_drivers() {
         run.interrupt();
         page.wait_for("document.querySelector('.verdict strong') !== null");
         let log = run.end(130);
-        let result: Value = serde_json::from_slice(&std::fs::read(out.join("result.json")).unwrap()).unwrap();
+        let result = read_json(&out.join("result.json"));
         assert_eq!(result["faults"][0]["kind"], "kill", "{name}: {log}");
     }
 }
@@ -182,9 +177,7 @@ fn a_page_is_for_this_machine_or_for_who_knows_the_token() {
 
 #[test]
 fn other_machines_see_nothing_without_a_token() {
-    let output = Command::new(ticketcd_binary()).args(["run", "quickstart", "--live=0.0.0.0:0"]).output().unwrap();
-    assert_eq!(output.status.code(), Some(64));
-    assert!(String::from_utf8_lossy(&output.stderr).contains("set TICKETCD_LIVE_TOKEN"));
+    ticketcd(&["run", "quickstart", "--live=0.0.0.0:0"]).run().expect_code(64).expect_stderr("set TICKETCD_LIVE_TOKEN");
 }
 
 #[test]
@@ -200,8 +193,6 @@ fn an_address_is_a_port_with_or_without_a_host() {
         ("localhost".to_owned(), 64, "expected PORT, localhost:PORT or IP:PORT"),
         ("65536".to_owned(), 64, "up to 65535"),
     ] {
-        let mut command = Command::new(ticketcd_binary());
-        let output = command.args(["run", "quickstart", &format!("--live={address}")]).env("COLUMNS", "200").output().unwrap();
-        assert!(output.status.code() == Some(code) && String::from_utf8_lossy(&output.stderr).contains(part), "{address}: {output:?}");
+        ticketcd(&["run", "quickstart", &format!("--live={address}")]).env("COLUMNS", "200").run().expect_code(code).expect_stderr(part);
     }
 }

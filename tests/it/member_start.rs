@@ -4,7 +4,6 @@ use std::io::ErrorKind;
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use ticketcd_client::record::Sink;
@@ -13,7 +12,7 @@ use ticketcd_testbed::release::EtcdBinary;
 use ticketcd_testbed::testbed::local::{self, LocalOptions};
 use ticketcd_testbed::testbed::{Testbed, TestbedError};
 
-use crate::support::{etcd_binary, eventually, local_options, ticketcd_binary, unwrapped};
+use crate::support::{etcd_binary, eventually, local_options, ticketcd};
 
 /// A script that runs a line of shell, and then etcd.
 fn wrapper(directory: &Path, line: &str) -> PathBuf {
@@ -36,11 +35,17 @@ fn members_get_etcds_assertions_but_no_proxy_and_no_flag_from_the_environment() 
     let url = format!("http://{}", proxy.local_addr().unwrap());
     let etcd = wrapper(directory.path(), r#"echo "inherited: [$ETCD_VERIFY] [$ETCD_NAME]" >&2"#);
     let out = directory.path().join("run");
-    let mut command = Command::new(ticketcd_binary());
-    command.args(["run", "kv", "--set", "load.duration=1s", "--set", "load.buyers=2", "--etcd"]).arg(etcd).arg("--out").arg(&out);
-    command.envs(["HTTP_PROXY", "http_proxy", "HTTPS_PROXY", "https_proxy", "ALL_PROXY"].map(|name| (name, &url)));
-    let run = command.env_remove("NO_PROXY").env_remove("no_proxy").env("ETCD_VERIFY", "all").env("ETCD_NAME", "mine").output().unwrap();
-    assert_eq!(run.status.code(), Some(0), "{}", unwrapped(&[run.stdout, run.stderr].concat()));
+    ticketcd(&["run", "kv", "--set", "load.duration=1s", "--set", "load.buyers=2", "--etcd"])
+        .arg(etcd)
+        .arg("--out")
+        .arg(&out)
+        .envs(&["HTTP_PROXY", "http_proxy", "HTTPS_PROXY", "https_proxy", "ALL_PROXY"].map(|name| (name, url.as_str())))
+        .env_remove("NO_PROXY")
+        .env_remove("no_proxy")
+        .env("ETCD_VERIFY", "all")
+        .env("ETCD_NAME", "mine")
+        .run()
+        .expect_code(0);
     assert_eq!(proxy.accept().unwrap_err().kind(), ErrorKind::WouldBlock, "nothing connected to the proxy");
     assert!(std::fs::read_to_string(out.join("members/m1.log")).unwrap().contains("inherited: [all] []"));
 }

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::thread;
 use std::time::Duration;
 
@@ -13,6 +13,8 @@ use ticketcd_history::request::KeyValue;
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::writer::HistoryWriter;
 
+use crate::support::ticketcd;
+
 const MIB: u64 = 1 << 20;
 /// What may be allocated between two looks at the memory on a busy machine. Without a limit it would be two gigabytes.
 const SLACK: u64 = 700 * MIB;
@@ -22,7 +24,7 @@ fn run_with(directory: &Path, events: impl Iterator<Item = Event>) -> String {
     let run = directory.join("run");
     let path = run.to_str().unwrap();
     let generated = ["history", "generate", "--operations", "100", "--tickets", "2", "--buyers", "4", "--seed", "4", "--out", path];
-    assert!(Command::new(env!("CARGO_BIN_EXE_ticketcd")).args(generated).output().unwrap().status.success());
+    ticketcd(&generated).run().expect_code(0);
     let history = RunDir::new(&run).history();
     fs::remove_file(&history).unwrap();
     let mut writer = HistoryWriter::create(&history).unwrap();
@@ -46,12 +48,7 @@ fn tiny_events(count: u64) -> impl Iterator<Item = Event> {
 
 /// Checks a run. Returns the exit code, what was written to standard error, and the most memory that it had.
 fn check(run: &str, flags: &[&str]) -> (i32, String, u64) {
-    let mut child = Command::new(env!("CARGO_BIN_EXE_ticketcd"))
-        .args([&["check", run], flags].concat())
-        .stdout(Stdio::null())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
+    let mut child = ticketcd(&["check", run]).args(flags).stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
     let status = format!("/proc/{}/status", child.id());
     let mut peak = 0;
     loop {
@@ -66,9 +63,8 @@ fn check(run: &str, flags: &[&str]) -> (i32, String, u64) {
         }
         thread::sleep(Duration::from_millis(2));
     }
-    let output = child.wait_with_output().unwrap();
-    let text = String::from_utf8(output.stderr).unwrap();
-    (output.status.code().unwrap_or_else(|| panic!("killed: {text}")), text, peak)
+    let output = child.finish();
+    (output.code.unwrap_or_else(|| panic!("{output}")), output.stderr, peak)
 }
 
 #[test]

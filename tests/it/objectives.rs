@@ -1,14 +1,13 @@
 //! Objectives and bottlenecks, on a real etcd.
 
 use std::path::Path;
-use std::process::{Command, Output};
 
 use serde_json::Value;
 use ticketcd_history::event::Event;
 use ticketcd_history::reader::HistoryReader;
 use ticketcd_history::run_dir::RunDir;
 
-use crate::support::ticketcd_binary;
+use crate::support::{Output, read_json, ticketcd};
 
 /// A short sale on one member, with objectives.
 fn scenario(objectives: &str) -> String {
@@ -37,19 +36,10 @@ arrivals.closed = {{ think = "20ms" }}
     )
 }
 
-fn ticketcd(arguments: &[&str]) -> Output {
-    Command::new(ticketcd_binary()).args(arguments).output().unwrap()
-}
-
-fn result_of(directory: &Path) -> Value {
-    serde_json::from_slice(&std::fs::read(RunDir::new(directory).result()).unwrap()).unwrap()
-}
-
-/// The exit code of judging the directory again, as if its scenario had asked for these objectives.
-fn judged_again(directory: &Path, objectives: &str) -> (Option<i32>, String) {
+/// Checks the directory again, as if its scenario had asked for these objectives.
+fn judged_again(directory: &Path, objectives: &str) -> Output {
     std::fs::write(RunDir::new(directory).scenario(), scenario(objectives)).unwrap();
-    let output = ticketcd(&["check", directory.to_str().unwrap()]);
-    (output.status.code(), String::from_utf8(output.stdout).unwrap())
+    ticketcd(&["check"]).arg(directory).run()
 }
 
 #[test]
@@ -60,12 +50,12 @@ fn a_run_is_held_against_its_objectives_and_says_what_limited_it() {
     let impossible = "[[objective]]\nmetric = \"purchase.response.p50\"\nbelow = \"0.000001ms\"\n";
     std::fs::write(&file, scenario(&format!("{possible}{impossible}"))).unwrap();
     let directory = temporary.path().join("run");
-    let output = ticketcd(&["run", file.to_str().unwrap(), "--seed", "1", "--out", directory.to_str().unwrap()]);
-    let text = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(3), "{text}");
-    assert!(text.contains("MISSED    purchase.response.p50 was "), "{text}");
+    ticketcd(&["run", file.to_str().unwrap(), "--seed", "1", "--out", directory.to_str().unwrap()])
+        .run()
+        .expect_code(3)
+        .expect_text("MISSED    purchase.response.p50 was ");
 
-    let result = result_of(&directory);
+    let result = read_json(&RunDir::new(&directory).result());
     assert_eq!(result["verdict"], "objective_missed");
     let outcomes: Vec<&Value> = result["objectives"].as_array().unwrap().iter().map(|objective| &objective["outcome"]).collect();
     assert_eq!(outcomes, ["met", "missed"]);
@@ -75,15 +65,15 @@ fn a_run_is_held_against_its_objectives_and_says_what_limited_it() {
     assert_samples(&directory);
 
     // Judging is from the directory alone, so what it asks for decides.
-    assert_eq!(judged_again(&directory, possible).0, Some(0));
-    assert_eq!(judged_again(&directory, impossible).0, Some(3));
+    judged_again(&directory, possible).expect_code(0);
+    judged_again(&directory, impossible).expect_code(3);
     let unmeasured = "[[objective]]\nmetric = \"search.response.p50\"\nbelow = \"1h\"\n";
-    let (code, text) = judged_again(&directory, unmeasured);
-    assert!(text.contains("scenario.toml was modified after the run"), "{text}");
-    assert_eq!(code, Some(2), "an unmeasured objective is never met: {text}");
+    let output = judged_again(&directory, unmeasured);
+    output.expect_stdout("scenario.toml was modified after the run");
+    assert_eq!(output.code, Some(2), "an unmeasured objective is never met: {output}");
     std::fs::remove_file(RunDir::new(&directory).scenario()).unwrap();
-    let output = ticketcd(&["check", directory.to_str().unwrap()]);
-    assert_eq!(output.status.code(), Some(2), "the objectives are unknown");
+    let output = ticketcd(&["check", directory.to_str().unwrap()]).run();
+    assert_eq!(output.code, Some(2), "the objectives are unknown");
 }
 
 fn assert_schema(result: &Value) {
@@ -140,10 +130,10 @@ fn a_full_database_stops_the_load_and_makes_the_run_invalid() {
     "#;
     std::fs::write(&file, text).unwrap();
     let out = directory.path().join("run").display().to_string();
-    let run = ticketcd(&["run", &file.display().to_string(), "--seed", "1", "--out", &out]);
-    let result = result_of(Path::new(&out));
-    assert_eq!(run.status.code(), Some(4), "{}", result["reasons"]);
+    let run = ticketcd(&["run", &file.display().to_string(), "--seed", "1", "--out", &out]).run();
+    let result = read_json(&RunDir::new(&out).result());
+    assert_eq!(run.code, Some(4), "{}", result["reasons"]);
     assert!(result["reasons"][0].as_str().unwrap().starts_with("the database reached its quota"), "{}", result["reasons"]);
     assert!(result["load"]["seconds"].as_f64().unwrap() < 100.0, "{}", result["load"]);
-    assert_eq!(ticketcd(&["check", &out]).status.code(), Some(4), "the cause is in the history");
+    assert_eq!(ticketcd(&["check", &out]).run().code, Some(4), "the cause is in the history");
 }

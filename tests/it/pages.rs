@@ -3,7 +3,7 @@
 
 use std::fs::{self, File};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use ticketcd_history::event::Event;
@@ -15,7 +15,7 @@ use ticketcd_history::writer::HistoryWriter;
 use ticketcd_report::matrix::{MatrixResult, MatrixRow};
 
 use crate::browser::{OpenPage, end, headless};
-use crate::support::chromium;
+use crate::support::{chromium, ticketcd};
 
 /// A page opens in a second; a busy machine takes longer.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -97,17 +97,16 @@ fn assert_fine(chromium: &Path, page: &Path, charts: usize, parts: &[&str]) {
     assert!(bytes < PAGE_BYTES_MAX, "{name} has {bytes} bytes");
 }
 
-/// Runs the program, which must end with this exit code.
-fn ticketcd(directory: &Path, arguments: &[&str], code: i32) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_ticketcd"));
-    let output = command.args(arguments).current_dir(directory).env_remove("GITHUB_STEP_SUMMARY").output().unwrap();
-    assert_eq!(output.status.code(), Some(code), "{arguments:?}: {output:?}");
+/// Runs a command that must succeed, and keeps it from writing into the step summary of the CI job that runs this test.
+#[track_caller]
+fn succeed(directory: &Path, arguments: &[&str]) {
+    ticketcd(arguments).current_dir(directory).env_remove("GITHUB_STEP_SUMMARY").run().expect_code(0);
 }
 
 /// Generates a synthetic run in `out`.
 fn generate(directory: &Path, out: &str, more: &[&str]) {
     let arguments = ["history", "generate", "--buyers", "20", "--out", out];
-    ticketcd(directory, &[&arguments, more].concat(), 0);
+    succeed(directory, &[&arguments, more].concat());
 }
 
 /// Writes the history of a run again with other events, as if it had been recorded so.
@@ -177,10 +176,10 @@ fn the_report_of_every_kind_of_run_opens_with_its_charts() {
         ("interrupted", 3, &["interrupted"]),
     ];
     for (run, charts, parts) in cases {
-        ticketcd(runs, &["report", run], 0);
+        succeed(runs, &["report", run]);
         assert_fine(&chromium, &runs.join(run).join("report.html"), charts, parts);
     }
-    ticketcd(runs, &["report", "."], 0);
+    succeed(runs, &["report", "."]);
     assert_fine(&chromium, &runs.join("index.html"), 0, &["pass/report.html", "violation/report.html"]);
 }
 
@@ -189,7 +188,7 @@ fn a_report_is_short_and_fits_a_phone() {
     let Some(chromium) = chromium() else { return };
     let directory = tempfile::tempdir().unwrap();
     generate(directory.path(), "run", &["--operations", "3000", "--mutation", "oversell"]);
-    ticketcd(directory.path(), &["report", "run"], 0);
+    succeed(directory.path(), &["report", "run"]);
     let url = format!("file://{}", directory.path().join("run/report.html").display());
     let mut page = OpenPage::open(&chromium, &url, (400, 800), false);
     page.wait_for("document.querySelector('footer') !== null");
@@ -211,9 +210,9 @@ fn the_page_of_a_comparison_opens_with_its_charts() {
     let directory = tempfile::tempdir().unwrap();
     for (run, seed) in [("one", "1"), ("two", "2")] {
         generate(directory.path(), run, &["--operations", "20000", "--seed", seed]);
-        ticketcd(directory.path(), &["report", run], 0);
+        succeed(directory.path(), &["report", run]);
     }
-    ticketcd(directory.path(), &["compare", "--force", "--html", "page.html", "one", "--", "two"], 0);
+    succeed(directory.path(), &["compare", "--force", "--html", "page.html", "one", "--", "two"]);
     assert_fine(&chromium, &directory.path().join("page.html"), 3, &["Baseline", "Candidate", "id=\"purchase-median\""]);
 }
 
@@ -225,18 +224,18 @@ fn the_page_of_a_matrix_opens_with_its_charts_and_is_linked_from_the_index() {
     let mut rows = Vec::new();
     for (run, strategy) in [("matrix/1-optimistic", "optimistic"), ("matrix/2-lock", "lock")] {
         generate(directory.path(), run, &["--operations", "5000", "--strategy", strategy]);
-        ticketcd(directory.path(), &["report", run], 0);
+        succeed(directory.path(), &["report", run]);
         let result = fs::read(directory.path().join(run).join("result.json")).unwrap();
         rows.push(MatrixRow::new(&serde_json::from_slice(&result).unwrap(), run.replace("matrix/", "")));
     }
     let (scenario, not_run) = ("hot-ticket".to_owned(), Vec::new());
     let matrix = MatrixResult { rows, ..MatrixResult::new(scenario, 1, 1, not_run) };
     fs::write(directory.path().join("matrix/matrix.json"), serde_json::to_vec(&matrix).unwrap()).unwrap();
-    ticketcd(directory.path(), &["report", "matrix"], 0);
+    succeed(directory.path(), &["report", "matrix"]);
     let parts = ["1-optimistic/report.html", "2-lock/report.html", "id=\"purchase-tail\"", ": optimistic "];
     assert_fine(&chromium, &directory.path().join("matrix/report.html"), 3, &parts);
     assert_fine(&chromium, &directory.path().join("matrix/index.html"), 0, &["href=\"report.html\"", "1-optimistic/report.html"]);
-    ticketcd(directory.path(), &["report", "."], 0);
+    succeed(directory.path(), &["report", "."]);
     assert_fine(&chromium, &directory.path().join("index.html"), 0, &["href=\"matrix/report.html\"", "hot-ticket, 2 runs"]);
 }
 
@@ -245,6 +244,6 @@ fn the_page_of_a_large_run_is_small() {
     let Some(chromium) = chromium() else { return };
     let directory = tempfile::tempdir().unwrap();
     generate(directory.path(), "run", &["--operations", "500000", "--tickets", "50"]);
-    ticketcd(directory.path(), &["report", "run"], 0);
+    succeed(directory.path(), &["report", "run"]);
     assert_fine(&chromium, &directory.path().join("run/report.html"), 3, &["<strong>pass</strong>"]);
 }

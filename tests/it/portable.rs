@@ -10,9 +10,8 @@ use tempfile::TempDir;
 use ticketcd_base::platform;
 use ticketcd_client::record::Sink;
 use ticketcd_history::run_dir::RunDir;
-use tokio::process::Command;
 
-use crate::support::{Prerequisite, eventually, require, start_testbed, ticketcd_binary, unwrapped};
+use crate::support::{Prerequisite, Ticketcd, eventually, read_json, require, start_testbed, ticketcd, unwrapped};
 
 /// A working directory, with the temporary directory of its commands in it.
 struct Laptop(TempDir);
@@ -24,23 +23,17 @@ impl Laptop {
         Self(directory)
     }
 
-    fn command(&self, arguments: &[&str]) -> Command {
-        let mut command = Command::new(ticketcd_binary());
-        command.args(arguments).current_dir(self.0.path()).kill_on_drop(true);
-        command.env(platform::VARIABLE, "portable").env("TMPDIR", self.0.path().join("tmp"));
-        command
+    fn command(&self, arguments: &[&str]) -> Ticketcd {
+        ticketcd(arguments).current_dir(self.0.path()).env(platform::VARIABLE, "portable").env("TMPDIR", self.0.path().join("tmp"))
     }
 
     /// Runs a command that must exit with this code. Returns what it printed.
     async fn expect(&self, code: i32, arguments: &[&str]) -> String {
-        let output = self.command(arguments).output().await.unwrap();
-        let text = unwrapped(&[output.stdout, output.stderr].concat());
-        assert_eq!(output.status.code(), Some(code), "{text}");
-        text
+        self.command(arguments).run_async().await.expect_code(code).unwrapped()
     }
 
     fn result(&self, run: &str) -> Value {
-        serde_json::from_slice(&fs::read(RunDir::new(self.0.path().join(run)).result()).unwrap()).unwrap()
+        read_json(&RunDir::new(self.0.path().join(run)).result())
     }
 
     /// The live processes whose working directory is below this one.
@@ -105,8 +98,8 @@ async fn nothing_outlives_a_run_that_is_killed() {
         return;
     }
     let laptop = Laptop::new();
-    let mut run = laptop.command(&["run", "demo-safe", "--set", "load.duration=10m", "--out", "run"]);
-    let mut run = run.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    let run = laptop.command(&["run", "demo-safe", "--set", "load.duration=10m", "--out", "run"]);
+    let mut run = run.stdout(Stdio::null()).stderr(Stdio::null()).into_tokio().spawn().unwrap();
     let is_etcd = |pid: &u32| fs::read_link(format!("/proc/{pid}/exe")).is_ok_and(|program| program.ends_with(Path::new("etcd")));
     eventually("three members run", async || laptop.processes().into_iter().filter(is_etcd).count() == 3).await;
     run.kill().await.unwrap();
@@ -120,9 +113,9 @@ async fn what_needs_linux_is_rejected_before_a_member_starts() {
     let cases = [["--backend", "docker"], ["--set", power_loss], ["--set", "cluster.snapshot=backup.db"]];
     fs::write(laptop.0.path().join("backup.db"), "").unwrap();
     for arguments in cases {
-        let output = laptop.command(&["run", "demo-safe", "--out", "run"]).args(arguments).output().await.unwrap();
+        let output = laptop.command(&["run", "demo-safe", "--out", "run"]).args(&arguments).run_async().await;
         let text = unwrapped(&output.stderr);
-        assert!(!output.status.success() && text.contains("Linux"), "{arguments:?}: {text}");
+        assert!(output.code != Some(0) && text.contains("Linux"), "{arguments:?}: {text}");
         assert!(!laptop.0.path().join("run").exists(), "{arguments:?}");
     }
 }

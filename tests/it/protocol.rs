@@ -1,7 +1,6 @@
 //! Raft and the WAL of a real etcd are recorded and checked, and faults wait for their events.
 
 use std::fs;
-use std::process::Command;
 
 use serde_json::Value;
 use tempfile::TempDir;
@@ -11,7 +10,7 @@ use ticketcd_history::protocol::{MessageBody, Step};
 use ticketcd_history::reader::HistoryReader;
 use ticketcd_history::run_dir::RunDir;
 
-use crate::support::{Prerequisite, require, ticketcd_binary, unwrapped};
+use crate::support::{Prerequisite, read_json, require, ticketcd};
 
 /// A run of puts and reads that has ended.
 struct Run {
@@ -27,12 +26,8 @@ impl Run {
             "buyers = 6\nwarm_up = \"0s\"\ntimeout = \"1s\"\narrivals.closed = { think = \"5ms\" }\nworkload.kv = { put = 1, range = 1 }";
         let scenario = format!("name = \"mine\"\n[cluster]\n{cluster}\n[load]\nduration = \"{duration}\"\n{load}\n{faults}");
         fs::write(directory.path().join("mine.toml"), scenario).unwrap();
-        let output = Command::new(ticketcd_binary())
-            .args(["run", "mine.toml", "--verbose", "--out", "run"])
-            .current_dir(&directory)
-            .output()
-            .unwrap();
-        Self { directory, code: output.status.code(), text: unwrapped(&[output.stdout, output.stderr].concat()) }
+        let output = ticketcd(&["run", "mine.toml", "--verbose", "--out", "run"]).current_dir(&directory).run();
+        Self { directory, code: output.code, text: output.unwrapped() }
     }
 
     fn file(&self, name: &str) -> String {
@@ -40,7 +35,7 @@ impl Run {
     }
 
     fn check(&self, name: &str) -> Value {
-        let result: Value = serde_json::from_str(&self.file("result.json")).unwrap();
+        let result = read_json(&self.directory.path().join("run/result.json"));
         result["checks"].as_array().unwrap().iter().find(|check| check["name"] == name).cloned().unwrap_or_default()
     }
 

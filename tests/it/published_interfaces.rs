@@ -1,10 +1,11 @@
 //! What is published must be what the program does.
 
 use std::path::Path;
-use std::process::Command;
 
 use serde_json::Value;
 use ticketcd::scenario::{Embedded, library};
+
+use crate::support::ticketcd;
 
 /// A file of `docs/`, read when the test runs: the tests are not compiled again for a change of the documentation.
 fn page(name: &str) -> String {
@@ -12,9 +13,9 @@ fn page(name: &str) -> String {
 }
 
 fn printed(arguments: &[&str]) -> String {
-    let output = Command::new(env!("CARGO_BIN_EXE_ticketcd")).args(arguments).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).unwrap()
+    let output = ticketcd(arguments).run();
+    output.expect_code(0);
+    output.stdout
 }
 
 #[test]
@@ -83,18 +84,16 @@ fn a_history_without_an_answer_shows_nothing() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("log");
     std::fs::write(&file, "INFO  jepsen.util - 0 :invoke :write 1\nINFO  jepsen.util - 0 :info :write :timed-out\n").unwrap();
-    let output = Command::new(env!("CARGO_BIN_EXE_ticketcd")).args(["check", "--format", "jepsen-etcd"]).arg(&file).output().unwrap();
-    assert_eq!(output.status.code(), Some(2), "{output:?}");
+    ticketcd(&["check", "--format", "jepsen-etcd"]).arg(&file).run().expect_code(2);
 }
 
 /// Runs `ticketcd check` on a history: its exit code, and its output as JSON.
 fn checked(format: &str, history: &str, arguments: &[&str]) -> (Option<i32>, Value) {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), history).unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_ticketcd"));
-    let output = command.args(["check", "--json", "--format", format]).args(arguments).arg(file.path()).output().unwrap();
-    let json = serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {output:?}"));
-    (output.status.code(), json)
+    let output = ticketcd(&["check", "--json", "--format", format]).args(arguments).arg(file.path()).run();
+    let json = output.json();
+    (output.code, json)
 }
 
 #[test]

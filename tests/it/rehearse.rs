@@ -1,18 +1,6 @@
 //! `ticketcd rehearse`: the whole upgrade under load, as a user runs it.
 
-use std::process::{Command, Output};
-
-use serde_json::Value;
-
-use crate::support::{newest_of_line, ticketcd_binary, unwrapped};
-
-fn ticketcd(arguments: &[&str]) -> Output {
-    Command::new(ticketcd_binary()).args(arguments).output().unwrap()
-}
-
-fn text(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).into_owned()
-}
+use crate::support::{newest_of_line, ticketcd, unwrapped};
 
 #[test]
 fn an_upgrade_is_rehearsed_member_by_member_and_can_be_checked_again() {
@@ -22,10 +10,10 @@ fn an_upgrade_is_rehearsed_member_by_member_and_can_be_checked_again() {
     let out = directory.path().join("run").display().to_string();
     let objective = "outage.write.max during fault 3 below 60s";
     let small = ["--set", "load.buyers=20", "--set", "dataset.users=50", "--set", "dataset.events=5", "--objective", objective];
-    let run = ticketcd(&[&["rehearse", "--from", &from, "--to", &to, "--seed", "1", "--out", &out, "--json"], &small[..]].concat());
-    assert_eq!(run.status.code(), Some(0), "{}{}", text(&run.stdout), text(&run.stderr));
+    let run = ticketcd(&[&["rehearse", "--from", &from, "--to", &to, "--seed", "1", "--out", &out, "--json"], &small[..]].concat()).run();
+    run.expect_code(0);
 
-    let result: Value = serde_json::from_slice(&run.stdout).unwrap();
+    let result = run.json();
     let steps = result["upgrade"].as_array().unwrap();
     assert_eq!(steps.len(), 4, "{steps:?}");
     for (step, member) in steps.iter().zip(["m1", "m2", "m3"]) {
@@ -42,8 +30,7 @@ fn an_upgrade_is_rehearsed_member_by_member_and_can_be_checked_again() {
     assert_eq!((&result["load"]["members"], &result["objectives"][0]["outcome"]), (&"failover".into(), &"met".into()));
     assert_eq!(result["objectives"][0]["measured"].as_f64(), steps[2]["write_outage"]["seconds"].as_f64().map(|seconds| seconds * 1e3));
 
-    let again = ticketcd(&["check", &out, "--json"]);
-    let again: Value = serde_json::from_slice(&again.stdout).unwrap();
+    let again = ticketcd(&["check", &out, "--json"]).run().json();
     assert_eq!((&again["verdict"], &again["upgrade"]), (&result["verdict"], &result["upgrade"]), "it is all in the record");
 }
 
@@ -54,9 +41,10 @@ fn a_way_that_etcd_does_not_support_is_refused_before_anything_starts() {
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().join("run");
     for (from, to, reason) in [(&new, &old, "is newer than"), (&new, &new, "name two releases")] {
-        let refused = ticketcd(&["rehearse", "--from", from, "--to", to, "--out", &out.display().to_string()]);
-        assert_eq!(refused.status.code(), Some(64), "{}", text(&refused.stderr));
-        assert!(text(&refused.stderr).contains(reason), "{}", text(&refused.stderr));
+        ticketcd(&["rehearse", "--from", from, "--to", to, "--out", &out.display().to_string()])
+            .run()
+            .expect_code(64)
+            .expect_stderr(reason);
         assert!(!out.exists());
     }
 }
@@ -67,9 +55,9 @@ fn a_flag_that_a_later_release_dropped_is_named_before_anything_starts() {
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().join("run");
     let way = ["rehearse", "--from", old.path.to_str().unwrap(), "--to", new.path.to_str().unwrap()];
-    let refused = ticketcd(&[&way[..], &["--set", r#"cluster.flags=["--enable-v2=true"]"#, "--out", out.to_str().unwrap()]].concat());
+    let refused = ticketcd(&[&way[..], &["--set", r#"cluster.flags=["--enable-v2=true"]"#, "--out", out.to_str().unwrap()]].concat()).run();
     let error = unwrapped(&refused.stderr);
-    assert_eq!(refused.status.code(), Some(64), "{error}");
+    refused.expect_code(64);
     assert!(error.contains(&format!("etcd {} rejects", new.version)) && error.contains("no flag --enable-v2"), "{error}");
     assert!(!out.exists());
 }
@@ -81,6 +69,5 @@ fn a_single_member_is_upgraded_while_it_is_killed() {
     let out = directory.path().join("run");
     let way = ["rehearse", "--from", old.path.to_str().unwrap(), "--to", new.path.to_str().unwrap(), "--faults", "--seed", "1"];
     let small = ["--set", "cluster.members=1", "--set", "dataset.users=50", "--set", "dataset.events=5"];
-    let run = ticketcd(&[&way[..], &small, &["--out", out.to_str().unwrap()]].concat());
-    assert_eq!(run.status.code(), Some(0), "{}{}", text(&run.stdout), text(&run.stderr));
+    ticketcd(&[&way[..], &small, &["--out", out.to_str().unwrap()]].concat()).run().expect_code(0);
 }

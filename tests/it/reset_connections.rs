@@ -1,13 +1,11 @@
 //! A run on a cluster behind a proxy that resets connections.
 
 use std::io;
-use std::process::Output;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use etcd_client::{Client, GetOptions};
-use serde_json::Value;
 use ticketcd_client::etcd::audit::audit_under_prefix;
 use ticketcd_client::etcd::{Endpoint, Security};
 use ticketcd_client::record::Sink;
@@ -16,11 +14,10 @@ use ticketcd_history::audit::AuditClosed;
 use ticketcd_history::event::Event;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::process::Command;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::member::Kept;
-use crate::support::{start_testbed, ticketcd_binary};
+use crate::support::{read_json, start_testbed, ticketcd};
 
 /// The tenth connection is reset, the twentieth, and so on.
 const RESET_EVERY: usize = 10;
@@ -119,18 +116,15 @@ async fn a_run_through_a_proxy_that_resets_every_tenth_connection_passes() {
         proxies.push(ResettingProxy::start(url, Arc::clone(&counts)).await);
     }
     let endpoints = proxies.iter().map(|proxy| proxy.url.as_str()).collect::<Vec<_>>().join(",");
-    let mut command = Command::new(ticketcd_binary());
     // Enough connections that some of the load's are reset.
-    command.args(["run", "demo-safe", "--seed", "1", "--out", "run", "--set", "load.channels=8", "--endpoints", &endpoints]);
+    let command = ticketcd(&["run", "demo-safe", "--seed", "1", "--out", "run", "--set", "load.channels=8", "--endpoints", &endpoints]);
     // Long enough that they carry that much on a slow machine, too.
-    command.args(["--set", "load.duration=6s"]);
-    let Output { status, stdout, stderr } = command.current_dir(directory.path()).output().await.unwrap();
-    let text = format!("{}{}", String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr));
-    assert_eq!(status.code(), Some(0), "{text}");
-    assert!(counts.resets.load(Ordering::Relaxed) > 1, "{text}");
-    let result: Value = serde_json::from_slice(&std::fs::read(directory.path().join("run/result.json")).unwrap()).unwrap();
+    let output = command.set(&["load.duration=6s"]).current_dir(directory.path()).run_async().await;
+    output.expect_code(0);
+    assert!(counts.resets.load(Ordering::Relaxed) > 1, "{output}");
+    let result = read_json(&directory.path().join("run/result.json"));
     let lost = |kind: &str| result["load"][kind].as_u64().unwrap();
-    assert!(lost("unknown") + lost("rejected") > 0, "no response was lost: {text}");
+    assert!(lost("unknown") + lost("rejected") > 0, "no response was lost: {output}");
 
     let left = others.get("", Some(GetOptions::new().with_all_keys())).await.unwrap();
     let left: Vec<_> = left.kvs().iter().map(|kv| (kv.key_str().unwrap(), kv.value_str().unwrap(), kv.version())).collect();

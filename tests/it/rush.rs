@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use ticketcd_history::Nanos;
 use ticketcd_history::annotation::Purpose;
@@ -12,14 +11,13 @@ use ticketcd_history::reader::HistoryReader;
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_report::{RunResult, RunVerdict};
 
-use crate::support::{Prerequisite, require, ticketcd_binary, unwrapped};
+use crate::support::{Prerequisite, require, ticketcd, unwrapped};
 
 /// Runs the scenario into a directory. Returns its result and its summary.
 fn rush(out: &Path, arguments: &[&str]) -> (RunResult, String) {
-    let mut command = Command::new(ticketcd_binary());
-    let output = command.args(["run", "rush", "--seed", "1", "--out"]).arg(out).args(arguments).env_remove("COLUMNS").output().unwrap();
-    let result = fs::read(RunDir::new(out).result()).unwrap_or_else(|error| panic!("{error}: {output:?}"));
-    (serde_json::from_slice(&result).unwrap(), String::from_utf8(output.stdout).unwrap())
+    let output = ticketcd(&["run", "rush", "--seed", "1", "--out"]).arg(out).args(arguments).env_remove("COLUMNS").run();
+    let result = fs::read(RunDir::new(out).result()).unwrap_or_else(|error| panic!("{error}: {output}"));
+    (serde_json::from_slice(&result).unwrap(), output.stdout)
 }
 
 /// The purchase transactions in flight at the last full millisecond before each fault, counted without the code of the report.
@@ -71,7 +69,7 @@ fn an_unsafe_shop_oversells_and_the_summary_begins_with_the_evidence() {
     let out = tempfile::tempdir().unwrap();
     let (result, summary) = rush(out.path(), &[&SHORT[..], &["--strategy", "naive"]].concat());
     assert!(result.first_violation(Some("oversell")).is_some(), "{summary}");
-    let summary = unwrapped(summary.as_bytes());
+    let summary = unwrapped(&summary);
     assert!(summary.find("stock in etcd").unwrap() < summary.find(" Tickets ").unwrap(), "{summary}");
 }
 

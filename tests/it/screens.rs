@@ -3,7 +3,6 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Output};
 
 use clap::{CommandFactory as _, Parser as _};
 use insta::assert_snapshot;
@@ -26,27 +25,22 @@ use ticketcd_report::statistics::{FairnessResult, LoadResult, RejectedOrders, Wa
 use ticketcd_report::windows::FaultResult;
 use ticketcd_report::{RunResult, RunVerdict, matrix, summary};
 
+use crate::support::{Ticketcd, ticketcd};
+
 /// The widths of terminals for which the screens are kept.
 const WIDTHS: [usize; 2] = [80, 120];
 
 /// The program, without the environment of whoever runs the tests.
-fn command(directory: &Path, arguments: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_ticketcd"));
-    command.env_clear().env("HOME", directory).env("PATH", "/nonexistent").args(arguments).current_dir(directory);
-    command
-}
-
-fn ticketcd(directory: &Path, arguments: &[&str]) -> Output {
-    command(directory, arguments).output().unwrap()
+fn command(directory: &Path, arguments: &[&str]) -> Ticketcd {
+    ticketcd(arguments).env_clear().env("HOME", directory).env("PATH", "/nonexistent").current_dir(directory)
 }
 
 /// What the program prints on standard output for a width, and that it fits. A single word may be longer.
 fn printed(directory: &Path, arguments: &[&str], columns: usize) -> String {
-    let output = command(directory, arguments).env("COLUMNS", columns.to_string()).output().unwrap();
-    assert!(output.stderr.is_empty(), "{}", String::from_utf8_lossy(&output.stderr));
-    let text = String::from_utf8(output.stdout).unwrap();
-    assert_fits(&text, columns);
-    text
+    let output = command(directory, arguments).env("COLUMNS", columns.to_string()).run();
+    assert!(output.stderr.is_empty(), "{}", output.stderr);
+    assert_fits(&output.stdout, columns);
+    output.stdout
 }
 
 /// The last line of a run is for programs and stays whole; and a single word may be longer than a line.
@@ -243,7 +237,7 @@ fn summary_of_an_invalid_run() {
 fn summary_of_a_violation() {
     let directory = tempfile::tempdir().unwrap();
     let arguments = ["history", "generate", "--operations", "2000", "--plant", "oversell", "--out", "g"];
-    assert!(ticketcd(directory.path(), &arguments).status.success());
+    command(directory.path(), &arguments).run().expect_code(0);
     for columns in WIDTHS {
         assert_snapshot!(format!("summary_of_a_violation_at_{columns}"), printed(directory.path(), &["check", "g"], columns));
     }
@@ -252,7 +246,7 @@ fn summary_of_a_violation() {
 #[test]
 fn summary_of_a_valid_synthetic_run() {
     let directory = tempfile::tempdir().unwrap();
-    assert!(ticketcd(directory.path(), &["history", "generate", "--operations", "2000", "--out", "g"]).status.success());
+    command(directory.path(), &["history", "generate", "--operations", "2000", "--out", "g"]).run().expect_code(0);
     for columns in WIDTHS {
         assert_snapshot!(format!("summary_of_a_valid_synthetic_run_at_{columns}"), printed(directory.path(), &["check", "g"], columns));
     }
@@ -354,7 +348,7 @@ fn the_short_help_of_each_command_fits_one_screen_and_its_examples_are_accepted(
 #[test]
 fn main_errors() {
     let directory = tempfile::tempdir().unwrap();
-    assert!(ticketcd(directory.path(), &["history", "generate", "--operations", "300", "--out", "g"]).status.success());
+    command(directory.path(), &["history", "generate", "--operations", "300", "--out", "g"]).run().expect_code(0);
     fs::write(directory.path().join("mine.toml"), "name = \"mine\"\n[load]\nbuyer = 3\n").unwrap();
     let cases: [&[&str]; 11] = [
         &["run", "flash-sail"],
@@ -371,9 +365,9 @@ fn main_errors() {
     ];
     let mut text = String::new();
     for arguments in cases {
-        let output = ticketcd(directory.path(), arguments);
-        let error = String::from_utf8(output.stderr).unwrap().replace(&directory.path().display().to_string(), "DIR");
-        text.push_str(&format!("$ ticketcd {}\n{error}exit code {}\n\n", arguments.join(" "), output.status.code().unwrap()));
+        let output = command(directory.path(), arguments).run();
+        let error = output.stderr.replace(&directory.path().display().to_string(), "DIR");
+        text.push_str(&format!("$ ticketcd {}\n{error}exit code {}\n\n", arguments.join(" "), output.code.unwrap()));
     }
     assert_snapshot!(text);
 }

@@ -2,12 +2,11 @@
 //! bugs on the whole suite of `verify`; these are a few for each RPC, and one for each kind of anomaly that no synthetic run shows.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::{Mutex, OnceLock};
 
 use serde_json::Value;
 
-use crate::support::{Prerequisite, go_build, require, ticketcd_binary};
+use crate::support::{Prerequisite, go_build, require, ticketcd, ticketcd_binary};
 
 /// A bug, and the check and the kind of anomaly that must report it.
 type Detection = (&'static str, &'static str, &'static str);
@@ -72,12 +71,14 @@ pub fn seeded_etcd() -> &'static Path {
 /// The result of a scenario on etcd with this bug.
 fn run(scenario: &str, bug: &str, seconds: u64) -> Value {
     let directory = tempfile::tempdir().unwrap();
-    let mut command = Command::new(ticketcd_binary());
-    command.args(["run", scenario, "--json", "--out", "run", "--set", &format!("load.duration={seconds}s"), "--etcd"]).arg(seeded_etcd());
-    command.args(QUICK.iter().flat_map(|setting| ["--set", setting]));
-    command.args(["--set", r#"known=[{issue="etcd/prev-kv-at-creation",check="watch",until="9999-12-31"}]"#]);
-    let output = command.env("SEEDED_BUG", bug).current_dir(directory.path()).output().unwrap();
-    serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{bug}: {}", String::from_utf8_lossy(&output.stderr)))
+    ticketcd(&["run", scenario, "--json", "--out", "run", "--set", &format!("load.duration={seconds}s"), "--etcd"])
+        .arg(seeded_etcd())
+        .set(&QUICK)
+        .args(&["--set", r#"known=[{issue="etcd/prev-kv-at-creation",check="watch",until="9999-12-31"}]"#])
+        .env("SEEDED_BUG", bug)
+        .current_dir(directory.path())
+        .run()
+        .json()
 }
 
 fn reports(result: &Value, check: &str, kind: &str) -> bool {
@@ -148,12 +149,17 @@ fn exec_reports_bugs_of_etcd_in_the_requests_of_a_program() {
     }
     let exec = |bug: &str, seconds: u64| {
         let directory = tempfile::tempdir().unwrap();
-        let mut command = Command::new(ticketcd_binary());
-        command.args(["exec", "--json", "--set", "fault=[]", "--set", "load.duration=5m", "--etcd"]).arg(seeded_etcd());
-        command.args(QUICK[..3].iter().flat_map(|setting| ["--set", setting])).arg("--").arg(ticketcd_binary());
-        command.args(["run", "api", "--endpoints", "{endpoints}", "--allow", "compact", "--set", "cluster.flags=[]"]);
-        let output = command.args(["--set", &format!("load.duration={seconds}s")]).env("SEEDED_BUG", bug).current_dir(&directory).output();
-        serde_json::from_slice::<Value>(&output.unwrap().stdout).unwrap()
+        ticketcd(&["exec", "--json", "--set", "fault=[]", "--set", "load.duration=5m", "--etcd"])
+            .arg(seeded_etcd())
+            .set(&QUICK[..3])
+            .arg("--")
+            .arg(ticketcd_binary())
+            .args(&["run", "api", "--endpoints", "{endpoints}", "--allow", "compact", "--set", "cluster.flags=[]"])
+            .args(&["--set", &format!("load.duration={seconds}s")])
+            .env("SEEDED_BUG", bug)
+            .current_dir(&directory)
+            .run()
+            .json()
     };
     for (bug, check, kind) in
         [("range-count-only-wrong", "reads", "wrong_count"), ("watch-filtered-event-dropped", "watch", "missed_event")]

@@ -1,13 +1,12 @@
 //! `ticketcd query` and `ticketcd buy` as somebody at a terminal meets them.
 
-use std::process::{Command, Output};
-
 use serde_json::{Value, json};
 use ticketcd_client::etcd::Client;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::request::{Put, Range, Request, ResponseBody};
 
 use crate::member::{Member, TIMEOUT};
+use crate::support::{Output, ticketcd};
 
 struct Shop {
     member: Member,
@@ -51,19 +50,14 @@ impl Shop {
     }
 
     fn run(&self, arguments: &[&str]) -> Output {
-        Command::new(env!("CARGO_BIN_EXE_ticketcd"))
-            .args(arguments)
-            .args(["--endpoints", &self.member.endpoint().to_string()])
-            .output()
-            .unwrap()
+        ticketcd(arguments).args(&["--endpoints", &self.member.endpoint().to_string()]).run()
     }
 
     /// What it prints, when it exits with this code.
     fn prints(&self, arguments: &[&str], code: i32) -> String {
         let output = self.run(arguments);
-        let error = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert_eq!(output.status.code(), Some(code), "{arguments:?}: {error}");
-        String::from_utf8(output.stdout).unwrap()
+        output.expect_code(code);
+        output.stdout
     }
 
     fn json(&self, arguments: &[&str], code: i32) -> Value {
@@ -73,8 +67,8 @@ impl Shop {
     /// What it complains about, when it exits with this code.
     fn complains(&self, arguments: &[&str], code: i32) -> String {
         let output = self.run(arguments);
-        assert_eq!((output.status.code(), output.stdout.is_empty()), (Some(code), true), "{arguments:?}");
-        String::from_utf8(output.stderr).unwrap()
+        assert_eq!((output.code, output.stdout.is_empty()), (Some(code), true), "{arguments:?}");
+        output.stderr
     }
 }
 
@@ -250,10 +244,12 @@ async fn a_closed_pipe_ends_the_output_and_not_the_command() {
             drop(reader);
             writer
         };
-        let mut command = Command::new(env!("CARGO_BIN_EXE_ticketcd"));
-        command.args(arguments).args(["--endpoints", &shop.member.endpoint().to_string()]);
-        let output = command.stdout(closed()).stderr(closed()).output().unwrap();
-        assert_eq!(output.status.code(), Some(code), "{arguments:?}");
+        ticketcd(arguments)
+            .args(&["--endpoints", &shop.member.endpoint().to_string()])
+            .stdout(closed())
+            .stderr(closed())
+            .run()
+            .expect_code(code);
     }
     assert_eq!(shop.get("ticket:e1:pink").await, r#"{"total_quantity":8,"current_quantity":5,"price":49.90}"#);
 }

@@ -1,9 +1,8 @@
 //! `ticketcd shrink` on real etcd: what is left of a scenario still shows the violation.
 
 use std::fs;
-use std::process::Command;
 
-use crate::support::ticketcd_binary;
+use crate::support::ticketcd;
 
 /// Buyers who read, check and write back, with a fault and a mix that the violation does not need.
 const SCENARIO: &str = r#"
@@ -31,15 +30,13 @@ fn what_an_oversold_event_does_not_need_is_left_out() {
     let directory = tempfile::tempdir().unwrap();
     let run = directory.path().join("run");
     fs::write(directory.path().join("crowded.toml"), SCENARIO).unwrap();
-    let ticketcd = |arguments: &[&str]| {
-        let output = Command::new(ticketcd_binary()).args(arguments).current_dir(directory.path()).output().unwrap();
-        (output.status.code(), String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap())
-    };
-    let (code, _, said) = ticketcd(&["run", "crowded.toml", "--seed", "1", "--out", "run"]);
-    assert_eq!(code, Some(1), "{said}");
-    let (code, printed, said) = ticketcd(&["shrink", "run", "--for", "60s", "--jobs", "5"]);
-    assert_eq!(code, Some(0), "{printed}{said}");
-    assert!(printed.contains("of 5 runs by") && printed.contains("run it: ticketcd run "), "{printed}");
+    ticketcd(&["run", "crowded.toml", "--seed", "1", "--out", "run"]).current_dir(&directory).run().expect_code(1);
+    ticketcd(&["shrink", "run", "--for", "60s", "--jobs", "5"])
+        .current_dir(&directory)
+        .run()
+        .expect_code(0)
+        .expect_stdout("of 5 runs by")
+        .expect_stdout("run it: ticketcd run ");
     let shortest = fs::read_dir(&run).unwrap().map(|entry| entry.unwrap().path()).find(|path| path.to_string_lossy().contains("shrunk-"));
     let shortest = fs::read_to_string(shortest.unwrap()).unwrap();
     assert!(!shortest.contains("[[fault]]") && shortest.contains("naive"), "{shortest}");
@@ -48,7 +45,9 @@ fn what_an_oversold_event_does_not_need_is_left_out() {
 
     let result = fs::read_to_string(run.join("result.json")).unwrap();
     fs::write(run.join("result.json"), result.replace(r#""verdict": "violation""#, r#""verdict": "pass""#)).unwrap();
-    let (code, _, said) = ticketcd(&["shrink", "run"]);
-    assert_eq!(code, Some(64));
-    assert!(said.contains("cannot shrink run: the run violated no promise"), "{said}");
+    ticketcd(&["shrink", "run"])
+        .current_dir(&directory)
+        .run()
+        .expect_code(64)
+        .expect_stderr("cannot shrink run: the run violated no promise");
 }

@@ -1,12 +1,11 @@
 //! `two-step`: tickets and purchase in two transactions.
 
-use std::process::Command;
-
 use ticketcd::scenario::types::{Load, Strategy};
 use tokio::task::JoinSet;
 
 use crate::fixtures::shop::{ShopFixture, is_sold, memory, order};
 use crate::member::Kept;
+use crate::support::{find_check, ticketcd};
 
 #[tokio::test]
 async fn a_crowd_buys_a_ticket_out_exactly_and_each_purchase_has_two_revisions() {
@@ -42,18 +41,12 @@ async fn a_crowd_buys_a_ticket_out_exactly_and_each_purchase_has_two_revisions()
 #[test]
 fn in_a_run_tickets_vanish_between_the_two_transactions_and_nothing_is_oversold() {
     let directory = tempfile::tempdir().unwrap();
-    let settings = ["--set", "load.buyers=20", "--set", "load.duration=3s"];
-    let output = Command::new(env!("CARGO_BIN_EXE_ticketcd"))
-        .args(["run", "contention", "--strategy", "two-step", "--out", "run", "--json"])
-        .args(settings)
+    let result = ticketcd(&["run", "contention", "--strategy", "two-step", "--out", "run", "--json"])
+        .set(&["load.buyers=20", "load.duration=3s"])
         .current_dir(directory.path())
-        .output()
-        .unwrap();
-    let result: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {output:?}"));
-    let verdict = |name: &str| {
-        let check = result["checks"].as_array().unwrap().iter().find(|check| check["name"] == name);
-        check.unwrap_or_else(|| panic!("{name} is not in {result}"))["verdict"].as_str().unwrap().to_owned()
-    };
+        .run()
+        .json();
+    let verdict = |name: &str| &find_check(&result, name)["verdict"];
     assert_eq!(verdict("conservation"), "violation", "{result}");
     for name in ["oversell", "ledger", "authorship", "branch", "reads", "real_time"] {
         assert_eq!(verdict(name), "pass", "{name}: {result}");

@@ -1,5 +1,7 @@
 //! What the tests of several modules need.
 
+mod program;
+
 use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -7,14 +9,18 @@ use std::process::Command;
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
+use serde_json::Value;
 use ticketcd_base::settings::units::Span;
 use ticketcd_client::record::Sink;
+use ticketcd_history::request::Put;
 use ticketcd_model::Cents;
 use ticketcd_model::records::EventRecord;
 use ticketcd_shop::dataset::{Catalogue, CatalogueEvent, CatalogueTicket};
 use ticketcd_testbed::release::{EtcdBinary, Etcdutl, ReleaseError};
 use ticketcd_testbed::testbed::local::{self, LocalOptions};
 use ticketcd_testbed::testbed::{Cluster, StartOptions, Testbed, TestbedError};
+
+pub use program::{Output, Running, Ticketcd, read_json, ticketcd, ticketcd_binary, ticketcd_via, unwrapped};
 
 /// The etcd that tests run: the one that runs use by default.
 pub fn etcd() -> EtcdBinary {
@@ -183,16 +189,6 @@ pub fn restoring(minor: u16) -> Option<EtcdBinary> {
     require(Prerequisite::Etcdutl(minor)).then(|| find_newest_of_line(minor))?
 }
 
-/// This program, as a supervisor or a command.
-pub fn ticketcd_binary() -> PathBuf {
-    PathBuf::from(env!("CARGO_BIN_EXE_ticketcd"))
-}
-
-/// What a command printed, in one line: where it wraps depends on the length of paths.
-pub fn unwrapped(output: &[u8]) -> String {
-    String::from_utf8_lossy(output).split_whitespace().collect::<Vec<_>>().join(" ")
-}
-
 /// Members that keep everything in `directory` and elect quickly.
 pub fn local_options(directory: &Path, members: u8) -> LocalOptions {
     let (election_timeout, heartbeat_interval) = (Span::milliseconds(500), Span::milliseconds(50));
@@ -210,7 +206,7 @@ pub async fn start_testbed(directory: &Path, members: u8, sink: Sink) -> Result<
     local::start(local_options(directory, members), sink).await
 }
 
-/// An event with so many tickets left.
+/// An event with this number of tickets left.
 pub fn concert(current_quantity: i64) -> EventRecord {
     EventRecord {
         name: "Rock".to_owned(),
@@ -224,11 +220,27 @@ pub fn concert(current_quantity: i64) -> EventRecord {
 
 /// Waits until the condition holds; fails the test after half a minute.
 pub async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(30);
+    let started = Instant::now();
     while !holds().await {
-        assert!(Instant::now() < deadline, "still not: {what}");
-        tokio::time::sleep(Duration::from_millis(10)).await;
+        pause_before_retry(what, started).await;
     }
+}
+
+/// Separate from [`eventually`], which is compiled once for each of its many callers.
+async fn pause_before_retry(what: &str, started: Instant) {
+    assert!(started.elapsed() < Duration::from_secs(30), "still not: {what}");
+    tokio::time::sleep(Duration::from_millis(10)).await;
+}
+
+/// The check with this name in the contents of a `result.json`.
+pub fn find_check<'result>(result: &'result Value, name: &str) -> &'result Value {
+    let found = result["checks"].as_array().unwrap().iter().find(|check| check["name"] == name);
+    found.unwrap_or_else(|| panic!("there is no check {name} in {result:#}"))
+}
+
+/// A request that writes a key, without a lease or other options.
+pub fn put(key: &str, value: &str) -> Put {
+    Put { key: key.into(), value: value.into(), ..Put::default() }
 }
 
 /// Whether a process is there; a zombie is not.
@@ -240,6 +252,13 @@ pub fn is_alive(pid: u32) -> bool {
 /// Whether a signal has stopped a process.
 pub fn is_stopped(pid: u32) -> bool {
     std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap().contains("State:\tT")
+}
+
+/// The id of the parent of a process.
+pub fn parent(pid: u32) -> i32 {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap();
+    let (_, rest) = stat.rsplit_once(')').unwrap();
+    rest.split_whitespace().nth(1).unwrap().parse().unwrap()
 }
 
 /// What a shop sells that has pink tickets for a concert, `e1`, and these users.

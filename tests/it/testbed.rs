@@ -1,7 +1,7 @@
 //! Local testbeds of real etcd processes.
 
 use std::io::{BufRead, BufReader};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,7 @@ use ticketcd_history::member::ProcessExit;
 use ticketcd_testbed::net::{Flow, Link, LinkState};
 use ticketcd_testbed::testbed::{MemberControl, Termination, Testbed, TestbedError};
 
-use crate::support::{etcd_binary, eventually, is_alive, is_stopped, start_testbed, ticketcd_binary};
+use crate::support::{etcd_binary, eventually, is_alive, is_stopped, parent, start_testbed, ticketcd};
 
 const MEMBERS: [MemberIndex; 3] = [MemberIndex(0), MemberIndex(1), MemberIndex(2)];
 const LOST: LinkState = LinkState::of(Flow::Lost);
@@ -182,13 +182,11 @@ async fn a_member_dies_with_its_supervisor_and_with_its_testbed() {
 async fn a_killed_harness_leaves_no_process_and_an_interrupted_one_leaves_nothing() {
     for signal in [Signal::SIGKILL, Signal::SIGINT] {
         let home = tempfile::Builder::new().prefix("t").tempdir().unwrap();
-        let mut harness = Command::new(ticketcd_binary())
-            .args(["cluster", "up", "--members", "1", "--etcd"])
+        let mut harness = ticketcd(&["cluster", "up", "--members", "1", "--etcd"])
             .arg(etcd_binary())
             .env("TMPDIR", home.path())
             .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
+            .spawn();
         let lines = BufReader::new(harness.stdout.take().unwrap()).lines();
         let lines: Vec<String> = lines.map(Result::unwrap).take(3).collect();
         assert!(lines[1].starts_with("export ETCDCTL_ENDPOINTS=http://127.0.0.1:"), "{lines:?}");
@@ -211,19 +209,15 @@ async fn a_killed_harness_leaves_no_process_and_an_interrupted_one_leaves_nothin
 #[tokio::test]
 async fn another_terminal_breaks_and_heals_a_cluster() {
     let home = tempfile::Builder::new().prefix("t").tempdir().unwrap();
-    let fault = |arguments: &[&str]| {
-        let output =
-            Command::new(ticketcd_binary()).args(["cluster", "fault"]).args(arguments).env("XDG_RUNTIME_DIR", home.path()).output();
-        let output = output.unwrap();
-        (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
-    };
-    let (code, text) = fault(&["kill", "m1"]);
-    assert_eq!(code, Some(6), "{text}");
-    assert!(text.contains("ticketcd cluster up"), "{text}");
+    let fault = |arguments: &[&str]| ticketcd(&["cluster", "fault"]).args(arguments).env("XDG_RUNTIME_DIR", home.path()).run();
+    fault(&["kill", "m1"]).expect_code(6).expect_text("ticketcd cluster up");
 
-    let mut harness = Command::new(ticketcd_binary());
-    harness.args(["cluster", "up", "--etcd"]).arg(etcd_binary()).env("XDG_RUNTIME_DIR", home.path());
-    let mut harness = harness.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    let mut harness = ticketcd(&["cluster", "up", "--etcd"])
+        .arg(etcd_binary())
+        .env("XDG_RUNTIME_DIR", home.path())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn();
     let mut lines = BufReader::new(harness.stdout.take().unwrap()).lines().map(Result::unwrap);
     let members: Vec<String> = lines.by_ref().take(3).collect();
     let pid = |member: usize| -> u32 {
@@ -232,33 +226,25 @@ async fn another_terminal_breaks_and_heals_a_cluster() {
     };
     assert!(lines.any(|line| line.starts_with("ready")));
 
-    assert_eq!(fault(&["kill", "m2"]), (Some(0), "m2 was killed\n".to_owned()));
+    assert_eq!(fault(&["kill", "m2"]).expect_code(0).text(), "m2 was killed\n");
     assert!(!is_alive(pid(1)), "it is gone when the command ends");
-    let (code, text) = fault(&["kill", "m2"]);
-    assert_eq!((code, text.contains("m2 is not running")), (Some(6), true), "{text}");
-    let (code, text) = fault(&["pause", "m7"]);
-    assert_eq!((code, text.contains("no member m7")), (Some(6), true), "{text}");
-    assert_eq!(fault(&["pause", "two"]).0, Some(64));
-    assert_eq!(fault(&["pause", "m1"]).0, Some(0));
+    fault(&["kill", "m2"]).expect_code(6).expect_text("m2 is not running");
+    fault(&["pause", "m7"]).expect_code(6).expect_text("no member m7");
+    fault(&["pause", "two"]).expect_code(64);
+    fault(&["pause", "m1"]).expect_code(0);
     assert!(is_stopped(pid(0)));
-    assert_eq!(fault(&["partition", "m3"]).0, Some(0));
-    assert_eq!(fault(&["heal"]).0, Some(0));
+    fault(&["partition", "m3"]).expect_code(0);
+    fault(&["heal"]).expect_code(0);
     let url = members[1].split_whitespace().nth(1).unwrap();
     let mut restarted = etcd_client::Client::connect([url], None).await.unwrap();
     // Asserted when the cluster is stopped, so that a failure leaves none behind.
     let served = restarted.status().await;
     assert!(!is_stopped(pid(0)));
     // It runs again: a second start is refused.
-    assert_eq!(fault(&["start", "m2"]).0, Some(6));
+    fault(&["start", "m2"]).expect_code(6);
 
     kill(Pid::from_raw(harness.id().cast_signed()), Signal::SIGINT).unwrap();
     assert!(harness.wait().unwrap().success());
     assert_eq!(std::fs::read_dir(home.path()).unwrap().count(), 0, "the socket is removed");
     served.expect("a member serves as soon as it is healed");
-}
-
-fn parent(pid: u32) -> i32 {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap();
-    let (_, rest) = stat.rsplit_once(')').unwrap();
-    rest.split_whitespace().nth(1).unwrap().parse().unwrap()
 }

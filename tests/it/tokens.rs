@@ -15,12 +15,11 @@ use ticketcd_history::MemberIndex;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::maintenance::MaintenanceRequest;
 use ticketcd_history::request::{Compact, Delete, Put, Range, Request, Response, ResponseBody, Txn, TxnOp};
-use tokio::process::Command;
 use tokio::task::JoinHandle;
 
 use crate::certificates::{fixture, reserved_port};
 use crate::member::{Kept, Member};
-use crate::support::{etcd_binary, eventually, newest_of_line, ticketcd_binary};
+use crate::support::{etcd_binary, eventually, newest_of_line, ticketcd};
 
 const PASSWORD: &str = "password";
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -242,9 +241,10 @@ mix = { purchase = 70, board = 30 }
 /// Runs that scenario. Nothing may fail.
 async fn run(etcd: &Etcd) {
     fs::write(etcd.directory.path().join("tokens.toml"), LOCKS_AND_WATCHES).unwrap();
-    let mut command = Command::new(ticketcd_binary());
-    command.args(["run", "tokens.toml", "--json", "--user", "root", "--endpoints", &etcd.endpoint.to_string()]);
-    command.env("ETCDCTL_PASSWORD", PASSWORD).current_dir(etcd.directory.path()).kill_on_drop(true);
+    let mut command = ticketcd(&["run", "tokens.toml", "--json", "--user", "root", "--endpoints", &etcd.endpoint.to_string()])
+        .env("ETCDCTL_PASSWORD", PASSWORD)
+        .current_dir(etcd.directory.path())
+        .into_tokio();
     let log = etcd.directory.path().join("log");
     let child = command.stdout(Stdio::piped()).stderr(fs::File::create(&log).unwrap()).spawn().unwrap();
     let ended = tokio::time::timeout(2 * PATIENCE, child.wait_with_output()).await;

@@ -9,7 +9,7 @@ use etcd_client::GetOptions;
 use ticketcd_client::etcd::Security;
 
 use crate::certificates::{fixture, serve, server_flags};
-use crate::support::{etcd_binary, ticketcd_binary};
+use crate::support::{etcd_binary, ticketcd, ticketcd_via};
 
 /// A decomposed accent, Thai with vowel marks, both quotes, a backslash before a letter that is an escape, and a space.
 const NAME: &str = "cafe\u{301} ตั๋วที่ \"a\" 'b' \\n";
@@ -17,11 +17,8 @@ const NAME: &str = "cafe\u{301} ตั๋วที่ \"a\" 'b' \\n";
 const SHORT: [&str; 6] = ["--set", "load.duration=1s", "--set", "load.warm_up=0s", "--set", "load.buyers=4"];
 
 /// Runs the program, which must succeed, and returns its standard output.
-fn ticketcd(directory: &Path, arguments: &[&str]) -> String {
-    let output = Command::new(ticketcd_binary()).args(arguments).current_dir(directory).output().unwrap();
-    let stdout = String::from_utf8(output.stdout).unwrap();
-    assert!(output.status.success(), "{arguments:?}: {stdout}{}", String::from_utf8_lossy(&output.stderr));
-    stdout
+fn printed(directory: &Path, arguments: &[&str]) -> String {
+    ticketcd(arguments).current_dir(directory).run().expect_code(0).stdout.clone()
 }
 
 #[test]
@@ -33,12 +30,10 @@ fn an_etcd_and_a_run_directory_are_found_again_by_the_printed_command() {
     assert!(Command::new("cp").arg(etcd_binary()).arg(at.join(NAME).join("etcd")).status().unwrap().success());
     let etcd = format!("./{NAME}/etcd");
     let out = format!("{NAME}/run");
-    let summary = ticketcd(at, &[&["run", "kv", "--etcd", &etcd, "--out", &out, "--set", "cluster.members=1"], &SHORT[..]].concat());
+    let summary = printed(at, &[&["run", "kv", "--etcd", &etcd, "--out", &out, "--set", "cluster.members=1"], &SHORT[..]].concat());
 
     let (_, rerun) = summary.trim_end().rsplit_once("rerun: ticketcd ").unwrap();
-    let mut shell = Command::new("sh");
-    let again = shell.args(["-c", &format!("\"$0\" {rerun} --json")]).arg(ticketcd_binary()).current_dir(at).output().unwrap();
-    let result: serde_json::Value = serde_json::from_slice(&again.stdout).unwrap_or_else(|_| panic!("{rerun}: {again:?}"));
+    let result = ticketcd_via(&["sh", "-c", &format!("\"$0\" {rerun} --json")], &[]).current_dir(at).run().json();
     assert_eq!(result["verdict"], "pass");
     assert!(result["etcd"]["path"].as_str().unwrap().ends_with(&etcd[1..]), "{}", result["etcd"]);
 }
@@ -66,7 +61,7 @@ async fn certificates_a_user_a_password_file_and_a_prefix_reach_an_existing_clus
     let pem = format!("{NAME}/client.pem");
     let cluster = ["--endpoints", &endpoint_text, "--cacert", &ca, "--cert", &pem, "--key", &pem, "--prefix", &prefix];
     let user = ["--user", NAME, "--password-file", &password_file];
-    tokio::task::block_in_place(|| ticketcd(at, &[&["run", "kv", "--keep-data"], &cluster[..], &user, &SHORT].concat()));
+    tokio::task::block_in_place(|| printed(at, &[&["run", "kv", "--keep-data"], &cluster[..], &user, &SHORT].concat()));
 
     let security = Security { user: Some(("root".to_owned(), NAME.to_owned())), ..security };
     let mut root = ticketcd_client::etcd::client::open(&endpoint, &security).await.unwrap();
@@ -79,7 +74,7 @@ async fn certificates_a_user_a_password_file_and_a_prefix_reach_an_existing_clus
 fn names_reach_the_manifests_of_kubernetes() {
     let directory = tempfile::tempdir().unwrap();
     let flags = ["--backend", "kubernetes", "--context", NAME, "--image", NAME, "--ticketcd-image", NAME, "--namespace", "test"];
-    let manifests = ticketcd(directory.path(), &[&["run", "kv", "--dry-run"], &flags[..]].concat());
+    let manifests = printed(directory.path(), &[&["run", "kv", "--dry-run"], &flags[..]].concat());
     let manifests: serde_json::Value = serde_json::from_str(&manifests).unwrap();
     let image = serde_json::json!({ "image": NAME }).to_string();
     assert!(manifests.to_string().contains(image.trim_matches(['{', '}'])), "{manifests:#}");

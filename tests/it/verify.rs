@@ -3,7 +3,6 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::process::{Command, Output};
 
 use serde_json::Value;
 use ticketcd_client::record::Sink;
@@ -14,14 +13,15 @@ use ticketcd_report::verification::Verification;
 use ticketcd_testbed::testbed::Route;
 
 use crate::fault::PATIENCE;
-use crate::support::{Prerequisite, etcd_binary, require, start_testbed, ticketcd_binary};
+use crate::support::{Output, Prerequisite, etcd_binary, read_json, require, start_testbed, ticketcd};
 
-fn ticketcd(directory: &Path, arguments: &[&str]) -> Output {
-    Command::new(ticketcd_binary()).args(arguments).current_dir(directory).env("GITHUB_STEP_SUMMARY", "step.md").output().unwrap()
+/// Runs a command in a directory, with `step.md` as the step summary of a CI job.
+fn run_in_ci(directory: &Path, arguments: &[&str]) -> Output {
+    ticketcd(arguments).current_dir(directory).env("GITHUB_STEP_SUMMARY", "step.md").run()
 }
 
 fn matrix(directory: &Path) -> Value {
-    let matrix = serde_json::from_slice(&fs::read(directory.join("out/matrix.json")).unwrap()).unwrap();
+    let matrix = read_json(&directory.join("out/matrix.json"));
     let schema = serde_json::from_str(include_str!("../../docs/matrix.schema.json")).unwrap();
     jsonschema::validate(&schema, &matrix).unwrap();
     matrix
@@ -35,15 +35,14 @@ fn an_etcd_that_never_syncs_fails_in_the_first_run_and_every_file_says_so() {
     let directory = tempfile::tempdir().unwrap();
     let at = directory.path();
     let etcd = etcd_binary();
-    let output = ticketcd(at, &["verify", "--etcd", etcd.to_str().unwrap(), "--etcd-flag=--unsafe-no-fsync", "-j", "1", "--out", "out"]);
-    let table = String::from_utf8_lossy(&output.stdout);
-    assert_eq!(output.status.code(), Some(1), "{table}{}", String::from_utf8_lossy(&output.stderr));
+    let output = run_in_ci(at, &["verify", "--etcd", etcd.to_str().unwrap(), "--etcd-flag=--unsafe-no-fsync", "-j", "1", "--out", "out"]);
+    output.expect_code(1);
     for part in
         ["VIOLATION", "in the run `sale` (1 of ", "others were not run", "This matches no known bug.", "Reproduce   ticketcd rerun "]
     {
-        assert!(table.contains(part), "{part} is not in {table}");
+        output.expect_stdout(part);
     }
-    assert!(!table.contains("api-faults") && !table.contains("etcd#22294"), "{table}");
+    assert!(!output.stdout.contains("api-faults") && !output.stdout.contains("etcd#22294"), "{output}");
     let matrix = matrix(at);
     assert_eq!((&matrix["rows"][0]["variant"], &matrix["verification"]["exit_code"]), (&"sale".into(), &1.into()));
     for (file, part) in [
@@ -71,8 +70,7 @@ async fn an_existing_cluster_gets_no_fault_and_keeps_no_key() {
     testbed.await_healthy(PATIENCE).await.unwrap();
     let endpoint = testbed.access(MemberIndex(0), Route::Load).unwrap().endpoint.to_string();
 
-    let output = tokio::task::block_in_place(|| ticketcd(directory.path(), &["verify", "--endpoints", &endpoint, "--out", "out"]));
-    assert_eq!(output.status.code(), Some(0), "{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    tokio::task::block_in_place(|| run_in_ci(directory.path(), &["verify", "--endpoints", &endpoint, "--out", "out"])).expect_code(0);
     let coverage = &matrix(directory.path())["verification"]["coverage"];
     assert_eq!(coverage["faults_not_injected"].as_array().unwrap().len(), 4, "{coverage}");
     assert!(coverage["not_exercised"].as_array().unwrap().contains(&"compaction".into()), "{coverage}");
@@ -90,8 +88,7 @@ fn a_release_with_published_bypasses_fails_the_authorization_check_and_they_are_
     let at = directory.path();
     let settings = ["fault=[]", "load.duration=4s", "load.workload.auth.raises_alarms=false", r#"cluster.flags=["--bcrypt-cost=4"]"#];
     let settings = settings.map(|setting| ["--set", setting]).concat();
-    let output = ticketcd(at, &[&["run", "verify-auth", "--etcd", "3.5.1", "--out", "out"][..], &settings].concat());
-    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    run_in_ci(at, &[&["run", "verify-auth", "--etcd", "3.5.1", "--out", "out"][..], &settings].concat()).expect_code(1);
     let result = fs::read_to_string(at.join("out/result.json")).unwrap();
     for part in ["nested_txn_unchecked", "CVE-2026-33343", "rpc_unchecked"] {
         assert!(result.contains(part), "{part} is not in the result");
@@ -105,9 +102,9 @@ fn a_waiver_by_signature_covers_the_aftermath_of_its_bug_and_of_no_other() {
     let default = default.to_str().unwrap();
     let judged = |canary: &str, etcd: &str, issue: &str| {
         let known = format!(r#"known=[{{issue="{issue}",check="any",until="9999-12-31"}}]"#);
-        let output = ticketcd(directory.path(), &["run", canary, "--etcd", etcd, "--fail-fast", "--set", &known, "--json"]);
-        let result: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {output:?}"));
-        (output.status.code(), result["known"][0]["state"].clone())
+        let output = run_in_ci(directory.path(), &["run", canary, "--etcd", etcd, "--fail-fast", "--set", &known, "--json"]);
+        let result = output.json();
+        (output.code, result["known"][0]["state"].clone())
     };
     assert_eq!(judged("canary-18667", "3.5.1", "etcd#18667"), (Some(0), "waived".into()));
     assert_eq!(judged("canary-22376", default, "etcd#22376"), (Some(0), "waived".into()));
@@ -125,12 +122,12 @@ fn a_violation_survives_the_error_of_a_later_run() {
     fs::write(at.join("etcd"), script).unwrap();
     fs::set_permissions(at.join("etcd"), fs::Permissions::from_mode(0o755)).unwrap();
     let settings = ["cluster.members=1", "load.duration=2s", "load.warm_up=0s", "fault=[]"].map(|setting| ["--set", setting]).concat();
-    let output = ticketcd(
+    let output = run_in_ci(
         at,
         &[&["run", "hot-ticket", "--strategy", "naive,optimistic", "--etcd", "./etcd", "--out", "out"][..], &settings].concat(),
     );
-    let (table, errors) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    assert_eq!(output.status.code(), Some(1), "{table}{errors}");
+    let (table, errors) = (&output.stdout, &output.stderr);
+    output.expect_code(1);
     assert!(table.contains("violation") && table.contains("not run: optimistic") && errors.contains("still counts"), "{table}{errors}");
     assert_eq!(matrix(at)["rows"][0]["verdict"], "violation");
     assert!(fs::read_to_string(out.join("junit.xml")).unwrap().contains("<failure"));
@@ -144,16 +141,14 @@ fn a_run_without_a_verdict_gets_a_second_try_even_with_one_job() {
     // Its clients think too long for all of them to be busy at once, which makes the run invalid.
     let load = ["load.duration=1s", "load.warm_up=0s", "load.buyers=500", "load.in_flight_min=500", "load.arrivals={closed={think='5s'}}"];
     let settings: Vec<&str> = load.into_iter().chain(["cluster.members=1"]).flat_map(|setting| ["--set", setting]).collect();
-    let output = ticketcd(at, &[&["run", "kv", "--json", "--out", "first/kv"][..], &settings].concat());
-    assert_eq!(output.status.code(), Some(4), "{output:?}");
+    let output = run_in_ci(at, &[&["run", "kv", "--json", "--out", "first/kv"][..], &settings].concat());
+    output.expect_code(4);
     let mut suite =
         MatrixResult { verification: Some(Verification::default()), ..MatrixResult::new("verify".to_owned(), 1, 1, Vec::new()) };
-    suite.finish("kv", &serde_json::from_slice(&output.stdout).unwrap(), "kv".to_owned(), "kv".to_owned());
+    suite.finish("kv", &serde_json::from_str(&output.stdout).unwrap(), "kv".to_owned(), "kv".to_owned());
     fs::write(at.join("first/matrix.json"), serde_json::to_vec(&suite).unwrap()).unwrap();
 
-    let output = ticketcd(at, &["rerun", "first", "--out", "out"]);
-    assert_eq!(output.status.code(), Some(4), "{output:?}");
-    assert!(String::from_utf8_lossy(&output.stdout).contains("Repeated    kv"), "{output:?}");
+    run_in_ci(at, &["rerun", "first", "--out", "out"]).expect_code(4).expect_stdout("Repeated    kv");
     assert!(at.join("out/kv-first-try/result.json").exists() && at.join("out/kv/result.json").exists());
 }
 
@@ -163,9 +158,9 @@ fn a_backlog_and_a_missed_change_of_membership_are_reached_and_pass() {
     let directory = tempfile::tempdir().unwrap();
     let at = directory.path();
     for (name, coverage_point) in [("verify-backlog", "inherited_backlog"), ("verify-missed-membership", "snapshot_with_members")] {
-        let output = ticketcd(at, &["run", name, "--set", "cluster.record_protocol=true", "--json", "--out", name]);
-        assert_eq!(output.status.code(), Some(0), "{output:?}");
-        let result: Value = serde_json::from_slice(&output.stdout).unwrap();
+        let output = run_in_ci(at, &["run", name, "--set", "cluster.record_protocol=true", "--json", "--out", name]);
+        output.expect_code(0);
+        let result = output.json();
         let reached = &result["coverage"]["situations"];
         assert!(reached.as_array().unwrap().contains(&coverage_point.into()), "{name} reached only {reached}");
     }
@@ -182,8 +177,8 @@ fn members_get_the_assertions_of_etcd_only_where_a_scenario_asks_for_them() {
         let settings = ["cluster.members=1", "load.duration=1s", "load.warm_up=0s", &format!("cluster.assertions={is_on}")];
         let mut arguments = vec!["run", "kv", "--etcd", "./etcd", "--out", is_on];
         arguments.extend(settings.iter().flat_map(|setting| ["--set", *setting]));
-        let output = ticketcd(at, &arguments);
-        let log = fs::read_to_string(at.join(is_on).join("members/m1.log")).unwrap_or_else(|_| panic!("{output:?}"));
+        let output = run_in_ci(at, &arguments);
+        let log = fs::read_to_string(at.join(is_on).join("members/m1.log")).unwrap_or_else(|_| panic!("{output}"));
         assert!(log.contains(logged), "{logged} is not in the log");
     }
 }
@@ -197,9 +192,7 @@ fn what_cannot_work_is_rejected_before_anything_starts() {
         (&["--etcd-flag=--data-dir=x"], "is set by the harness"),
         (&["--etcd", "3.7", "--endpoints", "127.0.0.1:1"], "cannot be used with"),
     ] {
-        let output = ticketcd(directory.path(), &[&["verify"], flags].concat());
-        let errors = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.code() == Some(64) && errors.contains(part), "{flags:?}: {output:?}");
+        run_in_ci(directory.path(), &[&["verify"], flags].concat()).expect_code(64).expect_stderr(part);
     }
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 0);
 }

@@ -1,7 +1,6 @@
 //! What the waiver of a known bug excuses, in synthetic runs in which that bug has its onset.
 
 use std::fs;
-use std::process::Command;
 
 use serde_json::{Value, json};
 use ticketcd_history::MemberIndex;
@@ -13,7 +12,7 @@ use ticketcd_history::writer::HistoryWriter;
 use ticketcd_synth::testing::Record;
 use ticketcd_synth::{Mutation, Size, generate_run};
 
-use crate::support::ticketcd_binary;
+use crate::support::{find_check, ticketcd};
 
 const BUG: &str = "etcd/snapshot-install";
 const M3: MemberIndex = MemberIndex(2);
@@ -23,9 +22,10 @@ const M3: MemberIndex = MemberIndex(2);
 fn checked(occurs: bool, mutation: Option<Mutation>) -> Value {
     let directory = tempfile::tempdir().unwrap();
     let run = RunDir::new(directory.path());
-    let ticketcd = |arguments: &[&str]| Command::new(ticketcd_binary()).args(arguments).arg(directory.path()).output().unwrap();
-    let generated = ticketcd(&["history", "generate", "--operations", "600", "--tickets", "3", "--buyers", "12", "--seed", "3", "--out"]);
-    assert!(generated.status.success(), "{generated:?}");
+    ticketcd(&["history", "generate", "--operations", "600", "--tickets", "3", "--buyers", "12", "--seed", "3", "--out"])
+        .arg(directory.path())
+        .run()
+        .expect_code(0);
     let mut scenario: toml::Table = fs::read_to_string(run.scenario()).unwrap().parse().unwrap();
     scenario.extend(format!("known = [{{ issue = '{BUG}', check = 'any', until = '9999-12-31' }}]").parse::<toml::Table>().unwrap());
     fs::write(run.scenario(), scenario.to_string()).unwrap();
@@ -52,15 +52,15 @@ fn checked(occurs: bool, mutation: Option<Mutation>) -> Value {
     record.events.iter().for_each(|event| history.append(event).unwrap());
     history.finish(run.bound_files().unwrap()).unwrap();
 
-    let output = ticketcd(&["check", "--json"]);
-    let result: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {output:?}"));
-    assert_eq!(output.status.code().map(Value::from).as_ref(), Some(&result["exit_code"]));
+    let output = ticketcd(&["check", "--json"]).arg(directory.path()).run();
+    let result = output.json();
+    assert_eq!(output.code.map(Value::from).as_ref(), Some(&result["exit_code"]));
     result
 }
 
 /// The standing of the first group of anomalies of a check.
 fn standing<'result>(result: &'result Value, check: &str) -> &'result Value {
-    &result["checks"].as_array().unwrap().iter().find(|finding| finding["name"] == check).unwrap()["anomalies"][0]["standing"]
+    &find_check(result, check)["anomalies"][0]["standing"]
 }
 
 #[test]

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use serde_json::Value;
 use ticketcd_history::annotation::Purpose;
@@ -15,23 +14,15 @@ use ticketcd_history::writer::HistoryWriter;
 use ticketcd_judge::checks::check_run;
 use ticketcd_judge::core::verdict::Verdict;
 
-use crate::support::ticketcd_binary;
-
-/// Runs ticketcd in a directory. Returns its exit code and everything that it printed.
-fn ticketcd(directory: &Path, arguments: &[&str]) -> (Option<i32>, String) {
-    let output = Command::new(ticketcd_binary()).args(arguments).current_dir(directory).output().unwrap();
-    let text = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat();
-    (output.status.code(), text)
-}
+use crate::support::{read_json, ticketcd};
 
 /// Runs a scenario on one member, in `DIRECTORY/run`, and expects it to pass.
 fn run(directory: &Path, load: &str) -> Value {
     let scenario =
         format!("name = \"mine\"\n[cluster]\nmembers = 1\n[load]\nwarm_up = \"0s\"\nduration = \"3s\"\ntimeout = \"10s\"\n{load}");
     fs::write(directory.join("mine.toml"), scenario).unwrap();
-    let (code, text) = ticketcd(directory, &["run", "mine.toml", "--seed", "1", "--out", "run"]);
-    assert_eq!(code, Some(0), "{text}");
-    serde_json::from_slice(&fs::read(directory.join("run/result.json")).unwrap()).unwrap()
+    ticketcd(&["run", "mine.toml", "--seed", "1", "--out", "run"]).current_dir(directory).run().expect_code(0);
+    read_json(&directory.join("run/result.json"))
 }
 
 /// The names of the checks that passed; there are no others.
@@ -157,10 +148,8 @@ fn repeated_runs_have_a_median_and_can_be_compared_and_run_again() {
                     [load]\nbuyers = 4\nwarm_up = \"0s\"\nduration = \"1s\"\ntimeout = \"10s\"\n";
     fs::write(directory.path().join("mine.toml"), scenario).unwrap();
     let arguments = ["run", "mine.toml", "--seed", "5", "--strategy", "optimistic,batched", "--runs", "2", "--out", "first"];
-    let (code, text) = ticketcd(directory.path(), &arguments);
-    assert_eq!(code, Some(0), "{text}");
-    let matrix =
-        |name: &str| -> Value { serde_json::from_slice(&fs::read(directory.path().join(name).join("matrix.json")).unwrap()).unwrap() };
+    ticketcd(&arguments).current_dir(directory.path()).run().expect_code(0);
+    let matrix = |name: &str| -> Value { read_json(&directory.path().join(name).join("matrix.json")) };
     let runs = |matrix: &Value| -> Vec<(String, u64)> {
         let rows = matrix["rows"].as_array().unwrap().iter();
         rows.map(|row| (row["directory"].as_str().unwrap().to_owned(), row["seed"].as_u64().unwrap())).collect()
@@ -178,9 +167,12 @@ fn repeated_runs_have_a_median_and_can_be_compared_and_run_again() {
     let schema: Value = serde_json::from_str(include_str!("../../docs/matrix.schema.json")).unwrap();
     assert!(jsonschema::is_valid(&schema, &first));
 
-    let (code, text) = ticketcd(directory.path(), &["compare", "--force", "first/optimistic", "--", "first/batched"]);
-    assert!(code == Some(0) && text.contains("optimistic-2") && text.contains("strategy: optimistic → batched"), "{text}");
-    let (code, text) = ticketcd(directory.path(), &["rerun", "first", "--out", "second"]);
-    assert_eq!(code, Some(0), "{text}");
+    ticketcd(&["compare", "--force", "first/optimistic", "--", "first/batched"])
+        .current_dir(directory.path())
+        .run()
+        .expect_code(0)
+        .expect_text("optimistic-2")
+        .expect_text("strategy: optimistic → batched");
+    ticketcd(&["rerun", "first", "--out", "second"]).current_dir(directory.path()).run().expect_code(0);
     assert_eq!(runs(&matrix("second")), made);
 }

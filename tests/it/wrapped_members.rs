@@ -18,7 +18,7 @@ use ticketcd_testbed::testbed::{MemberControl, Route, Server, Termination, Testb
 use tokio::net::{UnixListener, UnixStream};
 
 use crate::member::Kept;
-use crate::support::{self, etcd_binary, eventually, is_alive, local_options};
+use crate::support::{self, etcd_binary, eventually, is_alive, is_stopped, local_options, parent};
 
 const M1: MemberIndex = MemberIndex(0);
 const HEALTHY_WITHIN: Duration = Duration::from_secs(30);
@@ -80,17 +80,6 @@ fn executable(directory: &Path, script: &str) -> PathBuf {
     fs::write(&path, format!("#!/bin/sh\n{script}\n")).unwrap();
     fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
     path
-}
-
-/// Whether the kernel shows a process stopped.
-fn is_stopped(pid: u32) -> bool {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap();
-    stat.rsplit_once(") ").unwrap().1.starts_with('T')
-}
-
-fn parent(pid: u32) -> i32 {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap();
-    stat.rsplit_once(") ").unwrap().1.split(' ').nth(1).unwrap().parse().unwrap()
 }
 
 /// Scripts that start etcd as a child: in their own group, in the background, and in a session of its own.

@@ -1,10 +1,9 @@
 //! The keys of a run that loses its coordinator.
 
-use std::process::Command;
-
 use serde_json::Value;
 
 use crate::cluster::{Namespace, restart_api_server};
+use crate::program::ticketcd;
 use crate::stateful_set::{self, await_ready};
 
 /// A prefix that a shell would take apart.
@@ -13,10 +12,9 @@ const PREFIX: &str = "it's  \"café\" $HOME/";
 /// Removes the keys below the prefix without Kubernetes, and returns how many there were.
 fn keys_left(namespace: &Namespace) -> u64 {
     let endpoint = namespace.kubectl("get pod etcd-0 -o=jsonpath={.status.podIP}:2379");
-    let mut clean = Command::new(env!("CARGO_BIN_EXE_ticketcd"));
-    let output = clean.args(["dataset", "clean", "--json", "--prefix", PREFIX, "--endpoints", &endpoint]).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    serde_json::from_slice::<Value>(&output.stdout).unwrap()["removed"].as_u64().unwrap()
+    let output = ticketcd(&["dataset", "clean", "--json", "--prefix", PREFIX, "--endpoints", &endpoint]).run();
+    output.expect_code(0);
+    output.json()["removed"].as_u64().unwrap()
 }
 
 #[test]

@@ -3,11 +3,13 @@
 use std::fs::{self, File};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Output, Stdio};
 use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+
+use crate::program::{Running, ticketcd, ticketcd_binary, unwrapped};
 
 pub const ETCD_IMAGE: &str = "localhost/etcd:test";
 
@@ -77,8 +79,8 @@ impl Namespace {
 
     /// Runs a command line as its user, with only ticketcd and the user's kubeconfig added to the environment.
     pub fn shell(&self, line: &str) -> Output {
-        let programs = Path::new(env!("CARGO_BIN_EXE_ticketcd")).parent().unwrap();
-        let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
+        let binary = ticketcd_binary();
+        let path = format!("{}:{}", binary.parent().unwrap().display(), std::env::var("PATH").unwrap());
         let mut shell = Command::new("sh");
         shell.args(["-c", line]).env("PATH", path).env("KUBECONFIG", self.path("kubeconfig")).current_dir(&self.directory).output().unwrap()
     }
@@ -101,12 +103,15 @@ impl Namespace {
 
     /// Starts ticketcd as its user, with these arguments and settings. The record goes into the folder `out`.
     pub fn start(&self, out: &str, arguments: &str, settings: &[&str]) -> Run {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_ticketcd"));
-        command.args(arguments.split(' ')).args(["--namespace", self.name, "--json", "--out", out]);
-        command.args(settings.iter().flat_map(|setting| ["--set", setting]));
-        command.env("KUBECONFIG", self.path("kubeconfig")).env("TICKETCD_IMAGE", "localhost/ticketcd:test").current_dir(&self.directory);
+        let arguments: Vec<&str> = arguments.split(' ').collect();
+        let command = ticketcd(&arguments)
+            .args(&["--namespace", self.name, "--json", "--out", out])
+            .set(settings)
+            .env("KUBECONFIG", self.path("kubeconfig"))
+            .env("TICKETCD_IMAGE", "localhost/ticketcd:test")
+            .current_dir(&self.directory);
         let [output, errors] = ["json", "log"].map(|extension| self.path(out).with_extension(extension));
-        let child = command.stdout(File::create(&output).unwrap()).stderr(File::create(&errors).unwrap()).spawn().unwrap();
+        let child = command.stdout(File::create(&output).unwrap()).stderr(File::create(&errors).unwrap()).spawn();
         Run { child, output, errors }
     }
 
@@ -141,7 +146,7 @@ impl Drop for Namespace {
 }
 
 pub struct Run {
-    pub child: Child,
+    pub child: Running,
     output: PathBuf,
     errors: PathBuf,
 }
@@ -156,7 +161,7 @@ pub struct Ended {
 
 impl Run {
     fn printed(&self) -> String {
-        fs::read_to_string(&self.errors).unwrap().split_whitespace().collect::<Vec<_>>().join(" ")
+        unwrapped(&fs::read_to_string(&self.errors).unwrap())
     }
 
     /// Waits until the load is running, and a progress line has shown sales: the record has reached this machine by then.

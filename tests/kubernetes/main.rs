@@ -5,6 +5,9 @@ mod cleanup;
 mod cluster;
 mod deletion;
 mod existing;
+#[allow(dead_code, reason = "these tests need only a part of it")]
+#[path = "../it/support/program.rs"]
+mod program;
 mod stateful_set;
 
 use std::fs;
@@ -13,6 +16,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
+use crate::program::ticketcd;
 use cluster::{ETCD_IMAGE, Namespace, kubectl};
 
 /// A load that lasts until something ends it.
@@ -50,8 +54,7 @@ fn quickstart_passes_with_its_faults_and_leaves_nothing() {
     assert!(ended.printed.starts_with("Kubernetes context one-node (https://10.88.0.1:6443), namespace quickstart"), "{}", ended.printed);
     assert_eq!(ended.result["faults"].as_array().unwrap().iter().map(|fault| &fault["kind"]).collect::<Vec<_>>(), ["kill", "partition"]);
     assert_eq!(roles(&ended.result), ["coordinator", "m1", "m2", "m3"]);
-    let checked = Command::new(env!("CARGO_BIN_EXE_ticketcd")).arg("check").arg(namespace.path("run")).output().unwrap();
-    assert!(checked.status.success(), "{}", String::from_utf8_lossy(&checked.stdout));
+    ticketcd(&["check"]).arg(namespace.path("run")).run().expect_code(0);
     namespace.await_nothing_left();
 }
 

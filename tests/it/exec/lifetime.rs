@@ -1,14 +1,12 @@
 //! How a program begins and ends, and that none of its processes stays.
 
-use std::process::Command;
-
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use ticketcd_judge::core::verdict::Verdict;
 use ticketcd_report::RunVerdict;
 
 use super::{CALM, Given, Run};
-use crate::support::{eventually, is_alive, ticketcd_binary, unwrapped};
+use crate::support::{eventually, is_alive, ticketcd, unwrapped};
 
 /// A run whose load has begun.
 async fn begun(arguments: &[&str], before: &str) -> (Run, Given) {
@@ -34,8 +32,8 @@ fn what_cannot_run_is_refused_before_anything_starts() {
     ];
     for (arguments, error) in cases {
         let directory = tempfile::tempdir().unwrap();
-        let output = Command::new(ticketcd_binary()).arg("exec").args(arguments).current_dir(&directory).output().unwrap();
-        assert!(output.status.code() == Some(64) && unwrapped(&output.stderr).contains(error), "{output:?}");
+        let output = ticketcd(&["exec"]).args(arguments).current_dir(&directory).run();
+        assert!(output.code == Some(64) && unwrapped(&output.stderr).contains(error), "{output}");
         assert_eq!(directory.path().read_dir().unwrap().count(), 0);
     }
 }
@@ -60,8 +58,8 @@ async fn an_exit_code_fails_the_run_and_not_etcd() {
     assert!(ended.run.read("run/junit.xml").contains(r#"<failure type="program_failed" message="sh ended by itself: exit code 3">"#));
     assert!(!given.processes.into_iter().any(is_alive));
 
-    let again = |command: &str| Command::new(ticketcd_binary()).arg(command).arg(ended.run.path("run")).output().unwrap();
-    assert_eq!(again("check").status.code(), Some(7));
+    let again = |command: &str| ticketcd(&[command]).arg(ended.run.path("run")).run();
+    again("check").expect_code(7);
     assert!(unwrapped(&again("rerun").stderr).contains("scenario.toml --seed 1 -- COMMAND"));
 }
 

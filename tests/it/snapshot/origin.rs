@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -14,7 +13,7 @@ use ticketcd_testbed::release::EtcdBinary;
 use ticketcd_testbed::testbed::local::{self, LocalOptions};
 use ticketcd_testbed::testbed::{Route, Testbed};
 
-use crate::support::{eventually, local_options, ticketcd_binary, unwrapped};
+use crate::support::{eventually, find_check, local_options, ticketcd, unwrapped};
 
 pub const PATIENCE: Duration = Duration::from_secs(60);
 pub const M1: MemberIndex = MemberIndex(0);
@@ -95,9 +94,9 @@ impl Outcome {
     pub fn of(arguments: &[&str]) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let out = directory.path().join("run");
-        let output = Command::new(ticketcd_binary()).args(arguments).args(["--json", "--out"]).arg(&out).output().unwrap();
-        let result = serde_json::from_slice(&output.stdout).unwrap_or_default();
-        Self { code: output.status.code(), result, printed: unwrapped(&output.stderr), has_run_directory: out.exists() }
+        let output = ticketcd(arguments).args(&["--json", "--out"]).arg(&out).run();
+        let result = serde_json::from_str(&output.stdout).unwrap_or_default();
+        Self { code: output.code, result, printed: unwrapped(&output.stderr), has_run_directory: out.exists() }
     }
 
     /// A short run of one member that begins with a snapshot.
@@ -120,7 +119,7 @@ impl Outcome {
     #[track_caller]
     pub fn passed(&self) -> &Value {
         assert_eq!(self.code, Some(0), "{} {}", self.result["reasons"], self.printed);
-        &self.result["checks"].as_array().unwrap().iter().find(|finding| finding["name"] == "snapshot").unwrap()["evidence"]
+        &find_check(&self.result, "snapshot")["evidence"]
     }
 
     #[track_caller]
