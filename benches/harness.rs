@@ -104,7 +104,7 @@ fn proxy(criterion: &mut Criterion) {
     group.finish();
 }
 
-/// Sends so many bytes and reads them back meanwhile.
+/// Sends the given number of bytes and reads them back meanwhile.
 async fn there_and_back(stream: &mut (impl AsyncRead + AsyncWrite + Unpin), bytes: usize) {
     let (mut responses, mut requests) = tokio::io::split(stream);
     let (sent, mut received) = (vec![7; bytes], vec![0; bytes]);

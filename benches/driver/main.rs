@@ -29,7 +29,7 @@ const WARM_UP_PER_BUYER: Duration = Duration::from_micros(350);
 /// So does the measured time: thousands of buyers move in waves of several seconds, and a window must hold several.
 const WINDOW: Duration = Duration::from_millis(300);
 const WINDOW_PER_BUYER: Duration = Duration::from_micros(1_400);
-/// Both clients have one connection to each member for so many buyers. With thousands of calls on one, `tonic`'s channel and etcd
+/// Both clients have one connection to each member for this number of buyers. With thousands of calls on one, `tonic`'s channel and etcd
 /// deadlock: neither reads until it can write.
 const BUYERS_PER_CHANNEL: u32 = 1_000;
 

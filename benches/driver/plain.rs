@@ -1,4 +1,4 @@
-//! Buyers without anything of ticketcd: each reads the stock and writes it back in a guarded transaction, with values of the same size.
+//! Buyers without anything of ticketcd: each reads the stock and writes it back in a transaction with a compare, with values of the same size.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -39,7 +39,7 @@ struct Measured {
     bytes_per_call: f64,
 }
 
-/// Runs the program so many times, and describes what that took.
+/// Runs the program the given number of times, and describes what that took.
 pub(crate) fn table(runs: u64) -> String {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let scenario = scratch.path().join("runs.toml");

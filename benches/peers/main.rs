@@ -45,7 +45,7 @@ const LOOPS: [(&str, &str); 2] = [("put", "the loop"), ("put-and-watch", "the lo
 /// A million, as the text says.
 const OPERATIONS: u64 = 1_000_000;
 const TICKETS: u32 = 100;
-/// A round of judging is short, and its ratio varies more than that of the puts: it has so many times as many.
+/// A round of judging is short, and its ratio varies more than that of the puts: this factor multiplies the number of its rounds.
 const JUDGING_FACTOR: u64 = 3;
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -85,7 +85,7 @@ fn of_peer(peers: &Path, arguments: &[&str]) -> (f64, f64, f64) {
     (operations, seconds, cpu)
 }
 
-/// Puts from so many clients on one cluster, in turns.
+/// Puts from the given number of clients on one cluster, in turns.
 fn puts(peers: &Path, scratch: &Path, rounds: u64, seconds: u64) -> String {
     let runtime = ticketcd::cli::runtime().expect("a runtime");
     let testbed = runtime.block_on(start());

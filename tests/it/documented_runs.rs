@@ -264,7 +264,7 @@ fn copy_for_comparison(directory: &Path, names: &[String]) {
     }
 }
 
-/// What a server at this address answers.
+/// What a server at this address responds.
 fn get(address: &str) -> String {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.write_all(format!("GET / HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n").as_bytes()).unwrap();

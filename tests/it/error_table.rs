@@ -36,7 +36,7 @@ fn binaries() -> Vec<EtcdBinary> {
     }
 }
 
-/// A cluster of one version, with what it answered.
+/// A cluster of one version, with the errors that it returned.
 struct Provoked {
     testbed: Testbed,
     binary: String,
@@ -224,7 +224,7 @@ async fn refuse_users(provoked: &mut Provoked, client: &mut Client, observer: &m
     root.auth_disable().await.unwrap();
 }
 
-/// The write that crosses the quota is carried out and refused with the same words as those after it.
+/// The write that crosses the quota is applied and refused with the same words as those after it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_database_says_nothing_about_a_write() {
     for binary in binaries() {
@@ -360,7 +360,7 @@ async fn too_many_requests_are_refused_before_they_are_proposed() {
             clients.push(provoked.client(M1, None).await);
         }
         let mut refused = Vec::new();
-        // Whether application is held up while so many entries are committed is a race: it is run until it is won, with more reads each
+        // Whether application is held up while enough entries are committed is a race: it is run until it is won, with more reads each
         // time, as far as a transaction has room.
         for round in 0..ROUNDS_MAX {
             let mut slow = vec![put("slow")];

@@ -1,4 +1,4 @@
-//! Requests that our own load never sends, but any history may hold: a real etcd answers them, and the checks must agree.
+//! Requests that our own load never sends, but any history may hold: a real etcd responds to them, and the checks must agree.
 
 use std::collections::BTreeMap;
 
@@ -194,7 +194,7 @@ async fn every_field_of_a_request_is_judged_as_etcd_means_it() {
     assert_eq!(findings.anomalies(), NONE, "{findings:#?}");
     findings.passed("authorship");
     assert!(findings.passed("reads")["ranges"] > 240, "{findings:#?}");
-    // Three with a nested guard each, and two whose compare is two transactions deep.
+    // Three with a nested compare each, and two whose compare is two transactions deep.
     let branch = findings.passed("branch");
     assert_eq!((branch["compares"], branch["failed"]), (5, 2), "{branch:?}");
 }

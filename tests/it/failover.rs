@@ -47,7 +47,7 @@ impl Run {
         Self { result, summary: output.stdout, calls: calls(&out) }
     }
 
-    /// A moment so many seconds after the first fault was injected.
+    /// The moment the given number of seconds after the first fault was injected.
     fn after_injection(&self, seconds: f64) -> Nanos {
         ((self.result.load.began_seconds + self.result.faults[0].start_seconds.unwrap() + seconds) * 1e9) as Nanos
     }

@@ -14,7 +14,7 @@ use serde_json::Value;
 
 use crate::support::{Output, read_json, ticketcd};
 
-/// Scripts that answer every order with a conflict. Only bash runs the second.
+/// Scripts that respond to every order with a conflict. Only bash runs the second.
 const PYTHON: &str = "import sys\nfor _ in sys.stdin:\n    print('{\"conflict\": true}', flush=True)\n";
 const BASH: &str = "#!/bin/bash\nanswers=('{\"conflict\": true}')\nwhile read -r _; do\n  echo \"${answers[0]}\"\ndone\n";
 
@@ -72,7 +72,7 @@ fn grade(directory: &Path, export: &str) -> Output {
         .run()
 }
 
-/// Asserts that the table has these rows and no other: those whose script answered orders, and those with a reason instead.
+/// Asserts that the table has these rows and no other: those whose script responded to orders, and those with a reason instead.
 fn assert_rows(directory: &Path, output: &Output, responded: &[&str], not_run: &[(&str, &str)]) {
     let rows: BTreeMap<&str, &str> = output.stdout.lines().skip(1).filter_map(|line| line.split_once("  ")).collect();
     assert_eq!(rows.len(), responded.len() + not_run.len(), "{output}");

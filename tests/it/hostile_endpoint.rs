@@ -33,7 +33,7 @@ async fn run(command: &[&str], endpoints: &str) -> Output {
     ticketcd(command).args(&["--endpoints", endpoints, "--command-timeout", LIMIT]).stdin(Stdio::null()).run_within(PATIENCE).await
 }
 
-/// Runs a command against an endpoint that answers in this way. Returns its exit code and its standard error, which is short and safe.
+/// Runs a command against an endpoint that responds in this way. Returns its exit code and its standard error, which is short and safe.
 async fn against(wrong: Wrong, command: &[&str]) -> (i32, String) {
     let endpoint = Endpoint::start(wrong).await;
     let output = run(command, &endpoint.address.to_string()).await;

@@ -29,7 +29,7 @@ async fn write(client: &Client, number: u32) -> Revision {
     }
 }
 
-/// The compactions that were answered, in order.
+/// The compactions that got a response, in order.
 fn compactions(events: &[Event]) -> Vec<Revision> {
     let mut compactions = Vec::new();
     for event in events {

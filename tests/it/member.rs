@@ -27,7 +27,7 @@ pub struct Member {
 }
 
 impl Member {
-    /// Starts one and waits until it answers.
+    /// Starts one and waits until it responds.
     pub async fn start(flags: &[&str]) -> Self {
         Self::start_binary(etcd_binary(), flags).await
     }
@@ -54,7 +54,7 @@ impl Member {
         Client::connect(&self.endpoint(), &Security::default(), 1).await.unwrap()
     }
 
-    /// Starts it on the data it left, and waits until it answers.
+    /// Starts it on the data it left, and waits until it responds.
     pub async fn restart(&mut self) {
         let binary = self.binary.clone();
         let log = std::fs::File::options().create(true).append(true).open(self.directory.path().join("log")).unwrap();
@@ -84,7 +84,7 @@ impl Member {
         }
     }
 
-    /// SIGSTOP, and waits until every thread of it is stopped: until then it may still answer.
+    /// SIGSTOP, and waits until every thread of it is stopped: until then it may still respond.
     pub async fn pause(&self) {
         self.signal("STOP");
         assert!(eventually(async || self.is_paused()).await, "etcd does not stop");

@@ -76,7 +76,7 @@ fn requests(net_log: &str) -> Vec<String> {
     urls.filter(|url| !url.starts_with("data:")).map(str::to_owned).collect()
 }
 
-/// Opens a page that must be all right and have so many charts.
+/// Opens a page that must be all right and have the given number of charts.
 fn assert_fine(chromium: &Path, page: &Path, charts: usize, parts: &[&str]) {
     let opened = open(chromium, page);
     let name = page.display();

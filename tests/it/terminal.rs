@@ -34,7 +34,7 @@ fn runs() -> tempfile::TempDir {
     directory
 }
 
-/// What a command shows on a terminal of so many columns: standard output and standard error.
+/// What a command shows on a terminal of the given width: standard output and standard error.
 fn on_terminal(command: Ticketcd, columns: u16) -> String {
     let size = Winsize { ws_row: 40, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0 };
     let terminal = openpty(Some(&size), None).unwrap();
@@ -237,7 +237,7 @@ fn every_command_has_a_manual_page() {
 #[test]
 fn log_lines_have_no_colour_codes_when_standard_error_is_no_terminal() {
     let directory = tempfile::tempdir().unwrap();
-    // Nobody answers there, which is logged.
+    // Nobody responds there, which is logged.
     let command = isolated(directory.path(), &["query", "search", "--endpoints", "127.0.0.1:1"]);
     let output = command.env("RUST_LOG", "trace").run();
     assert!(output.stderr.contains("DEBUG") && !output.stderr.contains('\u{1b}'), "{output}");

@@ -1,4 +1,4 @@
-//! What the waiver of a known bug excuses, in synthetic runs in which that bug has its onset.
+//! What the waiver of a known bug excuses, in synthetic runs that contain the trigger of that bug.
 
 use std::fs;
 

@@ -157,7 +157,7 @@ async fn a_stranger_on_a_members_socket_makes_the_run_invalid() {
     let healthy = wrapped.testbed.await_healthy(HEALTHY_WITHIN).await;
     assert!(matches!(healthy, Err(TestbedError::ForeignProcess { member: M1, pid }) if pid == stranger), "{healthy:?}");
     assert_eq!(wrapped.control().server(), Server::Foreign(stranger));
-    // Neither fault reaches what answers, and neither counts.
+    // Neither fault reaches the process that responds, and neither counts.
     let paused = wrapped.control().pause().await;
     assert!(matches!(paused, Err(TestbedError::WithoutEffect { pid, .. }) if pid == stranger), "{paused:?}");
     let killed = wrapped.control().kill().await;

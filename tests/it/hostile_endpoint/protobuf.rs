@@ -1,4 +1,4 @@
-//! As much of protobuf as it takes to answer wrongly: fields by their number.
+//! As much of protobuf as it takes to respond wrongly: fields by their number.
 
 /// A message that is being written.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

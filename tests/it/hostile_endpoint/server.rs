@@ -1,4 +1,4 @@
-//! A gRPC endpoint that answers as an etcd with a small shop would, but for one way of answering wrongly.
+//! A gRPC endpoint that responds as an etcd with a small shop would, but for one way of responding wrongly.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -12,7 +12,7 @@ use tokio::task::JoinHandle;
 
 use super::protobuf::{Message, all, bytes, fields, number};
 
-/// The way in which the endpoint answers wrongly. Its status is right, so that it is taken for a member.
+/// The way in which the endpoint responds wrongly. Its status is right, so that it is taken for a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wrong {
     /// It does not: it is a small etcd that never keeps what is written.
@@ -29,7 +29,7 @@ pub enum Wrong {
     OtherResponse,
     /// A transaction whose parts are fewer than its operations.
     FewerParts,
-    /// A transaction whose parts answer nothing.
+    /// A transaction whose operations have no responses.
     EmptyParts,
     /// A negative number of keys.
     NegativeCount,
