@@ -2,7 +2,7 @@
 //!
 //! It terminates nothing but TLS. Each connection of the program has one connection to a member, and every byte is passed on as it is: streams,
 //! flow control, pings, deadlines and GOAWAY are those of the program and of etcd. On the way the bytes are read as HTTP/2 (`frames`,
-//! `hpack`), gRPC (`tap`, `watches`) and etcd's messages (`proto`, `messages`), and become events of the run (`journal`). Requests to the JSON
+//! `hpack`), gRPC (`tap`, `watches`) and etcd's messages (`ticketcd_wire`), and become events of the run (`journal`). Requests to the JSON
 //! gateway are read as the gRPC calls that it makes of them (`gateway`). Faults of an instance act at its `gates`.
 //!
 //! A request is recorded before its last byte goes on, and a response before the program can have it. So the recorded interval of a call
@@ -16,8 +16,6 @@ mod hashing;
 mod hpack;
 mod huffman;
 mod journal;
-mod messages;
-mod proto;
 mod replay;
 mod server;
 mod tap;

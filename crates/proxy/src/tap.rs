@@ -13,17 +13,22 @@ use ticketcd_history::call::CallOutcome;
 use ticketcd_history::program::UNREADABLE_CONNECTION;
 use ticketcd_history::request::{Request, Response};
 use ticketcd_history::watch::WatchEnd;
+use ticketcd_wire::pb::Method;
+use ticketcd_wire::response::Reply;
+use ticketcd_wire::{request, response};
 
 use crate::frames::{Frame, Frames, Messages, PREFACE, Side};
 use crate::gateway::Gateway;
 use crate::hpack::Fields;
 use crate::journal::{Call, Journal};
-use crate::messages::{self, Method, ReadRequest};
 use crate::watches::Watches;
 
 /// The largest messages that are read. etcd refuses requests above 2 MiB unless it is configured otherwise.
 const REQUEST_BYTES_MAX: usize = 16 << 20;
 const RESPONSE_BYTES_MAX: usize = 512 << 20;
+
+/// How many transactions a recorded request or response may nest. Every reader of the record recurses into them.
+pub(crate) const NESTING_MAX: u32 = 16;
 
 /// gRPC's codes.
 const OK: i32 = 0;
@@ -66,10 +71,11 @@ struct Stream {
 
 enum Exchange {
     /// The request has not come yet.
-    Expected(ReadRequest),
+    Expected(Method),
     Unary {
         call: Call,
-        response: Option<Response>,
+        /// The response so far. That of `RangeStream` comes in several chunks.
+        reply: Option<Reply>,
     },
     /// Its responses come in the order of its requests.
     KeepAlive(VecDeque<Call>),
@@ -124,10 +130,10 @@ impl Tap {
     }
 
     fn begin(&mut self, id: u32, path: Arc<[u8]>) {
-        let exchange = match Method::of(&path) {
-            Some(Method::Unary(read)) => Exchange::Expected(read),
-            Some(Method::KeepAlive) => Exchange::KeepAlive(VecDeque::new()),
+        let exchange = match Method::from_path(&path) {
+            Some(Method::LeaseKeepAlive) => Exchange::KeepAlive(VecDeque::new()),
             Some(Method::Watch) => Exchange::Watch(Watches::new(&mut self.journal)),
+            Some(method) => Exchange::Expected(method),
             None => return self.journal.pass(&method_name(&path)),
         };
         // A client that uses an id twice loses its connection.
@@ -165,9 +171,11 @@ impl Tap {
 impl Exchange {
     fn request(&mut self, message: Bytes, journal: &mut Journal) -> Option<()> {
         match self {
-            Self::Expected(read) => *self = Self::Unary { call: journal.invoke(read(message)?), response: None },
+            Self::Expected(method) => {
+                *self = Self::Unary { call: journal.invoke(request::decode(*method, message, NESTING_MAX)?), reply: None }
+            }
             Self::Unary { .. } => return None,
-            Self::KeepAlive(calls) => calls.push_back(journal.invoke(messages::keep_alive(message)?)),
+            Self::KeepAlive(calls) => calls.push_back(journal.invoke(request::decode(Method::LeaseKeepAlive, message, NESTING_MAX)?)),
             Self::Watch(watches) => watches.request(message, journal)?,
         }
         Some(())
@@ -176,13 +184,16 @@ impl Exchange {
     fn response(&mut self, message: Bytes, journal: &mut Journal) -> Option<()> {
         match self {
             Self::Expected(_) => return None,
-            Self::Unary { call, response } => {
-                let next = messages::response(&call.request, message)?;
-                *response = Some(if let Some(before) = response.take() { messages::join(before, next) } else { next });
+            Self::Unary { call, reply } => {
+                let chunk = response::decode(&call.request, message, NESTING_MAX).ok()?;
+                match reply {
+                    Some(earlier) => earlier.append_chunk(chunk),
+                    None => *reply = Some(chunk),
+                }
             }
             Self::KeepAlive(calls) => {
-                let response = messages::response(&calls.front()?.request, message)?;
-                journal.finish(calls.pop_front()?, CallOutcome::Ok(response));
+                let reply = response::decode(&calls.front()?.request, message, NESTING_MAX).ok()?;
+                journal.finish(calls.pop_front()?, CallOutcome::Ok(recorded_response(reply)));
             }
             Self::Watch(watches) => watches.response(message, journal)?,
         }
@@ -192,8 +203,8 @@ impl Exchange {
     fn end(self, end: &End, journal: &mut Journal) {
         match self {
             Self::Expected(_) => {}
-            Self::Unary { call, response } => {
-                let outcome = end.outcome(&call.request, response);
+            Self::Unary { call, reply } => {
+                let outcome = end.outcome(&call.request, reply.map(recorded_response));
                 journal.finish(call, outcome);
             }
             // Which of them an error belongs to is not known.
@@ -244,6 +255,12 @@ impl End {
             Self::Unreadable => "the proxy could not read the response",
         }
     }
+}
+
+/// A response without a header gets zeros for its member, revision and term.
+fn recorded_response(Reply { header, body }: Reply) -> Response {
+    let header = header.map(|header| header.0).unwrap_or_default();
+    Response { member_id: header.member_id, revision: header.revision, raft_term: header.raft_term, body }
 }
 
 /// `etcdserverpb.KV/Put`. What follows a `?` is no part of a method, and may be anything.

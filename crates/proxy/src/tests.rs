@@ -14,11 +14,12 @@ use ticketcd_history::event::Event;
 use ticketcd_history::program::{ProgramChange, ProgramEvent};
 use ticketcd_history::request::{CompareTarget, Request};
 use ticketcd_history::watch::WatchBody;
+use ticketcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
+use ticketcd_wire::pb::etcdserverpb::{WatchCancelRequest, WatchCreateRequest, WatchRequest};
 
 use crate::frames::tests::frame;
 use crate::frames::{DATA, END_HEADERS, END_STREAM, HEADERS, PREFACE};
-use crate::messages::NESTING_MAX;
-use crate::proto::{IdRequest, WatchCreateRequest, WatchRequest, WatchRequestUnion};
+use crate::tap::NESTING_MAX;
 use crate::{Side, replay};
 
 const TXN: &str = "/etcdserverpb.KV/Txn";
@@ -133,16 +134,16 @@ fn filters_are_read_packed_and_one_by_one() {
     assert_eq!(filters(&[5 << 3, 1]), Some((false, true)));
 }
 
-fn watch_request(request: WatchRequestUnion) -> Sent {
-    (Side::Program, WatchRequest { request: Some(request) }.encode_to_vec())
+fn watch_request(request: RequestUnion) -> Sent {
+    (Side::Program, WatchRequest { request_union: Some(request) }.encode_to_vec())
 }
 
 fn create(watch_id: i64) -> Sent {
-    watch_request(WatchRequestUnion::Create(WatchCreateRequest { watch_id, ..WatchCreateRequest::default() }))
+    watch_request(RequestUnion::CreateRequest(WatchCreateRequest { watch_id, ..WatchCreateRequest::default() }))
 }
 
 fn cancel(id: i64) -> Sent {
-    watch_request(WatchRequestUnion::Cancel(IdRequest { id }))
+    watch_request(RequestUnion::CancelRequest(WatchCancelRequest { watch_id: id }))
 }
 
 fn response(watch_id: i64, fill: impl FnOnce(&mut PbWatchResponse)) -> Sent {
@@ -266,7 +267,7 @@ fn responses_to_a_watch_with_the_id_minus_one_are_no_progress_of_the_stream() {
     assert_eq!(watches(messages), ["created Closed", "stream progress", "1 unrecorded"]);
 
     let notified = WatchCreateRequest { watch_id: -1, progress_notify: true, ..WatchCreateRequest::default() };
-    let messages = [watch_request(WatchRequestUnion::Create(notified)), progress(-1), created(-1), progress(-1)];
+    let messages = [watch_request(RequestUnion::CreateRequest(notified)), progress(-1), created(-1), progress(-1)];
     assert_eq!(watches(messages), ["created Closed", "1 unrecorded"]);
 }
 
@@ -298,7 +299,7 @@ proptest! {
     }
 }
 
-/// The events of one request to the JSON gateway, whose response comes in chunks, and in pieces of so many bytes.
+/// The events of one request to the JSON gateway, whose response comes in chunks, and in pieces of `piece` bytes.
 fn record_json(path: &str, request: &str, status: u16, chunks: &[&str], piece: usize) -> Vec<Event> {
     let request = format!("POST {path} HTTP/1.1\r\nContent-Length: {}\r\n\r\n{request}", request.len());
     let mut response = format!("HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 {status} Any\r\nTransfer-Encoding: chunked\r\n\r\n");

@@ -18,11 +18,9 @@ use ticketcd_history::watch::{
     ProgressRequested, StreamProgress, WatchBatch, WatchBody, WatchClosed, WatchEnd, WatchEvent, WatchOpened, WatchRole,
 };
 use ticketcd_history::{Nanos, Revision};
-use ticketcd_wire::decode;
 use ticketcd_wire::watch::{NewWatch, WatchRequest, WatchResponse};
 
 use crate::journal::Journal;
-use crate::messages;
 
 /// The id of a progress notification for all watches of a stream. etcd also accepts it as the id of a watch.
 const ALL: i64 = -1;
@@ -75,7 +73,7 @@ impl Watches {
 
     /// None if the message cannot be read.
     pub(crate) fn request(&mut self, message: Bytes, journal: &mut Journal) -> Option<()> {
-        match messages::watch_request(message)? {
+        match WatchRequest::decode(message)? {
             WatchRequest::Create(watch) => self.create(watch, journal),
             WatchRequest::Cancel { id } => self.cancel(id, journal),
             WatchRequest::Progress => journal.push(Event::ProgressRequested(ProgressRequested { stream: self.stream, at: journal.now })),
@@ -85,7 +83,7 @@ impl Watches {
 
     /// None if the message cannot be read, or confirms a watch that was not requested.
     pub(crate) fn response(&mut self, message: Bytes, journal: &mut Journal) -> Option<()> {
-        let WatchResponse { header, id, is_confirmation, is_fragment, body } = decode::watch(&message).ok()?;
+        let WatchResponse { header, id, is_confirmation, is_fragment, body } = WatchResponse::decode(message).ok()?;
         let revision = header.map_or(0, |header| header.revision());
         if is_confirmation {
             return self.confirm(id, revision, body, journal);
@@ -140,7 +138,7 @@ impl Watches {
         watch.record(journal, revision, body);
         journal.finish_watch(watch.requested, is_created);
         if is_created {
-            self.follow(id, watch, journal);
+            self.record_if_unambiguous(id, watch, journal);
         } else {
             watch.close(journal, WatchEnd::Cancelled);
         }
@@ -151,7 +149,7 @@ impl Watches {
     }
 
     /// Keeps recording a watch that was created, if the responses with its id can only be its own.
-    fn follow(&mut self, id: i64, watch: Watch, journal: &mut Journal) {
+    fn record_if_unambiguous(&mut self, id: i64, watch: Watch, journal: &mut Journal) {
         let is_reused = !self.used_ids.insert(id);
         if self.early_cancels.get(&id).is_some_and(|last| watch.subscription <= *last) {
             watch.close(journal, WatchEnd::Closed);

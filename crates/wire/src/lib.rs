@@ -1,67 +1,50 @@
-//! The requests of a load on their way to etcd and back.
+//! etcd's messages, their conversion to and from the history's types, and the gRPC transport that carries them.
 //!
-//! Reads, writes and watches of keys bypass `etcd-client` and `tonic`, whose layers cost more CPU time than deciding a purchase does. This
-//! package is optimised in every build. Its futures are boxed: those of an `async fn` would be compiled by the caller.
+//! The requests of a load bypass `etcd-client` and `tonic`, whose layers cost more CPU time than deciding a purchase does. This package is
+//! optimised in every build. Its futures are boxed, because those of an `async fn` would be compiled by the caller.
 
-pub mod decode;
-mod encode;
-mod protobuf;
+pub mod pb;
+pub mod request;
+pub mod response;
 pub mod transport;
 pub mod watch;
 
 use std::pin::Pin;
 
-use bytes::Bytes;
-use ticketcd_history::request::{Delete, Put, Range, RangeResponse, ResponseBody, Txn};
+use ticketcd_history::request::{Range, RangeResponse, Request, ResponseBody};
 
-use crate::decode::{Decoded, Reply};
+use crate::pb::Method;
+use crate::response::{Decoded, Reply};
 use crate::transport::Transport;
+
+/// How many transactions a response may nest. The history cannot store deeper ones.
+const NESTING_MAX: u32 = 48;
 
 type Pending<'call, T> = Pin<Box<dyn Future<Output = Result<T, etcd_client::Error>> + Send + 'call>>;
 
-pub fn range<'call>(transport: &'call Transport, range: &Range) -> Pending<'call, Decoded<Reply>> {
-    unary(transport, "/etcdserverpb.KV/Range", encode::message(range), decode::range)
-}
-
-pub fn put<'call>(transport: &'call Transport, put: &Put) -> Pending<'call, Decoded<Reply>> {
-    unary(transport, "/etcdserverpb.KV/Put", encode::message(put), decode::put)
-}
-
-pub fn delete<'call>(transport: &'call Transport, delete: &Delete) -> Pending<'call, Decoded<Reply>> {
-    unary(transport, "/etcdserverpb.KV/DeleteRange", encode::message(delete), decode::delete)
-}
-
-pub fn txn<'call>(transport: &'call Transport, txn: &Txn) -> Pending<'call, Decoded<Reply>> {
-    unary(transport, "/etcdserverpb.KV/Txn", encode::message(txn), decode::txn)
-}
-
-fn unary<'call>(
-    transport: &'call Transport,
-    method: &'static str,
-    request: Bytes,
-    decode: fn(&[u8]) -> Decoded<Reply>,
-) -> Pending<'call, Decoded<Reply>> {
-    Box::pin(async move { Ok(decode(&transport.call(method, request).await?.take()?)) })
-}
-
-/// Reads a range in chunks, and merges them as etcd's own client does: only the last one has a header, `more` and `count`.
-pub fn range_stream<'call>(transport: &'call Transport, range: &'call Range) -> Pending<'call, Decoded<Reply>> {
-    Box::pin(async {
-        let mut chunks = transport.call("/etcdserverpb.KV/RangeStream", encode::message(range)).await?;
-        let mut header = None;
-        let mut whole = RangeResponse::default();
-        while !chunks.is_empty() {
-            let chunk = decode::range_chunk(&chunks.take()?);
-            let Ok(Reply { header: of_chunk, body: ResponseBody::Range(RangeResponse { kvs, more, count }) }) = chunk else {
-                return Ok(chunk);
-            };
-            header = of_chunk.or(header);
-            whole.kvs.extend(kvs);
-            whole.more |= more;
-            if count != 0 {
-                whole.count = count;
+/// Sends a request of the KV, lease, lock or election service. Returns `None` for other services and for a lease keep-alive.
+///
+/// The outer result holds errors of the transport and of etcd. The inner result says whether the response was malformed.
+pub fn call<'call>(transport: &'call Transport, request: &'call Request) -> Option<Pending<'call, Decoded<Reply>>> {
+    let (method, message) = request::encode(request)?;
+    Some(Box::pin(async move {
+        let mut messages = transport.call(method.schema().path, message).await?;
+        if method != Method::RangeStream {
+            return Ok(response::decode(request, messages.pop_message()?, NESTING_MAX));
+        }
+        let mut whole = Reply { header: None, body: ResponseBody::Range(RangeResponse::default()) };
+        while !messages.is_empty() {
+            match response::decode(request, messages.pop_message()?, NESTING_MAX) {
+                Ok(chunk) => whole.append_chunk(chunk),
+                malformed => return Ok(malformed),
             }
         }
-        Ok(Ok(Reply { header, body: ResponseBody::Range(whole) }))
-    })
+        Ok(Ok(whole))
+    }))
+}
+
+/// Reads a range in a single response.
+pub fn range<'call>(transport: &'call Transport, range: &Range) -> Pending<'call, Decoded<Reply>> {
+    let request = Request::Range(Range { stream: false, ..range.clone() });
+    Box::pin(async move { call(transport, &request).expect("`call` sends every range").await })
 }

@@ -23,7 +23,7 @@ pub(super) type Boxed<'call, T> = Pin<Box<dyn Future<Output = Result<T, Error>> 
 
 pub(super) struct Channel {
     remote: Arc<Remote>,
-    /// For reads and writes of keys.
+    /// For the requests that `ticketcd_wire` encodes: keys, watches, leases, locks and elections.
     pub(super) transport: Arc<Transport>,
     /// For all other requests, over the same transport.
     pub(super) etcd: etcd_client::Client,

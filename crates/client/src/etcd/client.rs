@@ -4,9 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use etcd_client::{
-    CompactionOptions, DowngradeOptions, LeaseGrantOptions, LeaseTimeToLiveOptions, LockOptions, MemberAddOptions, ResponseHeader,
-};
+use etcd_client::{DowngradeOptions, MemberAddOptions, ResponseHeader};
 use itertools::Itertools as _;
 use ticketcd_base::settings::units::ReleaseLine;
 use ticketcd_history::Revision;
@@ -17,7 +15,7 @@ use ticketcd_history::event::{MemberStatus, MemberVersions};
 use ticketcd_history::maintenance::{MaintenanceRequest, MaintenanceResponse};
 use ticketcd_history::request::{Range, RangeResponse, Request, Response, ResponseBody};
 use ticketcd_wire as wire;
-use ticketcd_wire::decode::{Decoded, Malformed, Reply};
+use ticketcd_wire::response::{Decoded, Malformed, Reply};
 use tokio::time::{Instant, timeout_at};
 
 use super::channel::{Boxed, Channel, Sent};
@@ -177,65 +175,26 @@ impl Client {
     }
 
     async fn send(&self, channel: &Channel, request: &Request) -> Result<CallOutcome, etcd_client::Error> {
-        let reply = match request {
-            Request::Range(range) if range.stream => wire::range_stream(&channel.transport, range).await?,
-            Request::Range(range) => wire::range(&channel.transport, range).await?,
-            Request::Put(put) => wire::put(&channel.transport, put).await?,
-            Request::Delete(delete) => wire::delete(&channel.transport, delete).await?,
-            Request::Txn(txn) => wire::txn(&channel.transport, txn).await?,
-            _ => return self.send_boxed(channel, request).await,
-        };
-        Ok(outcome_of(self.checked(reply)))
+        match wire::call(&channel.transport, request) {
+            Some(reply) => Ok(outcome_of(self.checked(reply.await?))),
+            None => self.send_boxed(channel, request).await,
+        }
     }
 
     fn send_boxed<'call>(&'call self, channel: &'call Channel, request: &'call Request) -> Boxed<'call, CallOutcome> {
-        Box::pin(self.send_other(channel, request))
+        Box::pin(self.send_rare(channel, request))
     }
 
-    /// Sends a request that a load does not send all the time.
-    async fn send_other(&self, channel: &Channel, request: &Request) -> Result<CallOutcome, etcd_client::Error> {
+    /// Sends a request that [`wire::call`] does not send. Most of them go through `etcd-client`.
+    async fn send_rare(&self, channel: &Channel, request: &Request) -> Result<CallOutcome, etcd_client::Error> {
         let connection = &channel.etcd;
         let received = match request {
-            Request::Compact(compact) => {
-                let options = CompactionOptions::new().with_if(compact.physical, CompactionOptions::with_physical);
-                let response = connection.kv_client().compact(compact.revision, Some(options)).await?;
-                self.response(response.header(), ResponseBody::Compact)
-            }
-            Request::LeaseGrant { id, ttl } => {
-                let options = Some(LeaseGrantOptions::new().with_id(*id));
-                let response = connection.lease_client().grant(*ttl, options).await?;
-                self.response(response.header(), ResponseBody::Lease { id: response.id(), ttl: response.ttl() })
-            }
             Request::LeaseKeepAlive { id } => {
                 // A lease is kept alive by its stream's second message: `etcd-client` keeps the first response, and its header, to itself.
                 let (mut keeper, mut responses) = connection.lease_client().keep_alive(*id).await?;
                 keeper.keep_alive().await?;
                 let response = responses.message().await?.ok_or(Malformed::NO_HEADER);
                 response.and_then(|lease| self.response(lease.header(), ResponseBody::Lease { id: lease.id(), ttl: lease.ttl() }))
-            }
-            Request::LeaseRevoke { id } => {
-                let response = connection.lease_client().revoke(*id).await?;
-                self.response(response.header(), ResponseBody::Lease { id: *id, ttl: 0 })
-            }
-            Request::Lock { name, lease } => {
-                let options = Some(LockOptions::new().with_lease(*lease));
-                let response = connection.lock_client().lock(name.as_bytes(), options).await?;
-                self.response(response.header(), ResponseBody::Lock { key: response.key().into() })
-            }
-            Request::Unlock { key } => {
-                let response = connection.lock_client().unlock(key.as_bytes()).await?;
-                self.response(response.header(), ResponseBody::Unlock)
-            }
-            Request::LeaseTimeToLive { id, keys } => {
-                let options = LeaseTimeToLiveOptions::new().with_if(*keys, LeaseTimeToLiveOptions::with_keys);
-                let response = connection.lease_client().time_to_live(*id, Some(options)).await?;
-                let keys = response.keys().iter().map(|key| key.as_slice().into()).collect();
-                let (ttl, granted) = (response.ttl(), response.granted_ttl());
-                self.response(response.header(), ResponseBody::LeaseTimeToLive { id: response.id(), ttl, granted, keys })
-            }
-            Request::Leases => {
-                let response = connection.lease_client().leases().await?;
-                self.response(response.header(), ResponseBody::Leases(response.leases().iter().map(etcd_client::LeaseStatus::id).collect()))
             }
             Request::Maintenance(MaintenanceRequest::Defragment) => {
                 connection.maintenance_client().defragment().await?;
@@ -456,15 +415,6 @@ impl Client {
         ClientError::Call { endpoint: self.endpoint().clone(), code: Malformed::CODE.to_owned(), message: error.to_string() }
     }
 }
-
-/// The options of `etcd-client` have a method without an argument for each flag.
-trait WithIf: Sized {
-    fn with_if(self, is_set: bool, with_flag: fn(Self) -> Self) -> Self {
-        if is_set { with_flag(self) } else { self }
-    }
-}
-
-impl<Options> WithIf for Options {}
 
 /// A malformed response leaves open whether the request was applied.
 fn outcome_of(response: Result<Response, Malformed>) -> CallOutcome {

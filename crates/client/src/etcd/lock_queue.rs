@@ -11,7 +11,7 @@ use std::time::Duration;
 use ticketcd_history::Blob;
 use ticketcd_history::request::{Range, ResponseBody, Sort, SortOrder, SortTarget, prefix_end};
 use ticketcd_wire as wire;
-use ticketcd_wire::decode::Reply;
+use ticketcd_wire::response::Reply;
 
 use super::channel::Channel;
 

@@ -1,17 +1,13 @@
-//! The requests that only the workloads `auth` and `coordination` send: users and roles, elections, maintenance, and trial watches.
+//! The requests that only the workloads `auth` and `coordination` send: users and roles, maintenance, membership and trial watches.
 
-use etcd_client::{
-    AlarmOptions, AlarmType, Client, Error, PermissionType, ProclaimOptions, ResignOptions, ResponseHeader, RoleRevokePermissionOptions,
-};
+use etcd_client::{AlarmOptions, AlarmType, Client, Error, PermissionType, ResponseHeader, RoleRevokePermissionOptions};
 use ticketcd_history::Blob;
 use ticketcd_history::auth::{Access, AuthRequest, AuthResponse};
-use ticketcd_history::election::{ElectionRequest, ElectionResponse, LeaderKey};
 use ticketcd_history::error_table::etcd_texts;
 use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceRequest, MaintenanceResponse};
 use ticketcd_history::membership::{MembershipRequest, MembershipResponse};
 use ticketcd_history::request::{Request, ResponseBody};
 use ticketcd_history::watch::WatchBody;
-use ticketcd_wire::decode::key_value_of;
 use ticketcd_wire::watch::{NewWatch, WatchStream};
 use tonic::Status;
 
@@ -25,7 +21,6 @@ pub(super) async fn send(channel: &Channel, request: &Request, password: &str) -
     let etcd = &channel.etcd;
     match request {
         Request::Auth(request) => auth(channel, request, password).await,
-        Request::Election(request) => election(etcd, request).await.map(Some),
         Request::Maintenance(request) => maintenance(etcd, request).await,
         Request::Membership(request) => membership(etcd, request).await,
         Request::TrialWatch { key, range_end } => trial_watch(channel, key, range_end).await.map(Some),
@@ -69,40 +64,6 @@ async fn auth(channel: &Channel, request: &AuthRequest, password: &str) -> Resul
         _ => return Ok(None),
     };
     Ok(Some((header, ResponseBody::Auth(AuthResponse::Done))))
-}
-
-async fn election(etcd: &Client, request: &ElectionRequest) -> Result<HeaderAndBody, Error> {
-    let mut elections = etcd.election_client();
-    let (header, body) = match request {
-        ElectionRequest::Campaign { name, lease, value } => {
-            let mut response = elections.campaign(name.as_bytes(), value.as_bytes(), *lease).await?;
-            let leader = response.leader().map(|sent| LeaderKey {
-                name: sent.name().into(),
-                key: sent.key().into(),
-                created: sent.rev(),
-                lease: sent.lease(),
-            });
-            (response.take_header(), ElectionResponse::Elected(leader.unwrap_or_default()))
-        }
-        ElectionRequest::Proclaim { leader, value } => {
-            let options = ProclaimOptions::new().with_leader(leader_key(leader));
-            (elections.proclaim(value.as_bytes(), Some(options)).await?.take_header(), ElectionResponse::Done)
-        }
-        ElectionRequest::Leader { name } => {
-            let mut response = elections.leader(name.as_bytes()).await?;
-            let oldest = response.0.kv.take().map(key_value_of).unwrap_or_default();
-            (response.take_header(), ElectionResponse::Leader(oldest))
-        }
-        ElectionRequest::Resign { leader } => {
-            let options = ResignOptions::new().with_leader(leader_key(leader));
-            (elections.resign(Some(options)).await?.take_header(), ElectionResponse::Done)
-        }
-    };
-    Ok((header, ResponseBody::Election(Box::new(body))))
-}
-
-fn leader_key(LeaderKey { name, key, created, lease }: &LeaderKey) -> etcd_client::LeaderKey {
-    etcd_client::LeaderKey::new().with_name(name.as_bytes()).with_key(key.as_bytes()).with_rev(*created).with_lease(*lease)
 }
 
 async fn maintenance(etcd: &Client, request: &MaintenanceRequest) -> Result<Option<HeaderAndBody>, Error> {

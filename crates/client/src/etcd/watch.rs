@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ticketcd_history::watch::{WatchBody, WatchEnd, WatchOptions};
 use ticketcd_history::{Blob, Revision};
-use ticketcd_wire::decode::{Decoded, Malformed};
+use ticketcd_wire::response::{Decoded, Malformed};
 use ticketcd_wire::watch::{NewWatch, WatchRequest, WatchResponse, WatchStream};
 
 use super::channel::Channel;

@@ -1,15 +1,14 @@
 //! Requests to etcd's JSON gateway, read as the gRPC calls that the gateway makes of them.
 
 mod http;
-mod schema;
 mod transcode;
 
 use std::collections::VecDeque;
 
 use serde_json::{Deserializer, Value};
+use ticketcd_wire::pb::{Field, Method, MethodSchema};
 
 use self::http::{Part, Reader};
-use self::schema::{Message, Route};
 use crate::frames::{Frame, Side};
 use crate::hpack::Fields;
 
@@ -43,7 +42,7 @@ pub(crate) struct Gateway {
 struct Exchange {
     stream: u32,
     /// None for what is not recorded.
-    route: Option<&'static Route>,
+    method: Option<&'static MethodSchema>,
     is_head: bool,
 }
 
@@ -70,23 +69,23 @@ impl Gateway {
         match (part, self.request) {
             (Part::Request { path, is_head }, _) => {
                 self.streams = self.streams.checked_add(1).filter(|_| self.outstanding.len() < PIPELINE_MAX)?;
-                let exchange = Exchange { stream: self.streams, route: Route::of(&path), is_head };
-                let path = exchange.route.map_or(path.as_str(), |route| route.method).as_bytes().into();
+                let exchange = Exchange { stream: self.streams, method: grpc_method(&path).map(Method::schema), is_head };
+                let path = exchange.method.map_or(path.as_str(), |method| method.path).as_bytes().into();
                 let fields = Fields { path: Some(path), ..Fields::default() };
                 each(Side::Program, Frame::Headers { stream: exchange.stream, fields, is_last: false });
                 self.request = Some(exchange);
                 self.outstanding.push_back(exchange);
                 *body = Body::default();
             }
-            (Part::Body(bytes), Some(Exchange { stream, route: Some(route), .. })) => {
-                body.read(&bytes).iter().for_each(|value| message(Side::Program, stream, route.request, Some(value), each));
+            (Part::Body(bytes), Some(Exchange { stream, method: Some(method), .. })) => {
+                body.read(&bytes).iter().for_each(|value| message(Side::Program, stream, method.request, Some(value), each));
             }
-            (Part::End, Some(Exchange { stream, route: Some(route), .. })) if !body.is_whole() => {
-                message(Side::Program, stream, route.request, None, each);
+            (Part::End, Some(Exchange { stream, method: Some(method), .. })) if !body.is_whole() => {
+                message(Side::Program, stream, method.request, None, each);
             }
             // The gateway takes an empty body as an empty message.
-            (Part::End, Some(Exchange { stream, route: Some(route), .. })) if !body.has_values && !route.is_stream => {
-                message(Side::Program, stream, route.request, Some(&Value::Object(serde_json::Map::new())), each);
+            (Part::End, Some(Exchange { stream, method: Some(method), .. })) if !body.has_values && !method.streams_responses => {
+                message(Side::Program, stream, method.request, Some(&Value::Object(serde_json::Map::new())), each);
             }
             _ => {}
         }
@@ -94,9 +93,9 @@ impl Gateway {
     }
 
     fn response(&mut self, part: Part, each: &mut Each<'_>) -> Option<()> {
-        let Exchange { stream, route, is_head } = *self.outstanding.front()?;
+        let Exchange { stream, method, is_head } = *self.outstanding.front()?;
         let body = &mut self.bodies[Side::Member as usize];
-        match (part, route) {
+        match (part, method) {
             // A WebSocket.
             (Part::Response { status: 101 }, _) => {
                 each(Side::Member, Frame::Data { stream, bytes: &UNREADABLE });
@@ -109,11 +108,11 @@ impl Gateway {
                     self.readers[Side::Member as usize].skip_body();
                 }
             }
-            (Part::Body(bytes), Some(route)) => {
+            (Part::Body(bytes), Some(method)) => {
                 for value in body.read(&bytes) {
-                    let payload = if route.is_stream { value.get("result") } else { Some(&value) };
+                    let payload = if method.streams_responses { value.get("result") } else { Some(&value) };
                     match payload.filter(|_| self.status == 200) {
-                        Some(payload) => message(Side::Member, stream, route.response, Some(payload), each),
+                        Some(payload) => message(Side::Member, stream, method.response, Some(payload), each),
                         None => fail(stream, &value, each),
                     }
                 }
@@ -168,10 +167,34 @@ impl Body {
     }
 }
 
-/// Passes a value on as a gRPC message; without one, or if it does not fit its schema, as one that cannot be read.
-fn message(from: Side, stream: u32, schema: Message, value: Option<&Value>, each: &mut Each<'_>) {
+/// The gRPC method that the gateway calls for a URL path, if it is one that is recorded.
+fn grpc_method(path: &str) -> Option<Method> {
+    Some(match path.strip_prefix("/v3/").or_else(|| path.strip_prefix("/v3beta/"))? {
+        "kv/range" => Method::Range,
+        "kv/put" => Method::Put,
+        "kv/deleterange" => Method::DeleteRange,
+        "kv/txn" => Method::Txn,
+        "kv/compaction" => Method::Compact,
+        "lease/grant" | "kv/lease/grant" => Method::LeaseGrant,
+        "lease/revoke" | "kv/lease/revoke" => Method::LeaseRevoke,
+        "lease/timetolive" | "kv/lease/timetolive" => Method::LeaseTimeToLive,
+        "lease/leases" | "kv/lease/leases" => Method::LeaseLeases,
+        "lease/keepalive" | "kv/lease/keepalive" => Method::LeaseKeepAlive,
+        "watch" => Method::Watch,
+        "lock/lock" => Method::Lock,
+        "lock/unlock" => Method::Unlock,
+        "election/campaign" => Method::Campaign,
+        "election/proclaim" => Method::Proclaim,
+        "election/leader" => Method::Leader,
+        "election/resign" => Method::Resign,
+        _ => return None,
+    })
+}
+
+/// Passes a value on as a gRPC message; without one, or if it does not fit these fields, as one that cannot be read.
+fn message(from: Side, stream: u32, fields: &[Field], value: Option<&Value>, each: &mut Each<'_>) {
     let framed = |encoded: Vec<u8>| Some([&[0], &u32::try_from(encoded.len()).ok()?.to_be_bytes()[..], &encoded].concat());
-    let bytes = value.and_then(|value| transcode::encode(schema, value)).and_then(framed);
+    let bytes = value.and_then(|value| transcode::encode(fields, value)).and_then(framed);
     each(from, Frame::Data { stream, bytes: bytes.as_deref().unwrap_or(&UNREADABLE) });
 }
 

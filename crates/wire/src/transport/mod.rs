@@ -121,7 +121,7 @@ impl Transport {
         let connection = self.connection().await?;
         // An error in sending reaches the caller with the response.
         let (response, ()) = connection.send(self.head(method)?, |mut stream| drop(stream.send_data(message, true))).await?;
-        Messages::of(response)?.receive_all().await
+        Messages::from_response(response)?.receive_all().await
     }
 
     /// Calls a method that streams in both directions, and waits for the headers of the response.
@@ -132,7 +132,7 @@ impl Transport {
             stream
         };
         let (response, requests) = connection.send(self.head(method)?, begin).await?;
-        Ok((requests, Messages::of(response)?))
+        Ok((requests, Messages::from_response(response)?))
     }
 
     fn head(&self, method: &'static str) -> Result<Request<()>, Status> {

@@ -28,7 +28,7 @@ pub(crate) struct Messages {
 }
 
 impl Messages {
-    pub(super) fn of(response: Response<StreamedBody>) -> Result<Self, Status> {
+    pub(super) fn from_response(response: Response<StreamedBody>) -> Result<Self, Status> {
         let (head, body) = response.into_parts();
         // A response without a message may have its status in the headers.
         if let Some(status) = status_in(&head.headers) {
@@ -54,7 +54,7 @@ impl Messages {
     /// Reads no further than to the end of the next message. `None` after the last one.
     pub(crate) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Bytes>, Status>> {
         while self.received.len() < MESSAGE_PREFIX_BYTES + self.announced_bytes() && ready!(self.poll_frame(context))? {}
-        Poll::Ready(if self.is_empty() { Ok(None) } else { self.take().map(Some) })
+        Poll::Ready(if self.is_empty() { Ok(None) } else { self.pop_message().map(Some) })
     }
 
     /// Receives a frame. Returns whether there was one with data.
@@ -96,8 +96,8 @@ impl Messages {
         self.received.is_empty()
     }
 
-    /// The next of the messages that were received.
-    pub(crate) fn take(&mut self) -> Result<Bytes, Status> {
+    /// Removes the first of the messages that were received, and returns it without its prefix.
+    pub(crate) fn pop_message(&mut self) -> Result<Bytes, Status> {
         match (self.received.try_get_u8(), self.received.try_get_u32()) {
             (Ok(0), Ok(length)) if length as usize <= self.received.len() => Ok(self.received.split_to(length as usize)),
             (Ok(1..), _) => Err(Status::internal("the response is compressed, although the request did not allow that")),

@@ -9,7 +9,7 @@ use etcd_client::{Client, Error};
 use h2::server::{self, SendResponse};
 use h2::{Reason, RecvStream};
 use http::HeaderMap;
-use ticketcd_history::request::Put;
+use ticketcd_history::request::{self, Put};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
@@ -102,8 +102,8 @@ fn put(client: &Arc<Transport>) -> JoinHandle<Result<(), TransportError>> {
 
 fn put_of(client: &Arc<Transport>, value_bytes: usize) -> impl Future<Output = Result<(), Error>> + use<> {
     let client = Arc::clone(client);
-    let put = Put { key: "key".into(), value: vec![b'v'; value_bytes].into(), ..Put::default() };
-    async move { crate::put(&client, &put).await?.map(drop).map_err(|malformed| Status::internal(malformed.to_string()).into()) }
+    let put = request::Request::Put(Put { key: "key".into(), value: vec![b'v'; value_bytes].into(), ..Put::default() });
+    async move { crate::call(&client, &put).unwrap().await?.map(drop).map_err(|malformed| Status::internal(malformed.to_string()).into()) }
 }
 
 async fn library_over(client: &Arc<Transport>) -> Client {
