@@ -97,7 +97,7 @@ struct Name {
 }
 
 impl Name {
-    fn of(name: &[u8]) -> Self {
+    fn from_bytes(name: &[u8]) -> Self {
         let place: Option<Place> = match name {
             b":path" => Some(|fields| &mut fields.path),
             b"grpc-status" => Some(|fields| &mut fields.status),
@@ -160,14 +160,14 @@ impl Decoder {
     /// No value of the static table is one that gRPC has.
     fn entry(&self, index: usize) -> Option<Entry> {
         match STATIC_NAMES.get(index.checked_sub(1)?) {
-            Some(name) => Some(Entry { name: Name::of(name.as_bytes()), value: None, bytes: 0 }),
+            Some(name) => Some(Entry { name: Name::from_bytes(name.as_bytes()), value: None, bytes: 0 }),
             None => self.table.get(index - 1 - STATIC_NAMES.len()).cloned(),
         }
     }
 
     fn literal(&self, block: &mut &[u8], prefix_bits: u32) -> Option<Entry> {
         let name = match integer(block, prefix_bits)? {
-            0 => Name::of(&string(block)?),
+            0 => Name::from_bytes(&string(block)?),
             index => self.entry(index)?.name,
         };
         let value = string(block)?;

@@ -145,7 +145,7 @@ impl Journal {
             compacts_at: 0,
         };
         if let Some(instance) = instance {
-            journal.note(ProgramChange::Belongs { process, instance });
+            journal.push_change(ProgramChange::Belongs { process, instance });
         }
         journal
     }
@@ -156,7 +156,7 @@ impl Journal {
 
     /// The member or a fault has ended the connection.
     pub(crate) fn disconnected(&mut self) {
-        self.note(ProgramChange::Disconnected { process: self.process });
+        self.push_change(ProgramChange::Disconnected { process: self.process });
     }
 
     pub(crate) fn read_clock(&mut self) {
@@ -175,7 +175,7 @@ impl Journal {
     /// A number for a stream of watches. Those of collectors have the number of their watch.
     pub(crate) fn open_stream(&mut self) -> u32 {
         let stream = self.next_subscription();
-        self.note(ProgramChange::WatchStream { stream, process: self.process });
+        self.push_change(ProgramChange::WatchStream { stream, process: self.process });
         stream
     }
 
@@ -213,7 +213,7 @@ impl Journal {
             _ => {}
         }
         if matches!(outcome, CallOutcome::Unknown { .. }) {
-            self.traffic.sink.outstanding().note(&request, self.now);
+            self.traffic.sink.outstanding().add(&request, self.now);
         }
         self.traffic.in_flight.fetch_sub(1, Ordering::Relaxed);
         let responded = matches!(outcome, CallOutcome::Ok(_)) || outcome.api_error().is_some();
@@ -279,7 +279,7 @@ impl Journal {
         if process.connections > 0 { Vec::new() } else { processes.remove(&self.process).unwrap_or_default().idle }
     }
 
-    fn note(&mut self, change: ProgramChange) {
+    fn push_change(&mut self, change: ProgramChange) {
         self.push(Event::Program(ProgramEvent { at: self.now, change }));
     }
 
@@ -287,7 +287,7 @@ impl Journal {
         let idle = self.freed.pop().or_else(|| lock(&self.traffic.processes).get_mut(&self.process)?.idle.pop());
         idle.unwrap_or_else(|| {
             let worker = self.traffic.sink.next_worker();
-            self.note(ProgramChange::Worker { worker, process: self.process });
+            self.push_change(ProgramChange::Worker { worker, process: self.process });
             CallId { worker, sequence: 0 }
         })
     }

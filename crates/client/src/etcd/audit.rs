@@ -233,19 +233,19 @@ struct PageReader<'client> {
     client: &'client Client,
     /// The request for the next page; none behind the last.
     next: Option<Range>,
-    guard: fit::Pages,
+    count_check: fit::Pages,
 }
 
 impl<'client> PageReader<'client> {
     fn new(client: &'client Client, range: Range, revision: Revision) -> Self {
         let first = Range { revision, limit: PAGE_KEYS, serializable: true, ..range };
-        Self { client, next: Some(first), guard: fit::Pages::default() }
+        Self { client, next: Some(first), count_check: fit::Pages::default() }
     }
 
     async fn next(&mut self) -> Result<Option<Vec<KeyValue>>, ClientError> {
         let Some(range) = self.next.take() else { return Ok(None) };
         let (_, page) = self.client.fitting_range(&range, RESPONSE_TIMEOUT).await?;
-        self.guard.take(&page).map_err(|invalid| self.client.invalid(invalid))?;
+        self.count_check.take(&page).map_err(|invalid| self.client.invalid(invalid))?;
         self.next = page.kvs.last().filter(|_| page.more).map(|kv| Range { key: successor(&kv.key), ..range });
         Ok(Some(page.kvs))
     }

@@ -216,7 +216,7 @@ impl Worker {
             let end = tokio::select! {
                 biased;
                 () = stop.cancelled() => WatchEnd::Closed,
-                Err(end) = self.follow(subscription, &mut back_off) => end,
+                Err(end) = self.read_subscription(subscription, &mut back_off) => end,
             };
             let at = self.sink.now();
             let is_stopped = end == WatchEnd::Closed;
@@ -230,7 +230,7 @@ impl Worker {
     }
 
     /// Reads one subscription until it ends; the error is why. A message resets the pause before the next one.
-    async fn follow(&mut self, subscription: u32, back_off: &mut Duration) -> Result<Infallible, WatchEnd> {
+    async fn read_subscription(&mut self, subscription: u32, back_off: &mut Duration) -> Result<Infallible, WatchEnd> {
         let CollectedRange { watched, previous, .. } = &self.remaining;
         let opened = tokio::time::timeout(OPEN_TIMEOUT, Watch::open_with(&self.client, watched, *previous)).await;
         let mut watch = opened.map_err(|_| WatchEnd::NotOpened)?.map_err(failed)?;

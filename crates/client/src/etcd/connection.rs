@@ -143,7 +143,7 @@ pub(super) fn transport(remote: &Arc<Remote>) -> Result<Arc<Transport>, ClientEr
     let with_tls = uses_tls(endpoint, security);
     if with_tls {
         // What is wrong with a file is reported before anything is sent.
-        Tls::of(security, endpoint)?;
+        Tls::load(security, endpoint)?;
     }
     let KeepAlive { interval: Span(interval), timeout: Span(timeout) } = remote.keep_alive;
     let keep_alive = (!interval.is_zero()).then_some(transport::KeepAlive { interval, timeout, spacing: PING_SPACING });
@@ -182,7 +182,7 @@ async fn connect(remote: Arc<Remote>) -> Result<FirstResponse, ConnectFailure> {
     if !uses_tls(endpoint, security) {
         return Ok(FirstResponse::new(stream, remote, None));
     }
-    let tls = Tls::of(security, endpoint).map_err(|error| ConnectFailure::Credentials(error.to_string()))?;
+    let tls = Tls::load(security, endpoint).map_err(|error| ConnectFailure::Credentials(error.to_string()))?;
     let connecting = tls.grpc.connect(server_name(endpoint, security)?, stream);
     let silent = || ConnectFailure::Handshake(format!("no response within {} s", HANDSHAKE_TIMEOUT.as_secs()));
     let stream = timeout(HANDSHAKE_TIMEOUT, connecting).await.map_err(|_| silent())?;
@@ -261,7 +261,7 @@ async fn other_scheme(endpoint: &Endpoint, security: &Security) -> Option<Connec
         return (frame[3] == 4).then_some(ConnectFailure::ServesWithoutTls);
     }
     let anyone = Security { skip_verification: true, ..Security::default() };
-    let handshake = Tls::of(&anyone, endpoint).ok()?.grpc.connect(server_name(endpoint, security).ok()?, stream).await;
+    let handshake = Tls::load(&anyone, endpoint).ok()?.grpc.connect(server_name(endpoint, security).ok()?, stream).await;
     // Who refuses with an alert speaks TLS, too.
     handshake.err().is_none_or(|error| connect_failure::is_alert(&error)).then_some(ConnectFailure::ServesWithTls)
 }

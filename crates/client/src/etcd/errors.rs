@@ -70,7 +70,7 @@ pub(super) fn timed_out(timeout: Duration) -> CallOutcome {
 pub fn classify(request: &Request, error: &Error) -> CallOutcome {
     let (code, message) = describe(error);
     let effect = match error {
-        Error::GRpcStatus(status) if TransportError::of(status).is_some_and(TransportError::is_unprocessed) => Effect::None,
+        Error::GRpcStatus(status) if TransportError::from_status(status).is_some_and(TransportError::is_unprocessed) => Effect::None,
         Error::GRpcStatus(status) => error_table::effect(request, code_of(status), status.message()),
         Error::LeaseKeepAliveError(message) => error_table::effect(request, Code::NotFound, message),
         // Found wrong before anything was sent.
@@ -102,7 +102,7 @@ pub(super) fn describe(error: &Error) -> (String, String) {
 /// Why there was no connection to send a request on, if that is what the error is.
 pub(super) fn connect_failure(error: &Error) -> Option<&ConnectFailure> {
     let Error::GRpcStatus(status) = error else { return None };
-    let TransportError::NotConnected(cause) = TransportError::of(status)? else { return None };
+    let TransportError::NotConnected(cause) = TransportError::from_status(status)? else { return None };
     cause.downcast_ref()
 }
 

@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn no_key_is_newer_than_the_answer_and_no_answer_older_than_the_request() {
+    fn no_key_is_newer_than_the_response_and_no_response_older_than_the_request() {
         assert_eq!(range(&asked(0), 1, &found(&["p/a"], false, 1)), Err(InvalidResponse::Revision));
         let at = |revision| Range { revision, ..asked(0) };
         assert_eq!(range(&at(6), 5, &found(&[], false, 0)), Err(InvalidResponse::Revision));
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_is_answered_operation_by_operation() {
+    fn a_transaction_has_a_response_for_each_operation() {
         let asked = Txn { success: vec![TxnOp::Put(Put::default())], failure: vec![TxnOp::Range(asked(0))], ..Txn::default() };
         let put = || TxnResponse { revision: 5, body: ResponseOp::Put { prev_kv: None } };
         let read = |keys: &[&str]| TxnResponse { revision: 5, body: ResponseOp::Range(found(keys, false, 1)) };

@@ -18,7 +18,7 @@ pub async fn get(endpoint: &Endpoint, security: &Security, path: &str, bytes_max
     if !connection::uses_tls(endpoint, security) {
         return ask(stream, host, path, bytes_max).await;
     }
-    let tls = Tls::of(security, endpoint).map_err(io::Error::other)?;
+    let tls = Tls::load(security, endpoint).map_err(io::Error::other)?;
     let name = connection::server_name(endpoint, security).map_err(io::Error::other)?;
     ask(tls.pages.connect(name, stream).await?, host, path, bytes_max).await
 }
@@ -57,12 +57,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_body_of_an_answer_is_returned() {
+    async fn the_body_of_a_response_is_returned() {
         assert_eq!(responded(b"HTTP/1.0 200 OK\r\nServer: x\r\n\r\na 1\nb 2\n", 100).await.unwrap(), "a 1\nb 2\n");
     }
 
     #[tokio::test]
-    async fn what_is_no_whole_answer_is_an_error() {
+    async fn an_incomplete_response_is_an_error() {
         for (response, bytes_max) in [
             (&b"HTTP/1.0 503 Service Unavailable\r\n\r\n"[..], 100),
             (b"HTTP/1.0 200 OK\r\n\r\nfar more than was asked for", 30),

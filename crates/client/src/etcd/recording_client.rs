@@ -179,7 +179,7 @@ impl RecordingClient {
 
     async fn record_return(&self, member: MemberIndex, client: &Client, request: &Request, returned: Return) {
         if matches!(returned.outcome, CallOutcome::Unknown { .. }) {
-            self.sink.outstanding().note(request, returned.done);
+            self.sink.outstanding().add(request, returned.done);
         }
         let tokens = client.take_renewed_tokens();
         if tokens > 0 {

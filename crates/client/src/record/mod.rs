@@ -204,12 +204,12 @@ mod tests {
     }
 
     #[test]
-    fn clones_share_ids_and_unanswered_calls() {
+    fn clones_share_ids_and_outstanding_calls() {
         let (sink, clone) = (Sink::discarding(), Sink::discarding());
         assert_eq!((clone.next_worker(), sink.next_worker()), (0, 0), "two sinks share nothing");
         let clone = sink.clone();
         assert_eq!((clone.next_worker(), sink.next_worker(), clone.next_subscription()), (1, 2, 0));
-        clone.outstanding().note(&Request::Unlock { key: "lock".into() }, 7);
+        clone.outstanding().add(&Request::Unlock { key: "lock".into() }, 7);
         assert_eq!(sink.outstanding().given_up().unconditional, 7);
     }
 }

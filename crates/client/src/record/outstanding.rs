@@ -33,7 +33,7 @@ pub struct GivenUp {
 
 impl OutstandingCalls {
     /// A request was given up without a response. A read leaves nothing behind, and neither does a keep-alive.
-    pub fn note(&self, request: &Request, at: Nanos) {
+    pub fn add(&self, request: &Request, at: Nanos) {
         let condition = match request {
             Request::Range(_) | Request::LeaseTimeToLive { .. } | Request::LeaseKeepAlive { .. } | Request::Leases => return,
             Request::Txn(_) | Request::Election(_) | Request::TrialWatch { .. } if !request.may_write() => return,
@@ -94,18 +94,18 @@ mod tests {
         let outstanding = OutstandingCalls::default();
         let read = Request::Txn(Txn { success: vec![TxnOp::Range(Range::default())], ..Txn::default() });
         for request in [Request::Range(Range::default()), read, Request::LeaseKeepAlive { id: 7 }, Request::Leases] {
-            outstanding.note(&request, 5);
+            outstanding.add(&request, 5);
         }
         assert_eq!(outstanding.given_up(), GivenUp::default());
     }
 
     #[test]
-    fn only_a_guard_that_cannot_hold_again_rules_a_write_out() {
+    fn only_a_compare_that_cannot_hold_again_rules_a_write_out() {
         let outstanding = OutstandingCalls::default();
         let at = |revision| CompareTarget::ModRevision(revision);
-        outstanding.note(&write(vec![compare("old", at(3)), compare("hot", at(9)), compare("new", at(0))], vec![]), 5);
-        outstanding.note(&write(vec![compare("hot", at(9))], vec![TxnOp::Range(Range::default())]), 7);
-        outstanding.note(&write(vec![compare("hot", at(9))], vec![]), 6);
+        outstanding.add(&write(vec![compare("old", at(3)), compare("hot", at(9)), compare("new", at(0))], vec![]), 5);
+        outstanding.add(&write(vec![compare("hot", at(9))], vec![TxnOp::Range(Range::default())]), 7);
+        outstanding.add(&write(vec![compare("hot", at(9))], vec![]), 6);
         let given_up = outstanding.given_up();
         assert_eq!(given_up.unconditional, 0);
         assert_eq!(given_up.while_unchanged, HashMap::from([(LastWrite { key: "hot".into(), revision: 9 }, 7)]));
@@ -123,7 +123,7 @@ mod tests {
             Request::LeaseGrant { id: 0, ttl: 5 },
         ];
         for (request, moment) in unconditional.into_iter().zip(8..) {
-            outstanding.note(&request, moment);
+            outstanding.add(&request, moment);
             assert_eq!(outstanding.given_up().unconditional, moment, "{request:?}");
         }
         assert_eq!(outstanding.given_up().while_unchanged.len(), 1);

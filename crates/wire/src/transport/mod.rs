@@ -71,8 +71,8 @@ impl TransportError {
         matches!(self, Self::NotConnected(_) | Self::NotSent | Self::Declined)
     }
 
-    /// The one that caused a status, unless the server sent that.
-    pub fn of(status: &Status) -> Option<&Self> {
+    /// The transport error that caused a status, or `None` if the server sent the status.
+    pub fn from_status(status: &Status) -> Option<&Self> {
         status.source()?.downcast_ref()
     }
 }

@@ -113,7 +113,7 @@ async fn library_over(client: &Arc<Transport>) -> Client {
 fn transport_error(error: &Error) -> TransportError {
     let Error::GRpcStatus(status) = error else { panic!("{error}") };
     assert_eq!(status.code(), Code::Unavailable);
-    TransportError::of(status).unwrap().clone()
+    TransportError::from_status(status).unwrap().clone()
 }
 
 /// The type and flags of the next frame.

@@ -95,7 +95,7 @@ pub(super) struct Tls {
 
 impl Tls {
     /// The settings for a server with these files, as they are now: certificates are replaced while programs run.
-    pub(super) fn of(security: &Security, server: &Endpoint) -> Result<Arc<Self>, CredentialError> {
+    pub(super) fn load(security: &Security, server: &Endpoint) -> Result<Arc<Self>, CredentialError> {
         type Kept = ((Endpoint, bool, Files), Arc<Tls>);
         static KEPT: Mutex<Vec<Kept>> = Mutex::new(Vec::new());
         let key = (server.clone(), security.skip_verification, files(security));

@@ -135,7 +135,7 @@ impl Stream {
             // It was closed before it had an id.
             self.forwarder.send(wire::WatchRequest::Cancel { id });
         }
-        self.watchers.get_mut(&subscription)?.note(id, revision, &body);
+        self.watchers.get_mut(&subscription)?.track_response(id, revision, &body);
         let cancelled = if matches!(body, WatchBody::Cancelled { .. }) { self.watchers.remove(&subscription) } else { None };
         let rejected = cancelled.filter(|_| body.rejection().is_some());
         Some((Event::WatchBatch(WatchBatch { subscription, at, revision, body }), rejected))
@@ -192,7 +192,7 @@ struct Watcher {
 
 impl Watcher {
     /// Notes a message, with its header's revision.
-    fn note(&mut self, id: i64, revision: Revision, body: &WatchBody) {
+    fn track_response(&mut self, id: i64, revision: Revision, body: &WatchBody) {
         match body {
             WatchBody::Created => {
                 self.id = Some(id);
