@@ -20,7 +20,7 @@ use ticketcd_shop::shop::queries::{Named, Search, account_of, events_of, revenue
 use tokio::net::UnixListener;
 use tokio::runtime::Runtime;
 
-/// Answers to one execution, at most: a query may ask for ever.
+/// Responses to one execution, at most: a query may ask for ever.
 const RESPONSES_MAX: usize = 8;
 const TIMEOUT: Duration = Duration::from_millis(20);
 
@@ -57,7 +57,7 @@ async fn serve(listener: UnixListener, shared: Shared) {
             let Ok(mut connection) = h2::server::handshake(stream).await else { return };
             while let Some(Ok((request, mut respond))) = connection.accept().await {
                 let next = {
-                    let mut shared = shared.lock().expect("the answers");
+                    let mut shared = shared.lock().expect("the responses");
                     shared.given += 1;
                     if shared.given > RESPONSES_MAX {
                         None
@@ -70,7 +70,7 @@ async fn serve(listener: UnixListener, shared: Shared) {
                 let response = Response::builder().header("content-type", "application/grpc").body(()).expect("a response");
                 let Ok(mut stream) = respond.send_response(response, false) else { continue };
                 let messages: Vec<Bytes> = match (next, is_watch) {
-                    (Some(_), true) => shared.lock().expect("the answers").responses.clone(),
+                    (Some(_), true) => shared.lock().expect("the responses").responses.clone(),
                     (Some(message), false) => vec![message],
                     (None, _) => Vec::new(),
                 };
@@ -95,7 +95,7 @@ fuzz_target!(|input: &[u8]| {
         rest = behind;
     }
     let world = &*WORLD;
-    *world.shared.lock().expect("the answers") = Responses { responses, given: 0 };
+    *world.shared.lock().expect("the responses") = Responses { responses, given: 0 };
     world.runtime.block_on(ask(what % 10, &world.client));
 });
 

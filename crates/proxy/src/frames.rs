@@ -46,7 +46,7 @@ pub(crate) enum Frame<'bytes> {
     Reset {
         stream: u32,
     },
-    /// No stream above this one will be answered.
+    /// No stream above this one will get a response.
     GoAway {
         last: u32,
     },

@@ -182,7 +182,7 @@ async fn attempt_facts_at(client: &Client, range: Range, revision: Revision) -> 
 /// pages of one range would take quadratic time; and a page of large values would not fit a response.
 ///
 /// # Errors
-/// When a member does not answer. What was read of it is recorded, without its last page.
+/// When a member does not respond. What was read of it is recorded, without its last page.
 pub async fn read_snapshot(
     stage: SnapshotStage,
     prefix: &str,
@@ -228,7 +228,7 @@ async fn pages(client: &Client, range: Range, revision: Revision) -> Result<Page
     Ok(pages)
 }
 
-/// Reads a member's own content page by page: serializable reads are answered from what it has, without asking others.
+/// Reads a member's own content page by page: serializable reads are served from what it has, without asking others.
 struct PageReader<'client> {
     client: &'client Client,
     /// The request for the next page; none behind the last.

@@ -115,7 +115,7 @@ impl Balancer {
         CallOutcome::Refused { code: CallOutcome::NO_MEMBER.to_owned(), message }
     }
 
-    /// How long to wait before a request is sent again, after so many attempts of which the last had this outcome. `None` if it is not.
+    /// How long to wait before a request is sent again, given the attempts so far and the last outcome. `None` if it is not.
     pub(super) fn retry_after(&self, attempts: usize, request: &Request, outcome: &CallOutcome) -> Option<Duration> {
         let quorum = self.members / 2 + 1;
         let pause = if attempts.is_multiple_of(quorum) { RETRY_PAUSE } else { Duration::ZERO };

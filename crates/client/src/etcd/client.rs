@@ -29,7 +29,7 @@ use super::{lock_queue, services};
 
 /// A client of one member. Cloning shares its connections. Connecting is lazy: the first call fails when the member is down.
 ///
-/// Every method with a timeout fails when the member does not answer in time, or answers with an error.
+/// Every method with a timeout fails when the member does not respond in time, or responds with an error.
 #[derive(Clone)]
 pub struct Client {
     remote: Arc<Remote>,
@@ -43,7 +43,7 @@ pub struct KeyspaceHash {
     pub hash: u32,
     /// The revision up to which the member is compacted: hashes are comparable only where this is equal.
     pub compact_revision: Revision,
-    /// The newest revision of the member when it answered.
+    /// The newest revision of the member when it responded.
     pub revision: Revision,
 }
 
@@ -82,7 +82,7 @@ pub async fn open(endpoint: &Endpoint, security: &Security) -> Result<etcd_clien
 }
 
 impl Client {
-    /// A client of the member at `endpoint`, over so many connections (at least one) that calls take in turn. With a
+    /// A client of the member at `endpoint`, whose calls take turns on `connections` connections (at least one). With a
     /// user it authenticates at once, so that the member must be there.
     ///
     /// # Errors

@@ -20,7 +20,7 @@ pub enum ClientError {
     Credentials(#[from] CredentialError),
     #[error("cannot connect to {endpoint}: {failure}. {}", failure.next_step())]
     NotConnected { endpoint: Endpoint, failure: ConnectFailure },
-    /// The member answered with an error, or the connection broke. `code` is the name of the gRPC code.
+    /// The member responded with an error, or the connection broke. `code` is the name of the gRPC code.
     #[error("{endpoint} returned {}: {}", printable::cell(code), printable::cell(message))]
     Call { endpoint: Endpoint, code: String, message: String },
     #[error("the response of {endpoint} does not fit the request: {invalid}")]
@@ -38,7 +38,7 @@ impl ClientError {
         }
     }
 
-    /// Whether a member answered, and refused the request itself: it concerns the user or the request, not the member.
+    /// Whether a member responded, and refused the request itself: it concerns the user or the request, not the member.
     pub fn is_refusal(&self) -> bool {
         matches!(self, Self::Call { code, .. } if errors::is_refusal(code))
     }

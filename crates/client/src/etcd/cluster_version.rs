@@ -34,7 +34,7 @@ impl Versions {
     }
 }
 
-/// Asks a member for its versions; `None` when it does not answer in time.
+/// Asks a member for its versions; `None` when it does not respond in time.
 pub async fn read(endpoint: &Endpoint, security: &Security, timeout: Duration) -> Option<Versions> {
     let page = tokio::time::timeout(timeout, page::get(endpoint, security, "/version", PAGE_BYTES_MAX)).await.ok()?.ok()?;
     serde_json::from_str(&page).ok()

@@ -30,7 +30,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 const SILENCE_MAX: Duration = Duration::from_secs(4);
 /// Longest time for a watch to be set up.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
-/// The pause before a member is asked again: it doubles up to the second value while the member does not answer.
+/// The pause before a member is asked again: it doubles up to the second value while the member does not respond.
 const BACK_OFF_MIN: Duration = Duration::from_millis(50);
 const BACK_OFF_MAX: Duration = Duration::from_millis(500);
 
@@ -53,11 +53,11 @@ impl From<Revision> for CollectedRange {
 }
 
 impl CollectedRange {
-    /// The keys under a prefix, from now on: from the revision after the newest one. The first client that answers determines it
+    /// The keys under a prefix, from now on: from the revision after the newest one. The first client that responds determines it
     /// for all, with a linearizable read that also counts the keys; if there are none yet, the record shows their whole history.
     ///
     /// # Errors
-    /// The error of the last client, when none answers.
+    /// The error of the last client, when none responds.
     pub async fn under_prefix(prefix: &str, clients: &[Client], timeout: Duration) -> Result<Self, ClientError> {
         let count = Range { count_only: true, ..range_of(prefix) };
         let mut failure = ClientError::NoEndpoint;
@@ -199,7 +199,7 @@ struct Worker {
     sink: Sink,
     /// It starts after the last event so far.
     remaining: CollectedRange,
-    /// Whether a bookmark was ever answered: etcd's `grpc-proxy` answers none, so that its silence means nothing. A dead connection is
+    /// Whether a bookmark ever arrived: etcd's `grpc-proxy` sends none, so that its silence means nothing. A dead connection is
     /// then noticed by its keep-alive.
     responds_to_progress: bool,
     progress: watch::Sender<Revision>,

@@ -70,7 +70,7 @@ impl ConnectFailure {
     }
 }
 
-/// What an error on a connection with TLS means, before the server has answered anything.
+/// What an error on a connection with TLS means, before the server has sent anything.
 pub(super) fn of_tls(error: &io::Error, tls: &Tls, security: &Security) -> ConnectFailure {
     let is_refused = tls.is_certificate_requested();
     match library_error(error) {

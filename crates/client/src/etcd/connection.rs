@@ -1,4 +1,4 @@
-//! How a connection to one member is made: Unix socket or TCP, with or without TLS. And how one ends that never answers: HTTP/2 reports only
+//! How a connection to one member is made: Unix socket or TCP, with or without TLS. And how a silent one ends: HTTP/2 reports only
 //! that it is gone, and a server that refuses a client says so, if at all, after the connection was made.
 
 use std::io;
@@ -35,7 +35,7 @@ use super::tls::Tls;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
 pub(super) const AUTHENTICATE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Longest time to find out what else answers at an endpoint. A wrong scheme is refused at once, unless both sides are busy.
+/// Longest time to find out what else responds at an endpoint. A wrong scheme is refused at once, unless both sides are busy.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// etcd closes a connection that pings more often (`--grpc-keepalive-min-time`), whatever interval a scenario sets.
@@ -250,7 +250,7 @@ async fn explain(remote: &Remote, error: &Error) -> ClientError {
     ClientError::NotConnected { endpoint: endpoint.clone(), failure }
 }
 
-/// Tries the endpoint without TLS if it is reached with TLS, and the other way round. Returns the failure to report if that is answered.
+/// Tries the endpoint without TLS if it is reached with TLS, and the other way round. Returns the failure to report if it gets a response.
 async fn other_scheme(endpoint: &Endpoint, security: &Security) -> Option<ConnectFailure> {
     let mut stream = reach(endpoint, None).await.ok()?;
     if uses_tls(endpoint, security) {
@@ -269,7 +269,7 @@ async fn other_scheme(endpoint: &Endpoint, security: &Security) -> Option<Connec
 /// What an HTTP/1 server begins its responses with.
 const HTTP_1: &[u8] = b"HTTP/1";
 
-/// A connection, with what it takes to say why it ends until it answers.
+/// A connection, with what it takes to say why it ends until it responds.
 struct FirstResponse {
     stream: Box<dyn Stream>,
     waiting: Option<Arc<Remote>>,

@@ -120,7 +120,7 @@ impl CallError {
     /// The response to a request that writes nothing.
     ///
     /// # Errors
-    /// When it was refused, or not answered.
+    /// When it was refused, or got no response.
     pub fn response(outcome: CallOutcome) -> Result<Response, Self> {
         match outcome {
             CallOutcome::Ok(response) => Ok(response),

@@ -1,6 +1,6 @@
 //! Whether a response fits its request, for what reads page by page or acts on what it read.
 //!
-//! In a run, whatever a member answers is recorded, and the checks judge it. Here it is about the program itself: an endpoint that
+//! In a run, every response of a member is recorded, and the checks judge it. Here it is about the program itself: an endpoint that
 //! is no etcd, or a broken one, must not lead it in a circle or make it act on keys that it did not ask for.
 
 use ticketcd_history::Revision;

@@ -55,13 +55,13 @@ async fn read_on(member: MemberIndex, source: Source, sink: Sink) {
         ticks.tick().await;
         let incarnation = (source.incarnation)();
         let metrics = read(&source.endpoint, &source.security).await;
-        // When it was restarted meanwhile, it is not known which of the two processes answered.
+        // When it was restarted meanwhile, it is not known which of the two processes responded.
         let metrics = metrics.filter(|_| (source.incarnation)() == incarnation).map(Box::new);
         sink.record(Event::Metrics(MetricsSample { member, incarnation, at: sink.now(), metrics })).await;
     }
 }
 
-/// A member's current metrics; none when it does not answer in time.
+/// A member's current metrics; none when it does not respond in time.
 pub async fn read(endpoint: &Endpoint, security: &Security) -> Option<MemberMetrics> {
     let page = timeout(TIMEOUT, page::get(endpoint, security, "/metrics", PAGE_BYTES_MAX)).await.ok()?.ok()?;
     parse(&page)

@@ -11,7 +11,7 @@ use super::tls::Tls;
 /// Asks a member for a page and returns its body, which must not be longer than `bytes_max`. Whoever asks sets the time.
 ///
 /// # Errors
-/// When the member cannot be reached or trusted, answers with a status other than 200, or with more bytes than that.
+/// When the member cannot be reached or trusted, responds with a status other than 200, or with more bytes than that.
 pub async fn get(endpoint: &Endpoint, security: &Security, path: &str, bytes_max: u64) -> io::Result<String> {
     let stream = connection::reach(endpoint, None).await.map_err(io::Error::other)?;
     let host = connection::host(endpoint);

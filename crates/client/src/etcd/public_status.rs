@@ -26,7 +26,7 @@ pub(super) struct PublicStatus {
 }
 
 impl PublicStatus {
-    /// The status, as far as everybody sees it; `None` when the member does not answer in time, or serves these pages elsewhere.
+    /// The status, as far as everybody sees it; `None` when the member does not respond in time, or serves these pages elsewhere.
     pub(super) async fn read(&self, client: &Client, limit: Duration) -> Option<MemberStatus> {
         // The key need not exist: its header is what counts.
         let readable = client.security().readable.as_str();

@@ -57,7 +57,7 @@ impl Sampler {
         self.view.clone()
     }
 
-    /// Waits until all members answer and follow the same leader, by responses to questions asked from now on.
+    /// Waits until all members respond and follow the same leader, by responses to questions asked from now on.
     ///
     /// # Errors
     /// When that is not so in time; the error has what is missing.
@@ -156,7 +156,7 @@ pub struct View {
 }
 
 impl View {
-    /// The view before anyone has answered.
+    /// The view before anyone has responded.
     pub fn new(size: usize) -> Self {
         Self { members: vec![MemberView::default(); size], leaders: LeaderTracker::with_members(size) }
     }
@@ -343,7 +343,7 @@ mod tests {
         let cluster = view(&[Some((1, 2)), Some((1, 2)), None]);
         assert_eq!(cluster.all_healthy(150), Err(vec![HealthGap::Silent(M3)]));
         assert_eq!(cluster.healthy(&[M2], 150), Ok(()));
-        assert_eq!(cluster.healthy(&[M2], 300), Err(vec![HealthGap::NoResponseYet(M2)]), "old answers are no evidence");
+        assert_eq!(cluster.healthy(&[M2], 300), Err(vec![HealthGap::NoResponseYet(M2)]), "old responses are no evidence");
         let behind = view(&[Some((1, 3)), Some((1, 3)), Some((1, 2))]);
         assert_eq!(behind.all_healthy(150), Err(vec![HealthGap::NotFollowing { member: M3, leader: Leadership { member: M1, term: 3 } }]));
         let none = view(&[None, Some((1, 2)), Some((0, 2))]);

@@ -45,7 +45,7 @@ impl Watch {
         open_stream(client, NewWatch { id: 0, key, range_end, start_revision, options }).await.map(Self)
     }
 
-    /// Asks for a bookmark, which comes as a message. A member that has not caught up may not answer.
+    /// Asks for a bookmark, which comes as a message. A member that has not caught up may not respond.
     pub fn request_progress(&mut self) {
         self.0.requests.send(&WatchRequest::Progress);
     }
@@ -69,14 +69,14 @@ pub(super) async fn open_stream_to(remote: &Arc<Remote>, first: NewWatch) -> Res
     WatchStream::open(&channel.transport, first).await.map_err(|error| ClientError::from_etcd(&remote.endpoint, &error))
 }
 
-/// Whether who answers uses the id that a watch is requested with. A member does, and etcd's `grpc-proxy` does not. `None` when the
-/// watch is refused or not answered. It may take for ever: the caller sets the bound.
+/// Whether the server uses the id that a watch is requested with. A member does, and etcd's `grpc-proxy` does not. `None` when the
+/// watch is refused or gets no response. It may take for ever: the caller sets the bound.
 pub async fn uses_requested_watch_id(client: &Client, key: &str) -> Option<bool> {
     let response = request_id(client, key.into()).await?;
     (response.body == WatchBody::Created).then_some(response.id == TRIAL_ID)
 }
 
-/// Whether who answers states that it does not support watch ids of the client. It may take for ever: the caller sets the bound.
+/// Whether the server states that it does not support watch ids of the client. It may take for ever: the caller sets the bound.
 pub(super) async fn refuses_requested_watch_id(client: &Client, key: &Blob) -> bool {
     let body = request_id(client, key.clone()).await.map(|response| response.body);
     matches!(body, Some(WatchBody::Cancelled { reason, .. }) if states_unsupported(&reason))

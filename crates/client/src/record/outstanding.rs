@@ -1,4 +1,4 @@
-//! Requests that were sent and not answered: etcd may still carry them out.
+//! Requests that were sent and got no response: etcd may still apply them.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -24,7 +24,7 @@ pub struct OutstandingCalls {
 /// When requests were given up.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GivenUp {
-    /// The last of those that may be carried out whatever the key space has become; 0 when there is none.
+    /// The last of those that may be applied whatever the key space has become; 0 when there is none.
     pub unconditional: Nanos,
     /// Of those that write only while a key is unchanged, the last for each such key. Thousands of buyers whose member hangs have
     /// read the same few revisions.
@@ -52,7 +52,7 @@ impl OutstandingCalls {
         *last = at.max(*last);
     }
 
-    /// A request that may be carried out whatever the key space has become was given up, by another process.
+    /// A request that may be applied whatever the key space has become was given up, by another process.
     pub fn note_any(&self, at: Nanos) {
         let mut given_up = self.lock();
         given_up.unconditional = given_up.unconditional.max(at);

@@ -15,7 +15,7 @@ use super::{Clock, QUEUE_LENGTH, QUEUE_RESERVE, Sink};
 
 /// Batches of all drivers that may wait for the recorder before their polls have to.
 const DELIVERIES_MAX: usize = 256;
-/// The lane of this process in a merge; those of the drivers follow.
+/// The queue of this process in a merge; those of the drivers follow.
 const OWN_QUEUE: usize = 0;
 /// Events handed out between two looks at the clock.
 const BATCH_LENGTH: usize = 1024;
@@ -65,7 +65,7 @@ impl Recorder {
         Self::with_drivers(readers, 0).map(|(sink, _, recorder)| (sink, recorder))
     }
 
-    /// The same for a run with so many drivers, whose events are merged with those of the sink. Each has a lane; the thread ends when
+    /// The same for a run with drivers, whose events are merged with those of the sink. Each has a queue; the thread ends when
     /// these are gone too.
     pub fn with_drivers(readers: Vec<Box<dyn Reader>>, drivers: usize) -> std::io::Result<(Sink, Vec<DriverQueue>, Self)> {
         let (sender, own) = mpsc::channel(QUEUE_LENGTH + QUEUE_RESERVE);

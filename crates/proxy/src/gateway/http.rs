@@ -31,7 +31,7 @@ pub(super) struct Reader {
 enum State {
     #[default]
     Head,
-    /// So many bytes of the body are left.
+    /// The number of bytes that are left of the body.
     Sized(u64),
     ChunkSize,
     Chunk(u64),

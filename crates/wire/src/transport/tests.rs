@@ -345,7 +345,7 @@ async fn thousands_of_late_responses_do_not_close_the_connection() {
     for stream in (1_u32..).step_by(2).take(cancelled.len()) {
         socket.write_all(&[&[0, 0, 0, DATA, END_STREAM][..], &stream.to_be_bytes()].concat()).await.unwrap();
     }
-    // A closed connection would not answer.
+    // A closed connection would not respond.
     socket.write_all(&[&[0, 0, 8, PING, 0, 0, 0, 0, 0][..], &[0; 8]].concat()).await.unwrap();
     next_of(&mut socket, PING).await;
 }

@@ -141,7 +141,7 @@ impl<'der> Certificate<'der> {
         if may_serve { Ok(()) } else { Err(CertificateFault::NotForServers) }
     }
 
-    /// Whether it may be the issuer above so many intermediate CAs.
+    /// Whether it may be the issuer above the given number of intermediate CAs.
     pub(super) fn check_authority(&self, is_trusted: bool, intermediates: usize) -> Result<(), CertificateFault> {
         let constraints = extension!(self, BasicConstraints);
         let predates_constraints = is_trusted && self.0.version != X509Version::V3;

@@ -29,7 +29,7 @@ const DOWN: Duration = Duration::from_millis(500);
 const SILENCE_MAX: Duration = Duration::from_secs(4);
 /// The longest interval between progress requests while the watches are being closed.
 const CLOSING_PROGRESS: Duration = Duration::from_millis(200);
-/// A progress request older than this is not answered any more: its connection would have been closed.
+/// A progress request older than this will get no response: its connection would have been closed.
 const RESPONSE_MAX: Duration = Duration::from_secs(10);
 /// Capacity of the queue of stream events.
 const EVENTS_MAX: usize = 1024;
@@ -72,7 +72,7 @@ struct Stream {
     last_message: Instant,
     /// When progress was last requested, or it began.
     progress_requested: Instant,
-    /// When the unanswered progress requests were sent. etcd never answers some.
+    /// When the outstanding progress requests were sent. Some never get a response.
     outstanding: VecDeque<Instant>,
     /// Whether the member no longer accepts the token that the stream was opened with. It checks the token only for new watches.
     has_stale_token: bool,
@@ -185,7 +185,7 @@ struct Watcher {
     resumes: Option<u32>,
     /// The id that the server has registered it under on its stream; none before.
     id: Option<i64>,
-    /// Outstanding progress answers of its stream that were requested before the watch was. etcd may send the `created` message
+    /// Outstanding progress responses of its stream that were requested before the watch was. etcd may send the `created` message
     /// before such a response, which does not cover the watch.
     overtaken: usize,
 }
@@ -417,7 +417,7 @@ impl WatchManager {
         let now = Instant::now();
         let newest = self.collector_progress.newest();
         for stream in &mut self.streams {
-            // etcd answers no progress request while a watch of the stream waits for a future revision.
+            // etcd ignores progress requests while a watch of the stream waits for a future revision.
             if !stream.numbers.responds_to_progress() || stream.watchers.values().any(|watcher| watcher.received > Some(newest)) {
                 // Silence counts from when a response is due.
                 stream.last_message = now;

@@ -107,7 +107,7 @@ impl Watches {
         Self { commands, timeout }
     }
 
-    /// Opens a watch at `member`, or at another one while that one does not answer. Returns whether a member accepted it in
+    /// Opens a watch at `member`, or at another one while that one does not respond. Returns whether a member accepted it in
     /// time; one that is cancelled over a compaction was accepted.
     pub async fn open(&self, request: WatchRequest, member: MemberIndex) -> bool {
         self.open_with(request, Delivery::default(), member).await

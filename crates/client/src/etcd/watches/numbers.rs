@@ -1,7 +1,7 @@
 //! Which watch of a stream a message is about: the server's response to its creation gives the id, and nothing else does.
 //!
 //! A member uses the id that a watch is requested with. etcd's `grpc-proxy` ignores it and numbers the watches of a stream by itself, in
-//! answers that may come in another order than the requests. So one watch is requested at a time, as etcd's own client does, until a
+//! responses that may come in another order than the requests. So one watch is requested at a time, as etcd's own client does, until a
 //! member is known to be there. Some stores reject a request with an id: they get none, and one request at a time, too.
 
 use std::collections::{HashMap, VecDeque};
@@ -17,7 +17,7 @@ pub(super) struct Numbers {
     server: Server,
     /// Watches that are not requested yet.
     waiting: VecDeque<WatchOpened>,
-    /// Subscriptions that are requested and not answered.
+    /// Subscriptions that are requested and not yet confirmed.
     requested: VecDeque<u32>,
     /// Subscriptions by the ids that the server gave them, until it confirms their end.
     given: HashMap<i64, u32>,
@@ -25,17 +25,17 @@ pub(super) struct Numbers {
     ended: HashMap<i64, u32>,
 }
 
-/// Who answers a stream.
+/// The kind of server at the other end of a stream.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Server {
     /// It has created no watch yet.
     #[default]
     Unknown,
-    /// A member: it uses the ids of the requests, and answers progress requests.
+    /// A member: it uses the ids of the requests, and responds to progress requests.
     Member,
     /// A proxy: it does neither.
     Proxy,
-    /// A store that chooses the ids itself, and answers progress requests.
+    /// A store that chooses the ids itself, and responds to progress requests.
     Choosing,
 }
 
@@ -93,7 +93,7 @@ impl Numbers {
         if is_created && self.server == Server::Unknown {
             self.server = if as_requested.is_some() { Server::Member } else { Server::Proxy };
         }
-        // A refusal names no watch; members answer in the order of the requests.
+        // A refusal names no watch; members respond in the order of the requests.
         let subscription = self.requested.remove(as_requested.unwrap_or(0))?;
         if is_created {
             self.given.insert(id, subscription);
@@ -106,7 +106,7 @@ impl Numbers {
         self.ended.get(&id).copied().filter(|_| matches!(self.server, Server::Member | Server::Choosing))
     }
 
-    /// Whether the server answers progress requests, as far as it is known.
+    /// Whether the server responds to progress requests, as far as it is known.
     pub(super) fn responds_to_progress(&self) -> bool {
         self.server != Server::Proxy
     }
@@ -155,7 +155,7 @@ mod tests {
     #[test]
     fn a_member_uses_the_requested_ids_and_is_asked_for_several_at_once() {
         let mut numbers = of(&[4, 5, 6]);
-        assert!(numbers.next().is_some() && numbers.next().is_none(), "who answers is not known");
+        assert!(numbers.next().is_some() && numbers.next().is_none(), "the kind of server is not known");
         assert_eq!(numbers.addressee(5, &WatchBody::Created), Some(4));
         assert!(numbers.next().is_some() && numbers.next().is_some() && numbers.next().is_none());
         // The second is refused, and the refusal names no watch.
