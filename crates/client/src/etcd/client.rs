@@ -400,7 +400,8 @@ impl Client {
     fn header<'response>(&self, header: Option<&'response ResponseHeader>) -> Result<&'response ResponseHeader, Malformed> {
         let header = header.ok_or(Malformed::NO_HEADER)?;
         let id = header.cluster_id();
-        match self.remote.cluster.compare_exchange(0, id, Ordering::Relaxed, Ordering::Relaxed) {
+        // All workers share the id, so writing it for each response would move it between the cores' caches.
+        match self.remote.cluster.try_update(Ordering::Relaxed, Ordering::Relaxed, |known| (known == 0).then_some(id)) {
             Err(known) if id != 0 && id != known => Err(Malformed::OTHER_CLUSTER),
             _ => Ok(header),
         }

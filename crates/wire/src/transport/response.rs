@@ -108,8 +108,9 @@ impl Messages {
 
 /// `application/grpc`, alone or followed by a format or a parameter.
 fn is_grpc(content_type: &[u8]) -> bool {
-    let rest = content_type.to_ascii_lowercase();
-    rest.strip_prefix(b"application/grpc").is_some_and(|rest| matches!(rest.first(), None | Some(b'+' | b';')))
+    const GRPC: &[u8] = b"application/grpc";
+    let Some((start, rest)) = content_type.split_at_checked(GRPC.len()) else { return false };
+    start.eq_ignore_ascii_case(GRPC) && matches!(rest.first(), None | Some(b'+' | b';'))
 }
 
 fn status_in(headers: &HeaderMap) -> Option<Result<(), Status>> {
