@@ -11,11 +11,10 @@ pub mod watch;
 
 use std::pin::Pin;
 
+use pb::Method;
+use response::{Decoded, Reply};
 use ticketcd_history::request::{Range, RangeResponse, Request, ResponseBody};
-
-use crate::pb::Method;
-use crate::response::{Decoded, Reply};
-use crate::transport::Transport;
+use transport::Transport;
 
 /// How many transactions a response may nest. The history cannot store deeper ones.
 const NESTING_MAX: u32 = 48;

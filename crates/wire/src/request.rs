@@ -18,7 +18,7 @@ use crate::transport::MESSAGE_PREFIX_BYTES;
 const USUAL_BYTES: usize = 1024;
 
 /// The method to call for a request, and the gRPC message to send. Returns `None` for the requests that `etcd-client` sends, and for watches.
-pub fn encode(request: &Request) -> Option<(Method, Bytes)> {
+pub(crate) fn encode(request: &Request) -> Option<(Method, Bytes)> {
     Some(match request {
         Request::Range(range) => (if range.stream { Method::RangeStream } else { Method::Range }, grpc_message(&range_to_pb(range))),
         Request::Put(put) => (Method::Put, grpc_message(&put_to_pb(put))),
