@@ -42,8 +42,11 @@ pub use tls::{CertificateFault, CredentialError};
 pub use watch::{Watch, WatchRange, uses_requested_watch_id};
 pub use watches::Watches;
 
+use std::pin::Pin;
+
 use ticketcd_history::watch::WatchEvent;
 use ticketcd_history::{MemberIndex, Revision};
+use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
 /// The member at a position of a list of clients. A cluster has at most 9 members.
@@ -64,14 +67,19 @@ where
     T: Send + 'static,
     F: Future<Output = T> + Send + 'static,
 {
-    let members = (0..clients.len()).map(member_at).zip(clients.iter().cloned());
-    let asked = members.map(|(member, client)| {
-        let response = ask(member, client);
-        async move { (member, response.await) }
-    });
-    let mut responses = asked.collect::<JoinSet<_>>().join_all().await;
-    responses.sort_unstable_by_key(|(member, _)| *member);
-    responses
+    let mut tasks = JoinSet::new();
+    let mut responses = Vec::new();
+    for (position, client) in clients.iter().enumerate() {
+        let member = member_at(position);
+        let response = ask(member, client.clone());
+        let (sender, receiver) = oneshot::channel();
+        // With one type for all tasks, tokio's task code is compiled once instead of once for each caller.
+        let task: Pin<Box<dyn Future<Output = ()> + Send>> = Box::pin(async move { drop(sender.send((member, response.await))) });
+        tasks.spawn(task);
+        responses.push(receiver);
+    }
+    tasks.join_all().await;
+    responses.iter_mut().map(|receiver| receiver.try_recv().expect("every task has sent its response")).collect()
 }
 
 /// The highest revision of a message's events; 0, which changes nothing, if it had none.
