@@ -17,7 +17,7 @@ use crate::transport::MESSAGE_PREFIX_BYTES;
 /// Enough for a purchase, so that the buffer of a request rarely has to grow.
 const USUAL_BYTES: usize = 1024;
 
-/// The method to call for a request, and the gRPC message to send. Returns `None` for the requests that `etcd-client` sends, and for watches.
+/// The method to call for a request, and the gRPC message to send. Returns `None` for watches and for what `etcd-client` sends.
 pub(crate) fn encode(request: &Request) -> Option<(Method, Bytes)> {
     Some(match request {
         Request::Range(range) => (if range.stream { Method::RangeStream } else { Method::Range }, grpc_message(&range_to_pb(range))),
