@@ -29,8 +29,8 @@ pub use deciding::result::{RunResult, RunVerdict, result_schema, with_escaped_te
 pub use rendering::conclusion::{self, headline};
 pub use rendering::files::{PAGE, is_plain_name, write};
 pub use rendering::html::STYLE;
-pub use rendering::markdown::markdown;
 pub use rendering::matrix::matrix_schema;
+pub use rendering::summary::markdown;
 
 #[deprecated(note = "renamed to `environment_failures`")]
 pub mod obstacles {

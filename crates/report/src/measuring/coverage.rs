@@ -23,7 +23,7 @@ use ticketcd_judge::not_checked::{self, NotChecked};
 
 use crate::measuring::coverage_points::CoveragePoint;
 use crate::measuring::windows::{FaultHistory, SECOND};
-use crate::table::{DOUBTFUL, GOOD, Table, plain};
+use crate::table::{DOUBTFUL, GOOD, Table};
 
 /// The resolution in which responses are related to faults.
 const SLOT: Nanos = SECOND / 10;
@@ -218,10 +218,6 @@ impl Coverage {
             CoveragePoint::all().filter(|one| self.coverage_points.contains(one) == is_reached).map(CoveragePoint::name).join(", ")
         };
         [("Reached", names(true)), ("Unreached", names(false))].into_iter().filter(|(_, names)| !names.is_empty()).collect()
-    }
-
-    pub(crate) fn markdown(&self) -> String {
-        self.lines().iter().map(|(label, line)| format!("**{label}:** {}\n\n", plain(line))).join("")
     }
 
     /// A row for each guarantee, and one for the faults that were not injected.

@@ -13,7 +13,7 @@ use crate::deciding::waivers;
 use crate::measuring::windows::FaultResult;
 use crate::numbers::{count, counted};
 use crate::rendering::evidence_phrases::evidence;
-use crate::table::{Outcome, Table};
+use crate::table::Table;
 
 /// Longest explanation of one anomaly, in lines.
 const EXPLANATION_LINES_MAX: usize = 14;
@@ -33,21 +33,21 @@ pub(crate) fn fault_remarks(fault: &FaultResult) -> impl Iterator<Item = &str> {
     fault.trouble.as_deref().into_iter().chain(idle)
 }
 
-/// The checks and the objectives, each with its reason or its evidence.
-pub(crate) fn checks(result: &RunResult, show: fn(Outcome) -> String) -> Table {
+/// The checks and the objectives, each with its reason or its evidence, for Markdown.
+pub(crate) fn checks(result: &RunResult) -> Table {
     let mut table = Table::new(&["check", "!verdict", "evidence"]).named("checks");
     for finding in &result.checks {
         let outcome = waivers::outcome(finding, &result.known);
         let evidence = Some(evidence(finding).join(", ")).filter(|evidence| !evidence.is_empty());
         let remarks = finding.reason.iter().chain(&evidence).join("\n");
-        table.row(outcome.1.class, String::new(), [finding.name.clone(), show(outcome), remarks]);
+        table.row(outcome.1.class, String::new(), [finding.name.clone(), outcome.markdown(), remarks]);
     }
     for check in &result.coverage.not_checked {
         table.row("", String::new(), [check.name.clone(), "not checked".to_owned(), check.reason.clone()]);
     }
     for objective in &result.objectives {
         let outcome = objective.outcome.shown();
-        table.row(outcome.1.class, String::new(), ["objective".to_owned(), show(outcome), objective.sentence.clone()]);
+        table.row(outcome.1.class, String::new(), ["objective".to_owned(), outcome.markdown(), objective.sentence.clone()]);
     }
     table
 }

@@ -14,7 +14,7 @@ use crate::deciding::result::with_escaped_text;
 use crate::measuring::latency::write_log;
 use crate::rendering::html::Page;
 use crate::rendering::junit::JUnit;
-use crate::rendering::markdown::markdown;
+use crate::rendering::summary::markdown;
 use crate::rendering::surroundings;
 
 pub const PAGE: &str = "report.html";

@@ -9,12 +9,13 @@ use crate::deciding::build::ReportError;
 use crate::deciding::result::{RunResult, with_escaped_text};
 use crate::deciding::verification::Verification;
 use crate::rendering::comparison::{SecondLatencies, charts, read_latencies};
+use crate::rendering::document::{self, Format};
 use crate::rendering::files::{PAGE, is_plain_name, write_file, write_html};
 use crate::rendering::html::{CLASSES, Chart};
 use crate::rendering::index::{read_matrix, read_result};
 use crate::rendering::junit::JUnit;
 use crate::rendering::matrix::{MATRIX, MatrixResult, MatrixRow};
-use crate::rendering::verification_text::markdown;
+use crate::rendering::verification_text::{full_report, markdown};
 
 #[derive(Template)]
 #[template(path = "matrix.html")]
@@ -28,6 +29,7 @@ struct Page<'matrix> {
 struct VerificationPage<'matrix> {
     matrix: &'matrix MatrixResult,
     verification: &'matrix Verification,
+    content: String,
 }
 
 /// Writes the page of the matrix in this directory, from its `matrix.json` and the files of its runs. A run whose files are missing
@@ -62,7 +64,8 @@ fn write_junit(directory: &Path, matrix: &MatrixResult) -> Result<(), ReportErro
 
 fn write_verification(directory: &Path, matrix: &MatrixResult, verification: &Verification) -> Result<PathBuf, ReportError> {
     write_file(&directory.join("summary.md"), &|output| output.write_all(markdown(matrix, verification).as_bytes()))?;
-    write_html(directory.join(PAGE), &VerificationPage { matrix, verification })
+    let content = document::html(full_report(matrix, verification, Format::Html));
+    write_html(directory.join(PAGE), &VerificationPage { matrix, verification, content })
 }
 
 /// What tells a row from the others.

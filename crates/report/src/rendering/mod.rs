@@ -5,6 +5,7 @@ pub mod canary;
 pub(crate) mod claims;
 pub mod comparison;
 pub mod conclusion;
+pub(crate) mod document;
 pub mod drawing;
 pub(crate) mod evidence_phrases;
 pub mod export;
@@ -17,7 +18,6 @@ pub(crate) mod junit;
 #[cfg(test)]
 mod known_answers;
 pub(crate) mod load_lines;
-pub(crate) mod markdown;
 pub mod matrix;
 pub mod matrix_page;
 mod operation_table;

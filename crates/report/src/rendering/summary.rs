@@ -1,11 +1,11 @@
-//! The summary on the terminal. All times count from the start of the run, as in the progress display and in the explanations.
+//! The summary of a run, for the terminal and for `summary.md`. All times count from the start of the run, as in the progress display.
 
 use std::path::Path;
 
 use itertools::Itertools as _;
 use ticketcd_base::printable;
 use ticketcd_base::terminal::{Screen, TITLE};
-use ticketcd_judge::core::verdict::Verdict;
+use ticketcd_judge::core::verdict::{Anomaly, Verdict};
 use ticketcd_judge::known_bugs::KnownBug;
 
 use crate::deciding::result::{RunResult, RunVerdict};
@@ -17,17 +17,23 @@ use crate::measuring::upgrade;
 use crate::measuring::windows::FaultResult;
 use crate::numbers::{count, counted, money, whole};
 use crate::rendering::conclusion::{Cause, Conclusion, conclusion};
+use crate::rendering::document::{self, Block, Format, labelled, spaced_table};
 use crate::rendering::evidence_phrases::evidence;
-use crate::rendering::facts::{diagram, explanations, fault_remarks, frequency, known_bug, short_sentences, stale_reads};
+use crate::rendering::facts::{
+    checks, diagram, explanations, fault_remarks, frequency, group_title, known_bug, short_sentences, stale_reads,
+};
 use crate::rendering::fault_table::{fault_table, listed_faults, numbered_faults};
 use crate::rendering::operation_table::{self, is_benchmark, operation_table, operation_title};
 use crate::rendering::{anomaly_table, load_lines, program, synthetic};
-use crate::table::Table;
+use crate::table::{Table, capitalized, plain};
 
 pub use crate::rendering::facts::Verbosity;
 
 /// Faults listed one by one in a verbose summary; a crash loop has many more.
 const FAULTS_MAX: usize = 12;
+
+/// Sentences of an explanation in Markdown, at most: the step summary of a CI system is read at a glance.
+const SENTENCES_MAX: usize = 6;
 
 /// Columns for a label such as "Concurrency", and the space behind it.
 const LABEL_COLUMNS: usize = 13;
@@ -39,70 +45,63 @@ pub fn render(result: &RunResult, screen: Screen) -> String {
 
 /// The same with a choice of how much it shows.
 pub fn render_with(result: &RunResult, verbosity: Verbosity, screen: Screen) -> String {
-    let conclusion = conclusion(result);
-    let mut summary = Summary::new(result, screen);
-    summary.heading();
-    summary.verdict(&conclusion);
-    match verbosity {
-        Verbosity::Normal => summary.causes(&conclusion),
-        Verbosity::Verbose => summary.text.push_str(&explanations(&result.checks, verbosity, screen)),
-    }
-    summary.text.push_str(&program::explanations(result, verbosity, screen));
-    summary.next_steps(&conclusion);
-    if let Some(expected) = result.expected.as_ref().filter(|expected| *expected != "pass") {
-        summary.label("Expected", &format!("the scenario is meant to end with {expected}"));
-    }
-    summary.program();
-    if result.load.achieved == 0 && matches!(result.verdict, RunVerdict::Invalid | RunVerdict::ProgramFailed) {
-        return summary.text + "\n";
-    }
-    summary.overview();
-    match verbosity {
-        Verbosity::Normal => summary.essentials(),
-        Verbosity::Verbose => summary.everything(),
-    }
-    summary.text
+    let mut summary = Summary::new(result, Format::Terminal, screen);
+    summary.all_sections(verbosity);
+    summary.write()
+}
+
+/// `summary.md`, for the step summary of a CI system.
+pub fn markdown(result: &RunResult) -> String {
+    let mut summary = Summary::new(result, Format::Markdown, Screen::none());
+    summary.all_sections(Verbosity::Normal);
+    summary.write()
+}
+
+/// The sections that the page of a run has in common with the summary. `chart` is the HTML of the capacity curve.
+pub(crate) fn capacity_and_upgrade_as_html(result: &RunResult, chart: Option<String>) -> String {
+    let mut summary = Summary::new(result, Format::Html, Screen::none());
+    summary.capacity(chart);
+    summary.upgrade();
+    summary.write()
 }
 
 /// The few lines for one of several runs: the verdict, its causes, the overview and the faults.
 pub fn brief(result: &RunResult, screen: Screen) -> String {
     let conclusion = conclusion(result);
-    let mut summary = Summary::new(result, screen);
+    let mut summary = Summary::new(result, Format::Terminal, screen);
     summary.verdict(&conclusion);
     summary.causes(&conclusion);
     summary.overview();
     summary.fault_table();
     summary.fault_remarks();
-    summary.text
+    summary.write()
 }
 
 /// The explanation of each cause of a violation, as the summary shows it.
 pub fn causes(result: &RunResult, screen: Screen) -> String {
-    let mut summary = Summary::new(result, screen);
+    let mut summary = Summary::new(result, Format::Terminal, screen);
     summary.causes(&conclusion(result));
-    summary.text
+    summary.write()
 }
 
 /// What happened, for a class that measures nothing: the verdict with its causes, the sale, the faults and the checks that passed.
 pub fn story(result: &RunResult, screen: Screen) -> String {
     let conclusion = conclusion(result);
-    let mut summary = Summary::new(result, screen);
+    let mut summary = Summary::new(result, Format::Terminal, screen);
     summary.verdict(&conclusion);
     summary.causes(&conclusion);
-    summary.text.push('\n');
-    summary.labelled(
+    summary.blocks.push(Block::Gap);
+    summary.figures(
         load_lines::overview(result).into_iter().filter(|(label, _)| ["Tickets", "Orders", "Throughput"].contains(label)).collect(),
     );
-    if let Some(sentence) = stale_reads(&result.checks) {
-        summary.label("Reads", &sentence);
-    }
+    summary.blocks.extend(stale_reads(&result.checks).map(|sentence| Block::Labelled("Reads", sentence)));
     let passed = result.checks.iter().filter(|finding| finding.verdict == Verdict::Pass).map(|finding| &finding.name).join(", ");
-    summary.labelled(Vec::from_iter((!passed.is_empty()).then(|| ("Checks", vec![format!("passed: {passed}")]))));
+    summary.blocks.extend((!passed.is_empty()).then(|| Block::Labelled("Checks", format!("passed: {passed}"))));
     if conclusion.causes.is_empty() {
         summary.upgrade();
         summary.fault_table();
     }
-    summary.text
+    summary.write()
 }
 
 /// Where the `page` with the report of a run is, or how to write it. The path stays on one line, so that it can be copied.
@@ -140,112 +139,143 @@ pub fn last_line(result: &RunResult, directory: &Path, screen: Screen) -> String
     if screen.is_terminal() { screen.wrapped_parts("", &parts, " · ").trim_end().to_owned() } else { parts.join(" · ") }
 }
 
-/// The summary as far as it is written.
+/// The blocks of a summary. Each method that is named after a section appends the blocks of that section.
 struct Summary<'run> {
     result: &'run RunResult,
+    format: Format,
     screen: Screen,
-    text: String,
+    blocks: Vec<Block>,
 }
 
 impl<'run> Summary<'run> {
-    fn new(result: &'run RunResult, screen: Screen) -> Self {
-        Self { result, screen, text: String::new() }
+    fn new(result: &'run RunResult, format: Format, screen: Screen) -> Self {
+        Self { result, format, screen, blocks: Vec::new() }
     }
 
-    fn line(&mut self, lead: &str, text: &str) {
-        self.text.push_str(&self.screen.wrapped(lead, text));
-    }
-
-    /// A label with text behind it; without a label the text stands below that of the label before.
-    fn label(&mut self, label: &str, text: &str) {
-        self.line(&label_lead(label), text);
-    }
-
-    /// Several texts under one label.
-    fn label_all(&mut self, label: &str, texts: &[String]) {
-        for (index, text) in texts.iter().enumerate() {
-            self.label(if index == 0 { label } else { "" }, text);
+    fn write(self) -> String {
+        match self.format {
+            Format::Terminal => document::terminal(self.blocks, self.screen, LABEL_COLUMNS),
+            Format::Markdown => document::markdown(self.blocks),
+            Format::Html => document::html(self.blocks),
         }
     }
 
-    /// One empty line, unless the text already ends with one.
-    fn paragraph(&mut self) {
-        if !self.text.ends_with("\n\n") {
-            self.text.push('\n');
+    /// The conclusion first, and then the figures.
+    fn all_sections(&mut self, verbosity: Verbosity) {
+        let (result, is_terminal) = (self.result, self.format == Format::Terminal);
+        let conclusion = conclusion(result);
+        if is_terminal {
+            self.heading();
         }
-    }
-
-    fn program(&mut self) {
-        let lines = program::lines(self.result);
-        self.text.extend((!lines.is_empty()).then_some('\n'));
-        for (label, line) in lines {
-            self.label(label, &line);
+        self.verdict(&conclusion);
+        match verbosity {
+            Verbosity::Normal => self.causes(&conclusion),
+            Verbosity::Verbose => self.blocks.push(Block::Verbatim(explanations(&result.checks, verbosity, self.screen))),
         }
-    }
-
-    /// What follows the overview in a normal summary.
-    fn essentials(&mut self) {
-        self.operation_table();
-        self.capacity();
+        self.warnings(verbosity);
+        self.blocks.extend((!conclusion.advice.is_empty()).then_some(Block::Gap));
+        self.label_all("What to do", &conclusion.advice);
+        if let Some(expected) = result.expected.as_ref().filter(|expected| is_terminal && *expected != "pass") {
+            self.blocks.push(Block::Labelled("Expected", format!("the scenario is meant to end with {expected}")));
+        }
+        self.labelled_group(program::lines(result));
+        if !is_terminal {
+            let members = counted(result.members.len() as u64, "member");
+            self.paragraph(format!("{}, etcd {}, {members}, seed {}.", result.strategy, result.etcd_version, result.seed));
+        } else if result.load.achieved == 0 && matches!(result.verdict, RunVerdict::Invalid | RunVerdict::ProgramFailed) {
+            return self.blocks.push(Block::Gap);
+        }
+        self.overview();
+        match verbosity {
+            Verbosity::Normal => self.operation_table(),
+            Verbosity::Verbose => self.figures(load_lines::details(result)),
+        }
+        // The short summary on a terminal shows the faults later, together with the remarks about them.
+        if !is_terminal || verbosity == Verbosity::Verbose {
+            self.fault_table();
+        }
+        self.capacity(None);
         self.upgrade();
+        if is_terminal {
+            self.terminal_details(verbosity);
+            self.label_all("Notes", &result.notes);
+        } else {
+            self.label_all("Note", &result.notes);
+            self.folded_details();
+        }
+    }
+
+    fn terminal_details(&mut self, verbosity: Verbosity) {
+        if verbosity == Verbosity::Verbose {
+            self.faults();
+            self.latency();
+            self.objectives();
+            self.checks();
+            self.revenue();
+            self.labelled_group(self.result.coverage.lines());
+            return self.blocks.push(Block::Gap);
+        }
         self.fault_table();
         self.fault_remarks();
         self.objectives();
-        self.paragraph();
+        self.blocks.push(Block::Gap);
         // After any other verdict, what was left untested is not the reader's next question.
-        if let Some(sentence) = self.result.coverage.summary().filter(|_| self.result.verdict == RunVerdict::Pass) {
-            self.label("Untested", &sentence);
-        }
-        self.label_all("Notes", &self.result.notes);
+        let untested = self.result.coverage.summary().filter(|_| self.result.verdict == RunVerdict::Pass);
+        self.blocks.extend(untested.map(|sentence| Block::Labelled("Untested", sentence)));
     }
 
-    /// What follows the overview in a verbose summary.
-    fn everything(&mut self) {
-        self.labelled(load_lines::details(self.result));
-        self.fault_table();
-        self.capacity();
-        self.upgrade();
-        self.faults();
-        self.latency();
-        self.objectives();
-        self.checks();
-        self.revenue();
-        self.coverage();
-        self.paragraph();
-        self.label_all("Notes", &self.result.notes);
+    fn folded_details(&mut self) {
+        let mut blocks = spaced_table(checks(self.result));
+        blocks.extend(labelled(self.result.coverage.lines()));
+        blocks.extend(spaced_table(load_lines::as_table(load_lines::details(self.result))));
+        self.blocks.push(Block::Folded { summary: "Checks, objectives and details", is_open: false, blocks });
     }
 
-    fn coverage(&mut self) {
-        let lines = self.result.coverage.lines();
-        self.text.extend((!lines.is_empty()).then_some('\n'));
-        for (label, line) in lines {
-            self.label(label, &line);
+    fn paragraph(&mut self, text: String) {
+        self.blocks.push(Block::Paragraph(text));
+    }
+
+    fn line(&mut self, lead: &str, text: &str) {
+        self.blocks.push(Block::Line { lead: lead.to_owned(), text: text.to_owned() });
+    }
+
+    /// Several texts under one label. Only a terminal can align them below each other, so Markdown repeats the label.
+    fn label_all(&mut self, label: &'static str, texts: &[String]) {
+        for (index, text) in texts.iter().enumerate() {
+            self.blocks.push(Block::Labelled(if index > 0 && self.format == Format::Terminal { "" } else { label }, text.clone()));
         }
+    }
+
+    /// Labelled lines with an empty line above them.
+    fn labelled_group(&mut self, lines: Vec<(&'static str, String)>) {
+        self.blocks.extend((!lines.is_empty()).then_some(Block::Gap));
+        self.blocks.extend(labelled(lines));
     }
 
     fn overview(&mut self) {
         let lines = load_lines::overview(self.result);
-        self.text.extend((!lines.is_empty()).then_some('\n'));
-        self.labelled(lines);
+        self.blocks.extend((!lines.is_empty()).then_some(Block::Gap));
+        self.figures(lines);
     }
 
-    fn labelled(&mut self, lines: Vec<load_lines::Line>) {
-        for (label, parts) in lines {
-            match parts.as_slice() {
-                [sentence] => self.label(label, sentence),
-                parts => self.text.push_str(&self.screen.wrapped_parts(&label_lead(label), parts, " · ")),
-            }
+    /// Labelled figures. A terminal wraps a line between its figures, and Markdown shows a table.
+    fn figures(&mut self, lines: Vec<load_lines::Line>) {
+        if self.format != Format::Terminal {
+            return self.table(load_lines::as_table(lines));
         }
+        self.blocks.extend(lines.into_iter().map(|(label, parts)| match parts.as_slice() {
+            [sentence] => Block::Labelled(label, sentence.clone()),
+            parts => Block::Verbatim(self.screen.wrapped_parts(&label_lead(label), parts, " · ")),
+        }));
     }
 
-    /// The title of a section, with text behind it.
-    fn title(&mut self, title: &str, text: &str) {
-        let lead = format!("  {}{}", self.screen.paint(TITLE, title), " ".repeat(LABEL_COLUMNS.saturating_sub(title.len())));
-        self.text.push_str(&format!("\n{}", self.screen.wrapped(&lead, text)));
+    fn title(&mut self, title: &'static str, text: &str) {
+        self.blocks.push(Block::Section(title, text.to_owned()));
     }
 
-    fn table(&mut self, table: &Table) {
-        self.text.push_str(&table.on(self.screen, 4));
+    /// A table within a section.
+    fn table(&mut self, table: Table) {
+        self.blocks.push(Block::Table(table, 4));
     }
 
     /// What was run.
@@ -254,77 +284,78 @@ impl<'run> Summary<'run> {
         let members = if result.members.is_empty() { "no members".to_owned() } else { counted(result.members.len() as u64, "member") };
         let etcd = format!("etcd {}", result.etcd_version);
         let what = [result.scenario.clone(), result.strategy.clone(), etcd, members, format!("seed {}", result.seed)];
-        self.text.push_str(&format!("{}\n", self.screen.wrapped_parts("", &what.iter().dedup().collect_vec(), " · ")));
+        self.blocks.extend([Block::Verbatim(self.screen.wrapped_parts("", &what.iter().dedup().collect_vec(), " · ")), Block::Gap]);
         if let Some(bug) = &result.etcd.known_bad {
-            let sentence = format!("This etcd build has a known bug: it {bug}");
-            self.text.push_str(&format!("{}\n", self.screen.wrapped("  ", &sentence)));
+            self.blocks.extend([Block::Paragraph(format!("This etcd build has a known bug: it {bug}")), Block::Gap]);
         }
     }
 
-    /// The verdict's word, and its sentences in one column behind it.
     fn verdict(&mut self, conclusion: &Conclusion<'_>) {
-        let result = self.result;
-        let word = program::heading(result).unwrap_or(verdict_word(result.verdict)).to_uppercase();
-        let columns = LABEL_COLUMNS.max(word.len() + 2);
-        let mut lead = format!("  {}{}", self.screen.paint(program::tone(result).style, &word), " ".repeat(columns - word.len()));
-        let indent = " ".repeat(2 + columns);
-        for sentence in &conclusion.sentences() {
-            let (sentence, command) = split_command(sentence);
-            self.line(&lead, sentence);
-            lead.clone_from(&indent);
-            // Wrapped, it would be pasted as several commands.
-            self.text.extend(command.map(|command| format!("{indent}  {command}\n")));
-        }
+        let word = program::heading(self.result).unwrap_or(verdict_word(self.result.verdict)).to_owned();
+        let (subject, tone) = (self.result.scenario.clone(), program::tone(self.result));
+        self.blocks.push(Block::Verdict { subject, word, tone, sentences: conclusion.sentences() });
     }
 
-    /// Explains each cause once, by its simplest instance, and lists the checks that failed because of them.
+    /// Explains each cause once, by its simplest instance. A terminal also lists the checks that failed because of them.
     fn causes(&mut self, conclusion: &Conclusion<'_>) {
+        let is_terminal = self.format == Format::Terminal;
         for cause @ Cause { finding, group, example } in &conclusion.causes {
-            self.paragraph();
-            for sentence in short_sentences(example) {
-                self.line("  ", &sentence);
-            }
-            let steps = example.table.iter().map(|table| anomaly_table::steps(table).on(self.screen, 4));
-            for drawing in steps.chain([diagram(example)]).filter(|drawing| !drawing.is_empty()) {
-                self.text.push_str(&format!("\n{drawing}\n"));
-            }
-            match cause.log_location(self.result) {
-                Some(location) => self.line("  ", &format!("See {location} in the run directory.")),
-                None => self.line("  ", &frequency(finding, group)),
-            }
-            let bug = group.known_bug.as_deref().and_then(KnownBug::named);
-            self.text.extend(bug.map(|bug| known_bug(bug, finding, self.screen)));
+            self.blocks.push(Block::Gap);
+            self.anomaly(example);
+            let log = cause.log_location(self.result);
+            self.paragraph(log.map_or_else(|| frequency(finding, group), |log| format!("See {log} in the run directory.")));
+            let bug = group.known_bug.as_deref().and_then(KnownBug::named).filter(|_| is_terminal);
+            self.blocks.extend(bug.map(|bug| Block::Verbatim(known_bug(bug, finding, self.screen))));
         }
-        if conclusion.failed_checks.len() > 1 {
-            self.text.extend(conclusion.causes.is_empty().then_some('\n'));
-            self.line("  ", &format!("Failed checks: {}.", conclusion.failed_checks.join(", ")));
+        if is_terminal && conclusion.failed_checks.len() > 1 {
+            self.blocks.extend(conclusion.causes.is_empty().then_some(Block::Gap));
+            self.paragraph(format!("Failed checks: {}.", conclusion.failed_checks.join(", ")));
         }
     }
 
-    fn next_steps(&mut self, conclusion: &Conclusion<'_>) {
-        if !conclusion.advice.is_empty() {
-            self.paragraph();
-            self.label_all("What to do", &conclusion.advice);
+    /// An anomaly in a few sentences, with its table of steps. A terminal also shows its sequence diagram.
+    fn anomaly(&mut self, anomaly: &Anomaly) {
+        let (sentences, diagram) =
+            if self.format == Format::Terminal { (usize::MAX, diagram(anomaly)) } else { (SENTENCES_MAX, String::new()) };
+        self.blocks.extend(short_sentences(anomaly).into_iter().take(sentences).map(Block::Paragraph));
+        if let Some(steps) = anomaly.table.as_ref().map(anomaly_table::steps).filter(|steps| !steps.is_empty()) {
+            self.blocks.extend([Block::Gap, Block::Table(steps, 4), Block::Gap]);
+        }
+        self.blocks.extend((!diagram.is_empty()).then(|| Block::Verbatim(format!("\n{diagram}\n"))));
+    }
+
+    /// The warnings about a user's program.
+    fn warnings(&mut self, verbosity: Verbosity) {
+        if self.format == Format::Terminal {
+            return self.blocks.push(Block::Verbatim(program::explanations(self.result, verbosity, self.screen)));
+        }
+        for group in program::warnings(self.result) {
+            self.blocks.push(Block::Verbatim(format!("**Warning: {}**\n\n", plain(&group_title(group)))));
+            self.anomaly(&group.first);
+            self.blocks.push(Block::Labelled("Fix", program::fix(group).to_owned()));
         }
     }
 
-    /// A row for each kind of operation, where the load has no single most important one.
+    /// A row for each kind of operation. A terminal shows it only if the load has no single most important operation.
     fn operation_table(&mut self) {
-        let table = operation_table(self.result);
-        if is_benchmark(self.result) && !table.is_empty() {
-            self.text.push_str(&format!("\n{}", table.on(self.screen, 2)));
-            operation_table::legend(self.result).iter().for_each(|line| self.line("  ", line));
+        if self.format != Format::Terminal || is_benchmark(self.result) {
+            self.blocks.extend(spaced_table(operation_table(self.result)));
+            self.blocks.extend(operation_table::legend(self.result).into_iter().map(Block::Paragraph));
         }
     }
 
-    /// How much the cluster holds, with the steps of the search for it.
-    fn capacity(&mut self) {
+    /// How much the cluster holds, with the steps of the search for it. Only HTML has a `chart`.
+    fn capacity(&mut self, chart: Option<String>) {
         let Some(capacity) = &self.result.capacity else { return };
-        self.title("Capacity", &capacity.sentence());
-        if capacity.limited_by.by != LimitKind::NotKnown {
-            self.label("", &format!("Bottleneck at that rate: {}", capacity.limited_by.sentence));
+        let (sentence, bottleneck) = (capacity.sentence(), format!("Bottleneck at that rate: {}", capacity.limited_by.sentence));
+        self.title("Capacity", &if self.format == Format::Html { capitalized(&sentence) } else { sentence });
+        match self.format {
+            Format::Terminal if capacity.limited_by.by != LimitKind::NotKnown => self.blocks.push(Block::Labelled("", bottleneck)),
+            Format::Html => self.paragraph(bottleneck + "."),
+            _ => {}
         }
-        self.table(&capacity.table());
+        self.blocks.extend(chart.map(Block::Verbatim));
+        self.table(capacity.table());
     }
 
     fn upgrade(&mut self) {
@@ -333,20 +364,16 @@ impl<'run> Summary<'run> {
             return;
         }
         self.title("Upgrade", &upgrade::sentence(steps));
-        self.table(&upgrade::table(steps));
+        self.table(upgrade::table(steps));
         for (number, step) in (1..).zip(steps) {
-            if let Some(trouble) = &step.trouble {
+            if let Some(trouble) = step.trouble.as_ref().filter(|_| self.format == Format::Terminal) {
                 self.line(&format!("    step {number}: "), trouble);
             }
         }
     }
 
-    /// A row for each fault.
     fn fault_table(&mut self) {
-        let table = fault_table(self.result);
-        if !table.is_empty() {
-            self.text.push_str(&format!("\n{}", table.on(self.screen, 2)));
-        }
+        self.blocks.extend(spaced_table(fault_table(self.result)));
     }
 
     /// What kept faults from showing what they were meant to.
@@ -356,10 +383,6 @@ impl<'run> Summary<'run> {
                 self.line(&format!("  Fault {number}: "), remark);
             }
         }
-    }
-
-    fn more_faults(&mut self, more: usize) {
-        self.text.extend((more > 0).then(|| format!("    … and {more} more: faults.jsonl\n")));
     }
 
     /// The faults with their actions and effects.
@@ -388,7 +411,8 @@ impl<'run> Summary<'run> {
                 self.line("                        → ", effect);
             }
         }
-        self.more_faults(faults.len().saturating_sub(FAULTS_MAX));
+        let more = faults.len().saturating_sub(FAULTS_MAX);
+        self.blocks.extend((more > 0).then(|| Block::Verbatim(format!("    … and {more} more: faults.jsonl\n"))));
     }
 
     fn latency(&mut self) {
@@ -401,7 +425,7 @@ impl<'run> Summary<'run> {
         let is_any_left_out = result.load.rejected > 0 || result.load.failed_operations.is_some_and(|failed| failed > 0);
         let left_out = if is_any_left_out { "; rejected operations are not counted" } else { "" };
         let title = format!("{} in ms, from when an operation was due{left_out}", self.screen.paint(TITLE, "Response time"));
-        self.text.push_str(&format!("\n{}", self.screen.wrapped("  ", &title)));
+        self.blocks.extend([Block::Gap, Block::Paragraph(title)]);
         let is_shop = result.load.orders() > 0;
         let mut table =
             Table::new(&["", "", "#count", "#p50", "#p95", "#p99", "#p99.9", "#max", if is_shop { "#sold/s" } else { "#per s" }]);
@@ -426,7 +450,7 @@ impl<'run> Summary<'run> {
             let names = [operation_title(line.operation), line.phase.clone(), count(line.count)];
             table.row("", String::new(), names.into_iter().chain(figures.map(LatencyFigure::in_table)).chain([per_second]));
         }
-        self.table(&table);
+        self.table(table);
         for line in operation_table::explain_marks(&shown_figures) {
             self.line("    ", &line);
         }
@@ -447,7 +471,7 @@ impl<'run> Summary<'run> {
         for finding in &self.result.checks {
             let outcome = waivers::outcome(finding, &self.result.known).on(self.screen);
             let lead = format!("    {outcome} {:<13} ", finding.name.replace('_', " "));
-            self.text.push_str(&self.screen.wrapped_parts(&lead, &evidence(finding), " · "));
+            self.blocks.push(Block::Verbatim(self.screen.wrapped_parts(&lead, &evidence(finding), " · ")));
             if let Some(reason) = &finding.reason {
                 self.line("                            ", reason);
             }
@@ -471,15 +495,8 @@ impl<'run> Summary<'run> {
             let cents = [row.counters_cents, row.records_cents, row.receipts_cents, row.unknown_cents];
             [row.event_type.clone()].into_iter().chain(cents.map(|cents| money(cents.into()))).take(1 + columns)
         });
-        self.table(&Table::new(&["", "#counters", "#records", "#receipts", "#unknown"][..=columns]).with(rows));
+        self.table(Table::new(&["", "#counters", "#records", "#receipts", "#unknown"][..=columns]).with(rows));
     }
-}
-
-/// A sentence up to its colon, and the command in backticks that it ends with, if any.
-fn split_command(sentence: &str) -> (&str, Option<&str>) {
-    let colon = sentence.find(": `");
-    let split = colon.and_then(|colon| Some((&sentence[..=colon], sentence[colon..].strip_prefix(": `")?.strip_suffix('`')?)));
-    split.map_or((sentence, None), |(sentence, command)| (sentence, Some(command)))
 }
 
 /// A fault with what was done, or why nothing was.
@@ -570,6 +587,15 @@ mod tests {
             let [first, second] = text.lines().skip_while(|line| !line.starts_with(&format!("  {word}  "))).next_array().unwrap();
             assert_eq!(first.len() - first[2 + word.len()..].trim_start().len(), second.find("Because.").unwrap(), "{text}");
             assert!(!text.contains("things of kind"), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_violation_is_explained_in_markdown() {
+        let checks = vec![crate::testing::found_by_ledger("lost_order", "Order r-1-1 is on no member.")];
+        let text = markdown(&RunResult { verdict: RunVerdict::Violation, checks, ..describe(RunInfo::default()) });
+        for part in ["| ledger | ❌ violation |", "1 order was lost.", "Order r-1-1 is on no member.", "This happened once"] {
+            assert!(text.contains(part), "{part} is not in: {text}");
         }
     }
 

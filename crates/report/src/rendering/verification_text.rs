@@ -11,11 +11,12 @@ use crate::deciding::result::RunVerdict;
 use crate::deciding::verification::{FailedRun, MatchedBug, OpenBug, Verification};
 use crate::measuring::coverage::fault_names;
 use crate::numbers::{count, counted};
+use crate::rendering::document::{self, Block, Format, labelled};
 use crate::rendering::facts::Verbosity;
 use crate::rendering::files::PAGE;
 use crate::rendering::matrix::{MatrixResult, link};
 use crate::rendering::summary::verdict_word;
-use crate::table::{Table, plain};
+use crate::table::Table;
 
 /// How many runs a list names at most. A long budget plans thousands.
 const RUNS_NAMED: usize = 40;
@@ -23,9 +24,12 @@ const RUNS_NAMED: usize = 40;
 /// How many reasons of a run without a verdict the short screen shows.
 const REASONS_SHOWN: usize = 3;
 
+/// Columns for a label such as "Reproduce", and the space behind it.
+const LABEL_COLUMNS: usize = 12;
+
 impl Verification {
     /// Why the verdict is what it is, with every detail: for the page and the step summary.
-    pub(crate) fn sentences(&self, matrix: &MatrixResult) -> Vec<String> {
+    fn sentences(&self, matrix: &MatrixResult) -> Vec<String> {
         let mut sentences = vec![self.headline(matrix)];
         for failed in &self.failures {
             let crash = failed
@@ -174,20 +178,13 @@ impl MatchedBug {
     }
 }
 
-impl OpenBug {
-    pub(crate) fn sentence(&self) -> String {
-        let seen = if self.was_seen { " (seen in this suite)" } else { "" };
-        format!("{}: {}{seen}", self.name, self.title)
-    }
-}
-
 /// What was verified.
 pub(crate) fn title(matrix: &MatrixResult) -> String {
     matrix.rows.first().map_or_else(|| "verify".to_owned(), |row| format!("verify · etcd {}", row.etcd_version))
 }
 
 /// The runs, one in each row, which leads to the run's page.
-pub(crate) fn runs(matrix: &MatrixResult) -> Table {
+fn runs(matrix: &MatrixResult) -> Table {
     let mut table = Table::new(&["run", "!verdict", "#seed", "#operations", "faults"]);
     for row in &matrix.rows {
         let faults = if row.faults.is_empty() { "none".to_owned() } else { fault_names(&row.faults) };
@@ -199,56 +196,69 @@ pub(crate) fn runs(matrix: &MatrixResult) -> Table {
 
 /// The screen of a suite whose runs are in `directory`.
 pub fn render(matrix: &MatrixResult, verification: &Verification, directory: &Path, verbosity: Verbosity, screen: Screen) -> String {
-    let labelled = |label: &str, text: &str| screen.wrapped(&format!("  {label:<12}"), text);
     let is_verbose = verbosity == Verbosity::Verbose;
     let word = screen.paint(verification.verdict.tone().style, &verdict_word(verification.verdict).to_uppercase());
-    let mut text = format!("{} · seed {}\n\n", title(matrix), matrix.seed);
-    text.extend(is_verbose.then(|| format!("{}\n", runs(matrix).on(screen, 2))));
-    text += &screen.wrapped(&format!("{word}  "), &verification.headline(matrix));
-    text.push('\n');
+    let explain = |failed: &FailedRun| Block::Verbatim(failed.on_terminal(matrix, directory, verbosity, screen));
+    let mut blocks = vec![Block::Verbatim(format!("{} · seed {}\n\n", title(matrix), matrix.seed))];
+    if is_verbose {
+        blocks.extend([Block::Table(runs(matrix), 2), Block::Gap]);
+    }
+    blocks.extend([Block::Line { lead: format!("{word}  "), text: verification.headline(matrix) }, Block::Gap]);
     // A run that was interrupted lacks evidence for that reason alone.
     let deciding = verification.deciding_run().filter(|failed| failed.verdict == RunVerdict::Violation || !matrix.interrupted);
-    text.extend(deciding.map(|failed| failed.on_terminal(matrix, directory, verbosity, screen)));
+    blocks.extend(deciding.map(explain));
     let others = verification.failures.iter().filter(|failed| Some(*failed) != deciding);
     if is_verbose {
         for failed in others {
-            text += &format!("\n  {}: {}\n", failed.run, verdict_word(failed.verdict));
-            text += &failed.on_terminal(matrix, directory, verbosity, screen);
+            blocks.extend([Block::Verbatim(format!("\n  {}: {}\n", failed.run, verdict_word(failed.verdict))), explain(failed)]);
         }
-        text.extend((!verification.failures.is_empty()).then_some('\n'));
-        let coverage = [verification.coverage.lines(), verification.coverage.coverage_point_lines()].concat();
-        text.extend(coverage.iter().map(|(label, line)| labelled(label, line)));
-        text.extend(verification.details(matrix).iter().chain(&verification.notes).map(|note| labelled("Note", note)));
-        if !verification.open_bugs.is_empty() {
-            text += &format!("\n{}", screen.wrapped("  ", &format!("{OPEN_BUGS}:")));
-            text.extend(verification.open_bugs.iter().map(|bug| screen.wrapped("  - ", &bug.sentence())));
+        blocks.extend((!verification.failures.is_empty()).then_some(Block::Gap));
+        blocks.extend(coverage_and_open_bugs(matrix, verification, Format::Terminal));
+    } else {
+        let others = others.map(|failed| format!("{} ({})", failed.run, verdict_word(failed.verdict))).join(", ");
+        blocks.extend((!others.is_empty()).then_some(Block::Labelled("Not passed", others)));
+        if verification.verdict != RunVerdict::Violation {
+            blocks.extend(labelled(verification.scope(matrix)));
+            blocks.extend(verification.notes.iter().map(|note| Block::Labelled("Note", note.clone())));
         }
-        return text;
     }
-    let others = others.map(|failed| format!("{} ({})", failed.run, verdict_word(failed.verdict))).join(", ");
-    text.extend((!others.is_empty()).then(|| labelled("Not passed", &others)));
-    if verification.verdict != RunVerdict::Violation {
-        text.extend(verification.scope(matrix).iter().map(|(label, line)| labelled(label, line)));
-        text.extend(verification.notes.iter().map(|note| labelled("Note", note)));
-    }
-    text
+    document::terminal(blocks, screen, LABEL_COLUMNS)
 }
-
-/// The heading of the open bugs.
-pub(crate) const OPEN_BUGS: &str =
-    "No patch release of this version fixes these known bugs, so they are waived where they can be recognised";
 
 /// For the step summary of a CI system.
 pub fn markdown(matrix: &MatrixResult, verification: &Verification) -> String {
-    let mut text = format!("## {}: {}\n\n", plain(&title(matrix)), verdict_word(verification.verdict));
-    text.extend(verification.sentences(matrix).iter().chain(&verification.notes).map(|sentence| format!("{}\n\n", plain(sentence))));
-    text += &runs(matrix).markdown();
-    text += &verification.coverage.markdown();
-    if !verification.open_bugs.is_empty() {
-        let bugs = verification.open_bugs.iter().map(|bug| format!("- {}\n", plain(&bug.sentence()))).join("");
-        text += &format!("{OPEN_BUGS}:\n\n{bugs}");
+    document::markdown(full_report(matrix, verification, Format::Markdown))
+}
+
+/// The step summary and the page, which describe every failed run in full.
+pub(crate) fn full_report(matrix: &MatrixResult, verification: &Verification, format: Format) -> Vec<Block> {
+    let subject = if format == Format::Html { "Verdict".to_owned() } else { title(matrix) };
+    let (word, tone) = (verdict_word(verification.verdict).to_owned(), verification.verdict.tone());
+    let mut blocks = vec![Block::Verdict { subject, word, tone, sentences: verification.sentences(matrix) }];
+    blocks.extend(verification.notes.iter().cloned().map(Block::Paragraph));
+    blocks.extend([Block::Heading("Runs"), Block::Table(runs(matrix), 2)]);
+    blocks.extend(coverage_and_open_bugs(matrix, verification, format));
+    blocks
+}
+
+fn coverage_and_open_bugs(matrix: &MatrixResult, verification: &Verification, format: Format) -> Vec<Block> {
+    let Verification { coverage, notes, open_bugs, .. } = verification;
+    let mut blocks = if format == Format::Html {
+        vec![Block::Heading("Coverage"), Block::Table(coverage.table(), 2)]
+    } else {
+        labelled(coverage.lines())
+    };
+    if format == Format::Terminal {
+        blocks.extend(labelled(coverage.coverage_point_lines()));
+        blocks.extend(verification.details(matrix).iter().chain(notes).map(|note| Block::Labelled("Note", note.clone())));
     }
-    text
+    if !open_bugs.is_empty() {
+        let intro = "No patch release of this version fixes these known bugs, so they are waived where they can be recognised";
+        let intro = format!("{intro}{}", if format == Format::Html { '.' } else { ':' });
+        let item = |bug: &OpenBug| format!("{}: {}{}", bug.name, bug.title, if bug.was_seen { " (seen in this suite)" } else { "" });
+        blocks.extend([Block::Gap, Block::Heading("Known bugs"), Block::Aside(intro), Block::List(open_bugs.iter().map(item).collect())]);
+    }
+    blocks
 }
 
 #[cfg(test)]

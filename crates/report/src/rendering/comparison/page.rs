@@ -6,26 +6,26 @@ use ticketcd_history::annotation::Purpose;
 
 use super::Comparison;
 use super::side::{SecondLatencies, Side, quantile};
+use super::text::blocks;
 use crate::deciding::result::RunResult;
 use crate::measuring::latency::tag;
 use crate::measuring::series::SecondResult;
+use crate::rendering::document::{self, Format};
 use crate::rendering::html::{CLASSES, Chart, Intervals, Line, mean};
 use crate::rendering::summary::verdict_word;
-use crate::table::{BAD, DOUBTFUL, GOOD, Table};
+use crate::table::Table;
 
 #[derive(Template)]
 #[template(path = "comparison.html")]
 struct Page<'comparison> {
     comparison: &'comparison Comparison,
-    class: &'static str,
+    content: String,
     charts: Vec<Chart>,
     runs: Table,
 }
 
 /// The page of a comparison of these sides.
 pub fn page(comparison: &Comparison, baseline: &Side, candidate: &Side) -> askama::Result<String> {
-    let has = |tone| comparison.metrics.iter().any(|metric| metric.outcome.shown().1 == tone);
-    let tone = [BAD, GOOD].into_iter().find(|tone| has(*tone)).unwrap_or(DOUBTFUL);
     let curves = [("baseline", baseline), ("candidate", candidate)];
     let curves = curves.map(|(name, side)| (name.to_owned(), side.iter().map(|run| (&run.result, &run.latency)).collect()));
     let mut runs = Table::new(&["side", "run", "strategy", "etcd", "#seed", "!verdict"]);
@@ -36,7 +36,7 @@ pub fn page(comparison: &Comparison, baseline: &Side, candidate: &Side) -> askam
             runs.row(run.verdict.tone().class, String::new(), cells);
         }
     }
-    Page { comparison, class: tone.class, charts: charts(&curves), runs }.render()
+    Page { comparison, content: document::html(blocks(comparison, Format::Html, false)), charts: charts(&curves), runs }.render()
 }
 
 /// What is drawn of a run: an id, a title, a unit, and a value for each second of the counted load.

@@ -8,42 +8,61 @@ use ticketcd_history::run_info::Profile;
 use super::{ChangeOutcome, ComparedRun, Comparison, MetricChange, REPETITIONS_MIN};
 use crate::deciding::result::{DEVELOPMENT_BUILD, RunVerdict};
 use crate::numbers::{count, counted, percent, tenths, with_unit};
+use crate::rendering::document::{self, Block, Format, spaced_table};
 use crate::rendering::summary::verdict_word;
-use crate::table::{Outcome, Table, capitalized, plain};
+use crate::table::{BAD, DOUBTFUL, GOOD, Outcome, Table, capitalized};
 
 /// The comparison for a terminal. Only a verbose one lists the inconclusive metrics and explains the method.
 pub fn render(comparison: &Comparison, is_verbose: bool, screen: Screen) -> String {
-    let lines = lines(comparison).into_iter().map(|(label, text)| screen.wrapped(&format!("{:<11}", format!("{label}:")), &text));
-    let hidden = inconclusive(comparison).count() as u64;
-    let mut notes = notes(comparison);
-    if is_verbose {
-        notes.push(method(comparison));
-    } else if hidden > 0 {
-        notes.insert(0, format!("Add --verbose to list the {}.", counted(hidden, "inconclusive metric")));
-    }
-    let shown = conclusive(comparison).chain(inconclusive(comparison).filter(|_| is_verbose));
-    let sections = [
-        screen.wrapped("", &headline(comparison)),
-        table(comparison, shown).on(screen, 2),
-        lines.collect(),
-        notes.iter().map(|note| screen.wrapped("", note)).collect(),
-    ];
-    sections.into_iter().filter(|section| !section.is_empty()).join("\n")
+    document::terminal(blocks(comparison, Format::Terminal, is_verbose), screen, 0)
 }
 
 /// The comparison in Markdown, for the step summary of a CI system.
 pub fn markdown(comparison: &Comparison) -> String {
-    let lines: String =
-        lines(comparison).into_iter().map(|(label, text)| format!("- {}: {}\n", capitalized(label), plain(&text))).collect();
-    let [changed, folded] = [changes(comparison), inconclusive_changes(comparison)].map(|table| table.markdown());
-    let folded =
-        if folded.is_empty() { folded } else { format!("<details><summary>Inconclusive metrics</summary>\n\n{folded}</details>\n\n") };
-    let notes = plain(&notes(comparison).into_iter().chain([method(comparison)]).join(" "));
-    format!("## Comparison: {}\n\n{changed}{lines}\n{folded}{notes}\n", plain(&headline(comparison)))
+    document::markdown(blocks(comparison, Format::Markdown, false))
+}
+
+/// The outcome, the changes, what was compared, and the notes. `is_verbose` is for a terminal, which cannot fold anything away.
+pub(super) fn blocks(comparison: &Comparison, format: Format, is_verbose: bool) -> Vec<Block> {
+    let (word, lines, mut notes) = (headline(comparison), lines(comparison), notes(comparison));
+    let has = |tone| comparison.metrics.iter().any(|metric| metric.outcome.shown().1 == tone);
+    let tone = [BAD, GOOD].into_iter().find(|tone| has(*tone)).unwrap_or(DOUBTFUL);
+    let sentences = || lines.iter().map(|(label, text)| format!("{}: {text}", capitalized(label))).collect();
+    let unindented = |text| Block::Line { lead: String::new(), text };
+    let mut blocks = vec![match format {
+        Format::Terminal => unindented(word),
+        Format::Markdown => Block::Verdict { subject: "Comparison".to_owned(), word, tone, sentences: Vec::new() },
+        Format::Html => Block::Verdict { subject: "Outcome".to_owned(), word, tone, sentences: sentences() },
+    }];
+    let changes = table(comparison, conclusive(comparison).chain(inconclusive(comparison).filter(|_| is_verbose)));
+    let (is_open, hidden) = (changes.is_empty(), inconclusive(comparison).count() as u64);
+    let others = spaced_table(table(comparison, inconclusive(comparison)));
+    let folded = (hidden > 0).then_some(Block::Folded { summary: "Inconclusive metrics", is_open, blocks: others });
+    blocks.push(Block::Heading("Changes"));
+    blocks.extend(spaced_table(changes));
+    match format {
+        Format::Terminal => {
+            notes.extend(is_verbose.then(|| method(comparison)));
+            if !is_verbose && hidden > 0 {
+                notes.insert(0, format!("Add --verbose to list the {}.", counted(hidden, "inconclusive metric")));
+            }
+            blocks.push(Block::Gap);
+            blocks.extend(lines.into_iter().map(|(label, text)| Block::Line { lead: format!("{:<11}", format!("{label}:")), text }));
+            blocks.extend((!notes.is_empty()).then_some(Block::Gap).into_iter().chain(notes.into_iter().map(unindented)));
+        }
+        Format::Markdown => {
+            notes.push(method(comparison));
+            blocks.extend([Some(Block::List(sentences())), folded, Some(Block::Aside(notes.join(" ")))].into_iter().flatten());
+        }
+        Format::Html => {
+            blocks.extend(folded.into_iter().chain(notes.into_iter().map(Block::Paragraph)).chain([Block::Aside(method(comparison))]))
+        }
+    }
+    blocks
 }
 
 /// What is compared, what was varied, and what a reader must know before the figures: each with its label.
-pub(super) fn lines(comparison: &Comparison) -> Vec<(&'static str, String)> {
+fn lines(comparison: &Comparison) -> Vec<(&'static str, String)> {
     let mut lines = vec![("baseline", side(&comparison.baseline)), ("candidate", side(&comparison.candidate))];
     lines.extend(comparison.differences.iter().map(|difference| ("varied", difference.to_string())));
     let runs = comparison.baseline.iter().chain(&comparison.candidate);
@@ -67,14 +86,6 @@ fn conclusive(comparison: &Comparison) -> impl Iterator<Item = &MetricChange> {
 
 fn inconclusive(comparison: &Comparison) -> impl Iterator<Item = &MetricChange> {
     with_outcome(comparison, ChangeOutcome::Inconclusive)
-}
-
-pub(super) fn changes(comparison: &Comparison) -> Table {
-    table(comparison, conclusive(comparison))
-}
-
-pub(super) fn inconclusive_changes(comparison: &Comparison) -> Table {
-    table(comparison, inconclusive(comparison))
 }
 
 fn table<'a>(comparison: &Comparison, metrics: impl Iterator<Item = &'a MetricChange>) -> Table {
@@ -141,7 +152,7 @@ pub(super) fn headline(comparison: &Comparison) -> String {
 }
 
 /// Why metrics are inconclusive, and what would decide them.
-pub(super) fn notes(comparison: &Comparison) -> Vec<String> {
+fn notes(comparison: &Comparison) -> Vec<String> {
     let mut notes = Vec::new();
     if comparison.smallest_change > 0.0 {
         notes.push(format!(
@@ -174,7 +185,7 @@ pub(super) fn notes(comparison: &Comparison) -> Vec<String> {
 }
 
 /// How the intervals were computed.
-pub(super) fn method(comparison: &Comparison) -> String {
+fn method(comparison: &Comparison) -> String {
     format!(
         "The intervals come from a bootstrap over runs and over blocks of seconds. With {} confidence, all of them contain the true change. \
          Shares change by percentage points (pp).",

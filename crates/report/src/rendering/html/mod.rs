@@ -14,6 +14,8 @@ mod tiles;
 mod timeline;
 mod trends;
 
+use crate::rendering::document::escape_html;
+
 pub(crate) use chart::{CLASSES, Chart, Intervals, Line, mean};
 pub(crate) use run::Page;
 
@@ -25,8 +27,7 @@ pub const STYLE: &str = include_str!("style.css");
 
 /// A sentence as HTML, with what it has between backticks set as code.
 fn with_code(sentence: &str) -> String {
-    let Ok(escaped) = askama::filters::escape(sentence, askama::filters::Html);
-    let escaped = escaped.to_string();
+    let escaped = escape_html(sentence);
     if escaped.matches('`').count() % 2 == 1 {
         return escaped;
     }

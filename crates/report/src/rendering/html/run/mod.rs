@@ -17,10 +17,10 @@ use crate::numbers::{count, counted, money};
 use crate::rendering::conclusion::{Conclusion, conclusion};
 use crate::rendering::load_lines::{self, receipts_cents};
 use crate::rendering::operation_table::operation_table;
-use crate::rendering::summary::verdict_word;
+use crate::rendering::summary::{capacity_and_upgrade_as_html, verdict_word};
 use crate::rendering::surroundings::Surroundings;
-use crate::rendering::{program, sequence};
-use crate::table::{Table, capitalized};
+use crate::rendering::{document, program, sequence};
+use crate::table::Table;
 
 #[derive(Template)]
 #[template(path = "run.html")]
@@ -39,6 +39,10 @@ impl<'run> Page<'run> {
     /// The word that heads the page.
     fn heading(&self) -> &'static str {
         program::heading(self.result).unwrap_or(verdict_word(self.result.verdict))
+    }
+
+    fn capacity_and_upgrade(&self) -> String {
+        capacity_and_upgrade_as_html(self.result, self.result.capacity.as_ref().map(|found| latency::capacity_curve(found).to_string()))
     }
 
     fn bottleneck(&self) -> Option<&str> {

@@ -1,0 +1,154 @@
+//! A document as a list of blocks, and a writer for each output: the terminal, Markdown and HTML.
+//!
+//! Blocks hold plain text, which the writers escape. Where outputs differ in what they show, the code that lists the blocks checks the
+//! [`Format`].
+
+use askama::filters::{Html, escape};
+use ticketcd_base::terminal::{Screen, TITLE};
+
+use crate::table::{Table, Tone, plain};
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Format {
+    Terminal,
+    Markdown,
+    Html,
+}
+
+pub(crate) enum Block {
+    /// The outcome, and the sentences that explain it. The `subject` is the title in Markdown, and the name for screen readers in HTML.
+    Verdict {
+        subject: String,
+        word: String,
+        tone: Tone,
+        sentences: Vec<String>,
+    },
+    /// A heading that only HTML shows.
+    Heading(&'static str),
+    /// The title of a section, and its first sentence without a full stop.
+    Section(&'static str, String),
+    Paragraph(String),
+    /// A paragraph that a terminal wraps behind `lead`, such as an indentation or a number.
+    Line {
+        lead: String,
+        text: String,
+    },
+    /// A paragraph in small print.
+    Aside(String),
+    /// A label and its text. On a terminal, an empty label continues the one above.
+    Labelled(&'static str, String),
+    List(Vec<String>),
+    /// A table, and the number of columns by which a terminal indents it.
+    Table(Table, usize),
+    /// Blocks that the reader can expand. A terminal always shows them.
+    Folded {
+        summary: &'static str,
+        is_open: bool,
+        blocks: Vec<Block>,
+    },
+    /// An empty line on a terminal.
+    Gap,
+    /// Text that is already laid out and escaped for its output.
+    Verbatim(String),
+}
+
+pub(crate) fn labelled(lines: Vec<(&'static str, String)>) -> Vec<Block> {
+    lines.into_iter().map(|(label, text)| Block::Labelled(label, text)).collect()
+}
+
+/// A table with an empty line above it, or nothing if it has no rows.
+pub(crate) fn spaced_table(table: Table) -> Vec<Block> {
+    if table.is_empty() { Vec::new() } else { vec![Block::Gap, Block::Table(table, 2)] }
+}
+
+/// The blocks on a terminal, where a label and the space behind it take `label_columns`.
+pub(crate) fn terminal(blocks: Vec<Block>, screen: Screen, label_columns: usize) -> String {
+    let lead =
+        |style, word: &str, columns: usize| format!("  {}{}", screen.paint(style, word), " ".repeat(columns.saturating_sub(word.len())));
+    let write = |block| match block {
+        Block::Verdict { word, tone, sentences, .. } => {
+            let columns = label_columns.max(word.len() + 2);
+            verdict_column(&lead(tone.style, &word.to_uppercase(), columns), &" ".repeat(2 + columns), &sentences, screen)
+        }
+        Block::Heading(_) => String::new(),
+        Block::Section(title, text) => format!("\n{}", screen.wrapped(&lead(TITLE, title, label_columns), &text)),
+        Block::Paragraph(text) | Block::Aside(text) => screen.wrapped("  ", &text),
+        Block::Line { lead, text } => screen.wrapped(&lead, &text),
+        Block::Labelled(label, text) => screen.wrapped(&format!("  {label:<label_columns$}"), &text),
+        Block::List(items) => items.iter().map(|item| screen.wrapped("  - ", item)).collect(),
+        Block::Table(table, indent) => table.on(screen, indent),
+        Block::Folded { blocks, .. } => terminal(blocks, screen, label_columns),
+        Block::Gap => "\n".to_owned(),
+        Block::Verbatim(text) => text,
+    };
+    blocks.into_iter().map(write).collect()
+}
+
+/// The first sentence behind `lead`, and the others behind `indent`. A command at the end of a sentence gets a line of its own and is
+/// not wrapped, because it would then be pasted as several commands.
+fn verdict_column(lead: &str, indent: &str, sentences: &[String], screen: Screen) -> String {
+    let write =
+        |(sentence, lead): (&String, &str)| match sentence.split_once(": `").and_then(|(text, rest)| Some((text, rest.strip_suffix('`')?)))
+        {
+            Some((text, command)) => format!("{}{indent}  {command}\n", screen.wrapped(lead, &format!("{text}:"))),
+            None => screen.wrapped(lead, sentence),
+        };
+    sentences.iter().zip([lead].into_iter().chain(std::iter::repeat(indent))).map(write).collect()
+}
+
+pub(crate) fn markdown(blocks: Vec<Block>) -> String {
+    let paragraph = |text: &String| format!("{}\n\n", plain(text));
+    let mut document = String::new();
+    for block in blocks {
+        // A list and small print do not end with an empty line, because they often end the document.
+        document.extend((!document.is_empty() && !document.ends_with("\n\n")).then_some('\n'));
+        document += &match block {
+            Block::Verdict { subject, word, sentences, .. } => {
+                format!("## {}: {}{}", plain(&subject), paragraph(&word), sentences.iter().map(paragraph).collect::<String>())
+            }
+            Block::Heading(_) | Block::Gap => String::new(),
+            Block::Section(label, text) | Block::Labelled(label, text) => format!("**{label}:** {}", paragraph(&text)),
+            Block::Paragraph(text) | Block::Line { text, .. } => paragraph(&text),
+            Block::Aside(text) => plain(&text) + "\n",
+            Block::List(items) => items.iter().map(|item| format!("- {}\n", plain(item))).collect(),
+            Block::Table(table, _) => table.markdown(),
+            Block::Folded { summary, blocks, .. } => format!("<details><summary>{summary}</summary>\n\n{}</details>\n\n", markdown(blocks)),
+            Block::Verbatim(text) => text,
+        };
+    }
+    document
+}
+
+/// The blocks as a part of a page. Each block but the verdict, which comes first, begins with a line break.
+pub(crate) fn html(blocks: Vec<Block>) -> String {
+    let paragraph = |text: &String| format!("\n<p>{}</p>", escape_html(text));
+    let write = |block| match block {
+        Block::Verdict { subject, word, tone: Tone { class, .. }, sentences } => {
+            let (word, sentences) = (escape_html(&word), sentences.iter().map(paragraph).collect::<String>());
+            format!(
+                "<section class=\"verdict {class}\" aria-label=\"{}\">\n<strong>{word}</strong>{sentences}\n</section>",
+                escape_html(&subject)
+            )
+        }
+        Block::Heading(title) => format!("\n\n<h2>{title}</h2>"),
+        Block::Section(title, text) => format!("\n<h2 id=\"{}\">{title}</h2>{}", title.to_lowercase(), paragraph(&(text + "."))),
+        Block::Paragraph(text) | Block::Line { text, .. } => paragraph(&text),
+        Block::Aside(text) => format!("\n<p class=\"soft\">{}</p>", escape_html(&text)),
+        Block::Labelled(label, text) => format!("\n<p><b>{label}:</b> {}</p>", escape_html(&text)),
+        Block::List(items) => {
+            format!("\n<ul>\n{}</ul>", items.iter().map(|item| format!("<li>{}</li>\n", escape_html(item))).collect::<String>())
+        }
+        Block::Table(table, _) => format!("\n{table}"),
+        Block::Folded { summary, is_open, blocks } => {
+            format!("\n<details{}><summary>{summary}</summary>{}\n</details>", if is_open { " open" } else { "" }, html(blocks))
+        }
+        Block::Gap => String::new(),
+        Block::Verbatim(text) => format!("\n{text}"),
+    };
+    blocks.into_iter().map(write).collect()
+}
+
+pub(crate) fn escape_html(text: &str) -> String {
+    let Ok(escaped) = escape(text, Html);
+    escaped.to_string()
+}
