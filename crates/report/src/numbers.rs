@@ -96,6 +96,11 @@ fn singular(plural: &str) -> String {
     replaced.unwrap_or_else(|| plural.to_owned())
 }
 
+/// `once`, `66 times`.
+pub(crate) fn times(number: u64) -> String {
+    if number == 1 { "once".to_owned() } else { format!("{} times", count(number)) }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -11,12 +11,12 @@ use ticketcd_history::reader::{HistoryError, HistoryReader};
 use ticketcd_history::releases::ReleasePeriod;
 use ticketcd_history::run_dir::{RunDir, RunDirError};
 use ticketcd_history::run_file::{self, RunFileError, SCENARIO_BYTES_MAX};
-use ticketcd_history::run_info::{Gateway, Profile, RunInfo};
+use ticketcd_history::run_info::{Gateway, Profile, RunInfo, TestbedInfo};
 use ticketcd_history::{MemberIndex, Nanos, io_reason};
 use ticketcd_judge::checks::standard_checks;
 use ticketcd_judge::core::check::CheckInfo;
-use ticketcd_judge::core::engine::Judge;
-use ticketcd_judge::core::verdict::TicketSales;
+use ticketcd_judge::core::engine::{Judge, Judgement};
+use ticketcd_judge::core::verdict::{Finding, TicketSales};
 use ticketcd_judge::etcd::leases::lateness::LeaseExpiry;
 use ticketcd_judge::etcd::protocol::walkthrough::Walkthroughs;
 use ticketcd_judge::explain;
@@ -24,7 +24,9 @@ use ticketcd_judge::explain;
 use crate::deciding::decide::{decide, too_few_in_flight};
 use crate::deciding::program::ProgramRecord;
 use crate::deciding::restored;
-use crate::deciding::result::{DEVELOPMENT_BUILD, MemberResult, ReleaseResult, RunResult, RunVerdict, SCHEMA_VERSION, TicketsResult};
+use crate::deciding::result::{
+    DEVELOPMENT_BUILD, MemberResult, ReleaseResult, RunKind, RunResult, RunVerdict, SCHEMA_VERSION, TicketsResult,
+};
 use crate::deciding::rollback::Revisions;
 use crate::deciding::terms::Terms;
 use crate::deciding::waivers::{WaiverResult, WaiverState};
@@ -78,38 +80,70 @@ impl Report {
 /// # Errors
 /// When the directory has no readable record. A truncated record is judged as far as it is readable.
 pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms, E>) -> Result<Report, ReportError> {
-    let run = RunDir::new(directory);
-    let info = run.read_info()?;
-    let mut judge = Judge::in_parallel(&info, standard_checks(&info));
-    let mut statistics = Statistics::default();
-    let mut reliance = Reliance::default();
-    let mut coverage_points = CoveragePoints::new(&info, directory);
-    let mut revisions = Revisions::new(&info);
-    let mut list_sizes = ListSizes::new(&info);
-    let mut member_outages = MemberOutages::default();
-    let mut walkthroughs = Walkthroughs::default();
-    let scenario = read_terms(&run, terms);
-    let terms = scenario.as_ref().ok();
-    let owed = terms.map(|terms| terms.program.clone()).unwrap_or_default();
-    let mut program = info.program.clone().map(|info| ProgramRecord::new(info, owed));
+    build_with_scenario(directory, read_terms(&RunDir::new(directory), terms))
+}
+
+/// `scenario` holds the terms of the run's scenario, or why they cannot be read.
+fn build_with_scenario(directory: &Path, scenario: Result<Terms, String>) -> Result<Report, ReportError> {
+    let info = RunDir::new(directory).read_info()?;
+    let (terms, TestbedInfo { members_on_this_host, restored, .. }) = (scenario.as_ref().ok(), info.testbed);
+    let kind = RunKind::new(info.program.is_some(), terms.is_some_and(|terms| terms.is_to_sell));
+    let program_terms = terms.map(|terms| terms.program.clone()).unwrap_or_default();
+    let mut program = info.program.clone().map(|info| ProgramRecord::new(info, program_terms));
+    let (mut statistics, mut reliance, mut walkthroughs) = (Statistics::default(), Reliance::default(), Walkthroughs::default());
+    let (mut coverage_points, mut member_outages) = (CoveragePoints::new(&info, directory), MemberOutages::default());
+    let (mut revisions, mut list_sizes) = (Revisions::new(&info), ListSizes::new(&info));
     let model = terms.map(|terms| if terms.arrivals.is_closed() { LoadModel::ClosedLoop } else { LoadModel::OpenLoop });
-    statistics.model = if program.is_some() { Some(LoadModel::Program) } else { model };
+    statistics.model = if kind == RunKind::Program { Some(LoadModel::Program) } else { model };
+    let mut judgement = judge_history(directory, &info, |event| {
+        statistics.observe(event);
+        reliance.observe(event);
+        coverage_points.observe(event);
+        revisions.observe(event);
+        list_sizes.observe(event);
+        member_outages.observe(event);
+        walkthroughs.observe(event);
+        program.iter_mut().for_each(|program| program.observe(event));
+    })?;
+
+    let notes = notes_on_history(&info, &judgement, &list_sizes, &statistics);
+    let drivers = statistics.resources.drivers.results(&info.drivers, statistics.timeline.load().as_ref());
+    let coverage = reliance.conclude(&info, &mut judgement.findings, &statistics.timeline.faults);
+    let mut result = RunResult { drivers, coverage, notes, walkthroughs: walkthroughs.finish(), ..describe(info) };
+    result.coverage.coverage_points = coverage_points.into_reached();
+    add_findings(&mut result, judgement.findings, &mut statistics);
+    result.member_outages = statistics.timeline.load().map(|load| member_outages.finish(result.members.len(), &load)).unwrap_or_default();
+    add_measurements(&mut result, &statistics, kind);
+    // What limits a user's program is mostly the program, of which nothing is measured.
+    if kind != RunKind::Program {
+        add_own_load(&mut result, &mut statistics, terms, members_on_this_host);
+    }
+    if let Some(terms) = terms {
+        apply_terms(&mut result, &mut statistics, terms, kind);
+    }
+
+    let flaws = itertools::join(judgement.flaws.iter().map(|flaw| flaws::describe(flaw, statistics.ended)), "; ");
+    let record_lacks = (!flaws.is_empty()).then_some(flaws);
+    result.program = program.map(|program| program.finish(&result.checks, &result.known, &judgement.faults, record_lacks.is_none()));
+    decide(&mut result, &statistics, kind == RunKind::Sale, record_lacks.as_deref(), scenario.as_ref().err().map(String::as_str));
+    revisions.explain(&mut result);
+    // A flaw of the record is reported once: as a note, unless it is already the first reason.
+    let record_lacks = record_lacks.filter(|lack| result.reasons.first() != Some(lack));
+    let first_notes = restored.map(|restored| restored::notes(restored, &result)).into_iter().flatten().chain(record_lacks);
+    result.notes.splice(0..0, first_notes);
+    Ok(Report { result, statistics, directory: directory.to_owned() })
+}
+
+/// Runs the checks over the history, and passes each event to `observe` on the way.
+fn judge_history(directory: &Path, info: &RunInfo, mut observe: impl FnMut(&Event)) -> Result<Judgement, ReportError> {
+    let mut judge = Judge::in_parallel(info, standard_checks(info));
     let members: Vec<u64> = info.members.iter().map(|member| member.member_id).collect();
     let (mut has_own_responses, mut has_foreign_responses) = (false, false);
-    let mut reader = ReadAhead::new(HistoryReader::open(&run.history())?);
+    let mut reader = ReadAhead::new(HistoryReader::open(&RunDir::new(directory).history())?);
     for events in reader.by_ref() {
         let events = events?;
         for event in events.iter() {
-            statistics.observe(event);
-            reliance.observe(event);
-            coverage_points.observe(event);
-            revisions.observe(event);
-            list_sizes.observe(event);
-            member_outages.observe(event);
-            walkthroughs.observe(event);
-            if let Some(program) = &mut program {
-                program.observe(event);
-            }
+            observe(event);
             if let Event::Return(Return { outcome: CallOutcome::Ok(response), .. }) = event {
                 *if members.contains(&response.member_id) { &mut has_own_responses } else { &mut has_foreign_responses } = true;
             }
@@ -122,90 +156,87 @@ pub fn build<E: Display>(directory: &Path, terms: fn(&str, &str) -> Result<Terms
     if knows_members && has_foreign_responses && !has_own_responses {
         return Err(ReportError::TwoRuns);
     }
-    let mut judgement = judge.finish_flawed(Some(directory), reader.tail().flaws(directory));
+    Ok(judge.finish_flawed(Some(directory), reader.tail().flaws(directory)))
+}
+
+/// What could not be checked, and what was unusual about the load.
+fn notes_on_history(info: &RunInfo, judgement: &Judgement, list_sizes: &ListSizes, statistics: &Statistics) -> Vec<String> {
     let mut notes = explain::store(&info.etcd);
     notes.extend(judgement.left_out.iter().map(|check| left_out(check)));
-    notes.extend(compared_less(&info));
+    notes.extend(compared_less(info));
     notes.extend(list_sizes.note());
     notes.extend(statistics.stopped.as_ref().map(stopped_early));
     if statistics.tokens_renewed > 0 {
         let tokens = counted(statistics.tokens_renewed, "auth token");
         notes.push(format!("{tokens} had to be renewed during the run, because members rejected tokens that had expired or been revoked."));
     }
-    let members_on_this_host = info.testbed.members_on_this_host;
-    let restored = info.testbed.restored;
-    let drivers = statistics.resources.drivers.results(&info.drivers, statistics.timeline.load().as_ref());
-    let coverage = reliance.conclude(&info, &mut judgement.findings, &statistics.timeline.faults);
-    let mut result = RunResult { drivers, coverage, ..describe(info) };
-    result.revenue = judgement.findings.iter_mut().flat_map(|finding| std::mem::take(&mut finding.revenue)).collect();
-    result.stock = judgement.findings.iter_mut().flat_map(|finding| std::mem::take(&mut finding.stock)).collect();
-    let sales = judgement.findings.iter_mut().find_map(|finding| finding.sales.take());
+    notes
+}
+
+/// Adds the findings and the figures that the checks computed. It also completes the statistics, which need to know when tickets sold out.
+fn add_findings(result: &mut RunResult, mut findings: Vec<Finding>, statistics: &mut Statistics) {
+    result.revenue = findings.iter_mut().flat_map(|finding| std::mem::take(&mut finding.revenue)).collect();
+    result.stock = findings.iter_mut().flat_map(|finding| std::mem::take(&mut finding.stock)).collect();
+    let sales = findings.iter_mut().find_map(|finding| finding.sales.take());
     result.tickets = sales.as_ref().map(|sales| tickets(sales, &statistics.timeline));
     statistics.finish(sales.map(|sales| sales.sold_out_at).unwrap_or_default());
-    result.checks = judgement.findings;
-    result.lease_expiry = LeaseExpiry::extract(&mut result.checks);
-    result.coverage.coverage_points = coverage_points.into_reached();
-    result.member_outages = statistics.timeline.load().map(|load| member_outages.finish(result.members.len(), &load)).unwrap_or_default();
-    result.walkthroughs = walkthroughs.finish();
-    result.load = statistics.load();
-    result.load.in_flight_peak = statistics.timeline.load().map(|load| statistics.in_flight.peak(&load));
-    result.faults = faults(&statistics);
-    result.availability = statistics.outages.of_load(&statistics.timeline);
-    let measure = if program.is_some() { latency::measure_by_frequency } else { latency::measure };
-    (result.latency, result.distributions) = measure(&statistics.samples, &statistics.timeline.windows());
-    result.latency.extend(statistics.deliveries.lines(result.load.seconds));
-    if let Some(terms) = terms {
-        if terms.scenario_sha256 != result.scenario_sha256 {
-            let modified = "scenario.toml was modified after the run (its hash differs); its current objectives and waivers are used.";
-            notes.push(modified.to_owned());
-        }
-        if terms.arrivals.is_search() && program.is_none() {
-            statistics.capacity = capacity::result(&statistics, &terms.objectives, &result.latency, members_on_this_host);
-        }
-        if !terms.arrivals.is_closed() && program.is_none() {
-            result.load.start_lateness = statistics.start_lateness();
-        }
-        // A program has its own clients.
-        if program.is_none() {
-            result.load.members = Some(terms.members);
-            notes.extend(terms.advice.iter().cloned());
-        }
-        result.objectives = objectives::judge(&capacity::of_the_run(terms), &statistics, &result.latency);
-        result.known = WaiverResult::all(&terms.known, &result.checks, result.etcd.release(), &result.started);
-    }
-    notes.extend(result.known.iter().filter(|waiver| waiver.state == WaiverState::Unused).map(WaiverResult::sentence));
-    let flaws = itertools::join(judgement.flaws.iter().map(|flaw| flaws::describe(flaw, statistics.ended)), "; ");
-    let record_lacks = (!flaws.is_empty()).then_some(flaws);
-    result.program = program.map(|program| program.finish(&result.checks, &result.known, &judgement.faults, record_lacks.is_none()));
-    let is_to_sell = terms.is_some_and(|terms| terms.is_to_sell) && result.program.is_none();
-    let is_whole = statistics.ended && !statistics.interrupted;
-    if let Some(minimum) = terms.and_then(|terms| terms.in_flight_min).filter(|_| is_whole) {
-        statistics.invalid.extend(too_few_in_flight(&result, minimum, is_to_sell));
-    }
-    decide(&mut result, &statistics, is_to_sell, record_lacks.as_deref(), scenario.as_ref().err().map(String::as_str));
-    revisions.explain(&mut result);
-    // Reported once: as a note where it is not already a reason.
-    notes.splice(0..0, record_lacks.filter(|lack| result.reasons.first() != Some(lack)));
+    result.lease_expiry = LeaseExpiry::extract(&mut findings);
+    result.checks = findings;
+}
+
+/// Adds the figures that every kind of run has.
+fn add_measurements(result: &mut RunResult, statistics: &Statistics, kind: RunKind) {
+    let timeline = &statistics.timeline;
     result.interrupted = statistics.interrupted;
-    result.resources = statistics.timeline.load().map(|load| statistics.resources.during(&load)).unwrap_or_default();
-    // What limits a program is mostly the program, of which nothing is measured.
-    if result.program.is_none() {
-        result.limited_by = bottleneck::decide(&result.resources, &pressure(&result, &statistics, terms, members_on_this_host));
-    }
-    result.upgrade = upgrade::steps(&statistics, &result.latency, &result.etcd.version);
-    result.series = series::seconds(&statistics);
-    result.leadership = statistics.outages.leader_periods(&statistics.timeline);
-    result.capacity.clone_from(&statistics.capacity);
-    if result.capacity.is_some() && result.tool_profile == Some(Profile::Dev) {
-        notes.push(format!("{}.", capitalized(DEVELOPMENT_BUILD)));
-    }
-    add_releases(&mut result.members, &statistics);
+    result.load = statistics.load();
+    result.load.in_flight_peak = timeline.load().map(|load| statistics.in_flight.peak(&load));
+    result.faults = faults(statistics);
+    result.availability = statistics.outages.of_load(timeline);
+    let measure = if kind == RunKind::Program { latency::measure_by_frequency } else { latency::measure };
+    (result.latency, result.distributions) = measure(&statistics.samples, &timeline.windows());
+    result.latency.extend(statistics.deliveries.lines(result.load.seconds));
+    result.resources = timeline.load().map(|load| statistics.resources.during(&load)).unwrap_or_default();
+    result.upgrade = upgrade::steps(statistics, &result.latency, &result.etcd.version);
+    result.series = series::seconds(statistics);
+    result.leadership = statistics.outages.leader_periods(timeline);
+    add_releases(&mut result.members, statistics);
     if statistics.releases.differ() && result.etcd.release().is_some() {
         result.etcd_version = explain::releases(statistics.releases.versions());
     }
-    notes.splice(0..0, restored.into_iter().flat_map(|restored| restored::notes(restored, &result)));
-    result.notes = notes;
-    Ok(Report { result, statistics, directory: directory.to_owned() })
+}
+
+/// Adds the figures that are known only if ticketcd generated the load itself.
+fn add_own_load(result: &mut RunResult, statistics: &mut Statistics, terms: Option<&Terms>, members_on_this_host: bool) {
+    if let Some(terms) = terms.filter(|terms| terms.arrivals.is_search()) {
+        statistics.capacity = capacity::result(statistics, &terms.objectives, &result.latency, members_on_this_host);
+        result.capacity.clone_from(&statistics.capacity);
+    }
+    if terms.is_some_and(|terms| !terms.arrivals.is_closed()) {
+        result.load.start_lateness = statistics.start_lateness();
+    }
+    result.load.members = terms.map(|terms| terms.members);
+    result.limited_by = bottleneck::decide(&result.resources, &pressure(result, statistics, terms, members_on_this_host));
+}
+
+/// Compares the run with what its scenario demands: the objectives, the waivers and the minimum concurrency.
+fn apply_terms(result: &mut RunResult, statistics: &mut Statistics, terms: &Terms, kind: RunKind) {
+    result.objectives = objectives::judge(&capacity::of_the_run(terms), statistics, &result.latency);
+    result.known = WaiverResult::all(&terms.known, &result.checks, result.etcd.release(), &result.started);
+    if let Some(minimum) = terms.in_flight_min.filter(|_| statistics.ended && !statistics.interrupted) {
+        statistics.invalid.extend(too_few_in_flight(result, minimum, kind == RunKind::Sale));
+    }
+    if terms.scenario_sha256 != result.scenario_sha256 {
+        let modified = "scenario.toml was modified after the run (its hash differs); its current objectives and waivers are used.";
+        result.notes.push(modified.to_owned());
+    }
+    // The advice is about ticketcd's own clients.
+    if kind != RunKind::Program {
+        result.notes.extend(terms.advice.iter().cloned());
+    }
+    result.notes.extend(result.known.iter().filter(|waiver| waiver.state == WaiverState::Unused).map(WaiverResult::sentence));
+    if result.capacity.is_some() && result.tool_profile == Some(Profile::Dev) {
+        result.notes.push(format!("{}.", capitalized(DEVELOPMENT_BUILD)));
+    }
 }
 
 /// A check that was left out, because others used the cluster too.

@@ -14,7 +14,7 @@ use crate::deciding::waivers::{WaiverResult, WaiverState, cut_short_by, is_waive
 use crate::measuring::in_flight::InFlight;
 use crate::measuring::statistics::{self, LoadResult, Statistics};
 use crate::measuring::windows::FaultResult;
-use crate::numbers::{count, counted, rate};
+use crate::numbers::{count, counted, rate, times};
 
 /// A run that sheds more than this share of its undisturbed load did not test its scenario.
 const SHED_SHARE_MAX: f64 = 0.5;
@@ -94,7 +94,6 @@ fn violations(findings: &[Finding], known: &[WaiverResult]) -> Vec<String> {
 pub(crate) fn describe_violation(finding: &Finding, group: &AnomalyGroup, known: &[WaiverResult]) -> String {
     let kinds = check_infos().into_iter().filter(|check| check.name == finding.name).flat_map(|check| check.kinds);
     let meaning = kinds.into_iter().find(|kind| kind.name == group.kind).map_or("A guarantee was violated.", |kind| kind.meaning);
-    let times = if group.count == 1 { "once".to_owned() } else { format!("{} times", count(group.count)) };
     let expired = known.iter().find(|waiver| waiver.state == WaiverState::Expired && waiver.covers(finding, group));
     let remark = match (expired, &group.known_bug) {
         (Some(WaiverResult { issue, until, .. }), _) => {
@@ -103,7 +102,7 @@ pub(crate) fn describe_violation(finding: &Finding, group: &AnomalyGroup, known:
         (None, Some(bug)) if !meaning.contains(bug.as_str()) => format!(" It has the signature of the known bug {bug}."),
         _ => String::new(),
     };
-    format!("{meaning} This happened {times} ({}: {}).{remark}", finding.name, group.kind)
+    format!("{meaning} This happened {} ({}: {}).{remark}", times(group.count), finding.name, group.kind)
 }
 
 /// Whether a check leaves the run without a verdict. A lack of evidence that the `waived_bug` explains does not.

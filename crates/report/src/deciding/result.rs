@@ -155,6 +155,10 @@ pub struct RunResult {
 }
 
 impl RunResult {
+    pub(crate) fn kind(&self) -> RunKind {
+        RunKind::new(self.program.is_some(), self.load.orders() > 0)
+    }
+
     /// The first violation that counts in its own right, of this check or of any. Checks are in the order of their importance to a shop,
     /// and a waived violation comes last.
     pub fn first_violation(&self, check: Option<&str>) -> Option<&AnomalyGroup> {
@@ -172,6 +176,27 @@ impl RunResult {
     /// The latency of the most important operation over the whole counted load, on one clock.
     pub fn measured_main(&self, clock: Clock) -> Option<&LatencyLine> {
         main_line(&self.latency, "steady", clock)
+    }
+}
+
+/// What the load of a run is, which determines what can be measured and what the reports show.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RunKind {
+    /// ticketcd's own buyers order tickets.
+    Sale,
+    /// ticketcd's own clients send requests, and order nothing.
+    Benchmark,
+    /// A user's program under `exec`. Only its requests are recorded, so it has no orders and no receipts, even if it is a shop.
+    Program,
+}
+
+impl RunKind {
+    pub(crate) fn new(has_program: bool, has_orders: bool) -> Self {
+        match (has_program, has_orders) {
+            (true, _) => Self::Program,
+            (false, true) => Self::Sale,
+            (false, false) => Self::Benchmark,
+        }
     }
 }
 

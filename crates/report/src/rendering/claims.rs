@@ -2,7 +2,7 @@
 
 use ticketcd_judge::core::verdict::Verdict;
 
-use crate::deciding::result::RunResult;
+use crate::deciding::result::{RunKind, RunResult};
 use crate::measuring::coverage::Guarantee;
 use crate::table::capitalized;
 
@@ -64,7 +64,7 @@ fn limits(result: &RunResult) -> impl Iterator<Item = String> {
     let replicas = replicas.map(|check| format!("Members were not compared, because {}.", check.reason));
     let store =
         result.etcd.compatible.as_ref().map(|_| "This store is not etcd, and only the features that it supports were checked.".to_owned());
-    let program = result.program.as_ref().map(|_| "This covers the requests that the proxy recorded.".to_owned());
+    let program = (result.kind() == RunKind::Program).then(|| "This covers the requests that the proxy recorded.".to_owned());
     [prefix, replicas, store, program].into_iter().flatten()
 }
 

@@ -11,7 +11,7 @@ use ticketcd_judge::known_bugs::KnownBug;
 use crate::deciding::result::{RunResult, groups};
 use crate::deciding::waivers;
 use crate::measuring::windows::FaultResult;
-use crate::numbers::{count, counted};
+use crate::numbers::{count, counted, times};
 use crate::rendering::evidence_phrases::evidence;
 use crate::table::Table;
 
@@ -81,8 +81,7 @@ pub(crate) fn explanations(findings: &[Finding], verbosity: Verbosity, screen: S
 
 /// How often a kind of anomaly occurred, and under which name the verbose output and `result.json` have it.
 pub(crate) fn frequency(finding: &Finding, group: &AnomalyGroup) -> String {
-    let times = if group.count == 1 { "once".to_owned() } else { format!("{} times", count(group.count)) };
-    format!("This happened {times}. The `{}` check reports it as `{}`.", finding.name, group.kind)
+    format!("This happened {}. The `{}` check reports it as `{}`.", times(group.count), finding.name, group.kind)
 }
 
 /// What a known bug is, and how to waive it.

@@ -1,6 +1,6 @@
 //! What each fault cost, as a table for the terminal and for Markdown.
 
-use crate::deciding::result::RunResult;
+use crate::deciding::result::{RunKind, RunResult};
 use crate::measuring::availability::Outage;
 use crate::measuring::windows::FaultResult;
 use crate::numbers::{count, seconds};
@@ -22,9 +22,7 @@ pub(crate) fn listed_faults(result: &RunResult) -> Vec<(usize, &FaultResult)> {
 
 /// A row for each fault. Further rows hold the remaining failed operations, so that the column adds up to the run's total.
 pub(crate) fn fault_table(result: &RunResult) -> Table {
-    let is_sale = result.load.orders() > 0;
-    let in_flight = if is_sale { "#purchases in flight" } else { "#requests in flight" };
-    let mut table = Table::new(&["Fault", "#at", in_flight, "#without leader", "#write outage", "#failed operations"]);
+    let mut table = Table::new(&["Fault", "#at", in_flight_heading(result), "#without leader", "#write outage", "#failed operations"]);
     let faults = numbered_faults(result);
     if faults.is_empty() {
         return table;
@@ -33,7 +31,7 @@ pub(crate) fn fault_table(result: &RunResult) -> Table {
     for (number, fault) in listed {
         let figures = [
             fault.start_seconds.map(|start| seconds(result.load.began_seconds + start)),
-            fault.in_flight.map(|in_flight| count(if is_sale { in_flight.transactions } else { in_flight.requests })),
+            in_flight_cell(fault, result),
             fault.without_leader().map(Outage::length),
             fault.availability.as_ref().and_then(|cost| cost.write_outage).map(Outage::length),
             fault.failed_operations.map(count),
@@ -52,6 +50,15 @@ pub(crate) fn fault_table(result: &RunResult) -> Table {
     ];
     let blank = String::new;
     table.with(rest.into_iter().flatten().map(|(name, failed)| [format!("+ {name}"), blank(), blank(), blank(), blank(), count(failed)]))
+}
+
+pub(crate) fn in_flight_heading(result: &RunResult) -> &'static str {
+    if result.kind() == RunKind::Sale { "#purchases in flight" } else { "#requests in flight" }
+}
+
+/// How many purchases of a sale, or requests of any other load, were in flight when the fault began.
+pub(crate) fn in_flight_cell(fault: &FaultResult, result: &RunResult) -> Option<String> {
+    fault.in_flight.map(|in_flight| count(if result.kind() == RunKind::Sale { in_flight.transactions } else { in_flight.requests }))
 }
 
 /// `kill leader m2`, `partition m1`, `kill majority (m1, m3)`.

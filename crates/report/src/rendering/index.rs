@@ -10,7 +10,7 @@ use ticketcd_base::printable;
 use ticketcd_history::run_file;
 
 use crate::deciding::build::ReportError;
-use crate::deciding::result::{RunResult, RunVerdict};
+use crate::deciding::result::{RunKind, RunResult, RunVerdict};
 use crate::measuring::latency::{Clock, Statistic};
 use crate::numbers::{counted, rate};
 use crate::rendering::files::{PAGE, escaped, is_plain_name, write_html};
@@ -108,7 +108,7 @@ fn cells(name: &str, result: &RunResult) -> [String; 9] {
         result.strategy.clone(),
         result.etcd_version.clone(),
         result.seed.to_string(),
-        if result.load.orders() > 0 { rate(result.load.purchases_per_second) } else { dash() },
+        if result.kind() == RunKind::Sale { rate(result.load.purchases_per_second) } else { dash() },
         p99.unwrap_or_else(dash),
     ]
 }

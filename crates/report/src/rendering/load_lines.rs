@@ -5,14 +5,13 @@ use ticketcd_base::settings::types::Pinning;
 use ticketcd_judge::core::verdict::{Finding, RevenueRow};
 use ticketcd_judge::explain::Explain;
 
-use crate::deciding::result::{RunResult, TicketsResult};
+use crate::deciding::result::{RunKind, RunResult, TicketsResult};
 use crate::measuring::bottleneck::{LimitKind, disturbance};
 use crate::measuring::latency::{Clock, Statistic};
 use crate::measuring::statistics::{LoadResult, WarmUpResult};
 use crate::measuring::windows::FaultResult;
 use crate::numbers::{count, counted, mebibytes, money, percent, precise_percent, rate, seconds};
 use crate::rendering::conclusion::{Oversold, oversold};
-use crate::rendering::operation_table::is_benchmark;
 use crate::rendering::placement;
 use crate::table::Table;
 
@@ -30,7 +29,7 @@ pub(crate) fn overview(result: &RunResult) -> Vec<Line> {
         lines.extend(outcomes(load));
         lines.push(("Failed", Vec::from_iter(failed_share(load))));
         lines.push(("Throughput", vec![throughput(load)]));
-        lines.push(("Latency", if is_benchmark(result) { Vec::new() } else { latency(result) }));
+        lines.push(("Latency", if result.kind() == RunKind::Benchmark { Vec::new() } else { latency(result) }));
         lines.push(("Concurrency", Vec::from_iter(concurrency(load))));
         lines.push(("Clocks", Vec::from_iter(placement::clocks(&result.drivers))));
         let limit = (result.limited_by.by != LimitKind::NotKnown).then(|| result.limited_by.sentence.clone());
@@ -38,7 +37,7 @@ pub(crate) fn overview(result: &RunResult) -> Vec<Line> {
         lines.push(("Disturbed", Vec::from_iter(disturbed(result))));
         let has_faults = result.faults.iter().any(|fault| fault.start_seconds.is_some());
         lines.push(("Caveat", Vec::from_iter(load.stall_caveat().filter(|_| has_faults).map(str::to_owned))));
-    } else if result.program.is_none() {
+    } else if result.kind() != RunKind::Program {
         lines.push(("Load", vec![stopped_before_load(&result.checks)]));
     }
     lines.push(("Leases", result.lease_expiry.iter().map(|expiry| expiry.sentence()).collect()));
@@ -141,7 +140,7 @@ pub(crate) fn revenue_by_source(result: &RunResult) -> Vec<(&'static str, i128)>
     let sum = |cents: fn(&RevenueRow) -> i128| result.revenue.iter().map(cents).sum::<i128>();
     let mut sources =
         vec![("stock counters", sum(|row| row.counters_cents.into())), ("purchase records", sum(|row| row.records_cents.into()))];
-    sources.extend(result.program.is_none().then(|| ("receipts", sum(receipts_cents))));
+    sources.extend((result.kind() != RunKind::Program).then(|| ("receipts", sum(receipts_cents))));
     sources
 }
 

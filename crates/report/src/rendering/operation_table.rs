@@ -7,11 +7,6 @@ use crate::table::Table;
 
 const STATISTICS: [Statistic; 4] = [Statistic::P50, Statistic::P95, Statistic::P99, Statistic::Max];
 
-/// Whether the summary has this table. A sale is about its purchases, and a user's program about its warnings.
-pub(crate) fn is_benchmark(result: &RunResult) -> bool {
-    result.load.orders() == 0 && result.program.is_none()
-}
-
 /// A row for each kind of operation in the measurement window. The counts of the load's rows add up to the run's totals.
 pub(crate) fn operation_table(result: &RunResult) -> Table {
     let mut table = Table::new(&["Operation", "#succeeded", "#failed", "#throughput", "#p50", "#p95", "#p99", "#max"]);

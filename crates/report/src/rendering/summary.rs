@@ -8,7 +8,7 @@ use ticketcd_base::terminal::{Screen, TITLE};
 use ticketcd_judge::core::verdict::{Anomaly, Verdict};
 use ticketcd_judge::known_bugs::KnownBug;
 
-use crate::deciding::result::{RunResult, RunVerdict};
+use crate::deciding::result::{RunKind, RunResult, RunVerdict};
 use crate::deciding::waivers;
 use crate::measuring::availability::AvailabilityResult;
 use crate::measuring::bottleneck::LimitKind;
@@ -23,7 +23,7 @@ use crate::rendering::facts::{
     checks, diagram, explanations, fault_remarks, frequency, group_title, known_bug, short_sentences, stale_reads,
 };
 use crate::rendering::fault_table::{fault_table, listed_faults, numbered_faults};
-use crate::rendering::operation_table::{self, is_benchmark, operation_table, operation_title};
+use crate::rendering::operation_table::{self, operation_table, operation_title};
 use crate::rendering::{anomaly_table, load_lines, program, synthetic};
 use crate::table::{Table, capitalized, plain};
 
@@ -131,7 +131,7 @@ pub fn last_line(result: &RunResult, directory: &Path, screen: Screen) -> String
         Some(command) => parts.push(format!("rerun: {command} --out NEW_DIR")),
         None if synthetic::is_synthetic(&result.etcd) => {}
         // The command of a program is not recorded.
-        None if result.program.is_some() => {
+        None if result.kind() == RunKind::Program => {
             parts.push(format!("rerun: ticketcd exec {quoted}/scenario.toml --seed {} -- COMMAND", result.seed));
         }
         None => parts.push(format!("rerun: ticketcd rerun {quoted}")),
@@ -338,7 +338,7 @@ impl<'run> Summary<'run> {
 
     /// A row for each kind of operation. A terminal shows it only if the load has no single most important operation.
     fn operation_table(&mut self) {
-        if self.format != Format::Terminal || is_benchmark(self.result) {
+        if self.format != Format::Terminal || self.result.kind() == RunKind::Benchmark {
             self.blocks.extend(spaced_table(operation_table(self.result)));
             self.blocks.extend(operation_table::legend(self.result).into_iter().map(Block::Paragraph));
         }
@@ -426,9 +426,9 @@ impl<'run> Summary<'run> {
         let left_out = if is_any_left_out { "; rejected operations are not counted" } else { "" };
         let title = format!("{} in ms, from when an operation was due{left_out}", self.screen.paint(TITLE, "Response time"));
         self.blocks.extend([Block::Gap, Block::Paragraph(title)]);
-        let is_shop = result.load.orders() > 0;
+        let is_sale = result.kind() == RunKind::Sale;
         let mut table =
-            Table::new(&["", "", "#count", "#p50", "#p95", "#p99", "#p99.9", "#max", if is_shop { "#sold/s" } else { "#per s" }]);
+            Table::new(&["", "", "#count", "#p50", "#p95", "#p99", "#p99.9", "#max", if is_sale { "#sold/s" } else { "#per s" }]);
         // The steps of an upgrade and of a search have a table of their own.
         let few = result.faults.len() <= FAULTS_MAX && result.upgrade.is_empty() && result.capacity.is_none();
         // Where every order was sold, the latency of the sold ones is that of all.
@@ -443,7 +443,7 @@ impl<'run> Summary<'run> {
             let figures = [Statistic::P50, Statistic::P95, Statistic::P99, Statistic::P999, Statistic::Max];
             let figures = figures.map(|statistic| line.figure(statistic));
             shown_figures.extend(figures);
-            let per_second = if is_shop { line.sold_per_second } else { line.per_second };
+            let per_second = if is_sale { line.sold_per_second } else { line.per_second };
             // Each write is delivered once by each member: a rate says nothing new.
             let is_delivery = matches!(line.operation, Timed::Delivery(_));
             let per_second = if is_delivery { String::new() } else { whole(per_second) };
@@ -485,10 +485,9 @@ impl<'run> Summary<'run> {
         if self.result.revenue.is_empty() {
             return;
         }
-        // The buyers of a user's program are not recorded.
-        let (sources, columns) = match self.result.program {
-            None => ("stock counters, purchase records and buyers' receipts", 4),
-            Some(_) => ("stock counters and purchase records", 2),
+        let (sources, columns) = match self.result.kind() {
+            RunKind::Sale | RunKind::Benchmark => ("stock counters, purchase records and buyers' receipts", 4),
+            RunKind::Program => ("stock counters and purchase records", 2),
         };
         self.title("Revenue", &format!("by event type, from {sources}"));
         let rows = self.result.revenue.iter().map(|row| {

@@ -15,7 +15,7 @@ use crate::deciding::objectives::ObjectiveOutcome;
 use crate::deciding::result::{RunResult, RunVerdict, groups};
 use crate::deciding::waivers::{self, WaiverState};
 use crate::measuring::bottleneck::disturbance;
-use crate::numbers::{count, seconds};
+use crate::numbers::seconds;
 use crate::rendering::{claims, program};
 use crate::table::capitalized;
 
@@ -212,11 +212,6 @@ fn as_sentence(reason: &str) -> String {
     let is_plain = reason.split(' ').next().is_some_and(|word| OPENERS.contains(&word));
     let text = if is_plain { capitalized(reason) } else { reason.to_owned() };
     if text.ends_with(['.', '`']) { text } else { format!("{text}.") }
-}
-
-/// `once`, `66 times`.
-pub(crate) fn times(number: u64) -> String {
-    if number == 1 { "once".to_owned() } else { format!("{} times", count(number)) }
 }
 
 /// The names of the checks of some causes, each once.

@@ -5,9 +5,9 @@ use ticketcd_judge::checks::is_of_shop;
 use ticketcd_judge::core::verdict::{Finding, RevenueRow, Verdict};
 use ticketcd_judge::shop::oversell::{TICKETS_OF_OVERSOLD_TYPES, TICKETS_OVERSOLD, TYPES_OVERSOLD};
 
-use super::{Cause, Conclusion, times};
-use crate::deciding::result::RunResult;
-use crate::numbers::{count, counted, money};
+use super::{Cause, Conclusion};
+use crate::deciding::result::{RunKind, RunResult};
+use crate::numbers::{count, counted, money, times};
 use crate::table::capitalized;
 
 /// The anomalies that follow when the stock no longer matches the purchases.
@@ -130,8 +130,7 @@ fn revenue_error(result: &RunResult) -> Option<String> {
     finding(result, "revenue").filter(|finding| finding.verdict == Verdict::Violation)?;
     let sum = |cents: fn(&RevenueRow) -> i128| result.revenue.iter().map(cents).sum::<i128>();
     let records = sum(|row| row.records_cents.into());
-    // The buyers of a user's program are not recorded, so it has no receipts.
-    let receipts = if result.program.is_some() {
+    let receipts = if result.kind() == RunKind::Program {
         records
     } else {
         sum(|row| [row.receipts_cents, row.unknown_cents, row.other_cents].map(i128::from).iter().sum())
@@ -142,7 +141,7 @@ fn revenue_error(result: &RunResult) -> Option<String> {
 
 fn seller(result: &RunResult) -> String {
     match result.strategy.as_str() {
-        _ if result.program.is_some() => "your program".to_owned(),
+        _ if result.kind() == RunKind::Program => "your program".to_owned(),
         "command" => "your purchase script".to_owned(),
         strategy => format!("the purchase strategy `{strategy}`"),
     }
@@ -207,7 +206,7 @@ impl Mistake {
             }
             Self::SplitTransaction => ("Change the stock and record the purchase in one transaction.", "optimistic"),
         };
-        let is_own_code = result.program.is_some() || result.strategy == "command";
+        let is_own_code = result.kind() == RunKind::Program || result.strategy == "command";
         let trial = match safe_strategy {
             safe if is_own_code || safe == result.strategy => None,
             "" => Some("Try the strategy's setting retry = \"same-guard\".".to_owned()),

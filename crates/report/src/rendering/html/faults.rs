@@ -10,7 +10,7 @@ use crate::measuring::availability::{AvailabilityResult, Outage};
 use crate::measuring::windows::FaultResult;
 use crate::numbers::{count, counted, milliseconds, seconds};
 use crate::rendering::facts::fault_remarks;
-use crate::rendering::fault_table::fault_name;
+use crate::rendering::fault_table::{fault_name, in_flight_cell, in_flight_heading};
 use crate::table::Table;
 
 /// The largest number of rows in the lane of faults. Further overlapping faults share the last row.
@@ -54,7 +54,7 @@ pub(super) fn swimlane(result: &RunResult, axis: &Axis) -> Option<Swimlane> {
 
 /// The first rows of the table, and the others.
 pub(super) fn tables(result: &RunResult) -> (Table, Table) {
-    let in_flight = if result.load.orders() > 0 { "#purchases in flight" } else { "#requests in flight" };
+    let in_flight = in_flight_heading(result);
     let headings = ["fault", "#at", "#lasted", in_flight, "#without leader", "#write outage", "#read outage", "#failed operations"];
     let table = || Table::new(&headings).named("cards");
     let mut rows = (1..).zip(&result.faults).map(|(number, fault)| row(number, fault, result));
@@ -65,12 +65,11 @@ fn row(number: usize, fault: &FaultResult, result: &RunResult) -> [String; 8] {
     let cell = |value: Option<String>| value.unwrap_or_else(|| "–".to_owned());
     let length = |length: f64| milliseconds(length * 1e3);
     let [writes, reads] = fault.availability.as_ref().unwrap_or(&AvailabilityResult::default()).outage_cells();
-    let is_sale = result.load.orders() > 0;
     [
         format!("{number} {}", fault_name(fault)),
         fault.start_seconds.map_or_else(|| "not injected".to_owned(), |start| seconds(result.load.began_seconds + start)),
         cell(fault.start_seconds.zip(fault.end_seconds).map(|(start, end)| length(end - start))),
-        cell(fault.in_flight.map(|in_flight| count(if is_sale { in_flight.transactions } else { in_flight.requests }))),
+        cell(in_flight_cell(fault, result)),
         cell(fault.without_leader().map(Outage::length)),
         writes,
         reads,

@@ -5,7 +5,7 @@ use ticketcd_base::settings::metric::{Access, Metric};
 use ticketcd_judge::core::verdict::Verdict;
 
 use crate::deciding::objectives::{ObjectiveOutcome, ObjectiveResult};
-use crate::deciding::result::RunResult;
+use crate::deciding::result::{RunKind, RunResult};
 use crate::measuring::latency::{Clock, Statistic, Timed};
 use crate::numbers::{count, counted, money, precise_percent, rate, seconds, with_unit};
 use crate::rendering::conclusion::oversold;
@@ -107,7 +107,7 @@ fn throughput(result: &RunResult) -> Option<Tile> {
             let value = capacity.per_second.map_or_else(|| "–".to_owned(), rate);
             Tile::new("Capacity", value, "operations of all kinds".to_owned()).showing(Metric::Capacity)
         }
-        None if load.orders() == 0 => {
+        None if result.kind() != RunKind::Sale => {
             let remark = in_window(counted(load.succeeded_in_time(), "operation"));
             Tile::new("Throughput", rate(load.operations_per_second), remark).showing(Metric::OperationsPerSecond)
         }

@@ -11,7 +11,7 @@ use super::checks::CheckRows;
 use super::findings::{self, FindingDetails};
 use super::timeline::Timeline;
 use super::{faults, latency, tiles, trends};
-use crate::deciding::result::RunResult;
+use crate::deciding::result::{RunKind, RunResult};
 use crate::measuring::bottleneck::LimitKind;
 use crate::numbers::{count, counted, money};
 use crate::rendering::conclusion::{Conclusion, conclusion};
@@ -53,11 +53,11 @@ impl<'run> Page<'run> {
     /// What was run, on what, and when.
     fn subtitle(&self) -> String {
         let result = self.result;
-        let is_sale = result.tickets.is_some() || result.load.orders() > 0;
-        let kind = match (&result.program, is_sale) {
-            (Some(_), _) => "Program",
-            (None, true) => "Purchase strategy",
-            (None, false) => "Workload",
+        let kind = match result.kind() {
+            RunKind::Program => "Program",
+            // A sale that was stopped before its first order still has its tickets.
+            RunKind::Benchmark if result.tickets.is_none() => "Workload",
+            RunKind::Benchmark | RunKind::Sale => "Purchase strategy",
         };
         let parts = [
             format!("{kind} {}", result.strategy),
@@ -86,8 +86,7 @@ impl<'run> Page<'run> {
     }
 
     fn revenue(&self) -> Table {
-        // The buyers of a user's program are not recorded.
-        let columns = if self.result.program.is_some() { 3 } else { 4 };
+        let columns = if self.result.kind() == RunKind::Program { 3 } else { 4 };
         let rows = self.result.revenue.iter().map(|row| {
             let [counters, records, receipts] = [row.counters_cents.into(), row.records_cents.into(), receipts_cents(row)].map(money);
             [row.event_type.clone(), counters, records, receipts].into_iter().take(columns)
