@@ -196,7 +196,7 @@ fn add_measurements(result: &mut RunResult, statistics: &Statistics, kind: RunKi
     (result.latency, result.distributions) = measure(&statistics.samples, &timeline.windows());
     result.latency.extend(statistics.deliveries.lines(result.load.seconds));
     result.resources = timeline.load().map(|load| statistics.resources.during(&load)).unwrap_or_default();
-    result.upgrade = upgrade::steps(statistics, &result.latency, &result.etcd.version);
+    result.upgrade = upgrade::steps(statistics, &result.faults, &result.latency, &result.etcd.version);
     result.series = series::seconds(statistics);
     result.leadership = statistics.outages.leader_periods(timeline);
     add_releases(&mut result.members, statistics);
@@ -353,11 +353,12 @@ fn faults(statistics: &Statistics) -> Vec<FaultResult> {
     let never_due = format!("the run {} before the fault was due", if statistics.interrupted { "was interrupted" } else { "ended" });
     let end = |history: &FaultHistory| history.until.unwrap_or(Nanos::MAX);
     let failed_operations = statistics.failed_operations.by_fault(&statistics.timeline);
+    let availability = statistics.outages.by_fault(&statistics.timeline);
     let describe = |(index, history): (usize, &FaultHistory)| FaultResult {
         in_flight: history.from.map(|from| statistics.in_flight.at(from)),
         requests_met: history.from.map(|from| statistics.in_flight.requests_between(from, end(history))),
         types_sold_out: history.from.map_or(0, |from| statistics.types_sold_out(from, end(history))),
-        availability: statistics.outages.of_fault(index, &statistics.timeline),
+        availability: availability[index].clone(),
         failed_operations: history.from.map(|_| failed_operations[index]),
         start_seconds: history.from.map(since),
         end_seconds: history.until.map(since),

@@ -257,16 +257,16 @@ pub(crate) fn measure(metric: Metric, phase: &str, statistics: &Statistics, late
             Ok(Measured::of(capacity.per_second.unwrap_or(0.0), load.achieved))
         }
         Metric::Outage(access) => {
-            let outage = statistics.outages.of(window, &statistics.timeline).outage(access);
+            let outage = statistics.outages.in_window(window, &statistics.timeline).outage(access);
             let outage = outage.ok_or(NotMeasured::NoRequestOf(access))?;
             Ok(Measured::of_outage(outage, statistics.outages.requests(Some(access), window)))
         }
         Metric::LeaderOutage => {
-            let outage = statistics.outages.of(window, &statistics.timeline).leader_outage.ok_or(NotMeasured::NoLeaderReported)?;
+            let outage = statistics.outages.in_window(window, &statistics.timeline).leader_outage.ok_or(NotMeasured::NoLeaderReported)?;
             Ok(Measured::of_outage(outage, statistics.outages.requests(None, window)))
         }
         Metric::FailedRequests => {
-            let failed = statistics.outages.of(window, &statistics.timeline).failed_requests;
+            let failed = statistics.outages.in_window(window, &statistics.timeline).failed_requests;
             match statistics.outages.requests(None, window).max(failed) {
                 0 => Err(NotMeasured::NoRequest),
                 requests => Ok(Measured::of(failed as f64, requests)),

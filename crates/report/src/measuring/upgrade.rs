@@ -12,6 +12,7 @@ use crate::measuring::availability::AvailabilityResult;
 use crate::measuring::downtime::{CLUSTER_VERSION, REPLACE};
 use crate::measuring::latency::{Clock, LatencyLine, Statistic, line_of};
 use crate::measuring::statistics::Statistics;
+use crate::measuring::windows::FaultResult;
 use crate::numbers::{count, counted, milliseconds, seconds};
 use crate::table::Table;
 
@@ -82,7 +83,7 @@ pub enum StepState {
 }
 
 /// The steps of a run that replaced the members' etcd; none in any other run. `first` is the version that every member began with.
-pub(crate) fn steps(statistics: &Statistics, latency: &[LatencyLine], first: &str) -> Vec<UpgradeStepResult> {
+pub(crate) fn steps(statistics: &Statistics, faults: &[FaultResult], latency: &[LatencyLine], first: &str) -> Vec<UpgradeStepResult> {
     let mut versions: BTreeMap<MemberIndex, String> = BTreeMap::new();
     let mut steps: Vec<UpgradeStepResult> = Vec::new();
     for (fault, history) in (1..).zip(&statistics.timeline.faults) {
@@ -124,7 +125,7 @@ pub(crate) fn steps(statistics: &Statistics, latency: &[LatencyLine], first: &st
             start_seconds: history.from.map(|from| statistics.timeline.seconds(from)),
             lasted_seconds: history.from.map(|from| until.saturating_sub(from) as f64 / 1e9),
             down_seconds: down.map(|down| down as f64 / 1e9),
-            availability: statistics.outages.of_fault(fault - 1, &statistics.timeline).unwrap_or_default(),
+            availability: faults[fault - 1].availability.clone().unwrap_or_default(),
             leader_changes: statistics.timeline.leadership.elections().filter(|at| within(*at)).count() as u64,
             p99_before_ms: p99("before"),
             p99_during_ms: p99("during"),

@@ -143,37 +143,24 @@ impl Outages {
         meant.map(|kind| self.services[kind as usize].requests(window.from, window.until)).sum()
     }
 
-    /// Of a part of the load. What a fault caused belongs to the window during it, even if it ends later: an outage counts in full there,
-    /// and a request that times out afterwards counts too. In other windows, outages are cut at their ends.
-    pub(crate) fn of(&self, window: &Window, timeline: &Timeline) -> AvailabilityResult {
-        let load = timeline.load().unwrap_or_else(|| window.clone());
+    /// The availability in a part of the load. What a fault caused belongs to the window during it, even if it ends later: an outage counts
+    /// in full there, and so does a request that times out afterwards. In other windows, outages are cut at their ends.
+    pub(crate) fn in_window(&self, window: &Window, timeline: &Timeline) -> AvailabilityResult {
+        self.measure(window, timeline, &Disruptions::new(timeline))
+    }
+
+    /// The availability during each fault of the plan; none for a fault that was not injected.
+    pub(crate) fn by_fault(&self, timeline: &Timeline) -> Vec<Option<AvailabilityResult>> {
         let disruptions = Disruptions::new(timeline);
-        // An outage under a fault that outlasts the load has no known end. A short gap is only the pause between two requests.
-        let is_fault_left =
-            timeline.faults.iter().any(|fault| fault.can_stop_quorum && !fault.only_slows() && fault.is_active(load.until, load.until));
-        let is_unfinished = |gap: &Gap| is_fault_left && gap.ended >= load.until && gap.length() >= UNFINISHED_MIN;
-        let longest = |gaps: Vec<Gap>| {
-            let charged = gaps.into_iter().filter_map(|gap| window.fault.map_or(Some(gap), |fault| share_of_fault(gap, fault, timeline)));
-            let charged: Vec<Gap> = charged.collect();
-            let gap = charged.iter().copied().max_by_key(Gap::length).unwrap_or(Gap { began: window.from, ended: window.from });
-            let is_lower_bound = charged.last().is_some_and(is_unfinished);
-            Outage { start_seconds: timeline.seconds(gap.began), seconds: gap.length() as f64 / 1e9, is_lower_bound }
-        };
-        let outage = |access: Access| {
-            let service = &self.services[access as usize];
-            let (from, until) =
-                if window.fault.is_some() { service.widen(window, &load, &disruptions) } else { (window.from, window.until) };
-            let until = until.min(load.until);
-            let gaps = if self.is_of_program {
-                service.gaps_of_program(from, until, &load, timeline, &disruptions)
-            } else {
-                service.gaps(from, until, &disruptions).collect()
-            };
-            (service.requests(from, until) > 0).then(|| longest(gaps))
-        };
-        let bounds = if window.fault.is_some() { &load } else { window };
+        (0..timeline.faults.len()).map(|fault| timeline.during(fault).map(|window| self.measure(&window, timeline, &disruptions))).collect()
+    }
+
+    fn measure(&self, window: &Window, timeline: &Timeline, disruptions: &Disruptions) -> AvailabilityResult {
+        let load = &timeline.load().unwrap_or_else(|| window.clone());
+        let longest = |gaps| longest_outage(gaps, window, load, timeline);
+        let outage = |access| self.unserved_times(access, window, load, timeline, disruptions).map(longest);
+        let bounds = if window.fault.is_some() { load } else { window };
         let cut = |gap: Gap| Gap { began: gap.began.max(bounds.from), ended: gap.ended.min(bounds.until) };
-        let leaderless = self.leaderless_times(window, timeline, &disruptions);
         let belongs = |failed: &&FailedAttempt| match window.fault {
             Some(fault) => timeline.faults[fault].is_near(failed.sent, failed.done) && failed.faults(timeline).first() == Some(&fault),
             // The last operations of the load send their requests after its end.
@@ -182,14 +169,27 @@ impl Outages {
         AvailabilityResult {
             write_outage: outage(Access::Write),
             read_outage: outage(Access::Read),
-            leader_outage: leaderless.map(|gaps| longest(gaps.into_iter().map(cut).collect())),
+            leader_outage: self.leaderless_times(window, timeline, disruptions).map(|gaps| longest(gaps.into_iter().map(cut).collect())),
             failed_requests: self.failed.iter().filter(belongs).count() as u64,
         }
     }
 
-    /// Of the fault at this position of the plan; none if it was not injected.
-    pub(crate) fn of_fault(&self, fault: usize, timeline: &Timeline) -> Option<AvailabilityResult> {
-        timeline.during(fault).map(|window| self.of(&window, timeline))
+    /// The gaps between the successful requests of one kind. None if the load sent no such request in the window.
+    fn unserved_times(
+        &self,
+        access: Access,
+        window: &Window,
+        load: &Window,
+        timeline: &Timeline,
+        disruptions: &Disruptions,
+    ) -> Option<Vec<Gap>> {
+        let service = &self.services[access as usize];
+        let (from, until) = if window.fault.is_some() { service.widen(window, load, disruptions) } else { (window.from, window.until) };
+        let until = until.min(load.until);
+        (service.requests(from, until) > 0).then(|| match self.is_of_program {
+            true => service.gaps_of_program(from, until, load, timeline, disruptions),
+            false => service.gaps(from, until, disruptions).collect(),
+        })
     }
 
     /// Of the whole counted load; none without a request.
@@ -206,13 +206,24 @@ impl Outages {
             })
         };
         Some(LoadAvailability {
-            whole: self.of(&load, timeline),
+            whole: self.in_window(&load, timeline),
             retried_requests: self.retried,
             interval_seconds: (ticks_each * TICK) as f64 / 1e9,
             // Without the last, shorter one, which would look like a drop.
             intervals: (0..ticks / ticks_each).map(interval).collect(),
         })
     }
+}
+
+/// The longest of the gaps in a window. The window of a fault counts only that fault's share of each gap.
+fn longest_outage(gaps: Vec<Gap>, window: &Window, load: &Window, timeline: &Timeline) -> Outage {
+    let charged: Vec<Gap> =
+        gaps.into_iter().filter_map(|gap| window.fault.map_or(Some(gap), |fault| share_of_fault(gap, fault, timeline))).collect();
+    let longest = charged.iter().copied().max_by_key(Gap::length).unwrap_or(Gap { began: window.from, ended: window.from });
+    // An outage under a fault that outlasts the load has no known end. A short gap is only the pause between two requests.
+    let is_lower_bound = charged.last().is_some_and(|last| last.ended >= load.until && last.length() >= UNFINISHED_MIN)
+        && timeline.faults.iter().any(|fault| fault.can_stop_quorum && !fault.only_slows() && fault.is_active(load.until, load.until));
+    Outage { start_seconds: timeline.seconds(longest.began), seconds: longest.length() as f64 / 1e9, is_lower_bound }
 }
 
 /// The part of a gap that a fault is charged with, where faults overlap. A fault that cannot stop the quorum leaves the gap to one

@@ -91,7 +91,7 @@ impl Load {
 fn figures(statistics: &Statistics, window: &str) -> (Option<u64>, Option<u64>, u64) {
     let timeline = &statistics.timeline;
     let window = timeline.windows().into_iter().find(|candidate| candidate.name == window).unwrap();
-    let result = statistics.outages.of(&window, timeline);
+    let result = statistics.outages.in_window(&window, timeline);
     let length = |outage: Outage| (outage.seconds * 1e3).round() as u64;
     (result.write_outage.map(length), result.read_outage.map(length), result.failed_requests)
 }
@@ -184,7 +184,7 @@ fn a_busy_program_that_a_fault_silences_has_an_outage() {
 /// The longest time without a leader, in milliseconds.
 fn without_leader(statistics: &Statistics, window: &str) -> Option<u64> {
     let window = statistics.timeline.windows().into_iter().find(|candidate| candidate.name == window).unwrap();
-    statistics.outages.of(&window, &statistics.timeline).leader_outage.map(|outage| (outage.seconds * 1e3).round() as u64)
+    statistics.outages.in_window(&window, &statistics.timeline).leader_outage.map(|outage| (outage.seconds * 1e3).round() as u64)
 }
 
 fn leaders(statistics: &Statistics) -> Vec<String> {
