@@ -75,29 +75,6 @@ pub enum Guarantee {
     Wal,
 }
 
-/// Each guarantee, its name for people, and the check that judges it.
-const GUARANTEES: [(Guarantee, &str, &str); 19] = [
-    (Guarantee::TicketSale, "ticket sales", "oversell"),
-    (Guarantee::Writes, "writes", "authorship"),
-    (Guarantee::Compares, "compares", "branch"),
-    (Guarantee::LinearizableReads, "linearizable reads", "real_time"),
-    (Guarantee::SerializableReads, "serializable reads", "reads"),
-    (Guarantee::HistoricalReads, "historical reads", "reads"),
-    (Guarantee::RangeStream, "RangeStream", "reads"),
-    (Guarantee::Watches, "watches", "watch"),
-    (Guarantee::Leases, "leases", "leases"),
-    (Guarantee::LeaseExpiry, "lease expiry", "leases"),
-    (Guarantee::Locks, "locks", "exclusion"),
-    (Guarantee::Compaction, "compaction", "compaction"),
-    (Guarantee::Errors, "API errors", "errors"),
-    (Guarantee::Replicas, "member consistency", "replicas"),
-    (Guarantee::Elections, "the election API", "exclusion"),
-    (Guarantee::Permissions, "permissions", "authorization"),
-    (Guarantee::Alarms, "alarms", "alarms"),
-    (Guarantee::Raft, "the Raft protocol", "raft"),
-    (Guarantee::Wal, "WAL durability", "durability"),
-];
-
 /// Those that a short summary mentions when they were not exercised.
 const MAIN_GUARANTEES: [Guarantee; 6] =
     [Guarantee::Writes, Guarantee::LinearizableReads, Guarantee::Watches, Guarantee::Leases, Guarantee::Locks, Guarantee::Permissions];
@@ -106,12 +83,34 @@ const MAIN_GUARANTEES: [Guarantee; 6] =
 type Guarantees = u32;
 
 impl Guarantee {
+    variant_table!(fn name_and_check() -> (&'static str, &'static str) {
+        TicketSale => ("ticket sales", "oversell"),
+        Writes => ("writes", "authorship"),
+        Compares => ("compares", "branch"),
+        LinearizableReads => ("linearizable reads", "real_time"),
+        SerializableReads => ("serializable reads", "reads"),
+        HistoricalReads => ("historical reads", "reads"),
+        RangeStream => ("RangeStream", "reads"),
+        Watches => ("watches", "watch"),
+        Leases => ("leases", "leases"),
+        LeaseExpiry => ("lease expiry", "leases"),
+        Locks => ("locks", "exclusion"),
+        Compaction => ("compaction", "compaction"),
+        Errors => ("API errors", "errors"),
+        Replicas => ("member consistency", "replicas"),
+        Elections => ("the election API", "exclusion"),
+        Permissions => ("permissions", "authorization"),
+        Alarms => ("alarms", "alarms"),
+        Raft => ("the Raft protocol", "raft"),
+        Wal => ("WAL durability", "durability"),
+    });
+
     fn bit(self) -> Guarantees {
         1 << self as u32
     }
 
     fn name(self) -> &'static str {
-        GUARANTEES[self as usize].1
+        self.name_and_check().0
     }
 }
 
@@ -149,9 +148,8 @@ pub struct Exercised {
 
 impl Coverage {
     fn new(exercised: BTreeMap<Guarantee, BTreeSet<String>>, faults: BTreeSet<String>) -> Self {
-        let all = GUARANTEES.iter().map(|(guarantee, ..)| *guarantee);
         Self {
-            not_exercised: all.filter(|guarantee| !exercised.contains_key(guarantee)).collect(),
+            not_exercised: Guarantee::all().filter(|guarantee| !exercised.contains_key(guarantee)).collect(),
             exercised: exercised.into_iter().map(|(guarantee, faults)| Exercised { guarantee, faults }).collect(),
             faults_not_injected: MAIN_FAULTS.into_iter().filter(|kind| !faults.contains(*kind)).map(str::to_owned).collect(),
             faults,
@@ -344,7 +342,8 @@ impl Reliance {
         let injected: Vec<(String, Guarantees)> = faults.iter().filter_map(around).collect();
         let ever = self.between(0, Nanos::MAX) | throughout;
         let mut exercised = BTreeMap::new();
-        for (guarantee, _, check) in GUARANTEES {
+        for guarantee in Guarantee::all() {
+            let (_, check) = guarantee.name_and_check();
             let Some(finding) = findings.iter().find(|finding| finding.name == check && finding.verdict != Verdict::Unknown) else {
                 continue;
             };
@@ -445,10 +444,10 @@ mod tests {
     }
 
     #[test]
-    fn the_table_is_in_the_order_of_the_guarantees_and_names_checks_that_exist() {
+    fn every_guarantee_names_a_check_that_exists() {
         let checks = ticketcd_judge::checks::check_names();
-        for (index, (guarantee, _, check)) in GUARANTEES.into_iter().enumerate() {
-            assert!(guarantee as usize == index && checks.contains(&check), "{guarantee:?}");
+        for guarantee in Guarantee::all() {
+            assert!(checks.contains(&guarantee.name_and_check().1), "{guarantee:?}");
         }
     }
 }

@@ -83,37 +83,6 @@ pub enum CoveragePoint {
     WaiterGaveUp,
 }
 
-/// Each situation, and its name for people.
-const COVERAGE_POINTS: [(CoveragePoint, &str); 27] = [
-    (CoveragePoint::OneMember, "one member"),
-    (CoveragePoint::FiveMembers, "five members"),
-    (CoveragePoint::CompetingCandidates, "two candidates in a term"),
-    (CoveragePoint::VoterRestarted, "restart between two candidates"),
-    (CoveragePoint::DeposedLeader, "deposed leader with clients"),
-    (CoveragePoint::LogOverwritten, "log overwritten"),
-    (CoveragePoint::InheritedBacklog, "backlog of an earlier term"),
-    (CoveragePoint::WalCut, "WAL cut"),
-    (CoveragePoint::WalRepaired, "torn WAL repaired"),
-    (CoveragePoint::RestartFromSnapshot, "restart from a snapshot"),
-    (CoveragePoint::SnapshotInstalled, "snapshot installed"),
-    (CoveragePoint::SnapshotWithWatches, "snapshot with open watches"),
-    (CoveragePoint::SnapshotWithLeases, "snapshot with changed leases"),
-    (CoveragePoint::SnapshotWithRoles, "snapshot with changed roles"),
-    (CoveragePoint::SnapshotWithAlarms, "snapshot with changed alarms"),
-    (CoveragePoint::SnapshotWithMembers, "snapshot with changed members"),
-    (CoveragePoint::CompactionInterrupted, "compaction interrupted"),
-    (CoveragePoint::DefragmentationInBatches, "defragmentation in batches"),
-    (CoveragePoint::DefragmentationInterrupted, "defragmentation interrupted"),
-    (CoveragePoint::WatchUnsynced, "unsynced watch"),
-    (CoveragePoint::WatchFarBehind, "watch over 1,000 revisions behind"),
-    (CoveragePoint::WatchBlocked, "blocked watch"),
-    (CoveragePoint::WatchInFuture, "watch in the future"),
-    (CoveragePoint::WatchCompacted, "compacted watch"),
-    (CoveragePoint::Learner, "learner"),
-    (CoveragePoint::RemovedWhileRunning, "member removed while running"),
-    (CoveragePoint::WaiterGaveUp, "waiter gave up"),
-];
-
 /// The messages with which members log that they are in a situation.
 const LOGGED: [(&str, CoveragePoint); 8] = [
     ("created a new WAL segment", CoveragePoint::WalCut),
@@ -127,13 +96,35 @@ const LOGGED: [(&str, CoveragePoint); 8] = [
 ];
 
 impl CoveragePoint {
-    pub fn all() -> impl Iterator<Item = Self> {
-        COVERAGE_POINTS.into_iter().map(|(coverage_point, _)| coverage_point)
-    }
-
-    pub fn name(self) -> &'static str {
-        COVERAGE_POINTS[self as usize].1
-    }
+    variant_table!(pub fn name() -> &'static str {
+        OneMember => "one member",
+        FiveMembers => "five members",
+        CompetingCandidates => "two candidates in a term",
+        VoterRestarted => "restart between two candidates",
+        DeposedLeader => "deposed leader with clients",
+        LogOverwritten => "log overwritten",
+        InheritedBacklog => "backlog of an earlier term",
+        WalCut => "WAL cut",
+        WalRepaired => "torn WAL repaired",
+        RestartFromSnapshot => "restart from a snapshot",
+        SnapshotInstalled => "snapshot installed",
+        SnapshotWithWatches => "snapshot with open watches",
+        SnapshotWithLeases => "snapshot with changed leases",
+        SnapshotWithRoles => "snapshot with changed roles",
+        SnapshotWithAlarms => "snapshot with changed alarms",
+        SnapshotWithMembers => "snapshot with changed members",
+        CompactionInterrupted => "compaction interrupted",
+        DefragmentationInBatches => "defragmentation in batches",
+        DefragmentationInterrupted => "defragmentation interrupted",
+        WatchUnsynced => "unsynced watch",
+        WatchFarBehind => "watch over 1,000 revisions behind",
+        WatchBlocked => "blocked watch",
+        WatchInFuture => "watch in the future",
+        WatchCompacted => "compacted watch",
+        Learner => "learner",
+        RemovedWhileRunning => "member removed while running",
+        WaiterGaveUp => "waiter gave up",
+    });
 }
 
 /// Finds the situations of a run.
@@ -399,10 +390,5 @@ mod tests {
         assert!(is_reached([request(0, 1, 3), start(), request(1, 0, 3)]));
         assert!(!is_reached([start(), request(0, 1, 3), request(1, 0, 3)]));
         assert!(!is_reached([request(0, 1, 3), start(), request(1, 0, 4)]));
-    }
-
-    #[test]
-    fn the_table_is_in_the_order_of_the_situations() {
-        assert!(CoveragePoint::all().enumerate().all(|(index, coverage_point)| coverage_point as usize == index));
     }
 }

@@ -1,5 +1,18 @@
 //! What happened in a run, in numbers: load, latency, availability, resources and coverage, gathered from its events.
 
+/// Defines `all` and a lookup method for an enum from one table. The lookup is a `match`, so the compiler rejects a table that lacks a variant.
+macro_rules! variant_table {
+    ($visibility:vis fn $lookup:ident() -> $entry:ty { $($variant:ident => $value:expr,)* }) => {
+        $visibility fn all() -> impl Iterator<Item = Self> {
+            [$(Self::$variant),*].into_iter()
+        }
+
+        $visibility fn $lookup(self) -> $entry {
+            match self { $(Self::$variant => $value,)* }
+        }
+    };
+}
+
 pub mod availability;
 pub mod bottleneck;
 pub(crate) mod concurrency;

@@ -143,17 +143,6 @@ pub(crate) fn without_sales(sales: &[Nanos], from: Nanos, until: Option<Nanos>) 
     beginning.map(|pair| pair[1] - pair[0]).max().map(|longest| longest as f64 / 1e9)
 }
 
-/// The longest time without a sale, from and to in whole seconds: none when every second has one, or none was ever sold. Reports use
-/// the outage of writes instead, which is not rounded to seconds.
-pub fn longest_without_sales(seconds: &[SecondResult]) -> Option<(u64, u64)> {
-    let last = seconds.iter().rposition(|second| second.sold > 0)?;
-    // After the last sale the event may simply be sold out.
-    let parts = seconds[..last].chunk_by(|one, next| (one.sold == 0) == (next.sold == 0));
-    let gaps = parts.filter(|part| part[0].sold == 0).map(|gap| (gap[0].second, gap[0].second + gap.len() as u64));
-    // Of several that are as long, the first.
-    gaps.rev().max_by_key(|(from, until)| until - from)
-}
-
 #[cfg(test)]
 mod tests {
     use ticketcd_history::MemberIndex;
@@ -193,15 +182,5 @@ mod tests {
         assert_eq!(during(2, Some(3)), Some(6.0));
         assert_eq!(during(1, None), Some(20.0));
         assert_eq!((during(0, Some(2)), during(30, None)), (None, None));
-    }
-
-    #[test]
-    fn the_longest_time_without_sales_ends_before_the_last_sale() {
-        let seconds = |sold: &[u64]| {
-            sold.iter().zip(0..).map(|(sold, second)| SecondResult { second, sold: *sold, ..SecondResult::default() }).collect::<Vec<_>>()
-        };
-        assert_eq!(longest_without_sales(&seconds(&[5, 0, 3, 0, 0, 1, 0, 0, 0])), Some((3, 5)));
-        assert_eq!(longest_without_sales(&seconds(&[5, 5])), None);
-        assert_eq!(longest_without_sales(&seconds(&[0, 0])), None);
     }
 }
