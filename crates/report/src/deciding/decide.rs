@@ -124,7 +124,12 @@ fn describe_inconclusive(finding: &Finding) -> String {
         (None, Some(reason)) => format!(" {reason}"),
         (None, None) => String::new(),
     };
-    format!("The check `{}` is inconclusive.{why}", finding.name)
+    inconclusive_sentence(&finding.name) + &why
+}
+
+/// The sentence that begins the reason for an inconclusive check. `result.json` stores reasons as text, so reports recognise them by it.
+pub(crate) fn inconclusive_sentence(check: &str) -> String {
+    format!("The check `{check}` is inconclusive.")
 }
 
 /// Why the run is invalid. A truncated record is not judged here: the checks report the missing evidence.

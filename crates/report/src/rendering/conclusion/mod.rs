@@ -11,6 +11,7 @@ use ticketcd_judge::core::cause::Standing;
 use ticketcd_judge::core::verdict::{Anomaly, AnomalyGroup, Finding, Verdict};
 
 pub use self::shop::{Oversold, oversold};
+use crate::deciding::decide::inconclusive_sentence;
 use crate::deciding::objectives::ObjectiveOutcome;
 use crate::deciding::result::{RunResult, RunVerdict, groups};
 use crate::deciding::waivers::{self, WaiverState};
@@ -148,7 +149,7 @@ fn unknown(result: &RunResult) -> Conclusion<'_> {
     let mut conclusion = with_reasons("No violation was found, but there is not enough evidence for a pass.", &[]);
     let mut checks = Vec::new();
     for reason in &result.reasons {
-        let check = reason.strip_prefix("The check `").and_then(|rest| rest.split_once('`')).map(|(name, _)| name);
+        let check = check_infos().iter().map(|check| check.name).find(|check| reason.starts_with(&inconclusive_sentence(check)));
         checks.extend(check);
         if check.is_none() || checks.len() <= UNKNOWN_CHECKS_MAX {
             conclusion.details.push(as_sentence(reason));
