@@ -4,6 +4,7 @@
 //! [`Format`].
 
 use askama::filters::{Html, escape};
+use itertools::Itertools as _;
 use ticketcd_base::terminal::{Screen, TITLE};
 
 use crate::table::{Table, Tone, plain};
@@ -17,35 +18,25 @@ pub(crate) enum Format {
 
 pub(crate) enum Block {
     /// The outcome, and the sentences that explain it. The `subject` is the title in Markdown, and the name for screen readers in HTML.
-    Verdict {
-        subject: String,
-        word: String,
-        tone: Tone,
-        sentences: Vec<String>,
-    },
+    Verdict { subject: String, word: String, tone: Tone, sentences: Vec<String> },
     /// A heading that only HTML shows.
     Heading(&'static str),
     /// The title of a section, and its first sentence without a full stop.
     Section(&'static str, String),
+    /// A terminal indents it by two columns.
     Paragraph(String),
     /// A paragraph that a terminal wraps behind `lead`, such as an indentation or a number.
-    Line {
-        lead: String,
-        text: String,
-    },
+    Line { lead: String, text: String },
     /// A paragraph in small print.
     Aside(String),
     /// A label and its text. On a terminal, an empty label continues the one above.
     Labelled(&'static str, String),
+    /// A bulleted list.
     List(Vec<String>),
     /// A table, and the number of columns by which a terminal indents it.
     Table(Table, usize),
     /// Blocks that the reader can expand. A terminal always shows them.
-    Folded {
-        summary: &'static str,
-        is_open: bool,
-        blocks: Vec<Block>,
-    },
+    Folded { summary: &'static str, is_open: bool, blocks: Vec<Block> },
     /// An empty line on a terminal.
     Gap,
     /// Text that is already laid out and escaped for its output.
@@ -63,15 +54,10 @@ pub(crate) fn spaced_table(table: Table) -> Vec<Block> {
 
 /// The blocks on a terminal, where a label and the space behind it take `label_columns`.
 pub(crate) fn terminal(blocks: Vec<Block>, screen: Screen, label_columns: usize) -> String {
-    let lead =
-        |style, word: &str, columns: usize| format!("  {}{}", screen.paint(style, word), " ".repeat(columns.saturating_sub(word.len())));
     let write = |block| match block {
-        Block::Verdict { word, tone, sentences, .. } => {
-            let columns = label_columns.max(word.len() + 2);
-            verdict_column(&lead(tone.style, &word.to_uppercase(), columns), &" ".repeat(2 + columns), &sentences, screen)
-        }
+        Block::Verdict { word, tone, sentences, .. } => verdict_on_terminal(&word, tone, &sentences, screen, label_columns),
         Block::Heading(_) => String::new(),
-        Block::Section(title, text) => format!("\n{}", screen.wrapped(&lead(TITLE, title, label_columns), &text)),
+        Block::Section(title, text) => format!("\n{}", screen.wrapped(&painted_lead(title, TITLE, label_columns, screen), &text)),
         Block::Paragraph(text) | Block::Aside(text) => screen.wrapped("  ", &text),
         Block::Line { lead, text } => screen.wrapped(&lead, &text),
         Block::Labelled(label, text) => screen.wrapped(&format!("  {label:<label_columns$}"), &text),
@@ -84,16 +70,21 @@ pub(crate) fn terminal(blocks: Vec<Block>, screen: Screen, label_columns: usize)
     blocks.into_iter().map(write).collect()
 }
 
-/// The first sentence behind `lead`, and the others behind `indent`. A command at the end of a sentence gets a line of its own and is
-/// not wrapped, because it would then be pasted as several commands.
-fn verdict_column(lead: &str, indent: &str, sentences: &[String], screen: Screen) -> String {
-    let write =
-        |(sentence, lead): (&String, &str)| match sentence.split_once(": `").and_then(|(text, rest)| Some((text, rest.strip_suffix('`')?)))
-        {
-            Some((text, command)) => format!("{}{indent}  {command}\n", screen.wrapped(lead, &format!("{text}:"))),
-            None => screen.wrapped(lead, sentence),
-        };
-    sentences.iter().zip([lead].into_iter().chain(std::iter::repeat(indent))).map(write).collect()
+/// A word in a style, padded to `columns`.
+fn painted_lead(word: &str, style: anstyle::Style, columns: usize, screen: Screen) -> String {
+    format!("  {}{}", screen.paint(style, word), " ".repeat(columns.saturating_sub(word.len())))
+}
+
+/// The verdict's word, and its sentences in one column behind it.
+fn verdict_on_terminal(word: &str, tone: Tone, sentences: &[String], screen: Screen, label_columns: usize) -> String {
+    let columns = label_columns.max(word.len() + 2);
+    let (first, indent) = (painted_lead(&word.to_uppercase(), tone.style, columns, screen), " ".repeat(2 + columns));
+    // A command at the end of a sentence gets a line of its own. If it were wrapped, it would be pasted as several commands.
+    let write = |(sentence, lead): (&String, &String)| match sentence.strip_suffix('`').and_then(|text| text.split_once(": `")) {
+        Some((text, command)) => format!("{}{indent}  {command}\n", screen.wrapped(lead, &format!("{text}:"))),
+        None => screen.wrapped(lead, sentence),
+    };
+    sentences.iter().zip([&first].into_iter().chain(std::iter::repeat(&indent))).map(write).collect()
 }
 
 pub(crate) fn markdown(blocks: Vec<Block>) -> String {
@@ -104,7 +95,7 @@ pub(crate) fn markdown(blocks: Vec<Block>) -> String {
         document.extend((!document.is_empty() && !document.ends_with("\n\n")).then_some('\n'));
         document += &match block {
             Block::Verdict { subject, word, sentences, .. } => {
-                format!("## {}: {}{}", plain(&subject), paragraph(&word), sentences.iter().map(paragraph).collect::<String>())
+                format!("## {}: {}{}", plain(&subject), paragraph(&word), sentences.iter().map(paragraph).join(""))
             }
             Block::Heading(_) | Block::Gap => String::new(),
             Block::Section(label, text) | Block::Labelled(label, text) => format!("**{label}:** {}", paragraph(&text)),
@@ -124,11 +115,8 @@ pub(crate) fn html(blocks: Vec<Block>) -> String {
     let paragraph = |text: &String| format!("\n<p>{}</p>", escape_html(text));
     let write = |block| match block {
         Block::Verdict { subject, word, tone: Tone { class, .. }, sentences } => {
-            let (word, sentences) = (escape_html(&word), sentences.iter().map(paragraph).collect::<String>());
-            format!(
-                "<section class=\"verdict {class}\" aria-label=\"{}\">\n<strong>{word}</strong>{sentences}\n</section>",
-                escape_html(&subject)
-            )
+            let (subject, word, sentences) = (escape_html(&subject), escape_html(&word), sentences.iter().map(paragraph).join(""));
+            format!("<section class=\"verdict {class}\" aria-label=\"{subject}\">\n<strong>{word}</strong>{sentences}\n</section>")
         }
         Block::Heading(title) => format!("\n\n<h2>{title}</h2>"),
         Block::Section(title, text) => format!("\n<h2 id=\"{}\">{title}</h2>{}", title.to_lowercase(), paragraph(&(text + "."))),
@@ -136,7 +124,7 @@ pub(crate) fn html(blocks: Vec<Block>) -> String {
         Block::Aside(text) => format!("\n<p class=\"soft\">{}</p>", escape_html(&text)),
         Block::Labelled(label, text) => format!("\n<p><b>{label}:</b> {}</p>", escape_html(&text)),
         Block::List(items) => {
-            format!("\n<ul>\n{}</ul>", items.iter().map(|item| format!("<li>{}</li>\n", escape_html(item))).collect::<String>())
+            format!("\n<ul>\n{}</ul>", items.iter().map(|item| format!("<li>{}</li>\n", escape_html(item))).join(""))
         }
         Block::Table(table, _) => format!("\n{table}"),
         Block::Folded { summary, is_open, blocks } => {

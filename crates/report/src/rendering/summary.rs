@@ -180,8 +180,8 @@ impl<'run> Summary<'run> {
         }
         self.labelled_group(program::lines(result));
         if !is_terminal {
-            let members = counted(result.members.len() as u64, "member");
-            self.paragraph(format!("{}, etcd {}, {members}, seed {}.", result.strategy, result.etcd_version, result.seed));
+            let (RunResult { strategy, etcd_version, seed, .. }, members) = (result, counted(result.members.len() as u64, "member"));
+            self.blocks.push(Block::Paragraph(format!("{strategy}, etcd {etcd_version}, {members}, seed {seed}.")));
         } else if result.load.achieved == 0 && matches!(result.verdict, RunVerdict::Invalid | RunVerdict::ProgramFailed) {
             return self.blocks.push(Block::Gap);
         }
@@ -229,10 +229,6 @@ impl<'run> Summary<'run> {
         blocks.extend(labelled(self.result.coverage.lines()));
         blocks.extend(spaced_table(load_lines::as_table(load_lines::details(self.result))));
         self.blocks.push(Block::Folded { summary: "Checks, objectives and details", is_open: false, blocks });
-    }
-
-    fn paragraph(&mut self, text: String) {
-        self.blocks.push(Block::Paragraph(text));
     }
 
     fn line(&mut self, lead: &str, text: &str) {
@@ -302,14 +298,14 @@ impl<'run> Summary<'run> {
         for cause @ Cause { finding, group, example } in &conclusion.causes {
             self.blocks.push(Block::Gap);
             self.anomaly(example);
-            let log = cause.log_location(self.result);
-            self.paragraph(log.map_or_else(|| frequency(finding, group), |log| format!("See {log} in the run directory.")));
+            let log = cause.log_location(self.result).map(|log| format!("See {log} in the run directory."));
+            self.blocks.push(Block::Paragraph(log.unwrap_or_else(|| frequency(finding, group))));
             let bug = group.known_bug.as_deref().and_then(KnownBug::named).filter(|_| is_terminal);
             self.blocks.extend(bug.map(|bug| Block::Verbatim(known_bug(bug, finding, self.screen))));
         }
         if is_terminal && conclusion.failed_checks.len() > 1 {
             self.blocks.extend(conclusion.causes.is_empty().then_some(Block::Gap));
-            self.paragraph(format!("Failed checks: {}.", conclusion.failed_checks.join(", ")));
+            self.blocks.push(Block::Paragraph(format!("Failed checks: {}.", conclusion.failed_checks.join(", "))));
         }
     }
 
@@ -351,7 +347,7 @@ impl<'run> Summary<'run> {
         self.title("Capacity", &if self.format == Format::Html { capitalized(&sentence) } else { sentence });
         match self.format {
             Format::Terminal if capacity.limited_by.by != LimitKind::NotKnown => self.blocks.push(Block::Labelled("", bottleneck)),
-            Format::Html => self.paragraph(bottleneck + "."),
+            Format::Html => self.blocks.push(Block::Paragraph(bottleneck + ".")),
             _ => {}
         }
         self.blocks.extend(chart.map(Block::Verbatim));
