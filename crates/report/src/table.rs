@@ -93,7 +93,7 @@ impl Table {
         self.rows.push(Row { class, link, cells });
     }
 
-    /// The table on a terminal, indented by so many blanks; nothing without rows.
+    /// The table on a terminal, indented by `indent` columns; nothing without rows.
     pub(super) fn on(&self, screen: Screen, indent: usize) -> String {
         let headings: Vec<&str> = self.columns.iter().map(|column| column.heading.as_str()).collect();
         let mut table = terminal::Table::new(&headings).indented(indent);

@@ -23,7 +23,7 @@ use crate::table::Table;
 
 /// Operations that may fail, and that may be left out because every buyer is busy.
 const LOST_SHARE_MAX: f64 = 0.01;
-/// A cluster that leaves so many operations undone has more than it can take. A latency that is too high may come from a single stall.
+/// A cluster that leaves this share of its operations undone is overloaded. A latency that is too high may come from a single stall.
 const OVERLOAD_SHARE: f64 = 0.1;
 
 /// Version of the shape of `capacity.json`. It grows when a field changes its meaning or goes; new fields may come any time.
@@ -143,11 +143,11 @@ pub(crate) fn result(
     let mut search = Search::from_first(steps.first()?.offered_per_second);
     steps.iter().for_each(|step| search.observe_at(step.offered_per_second, outcome(step)));
     let highest_met = steps.iter().filter(|step| step.missed.is_empty()).map(|step| step.offered_per_second).reduce(f64::max);
-    // The estimate may lie above every rate that was met, most of all after few steps. The response is a measurement.
+    // The estimate may lie above every rate that was met, most of all after few steps. The reported capacity must be a measured rate.
     let estimate = search.quantile(0.5);
     let per_second = highest_met.map(|met| met.min(estimate));
     let is_cut_short = !search.is_over && highest_met.is_some_and(|met| met < estimate);
-    // Where something was missed just above the response.
+    // Where something was missed just above the capacity.
     let above = steps.iter().enumerate().filter(|(_, step)| !step.missed.is_empty() && step.offered_per_second > per_second.unwrap_or(0.0));
     let there = above.min_by(|(_, one), (_, other)| one.offered_per_second.total_cmp(&other.offered_per_second));
     let limited_by = there.and_then(|(index, _)| {
@@ -164,7 +164,7 @@ pub(crate) fn result(
     let limited_by = limited_by.unwrap_or_default();
     Some(CapacityResult {
         per_second,
-        interval_per_second: per_second.and_then(|response| interval(&search, &steps, response)),
+        interval_per_second: per_second.and_then(|capacity| interval(&search, &steps, capacity)),
         missed_at_per_second: there.map(|(_, step)| step.offered_per_second),
         is_confirmed: search.is_over,
         is_lower_bound: there.is_none() || is_cut_short || matches!(limited_by.by, LimitKind::OwnClient | LimitKind::OtherPrograms),
@@ -174,17 +174,17 @@ pub(crate) fn result(
     })
 }
 
-/// The interval around the response, if steps bound it: above the highest rate that was missed, the search has only its assumptions.
-fn interval(search: &Search, steps: &[CapacityStep], response: f64) -> Option<(f64, f64)> {
+/// The interval around the capacity, if steps bound it: above the highest rate that was missed, the search has only its assumptions.
+fn interval(search: &Search, steps: &[CapacityStep], capacity: f64) -> Option<(f64, f64)> {
     let highest_missed = steps.iter().filter(|step| !step.missed.is_empty()).map(|step| step.offered_per_second).reduce(f64::max)?;
     let high = search.quantile(0.95);
-    (high <= highest_missed).then(|| (search.quantile(0.05).min(response), high))
+    (high <= highest_missed).then(|| (search.quantile(0.05).min(capacity), high))
 }
 
 impl CapacityResult {
-    /// The response: `812/s; at 870/s purchase.response.p99 was 61 ms`.
+    /// The result in words: `812/s; at 870/s purchase.response.p99 was 61 ms`.
     pub(crate) fn sentence(&self) -> String {
-        let response = match (self.per_second, self.is_lower_bound) {
+        let capacity = match (self.per_second, self.is_lower_bound) {
             (None, _) => "no rate was held".to_owned(),
             (Some(held), true) => format!("at least {}", rate(held)),
             (Some(held), false) => rate(held),
@@ -192,7 +192,7 @@ impl CapacityResult {
         let interval = self.interval_per_second.map(|(low, high)| format!(" ({} to {})", whole(low), rate(high))).unwrap_or_default();
         let confirmed = if self.is_confirmed || self.per_second.is_none() { "" } else { " (the load ended before that was confirmed)" };
         let above = self.missed_at_per_second.map(|missed| format!("; missed at {}: {}", rate(missed), self.missed.join(", ")));
-        format!("{response}{interval}{confirmed}{}", above.unwrap_or_default())
+        format!("{capacity}{interval}{confirmed}{}", above.unwrap_or_default())
     }
 
     /// The steps by their rates: latency and failures against what was offered.
@@ -220,7 +220,7 @@ mod tests {
     use crate::measuring::operations::Sample;
     use crate::measuring::windows::SECOND;
 
-    /// The result of a search of at most so many steps, on a cluster that sheds half of any load above its limit.
+    /// The result of a search of a limited number of steps, on a cluster that sheds half of any load above its limit.
     fn searched(limit: f64, steps_max: u64) -> CapacityResult {
         let mut statistics = Statistics::default();
         let mut search = Search::new(1_000.0);
@@ -245,10 +245,10 @@ mod tests {
     }
 
     #[test]
-    fn no_figure_of_the_answer_exceeds_what_was_measured() {
+    fn no_figure_of_the_result_exceeds_what_was_measured() {
         for (limit, steps) in [300.0, 720.0, 1_500.0].into_iter().cartesian_product(1..=20) {
             let capacity = searched(limit, steps);
-            assert!(capacity.per_second.is_none_or(|response| response <= limit), "{capacity:?}");
+            assert!(capacity.per_second.is_none_or(|found| found <= limit), "{capacity:?}");
             if let Some((low, high)) = capacity.interval_per_second {
                 assert!((low..=high).contains(&capacity.per_second.unwrap()), "{capacity:?}");
                 assert!(capacity.steps.iter().any(|step| step.offered_per_second >= high), "{capacity:?}");

@@ -134,7 +134,7 @@ pub(crate) fn inconclusive_sentence(check: &str) -> String {
 
 /// Why the run is invalid. A truncated record is not judged here: the checks report the missing evidence.
 fn reasons_invalid(statistics: &Statistics) -> Vec<String> {
-    // An obstacle comes first: it may be why a step failed or a fault was not injected.
+    // An environment failure comes first: it may be why a step failed or a fault was not injected.
     let mut reasons = statistics.environment_failures.reasons();
     reasons.extend_from_slice(&statistics.invalid);
     if !statistics.ended || statistics.interrupted {
@@ -203,7 +203,7 @@ fn nothing_sold(load: &LoadResult) -> Option<String> {
     })
 }
 
-/// Where most operations fail and no fault explains it, the checks cover only the few that were carried out.
+/// Where most operations fail and no fault explains it, the checks cover only the few that succeeded.
 fn most_failed(statistics: &Statistics) -> Option<String> {
     let statistics::Ended { all, failed } = statistics.undisturbed();
     (failed as f64 > FAILED_SHARE_MAX * all as f64).then(|| {
@@ -443,6 +443,6 @@ mod tests {
         let mut during_a_fault = load_of(OrderOutcome::Unknown);
         during_a_fault.timeline.faults.push(FaultHistory { from: Some(5), ..FaultHistory::default() });
         assert_eq!(decided(&pass, &during_a_fault).verdict, RunVerdict::Pass, "the fault explains it");
-        assert_eq!(decided(&pass, &load_of(OrderOutcome::SoldOut)).verdict, RunVerdict::Pass, "an answer is no failure");
+        assert_eq!(decided(&pass, &load_of(OrderOutcome::SoldOut)).verdict, RunVerdict::Pass, "sold out is a response, not a failure");
     }
 }

@@ -188,7 +188,7 @@ pub fn is_divergence_waived(waivers: &[WaiverResult]) -> bool {
     divergence_waiver(waivers).is_some()
 }
 
-/// The waiver under which members differed: it names the check, or covers the aftermath of a known bug.
+/// The waiver under which members differed: it names the check, or covers the follow-on failures of a known bug.
 fn divergence_waiver(waivers: &[WaiverResult]) -> Option<&WaiverResult> {
     let makes_members_differ =
         |waiver| cut_short_by(std::slice::from_ref(waiver)).is_some_and(|bug| bug.follow_on == Some(FollowOnFailures::MembersDiffer));
@@ -200,7 +200,7 @@ pub fn waiver_of<'run>(waivers: &'run [WaiverResult], finding: &Finding, group: 
     waivers.iter().find(|waiver| waiver.state == WaiverState::Waived && waiver.covers(finding, group))
 }
 
-/// The bug that was waived together with its aftermath. Some checks lack evidence from then on: see [`KnownBug::can_starve`].
+/// The bug that was waived together with its follow-on failures. Some checks lack evidence from then on: see [`KnownBug::can_starve`].
 pub fn cut_short_by(waivers: &[WaiverResult]) -> Option<&'static KnownBug> {
     let waived = waivers.iter().filter(|waiver| waiver.check == Known::ANY_CHECK && waiver.state == WaiverState::Waived);
     waived.filter_map(|waiver| KnownBug::named(&waiver.issue)).find(|bug| bug.follow_on.is_some())

@@ -1,7 +1,7 @@
 //! What limited the run, decided from figures that were taken during the counted load.
 //!
 //! It is a diagnosis and no verdict: each threshold is a judgement, and is documented with its reason. When nothing was
-//! measured, the response is that it is not known.
+//! measured, the bottleneck is reported as not known.
 
 use itertools::Itertools as _;
 use schemars::JsonSchema;
@@ -14,7 +14,7 @@ use crate::numbers::{count, counted, mebibytes, milliseconds, percent};
 /// a load that could use more, between one wake-up and the next.
 const PROCESSORS_BUSY_SHARE: f64 = 0.85;
 
-/// A member that takes so many times as long as any other, and at least so long, is what its clients wait for, and everybody when it leads.
+/// A member that exceeds both this ratio to the others and this duration slows its clients down, and all clients when it leads.
 const SLOWER: f64 = 4.0;
 const SLOW_MS: f64 = 5.0;
 
@@ -141,7 +141,7 @@ pub fn decide(resources: &ResourcesResult, pressure: &Pressure) -> LimitResult {
     let mut near = near.into_iter().flatten();
     let (by, sentence) = match requested_and_reached(pressure) {
         Some(met) if quota(&resources.members).is_none() => (LimitKind::Nothing, format!("nothing: {met}")),
-        _ => near.next().unwrap_or_else(|| (LimitKind::ResponseTime, answer_time(resources, pressure))),
+        _ => near.next().unwrap_or_else(|| (LimitKind::ResponseTime, response_time(resources, pressure))),
     };
     LimitResult { by, sentence, also: near.map(|(_, sentence)| sentence).collect() }
 }
@@ -295,7 +295,7 @@ fn apply_loop(resources: &ResourcesResult) -> Option<(LimitKind, String)> {
     (wait >= SLOW_MS && wait >= PROPOSAL_TIME_SHARE * proposal).then(|| (LimitKind::Apply, sentence()))
 }
 
-/// A member that has quick disks and answers at once, and whose proposals take long all the same, waits for the network if the round trip
+/// A member that has quick disks and responds at once, and whose proposals take long all the same, waits for the network if the round trip
 /// to its peers accounts for that time.
 fn network(resources: &ResourcesResult) -> Option<(LimitKind, String)> {
     let members = &resources.members;
@@ -320,7 +320,7 @@ fn part_of_a_purchase(part_ms: Option<f64>, pressure: &Pressure) -> Option<f64> 
     (share >= PURCHASE_TIME_SHARE).then_some(share.min(1.0))
 }
 
-fn answer_time(resources: &ResourcesResult, pressure: &Pressure) -> String {
+fn response_time(resources: &ResourcesResult, pressure: &Pressure) -> String {
     let purchase = pressure.purchase_ms.map(|median| format!(" (median {})", milliseconds(median))).unwrap_or_default();
     let mut figures = Vec::new();
     figures.extend(resources.host.as_ref().map(|host| format!("CPUs {:.0}% busy", host.busy_percent)));
@@ -391,7 +391,7 @@ mod tests {
     }
 
     #[test]
-    fn when_nothing_is_near_its_limit_it_is_the_answers() {
+    fn when_nothing_is_near_its_limit_it_is_the_response_time() {
         assert_limit(&calm(), &pressed(), LimitKind::ResponseTime, &["10 ms", "30% busy", "1.0 ms"]);
     }
 

@@ -210,7 +210,7 @@ impl Coverage {
         self.exercised.iter().any(|exercised| exercised.guarantee == guarantee)
     }
 
-    /// The situations that were reached and those that were not, a line each with its label.
+    /// The coverage points that were reached and those that were not, a line each with its label.
     pub(crate) fn coverage_point_lines(&self) -> Vec<(&'static str, String)> {
         let names = |is_reached: bool| {
             CoveragePoint::all().filter(|one| self.coverage_points.contains(one) == is_reached).map(CoveragePoint::name).join(", ")

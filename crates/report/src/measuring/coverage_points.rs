@@ -1,4 +1,4 @@
-//! Situations: the states in which etcd takes another code path. A run has reached one only if its history or a member's log proves that.
+//! Coverage points: states in which etcd takes another code path. A run has reached one only if its history or a member's log proves it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead as _, BufReader, Read as _};
@@ -83,7 +83,7 @@ pub enum CoveragePoint {
     WaiterGaveUp,
 }
 
-/// The messages with which members log that they are in a situation.
+/// The messages with which members log that they have reached a coverage point.
 const LOGGED: [(&str, CoveragePoint); 8] = [
     ("created a new WAL segment", CoveragePoint::WalCut),
     ("repaired WAL", CoveragePoint::WalRepaired),
@@ -127,7 +127,7 @@ impl CoveragePoint {
     });
 }
 
-/// Finds the situations of a run.
+/// Finds the coverage points of a run.
 #[derive(Default)]
 pub(crate) struct CoveragePoints {
     reached: BTreeSet<CoveragePoint>,

@@ -18,13 +18,13 @@ use crate::measuring::latency::{Clock, LatencyLine, Timed, empty_histogram, line
 #[derive(Default)]
 pub(crate) struct Deliveries {
     is_counted: bool,
-    /// Writes that were sent and are not answered.
+    /// Writes that were sent and have no response yet.
     sent: FxHashMap<CallId, Nanos>,
     /// The member of each collector's subscription.
     collectors: FxHashMap<u32, MemberIndex>,
     /// Writes that not every member has delivered, with how many have.
     written: FxHashMap<Revision, (Nanos, usize)>,
-    /// What was delivered before its write was answered.
+    /// What was delivered before the response to its write.
     early: FxHashMap<Revision, Vec<(MemberIndex, Nanos)>>,
     latencies: BTreeMap<MemberIndex, Histogram<u64>>,
 }

@@ -1,4 +1,4 @@
-//! When members did not answer while the members' etcd was replaced.
+//! When members did not respond while the members' etcd was replaced.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ pub(crate) const CLUSTER_VERSION: &str = "cluster_version";
 #[derive(Debug, Default)]
 pub(crate) struct Downtime {
     has_steps: bool,
-    /// From when to when members did not answer.
+    /// From when to when members did not respond.
     silent: BTreeMap<MemberIndex, Vec<(Nanos, Option<Nanos>)>>,
 }
 
@@ -39,7 +39,7 @@ impl Downtime {
         }
     }
 
-    /// How long a member did not answer within a span; unknown when no sample fell into that time.
+    /// How long a member did not respond within a span; unknown when no sample fell into that time.
     pub(crate) fn silence(&self, member: MemberIndex, from: Nanos, until: Nanos) -> Option<Nanos> {
         let within = |(since, responded): &(Nanos, Option<Nanos>)| responded.unwrap_or(until).min(until).saturating_sub((*since).max(from));
         let silence = self.silent.get(&member).into_iter().flatten().map(within).sum();
@@ -56,8 +56,8 @@ mod tests {
     #[test]
     fn how_long_a_member_was_silent_is_unknown_when_nobody_asked() {
         let mut record = Downtime::default();
-        let mut asked = |at: Nanos, responses: bool| {
-            record.sample(&MemberSample { member: MemberIndex(0), at, status: responses.then(MemberStatus::default), took: 0 });
+        let mut asked = |at: Nanos, responds: bool| {
+            record.sample(&MemberSample { member: MemberIndex(0), at, status: responds.then(MemberStatus::default), took: 0 });
         };
         asked(100, true);
         asked(300, false);

@@ -1,6 +1,6 @@
 //! What kept the load from happening although etcd worked: credentials, the quota, or a limit of this machine.
 //!
-//! Checks see only the requests that were carried out, so such a run would pass without having tested its scenario. It is invalid instead.
+//! Checks see only the requests that were executed, so such a run would pass without having tested its scenario. It is invalid instead.
 //! Errors that etcd returns for the content of a request, such as a compacted revision, are responses under test and no environment failure.
 
 use std::collections::BTreeMap;
@@ -19,7 +19,7 @@ use crate::measuring::failures::FailedRequest;
 use crate::measuring::windows::{FOLLOW_ON_TIME, Timeline};
 use crate::numbers::{count, counted};
 
-/// The share of the operations of one kind that a transient obstacle may stop. A few do not change what a run shows.
+/// The share of the operations of one kind that a transient environment failure may stop. A few do not change what a run shows.
 const STOPPED_SHARE_MAX: f64 = 0.05;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -107,9 +107,9 @@ impl Occurrences {
 /// The environment failures of a run that no fault explains.
 #[derive(Debug, Default)]
 pub struct EnvironmentFailures {
-    /// Requests that met a fatal obstacle.
+    /// Requests that met a fatal environment failure.
     requests: BTreeMap<EnvironmentFailure, Occurrences>,
-    /// Operations of the counted load that a transient obstacle stopped, by their kind.
+    /// Operations of the counted load that a transient environment failure stopped, by their kind.
     stopped: BTreeMap<(EnvironmentFailure, Purpose), Occurrences>,
     /// All operations of the counted load, by their kind.
     operations: BTreeMap<Purpose, u64>,
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_about_the_request_itself_is_no_obstacle() {
+    fn an_error_about_the_request_itself_is_no_environment_failure() {
         for error in [
             "mvcc: required revision has been compacted",
             "mvcc: required revision is a future revision",

@@ -117,7 +117,7 @@ pub struct FailedAttempt {
 }
 
 impl FailedAttempt {
-    /// The positions of the faults that can explain this failure, the likeliest first. The aftermath of a fault counts only if no
+    /// The positions of the faults that can explain this failure, the likeliest first. A recently healed fault counts only if no
     /// active fault can explain it.
     pub(crate) fn faults(&self, timeline: &Timeline) -> Vec<usize> {
         let near = timeline.faults.iter().enumerate().filter(|(_, fault)| fault.is_near(self.sent, self.done) && self.can_be_due_to(fault));

@@ -1,6 +1,6 @@
 //! Operations that failed: the cluster refused them, did not respond in time, or could not be reached.
 //!
-//! What a shop answers is no failure: an order that finds too few tickets, or loses them to another buyer, was processed correctly.
+//! An order that the shop declines has not failed. It found too few tickets or lost them to another buyer, which is correct processing.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
@@ -30,16 +30,16 @@ const UNCLAIMED_MAX: usize = 1_024;
 /// How an operation failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Failure {
-    /// It was not carried out.
+    /// It was not executed.
     Refused,
-    /// It ended with an error after which it is not known whether it was carried out.
+    /// It ended with an error after which it is not known whether it was executed.
     Error,
     /// There was no response in time.
     NoResponse,
 }
 
 impl Failure {
-    /// Whether it is not known if the operation was carried out.
+    /// Whether it is not known if the operation was executed.
     pub fn is_unknown(self) -> bool {
         self != Self::Refused
     }
@@ -381,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_shop_answers_is_no_failure() {
+    fn an_order_that_the_shop_declines_has_not_failed() {
         let mut failures = Failures::default();
         let order = OrderKey { buyer: 1, sequence: 1 };
         let rejected = |cause| OrderOutcome::Rejected { reason: String::new(), cause };

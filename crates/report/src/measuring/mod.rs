@@ -1,6 +1,6 @@
 //! What happened in a run, in numbers: load, latency, availability, resources and coverage, gathered from its events.
 
-/// Defines `all` and a lookup method for an enum from one table. The lookup is a `match`, so the compiler rejects a table that lacks a variant.
+/// Defines `all` and a lookup method for an enum from one table. The lookup is a `match`, so a missing variant does not compile.
 macro_rules! variant_table {
     ($visibility:vis fn $lookup:ident() -> $entry:ty { $($variant:ident => $value:expr,)* }) => {
         $visibility fn all() -> impl Iterator<Item = Self> {

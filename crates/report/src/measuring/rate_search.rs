@@ -1,11 +1,11 @@
 //! The search for the highest rate that a cluster holds.
 //!
 //! A single stall spoils a step, and near the limit chance decides: a search that believes every step ends anywhere. This one keeps a
-//! probability for every rate that may be the response, as psychophysics does to find a threshold of perception (QUEST, Watson and Pelli
+//! probability for every rate that may be the capacity, as psychophysics does to find a threshold of perception (QUEST, Watson and Pelli
 //! 1983), and takes the next step where it tells most.
 //!
 //! Which rate comes next depends only on how the steps before it went, so that the run and everyone who reads its record come to the
-//! same response.
+//! same capacity.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -16,24 +16,24 @@ use crate::measuring::latency::Statistic;
 /// The first rate, as a share of what buyers reach who do not think.
 const FIRST_SHARE: f64 = 0.7;
 
-/// The responses that are possible: so many of this ratio, below the first rate and above.
+/// The candidates for the capacity differ by this ratio. `BELOW` of them lie below the first rate, and `ABOVE` above it.
 const RATIO: f64 = 1.01;
 const BELOW: i32 = 460;
 const ABOVE: i32 = 140;
 
-/// How many times less likely a response is before any step, for each factor of e between it and the first rate.
+/// How many times less likely a candidate is before any step, for each factor of e between it and the first rate.
 const FARTHER: f64 = 2.7;
 
-/// The response is held in nine of ten steps.
+/// The capacity is held in nine of ten steps.
 const HELD_ODDS: f64 = 9.0;
-/// At this many times the response it is one of two.
+/// At this multiple of the capacity, one of two steps is held.
 const EVEN: f64 = 1.11;
 
 /// Steps whose outcome has another cause than their rate: a stall of the machine, or luck.
 const BY_CHANCE: f64 = 0.04;
 const BY_CHANCE_OVERLOADED: f64 = 0.005;
 
-/// The response is confirmed when it is known to so much, or after so many steps.
+/// The capacity is confirmed once it is known to within this factor, or after `STEPS_MAX` steps.
 const KNOWN_TO: f64 = 1.08;
 const STEPS_MAX: u32 = 14;
 
@@ -99,12 +99,12 @@ pub enum StepOutcome {
 /// The search for the highest rate, operations a second.
 #[derive(Clone, Debug)]
 pub struct Search {
-    /// Each rate that may be the response, with its probability.
-    responses: Vec<(f64, f64)>,
+    /// Each rate that may be the capacity, with its probability.
+    candidates: Vec<(f64, f64)>,
     /// The rate of the next step.
     rate: f64,
     steps: u32,
-    /// Whether a longer step has confirmed the answer.
+    /// Whether a longer step has confirmed the capacity.
     pub(crate) is_over: bool,
 }
 
@@ -116,32 +116,32 @@ impl Search {
 
     /// The search whose first step had this rate.
     pub(crate) fn from_first(rate: f64) -> Self {
-        let response = |step: i32| {
+        let candidate = |step: i32| {
             let distance = f64::from(step) * RATIO.ln();
             (rate * distance.exp(), FARTHER.powf(-distance.abs()))
         };
-        Self { responses: (-BELOW..=ABOVE).map(response).collect(), rate, steps: 0, is_over: false }
+        Self { candidates: (-BELOW..=ABOVE).map(candidate).collect(), rate, steps: 0, is_over: false }
     }
 
-    /// The rate of the next step; none when the response is known.
+    /// The rate of the next step; none when the capacity is known.
     pub fn next_rate(&self) -> Option<f64> {
         (!self.is_over && self.rate >= 1.0).then_some(self.rate)
     }
 
-    /// Whether the next step is a longer one, which shows whether the response holds.
+    /// Whether the next step is a longer one, which shows whether the capacity holds.
     pub fn is_confirming(&self) -> bool {
         let is_known = self.quantile(0.95) <= KNOWN_TO * self.quantile(0.05) || self.steps >= STEPS_MAX;
         is_known && self.steps > 0 && !self.is_over
     }
 
-    /// The rate that the response is below with this probability.
+    /// The rate that the capacity is below with this probability.
     pub(crate) fn quantile(&self, probability: f64) -> f64 {
-        let mut left = probability * self.responses.iter().map(|(_, weight)| weight).sum::<f64>();
-        let found = self.responses.iter().find(|(_, weight)| {
+        let mut left = probability * self.candidates.iter().map(|(_, weight)| weight).sum::<f64>();
+        let found = self.candidates.iter().find(|(_, weight)| {
             left -= weight;
             left <= 0.0
         });
-        found.or(self.responses.last()).map_or(0.0, |(rate, _)| *rate)
+        found.or(self.candidates.last()).map_or(0.0, |(rate, _)| *rate)
     }
 
     /// Takes in how the next step went.
@@ -153,14 +153,14 @@ impl Search {
     pub(crate) fn observe_at(&mut self, rate: f64, outcome: StepOutcome) {
         self.is_over = self.is_confirming() && outcome == StepOutcome::Held;
         let by_chance = if outcome == StepOutcome::Overloaded { BY_CHANCE_OVERLOADED } else { BY_CHANCE };
-        for (response, weight) in &mut self.responses {
+        for (candidate, weight) in &mut self.candidates {
             // The odds fall by a power of the rate, and are even where that is said above.
-            let odds = HELD_ODDS * (*response / rate).powf(HELD_ODDS.ln() / EVEN.ln());
+            let odds = HELD_ODDS * (*candidate / rate).powf(HELD_ODDS.ln() / EVEN.ln());
             let held = (odds / (1.0 + odds)).clamp(by_chance, 1.0 - by_chance);
             *weight *= if outcome == StepOutcome::Held { held } else { 1.0 - held };
         }
         self.steps += 1;
-        // While the response is not known, the step tells most where both outcomes are as likely.
+        // While the capacity is not known, the step tells most where both outcomes are as likely.
         self.rate = if self.is_confirming() { self.quantile(0.5) } else { EVEN * self.quantile(0.5) };
     }
 }
@@ -172,7 +172,7 @@ mod tests {
 
     use super::*;
 
-    /// Searches a cluster that holds this rate in nine of ten steps. Returns the response and the number of steps.
+    /// Searches a cluster that holds this rate in nine of ten steps. Returns the capacity found and the number of steps.
     fn found(peak: f64, holds: f64, seed: u64) -> (f64, u32) {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let mut search = Search::new(peak);
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_is_not_confirmed_becomes_a_lower_one() {
+    fn a_capacity_that_is_not_confirmed_becomes_a_lower_one() {
         let mut search = Search::new(1_000.0);
         while !search.is_confirming() {
             let is_held = search.rate < 600.0;

@@ -236,7 +236,7 @@ impl Samples {
 
 type Figure<'closure, Value> = &'closure dyn Fn(&MemberMetrics) -> Value;
 
-/// What nine of ten answers took at most, in milliseconds. Records of earlier builds do not say.
+/// The 90th percentile of the status response time, in milliseconds. Records of earlier builds do not say.
 fn nine_of_ten(statuses: &[&StatusSample]) -> Option<f64> {
     let took: Vec<Nanos> = statuses.iter().map(|status| status.took).filter(|took| *took > 0).sorted_unstable().collect();
     took.get(took.len() * 9 / 10).map(|nanos| *nanos as f64 / 1e6)

@@ -146,7 +146,7 @@ pub struct LoadResult {
     pub fairness: FairnessResult,
 }
 
-/// One in so many orders makes no difference to a reader.
+/// A share of orders as small as one in this number makes no difference to a reader.
 const NEGLIGIBLE_ONE_IN: u64 = 20;
 
 impl LoadResult {
@@ -320,7 +320,7 @@ pub struct Statistics {
     pub(crate) environment_failures: EnvironmentFailures,
     /// Operations by the seconds in which they were due and ended: a fault may hit one that was due long before it.
     ended_between: FxHashMap<(u64, u64), Ended>,
-    /// Of the failed operations, those that may have been carried out.
+    /// Of the failed operations, those that may have been executed.
     unknown_operations: u64,
     rejected_by: BTreeMap<RejectionCause, u64>,
     /// Orders sold to each buyer who placed one.
@@ -562,7 +562,7 @@ impl Statistics {
 mod tests {
     use super::*;
 
-    /// Operations that began so many microseconds after they were due.
+    /// Operations that began these numbers of microseconds after they were due.
     fn begun(late_us: impl Iterator<Item = u64>) -> Vec<Sample> {
         late_us.map(|late| Sample::new(Purpose::Purchase, 1_000_000, 1_000_000 + late * 1_000, 50_000_000, true)).collect()
     }

@@ -15,7 +15,7 @@ use crate::measuring::leadership::LeadershipLog;
 
 pub(crate) const SECOND: Nanos = 1_000_000_000;
 
-/// How long after a fault was healed its aftermath may still keep buyers busy.
+/// How long after a fault was healed its effects may still keep buyers busy.
 pub(crate) const FOLLOW_ON_TIME: Nanos = 3 * SECOND;
 
 /// A fault, and what really happened.
@@ -212,7 +212,7 @@ impl Timeline {
         Some(Window { name: "steady".to_owned(), from, until, fault: None })
     }
 
-    /// Whether any fault was in force between two moments, with time for its aftermath.
+    /// Whether any fault was in force between two moments, or ended at most `follow_on` before them.
     pub fn disturbed(&self, from: Nanos, until: Nanos, follow_on: Nanos) -> bool {
         self.faults.iter().any(|fault| {
             fault.from.is_some_and(|began| began < until && fault.until.is_none_or(|healed| from < healed.saturating_add(follow_on)))
@@ -253,7 +253,7 @@ pub(crate) fn step_window(index: usize, step: &RateStep) -> Window {
 }
 
 impl FaultHistory {
-    /// Whether it or its aftermath overlaps a request. This is quicker to ask than which of all faults the request belongs to.
+    /// Whether it or the recovery from it overlaps a request. This is quicker to ask than which of all faults the request belongs to.
     pub(crate) fn is_near(&self, sent: Nanos, done: Nanos) -> bool {
         self.from.is_some_and(|from| from <= done) && self.until.is_none_or(|until| sent < until.saturating_add(FOLLOW_ON_TIME))
     }

@@ -12,10 +12,10 @@ use crate::rendering::conclusion::conclusion;
 use crate::rendering::sequence::{caption, diagram};
 use crate::rendering::surroundings::{CallFact, CallKind, Surroundings, Swimlane, gather};
 
-/// Columns before a lane, for the name of its buyer.
+/// Columns before a swimlane, for the name of its buyer.
 const NAME_COLUMNS: usize = 22;
 
-/// Lanes, at most: a class looks at two or three buyers.
+/// Swimlanes, at most: a class looks at two or three buyers.
 const SWIMLANES_MAX: usize = 5;
 
 const BARS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
@@ -42,7 +42,7 @@ fn sequence(walkthrough: &Walkthrough, screen: Screen) -> String {
     format!("\n{}\n  {}\n", screen.wrapped("  ", &format!("{title}. {legend}")), diagram(&walkthrough.steps).join("\n  "))
 }
 
-/// A lane for each buyer, from left to right in time.
+/// A swimlane for each buyer, from left to right in time.
 fn swimlanes(around: &Surroundings, screen: Screen) -> String {
     let (from, until) = around.span();
     let columns = screen.columns().saturating_sub(NAME_COLUMNS + 2).max(20);

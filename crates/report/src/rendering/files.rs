@@ -34,7 +34,7 @@ pub fn write(report: &Report, directory: &Path) -> Result<(), ReportError> {
     let surroundings = &surroundings::gather(&report.directory, &exact.checks).map_err(unreadable)?;
     write_html(directory.join(PAGE), &Page::new(result, surroundings))?;
     file("summary.md", &|output| output.write_all(markdown(result).as_bytes()))?;
-    CapacityFile::of(exact).map_or(Ok(()), |response| file("capacity.json", &|output| write_json(&response, output)))
+    CapacityFile::of(exact).map_or(Ok(()), |capacity| file("capacity.json", &|output| write_json(&capacity, output)))
 }
 
 /// Writes the content of a file.

@@ -312,7 +312,7 @@ fn offered(load: &LoadResult) -> String {
     text
 }
 
-/// The outcome of unanswered orders. The ledger resolves all orders of the run, those of the warm-up and cancellations included.
+/// The outcome of orders without a response. The ledger resolves all orders of the run, including the warm-up and cancellations.
 fn without_response(counted_unknown: u64, checks: &[Finding]) -> String {
     let evidence = |name: &str| of_ledger(checks, name);
     let sentence = format!("{} got no response", counted(counted_unknown, "order"));
@@ -373,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn unanswered_orders_are_resolved_for_the_counted_load_or_the_whole_run() {
+    fn orders_without_a_response_are_resolved_for_the_counted_load_or_the_whole_run() {
         let shown = |counted, all, applied, absent| {
             without_response(counted, &[ledger(&[("unknown", all), ("unknown_applied", applied), ("unknown_absent", absent)])])
         };

@@ -7,7 +7,7 @@ use ticketcd_judge::core::verdict::SequenceStep;
 use ticketcd_judge::etcd::protocol::walkthrough::{Subject, Walkthrough};
 
 /// Columns from one lifeline to the next.
-const SWIMLANE: usize = 8;
+const LIFELINE_COLUMNS: usize = 8;
 
 /// Columns for the time of a step, with its unit and a gap.
 const TIME: usize = 11;
@@ -28,13 +28,13 @@ pub(crate) fn caption(walkthrough: &Walkthrough) -> (&'static str, &'static str)
 /// No lines for no steps.
 pub(crate) fn diagram(steps: &[SequenceStep]) -> Vec<String> {
     let names: Vec<&str> = steps.iter().flat_map(|step| [step.from.as_str(), step.to.as_str()]).sorted().dedup().collect();
-    let Some(last_swimlane) = names.len().checked_sub(1) else { return Vec::new() };
-    let column_of = |name: &str| names.partition_point(|other| *other < name) * SWIMLANE;
-    let heading = format!("{:TIME$}{}", "", names.iter().map(|name| format!("{name:SWIMLANE$}")).join("").trim_end());
+    let Some(last_lifeline) = names.len().checked_sub(1) else { return Vec::new() };
+    let column_of = |name: &str| names.partition_point(|other| *other < name) * LIFELINE_COLUMNS;
+    let heading = format!("{:TIME$}{}", "", names.iter().map(|name| format!("{name:LIFELINE_COLUMNS$}")).join("").trim_end());
     let line = |step: &SequenceStep| {
         let (from, to) = (column_of(&step.from), column_of(&step.to));
-        let swimlanes: String = (0..=last_swimlane * SWIMLANE).map(|column| glyph(column, from, to)).collect();
-        format!("{:TIME$}{swimlanes}  {}", format!("{:7.3} s", step.at_seconds), step.label)
+        let lifelines: String = (0..=last_lifeline * LIFELINE_COLUMNS).map(|column| glyph(column, from, to)).collect();
+        format!("{:TIME$}{lifelines}  {}", format!("{:7.3} s", step.at_seconds), step.label)
     };
     std::iter::once(heading).chain(steps.iter().map(line)).collect()
 }
@@ -46,7 +46,7 @@ fn glyph(column: usize, from: usize, to: usize) -> char {
         Ordering::Less if column + 1 == to => '>',
         Ordering::Greater if column == to + 1 => '<',
         _ if from.min(to) < column && column < from.max(to) => '─',
-        _ if column.is_multiple_of(SWIMLANE) => '│',
+        _ if column.is_multiple_of(LIFELINE_COLUMNS) => '│',
         _ => ' ',
     }
 }

@@ -55,7 +55,7 @@ pub enum CallKind {
 pub enum CallEnd {
     /// It is known to have written this revision.
     Wrote(Revision),
-    /// It was answered otherwise: the revision that its header names.
+    /// It got any other response, with this revision in its header.
     Responded(Revision),
     Refused,
     Unknown,
@@ -67,7 +67,7 @@ pub struct CallFact {
     pub id: CallId,
     /// The member that it was sent to.
     pub member: MemberIndex,
-    /// The first order that it would carry out.
+    /// The first order that it would execute.
     order: Option<OrderKey>,
     pub kind: CallKind,
     pub sent: Nanos,

@@ -84,7 +84,7 @@ impl Verification {
         }
     }
 
-    /// The runs that were not made or were repeated, and the situations that were missed.
+    /// The runs that were not made or were repeated, and the coverage points that were missed.
     fn details(&self, matrix: &MatrixResult) -> Vec<String> {
         let list = |label: &str, runs: &[String]| {
             let named = runs.iter().take(RUNS_NAMED).map(String::as_str).chain((runs.len() > RUNS_NAMED).then_some("…")).join(", ");

@@ -1,10 +1,10 @@
 //! The figures that are compared, and how sure a change is: a bootstrap over runs and over blocks of intervals.
 //!
-//! Each draw takes as many runs of a side as it has, with repetition, and of each run as many intervals as it has, in blocks of
+//! Each resample takes as many runs of a side as it has, with repetition, and of each run as many intervals as it has, in blocks of
 //! intervals that follow one another (Künsch 1989: neighbouring seconds are alike, and single ones would pretend to be independent).
-//! The change is computed from both sides of the draw. The interval is what lies between the outer quantiles of all draws.
+//! The change is computed from both sides of the resample. The interval is what lies between the outer quantiles of all resamples.
 //!
-//! The draws come from a constant seed: the same runs always compare alike.
+//! The resamples come from a constant seed: the same runs always compare alike.
 
 use itertools::Itertools as _;
 use rand::{RngExt as _, SeedableRng as _};
@@ -18,7 +18,7 @@ use crate::measuring::availability::AvailabilityResult;
 use crate::measuring::latency::{line_of, tag};
 use crate::measuring::series::SecondResult;
 
-/// Draws. The outermost quantile of a comparison of ten figures is then that of the fifth draw from the end.
+/// With this many, the outermost quantile of a comparison of ten figures is the fifth resample from the end.
 const RESAMPLES: usize = 2_000;
 
 /// Intervals of one run, at most: a long run is compared in longer intervals.
@@ -200,7 +200,7 @@ pub(super) fn change(measure: &Measure, level: f64) -> Option<MetricChange> {
     })
 }
 
-/// The runs of one side, ready to be drawn from.
+/// The runs of one side, ready to be sampled from.
 struct Pool {
     /// Their intervals name latencies by their position in the list of all.
     runs: Vec<Vec<Interval>>,
@@ -228,7 +228,7 @@ impl Pool {
         for _ in &self.runs {
             let run = self.runs.get(random.random_range(0..self.runs.len()))?;
             for block in run.chunks(block_length(run.len())) {
-                // Blocks continue at the beginning, so that every interval is drawn equally often.
+                // Blocks continue at the beginning, so that every interval is sampled equally often.
                 sampled.extend(run.iter().cycle().skip(random.random_range(0..run.len())).take(block.len()));
             }
         }
@@ -269,7 +269,7 @@ mod tests {
         }
     }
 
-    /// So many seconds with a count of about this.
+    /// A number of seconds that have roughly the same count.
     fn rates(count: f64) -> Vec<Interval> {
         (0..20).map(|second| Interval::quotient(count + f64::from(second % 3), 1.0)).collect()
     }

@@ -104,7 +104,7 @@ fn value(bytes: &[u8]) -> String {
 /// The approximate number of labels on the time axis.
 const TICKS: f64 = 5.0;
 
-/// A diagram of the requests around an anomaly: a lane for each client, and a bar for each request with the revision that it read or wrote.
+/// A diagram of the requests around an anomaly: a swimlane for each client, and a bar for each request with its revision.
 #[derive(Template)]
 #[template(path = "requests.html")]
 pub(super) struct Requests {

@@ -1,4 +1,4 @@
-//! The faults of a run on its page: their lane in the timeline, their table, and the list of events.
+//! The faults of a run on its page: their swimlane in the timeline, their table, and the list of events.
 
 use itertools::Itertools as _;
 
@@ -13,7 +13,7 @@ use crate::rendering::facts::fault_remarks;
 use crate::rendering::fault_table::{fault_name, in_flight_cell, in_flight_heading};
 use crate::table::Table;
 
-/// The largest number of rows in the lane of faults. Further overlapping faults share the last row.
+/// The largest number of rows in the swimlane of faults. Further overlapping faults share the last row.
 const TRACKS_MAX: usize = 4;
 
 /// With more faults than this, their numbers would run into each other, and only appear on hover.

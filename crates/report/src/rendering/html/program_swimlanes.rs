@@ -1,4 +1,4 @@
-//! A lane for each instance of a program: its leases, what it held, its watches, and the faults that hit it.
+//! A swimlane for each instance of a program: its leases, what it held, its watches, and the faults that hit it.
 
 use ticketcd_judge::program::swimlanes::{RowKind, SwimlaneRow};
 
@@ -14,7 +14,7 @@ pub(super) fn program_swimlanes(result: &RunResult, axis: &Axis) -> Vec<Swimlane
         if swimlane.more_rows > 0 {
             tracks.push(Track { caption: format!("{} not shown", counted(swimlane.more_rows as u64, "more row")), ..Track::default() });
         }
-        // A fault of members concerns every lane, and so does any fault of a program whose lanes are processes.
+        // A fault of members concerns every swimlane, and so does any fault of a program whose swimlanes are processes.
         let is_instance = swimlane.name.starts_with('i');
         let hits = faults::injected(result)
             .filter(|(_, fault, _)| !is_instance || fault.instances.is_empty() || fault.instances.contains(&swimlane.name));

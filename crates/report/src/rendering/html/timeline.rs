@@ -21,7 +21,7 @@ pub(super) struct Timeline {
     faults: Option<Swimlane>,
     charts: [Chart; 2],
     members: Vec<Swimlane>,
-    /// The class and the name of each state that occurs in the members' lanes.
+    /// The class and the name of each state that occurs in the members' swimlanes.
     legend: Vec<(&'static str, &'static str)>,
     program: Vec<Swimlane>,
 }
