@@ -102,7 +102,7 @@ mod tests {
     use crate::scenario::types::Mix;
 
     #[test]
-    fn the_table_lists_every_feature_and_every_feature_is_drawn() {
+    fn the_table_lists_every_feature_and_every_feature_is_generated() {
         let mut seen = BTreeSet::from([SOLD_OUT.to_owned()]);
         for index in 1..=400 {
             let generated = generate(1, index).unwrap();

@@ -1,7 +1,8 @@
 //! What a run tries hardest.
 //!
 //! Many bugs need several rare things at once: a member that receives a snapshot while it is defragmented, and is killed soon after. Such things
-//! belong to one part of etcd. A scenario that draws all settings independently hardly ever has them together, so most runs concentrate on one part.
+//! belong to one part of etcd. A scenario that samples all settings independently hardly ever has them together, so most runs concentrate
+//! on one part.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -26,7 +27,7 @@ const FOLLOW_ON_TIME: Duration = Duration::from_secs(1);
 /// About how many syncs a member needs to receive and apply a snapshot. It is killed around the end of that.
 const SNAPSHOT_SYNCS: RangeInclusive<u32> = 10..=13;
 
-/// Changes most drawn scenarios so that they concentrate on one part.
+/// Changes most generated scenarios so that they concentrate on one part.
 pub fn concentrate(scenario: &mut Scenario, generator: &mut Generator<'_>) {
     match generator.number(0..100_u32) {
         0..25 => {}

@@ -1,11 +1,11 @@
 //! One random scenario from a seed and an index.
 //!
 //! Every run of a hunt has a random stream of its own, so that run 12 of seed 7 does not depend on the runs before it, nor on
-//! the machine. Each dimension is drawn independently and then limited to what a scenario may contain: every draw is valid, and
+//! the machine. Each dimension is generated independently and then limited to what a scenario may contain: every scenario is valid, and
 //! small enough for a laptop (about 8 s of load, 15 s in all).
 //!
-//! Some strategies and settings break promises of the shop on any etcd: `naive` oversells. They are drawn too, because what
-//! they write exercises etcd like anything else, and the checks that they fail by design are waived in the drawn scenario.
+//! Some strategies and settings break promises of the shop on any etcd: `naive` oversells. They are generated too, because what
+//! they write exercises etcd like anything else, and the checks that they fail by design are waived in the generated scenario.
 
 use ticketcd_base::settings::generator::Generator;
 use ticketcd_judge::known_bugs::KnownBug;
@@ -27,16 +27,16 @@ use crate::scenario::types::{
 use crate::scenario::units::{Rate, Span, Target};
 use crate::scenario::{self, ScenarioError, waivers};
 
-/// Changes whenever the same seed and index draw another scenario than before, so that a hunt is not resumed with other draws.
-/// A further fault or strategy is drawn too, and changes it.
+/// Changes whenever the same seed and index generate a different scenario, so that a hunt is not resumed with other scenarios.
+/// A further fault or strategy is generated too, and changes it.
 pub const GENERATOR_VERSION: u32 = 3_004 + Inject::GENERATED_COUNT as u32 + 100 * Strategy::NAMES.len() as u32;
 
-/// Every fault that is drawn.
+/// Every fault that is generated.
 pub fn faults() -> Vec<&'static str> {
     MEMBERS.iter().max().map(|members| Inject::generated(*members)).unwrap_or_default()
 }
 
-/// Sizes of clusters that are drawn.
+/// Sizes of clusters that are generated.
 pub const MEMBERS: [u8; 3] = [1, 3, 5];
 
 /// Tickets of a type that sell out, at most.
@@ -53,10 +53,10 @@ pub struct GeneratedScenario {
     pub seed: u64,
 }
 
-/// Draws run `index` (from 1) of the hunt with this seed.
+/// Generates run `index` (from 1) of the hunt with this seed.
 ///
 /// # Errors
-/// When what was drawn is not a valid scenario, which is an internal error.
+/// When what was generated is not a valid scenario, which is an internal error.
 pub fn generate(hunt_seed: u64, index: u32) -> Result<GeneratedScenario, ScenarioError> {
     let mut random = stream(hunt_seed, "hunt", index);
     let mut generator = Generator::new(&mut random);
@@ -84,7 +84,7 @@ pub fn generate(hunt_seed: u64, index: u32) -> Result<GeneratedScenario, Scenari
     Ok(GeneratedScenario { scenario, seed })
 }
 
-/// Draws a run for this etcd, on which these bugs fail nothing.
+/// Generates a run for this etcd, on which these bugs fail nothing.
 ///
 /// # Errors
 /// As for [`generate`].
@@ -97,8 +97,8 @@ pub fn generate_for(seed: u64, run: u32, etcd: &EtcdBinary, waived: &[KnownBug])
     Ok(generated)
 }
 
-/// The default of 5,000 entries is more than a run of a hunt writes while a member is away. A stream of its own, so that the other draws are
-/// what they were without it.
+/// The default of 5,000 entries is more than a run of a hunt writes while a member is away. A stream of its own, so that the other settings
+/// do not depend on it.
 fn catch_up(hunt_seed: u64, index: u32) -> Option<String> {
     let mut random = stream(hunt_seed, "hunt catch-up", index);
     let mut generator = Generator::new(&mut random);
@@ -106,13 +106,13 @@ fn catch_up(hunt_seed: u64, index: u32) -> Option<String> {
     generator.percent(50).then(|| format!("{CATCH_UP}={entries}"))
 }
 
-/// Adapts a drawn scenario to where it runs: to the release, and to a machine without FUSE, which has no faults of disks.
+/// Adapts a generated scenario to where it runs: to the release, and to a machine without FUSE, which has no faults of disks.
 fn fit(scenario: &mut Scenario, release: &Version) {
     scenario.leave_out_unavailable(&local::capabilities(&scenario.cluster));
     scenario.fit_release(&release.to_string());
 }
 
-/// What a drawn load does, in a word: a strategy that needs no settings, or another workload than the shop.
+/// What a generated load does, in a word: a strategy that needs no settings, or another workload than the shop.
 pub fn subjects() -> Vec<&'static str> {
     Strategy::names_with_defaults().into_iter().chain(Workload::generated()).collect()
 }
@@ -221,7 +221,7 @@ fn load(generator: &mut Generator<'_>, name: &str, buyers: u32, dataset: &mut Da
     let timeout = generator.milliseconds(&[500, 1000, 2000, 2000, 5000]);
     // A purchase is tried as often as a cancellation, and pauses as long.
     let (attempts, back_off) = (generator.one_of(&[1, 3, 12, 12, 30], 12), generator.milliseconds(&[0, 1, 2, 2, 10]));
-    let mut settings = StrategyGenerator { generator: Generator::new(generator.random()), buyers, attempts, back_off, retry, read };
+    let mut settings = StrategyGenerator { values: Generator::new(generator.random()), buyers, attempts, back_off, retry, read };
     // Only those with defaults are named here.
     let strategy = Strategy::generate(name, &mut settings).unwrap_or_else(|| Load::default().strategy);
     let has_queries = mix.search > 0 || mix.orders > 0 || mix.revenue > 0;
@@ -381,7 +381,7 @@ mod tests {
 
     use super::*;
 
-    /// Draws of several hunts.
+    /// Scenarios of several hunts.
     fn many() -> impl Iterator<Item = GeneratedScenario> {
         (0..4_u64)
             .flat_map(|seed| (1..=1_250).map(move |index| (seed, index)))
@@ -389,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn every_draw_is_valid_and_short() {
+    fn every_scenario_is_valid_and_short() {
         for generated in many() {
             let plan = generated.scenario.fault_plan(generated.seed);
             let last = plan.faults.iter().map(|fault| fault.heal_due()).max().unwrap_or_default();

@@ -25,7 +25,7 @@ const FORMAT_VERSION: u32 = 1;
 pub struct HuntId {
     /// Version of the shape of the ledger.
     pub format_version: u32,
-    /// Version of how scenarios are drawn.
+    /// Version of how scenarios are generated.
     #[serde(rename = "draw_version")]
     pub generator_version: u32,
     pub seed: u64,
@@ -35,19 +35,19 @@ pub struct HuntId {
 }
 
 impl HuntId {
-    /// A hunt with this seed on this build of etcd, drawn and written by this version of the program.
+    /// A hunt with this seed on this build of etcd, generated and written by this version of the program.
     pub fn new(seed: u64, etcd_version: String, etcd_sha256: String) -> Self {
         Self { format_version: FORMAT_VERSION, generator_version: GENERATOR_VERSION, seed, etcd_version, etcd_sha256 }
     }
 
     /// What differs from another one, in words; nothing if it is the same.
     fn difference(&self, other: &Self) -> Option<String> {
-        let Self { format_version: format, generator_version: generate, seed, etcd_version: etcd, .. } = self;
+        let Self { format_version: format, generator_version: generator, seed, etcd_version: etcd, .. } = self;
         let another = "it was started by another version of ticketcd";
         Some(if *format != other.format_version {
             format!("{another} (format version {}, not {format})", other.format_version)
-        } else if *generate != other.generator_version {
-            format!("{another} (draw version {}, not {generate})", other.generator_version)
+        } else if *generator != other.generator_version {
+            format!("{another} (draw version {}, not {generator})", other.generator_version)
         } else if *seed != other.seed {
             format!("its seed is {}, not {seed}", other.seed)
         } else if *etcd != other.etcd_version {

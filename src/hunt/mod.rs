@@ -1,6 +1,6 @@
-//! The hunt: random scenarios, drawn from one seed, some of them at the same time, until the time or the number of runs is over.
+//! The hunt: random scenarios, generated from one seed, some of them at the same time, until the time or the number of runs is over.
 //!
-//! On an etcd that keeps its promises it looks for false alarms of the checks, on any other for bugs. Each run is drawn
+//! On an etcd that keeps its promises it looks for false alarms of the checks, on any other for bugs. Each run is generated
 //! from the seed and its index alone ([`generate`]), its outcome is written to a ledger when it ends ([`ledger`]), and only what
 //! failed is kept. What was exercised together is counted in the [`summary`].
 
@@ -39,17 +39,17 @@ pub use summary::{Place, Summary, hunt_schema};
 /// How many runs without a verdict are kept by default: each is a few megabytes.
 const INCONCLUSIVE_KEPT_MAX: usize = 3;
 
-/// A hunt ends after so many internal errors one after another: the next would be no different.
+/// A hunt ends after this many internal errors one after another: the next would be no different.
 const INTERNAL_ERRORS_MAX: usize = 3;
 
-/// A steered hunt chooses among so many scenarios: the first that it has not run.
+/// A steered hunt chooses among this many scenarios: the first that it has not run.
 const CANDIDATES: usize = 400;
 
-/// Of so many runs one is not steered, so that what reaches no situation is run too.
+/// One in this many runs is not steered, so that scenarios that reach no coverage point are run too.
 const UNSTEERED_EVERY: usize = 4;
 
 pub struct HuntOptions {
-    /// The seed that every scenario is drawn from.
+    /// The seed that every scenario is generated from.
     pub seed: u64,
     /// When it is over.
     pub limit: Limit,
@@ -64,7 +64,7 @@ pub struct HuntOptions {
     pub waived: Vec<KnownBug>,
     /// Whether every run without a verdict is kept, instead of the first few.
     pub keeps_inconclusive: bool,
-    /// Whether it prefers the scenarios that promise new pairs of situations. Otherwise they are run in their order.
+    /// Whether it prefers the scenarios that promise new pairs of coverage points. Otherwise they are run in their order.
     pub steers: bool,
 }
 
@@ -76,7 +76,7 @@ impl HuntOptions {
 
 /// When a hunt is over.
 pub enum Limit {
-    /// After so many runs, those before it was resumed included.
+    /// After this many runs, those before it was resumed included.
     Runs(u32),
     /// When it took as long as this, the time before it was resumed included.
     Time(Duration),
@@ -85,10 +85,10 @@ pub enum Limit {
 /// A hunt that cannot go on.
 #[derive(Debug, thiserror::Error)]
 pub enum HuntError {
-    /// Its directory or its ledger cannot be used, or a drawn scenario is not valid.
+    /// Its directory or its ledger cannot be used, or a generated scenario is not valid.
     #[error(transparent)]
     Hunt(#[from] RunError),
-    /// A run could not be carried out or recorded, and the next would fare no better.
+    /// A run could not be executed or recorded, and the next would fare no better.
     #[error("run {run}: {error}")]
     Run { run: u32, error: RunError },
 }

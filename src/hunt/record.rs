@@ -165,7 +165,7 @@ fn outcome(result: &RunResult) -> Outcome {
         // Where members differ, other checks lack evidence: that follows from what is known.
         RunVerdict::Unknown if waivers::is_divergence_waived(&result.known) => Outcome::Waived,
         RunVerdict::Unknown => Outcome::Unknown,
-        // No objective is drawn, so that none can be missed.
+        // No objective is generated, so that none can be missed.
         RunVerdict::Pass | RunVerdict::ObjectiveMissed if has_waived => Outcome::Waived,
         RunVerdict::Pass | RunVerdict::ObjectiveMissed => Outcome::Pass,
     }

@@ -20,7 +20,7 @@ use crate::scenario::units::Span;
 /// How often a scenario runs to learn how often it shows the violation.
 pub const RUNS: usize = 5;
 
-/// A scenario is reliable when so many of its runs show the violation.
+/// A scenario is reliable when this many of its runs show the violation.
 const SHOWN_MIN: usize = 3;
 
 /// How often a shorter scenario runs, at most. Fewer than [`RUNS`], because otherwise each step could make the violation rarer.
@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn every_drawn_scenario_has_shorter_ones_until_little_is_left() {
+    fn every_generated_scenario_has_shorter_ones_until_little_is_left() {
         for index in 1..40 {
             let generated = generate(3, index).unwrap();
             let (scenario, _) = shrunk(with_timetable(generated.scenario, generated.seed), |_| true);

@@ -1,7 +1,8 @@
 //! Steering: which of the scenarios of a seed a hunt runs next.
 //!
-//! Bugs of etcd sit where two rare code paths meet. So a hunt prefers the scenario that is expected to reach most pairs of situations that no
-//! run has reached together. A plan shows which situations it allows; how often it then reaches them is learned from the runs so far.
+//! Bugs of etcd sit where two rare code paths meet. So a hunt prefers the scenario that is expected to reach most pairs of coverage points
+//! that no run has reached together. A plan shows which coverage points it allows; how often it then reaches them is learned from the runs
+//! so far.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +16,7 @@ use crate::scenario::suite::CATCH_UP;
 use crate::scenario::types::{Scenario, Workload};
 use crate::scenario::units::Target;
 
-/// With a threshold of up to so many entries, a run of a few seconds has snapshots.
+/// With a threshold of up to this many entries, a run of a few seconds has snapshots.
 const FEW_ENTRIES: u32 = 100;
 
 pub(super) type CoveragePoints = BTreeSet<CoveragePoint>;
@@ -31,7 +32,7 @@ pub(super) struct Steering {
     reached: BTreeSet<Pair>,
     /// How many runs were started whose plans allow a pair.
     tried: BTreeMap<Pair, u32>,
-    /// Of the finished runs whose plans allow a situation.
+    /// Of the finished runs whose plans allow a coverage point.
     rates: BTreeMap<CoveragePoint, HitRate>,
 }
 
@@ -71,7 +72,7 @@ impl Steering {
     }
 }
 
-/// The situations for which a run has the settings and the faults.
+/// The coverage points for which a run has the settings and the faults.
 pub(super) fn allowed_by(GeneratedScenario { scenario, seed }: &GeneratedScenario) -> CoveragePoints {
     let plan = scenario.fault_plan(*seed);
     CoveragePoint::all().filter(|coverage_point| allows(scenario, &plan, *coverage_point)).collect()
@@ -91,7 +92,7 @@ fn allows(scenario: &Scenario, plan: &Plan, coverage_point: CoveragePoint) -> bo
         CoveragePoint::CompetingCandidates => {
             cluster.members > 1 && cluster.flags.iter().any(|flag| flag == "--pre-vote=false") && injects(|_| true)
         }
-        // It takes a trigger, which no drawn fault has.
+        // It takes a trigger, which no generated fault has.
         CoveragePoint::VoterRestarted => false,
         CoveragePoint::DeposedLeader => {
             cluster.members > 1 && injects(|inject| matches!(inject, Inject::Pause(pause) if pause.target == Target::Leader))
@@ -108,7 +109,7 @@ fn allows(scenario: &Scenario, plan: &Plan, coverage_point: CoveragePoint) -> bo
             sends_snapshot() && matches!(load.workload, Workload::Api(_) | Workload::Auth(_) | Workload::Coordination(_))
         }
         CoveragePoint::SnapshotWithRoles | CoveragePoint::SnapshotWithAlarms => sends_snapshot() && load.workload.manages_users(),
-        // It takes a partition during `new_disk`, which no drawn fault overlaps.
+        // It takes a partition during `new_disk`, which no generated fault overlaps.
         CoveragePoint::SnapshotWithMembers => false,
         CoveragePoint::CompactionInterrupted => compacts(scenario) && is_low("--compaction-batch-limit") && crashes(),
         CoveragePoint::DefragmentationInBatches => defragments(scenario) && !compacts(scenario) && scenario.dataset.users > 10_000,
@@ -149,14 +150,14 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_is_preferred_whose_like_has_reached_its_situations() {
+    fn a_plan_is_preferred_whose_like_has_reached_its_coverage_points() {
         let mut steering = Steering::default();
         steering.ended(&[OneMember, Learner, WalCut].into(), &[OneMember, Learner].into());
         assert!(steering.promise(&[FiveMembers, Learner].into()) > steering.promise(&[FiveMembers, WalCut].into()));
     }
 
     #[test]
-    fn every_situation_that_needs_no_directed_faults_is_allowed_by_some_drawn_scenario() {
+    fn every_coverage_point_that_needs_no_directed_faults_is_allowed_by_some_generated_scenario() {
         let allowed: CoveragePoints = (1..=500).flat_map(|run| allowed_by(&generate(1, run).unwrap())).collect();
         let directed = [CoveragePoint::SnapshotWithMembers, CoveragePoint::VoterRestarted];
         assert_eq!(allowed, CoveragePoint::all().filter(|coverage_point| !directed.contains(coverage_point)).collect());

@@ -162,7 +162,7 @@ pub struct Place {
 }
 
 impl Place {
-    /// The command that reruns a run: from its directory if that was kept, or else drawn again.
+    /// The command that reruns a run: from its directory if that was kept, or else generated again.
     pub fn again(&self, record: &Record) -> String {
         match &record.kept {
             Some(kept) => format!("ticketcd rerun {}", shell::word(&format!("{}/{kept}", self.directory))),
@@ -171,7 +171,7 @@ impl Place {
     }
 }
 
-/// The command that draws a run again and runs it.
+/// The command that generates a run again and runs it.
 pub fn generate_again(seed: u64, etcd: &str, run: &str) -> String {
     format!("ticketcd hunt --seed {seed} {} --only {run}", shell::option("etcd", etcd))
 }
@@ -222,7 +222,7 @@ impl Coverage {
             faults: faults.iter().filter(|fault| !have_met(strategy, fault)).map(|fault| (*fault).to_owned()).collect(),
         });
         let pairs_never: Vec<NeverMet> = pairs_never.filter(|never| !never.faults.is_empty()).collect();
-        // Some workloads are drawn only with a few faults, and are in no pair.
+        // Some workloads are generated only with a few faults, and are in no pair.
         let subjects_run = strategies.iter().copied().chain(records.iter().map(|record| record.strategy.as_str())).unique();
         let pairs = (strategies.len() * faults.len()) as u64;
         Self {

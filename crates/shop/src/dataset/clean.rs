@@ -14,7 +14,7 @@ const REMOVE: &str = "remove a page of keys";
 /// Removes every key that begins with the prefix, page by page. Returns how many there were.
 ///
 /// # Errors
-/// When the prefix is empty, when no member answers, or when it is stopped.
+/// When the prefix is empty, when no member responds, or when it is stopped.
 pub async fn clean(keys: &Keyspace, target: &Target, mut progress: impl FnMut(Progress)) -> Result<usize, DatasetError> {
     if keys.prefix().is_empty() {
         return Err(DatasetError::NoPrefix);

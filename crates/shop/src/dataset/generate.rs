@@ -203,7 +203,7 @@ fn words(event: &EventRecord) -> BTreeSet<String> {
     text.split(|letter: char| !letter.is_alphanumeric()).filter(long_enough).map(str::to_owned).collect()
 }
 
-/// One of a list. The range is of a fixed width, so that every machine draws alike.
+/// One of a list. The range is of a fixed width, so that every machine samples the same values.
 fn pick(random: &mut ChaCha8Rng, list: &[&'static str]) -> &'static str {
     list[random.random_range(0..list.len() as u32) as usize]
 }

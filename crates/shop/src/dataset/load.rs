@@ -1,4 +1,4 @@
-//! Writing a dataset: in parallel, in guarded batches, and again from where it stopped.
+//! Writing a dataset: in parallel, in conditional batches, and again from where it stopped.
 
 use std::ops::Range;
 
@@ -44,12 +44,12 @@ pub struct Loaded {
     pub skipped: usize,
 }
 
-/// Writes a dataset under its prefix. No key that is there is overwritten: every batch is guarded. When the prefix holds
-/// a part of the same dataset the rest is written.
+/// Writes a dataset under its prefix. No key that is there is overwritten: every batch compares that its keys are absent. When the prefix
+/// holds a part of the same dataset the rest is written.
 ///
 /// # Errors
 /// When there is something else under the prefix and `force` is not set, when a key has another value than it should,
-/// when no member answers, or when it is stopped.
+/// when no member responds, or when it is stopped.
 pub async fn load(
     dataset: &Dataset,
     target: &Target,
@@ -140,11 +140,11 @@ async fn write_all(
 }
 
 /// Writes those keys of a batch that do not exist. The failure branch returns which they are, so that an attempt whose
-/// answer was lost, or an earlier run, is found out without another round trip.
+/// response was lost, or an earlier run, is found out without another round trip.
 async fn write_batch(seeder: &mut Seeder, marker: &(Blob, Revision), batch: &[Entry]) -> Result<Loaded, DatasetError> {
     let mut pending: Vec<&Entry> = batch.iter().collect();
     for _ in 0..ROUNDS {
-        let txn = guarded(marker, &pending);
+        let txn = put_if_absent(marker, &pending);
         let malformed = |invalid| DatasetError::Malformed { what: WRITE, invalid };
         let response = seeder.request(WRITE, &Request::Txn(txn.clone())).await?;
         let ResponseBody::Txn { succeeded, responses } = response.body else { return Err(malformed(InvalidResponse::Kind)) };
@@ -167,7 +167,7 @@ async fn write_batch(seeder: &mut Seeder, marker: &(Blob, Revision), batch: &[En
 }
 
 /// Writes these entries if none of them exists, and if the marker does since its revision: the dataset was not removed meanwhile.
-fn guarded((marker, created_at): &(Blob, Revision), entries: &[&Entry]) -> Txn {
+fn put_if_absent((marker, created_at): &(Blob, Revision), entries: &[&Entry]) -> Txn {
     let absent = entries.iter().map(|entry| created(entry.key.clone(), 0));
     let keys = entries.iter().map(|entry| &entry.key);
     Txn {

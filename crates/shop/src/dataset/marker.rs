@@ -60,7 +60,7 @@ pub fn key(keys: &Keyspace) -> Blob {
 }
 
 /// What is missing when the dataset under the prefix is known to be incomplete, and the command that writes the rest. None when it is
-/// complete, when nothing is known of it (the original TickETCD leaves no marker), and when no member answers: the next request reports
+/// complete, when nothing is known of it (the original TickETCD leaves no marker), and when no member responds: the next request reports
 /// that.
 pub async fn unfinished(keys: &Keyspace, caller: &mut RecordingClient) -> Option<String> {
     let response = CallError::response(caller.call(Purpose::Seed, &[], Request::Range(get(key(keys)))).await).ok()?;

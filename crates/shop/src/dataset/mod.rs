@@ -77,7 +77,7 @@ pub enum DatasetError {
     /// Removing needs a prefix: without one it would remove everything the cluster has.
     #[error("a prefix is needed: without one, every key of the cluster would be removed")]
     NoPrefix,
-    /// No member carried out a request, though it was tried again.
+    /// No member executed a request, though it was tried again.
     #[error("no member could {what}: {message}")]
     Unreachable {
         what: &'static str,

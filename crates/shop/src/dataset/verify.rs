@@ -22,7 +22,7 @@ pub struct Verified {
 /// is not compared.
 ///
 /// # Errors
-/// When anything differs; also when no member answers, or when it is stopped.
+/// When anything differs; also when no member responds, or when it is stopped.
 pub async fn verify(dataset: &Dataset, target: &Target, mut progress: impl FnMut(Progress)) -> Result<Verified, DatasetError> {
     let mut seeder = Seeder::new(target, 0);
     let comparing = async {

@@ -1,4 +1,4 @@
-//! Cancelling an order. Safe under every strategy that guards what it writes.
+//! Cancelling an order. Safe under every strategy that compares the revisions of what it writes.
 //!
 //! **Idea.** A cancellation is an order of its own with negative quantities: the same array gets one more entry, which names
 //! the order that it cancels and repeats its unit prices. Nothing is ever removed, so that the sum over the array is always
@@ -8,7 +8,7 @@
 //! shards (the ticket and the event's count stay as they are, as in a purchase from a shard), else to the ticket and the
 //! event.
 //!
-//! **Guard.** As in the optimistic purchase, the transaction compares the revision of the last write of *every* key that it
+//! **Compares.** As in the optimistic purchase, the transaction compares the revision of the last write of *every* key that it
 //! writes. The purchase array is one of them: that the order is there and not yet cancelled is known of the very value
 //! that the transaction replaces, so that two cancellations of one order cannot both happen.
 //!
@@ -23,7 +23,7 @@ use ticketcd_model::records::{Purchase, PurchasedTicket, parse_purchases};
 
 use super::purchase::refusal::rejected;
 use super::purchase::stock::{ReadError, Stock, fetch, reads_with_parts};
-use super::purchase::write::{Change, append, change, guarded, price_of};
+use super::purchase::write::{Change, append, change, price_of, put_if_unchanged};
 use super::purchase::{PurchaseResult, RetryPolicy, Sale, StockCache, TxnOutcome, send};
 use super::{Order, Shop, json, put};
 
@@ -69,7 +69,7 @@ impl Cancelling {
                 let (changes, paid) = work_out(shop, &Stock::parse(&shop.keys, &responses)?, cancel)?;
                 attempts += 1;
                 // The failure branch reads what the next attempt needs.
-                match send(caller, Purpose::Cancel, cancel.key, guarded(changes, reads())).await? {
+                match send(caller, Purpose::Cancel, cancel.key, put_if_unchanged(changes, reads())).await? {
                     TxnOutcome::Applied(revision) => return Ok(Sale { revision, paid }),
                     TxnOutcome::Conflict(now) => responses = now,
                 }

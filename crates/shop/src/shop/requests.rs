@@ -1,4 +1,4 @@
-//! The reads, writes, guards and values that most requests consist of.
+//! The reads, writes, compares and values that most requests consist of.
 
 use ticketcd_history::request::{Compare, CompareTarget, Delete, Put, Range, Relation, prefix_end};
 use ticketcd_history::{Blob, Revision};

@@ -27,7 +27,7 @@ pub struct PurchaseResult {
     pub attempts: u32,
 }
 
-/// An order that was carried out.
+/// An order that was fulfilled.
 #[derive(Clone, Copy, Debug)]
 pub struct Sale {
     /// The revision of the transaction that entered the purchase.
@@ -66,7 +66,7 @@ pub struct Checkout<'a> {
     conflicts_took: [Duration; 2],
 }
 
-/// The response to a guarded transaction.
+/// The response to a conditional transaction.
 #[derive(Debug, PartialEq, Eq)]
 pub enum TxnOutcome {
     /// It was applied, by this revision.
@@ -180,13 +180,13 @@ const EVENTS_MAX: usize = 4;
 /// The same for stock that is split into parts: few others write the part of a buyer.
 const SPLIT_EVENTS_MAX: usize = 64;
 
-/// The stock as one buyer last read or wrote it. Buyers do not share it. Guards make a purchase safe; the cache only saves the
+/// The stock as one buyer last read or wrote it. Buyers do not share it. Compares make a purchase safe; the cache only saves the
 /// read before it.
 pub struct StockCache {
     /// Events and their stock, the most recently used first.
     stocks: VecDeque<(String, Stock)>,
     random: ChaCha8Rng,
-    /// Draws what the buyer does about a reservation.
+    /// The random stream that decides what the buyer does about a reservation.
     pub(super) intentions: ChaCha8Rng,
     /// The lease under which the buyer takes locks; none before the first lock.
     pub(super) session: Option<Session>,

@@ -4,7 +4,7 @@
 //! is what "fencing" means. Where a lock protects something outside etcd, the same is done with a number that grows with each
 //! holder and that the other side compares.
 //!
-//! **Guard.** The transaction compares the creation revision of the lock's key: the key exists, and it is the one that existed
+//! **Compares.** The transaction compares the creation revision of the lock's key: the key exists, and it is the one that existed
 //! when the lock was acquired. A buyer that stalled until its lease expired finds its key deleted, writes nothing, and reports a
 //! conflict.
 //!
@@ -89,12 +89,11 @@ impl StrategySettings for FencedLockSettings {
         Arc::new(Locking::new(self.clone(), true))
     }
 
-    fn generate(StrategyGenerator { generator, buyers, .. }: &mut StrategyGenerator<'_>) -> Option<Self> {
+    fn generate(StrategyGenerator { values, buyers, .. }: &mut StrategyGenerator<'_>) -> Option<Self> {
         // Hundreds of waiters keep the cluster busier than their purchases.
-        let waiters = if *buyers > 30 || generator.percent(50) { Some(generator.magnitude(1, 32)) } else { None };
-        let stall =
-            generator.percent(30).then(|| Stall { every: generator.number(3..=30), lasts: generator.milliseconds(&[500, 2_500, 4_000]) });
-        Some(Self { ttl: Span::seconds(generator.number(1..=6)), wait: Span::seconds(generator.number(1..=5)), waiters, stall })
+        let waiters = if *buyers > 30 || values.percent(50) { Some(values.magnitude(1, 32)) } else { None };
+        let stall = values.percent(30).then(|| Stall { every: values.number(3..=30), lasts: values.milliseconds(&[500, 2_500, 4_000]) });
+        Some(Self { ttl: Span::seconds(values.number(1..=6)), wait: Span::seconds(values.number(1..=5)), waiters, stall })
     }
 }
 
@@ -170,7 +169,7 @@ mod tests {
         assert_eq!(stalled, [false, false, true, false, false, true]);
     }
 
-    /// Admits so many buyers of an event, and lets others wait for so long.
+    /// Admits a limited number of buyers of an event, and limits how long the others wait.
     fn admitting(waiters: u32, wait: Span) -> Locking {
         Locking::new(FencedLockSettings { waiters: Some(waiters), wait, ..FencedLockSettings::default() }, false)
     }

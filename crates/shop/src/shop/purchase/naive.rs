@@ -3,7 +3,7 @@
 //! **Idea.** Read the stock; if there is enough, write it back with less. This is how the query of the original project
 //! does it, and how most people write it first.
 //!
-//! **Guard.** None. Between the read and the write another buyer may have read the same "one left": both write "none
+//! **Compares.** None. Between the read and the write another buyer may have read the same "one left": both write "none
 //! left", both have a ticket, and the counter has moved once for two sales.
 //!
 //! **What it still does right.** All keys are written in one transaction, so that a sale is never half written: what
@@ -54,7 +54,7 @@ impl StrategySettings for NaiveSettings {
     }
 
     fn generate(generator: &mut StrategyGenerator<'_>) -> Option<Self> {
-        Some(Self { pause: generator.generator.milliseconds(&[0, 0, 5, 20]), read: generator.read })
+        Some(Self { pause: generator.values.milliseconds(&[0, 0, 5, 20]), read: generator.read })
     }
 }
 
@@ -64,7 +64,7 @@ impl ActiveStrategy for NaiveSettings {
     }
 }
 
-/// Gets the stock, checks it, pauses, and puts the new one. The transaction compares `guards`: those of a lock, or none.
+/// Gets the stock, checks it, pauses, and puts the new one. The transaction has only `compares`: those of a lock, or none.
 pub(super) async fn get_check_put(
     checkout: &mut Checkout<'_>,
     compares: Vec<Compare>,
@@ -83,7 +83,7 @@ pub(super) async fn get_check_put(
     }
 }
 
-/// The transaction that makes the writes of another and compares nothing but `guards`.
-pub(super) fn transaction(guarded: Txn, compares: Vec<Compare>) -> Txn {
-    Txn { compares, success: guarded.success, failure: Vec::new() }
+/// The transaction that makes the writes of another and has only `compares`.
+pub(super) fn transaction(conditional: Txn, compares: Vec<Compare>) -> Txn {
+    Txn { compares, success: conditional.success, failure: Vec::new() }
 }

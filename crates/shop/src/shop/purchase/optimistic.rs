@@ -1,8 +1,8 @@
-//! `optimistic`: one guarded transaction. Safe.
+//! `optimistic`: one conditional transaction. Safe.
 //!
 //! **Idea.** Assume that no other buyer interferes, compute the new values, and let etcd write them only if that was true.
 //!
-//! **Guard.** The transaction compares, for *every* key it writes (each ticket, the event, the user's purchases), the
+//! **Compares.** The transaction compares, for *every* key it writes (each ticket, the event, the user's purchases), the
 //! revision of the key's last write with the one the new value was computed from. Comparing a quantity instead would
 //! miss a ticket that was sold and returned in between; leaving out the purchases would erase an order of the same user
 //! whose response was lost.
@@ -123,7 +123,7 @@ impl ActiveStrategy for OptimisticSettings {
     }
 }
 
-/// Resends a purchase after its response was lost (`retry = "same-guard"`), until it is answered; `None` when it stays unknown. Safe.
+/// Resends a purchase after its response was lost (`retry = "same-guard"`), until etcd responds; `None` when it stays unknown. Safe.
 ///
 /// **Idea.** Send the *identical* transaction again. Its compares hold only as long as none of its keys has been written,
 /// the lost attempt included: of all the copies at most one can ever be written.

@@ -4,13 +4,13 @@
 //! the shop has changed it meanwhile, and the transaction that sells reads each ticket again *at R*: the
 //! receipt carries the proof of the price.
 //!
-//! **Guard.** That of `optimistic`: the revision of the last write of every key that is written. A conflict renews the
+//! **Compares.** Those of `optimistic`: the revision of the last write of every key that is written. A conflict renews the
 //! stock but not the quote.
 //!
 //! **Why it is safe.** As `optimistic`. But its transaction reads at a revision, and R may be compacted
-//! by the time it is carried out. etcd then answers with an error, `required revision has been compacted`, which sounds as
+//! by the time it is applied. etcd then responds with an error, `required revision has been compacted`, which sounds as
 //! if nothing had happened. Before etcd 3.7 the transaction is stopped half way, on the members that had already
-//! compacted R, and carried out by the others: the members differ from then on (etcd issue 18667). So that error leaves
+//! compacted R, and applied by the others: the members differ from then on (etcd issue 18667). So that error leaves
 //! the outcome of the purchase unknown, and **this strategy does not belong in a run that is expected to pass**: it is
 //! there to detect that bug, and never part of a matrix by default.
 //!

@@ -51,7 +51,7 @@ impl Lease {
     }
 }
 
-/// Revokes a lease, if there is one, with every key attached to it. When the request is not answered, the lease expires by itself.
+/// Revokes a lease, if there is one, with every key attached to it. When the request gets no response, the lease expires by itself.
 pub(super) async fn revoke(lease: Option<Lease>, caller: &mut RecordingClient) {
     if let Some(Lease { id, .. }) = lease {
         caller.call(Purpose::Purchase, &[], Request::LeaseRevoke { id }).await;

@@ -1,20 +1,20 @@
 //! `sharded`: the stock of each ticket in several keys. Safe, and sells the last ticket too.
 //!
-//! **Idea.** Guarded purchases of one ticket make each other fail because they all write the same key. So its stock is
+//! **Idea.** Optimistic purchases of one ticket make each other fail because they all write the same key. So its stock is
 //! split into parts before the sale, each a key of its own, and each buyer takes from its own part: with sixteen parts,
 //! sixteen buyers no longer meet.
 //!
-//! **Guard.** The transaction compares the revision of the last write of every key it writes: the part (or parts) taken
+//! **Compares.** The transaction compares the revision of the last write of every key it writes: the part (or parts) taken
 //! from, and the user's purchases. It also compares the ticket's, which it does not write, for the price is read there;
 //! as purchases do not write tickets, that causes no conflicts. The event's count is not touched while the stock is split.
 //!
 //! **Why it is safe.** No part can go below zero, and the parts together are the stock: moving tickets between parts is
-//! one guarded transaction in which the sum stays. When a buyer's part has too few, it reads *all* parts and the ticket,
+//! one conditional transaction in which the sum stays. When a buyer's part has too few, it reads *all* parts and the ticket,
 //! at one revision. Only if they have too few together is the order refused; else it takes what it needs from its own and
 //! from the fullest, and brings home half of what the last of those has left.
 //!
-//! **Before and after the sale** the stock moves between the tickets and their parts. Each step is one guarded transaction for one ticket,
-//! so that no ticket is lost or counted twice at any revision, even if the program fails between two steps.
+//! **Before and after the sale** the stock moves between the tickets and their parts. Each step is one conditional transaction for one
+//! ticket, so that no ticket is lost or counted twice at any revision, even if the program fails between two steps.
 //!
 //! **Cost.** One round trip while the buyer's part lasts, because the buyer caches it; a conflict costs one more (the
 //! failure branch reads all parts), and so does a part that runs dry. Near the end of the stock all buyers use the same
@@ -41,7 +41,7 @@ use super::stock::{Part, ReadError, Stock, fetch, reads_with_parts};
 use super::strategy::{
     ActiveStrategy, Buying, MovingStock, StrategyContext, StrategyError, StrategyGenerator, StrategyScope, StrategySettings,
 };
-use super::write::{Write, change, guarded, no_ticket, price_of};
+use super::write::{Write, change, no_ticket, price_of, put_if_unchanged};
 use crate::shop::{Order, Shop, delete, json, put, scan, unchanged};
 
 /// Attempts at one step of moving the stock before and after the sale, after conflicts or lost responses.
@@ -100,7 +100,7 @@ impl StrategySettings for ShardedSettings {
 
     fn generate(generator: &mut StrategyGenerator<'_>) -> Option<Self> {
         Some(Self {
-            shards: generator.generator.one_of(&[1, 2, 8, 16, 30], 16),
+            shards: generator.values.one_of(&[1, 2, 8, 16, 30], 16),
             attempts: generator.attempts,
             back_off: generator.back_off,
             read: generator.read,
@@ -165,7 +165,7 @@ fn work_out(shop: &Shop, stock: &Stock, order: &Order, home: u32, all: bool) -> 
     changes.extend(changed.into_iter().map(|at| after.parts[at].change(&shop.keys, &order.event)));
     let paid = price_of(&lines)?;
     changes.push(after.enter(shop, order, lines)?);
-    let mut txn = guarded(changes, reads_with_parts(&shop.keys, &order.event, &order.user));
+    let mut txn = put_if_unchanged(changes, reads_with_parts(&shop.keys, &order.event, &order.user));
     txn.compares.extend(prices);
     Ok(Write { txn, paid, after })
 }
@@ -207,7 +207,7 @@ fn take(parts: &mut [Part], kind: &str, home: u32, quantity: i64, others: bool, 
 
 /// Where the stock of each ticket moves.
 enum Move {
-    /// Into so many parts.
+    /// Into this number of parts.
     Split(u32),
     /// Back into the ticket.
     Fold,
@@ -260,7 +260,7 @@ async fn read(keys: &Keyspace, caller: &mut RecordingClient, event: &str) -> Res
         let responses = fetch(caller, Purpose::Settle, reads_with_parts(keys, event, ""), true).await;
         match responses.and_then(|responses| Stock::parse(keys, &responses)) {
             Ok(stock) => return Ok(stock),
-            // Another member may answer.
+            // Another member may respond.
             Err(ReadError::NoResponse(_)) if attempts < MOVES_MAX => caller.rotate(),
             Err(error) => return Err(format!("event {event}: {error}").into()),
         }
@@ -279,7 +279,7 @@ fn split_ticket(keys: &Keyspace, event: &str, kind: &str, shards: u32, stock: &S
     let mut changes = vec![(put(keys.ticket(event, kind), json(&empty)), ticket.mod_revision)];
     let part = |number| Part { kind: kind.to_owned(), number, left: each + i64::from(i64::from(number) < more), mod_revision: 0 };
     changes.extend((0..shards).map(|number| part(number).change(keys, event)));
-    Some(guarded(changes, Vec::new()))
+    Some(put_if_unchanged(changes, Vec::new()))
 }
 
 /// The parts of a ticket go away and their stock into the ticket. With the last ticket, in the same transaction, the event

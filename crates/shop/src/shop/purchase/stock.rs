@@ -48,7 +48,7 @@ pub struct Part {
 /// Why the stock could not be read. Nothing was written.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
-    /// The request was refused, or not answered.
+    /// The request was refused, or got no response.
     #[error("the stock could not be read: {0}")]
     NoResponse(#[from] CallError),
     #[error("the response does not fit the request")]
@@ -82,7 +82,7 @@ pub fn reads_with_parts(keys: &Keyspace, event: &str, user: &str) -> Vec<TxnOp> 
 /// [reads may be stale](RecordingClient::reads_may_be_stale).
 ///
 /// # Errors
-/// Why nothing could be read. Nothing was written, so even an unanswered read is a plain refusal.
+/// Why nothing could be read. Nothing was written, so even a read without a response is a plain refusal.
 pub async fn fetch(caller: &mut RecordingClient, purpose: Purpose, reads: Vec<TxnOp>, latest: bool) -> Result<Vec<TxnResponse>, ReadError> {
     let request = Request::Txn(Txn { success: reads, ..Txn::default() });
     let outcome = if latest { caller.call(purpose, &[], request).await } else { caller.read(purpose, request).await };

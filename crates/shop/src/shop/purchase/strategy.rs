@@ -39,7 +39,7 @@ pub trait StrategySettings: fmt::Debug + Send + Sync {
         ReadMode::Linearizable
     }
 
-    /// What the strategy does when a purchase is not answered.
+    /// What the strategy does when a purchase gets no response.
     fn retry(&self) -> Retry {
         Retry::Never
     }
@@ -133,7 +133,7 @@ pub trait ActiveStrategy: fmt::Debug + Send + Sync {
     }
 
     /// Restores the stock of `events` to the tickets after the load. Called once, after every fault is healed and every
-    /// unanswered request has timed out in etcd, so that no write is in flight; its calls are recorded as `Purpose::Settle`, or as
+    /// request without a response has timed out in etcd, so that no write is in flight; its calls are recorded as `Purpose::Settle`, or as
     /// `Purpose::Release` for reservations.
     ///
     /// # Errors
@@ -200,11 +200,11 @@ impl StrategyScope<'_> {
     }
 }
 
-/// Draws the settings of a strategy, for generated scenarios. What most strategies have is drawn already.
+/// Generates the settings of a strategy for `hunt`. The settings that most strategies share are already chosen.
 #[derive(Debug)]
 pub struct StrategyGenerator<'a> {
-    /// Draws what a strategy alone has.
-    pub generator: Generator<'a>,
+    /// Samples the settings that only one strategy has.
+    pub values: Generator<'a>,
     pub buyers: u32,
     /// Transactions for one order.
     pub attempts: u32,

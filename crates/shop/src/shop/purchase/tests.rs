@@ -64,11 +64,11 @@ fn refusal(stock: &Stock, items: &[(&str, i64)]) -> OrderOutcome {
 }
 
 #[test]
-fn every_key_that_is_written_is_guarded_by_its_last_write() {
+fn every_key_that_is_written_is_compared_with_its_last_write() {
     for purchases in [None, Some((r#"[{"date":"01-05-2026 19:00","tickets":[]}]"#, 25))] {
         let write = write(&stock(purchases), &[("pink", 2), ("green", 1)]);
         let txn = write.txn;
-        let guarded: Vec<_> = txn
+        let compared: Vec<_> = txn
             .compares
             .iter()
             .map(|compare| match compare.target {
@@ -82,14 +82,14 @@ fn every_key_that_is_written_is_guarded_by_its_last_write() {
             TxnOp::Put(put) => put.key.to_text(),
             other => panic!("{other:?}"),
         });
-        assert_eq!(guarded.iter().map(|(key, _)| key.clone()).collect::<Vec<_>>(), written.collect::<Vec<_>>());
+        assert_eq!(compared.iter().map(|(key, _)| key.clone()).collect::<Vec<_>>(), written.collect::<Vec<_>>());
         let expected = [
             ("t/ticket:e1:pink", 30),
             ("t/ticket:e1:green", 12),
             ("t/event:e1", 31),
             ("t/purchase:ann:e1", purchases.map_or(0, |(_, revision)| revision)),
         ];
-        assert_eq!(guarded, expected.map(|(key, revision)| (key.to_owned(), revision)));
+        assert_eq!(compared, expected.map(|(key, revision)| (key.to_owned(), revision)));
         assert_eq!(txn.failure, reads(&shop().keys, "e1", &["ann"]));
     }
 }
@@ -160,7 +160,7 @@ fn money_that_does_not_fit_is_refused_not_wrapped() {
 }
 
 #[test]
-fn naive_writes_the_same_but_guards_nothing() {
+fn naive_writes_the_same_but_compares_nothing() {
     let write = write(&stock(None), &[("pink", 2)]);
     let txn = naive::transaction(write.txn.clone(), Vec::new());
     assert_eq!(txn.compares, []);

@@ -1,9 +1,9 @@
 //! `two-step`: takes the tickets in one transaction, enters the purchase in a second one. **Unsafe**: a purchase can stop halfway.
 //!
-//! **Idea.** Each table has its own guarded write, as in a program with one repository class for each kind of record. Both steps
+//! **Idea.** Each table has its own conditional write, as in a program with one repository class for each kind of record. Both steps
 //! compare everything that they computed from, so no two buyers ever get the same ticket.
 //!
-//! **Guard.** Each step compares the mod_revision of every key that it writes. Nothing spans the two steps: between them the
+//! **Compares.** Each step compares the mod_revision of every key that it writes. Nothing spans the two steps: between them the
 //! tickets have left the stock and are in no purchase, and a buyer whose second step fails, or who dies, leaves it at that.
 //!
 //! **What it still does right.** It never oversells, and it never loses an acknowledged purchase.
@@ -59,7 +59,7 @@ impl StrategySettings for TwoStepSettings {
     }
 
     fn generate(generator: &mut StrategyGenerator<'_>) -> Option<Self> {
-        let pause = generator.generator.milliseconds(&[0, 0, 5, 20]);
+        let pause = generator.values.milliseconds(&[0, 0, 5, 20]);
         Some(Self { pause, attempts: generator.attempts, back_off: generator.back_off })
     }
 }

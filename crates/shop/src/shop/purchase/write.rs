@@ -136,14 +136,14 @@ pub fn change<T: serde::Serialize>(key: Blob, seen: &mut Seen<T>) -> Change {
     (put(key, json(&seen.value)), std::mem::take(&mut seen.mod_revision))
 }
 
-/// The transaction that makes the changes of an order, guarded. Its failure branch reads what the next attempt needs.
+/// The conditional transaction that makes the changes of an order. Its failure branch reads what the next attempt needs.
 pub fn transaction(shop: &Shop, order: &Order, changes: Vec<Change>) -> Txn {
-    guarded(changes, reads(&shop.keys, &order.event, &[&order.user]))
+    put_if_unchanged(changes, reads(&shop.keys, &order.event, &[&order.user]))
 }
 
 /// The transaction that makes all changes if the last write of *every* key is still the one that its new value was computed from. A
 /// quantity would not be enough to compare: it may have changed and changed back.
-pub fn guarded(changes: Vec<Change>, failure: Vec<TxnOp>) -> Txn {
+pub fn put_if_unchanged(changes: Vec<Change>, failure: Vec<TxnOp>) -> Txn {
     let compares = changes.iter().map(|(put, revision)| unchanged(put.key.clone(), *revision)).collect();
     Txn { compares, success: changes.into_iter().map(|(put, _)| TxnOp::Put(put)).collect(), failure }
 }

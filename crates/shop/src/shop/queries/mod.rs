@@ -18,10 +18,10 @@ use ticketcd_base::printable;
 use ticketcd_client::etcd::{CallError, InvalidResponse};
 use ticketcd_history::Revision;
 
-/// A query was not answered.
+/// A query got no usable response.
 #[derive(Debug, thiserror::Error)]
 pub enum QueryError {
-    /// The request was refused, or not answered.
+    /// The request was refused, or got no response.
     #[error(transparent)]
     NoResponse(#[from] CallError),
     /// What it was reading at was compacted away meanwhile, and again at every new beginning.

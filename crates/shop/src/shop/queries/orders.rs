@@ -34,7 +34,7 @@ pub struct AccountEvent {
 /// Everything `user` has bought, by event, at one revision.
 ///
 /// # Errors
-/// When etcd does not answer, or a value cannot be read.
+/// When etcd does not respond, or a value cannot be read.
 pub async fn orders_of(keys: &Keyspace, caller: &mut RecordingClient, user: &str) -> Result<Vec<AccountEvent>, QueryError> {
     let mut snapshot = Snapshot::new(keys, caller, Purpose::Orders);
     let found = at_one_revision!(snapshot, snapshot.all(vec![scan(keys.purchases_of(user))]))?;
@@ -44,7 +44,7 @@ pub async fn orders_of(keys: &Keyspace, caller: &mut RecordingClient, user: &str
 /// Everything `user` has bought, with names and prices, at one revision.
 ///
 /// # Errors
-/// When etcd does not answer, or a value cannot be read.
+/// When etcd does not respond, or a value cannot be read.
 pub async fn account_of(keys: &Keyspace, caller: &mut RecordingClient, user: &str) -> Result<Account, QueryError> {
     let mut snapshot = Snapshot::new(keys, caller, Purpose::Orders);
     at_one_revision!(snapshot, read(&mut snapshot, user))

@@ -35,7 +35,7 @@ pub struct Revenues {
 /// A type without events has none.
 ///
 /// # Errors
-/// When etcd does not answer, or a value cannot be read.
+/// When etcd does not respond, or a value cannot be read.
 pub async fn revenue_of(keys: &Keyspace, caller: &mut RecordingClient, kind: &str) -> Result<Revenue, QueryError> {
     let revenues = revenue_of_all(keys, caller, &[kind.to_owned()]).await?;
     Ok(revenues.types.get(kind).copied().unwrap_or(Revenue { revision: revenues.revision, ..Revenue::default() }))

@@ -45,7 +45,7 @@ pub struct FoundEvent {
 /// The ids of the events that match, in order, at one revision.
 ///
 /// # Errors
-/// When etcd does not answer, or an index cannot be read.
+/// When etcd does not respond, or an index cannot be read.
 pub async fn search(keys: &Keyspace, caller: &mut RecordingClient, wanted: &Search) -> Result<BTreeSet<String>, QueryError> {
     let mut snapshot = Snapshot::new(keys, caller, Purpose::Search);
     at_one_revision!(snapshot, matching(&mut snapshot, wanted, &[])).map(|(ids, _)| ids)
@@ -54,7 +54,7 @@ pub async fn search(keys: &Keyspace, caller: &mut RecordingClient, wanted: &Sear
 /// The events that match, with what they are and what is left of their tickets, all at one revision.
 ///
 /// # Errors
-/// When etcd does not answer, or a value cannot be read.
+/// When etcd does not respond, or a value cannot be read.
 pub async fn events_of(keys: &Keyspace, caller: &mut RecordingClient, wanted: &Search) -> Result<Found, QueryError> {
     let mut snapshot = Snapshot::new(keys, caller, Purpose::Search);
     at_one_revision!(snapshot, read(&mut snapshot, wanted))

@@ -1,4 +1,4 @@
-//! Reads of one query, all at one revision: the one at which the first of them was answered.
+//! Reads of one query, all at one revision: the one at which the first of them was served.
 //!
 //! No response is huge. However much a query reads, it asks for a bounded number of keys at a time, fewer of them where
 //! their values are long.
@@ -22,11 +22,11 @@ pub const PAGE_KEYS_MAX: usize = 512;
 const FIRST_PAGE_KEYS: usize = 128;
 /// Bytes in one response, about: the next one is sized by what the last one weighed.
 const PAGE_BYTES: usize = 256 << 10;
-/// Keys and values that one query reads, at most. They are all in memory until it is answered.
+/// Keys and values that one query reads, at most. They are all in memory until the query is complete.
 pub const QUERY_BYTES_MAX: usize = 1 << 30;
 /// Operations that etcd accepts in one transaction.
 const OPERATIONS_MAX: usize = 128;
-/// Keys that each range of a transaction may answer with, at least: as many as an event has ticket types, mostly.
+/// Keys that each range of a transaction may return, at least: as many as an event has ticket types, mostly.
 const RANGE_KEYS_MIN: usize = 4;
 /// How often a query begins, when what it reads is compacted away meanwhile.
 const BEGINNINGS_MAX: u32 = 5;
@@ -143,7 +143,7 @@ impl<'caller> Snapshot<'caller> {
     }
 }
 
-/// How many keys to ask for after a response of so many keys and bytes: as many as weigh what a response should, but not
+/// How many keys to ask for after a response with this number of keys and bytes: as many as weigh what a response should, but not
 /// many more than last time, for the next values may be longer.
 fn next_page(page_keys: usize, keys: usize, bytes: usize) -> usize {
     if keys == 0 {

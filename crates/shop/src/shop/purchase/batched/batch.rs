@@ -1,4 +1,4 @@
-//! A batch: orders for one event, and the one transaction that carries out those that can be. Pure, and exact.
+//! A batch: orders for one event, and the one transaction that fulfils as many of them as possible. Pure, and exact.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 use ticketcd_history::annotation::OrderOutcome;
@@ -8,7 +8,7 @@ use ticketcd_model::records::Purchase;
 use ticketcd_model::{Cents, Keyspace};
 
 use super::super::stock::{ReadError, Seen, Stock, found, raw};
-use super::super::write::{append, change, guarded, inner};
+use super::super::write::{append, change, inner, put_if_unchanged};
 use crate::shop::{Order, json, put, unchanged};
 
 /// Users whose purchases are cached. A full cache is cleared, which costs one conflict per user.
@@ -67,7 +67,7 @@ impl Known {
     }
 }
 
-/// How many of `orders`, from the first, fit into a transaction of `operations` guards, writes or reads. At least one: etcd
+/// How many of `orders`, from the first, fit into a transaction of `operations` compares, writes or reads. At least one: etcd
 /// rejects a single order that is too large.
 pub fn fitting<'order>(orders: impl Iterator<Item = &'order Order>, operations: usize) -> usize {
     let (mut users, mut kinds) = (FxHashSet::default(), FxHashSet::default());
@@ -145,7 +145,7 @@ impl Batch {
             changes.push((put(keys.purchase(user, event), longer.clone()), array.mod_revision));
             arrays.push((user.to_owned(), longer));
         }
-        let mut txn = guarded(changes, Vec::new());
+        let mut txn = put_if_unchanged(changes, Vec::new());
         txn.compares.extend(proofs);
         Self { txn, results, stock, arrays }
     }

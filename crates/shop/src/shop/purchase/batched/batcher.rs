@@ -64,7 +64,7 @@ impl Batcher {
         self.caller.close().await;
     }
 
-    /// Receives all queued orders, and yields so that buyers that were just answered can order again. There is no timer: it
+    /// Receives all queued orders, and yields so that buyers that just got their result can order again. There is no timer: it
     /// ends as soon as no order arrives.
     async fn gather(&self, inbox: &mut mpsc::Receiver<Job>, waiting: &mut VecDeque<Job>) {
         loop {
@@ -77,7 +77,7 @@ impl Batcher {
         }
     }
 
-    /// Tries a batch until each of its orders is answered; a batch that is too large is split into two new `batches`.
+    /// Tries a batch until each of its orders has an outcome; a batch that is too large is split into two new `batches`.
     async fn sell(&mut self, mut jobs: Vec<Job>, batches: &mut Vec<Vec<Job>>) {
         // Whether the stock was read through consensus after the orders were placed: only then may one be refused without proof.
         let mut is_current = false;

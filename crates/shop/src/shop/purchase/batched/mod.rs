@@ -1,24 +1,24 @@
-//! `batched`: concurrent orders for an event in one guarded transaction. Safe, and the fastest on a hot event.
+//! `batched`: concurrent orders for an event in one conditional transaction. Safe, and the fastest on a hot event.
 //!
 //! **Idea.** On a hot ticket `optimistic` buyers conflict: of all concurrent purchases one succeeds. Here each event has a
 //! *batcher*, a task that receives its orders, computes their combined effect and writes it in one transaction. The orders
 //! that arrive while it waits for the response form the next batch. So the batch grows with the number of concurrent buyers, and
 //! no timer delays an order.
 //!
-//! **Guard.** The transaction compares the revision of the last write of *every* key it writes: the tickets, the event,
+//! **Compares.** The transaction compares the revision of the last write of *every* key it writes: the tickets, the event,
 //! the purchases of every user in the batch. Orders of one user become one write of that user's purchases. A ticket that
 //! is only the reason for a refusal is compared too: when the transaction succeeds, the refusal was true at its revision.
 //!
 //! **Why it is safe.** As in `optimistic`: all comparisons and all writes are one revision, so what was worked out is
 //! written only if nothing it was computed from has changed. An order that cannot be served is left out alone. When no
-//! answer comes, the outcome of the batch and of *all* its orders is unknown: none is resent, and the batcher discards its state
+//! response comes, the outcome of the batch and of *all* its orders is unknown: none is resent, and the batcher discards its state
 //! and reads again. A batch that etcd rejects as too large was not written and is split in two.
 //!
 //! **Cost.** One round trip for the whole batch when only the batcher writes, because it caches what it wrote. For a
 //! new user it assumes that there are no purchases; a wrong guess is a conflict. A conflict costs two round trips more,
 //! to read and to try again: a failure branch that reads, as in `optimistic`, would travel with every batch through the
 //! log of every member, and with one batcher hardly any batch fails. The batcher talks to one member, whichever members its
-//! buyers are pinned to, and switches to the next member when a request is refused or not answered.
+//! buyers are pinned to, and switches to the next member when a request is refused or gets no response.
 
 mod batch;
 mod batcher;
@@ -92,7 +92,7 @@ impl StrategySettings for BatchedSettings {
     }
 
     fn generate(generator: &mut StrategyGenerator<'_>) -> Option<Self> {
-        Some(Self { max_txn_ops: generator.generator.one_of(&[8, 32, 128, 128], 128), attempts: generator.attempts, read: generator.read })
+        Some(Self { max_txn_ops: generator.values.one_of(&[8, 32, 128, 128], 128), attempts: generator.attempts, read: generator.read })
     }
 }
 

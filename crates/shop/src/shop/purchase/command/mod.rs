@@ -1,14 +1,14 @@
 //! `command`: a script of your own. As safe as you make it: that is the exercise.
 //!
-//! **Idea.** The script receives an order and answers, in lines of JSON, what to read and which transactions to try. The harness
+//! **Idea.** The script receives an order and replies, in lines of JSON, with what to read and which transactions to try. The harness
 //! sends these as recorded calls, so that every check judges a script like any other strategy. At the end the script reports the
 //! outcome of the order. `docs/reference/strategies.md` describes the lines, and `docs/examples/buy.py` is a script that is safe.
 //!
-//! **Guard.** The compares that the script requests.
+//! **Compares.** Those that the script requests.
 //!
 //! **What the harness adds.** It does not trust a script that reports "sold": the revision and the price are those of the
-//! transaction that wrote the order's id. An unanswered transaction leaves the order unknown, even if the script reports an outcome. A
-//! script that reports a refusal for an order that it wrote is recorded as such, so that the ledger check rejects it.
+//! transaction that wrote the order's id. A transaction without a response leaves the order unknown, even if the script reports an outcome.
+//! A script that reports a refusal for an order that it wrote is recorded as such, so that the ledger check rejects it.
 //!
 //! **Cost.** As many round trips as the script requests, and two lines for each. A few processes of the script serve all buyers,
 //! each one order at a time.
@@ -116,7 +116,7 @@ struct Command {
 struct Sent {
     /// The transaction that wrote the order.
     written: Option<Sale>,
-    /// Whether a transaction that may have written was not answered.
+    /// Whether a transaction that may have written got no response.
     outstanding: bool,
 }
 

@@ -17,7 +17,7 @@ pub enum ScriptMessage {
     Sold(True),
     /// There are too few tickets left.
     SoldOut(True),
-    /// The order cannot be carried out, for this reason.
+    /// The order cannot be fulfilled, for this reason.
     Rejected(String),
     /// The order is given up after conflicts.
     Conflict(True),

@@ -9,14 +9,14 @@
 //! disappear without the stock being restored, and the tickets would be counted nowhere until a sweep.
 //! With two keys total = left + held + sold at every revision.
 //!
-//! **Guard.** Each step is one transaction that compares the revision of the last write of every key whose value it
+//! **Compares.** Each step is one transaction that compares the revision of the last write of every key whose value it
 //! computed. *Confirm* also compares that both keys are as they were reserved; *release* compares that the record is
 //! and that the other key is deleted. So the two exclude each other in either order: no unit is both sold and
 //! returned, and none is returned twice, by its buyer, the expiry sweeper or the end of the sale.
 //!
-//! **When a response is lost.** Only *confirm* sells. A reservation that was not answered was therefore not bought, even if
+//! **When a response is lost.** Only *confirm* sells. A reservation that got no response was therefore not bought, even if
 //! it was applied: the order is refused, and reserved tickets return when the lease expires. A confirmation that was
-//! not answered is unknown; if it did not happen, the tickets go back in the same way.
+//! left without a response is unknown; if it did not happen, the tickets go back in the same way.
 //!
 //! **Cost.** Four round trips: a lease, reserve, confirm, and revoking the lease; in addition, the time to pay.
 
@@ -116,10 +116,10 @@ impl StrategySettings for HoldSettings {
 
     fn generate(generator: &mut StrategyGenerator<'_>) -> Option<Self> {
         Some(Self {
-            ttl: Span::seconds(generator.generator.number(1..=5)),
-            pay: generator.generator.milliseconds(&[0, 20, 200, 1_000]),
-            abandon_percent: generator.generator.one_of(&[0, 5, 30], 5),
-            cancel_percent: generator.generator.one_of(&[0, 5, 30], 5),
+            ttl: Span::seconds(generator.values.number(1..=5)),
+            pay: generator.values.milliseconds(&[0, 20, 200, 1_000]),
+            abandon_percent: generator.values.one_of(&[0, 5, 30], 5),
+            cancel_percent: generator.values.one_of(&[0, 5, 30], 5),
             attempts: generator.attempts,
             back_off: generator.back_off,
             read: generator.read,
@@ -192,7 +192,7 @@ impl Hold {
         sale
     }
 
-    /// Draws what the buyer will do. It always draws the same number of times, so that one percentage does not move what
+    /// Samples what the buyer will do. It always takes the same number of samples, so that one percentage does not move what
     /// another decides.
     fn intention(&self, random: &mut ChaCha8Rng) -> Intention {
         let percent = random.random_range(0..100_u8);
@@ -256,21 +256,21 @@ mod tests {
         let hold = |abandon_percent, cancel_percent| {
             Hold::new(HoldSettings { abandon_percent, cancel_percent, pay: Span::milliseconds(20), ..HoldSettings::default() })
         };
-        let generator = |hold: Hold| {
+        let intentions = |hold: Hold| {
             let mut random = stream(1, "intentions", 0);
             (0..4_000).map(|_| hold.intention(&mut random)).collect::<Vec<_>>()
         };
-        let count = |generator: &[Intention], wanted: Intention| generator.iter().filter(|intention| **intention == wanted).count();
-        let some = generator(hold(10, 30));
+        let count = |sampled: &[Intention], wanted: Intention| sampled.iter().filter(|intention| **intention == wanted).count();
+        let some = intentions(hold(10, 30));
         assert!((300..500).contains(&count(&some, Intention::Abandon)) && (1_000..1_400).contains(&count(&some, Intention::Cancel)));
         let times: Vec<f64> =
             some.iter().filter_map(|one| if let Intention::Pay(time) = one { Some(time.as_secs_f64()) } else { None }).collect();
         let mean = times.iter().sum::<f64>() / times.len() as f64;
         assert!((0.018..0.022).contains(&mean), "{mean}");
-        assert_eq!(count(&generator(hold(0, 100)), Intention::Cancel), 4_000);
-        assert_eq!(count(&generator(hold(100, 0)), Intention::Abandon), 4_000);
+        assert_eq!(count(&intentions(hold(0, 100)), Intention::Cancel), 4_000);
+        assert_eq!(count(&intentions(hold(100, 0)), Intention::Abandon), 4_000);
         // Who pays does not depend on how many of the others abandon or cancel.
-        let others = generator(hold(30, 10));
+        let others = intentions(hold(30, 10));
         assert!(some.iter().zip(&others).all(|(one, other)| matches!(one, Intention::Pay(_)) == matches!(other, Intention::Pay(_))));
     }
 }

@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use super::reservation::HoldEntry;
 use crate::shop::purchase::StrategyError;
 use crate::shop::purchase::stock::{ReadError, Seen, Stock, fetch, found, reads, record};
-use crate::shop::purchase::write::{change, guarded};
+use crate::shop::purchase::write::{change, put_if_unchanged};
 use crate::shop::{Shop, created, delete, get, scan, unchanged};
 
 /// Interval of the expiry sweeper.
@@ -205,7 +205,7 @@ pub fn transaction(keys: &Keyspace, event: &str, due: &[&HoldEntry], mut stock: 
     let tickets = stock.tickets.iter_mut().filter(|(kind, _)| returned.contains(kind.as_str()));
     let mut changes: Vec<_> = tickets.map(|(kind, ticket)| change(keys.ticket(event, kind), ticket)).collect();
     changes.push(change(keys.event(event), counter));
-    let returning = guarded(changes, Vec::new());
+    let returning = put_if_unchanged(changes, Vec::new());
     txn.compares.extend(returning.compares);
     txn.success.extend(returning.success);
     Ok(txn)

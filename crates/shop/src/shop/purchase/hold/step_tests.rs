@@ -11,12 +11,12 @@ const RECORD: &str = "t/hold:record:e1:r1-7-2";
 const ALIVE: &str = "t/hold:alive:e1:r1-7-2";
 
 /// Keys with the revision of the last write that they are compared with.
-fn guarded(txn: &Txn) -> Vec<(String, Revision)> {
-    let guarded = |compare: &ticketcd_history::request::Compare| match compare.target {
+fn compared(txn: &Txn) -> Vec<(String, Revision)> {
+    let compared = |compare: &ticketcd_history::request::Compare| match compare.target {
         CompareTarget::ModRevision(revision) if compare.relation == Relation::Equal => Some((compare.key.to_text(), revision)),
         _ => None,
     };
-    txn.compares.iter().filter_map(guarded).collect()
+    txn.compares.iter().filter_map(compared).collect()
 }
 
 fn written(txn: &Txn) -> Vec<String> {
@@ -42,7 +42,7 @@ fn reserving_moves_tickets_from_the_stock_into_a_record() {
     let order = order(&[("pink", 2)]);
     let reservation = Reservation::of(&shop(), &stock(None), &order).unwrap();
     let txn = reservation.reserve(&shop(), &order, 77);
-    assert_eq!(guarded(&txn), texts(&[("t/ticket:e1:pink", 30), ("t/event:e1", 31), (RECORD, 0)]));
+    assert_eq!(compared(&txn), texts(&[("t/ticket:e1:pink", 30), ("t/event:e1", 31), (RECORD, 0)]));
     let written = written(&txn);
     assert_eq!(written[0], r#"t/ticket:e1:pink = {"total_quantity":9,"current_quantity":1,"price":49.90}"#);
     assert!(written[1].ends_with(r#""current_quantity":6}"#));
@@ -61,7 +61,7 @@ fn confirming_needs_both_keys_as_they_were_and_touches_no_stock() {
     let earlier = r#"[{"date":"01-05-2026 19:00","tickets":[]}]"#;
     let order = order(&[("pink", 2)]);
     let (txn, after) = reserved(Some((earlier, 25))).confirm(&shop(), &order).unwrap();
-    assert_eq!(guarded(&txn), texts(&[(RECORD, 41), (ALIVE, 41), ("t/purchase:ann:e1", 25)]));
+    assert_eq!(compared(&txn), texts(&[(RECORD, 41), (ALIVE, 41), ("t/purchase:ann:e1", 25)]));
     let written = written(&txn);
     assert_eq!(written[..2], [format!("{RECORD} gone"), format!("{ALIVE} gone")]);
     assert_eq!(parse_purchases(after.purchases.value.as_bytes()).unwrap().len(), 2);
@@ -80,14 +80,14 @@ fn a_confirmation_that_failed_goes_on_only_while_the_reservation_stands() {
     assert!(!state(vec![("hold:record:e1:r1-7-2", "{}", 42)], vec![alive]));
     assert!(state(vec![record], vec![alive]));
     let (txn, _) = reservation.confirm(&shop(), &order(&[("pink", 2)])).unwrap();
-    assert_eq!(guarded(&txn).pop(), Some(("t/purchase:ann:e1".to_owned(), 43)), "what was read meanwhile is what is compared");
+    assert_eq!(compared(&txn).pop(), Some(("t/purchase:ann:e1".to_owned(), 43)), "what was read meanwhile is what is compared");
 }
 
 #[test]
-fn leases_are_read_in_a_way_that_every_release_answers_with_them() {
+fn leases_are_read_in_a_way_that_every_release_returns_them() {
     let range = leased_keys(&shop().keys);
     assert!(shop().keys.hold_alive("e1", "r1-7-2").as_bytes().starts_with(range.key.as_bytes()));
-    assert!(!range.keys_only && !range.count_only, "etcd 3.7 leaves the leases out of an answer with keys only");
+    assert!(!range.keys_only && !range.count_only, "etcd 3.7 leaves the leases out of a response with keys only");
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn what_comes_back_comes_back_once_and_only_after_its_lease() {
     let keys = shop().keys;
     let txn = transaction(&keys, "e1", &[&pink, &both], stock(None), Expiry::Needed).unwrap();
     let expected = [(RECORD, 41), ("t/hold:record:e1:r1-8-1", 39), ("t/ticket:e1:green", 12), ("t/ticket:e1:pink", 30), ("t/event:e1", 31)];
-    assert_eq!(guarded(&txn), texts(&expected));
+    assert_eq!(compared(&txn), texts(&expected));
     let absent: Vec<_> = txn
         .compares
         .iter()
@@ -113,7 +113,7 @@ fn what_comes_back_comes_back_once_and_only_after_its_lease() {
     assert!(written[4].ends_with(r#""current_quantity":14}"#));
 
     let by_its_buyer = transaction(&keys, "e1", &[&pink], stock(None), Expiry::NotNeeded).unwrap();
-    assert_eq!(guarded(&by_its_buyer), texts(&[(RECORD, 41), ("t/ticket:e1:pink", 30), ("t/event:e1", 31)]));
+    assert_eq!(compared(&by_its_buyer), texts(&[(RECORD, 41), ("t/ticket:e1:pink", 30), ("t/event:e1", 31)]));
     assert_eq!(by_its_buyer.compares.len(), 3, "it need not have expired");
     let nothing = crate::shop::purchase::stock::Stock { event: None, ..stock(None) };
     assert!(transaction(&keys, "e1", &[&pink], nothing, Expiry::Needed).is_err());
