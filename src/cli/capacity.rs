@@ -45,7 +45,7 @@ pub(super) async fn execute(args: Args) -> Result<Exit, Failure> {
     let load = scenario::load(name, &[])?.load;
     let objectives = &mut flags.changes.objective;
     if objectives.is_empty() {
-        objectives.push(format!("{}.response.p99 {BOUND}", load.workload.main_operation()));
+        objectives.push(format!("{}.response.p99 {BOUND}", load.workload_settings().main_operation()));
     }
     // Without any such rate, the run has missed its objective.
     objectives.push("capacity_per_second above 0".to_owned());

@@ -14,7 +14,7 @@ use ticketcd_history::event::Event;
 use ticketcd_history::merging::packet::PacketWriter;
 use ticketcd_history::nanos;
 use ticketcd_load::workload::WorkloadContext;
-use ticketcd_load::{Generator as _, Interval, Share, Workers};
+use ticketcd_load::{Interval, LoadGenerator as _, Share, Workers};
 use ticketcd_model::Keyspace;
 use ticketcd_testbed::net::control;
 use ticketcd_testbed::testbed::Access;
@@ -192,7 +192,7 @@ async fn assign(driver: DriverIndex, mut assignment: Assignment, sink: &Sink) ->
         watches = Some(Watches::start_on(&assignment.etcd, &clients, &watchers, settings.timeout.0, collectors.progress.clone(), sink));
     }
     let keys = Keyspace::new(assignment.prefix.as_str());
-    let workload = settings.workload.start(&WorkloadContext {
+    let workload = settings.workload_settings().start(&WorkloadContext {
         plan: scenario.workload_plan(assignment.seed, &keys),
         run_tag: &assignment.run_tag,
         date: &assignment.date,
@@ -206,7 +206,8 @@ async fn assign(driver: DriverIndex, mut assignment: Assignment, sink: &Sink) ->
     let position = usize::from(driver.position);
     let workers = drivers.get(position).ok_or("the scenario has fewer drivers")?.buyers.clone();
     let clients = connect(&assignment.members, settings.channels).await?;
-    let workers = Workers::new(settings, Share { workers, of: drivers.len(), position }, assignment.seed, workload, &clients, sink.clone());
+    let workers =
+        Workers::new(settings, Share { workers, processes: drivers.len(), position }, assignment.seed, workload, &clients, sink.clone());
     Ok(AssignedLoad { workers, watches, collectors })
 }
 

@@ -18,7 +18,7 @@ use ticketcd_history::driver::DriverIndex;
 use ticketcd_history::event::ShedOperation;
 use ticketcd_history::{Revision, io_reason};
 use ticketcd_load::worker::Pending;
-use ticketcd_load::{Counts, Generator, Interval, ShedQueue};
+use ticketcd_load::{Counts, Interval, LoadGenerator, ShedQueue};
 use ticketcd_testbed::net::control::Token;
 use ticketcd_testbed::testbed::kubernetes::{CONTROL_PORT, KubernetesError};
 use tokio::sync::watch;
@@ -129,7 +129,7 @@ impl Drivers {
     }
 }
 
-impl Generator for Drivers {
+impl LoadGenerator for Drivers {
     fn generate<'a>(&'a self, interval: Interval, over: &'a CancellationToken) -> Pending<'a, ()> {
         Box::pin(async move {
             self.send(&Command::Generate(interval));

@@ -7,7 +7,7 @@ use ticketcd_judge::known_bugs::{Condition, KnownBug};
 use ticketcd_testbed::fault::{Inject, Plan, PlannedFault};
 use ticketcd_testbed::testbed::NameOrder;
 
-use crate::scenario::types::{Arrivals, Load, Pinning, ReadMode, Retry, Scenario, Strategy, Workload};
+use crate::scenario::types::{Arrivals, Load, Pinning, ReadMode, Retry, Scenario};
 
 /// What is known only after a run: some orders were refused because nothing was left.
 pub const SOLD_OUT: &str = "sold out";
@@ -56,10 +56,7 @@ pub fn can_meet(scenario: &Scenario, bug: &KnownBug) -> bool {
         Condition::SeveralMembers => scenario.cluster.members > 1,
         Condition::Compaction => compacts(scenario),
         Condition::Defragmentation => defragments(scenario),
-        Condition::EarlierReads => match &scenario.load.workload {
-            Workload::Api(settings) => settings.old_reads_in_writes,
-            _ => matches!(scenario.load.strategy, Strategy::Quoted(_)),
-        },
+        Condition::EarlierReads => scenario.load.workload_settings().behaviours().reads_old_revisions_in_writes,
         Condition::Pause => injected(scenario).any(|inject| matches!(inject, Inject::Pause(_) | Inject::SlowCpu(_))),
         Condition::PowerCut => injected(scenario).any(|inject| matches!(inject, Inject::PowerLoss(_))),
         Condition::UnorderedNames => {
@@ -88,7 +85,7 @@ fn overlap(faults: &[PlannedFault]) -> bool {
 
 /// The operations of a load with their shares in percent, the largest first. A share below one percent is named as one.
 pub fn mix(load: &Load) -> Vec<(String, u32)> {
-    let weights = load.workload.weights(load);
+    let weights = load.workload_settings().weights();
     let total: u64 = weights.iter().map(|(_, weight)| u64::from(*weight)).sum();
     let share = |weight: u32| (u64::from(weight) * 100 / total.max(1)).max(1) as u32;
     let shares = weights.into_iter().filter(|(_, weight)| *weight > 0).map(|(name, weight)| (name.to_owned(), share(weight)));

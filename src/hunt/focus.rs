@@ -40,7 +40,7 @@ pub fn concentrate(scenario: &mut Scenario, generator: &mut Generator<'_>) {
 
 /// Members that end at any moment, and start again.
 fn crashes(scenario: &mut Scenario, generator: &mut Generator<'_>) {
-    let members = generator.one_of(&[1, 3], 1);
+    let members = generator.pick(&[1, 3]);
     scenario.cluster.members = members;
     write_much(scenario, generator);
     let every_min = generator.milliseconds(&[300, 600, 1_200]);
@@ -68,7 +68,7 @@ fn snapshots(scenario: &mut Scenario, generator: &mut Generator<'_>) {
 fn thresholds(scenario: &mut Scenario, generator: &mut Generator<'_>) {
     let flags = ["--snapshot-count=10", "--snapshot-catchup-entries=20", "--compaction-batch-limit=2"];
     scenario.cluster = Cluster {
-        members: generator.one_of(&[3, 3, 5], 3),
+        members: generator.pick(&[3, 3, 5]),
         election_timeout: Span::milliseconds(500),
         heartbeat_interval: Span::milliseconds(50),
         flags: flags.into_iter().chain(generator.percent(40).then_some("--pre-vote=false")).map(str::to_owned).collect(),
@@ -98,10 +98,7 @@ fn thresholds(scenario: &mut Scenario, generator: &mut Generator<'_>) {
     let mut faults = vec![
         Inject::Partition(Partition { isolate: Some(Target::Leader), split: None, one_way: None, lasts: Span::milliseconds(2_500) }),
         Inject::Pause(Pause { target: Target::Leader, lasts: Span::milliseconds(1_500) }),
-        Inject::Kill(Kill {
-            target: generator.one_of(&[Target::Leader, Target::All], Target::All),
-            restart_after: Span::milliseconds(100),
-        }),
+        Inject::Kill(Kill { target: generator.pick(&[Target::Leader, Target::All]), restart_after: Span::milliseconds(100) }),
     ];
     if generator.percent(40) {
         let remove_running = generator.percent(70);
@@ -128,12 +125,12 @@ fn watches(scenario: &mut Scenario, generator: &mut Generator<'_>) {
             (scenario.dataset.events, scenario.dataset.popularity) = (open_max / 10, Popularity::Uniform);
             scenario.load.mix = Mix { watcher: 100, purchase: 50, ..scenario.load.mix.clone() };
             scenario.load.watchers =
-                Watchers { open_max, streams: generator.one_of(&[1, 4], 1), progress_every: generator.milliseconds(&[0, 10, 1_000]) };
+                Watchers { open_max, streams: generator.pick(&[1, 4]), progress_every: generator.milliseconds(&[0, 10, 1_000]) };
         }
     }
     scenario.load.arrivals = Arrivals::Closed(Closed { think: generator.milliseconds(&[0, 5]) });
     scenario.load.housekeeping.compact_every = generator.milliseconds(&[10, 100, 300]);
-    scenario.load.housekeeping.keep_revisions = generator.one_of(&[0, 1, 50, 1_000], 1);
+    scenario.load.housekeeping.keep_revisions = generator.pick(&[0, 1, 50, 1_000]);
 }
 
 /// As fast as the cluster allows, while it is maintained.
@@ -170,7 +167,7 @@ fn fall_behind(scenario: &mut Scenario, generator: &mut Generator<'_>) {
         // The others forget the log in their memory when they are restarted. Otherwise they keep 5,000 entries before etcd 3.6, and all
         // for half a minute after each snapshot that they send.
         round.extend((0..MEMBERS).filter(|member| *member != victim).map(|member| (Span(lasts.0 / 2), kill(member))));
-        let share_percent = generator.one_of(&[10, 15, 30], 15);
+        let share_percent = generator.pick(&[10, 15, 30]);
         (Inject::SlowCpu(SlowCpu { target, share_percent, lasts: generator.milliseconds(&[2_500, 3_500]) }), 2)
     };
     let killed = lasts.0 + slow.lasts();

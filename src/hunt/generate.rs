@@ -9,6 +9,7 @@
 
 use ticketcd_base::settings::generator::Generator;
 use ticketcd_judge::known_bugs::KnownBug;
+use ticketcd_load::workload::random_weight;
 use ticketcd_report::waivers::BY_DESIGN;
 use ticketcd_shop::shop::purchase::StrategyGenerator;
 use ticketcd_testbed::fault::{Aim, FaultGenerator};
@@ -66,14 +67,14 @@ pub fn generate(hunt_seed: u64, index: u32) -> Result<GeneratedScenario, Scenari
     scenario.cluster = cluster(&mut generator);
     (scenario.dataset, scenario.load) = dataset_and_load(&mut generator);
     add_faults(&mut generator, &mut scenario);
-    if matches!(scenario.load.workload, Workload::Api(_)) {
-        // So that watch responses are fragmented.
+    if scenario.load.workload_settings().behaviours().requests_watch_fragments {
+        // etcd fragments only the watch responses that exceed this limit.
         scenario.cluster.flags.push("--max-request-bytes=131072".to_owned());
     }
     scenario.cluster.flags.extend(catch_up(hunt_seed, index));
     concentrate(&mut scenario, &mut Generator::new(&mut stream(hunt_seed, "hunt focus", index)));
     keep_from_starving(&mut scenario);
-    if scenario.load.workload.manages_users() {
+    if scenario.load.workload_settings().manages_users() {
         scenario.cluster.auth = true;
         // The default cost would make checking passwords most of the load.
         scenario.cluster.flags.push("--bcrypt-cost=4".to_owned());
@@ -102,7 +103,7 @@ pub fn generate_for(seed: u64, run: u32, etcd: &EtcdBinary, waived: &[KnownBug])
 fn catch_up(hunt_seed: u64, index: u32) -> Option<String> {
     let mut random = stream(hunt_seed, "hunt catch-up", index);
     let mut generator = Generator::new(&mut random);
-    let entries = generator.one_of(&[1, 10, 100, 1_000], 100);
+    let entries = generator.pick(&[1, 10, 100, 1_000]);
     generator.percent(50).then(|| format!("{CATCH_UP}={entries}"))
 }
 
@@ -118,11 +119,11 @@ pub fn subjects() -> Vec<&'static str> {
 }
 
 fn dataset_and_load(generator: &mut Generator<'_>) -> (Dataset, Load) {
-    let strategy = generator.one_of(&Strategy::names_with_defaults(), "optimistic");
+    let strategy = generator.pick(&Strategy::names_with_defaults());
     let buyers = buyers(generator);
     let mut dataset = dataset(generator, buyers);
     let load = load(generator, strategy, buyers, &mut dataset);
-    let workload = workload(generator);
+    let workload = Workload::generate(generator);
     if workload == Workload::Shop {
         return (dataset, load);
     }
@@ -137,8 +138,8 @@ fn cluster(generator: &mut Generator<'_>) -> Cluster {
         20..75 => 3,
         _ => 5,
     };
-    let election = generator.one_of(&[300_u64, 500, 500, 500, 1000, 1000, 1000, 2000], 1000);
-    let heartbeats = generator.one_of(&[5_u64, 10, 20], 10);
+    let election = generator.pick(&[300_u64, 500, 500, 500, 1000, 1000, 1000, 2000]);
+    let heartbeats = generator.pick(&[5_u64, 10, 20]);
     let mut flags = Vec::new();
     // Commits of the backend come after each operation, or hardly ever.
     let generated: [(u32, &str, &[&str]); 3] = [
@@ -148,7 +149,7 @@ fn cluster(generator: &mut Generator<'_>) -> Cluster {
     ];
     for (chance, flag, values) in generated {
         if generator.percent(chance) {
-            flags.push(format!("{flag}={}", generator.one_of(values, "")));
+            flags.push(format!("{flag}={}", generator.pick(values)));
         }
     }
     if generator.percent(15) {
@@ -174,7 +175,7 @@ fn buyers(generator: &mut Generator<'_>) -> u32 {
 }
 
 fn dataset(generator: &mut Generator<'_>, buyers: u32) -> Dataset {
-    let events = generator.one_of(&[1, 1, 3, 20, 100], 3);
+    let events = generator.pick(&[1, 1, 3, 20, 100]);
     let stock = if generator.percent(45) {
         // It sells out.
         let max = generator.magnitude(1, SCARCE);
@@ -183,10 +184,9 @@ fn dataset(generator: &mut Generator<'_>, buyers: u32) -> Dataset {
         let max = generator.magnitude(1_000, 1_000_000);
         Stock { min: max / 2, max }
     };
-    let popularity =
-        if generator.percent(40) { Popularity::Uniform } else { Popularity::Zipf(generator.one_of(&[0.5, 1.0, 1.5, 2.0], 1.0)) };
+    let popularity = if generator.percent(40) { Popularity::Uniform } else { Popularity::Zipf(generator.pick(&[0.5, 1.0, 1.5, 2.0])) };
     // With many users, comparisons of all their keys take long.
-    let users = generator.one_of(&[50, 50, 2_000], 50);
+    let users = generator.pick(&[50, 50, 2_000]);
     Dataset {
         // Fewer users than buyers now and then: two buyers of one user meet in its purchases.
         users: if generator.percent(15) { generator.number(1..=buyers) } else { buyers.max(users) },
@@ -203,7 +203,7 @@ fn load(generator: &mut Generator<'_>, name: &str, buyers: u32, dataset: &mut Da
     let is_scarce = dataset.stock.max <= SCARCE;
     let watchers = if mix.watcher > 0 { watchers(generator, dataset) } else { Watchers::default() };
     let retry = match name {
-        "optimistic" => generator.one_of(&[Retry::Never, Retry::Never, Retry::SameCompare, Retry::SameCompare, Retry::Blind], Retry::Never),
+        "optimistic" => generator.pick(&[Retry::Never, Retry::Never, Retry::SameCompare, Retry::SameCompare, Retry::Blind]),
         _ => Retry::Never,
     };
     let is_stale = generator.percent(25) && name != "fenced-lock";
@@ -220,7 +220,7 @@ fn load(generator: &mut Generator<'_>, name: &str, buyers: u32, dataset: &mut Da
     };
     let timeout = generator.milliseconds(&[500, 1000, 2000, 2000, 5000]);
     // A purchase is tried as often as a cancellation, and pauses as long.
-    let (attempts, back_off) = (generator.one_of(&[1, 3, 12, 12, 30], 12), generator.milliseconds(&[0, 1, 2, 2, 10]));
+    let (attempts, back_off) = (generator.pick(&[1, 3, 12, 12, 30]), generator.milliseconds(&[0, 1, 2, 2, 10]));
     let mut settings = StrategyGenerator { values: Generator::new(generator.random()), buyers, attempts, back_off, retry, read };
     // Only those with defaults are named here.
     let strategy = Strategy::generate(name, &mut settings).unwrap_or_else(|| Load::default().strategy);
@@ -238,26 +238,24 @@ fn load(generator: &mut Generator<'_>, name: &str, buyers: u32, dataset: &mut Da
         cancellations: if mix.cancel > 0 { Cancellations { attempts, back_off } } else { Cancellations::default() },
         watchers,
         housekeeping: housekeeping(generator, name),
-        channels: generator.one_of(&[1, 1, 2, 4], 1),
+        channels: generator.pick(&[1, 1, 2, 4]),
         mix,
         strategy,
         ..Load::default()
     }
 }
 
-fn workload(generator: &mut Generator<'_>) -> Workload {
-    let weights = weights(generator, [90, 50, 50, 30, 50, 30, 50]);
-    Workload::generate(generator, weights)
-}
-
-/// Weights of operations, from none to dominant. Each has its chance, in percent, to be more than none.
-fn weights(generator: &mut Generator<'_>, chances: [u32; 7]) -> [u32; 7] {
-    chances.map(|chance| if generator.percent(chance) { generator.magnitude(1, 100) } else { 0 })
-}
-
 fn mix(generator: &mut Generator<'_>, strategy: &str) -> Mix {
-    let [purchase, search, orders, revenue, range_compare, cancel, watcher] = weights(generator, [90, 35, 35, 25, 40, 35, 50]);
-    let mut mix = Mix { purchase, search, orders, revenue, range_compare, cancel, watcher };
+    let mut nonzero_in_percent = |percent| random_weight(generator, percent);
+    let mut mix = Mix {
+        purchase: nonzero_in_percent(90),
+        search: nonzero_in_percent(35),
+        orders: nonzero_in_percent(35),
+        revenue: nonzero_in_percent(25),
+        range_compare: nonzero_in_percent(40),
+        cancel: nonzero_in_percent(35),
+        watcher: nonzero_in_percent(50),
+    };
     // Orders are cancelled without a lock, on which these strategies rely.
     if matches!(strategy, "lock" | "fenced-lock") {
         mix.cancel = 0;
@@ -282,7 +280,7 @@ fn watchers(generator: &mut Generator<'_>, dataset: &mut Dataset) -> Watchers {
     }
     Watchers {
         open_max,
-        streams: generator.one_of(&[1, 1, 2, 4, 16], 2),
+        streams: generator.pick(&[1, 1, 2, 4, 16]),
         progress_every: generator.milliseconds(&[0, 100, 1_000, 1_000, 5_000]),
     }
 }
@@ -323,7 +321,7 @@ fn housekeeping(generator: &mut Generator<'_>, strategy: &str) -> Housekeeping {
     let never = if strategy == "quoted" { 70 } else { 35 };
     Housekeeping {
         compact_every: if generator.percent(never) { Span::seconds(0) } else { generator.milliseconds(&[100, 100, 300, 1_000, 3_000]) },
-        keep_revisions: generator.one_of(&[0, 1, 1, 10, 100, 1_000, 10_000], 1_000),
+        keep_revisions: generator.pick(&[0, 1, 1, 10, 100, 1_000, 10_000]),
         defragment_every: if generator.percent(65) { Span::seconds(0) } else { generator.milliseconds(&[300, 1_000, 3_000]) },
     }
 }
@@ -334,7 +332,7 @@ fn add_faults(generator: &mut Generator<'_>, scenario: &mut Scenario) {
     match generator.number(0..100_u32) {
         0..10 => {}
         10..55 => {
-            let count = generator.one_of(&[1_usize, 1, 1, 2, 2, 3, 4], 1);
+            let count = generator.pick(&[1_usize, 1, 1, 2, 2, 3, 4]);
             scenario.faults =
                 (0..count).map(|_| ScheduledFault::at(within(generator, scenario.load.duration), inject(generator))).collect();
         }

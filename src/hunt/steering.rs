@@ -13,7 +13,7 @@ use ticketcd_testbed::fault::{Inject, Plan};
 use super::features::{compacts, defragments};
 use super::generate::GeneratedScenario;
 use crate::scenario::suite::CATCH_UP;
-use crate::scenario::types::{Scenario, Workload};
+use crate::scenario::types::Scenario;
 use crate::scenario::units::Target;
 
 /// With a threshold of up to this many entries, a run of a few seconds has snapshots.
@@ -85,7 +85,8 @@ fn allows(scenario: &Scenario, plan: &Plan, coverage_point: CoveragePoint) -> bo
     let is_low = |name: &str| cluster.flags.iter().filter_map(|flag| number_of(flag, name)).any(|number| number <= FEW_ENTRIES);
     let sends_snapshot = || is_low("--snapshot-count") && is_low(CATCH_UP) && injects(|inject| matches!(inject, Inject::Partition(_)));
     let watches = load.watches().is_some();
-    let writes_much = matches!(&load.workload, Workload::Kv(kv) if kv.txn > 0 && kv.val_size * kv.txn_ops > 100_000);
+    let workload = load.workload_settings();
+    let behaviours = workload.behaviours();
     match coverage_point {
         CoveragePoint::OneMember => cluster.members == 1,
         CoveragePoint::FiveMembers => cluster.members >= 5,
@@ -98,17 +99,15 @@ fn allows(scenario: &Scenario, plan: &Plan, coverage_point: CoveragePoint) -> bo
             cluster.members > 1 && injects(|inject| matches!(inject, Inject::Pause(pause) if pause.target == Target::Leader))
         }
         CoveragePoint::LogOverwritten => injects(|inject| matches!(inject, Inject::Partition(cut) if cut.isolate == Some(Target::Leader))),
-        CoveragePoint::InheritedBacklog => cluster.members > 1 && writes_much && injects(|_| true),
-        CoveragePoint::WalCut => writes_much,
+        CoveragePoint::InheritedBacklog => cluster.members > 1 && behaviours.writes_large_txns && injects(|_| true),
+        CoveragePoint::WalCut => behaviours.writes_large_txns,
         CoveragePoint::WalRepaired => injects(|inject| matches!(inject, Inject::PowerLoss(_))),
         // The audit restarts every member.
         CoveragePoint::RestartFromSnapshot => is_low("--snapshot-count"),
         CoveragePoint::SnapshotInstalled => sends_snapshot(),
         CoveragePoint::SnapshotWithWatches => sends_snapshot() && watches,
-        CoveragePoint::SnapshotWithLeases => {
-            sends_snapshot() && matches!(load.workload, Workload::Api(_) | Workload::Auth(_) | Workload::Coordination(_))
-        }
-        CoveragePoint::SnapshotWithRoles | CoveragePoint::SnapshotWithAlarms => sends_snapshot() && load.workload.manages_users(),
+        CoveragePoint::SnapshotWithLeases => sends_snapshot() && behaviours.exercises_leases,
+        CoveragePoint::SnapshotWithRoles | CoveragePoint::SnapshotWithAlarms => sends_snapshot() && workload.manages_users(),
         // It takes a partition during `new_disk`, which no generated fault overlaps.
         CoveragePoint::SnapshotWithMembers => false,
         CoveragePoint::CompactionInterrupted => compacts(scenario) && is_low("--compaction-batch-limit") && crashes(),
@@ -117,13 +116,11 @@ fn allows(scenario: &Scenario, plan: &Plan, coverage_point: CoveragePoint) -> bo
             defragments(scenario) && load.housekeeping.defragment_every.0.as_millis() <= 100 && crashes()
         }
         CoveragePoint::WatchUnsynced | CoveragePoint::WatchInFuture => watches,
-        CoveragePoint::WatchFarBehind | CoveragePoint::WatchBlocked => {
-            matches!(&load.workload, Workload::Api(api) if api.watch_back_max > 1_000)
-        }
+        CoveragePoint::WatchFarBehind | CoveragePoint::WatchBlocked => behaviours.watches_from_far_behind,
         CoveragePoint::WatchCompacted => watches && compacts(scenario),
         CoveragePoint::Learner => injects(|inject| matches!(inject, Inject::NewDisk(_))),
         CoveragePoint::RemovedWhileRunning => injects(|inject| matches!(inject, Inject::NewDisk(new) if new.remove_running)),
-        CoveragePoint::WaiterGaveUp => matches!(load.workload, Workload::Coordination(_)),
+        CoveragePoint::WaiterGaveUp => behaviours.abandons_waits,
     }
 }
 

@@ -85,7 +85,7 @@ pub(super) fn unless_stopped<T>(seeded: Result<T, SeedError>) -> Result<Option<T
     match seeded {
         Ok(seeded) => Ok(Some(seeded)),
         Err(SeedError::Stopped) => Ok(None),
-        Err(SeedError::Stock(error)) => Err(failed(RunStep::PrepareStock)(error)),
+        Err(SeedError::Prepare(error)) => Err(failed(RunStep::PrepareStock)(error)),
         Err(error) => Err(failed(RunStep::Seed)(error)),
     }
 }

@@ -51,7 +51,7 @@ async fn run_load<Source: LoadSource>(
         source.generate(&load_over).await;
         load_over.cancel();
     };
-    tokio::join!(end_load(context, began, &load_over), context.control.host(faults), housekeeping.keep(&load_over), generating,);
+    tokio::join!(end_load(context, began, &load_over), context.control.host(faults), housekeeping.run_until(&load_over), generating,);
     source.close().await
 }
 

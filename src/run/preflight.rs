@@ -30,7 +30,7 @@ pub struct Preflight {
 
 /// What the load of a scenario writes with a number of operations.
 fn planned(scenario: &Scenario, seed: u64, keys: &Keyspace, operations: f64) -> Result<Footprint, RunError> {
-    let footprint = scenario.load.workload.footprint(&scenario.workload_plan(seed, keys), operations);
+    let footprint = scenario.load.workload_settings().footprint(&scenario.workload_plan(seed, keys), operations);
     footprint.map_err(|error| RunError::Refused(error.to_string()))
 }
 

@@ -7,8 +7,8 @@ use ticketcd_history::event::Phase;
 use ticketcd_history::invalid::{InvalidReason, RunStep};
 use ticketcd_history::run_dir::RunDir;
 use ticketcd_history::{MemberIndex, Nanos};
-use ticketcd_load::workload::{ActiveWorkload, SeedError, Seeded, WorkloadContext};
-use ticketcd_load::{Load, balancer};
+use ticketcd_load::workload::{ActiveWorkload, Started, WorkloadContext};
+use ticketcd_load::{Load, ShopWorkload, balancer};
 use ticketcd_shop::dataset::Catalogue;
 use ticketcd_shop::shop::{Shop, Supervision};
 use tokio_util::sync::CancellationToken;
@@ -44,8 +44,8 @@ impl<'run> WorkloadLoad<'run> {
     pub(super) async fn start(context: &RunContext<'run>, clients: &[Client], outcomes: Outcomes) -> Result<Option<Self>, InvalidReason> {
         let settings = &context.scenario.load;
         context.enter(Phase::Seed).await;
-        let Some(Seeded { workload, sale }) = unless_stopped(seed(context).await)? else { return Ok(None) };
-        let sale = sale.map(|(shop, catalogue)| Sale::open(context, clients, shop, &catalogue));
+        let Some(workload) = unless_stopped(seed(context).await)? else { return Ok(None) };
+        let sale = ShopWorkload::downcast(&*workload).map(|sale| Sale::open(context, clients, sale.shop().clone(), sale.catalogue()));
         let mut load = place(context, workload, clients).await?;
         let mut base_rate = 0.0;
         if load.needs_calibration() {
@@ -101,7 +101,7 @@ impl Sale {
     }
 }
 
-async fn seed(context: &RunContext<'_>) -> Result<Seeded, SeedError> {
+async fn seed(context: &RunContext<'_>) -> Started {
     let setup = context.setup;
     let script_log = RunDir::new(&setup.directory).script_log();
     let workload_context = WorkloadContext {
@@ -114,7 +114,7 @@ async fn seed(context: &RunContext<'_>) -> Result<Seeded, SeedError> {
         watches: context.watches.clone(),
         supervision: Some(Supervision { supervisor: &setup.supervisor, log: &script_log }),
     };
-    context.scenario.load.workload.seed(&workload_context, &context.seed_target()).await
+    context.scenario.load.workload_settings().seed(&workload_context, &context.seed_target()).await
 }
 
 /// Hands the load to the drivers, each of which starts the workload for itself, or else to workers of this process.
@@ -124,5 +124,5 @@ async fn place(context: &RunContext<'_>, workload: Box<dyn ActiveWorkload>, clie
         return Ok(Load::new(settings, context.setup.options.seed, workload, clients, context.sink.clone()));
     };
     drivers.assign(context.assignment()?, context.collectors.collector_progress()).await.map_err(failed(RunStep::Connect))?;
-    Ok(Load::of(settings, Arc::clone(drivers) as _, context.sink.clone()))
+    Ok(Load::with_generator(settings, Arc::clone(drivers) as _, context.sink.clone()))
 }

@@ -26,7 +26,7 @@ impl Scenario {
                     "The {} workload makes no purchases, so {} cannot be measured. Use a metric such as {}.response.p99.",
                     load.subject(),
                     objective.metric,
-                    load.workload.main_operation()
+                    load.workload_settings().main_operation()
                 ));
             }
             return advice;

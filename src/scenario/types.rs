@@ -80,7 +80,7 @@ impl Scenario {
 
     /// The workload of a run with this seed, on these keys.
     pub fn workload_plan<'a>(&'a self, seed: u64, keys: &'a Keyspace) -> WorkloadPlan<'a> {
-        WorkloadPlan { load: &self.load, dataset: &self.dataset, seed, keys }
+        self.load.workload_plan(&self.dataset, seed, keys)
     }
 
     /// What breaks in a run with this seed, and when.

@@ -77,7 +77,7 @@ async fn compaction_and_defragmentation_leave_the_collectors_complete() {
         .await;
         over.cancel();
     };
-    tokio::join!(writing, housekeeping.keep(&over));
+    tokio::join!(writing, housekeeping.run_until(&over));
     collectors.await_revision(last, PATIENCE).await.unwrap();
     let delivered = async || {
         let mut revisions = BTreeSet::new();
@@ -127,6 +127,6 @@ async fn what_no_collector_has_stored_is_not_compacted() {
         eventually("there was a compaction", async || !compactions(&kept.events()).is_empty()).await;
         over.cancel();
     };
-    tokio::join!(waiting, housekeeping.keep(&over));
+    tokio::join!(waiting, housekeeping.run_until(&over));
     assert_eq!(compactions(&kept.events()), [last - 1]);
 }

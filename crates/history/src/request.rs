@@ -380,6 +380,26 @@ pub struct RangeResponse {
 
 recorded!(RangeResponse { kvs, more, count });
 
+/// The read of a single key.
+pub fn get(key: Blob) -> Range {
+    Range { key, ..Range::default() }
+}
+
+/// The read of every key that begins with `prefix`.
+pub fn scan(prefix: Blob) -> Range {
+    Range { range_end: prefix_end(prefix.as_bytes()), key: prefix, ..Range::default() }
+}
+
+/// A write without a lease.
+pub fn put(key: Blob, value: Blob) -> Put {
+    Put { key, value, ..Put::default() }
+}
+
+/// The deletion of what a read would find.
+pub fn delete(Range { key, range_end, .. }: Range) -> Delete {
+    Delete { key, range_end, ..Delete::default() }
+}
+
 /// The end of the range of all keys that begin with `prefix`, as etcd counts ranges: the first key after them, or the single
 /// byte 0 ("to the end of the key space") if there is none.
 pub fn prefix_end(prefix: &[u8]) -> Blob {

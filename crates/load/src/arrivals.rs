@@ -1,4 +1,4 @@
-//! The open model: when operations are due, independent of the speed of the cluster.
+//! The schedule of an open-loop load: when operations are due, however fast or slow the cluster is.
 
 use std::time::Duration;
 
@@ -9,52 +9,62 @@ use ticketcd_base::settings::types::{Arrivals as ArrivalSettings, Constant};
 use ticketcd_base::settings::units::Rate;
 use ticketcd_history::Nanos;
 
-/// The moments at which operations are due: nanoseconds from the start of the load, ascending, all within it.
+/// An iterator over the times at which operations are due, in nanoseconds since the start of the load.
 #[derive(Debug)]
 pub struct Arrivals {
     settings: ArrivalSettings,
-    /// What shares of a rate refer to, operations a second.
+    /// The calibrated rate in operations per second. A rate that is given as a percentage refers to it.
     base_rate: f64,
-    random: ChaCha8Rng,
+    rng: ChaCha8Rng,
+    /// How many arrivals have been generated, including those that thinning discarded.
     count: u64,
-    seconds: f64,
-    seconds_max: f64,
+    /// The time of the latest arrival.
+    elapsed_seconds: f64,
+    duration_seconds: f64,
 }
 
-/// The arrivals of the warm-up: at the rate at which the load will begin, unchanging.
-pub fn warm_up(settings: &ArrivalSettings) -> ArrivalSettings {
+/// Arrival rates in operations per second.
+struct Rates {
+    /// The rate at the time of the latest arrival.
+    current: f64,
+    /// The highest rate during the whole load.
+    peak: f64,
+}
+
+/// The arrival model for the warm-up. A ramp or a spike warms up at its initial rate, and any other model stays as it is.
+pub fn warm_up_arrivals(settings: &ArrivalSettings) -> ArrivalSettings {
     match settings {
         ArrivalSettings::Ramp(ramp) => ArrivalSettings::Poisson(Constant { rate: ramp.from }),
         ArrivalSettings::Spike(spike) => ArrivalSettings::Poisson(Constant { rate: spike.base }),
-        unchanging => unchanging.clone(),
+        steady => steady.clone(),
     }
 }
 
 impl Arrivals {
-    /// The arrivals of a load of `duration`. The closed model and a search have none.
-    pub fn new(settings: ArrivalSettings, base_rate: f64, duration: Duration, random: ChaCha8Rng) -> Self {
-        Self { settings, base_rate, random, count: 0, seconds: 0.0, seconds_max: duration.as_secs_f64() }
+    /// Creates the schedule for a load that lasts `duration`. The schedule is empty for a closed-loop load and for a capacity search.
+    pub fn new(settings: ArrivalSettings, base_rate: f64, duration: Duration, rng: ChaCha8Rng) -> Self {
+        Self { settings, base_rate, rng, count: 0, elapsed_seconds: 0.0, duration_seconds: duration.as_secs_f64() }
     }
 
-    /// The rate at this moment, and the highest rate that there ever is, operations a second.
-    fn rates(&self) -> (f64, f64) {
+    /// Computes the current rate and the peak rate of the arrival model.
+    fn rates(&self) -> Rates {
         let per_second = |rate: Rate| match rate {
             Rate::PerSecond(rate) => rate,
             Rate::Share(share) => share * self.base_rate,
         };
         match &self.settings {
-            ArrivalSettings::Closed(_) | ArrivalSettings::Search(_) => (0.0, 0.0),
+            ArrivalSettings::Closed(_) | ArrivalSettings::Search(_) => Rates { current: 0.0, peak: 0.0 },
             ArrivalSettings::Constant(constant) | ArrivalSettings::Poisson(constant) => {
-                (per_second(constant.rate), per_second(constant.rate))
+                Rates { current: per_second(constant.rate), peak: per_second(constant.rate) }
             }
             ArrivalSettings::Ramp(ramp) => {
                 let (from, to) = (per_second(ramp.from), per_second(ramp.to));
-                (from + (to - from) * (self.seconds / self.seconds_max), from.max(to))
+                Rates { current: from + (to - from) * (self.elapsed_seconds / self.duration_seconds), peak: from.max(to) }
             }
             ArrivalSettings::Spike(spike) => {
                 let (base, peak, begins) = (per_second(spike.base), per_second(spike.peak), spike.at.0.as_secs_f64());
-                let is_in_spike = (begins..begins + spike.lasts.0.as_secs_f64()).contains(&self.seconds);
-                (if is_in_spike { peak } else { base }, base.max(peak))
+                let is_in_spike = (begins..begins + spike.lasts.0.as_secs_f64()).contains(&self.elapsed_seconds);
+                Rates { current: if is_in_spike { peak } else { base }, peak: base.max(peak) }
             }
         }
     }
@@ -63,28 +73,29 @@ impl Arrivals {
 impl Iterator for Arrivals {
     type Item = Nanos;
 
+    /// Returns the time of the next arrival, or `None` once the load's duration has passed.
     fn next(&mut self) -> Option<Nanos> {
-        let (_, rate_max) = self.rates();
-        // A rate of nothing has no arrivals; a NaN is no rate.
-        if rate_max.is_nan() || rate_max <= 0.0 {
+        let peak_rate = self.rates().peak;
+        if peak_rate.is_nan() || peak_rate <= 0.0 {
             return None;
         }
         loop {
             if let ArrivalSettings::Constant(_) = self.settings {
-                // From the count, for a sum of intervals would drift.
-                self.seconds = self.count as f64 / rate_max;
+                // Computed from the count, because adding up the gaps would accumulate rounding errors.
+                self.elapsed_seconds = self.count as f64 / peak_rate;
             } else {
-                let interval: f64 = self.random.sample(Exp1);
-                self.seconds += interval / rate_max;
+                // The gaps of a Poisson process are exponentially distributed.
+                let gap: f64 = self.rng.sample(Exp1);
+                self.elapsed_seconds += gap / peak_rate;
             }
             self.count += 1;
-            if self.seconds >= self.seconds_max {
+            if self.elapsed_seconds >= self.duration_seconds {
                 return None;
             }
-            // Thinning: arrivals at the highest rate, of which each is kept with the share that its moment's rate is of it.
-            let varies = matches!(self.settings, ArrivalSettings::Ramp(_) | ArrivalSettings::Spike(_));
-            if !varies || self.random.random::<f64>() * rate_max < self.rates().0 {
-                return Some((self.seconds * 1e9) as Nanos);
+            // A varying rate is produced by thinning: generate arrivals at the peak rate, and keep each with probability current / peak.
+            let rate_varies = matches!(self.settings, ArrivalSettings::Ramp(_) | ArrivalSettings::Spike(_));
+            if !rate_varies || self.rng.random::<f64>() * peak_rate < self.rates().current {
+                return Some((self.elapsed_seconds * 1e9) as Nanos);
             }
         }
     }
@@ -148,7 +159,7 @@ mod tests {
         expect(between(&arrivals, 0.0, 10.0), 3000.0);
         expect(between(&arrivals, 10.0, 15.0), 6000.0);
         expect(between(&arrivals, 15.0, 30.0), 4500.0);
-        assert_eq!(warm_up(&settings), ArrivalSettings::Poisson(Constant { rate: Rate::Share(0.3) }));
+        assert_eq!(warm_up_arrivals(&settings), ArrivalSettings::Poisson(Constant { rate: Rate::Share(0.3) }));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The load of a run, phase after phase: calibration, warm-up, the counted load, the steps of a search; and its samples.
+//! Drives the load through its phases: calibration, warm-up, and then the measurement window or the steps of a capacity search.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,97 +12,104 @@ use ticketcd_history::{nanos, seconds};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use super::arrivals::warm_up;
-use super::generator::{Counts, Generator, Interval};
+use super::arrivals::warm_up_arrivals;
+use super::generator::{Counts, Interval, LoadGenerator};
 use super::settings::Load as LoadSettings;
 use super::workers::{Share, Workers};
 use super::workload::ActiveWorkload;
 
-/// What the load gets to settle at a new rate before it is measured: connections are made and caches are filled.
-const SETTLE: Duration = Duration::from_secs(1);
-/// How long a calibration measures.
-const MEASURE: Duration = Duration::from_secs(2);
-/// How often it measures until something is answered: a disk or machine that others use too may stall for a while.
-const ATTEMPTS: u32 = 4;
+/// How long the load runs at a new rate before it is measured, so that connections are open and caches are warm.
+const SETTLING_TIME: Duration = Duration::from_secs(1);
+/// How long one attempt at calibration measures.
+const CALIBRATION_TIME: Duration = Duration::from_secs(2);
+/// How often calibration is attempted while no operation gets a response. A shared disk or machine can stall for several seconds.
+const CALIBRATION_ATTEMPTS: u32 = 4;
 
 /// How often a [`LoadSample`] is recorded.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Shed operations in one sample, which limits the size of the event. The rest follow in later samples.
+/// The most shed operations in one sample, which limits the size of the event. The rest go into later samples.
 const SHED_PER_SAMPLE_MAX: usize = 200_000;
 
-/// The random streams of the arrivals before the steps of a search: those of the load itself.
-const STREAMS_BEFORE: u32 = 2;
+/// Each phase samples its arrival times from its own random stream, so that it does not depend on how long earlier phases took.
+const MEASUREMENT_STREAM: u32 = 0;
+const WARM_UP_STREAM: u32 = 1;
+/// Each step of a capacity search uses two streams, counting up from this one.
+const FIRST_SEARCH_STREAM: u32 = 2;
+/// Calibration is closed-loop, so it samples no arrival times.
+const UNUSED_STREAM: u32 = 0;
 
+/// The load of a run. The caller tells it which phase to run next, and records the start of each phase.
 pub struct Load {
-    generator: Arc<dyn Generator>,
+    generator: Arc<dyn LoadGenerator>,
     arrivals: ArrivalSettings,
-    /// What shares of a rate refer to, operations a second.
+    /// The calibrated rate in operations per second. A rate that is given as a percentage refers to it.
     base_rate: f64,
     sink: Sink,
 }
 
 impl Load {
-    /// The load of a scenario that does what `workload` does. `clients` are in the order of the members, one each, at least one. The
-    /// caller records the phases.
+    /// Creates a load whose workers all run `workload` in this process. `clients` has one client per member, in member order.
     pub fn new(settings: &LoadSettings, seed: u64, workload: Box<dyn ActiveWorkload>, clients: &[Client], sink: Sink) -> Self {
-        Self::of(settings, Arc::new(Workers::new(settings, Share::whole(settings), seed, workload, clients, sink.clone())), sink)
+        let workers = Workers::new(settings, Share::whole(settings), seed, workload, clients, sink.clone());
+        Self::with_generator(settings, Arc::new(workers), sink)
     }
 
-    /// The load of a scenario, from any generator.
-    pub fn of(settings: &LoadSettings, generator: Arc<dyn Generator>, sink: Sink) -> Self {
+    /// Creates a load whose operations are sent by `generator`, such as a pool of driver processes.
+    pub fn with_generator(settings: &LoadSettings, generator: Arc<dyn LoadGenerator>, sink: Sink) -> Self {
         Self { generator, arrivals: settings.arrivals.clone(), base_rate: 0.0, sink }
     }
 
-    /// Whether a rate of the load is a share of the calibrated one.
+    /// Whether the scenario gives a rate as a percentage of the maximum throughput, which must then be measured first.
     pub fn needs_calibration(&self) -> bool {
         self.arrivals.has_share()
     }
 
-    /// Measures how many operations of the mix per second all buyers reach without think time, and records it, so that a scenario's rates
-    /// can be shares of it. The orders are real purchases and are recorded as such. Takes 3 s, or up to 9 s while nothing is answered.
-    /// None when nothing was, or when `cancel` came first.
+    /// Measures and records the maximum throughput: the operations per second that the clients reach without think time. The operations
+    /// are real, and are part of the history. This takes 3 s, or up to 9 s while no operation gets a response.
+    /// Returns `None` if no operation got a response, or if `cancel` came first.
     pub async fn calibrate(&mut self, cancel: &CancellationToken) -> Option<f64> {
-        let without_thinking = ArrivalSettings::Closed(Closed::default());
-        self.run(&without_thinking, 0, SETTLE, cancel).await;
-        for _ in 0..ATTEMPTS {
+        let without_think_time = ArrivalSettings::Closed(Closed::default());
+        self.run_interval(&without_think_time, UNUSED_STREAM, SETTLING_TIME, cancel).await;
+        for _ in 0..CALIBRATION_ATTEMPTS {
             let began = self.sink.now();
-            let counts = self.run(&without_thinking, 0, MEASURE, cancel).await;
-            let at = self.sink.now();
+            let counts = self.run_interval(&without_think_time, UNUSED_STREAM, CALIBRATION_TIME, cancel).await;
+            let ended = self.sink.now();
             if cancel.is_cancelled() {
                 break;
             }
             if counts.responded > 0 {
-                let rate = counts.responded as f64 / seconds(at - began).max(MEASURE.as_secs_f64());
-                self.sink.record(Event::Calibrated(Calibrated { at, millihertz: (rate * 1000.0) as u64 })).await;
+                let rate = counts.responded as f64 / seconds(ended - began).max(CALIBRATION_TIME.as_secs_f64());
+                self.sink.record(Event::Calibrated(Calibrated { at: ended, millihertz: (rate * 1000.0) as u64 })).await;
                 return Some(rate);
             }
         }
         None
     }
 
-    /// Runs the workers for `duration`, or until `cancel`, and then drains in-flight operations: that takes as long as
-    /// the requests do, which have a timeout. `base_rate` is what shares of a rate refer to, operations a second.
-    /// In the warm-up the open model keeps the rate that the load begins with.
+    /// Runs the warm-up or the measurement window for `duration`, or until `cancel`, and then waits for the operations in flight.
+    /// `base_rate` is the calibrated rate in operations per second. Returns the counts of this phase.
     pub async fn drive(&mut self, phase: Phase, duration: Duration, base_rate: f64, cancel: &CancellationToken) -> Counts {
+        // Without this, each worker would start one operation even in a phase of zero length. A capacity search runs steps instead.
         if duration.is_zero() || self.arrivals.is_search() {
-            // A zero duration runs nothing, not one operation of each worker. A search has steps instead.
             return Counts::default();
         }
-        let is_warm_up = phase == Phase::WarmUp;
-        let settings = if is_warm_up { warm_up(&self.arrivals) } else { self.arrivals.clone() };
         self.base_rate = base_rate;
-        self.run(&settings, u32::from(is_warm_up), duration, cancel).await
+        if phase == Phase::WarmUp {
+            self.run_interval(&warm_up_arrivals(&self.arrivals), WARM_UP_STREAM, duration, cancel).await
+        } else {
+            self.run_interval(&self.arrivals, MEASUREMENT_STREAM, duration, cancel).await
+        }
     }
 
-    /// A step of the search for the highest rate: keeps a rate, operations a second, for so long, and records how that went. Returns
-    /// whether the step was completed; `cancel` ends it.
+    /// Runs step `number` of a capacity search. It lets the load settle at `rate` operations per second, measures for `length`, and
+    /// records the counts. Returns false, and records no step, if `cancel` came first.
     pub async fn keep_rate(&mut self, number: u32, rate: f64, length: Duration, cancel: &CancellationToken) -> bool {
         let arrivals = ArrivalSettings::Poisson(Constant { rate: Rate::PerSecond(rate) });
-        let first_stream = STREAMS_BEFORE + 2 * number;
-        self.run(&arrivals, first_stream, SETTLE, cancel).await;
+        let settling_stream = FIRST_SEARCH_STREAM + 2 * number;
+        self.run_interval(&arrivals, settling_stream, SETTLING_TIME, cancel).await;
         let from = self.sink.now();
-        let Counts { offered, shed, started, responded, .. } = self.run(&arrivals, first_stream + 1, length, cancel).await;
+        let Counts { offered, shed, started, responded, .. } = self.run_interval(&arrivals, settling_stream + 1, length, cancel).await;
         if cancel.is_cancelled() {
             return false;
         }
@@ -111,41 +118,49 @@ impl Load {
         true
     }
 
-    /// Closes every worker, and marks the record of every worker as complete.
+    /// Closes every worker, which marks that worker's part of the history as complete.
     pub async fn close(self) {
         self.generator.close().await;
     }
 
-    /// Works with these arrivals, drawn from the random stream with this number. Samples what is counted, and returns it.
-    async fn run(&self, arrivals: &ArrivalSettings, stream: u32, duration: Duration, cancel: &CancellationToken) -> Counts {
-        let before = self.generator.counts();
-        let over = cancel.child_token();
-        let done = CancellationToken::new();
-        let working = async {
-            let _ends = done.drop_guard_ref();
-            self.generator.generate(Interval { arrivals: arrivals.clone(), base_rate: self.base_rate, stream, duration }, &over).await;
+    /// Sends load for `duration`, or until `cancel`, and records a sample of the counts every second. `stream` is the number of the
+    /// random stream for the arrival times. Returns the counts of this interval once all its operations have ended.
+    async fn run_interval(&self, arrivals: &ArrivalSettings, stream: u32, duration: Duration, cancel: &CancellationToken) -> Counts {
+        let counts_before = self.generator.counts();
+        let stop = cancel.child_token();
+        let drained = CancellationToken::new();
+        let send_load = async {
+            let _signal_on_return = drained.drop_guard_ref();
+            self.generator.generate(Interval { arrivals: arrivals.clone(), base_rate: self.base_rate, stream, duration }, &stop).await;
         };
-        let ending = async {
-            // Both are an end of the phase.
+        let stop_in_time = async {
+            // It makes no difference whether the time ran out or the run was cancelled.
             let _ = timeout(duration, cancel.cancelled()).await;
-            over.cancel();
+            stop.cancel();
         };
-        tokio::join!(working, ending, self.sample(before, &done));
-        self.generator.counts() - before
+        tokio::join!(send_load, stop_in_time, self.record_samples(counts_before, &drained));
+        self.generator.counts() - counts_before
     }
 
-    /// Records a sample of what was counted since `seen` every second until `done`, and a last one then.
-    async fn sample(&self, mut seen: Counts, done: &CancellationToken) {
-        let mut is_done = false;
-        while !is_done {
-            is_done = timeout(SAMPLE_INTERVAL, done.cancelled()).await.is_ok();
+    /// Every second, records how the counts have changed since the previous sample. Records one last sample when `drained` is cancelled.
+    async fn record_samples(&self, mut previous: Counts, drained: &CancellationToken) {
+        let mut is_last = false;
+        while !is_last {
+            is_last = timeout(SAMPLE_INTERVAL, drained.cancelled()).await.is_ok();
             let counts = self.generator.counts();
-            let Counts { offered, started, shed, recorder_wait, waited_for_buyer, .. } = counts - seen;
-            let in_flight = counts.started.saturating_sub(counts.ended) as u32;
-            let (at, shed_operations) = (self.sink.now(), self.generator.take_shed(SHED_PER_SAMPLE_MAX));
-            let sample = LoadSample { at, offered, started, shed, in_flight, recorder_wait, waited_for_buyer, shed_operations };
+            let change = counts - previous;
+            let sample = LoadSample {
+                at: self.sink.now(),
+                offered: change.offered,
+                started: change.started,
+                shed: change.shed,
+                in_flight: counts.started.saturating_sub(counts.ended) as u32,
+                recorder_wait: change.recorder_wait,
+                waited_for_buyer: change.waited_for_client,
+                shed_operations: self.generator.take_shed(SHED_PER_SAMPLE_MAX),
+            };
             self.sink.record(Event::Load(sample)).await;
-            seen = counts;
+            previous = counts;
         }
     }
 }

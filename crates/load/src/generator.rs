@@ -1,4 +1,4 @@
-//! The seam between the phases of a load and what generates it: the workers of this process, or drivers.
+//! The interface between the phases of a load and what produces the load: either the workers of this process, or driver processes.
 
 use std::collections::VecDeque;
 use std::ops::{Add, Sub};
@@ -13,76 +13,81 @@ use tokio_util::sync::CancellationToken;
 
 use super::worker::Pending;
 
-pub trait Generator: Send + Sync {
-    /// Generates load until `over`, and returns when no operation is in flight any more.
-    fn generate<'a>(&'a self, interval: Interval, over: &'a CancellationToken) -> Pending<'a, ()>;
+/// Something that sends load to the cluster.
+pub trait LoadGenerator: Send + Sync {
+    /// Sends load until `stop` is cancelled, and returns once every operation in flight has ended.
+    fn generate<'a>(&'a self, interval: Interval, stop: &'a CancellationToken) -> Pending<'a, ()>;
 
-    /// What was counted so far, in all intervals.
+    /// The operation counts so far, summed over all intervals.
     fn counts(&self) -> Counts;
 
-    /// The shed operations whose waits have ended since the last call, at most `limit` of them.
+    /// Removes and returns up to `limit` of the shed operations that have not been reported yet.
     fn take_shed(&self, limit: usize) -> Vec<ShedOperation>;
 
-    /// Closes every worker, and marks the record of every worker as complete.
+    /// Closes every worker, which marks that worker's part of the history as complete.
     fn close(&self) -> Pending<'_, ()>;
 }
 
-/// Shed operations on their way into the record.
+/// Shed operations that are waiting to be written to the history. An operation is shed if no worker becomes free for it in time.
 #[derive(Default)]
 pub struct ShedQueue(Mutex<VecDeque<ShedOperation>>);
 
 impl ShedQueue {
+    /// Appends operations to the queue.
     pub fn extend(&self, shed: impl Iterator<Item = ShedOperation>) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).extend(shed);
     }
 
-    /// Removes the oldest ones, at most `limit`.
+    /// Removes and returns up to `limit` of the oldest operations.
     pub fn take(&self, limit: usize) -> Vec<ShedOperation> {
         let mut queue = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let taken = limit.min(queue.len());
-        queue.drain(..taken).collect()
+        let count = limit.min(queue.len());
+        queue.drain(..count).collect()
     }
 }
 
-/// A part of a load with one kind of arrivals.
+/// A stretch of the load with a single arrival model, such as the warm-up or the measurement window.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Interval {
     pub arrivals: Arrivals,
-    /// What shares of a rate refer to, operations a second.
+    /// The calibrated rate in operations per second. A rate that is given as a percentage refers to it.
     pub base_rate: f64,
-    /// The number of the random stream that its arrivals are drawn from.
+    /// The number of the random stream that the arrival times are sampled from.
     pub stream: u32,
     pub duration: Duration,
 }
 
+/// How many operations have reached each stage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counts {
-    /// Operations that were due.
+    /// Operations that became due.
     pub offered: u64,
     pub started: u64,
-    /// Operations that were due but not started.
+    /// Operations that became due but were never started.
     pub shed: u64,
-    /// Operations that were due while every buyer was busy, and were started later.
-    pub waited_for_buyer: u64,
-    /// Operations that are not in flight any more.
+    /// Operations that became due while every client was busy, and started later.
+    #[serde(rename = "waited_for_buyer")]
+    pub waited_for_client: u64,
+    /// Operations that have ended, whatever their outcome.
     pub ended: u64,
-    /// Operations that ended with a response: not rejected, not unknown.
+    /// Operations that ended with a response, as opposed to being rejected or having an unknown outcome.
     #[serde(rename = "answered")]
     pub responded: u64,
-    /// How long producers of events waited for the recorder.
+    /// The total time spent waiting because the recorder's queue was full.
     pub recorder_wait: Nanos,
 }
 
 impl Counts {
-    fn combine(self, other: Self, each: fn(u64, u64) -> u64) -> Self {
+    /// Applies `operator` to each pair of corresponding counts.
+    fn combine(self, other: Self, operator: fn(u64, u64) -> u64) -> Self {
         Self {
-            offered: each(self.offered, other.offered),
-            started: each(self.started, other.started),
-            shed: each(self.shed, other.shed),
-            waited_for_buyer: each(self.waited_for_buyer, other.waited_for_buyer),
-            ended: each(self.ended, other.ended),
-            responded: each(self.responded, other.responded),
-            recorder_wait: each(self.recorder_wait, other.recorder_wait),
+            offered: operator(self.offered, other.offered),
+            started: operator(self.started, other.started),
+            shed: operator(self.shed, other.shed),
+            waited_for_client: operator(self.waited_for_client, other.waited_for_client),
+            ended: operator(self.ended, other.ended),
+            responded: operator(self.responded, other.responded),
+            recorder_wait: operator(self.recorder_wait, other.recorder_wait),
         }
     }
 }

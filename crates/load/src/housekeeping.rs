@@ -1,4 +1,4 @@
-//! The maintenance of a cluster during the load: compaction, and defragmentation of one member after the other.
+//! Maintains the cluster during the load: compacts it, and defragments one member after another.
 
 use std::time::Duration;
 
@@ -12,92 +12,99 @@ use ticketcd_history::request::Request;
 use ticketcd_history::{MemberIndex, Nanos, Revision};
 use tokio_util::sync::CancellationToken;
 
-use super::worker::close_operation;
+use super::worker::{call_etcd, record_operation_end};
 
-/// Longest time for a compaction: etcd gives up after 7 s, elections included.
+/// etcd itself gives up on a compaction after 7 s, which includes the time for an election.
 const COMPACT_TIMEOUT: Duration = Duration::from_secs(8);
-/// Longest time for a defragmentation: it copies the whole database, and a member that is paused does not begin.
+/// A defragmentation copies the whole database, and a paused member does not start until it is resumed.
 const DEFRAGMENT_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The compactions and defragmentations of a load.
+/// Runs the periodic compactions and defragmentations of a load.
 pub struct Housekeeping {
     settings: types::Housekeeping,
     clients: Vec<Client>,
+    /// How far the collectors have got. A collector is a watch that records every revision of one member for the checks.
     collector_progress: CollectorProgress,
     sink: Sink,
 }
 
 impl Housekeeping {
-    /// `clients` are in the order of the members; `collector_progress` is how far the collectors are.
+    /// `clients` has one client per member, in member order.
     pub fn new(settings: &types::Housekeeping, clients: &[Client], collector_progress: CollectorProgress, sink: &Sink) -> Self {
         Self { settings: settings.clone(), clients: clients.to_vec(), collector_progress, sink: sink.clone() }
     }
 
-    /// Runs until `over`; in-flight calls complete.
-    pub async fn keep(&self, over: &CancellationToken) {
-        tokio::join!(self.compact(over), self.defragment(over));
+    /// Compacts and defragments periodically until `stop` is cancelled. A request that is in flight then is allowed to finish.
+    pub async fn run_until(&self, stop: &CancellationToken) {
+        tokio::join!(self.compact_periodically(stop), self.defragment_periodically(stop));
     }
 
-    async fn compact(&self, over: &CancellationToken) {
-        let every = self.settings.compact_every.0;
-        if every.is_zero() {
+    /// Compacts at the configured interval, each time through the next member. An interval of zero turns compaction off.
+    async fn compact_periodically(&self, stop: &CancellationToken) {
+        let interval = self.settings.compact_every.0;
+        if interval.is_zero() {
             return;
         }
-        let mut caller = self.caller(COMPACT_TIMEOUT);
-        let (mut before, mut compacted) = (self.collector_progress.of_each(), 0);
-        while let Some(due) = self.pause(every, over).await {
-            let collector_progress = self.collector_progress.of_each();
-            let target = target(&collector_progress, &before, self.settings.keep_revisions);
-            before = collector_progress;
-            // etcd refuses to compact to where it is compacted already.
-            if target > compacted && self.ask(&mut caller, Purpose::Housekeeping, Request::compact(target), due).await {
-                compacted = target;
-                self.collector_progress.note_compaction(target);
+        let mut client = self.new_client(COMPACT_TIMEOUT);
+        let mut collected_before = self.collector_progress.of_each();
+        let mut compacted = 0;
+        while let Some(due) = self.sleep_unless_stopped(interval, stop).await {
+            let collected = self.collector_progress.of_each();
+            let revision = revision_to_compact(&collected, &collected_before, self.settings.keep_revisions);
+            collected_before = collected;
+            // etcd rejects a compaction at or below the compacted revision.
+            if revision > compacted && self.send_timed(&mut client, Purpose::Housekeeping, Request::compact(revision), due).await {
+                compacted = revision;
+                self.collector_progress.note_compaction(revision);
             }
-            caller.rotate();
+            client.rotate();
         }
-        caller.close().await;
+        client.close().await;
     }
 
-    async fn defragment(&self, over: &CancellationToken) {
-        let every = self.settings.defragment_every.0;
-        if every.is_zero() {
+    /// Defragments the next member at the configured interval. An interval of zero turns defragmentation off.
+    async fn defragment_periodically(&self, stop: &CancellationToken) {
+        let interval = self.settings.defragment_every.0;
+        if interval.is_zero() {
             return;
         }
-        let mut caller = self.caller(DEFRAGMENT_TIMEOUT);
-        while let Some(due) = self.pause(every, over).await {
-            self.ask(&mut caller, Purpose::Defragment, Request::Maintenance(MaintenanceRequest::Defragment), due).await;
-            caller.rotate();
+        let mut client = self.new_client(DEFRAGMENT_TIMEOUT);
+        while let Some(due) = self.sleep_unless_stopped(interval, stop).await {
+            self.send_timed(&mut client, Purpose::Defragment, Request::Maintenance(MaintenanceRequest::Defragment), due).await;
+            client.rotate();
         }
-        caller.close().await;
+        client.close().await;
     }
 
-    fn caller(&self, timeout: Duration) -> RecordingClient {
+    /// Creates a client that starts with the first member.
+    fn new_client(&self, timeout: Duration) -> RecordingClient {
         RecordingClient::new(self.clients.clone(), MemberIndex(0), timeout, self.sink.clone())
     }
 
-    /// Waits for the next interval and returns when it was due; none when the load is over.
-    async fn pause(&self, every: Duration, over: &CancellationToken) -> Option<Nanos> {
-        tokio::time::timeout(every, over.cancelled()).await.is_err().then(|| self.sink.now())
+    /// Sleeps for `interval` and returns the time at which it woke up. Returns `None` as soon as `stop` is cancelled.
+    async fn sleep_unless_stopped(&self, interval: Duration, stop: &CancellationToken) -> Option<Nanos> {
+        tokio::time::timeout(interval, stop.cancelled()).await.is_err().then(|| self.sink.now())
     }
 
-    /// Makes a call that is measured like a buyer's operation. Returns whether it succeeded.
-    async fn ask(&self, caller: &mut RecordingClient, purpose: Purpose, request: Request, due: Nanos) -> bool {
+    /// Sends a request and records it as an operation, so that the report shows its latency. Returns whether it succeeded.
+    async fn send_timed(&self, client: &mut RecordingClient, purpose: Purpose, request: Request, due: Nanos) -> bool {
         let sent = self.sink.now();
-        let responded = matches!(caller.call(purpose, &[], request).await, CallOutcome::Ok(_));
-        close_operation(caller, purpose, due, sent, responded).await
+        let responded = matches!(call_etcd(client, purpose, request).await, CallOutcome::Ok(_));
+        record_operation_end(client, purpose, due, sent, responded).await
     }
 }
 
-/// The revision to compact at: as far behind the newest revision as configured, and never past what a
-/// collector has yet to store. A collector whose member is down for longer holds nothing up: it is not among those that
-/// have come further since `before` (nor at the newest revision), and the others have what it misses.
-fn target(reached: &[Revision], before: &[Revision], keep: u32) -> Revision {
-    // Without collectors nothing is compacted: there is no revision 0.
-    let newest = reached.iter().copied().max().unwrap_or(0);
-    let living = reached.iter().zip(before).filter(|(now, before)| now > before || **now == newest);
-    let stored = living.map(|(now, _)| *now).min().unwrap_or(0);
-    (newest - i64::from(keep)).min(stored)
+/// Chooses the revision to compact at: `keep_revisions` behind the newest one, but never past a revision that a live collector has yet
+/// to record. `collected` is the revision that each member's collector has reached, and `collected_before` is the same one interval ago.
+///
+/// A collector counts as live if it has advanced or is at the newest revision. Any other collector's member is probably down. It must
+/// not hold up compaction, and the other collectors record the revisions that it misses.
+fn revision_to_compact(collected: &[Revision], collected_before: &[Revision], keep_revisions: u32) -> Revision {
+    // Without collectors the result is at most 0, so nothing is compacted.
+    let newest = collected.iter().copied().max().unwrap_or(0);
+    let live = collected.iter().zip(collected_before).filter(|(now, before)| now > before || **now == newest);
+    let slowest_live = live.map(|(now, _)| *now).min().unwrap_or(0);
+    (newest - i64::from(keep_revisions)).min(slowest_live)
 }
 
 #[cfg(test)]
@@ -106,14 +113,14 @@ mod tests {
 
     #[test]
     fn nothing_is_compacted_that_a_living_collector_still_needs() {
-        assert_eq!(target(&[9_000, 9_100, 9_050], &[8_000, 8_000, 8_000], 1_000), 8_100);
-        // One that lags but comes on.
-        assert_eq!(target(&[9_000, 7_000, 9_050], &[8_000, 6_000, 8_000], 1_000), 7_000);
-        // One that is down.
-        assert_eq!(target(&[9_000, 7_000, 9_050], &[8_000, 7_000, 8_000], 1_000), 8_050);
+        assert_eq!(revision_to_compact(&[9_000, 9_100, 9_050], &[8_000, 8_000, 8_000], 1_000), 8_100);
+        // A collector that lags but advances.
+        assert_eq!(revision_to_compact(&[9_000, 7_000, 9_050], &[8_000, 6_000, 8_000], 1_000), 7_000);
+        // A collector whose member is down.
+        assert_eq!(revision_to_compact(&[9_000, 7_000, 9_050], &[8_000, 7_000, 8_000], 1_000), 8_050);
         // No writes.
-        assert_eq!(target(&[9_000, 9_000, 9_000], &[9_000, 9_000, 9_000], 1_000), 8_000);
-        assert_eq!(target(&[10, 10], &[0, 0], 1_000), -990);
-        assert_eq!(target(&[], &[], 10), -10);
+        assert_eq!(revision_to_compact(&[9_000, 9_000, 9_000], &[9_000, 9_000, 9_000], 1_000), 8_000);
+        assert_eq!(revision_to_compact(&[10, 10], &[0, 0], 1_000), -990);
+        assert_eq!(revision_to_compact(&[], &[], 10), -10);
     }
 }

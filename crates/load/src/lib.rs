@@ -1,9 +1,9 @@
-//! Load: when operations begin, what they are, who makes them, and how many of them there were; and what is done for the
-//! cluster meanwhile.
+//! The load of a run: when operations start, which workers run them, and how many of them there were. This package also compacts and
+//! defragments the cluster during the load.
 //!
-//! Workers are tasks. In the closed model each begins its next operation when the last is over; in the open model a
-//! dispatcher hands operations out when they are due, whether the cluster keeps up or not. What they do is a workload, one of those
-//! in `table`.
+//! Each worker is one simulated client. In a closed-loop load, a worker starts its next operation when the previous one ends. In an
+//! open-loop load, operations are handed to the workers on a schedule, whether or not the cluster keeps up. What an operation does is up
+//! to the workload, and `table` lists the workloads.
 
 mod arrivals;
 mod choice;
@@ -16,7 +16,7 @@ pub mod worker;
 mod workers;
 pub mod workload;
 
-// One file or folder for each workload.
+// One folder for each workload.
 mod api;
 mod auth;
 mod coordination;
@@ -25,7 +25,10 @@ mod kv;
 mod shop;
 
 pub use drive::Load;
-pub use generator::{Counts, Generator, Interval, ShedQueue};
+// Deprecated: renamed to `LoadGenerator`. A trait cannot have an alias that warns.
+#[doc(hidden)]
+pub use generator::LoadGenerator as Generator;
+pub use generator::{Counts, Interval, LoadGenerator, ShedQueue};
 pub use housekeeping::Housekeeping;
-pub use shop::{OrderGenerator, ShopWorkload, write_dataset};
+pub use shop::{OrderGenerator, ShopSettings, ShopWorkload, write_dataset};
 pub use workers::{Share, Workers, balancer};

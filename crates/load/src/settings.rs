@@ -1,12 +1,14 @@
-//! The settings of a load, as a scenario has them.
+//! The `[load]` table of a scenario.
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
-use ticketcd_base::settings::types::{Arrivals, Cancellations, Closed, Housekeeping, KeepAlive, Mix, Pinning, Queries, Watchers};
+use ticketcd_base::settings::types::{Arrivals, Cancellations, Closed, Dataset, Housekeeping, KeepAlive, Mix, Pinning, Queries, Watchers};
 use ticketcd_base::settings::units::Span;
-use ticketcd_shop::shop::purchase::{Alternatives, OptimisticSettings, Strategy};
+use ticketcd_model::Keyspace;
 
+use super::shop::{Alternatives, OptimisticSettings, ShopSettings, Strategy};
 use super::table::Workload;
+use super::workload::{WorkloadPlan, WorkloadSettings};
 
 /// The load to send to the cluster: ticket sales by default, or another workload.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -27,7 +29,7 @@ pub struct Load {
     /// The workload to run. Only the shop has a dataset, a strategy and a mix.
     pub workload: Workload,
     /// The purchase strategy. Give its name, or a table of its settings such as `strategy.hold = { ttl = "4s" }`.
-    #[schemars(schema_with = "name_or_table")]
+    #[schemars(schema_with = "strategy_schema")]
     pub strategy: Strategy,
     /// Settings for other strategies, used when you select one with `--strategy NAME` or in a matrix.
     #[serde(skip_serializing_if = "Alternatives::is_empty")]
@@ -97,7 +99,7 @@ impl Default for Load {
 }
 
 impl Load {
-    /// What is run, in a word: the purchase strategy, or the name of another workload.
+    /// A one-word label for the load: the name of the purchase strategy for the shop, and otherwise the name of the workload.
     pub fn subject(&self) -> &'static str {
         match &self.workload {
             Workload::Shop => self.strategy.name(),
@@ -105,32 +107,42 @@ impl Load {
         }
     }
 
-    /// The weights of the mix, each with its key.
-    pub fn weights(&self) -> [(&'static str, u32); 7] {
-        let Mix { purchase, search, orders, revenue, range_compare, cancel, watcher } = self.mix;
-        [
-            ("purchase", purchase),
-            ("search", search),
-            ("orders", orders),
-            ("revenue", revenue),
-            ("range_guard", range_compare),
-            ("cancel", cancel),
-            ("board", watcher),
-        ]
+    /// The settings of whichever workload the scenario runs.
+    pub fn workload_settings(&self) -> Box<dyn WorkloadSettings + '_> {
+        self.workload.settings(self.into())
     }
 
-    /// Whether tickets are to be sold: then a run without sales has shown nothing. A buyer that cancels has to buy first.
+    /// Collects what a workload needs to know about a run with this load.
+    pub fn workload_plan<'a>(&'a self, dataset: &'a Dataset, seed: u64, keys: &'a Keyspace) -> WorkloadPlan<'a> {
+        WorkloadPlan { clients: self.buyers, duration: self.duration.0, housekeeping: &self.housekeeping, dataset, seed, keys }
+    }
+
+    /// The weights in the shop's `mix`, each with its key in the scenario.
+    pub fn weights(&self) -> Vec<(&'static str, u32)> {
+        ShopSettings::from(self).weights_by_key()
+    }
+
+    /// Whether the load is meant to sell tickets, in which case a run without any sale proves nothing. Cancellations count, because a
+    /// buyer must buy before it can cancel.
     pub fn is_to_sell(&self) -> bool {
         self.workload == Workload::Shop && (self.mix.purchase > 0 || self.mix.cancel > 0)
     }
 
-    /// The settings of the watches that clients open; none if they open none.
+    /// The settings of the watches that the clients open, or `None` if they open no watches.
     pub fn watches(&self) -> Option<Watchers> {
-        self.workload.watches(self)
+        self.workload_settings().watches()
     }
 }
 
-/// The schema of a strategy: a table with one strategy and its settings, or a bare name.
-fn name_or_table(generator: &mut SchemaGenerator) -> Schema {
-    json_schema!({ "anyOf": [{ "type": "string", "enum": Strategy::names_with_defaults() }, generator.subschema_for::<Strategy>()] })
+impl<'a> From<&'a Load> for ShopSettings<'a> {
+    /// Borrows the keys of `[load]` that configure the shop.
+    fn from(load: &'a Load) -> Self {
+        let Load { buyers, strategy, mix, quantity_max, types_max, queries, cancellations, watchers, .. } = load;
+        Self { buyers: *buyers, strategy, mix, quantity_max: *quantity_max, types_max: *types_max, queries, cancellations, watchers }
+    }
+}
+
+/// The JSON schema of `load.strategy`, which is either the name of a strategy or a table with its settings.
+fn strategy_schema(schemas: &mut SchemaGenerator) -> Schema {
+    json_schema!({ "anyOf": [{ "type": "string", "enum": Strategy::names_with_defaults() }, schemas.subschema_for::<Strategy>()] })
 }

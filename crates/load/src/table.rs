@@ -1,15 +1,14 @@
-//! The table of workloads: one line for each.
-
-use std::ops::Deref;
+//! The table of workloads, with one line for each.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::generator::Generator;
 
 use super::shop::ShopSettings;
-use super::workload::WorkloadSettings;
+use super::workload::{RandomWeights, WorkloadSettings};
 
-/// Makes the type in which a scenario writes workloads. The shop has no line: it is the default, and its settings are keys of `load`.
+/// Defines the `Workload` enum and its methods from the table. The shop has no line, because a scenario has no `load.workload.shop`
+/// table: the shop's settings are keys of `[load]` itself.
 macro_rules! workloads {
     ($($(#[$doc:meta])* $name:literal => $module:ident :: $settings:ident as $workload:ident, $percent:literal percent of hunts;)*) => {
         $(pub use super::$module::$settings;)*
@@ -29,11 +28,12 @@ macro_rules! workloads {
         }
 
         impl Workload {
-            /// The names of the workloads that hunts draw beside the shop.
+            /// The names of the workloads that [`generate`](Self::generate) can choose, apart from the shop.
             pub fn generated() -> impl Iterator<Item = &'static str> {
                 [$(($name, $percent)),*].into_iter().filter(|(_, percent)| *percent > 0).map(|(name, _)| name)
             }
 
+            /// The name of the workload in a scenario.
             pub fn name(&self) -> &'static str {
                 match self {
                     Self::Shop => "shop",
@@ -41,27 +41,25 @@ macro_rules! workloads {
                 }
             }
 
-            /// A random workload with random settings: see [`WorkloadSettings::generate`].
-            pub fn generate(generator: &mut Generator<'_>, weights: [u32; 7]) -> Self {
-                let generated = generator.number(0..100_u32);
-                let mut percent = 0;
+            /// Chooses a workload by its percentage in the table, and generates random settings for it. The shop gets the remainder.
+            pub fn generate(random: &mut Generator<'_>) -> Self {
+                let mut weights = RandomWeights::sample(random);
+                let roll = random.number(0..100_u32);
+                let mut cumulative_percent = 0;
                 $(
-                    percent += $percent;
-                    if generated < percent {
-                        return Self::$workload($settings::generate(generator, weights));
+                    cumulative_percent += $percent;
+                    if roll < cumulative_percent {
+                        return Self::$workload($settings::generate(random, &mut weights));
                     }
                 )*
                 Self::Shop
             }
-        }
 
-        impl Deref for Workload {
-            type Target = dyn WorkloadSettings;
-
-            fn deref(&self) -> &Self::Target {
+            /// Returns a copy of this workload's settings, or `shop` if this workload is the shop.
+            pub(crate) fn settings<'a>(&self, shop: ShopSettings<'a>) -> Box<dyn WorkloadSettings + 'a> {
                 match self {
-                    Self::Shop => &ShopSettings,
-                    $(Self::$workload(settings) => settings,)*
+                    Self::Shop => Box::new(shop),
+                    $(Self::$workload(settings) => Box::new(settings.clone()),)*
                 }
             }
         }

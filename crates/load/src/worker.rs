@@ -1,66 +1,86 @@
-//! One worker of a load, and what the workers of all workloads share.
+//! The `Worker` trait, and the helpers that the workers of all workloads use.
+
+use std::pin::Pin;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ticketcd_client::etcd::RecordingClient;
 use ticketcd_history::annotation::{Purpose, QueryClosed};
+use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
+use ticketcd_history::request::Request;
 use ticketcd_history::{Blob, Nanos};
-pub use ticketcd_shop::shop::purchase::Pending;
 
-/// One worker: it does one operation at a time, and each is recorded from beginning to end.
+/// A boxed future, which lets a trait object have asynchronous methods.
+pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// The lease id that means "no lease" in a put.
+pub const NO_LEASE: i64 = 0;
+/// The lease id that lets etcd choose the id in a grant.
+pub const ANY_LEASE_ID: i64 = 0;
+/// The range end that means "to the end of the key space".
+pub const OPEN_END: [u8; 1] = [0];
+
+/// One simulated client. It runs one operation at a time, and records each operation in the history.
 pub trait Worker: Send + Sync {
+    /// The etcd client that this worker sends its requests through.
     fn client(&mut self) -> &mut RecordingClient;
 
-    /// Runs one operation that was due at `due`. Returns whether it was answered: an operation that was rejected or whose
-    /// outcome is unknown was not.
+    /// Runs one operation that was scheduled to start at `due`. Returns whether the operation got a response, which is false if it was
+    /// rejected or if its outcome is unknown.
     fn operate(&mut self, due: Nanos) -> Pending<'_, bool>;
 
-    /// Ends what it keeps, and marks its record as complete.
+    /// Releases what the worker holds, such as leases, and marks its part of the history as complete.
     fn close(self: Box<Self>) -> Pending<'static, ()>;
 }
 
-/// Records the end of an operation that is no order. Returns whether it was answered.
-pub async fn close_operation(client: &RecordingClient, purpose: Purpose, due: Nanos, sent: Nanos, responded: bool) -> bool {
+/// Sends a request and records it in the history under `purpose`, without linking it to any ticket order.
+pub fn call_etcd(client: &mut RecordingClient, purpose: Purpose, request: Request) -> impl Future<Output = CallOutcome> {
+    client.call(purpose, &[], request)
+}
+
+/// Records that an operation ends now. The report measures its response time from `due` and its service time from `sent`. Returns
+/// `responded` unchanged, so that `Worker::operate` can end with this call.
+pub async fn record_operation_end(client: &RecordingClient, purpose: Purpose, due: Nanos, sent: Nanos, responded: bool) -> bool {
     let sink = client.sink();
     let closed = QueryClosed { worker: client.worker(), purpose, due, sent, done: sink.now(), responded };
     sink.record(Event::QueryClosed(closed)).await;
     responded
 }
 
-/// Bits of the number of a worker in an id; 31 are left for its count.
+/// A value's id has 48 bits. This many hold the number of the worker, and the other 31 count that worker's values.
 const WORKER_BITS: u32 = 17;
-/// Bytes of the id of a value.
+/// The length of a value's id in base64.
 const ID_BYTES: usize = 8;
 
-/// The values of one worker, of a given length. Each is written once only: a revision can be attributed to the request that wrote it.
+/// Produces the values that one worker writes. Every value is unique, so the checks can trace each revision to the request that wrote it.
 pub struct Values {
     worker: u32,
-    written: u64,
-    /// Bytes behind the id.
-    filling: String,
+    count: u64,
+    /// The letters that follow the id, to bring the value to its size.
+    padding: String,
 }
 
 impl Values {
-    /// Values of `size` bytes, at least 8. No other worker has this number.
+    /// Creates a source of values with `size` bytes, or 8 if `size` is smaller. No other source may use the same `worker` number.
     pub fn new(worker: u32, size: u32) -> Self {
-        Self { worker, written: 0, filling: ('a'..='z').cycle().take((size as usize).saturating_sub(ID_BYTES)).collect() }
+        Self { worker, count: 0, padding: ('a'..='z').cycle().take((size as usize).saturating_sub(ID_BYTES)).collect() }
     }
 
-    /// The values of the worker of a load with this number, in whichever process it runs. They are numbered from the top: what writes the
-    /// keys before the load has one of the first numbers.
-    pub fn of_load(number: u32, size: u32) -> Self {
+    /// Creates the source of values for the load's worker with this number. These sources count down from the highest possible number,
+    /// because the client that writes the initial keys uses a low one.
+    pub fn for_load_worker(number: u32, size: u32) -> Self {
         Self::new((1 << WORKER_BITS) - 1 - number, size)
     }
 
-    /// A value that none was before.
-    pub fn fresh(&mut self) -> Blob {
-        self.written += 1;
-        let id = (self.written << WORKER_BITS) | u64::from(self.worker);
-        // Six bytes are eight characters.
-        let [_, _, bytes @ ..] = id.to_be_bytes();
-        let mut value = URL_SAFE_NO_PAD.encode(bytes);
-        value.push_str(&self.filling);
+    /// Returns a value that has not been used before: an id made of the counter and the worker's number, followed by the padding.
+    pub fn next_unique(&mut self) -> Blob {
+        self.count += 1;
+        let id = (self.count << WORKER_BITS) | u64::from(self.worker);
+        // The low six bytes become eight characters in base64.
+        let [_, _, low_bytes @ ..] = id.to_be_bytes();
+        let mut value = URL_SAFE_NO_PAD.encode(low_bytes);
+        value.push_str(&self.padding);
         value.into()
     }
 }
@@ -74,9 +94,9 @@ mod tests {
     #[test]
     fn values_have_their_size_and_are_written_once() {
         let mut workers = [Values::new(1, 8), Values::new(2, 8), Values::new(100_000, 8)];
-        let values: BTreeSet<Blob> = (0..1_000).flat_map(|_| workers.each_mut().map(Values::fresh)).collect();
+        let values: BTreeSet<Blob> = (0..1_000).flat_map(|_| workers.each_mut().map(Values::next_unique)).collect();
         assert_eq!(values.len(), 3_000);
         assert!(values.iter().all(|value| value.len() == 8));
-        assert_eq!(Values::new(1, 300).fresh().len(), 300);
+        assert_eq!(Values::new(1, 300).next_unique().len(), 300);
     }
 }

@@ -1,7 +1,7 @@
-//! The workers of this process.
+//! The workers that run in this process.
 //!
-//! In the closed model a worker begins when its last operation is over and it has thought. In the open model operations are handed out when
-//! they are due, whether the cluster keeps up or not.
+//! In a closed-loop load, a worker starts its next operation after the previous one has ended and its think time has passed. In an
+//! open-loop load, operations are handed to the workers when they are due, whether or not the cluster keeps up.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -23,20 +23,20 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::arrivals::Arrivals;
-use super::generator::{Counts, Generator, Interval, ShedQueue};
+use super::generator::{Counts, Interval, LoadGenerator, ShedQueue};
 use super::settings::Load as LoadSettings;
 use super::worker::{Pending, Worker};
 use super::workload::ActiveWorkload;
 
-/// Pause after an operation without a response. A member that is down refuses at once: workers that retry at once
-/// would fill the record with refusals and take processor time from the members that are up.
+/// The pause after an operation that got no response. A member that is down refuses connections immediately, so workers that retried
+/// without a pause would fill the history with refusals and take CPU time from the members that are up.
 const NO_RESPONSE_PAUSE: Duration = Duration::from_millis(50);
 
-/// How long an operation that finds every worker busy waits for one before it is shed. Response time counts from when it
-/// was due, so the wait is not hidden.
+/// How long an operation waits for a free worker before it is shed (dropped and counted). Response time is measured from when the
+/// operation was due, so it includes this wait.
 const QUEUE_WAIT_MAX: Nanos = Duration::from_millis(100).as_nanos() as Nanos;
 
-/// The balancer for clients of this load, if they fail over. `clients` are in the order of the members.
+/// Starts a balancer over `clients` (one per member, in member order) if the scenario's clients fail over between members.
 pub fn balancer(settings: &LoadSettings, clients: &[Client]) -> Option<Arc<Balancer>> {
     (settings.members == Pinning::Failover).then(|| Balancer::start(clients, settings.keep_alive))
 }
@@ -44,23 +44,26 @@ pub fn balancer(settings: &LoadSettings, clients: &[Client]) -> Option<Arc<Balan
 /// The part of a load that one process runs.
 #[derive(Clone, Debug)]
 pub struct Share {
-    /// The numbers of its workers.
+    /// The numbers of the workers in this process.
     pub workers: Range<u32>,
-    /// Of every so many arrivals it takes the one at `position`. All processes generate the same arrivals from the seed.
-    pub of: usize,
+    /// The number of processes that share the load. They all generate the same arrival times from the seed, and take them in turn.
+    pub processes: usize,
+    /// This process's position among them, from 0.
     pub position: usize,
 }
 
 impl Share {
+    /// The share of a process that runs the whole load alone.
     pub fn whole(settings: &LoadSettings) -> Self {
-        Self { workers: 0..settings.buyers, of: 1, position: 0 }
+        Self { workers: 0..settings.buyers, processes: 1, position: 0 }
     }
 }
 
+/// The workers of this process, as a [`LoadGenerator`].
 pub struct Workers {
     workload: Arc<dyn ActiveWorkload>,
-    /// None while they work.
-    idle: Mutex<Vec<Running>>,
+    /// Holds the workers between intervals, and is empty while an interval runs.
+    idle: Mutex<Vec<CountedWorker>>,
     counters: Arc<Counters>,
     shed: ShedQueue,
     share: Share,
@@ -68,16 +71,17 @@ pub struct Workers {
     sink: Sink,
 }
 
-impl Generator for Workers {
-    fn generate<'a>(&'a self, interval: Interval, over: &'a CancellationToken) -> Pending<'a, ()> {
+impl LoadGenerator for Workers {
+    /// Runs the workers in a closed or an open loop until `stop` is cancelled, and then keeps them for the next interval.
+    fn generate<'a>(&'a self, interval: Interval, stop: &'a CancellationToken) -> Pending<'a, ()> {
         Box::pin(async move {
-            let workers = self.take();
+            let workers = self.take_idle_workers();
             let workers = if let ArrivalSettings::Closed(closed) = &interval.arrivals {
-                let work = |worker: Running| worker.work_until(closed.think.0, self.sink.clock(), over.clone());
-                workers.into_iter().map(work).collect::<JoinSet<_>>().join_all().await
+                let run = |worker: CountedWorker| worker.run_closed_loop(closed.think.0, self.sink.clock(), stop.clone());
+                workers.into_iter().map(run).collect::<JoinSet<_>>().join_all().await
             } else {
-                let random = stream(self.seed, "arrivals", interval.stream);
-                self.dispatch(workers, Arrivals::new(interval.arrivals, interval.base_rate, interval.duration, random), over).await
+                let rng = stream(self.seed, "arrivals", interval.stream);
+                self.run_open_loop(workers, Arrivals::new(interval.arrivals, interval.base_rate, interval.duration, rng), stop).await
             };
             *self.idle.lock().unwrap_or_else(PoisonError::into_inner) = workers;
         })
@@ -91,17 +95,18 @@ impl Generator for Workers {
         self.shed.take(limit)
     }
 
+    /// Closes the workers and then the workload. The workers are closed concurrently, because each may have to wait for a hung member.
     fn close(&self) -> Pending<'_, ()> {
         Box::pin(async {
-            // Together, for a worker whose member hangs takes its time.
-            self.take().into_iter().map(|running| running.worker.close()).collect::<JoinSet<()>>().join_all().await;
+            self.take_idle_workers().into_iter().map(|counted| counted.worker.close()).collect::<JoinSet<()>>().join_all().await;
             self.workload.close().await;
         })
     }
 }
 
 impl Workers {
-    /// Workers that do what `workload` does. `clients` are in the order of the members, one each, at least one.
+    /// Creates this process's share of the workers of `workload`, and spreads them over the members. `clients` has one client per member,
+    /// in member order, and must not be empty.
     pub fn new(
         settings: &LoadSettings,
         share: Share,
@@ -113,70 +118,75 @@ impl Workers {
         let workload: Arc<dyn ActiveWorkload> = workload.into();
         let counters = Arc::new(Counters::default());
         let balancer = balancer(settings, clients);
-        let worker = |number: u32| {
+        let new_worker = |number: u32| {
             let member = member_of_worker(number as usize, clients);
             let client = RecordingClient::new(clients.to_vec(), member, settings.timeout.0, sink.clone()).through(balancer.clone());
-            let (worker, thoughts) = (Arc::clone(&workload).worker(number, client), stream(seed, "thoughts", number));
-            Running { worker, thoughts, pinning: settings.members, counters: Arc::clone(&counters) }
+            CountedWorker {
+                worker: Arc::clone(&workload).worker(number, client),
+                think_time_rng: stream(seed, "thoughts", number),
+                pinning: settings.members,
+                counters: Arc::clone(&counters),
+            }
         };
-        let idle = Mutex::new(share.workers.clone().map(worker).collect());
+        let idle = Mutex::new(share.workers.clone().map(new_worker).collect());
         Self { workload, idle, counters, shed: ShedQueue::default(), share, seed, sink }
     }
 
-    fn take(&self) -> Vec<Running> {
+    fn take_idle_workers(&self) -> Vec<CountedWorker> {
         std::mem::take(&mut self.idle.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// The open model: dispatches the arrivals until `over`, each to the worker that has been idle for longest. In-flight operations
-    /// complete. Returns the workers.
-    async fn dispatch(&self, workers: Vec<Running>, arrivals: Arrivals, over: &CancellationToken) -> Vec<Running> {
+    /// Runs an open-loop load until `stop` is cancelled. Each arrival goes to the worker that has been idle the longest, and is shed if
+    /// no worker becomes free in time. Returns the workers after their last operations have ended.
+    async fn run_open_loop(&self, workers: Vec<CountedWorker>, arrivals: Arrivals, stop: &CancellationToken) -> Vec<CountedWorker> {
         let (counters, clock) = (&self.counters, self.sink.clock());
         let began = clock.now();
-        let own = arrivals.skip(self.share.position).step_by(self.share.of);
-        let mut arrivals = own.map(|offset| began.saturating_add(offset)).peekable();
+        let own_arrivals = arrivals.skip(self.share.position).step_by(self.share.processes);
+        let mut arrivals = own_arrivals.map(|offset| began.saturating_add(offset)).peekable();
+        // The due times of the operations that are waiting for a worker.
         let mut waiting: VecDeque<Nanos> = VecDeque::new();
-        // A shed operation would have waited at least until a worker is free again, so it is kept until then.
+        // A shed operation is reported only once a worker is free again, because that is how long it would have had to wait.
         let mut shed: Vec<Nanos> = Vec::new();
-        let end_waits = |shed: &mut Vec<Nanos>, now: Nanos| {
+        let report_shed = |shed: &mut Vec<Nanos>, now: Nanos| {
             self.shed.extend(shed.drain(..).map(|due| ShedOperation { due, waited: now.saturating_sub(due) }));
         };
-        let mut idle: VecDeque<Running> = workers.into();
-        let mut busy: JoinSet<Running> = JoinSet::new();
-        // Whatever was due then and still waits has found no free buyer.
-        let mut looked_at = 0;
+        let mut idle: VecDeque<CountedWorker> = workers.into();
+        let mut busy: JoinSet<CountedWorker> = JoinSet::new();
+        // If an operation was due by the previous pass of the loop and is still waiting, that pass found no free worker for it.
+        let mut previous_pass = 0;
         loop {
             let now = clock.now();
             while let Some(due) = arrivals.next_if(|due| *due <= now) {
                 counters.lock().offered += 1;
                 waiting.push_back(due);
             }
-            // If this process was late, an operation may be overdue without having looked for a worker. It gets that chance first.
-            while let Some(due) = waiting.pop_front_if(|due| *due <= looked_at && now - *due > QUEUE_WAIT_MAX) {
+            // An operation may be overdue only because this process woke up late, so each gets one pass to find a worker.
+            while let Some(due) = waiting.pop_front_if(|due| *due <= previous_pass && now - *due > QUEUE_WAIT_MAX) {
                 counters.lock().shed += 1;
                 shed.push(due);
             }
             if !shed.is_empty() && !idle.is_empty() {
-                end_waits(&mut shed, now);
+                report_shed(&mut shed, now);
             }
             while !waiting.is_empty()
                 && let Some(mut worker) = idle.pop_front()
                 && let Some(due) = waiting.pop_front()
             {
-                if due <= looked_at {
-                    counters.lock().waited_for_buyer += 1;
+                if due <= previous_pass {
+                    counters.lock().waited_for_client += 1;
                 }
                 busy.spawn(async move {
                     worker.operate(due).await;
                     worker
                 });
             }
-            looked_at = now;
-            let next = arrivals.peek().map(|due| Instant::from_std(clock.instant(*due)));
+            previous_pass = now;
+            let next_due = arrivals.peek().map(|due| Instant::from_std(clock.instant(*due)));
             tokio::select! {
-                () = over.cancelled() => break,
-                // A load that lost a worker is not the load of the scenario.
+                () = stop.cancelled() => break,
+                // A worker's panic is passed on, because the load would otherwise continue with fewer clients than the scenario asks for.
                 Some(done) = busy.join_next() => idle.push_back(done.unwrap_or_else(|error| resume_unwind(error.into_panic()))),
-                () = sleep_until(next.unwrap_or_else(Instant::now)), if next.is_some() => {}
+                () = sleep_until(next_due.unwrap_or_else(Instant::now)), if next_due.is_some() => {}
             }
         }
         counters.lock().shed += waiting.len() as u64;
@@ -184,24 +194,24 @@ impl Workers {
         if let Some(done) = busy.join_next().await {
             idle.push_back(done.unwrap_or_else(|error| resume_unwind(error.into_panic())));
         }
-        end_waits(&mut shed, clock.now());
+        report_shed(&mut shed, clock.now());
         idle.extend(busy.join_all().await);
         idle.into()
     }
 }
 
-/// A worker of a load, whose operations are counted.
-struct Running {
+/// A workload's worker, wrapped so that its operations are counted.
+struct CountedWorker {
     worker: Box<dyn Worker>,
-    /// Draws the pauses between its operations.
-    thoughts: ChaCha8Rng,
+    think_time_rng: ChaCha8Rng,
     pinning: Pinning,
     counters: Arc<Counters>,
 }
 
-impl Running {
-    /// Runs one operation that was due at `due`. Returns whether it was answered.
+impl CountedWorker {
+    /// Runs and counts one operation that was scheduled to start at `due`. Returns whether it got a response.
     async fn operate(&mut self, due: Nanos) -> bool {
+        // A balanced client sends each operation to the next member.
         if self.pinning == Pinning::Balanced {
             self.worker.client().rotate();
         }
@@ -213,24 +223,25 @@ impl Running {
         responded
     }
 
-    /// The closed model: works until `over`; the in-flight operation completes.
-    async fn work_until(mut self, think_mean: Duration, clock: Clock, over: CancellationToken) -> Self {
-        // Workers start spread over the first think time.
-        let mut thought: f64 = if think_mean.is_zero() { 0.0 } else { self.thoughts.random() };
-        let mut rest = Duration::ZERO;
+    /// Runs one operation after another until `stop` is cancelled, with exponentially distributed think times between them. The
+    /// operation that is in flight then is allowed to finish.
+    async fn run_closed_loop(mut self, think_mean: Duration, clock: Clock, stop: CancellationToken) -> Self {
+        // The first think time is uniform, which spreads out the workers' first operations.
+        let mut think_factor: f64 = if think_mean.is_zero() { 0.0 } else { self.think_time_rng.random() };
+        let mut pause_min = Duration::ZERO;
         loop {
-            let pause = think_mean.mul_f64(thought).max(rest);
+            let pause = think_mean.mul_f64(think_factor).max(pause_min);
             if !pause.is_zero() {
-                // Both ends are an end of the pause.
-                let _ = timeout(pause, over.cancelled()).await;
+                // Sleeps for `pause`, but wakes up early if the load is stopped.
+                let _ = timeout(pause, stop.cancelled()).await;
             }
-            if over.is_cancelled() {
+            if stop.is_cancelled() {
                 return self;
             }
             self.counters.lock().offered += 1;
             let responded = self.operate(clock.now()).await;
-            thought = if think_mean.is_zero() { 0.0 } else { self.thoughts.sample(Exp1) };
-            rest = if responded { Duration::ZERO } else { NO_RESPONSE_PAUSE };
+            think_factor = if think_mean.is_zero() { 0.0 } else { self.think_time_rng.sample(Exp1) };
+            pause_min = if responded { Duration::ZERO } else { NO_RESPONSE_PAUSE };
         }
     }
 }

@@ -1,157 +1,209 @@
-//! What a workload provides to the rest of the program. Arrivals, counting, calibration and draining are the same for all of them.
+//! The traits that a workload implements. Arrivals, counting, calibration and draining work the same way for every workload.
 
+use std::any::Any;
+use std::error::Error;
 use std::sync::Arc;
+use std::time::Duration;
 
+use ticketcd_base::platform::Supervision;
 use ticketcd_base::settings::generator::Generator;
 use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, Problem, between};
-use ticketcd_base::settings::types::{Dataset, Watchers};
+use ticketcd_base::settings::types::{Dataset, Housekeeping, Watchers};
+use ticketcd_client::etcd::seeding::Target;
 use ticketcd_client::etcd::{CallError, CollectorProgress, RecordingClient, Watches};
 use ticketcd_history::MemberIndex;
 use ticketcd_history::run_info::EtcdInfo;
 use ticketcd_history::store::Feature;
 use ticketcd_model::Keyspace;
-use ticketcd_shop::dataset::{Catalogue, DatasetError, Target};
-use ticketcd_shop::shop::purchase::StrategyError;
-use ticketcd_shop::shop::{Shop, Supervision};
 
-use super::settings::Load;
 use super::worker::{Pending, Worker};
 
-/// Bytes that etcd stores beside a key and its value, about.
+/// The approximate number of bytes that etcd stores for each write, in addition to the key and the value.
 pub const OVERHEAD_BYTES: u64 = 120;
 
-/// The settings of a workload in a scenario. `load` is the load that they are part of.
-pub trait WorkloadSettings: Sync {
-    /// Checks the bounds of the settings, which stand at `path`.
+/// The settings that a scenario gives a workload.
+pub trait WorkloadSettings: Send + Sync {
+    /// Validates the settings. `path` is their dotted path in the scenario, and `txn_operations_max` is the cluster's `--max-txn-ops`.
     fn check(&self, path: &str, txn_operations_max: u32) -> Checked;
 
-    /// The weights of its operations, by name.
-    fn weights(&self, load: &Load) -> Vec<(&'static str, u32)>;
+    /// The name and the relative weight of each kind of operation.
+    fn weights(&self) -> Vec<(&'static str, u32)>;
 
-    /// The operation whose latency `capacity` bounds by default.
+    /// The operation whose latency `ticketcd capacity` limits by default.
     fn main_operation(&self) -> &'static str;
 
-    /// The parts of etcd's API that it needs, of those that a compatible store may lack.
-    fn needs(&self, load: &Load) -> Vec<Feature>;
+    /// The optional parts of etcd's API that the workload needs. An etcd-compatible store may lack them.
+    fn needs(&self) -> Vec<Feature>;
 
-    /// Whether it adds users and roles. That needs `cluster.auth`, and so a cluster that the run starts.
+    /// Whether the workload adds users and roles. If so, it needs `cluster.auth`, and therefore a cluster that the run starts itself.
     fn manages_users(&self) -> bool {
         false
     }
 
-    /// The settings of the watches that its clients open, if they open any.
-    fn watches(&self, _load: &Load) -> Option<Watchers> {
+    /// The settings of the watches that the clients open, or `None` if they open no watches.
+    fn watches(&self) -> Option<Watchers> {
         None
     }
 
-    /// Estimates the space that it takes in an existing cluster after a number of operations.
-    fn footprint(&self, plan: &WorkloadPlan<'_>, operations: f64) -> Result<Footprint, DatasetError>;
+    /// The unusual things that the workload does with these settings. By default there are none.
+    fn behaviours(&self) -> Behaviours {
+        Behaviours::default()
+    }
 
-    /// Starts the workload in a driver, on the keys that the coordinator has [seeded](Self::seed).
-    fn start(&self, context: &WorkloadContext<'_>) -> Result<Box<dyn ActiveWorkload>, DatasetError>;
+    /// Estimates how much database space the workload takes after this number of operations.
+    fn footprint(&self, plan: &WorkloadPlan<'_>, operations: f64) -> Result<Footprint, SeedError>;
 
-    /// Writes the keys that exist before the load, and starts the workload on them.
-    fn seed<'a>(&'a self, context: &'a WorkloadContext<'a>, target: &'a Target) -> Pending<'a, Result<Seeded, SeedError>>;
+    /// Writes the keys that must exist before the load, and then starts the workload.
+    fn seed<'a>(&'a self, context: &'a WorkloadContext<'a>, target: &'a Target) -> Pending<'a, Started>;
 
-    /// Random settings, for `hunt`. `weights` are random weights for its operations, of which some are 0.
-    fn generate(generator: &mut Generator<'_>, weights: [u32; 7]) -> Self
+    /// Starts the workload without writing any keys. A driver process calls this after the coordinator has called [`seed`](Self::seed).
+    fn start(&self, context: &WorkloadContext<'_>) -> Started;
+
+    /// Generates random settings for `ticketcd hunt`. A workload that does not override this gets its default settings.
+    fn generate(_random: &mut Generator<'_>, _weights: &mut RandomWeights) -> Self
     where
-        Self: Sized;
+        Self: Default,
+    {
+        Self::default()
+    }
 }
 
-/// A workload in a run, with the state that its workers share.
-pub trait ActiveWorkload: Send + Sync {
-    /// The worker with this number, from 0. Its requests go through `client`.
+/// A workload that is ready to run, or the reason why it could not be started.
+pub type Started = Result<Box<dyn ActiveWorkload>, SeedError>;
+
+/// A running workload, which holds the state that its workers share.
+pub trait ActiveWorkload: Any + Send + Sync {
+    /// Creates the worker with this number, counted from 0. The worker sends its requests through `client`.
     fn worker(self: Arc<Self>, number: u32, client: RecordingClient) -> Box<dyn Worker>;
 
-    /// Ends what its workers share, after the last of them has ended.
+    /// Releases what the workers share, after the last worker has been closed. By default there is nothing to release.
     fn close(&self) -> Pending<'_, ()> {
         Box::pin(std::future::ready(()))
     }
 }
 
-/// What is known of a run before it starts.
+/// What a workload knows about a run before the run starts.
 #[derive(Clone, Copy)]
 pub struct WorkloadPlan<'a> {
-    pub load: &'a Load,
+    /// The number of clients, over all processes.
+    pub clients: u32,
+    /// How long the load runs, excluding the warm-up.
+    pub duration: Duration,
+    pub housekeeping: &'a Housekeeping,
+    /// The scenario's `[dataset]` table.
     pub dataset: &'a Dataset,
     pub seed: u64,
     pub keys: &'a Keyspace,
 }
 
-/// The run that a workload is started for.
+/// What a workload gets from the run that starts it.
 pub struct WorkloadContext<'a> {
     pub plan: WorkloadPlan<'a>,
-    /// The beginning of every order id.
+    /// A short text that distinguishes this run's ids from those of other runs.
     pub run_tag: &'a str,
-    /// The date of purchases.
+    /// The date and time of the run, for records that contain one.
     pub date: &'a str,
     pub store: &'a EtcdInfo,
-    /// Whether the cluster has no keys of others.
+    /// Whether every key in the cluster belongs to this run.
     pub owns_key_space: bool,
+    /// How far the collectors have got. A collector is a watch that records every revision of one member for the checks.
     pub progress: CollectorProgress,
-    /// Present if the workload opens watches and this process runs its workers.
+    /// Present if the workload opens watches and its workers run in this process.
     pub watches: Option<Watches>,
-    /// Absent in a driver, which runs no scripts.
+    /// How child processes are supervised. Absent in a driver, which starts none.
     pub supervision: Option<Supervision<'a>>,
 }
 
-/// What a workload writes.
+/// Unusual things that a workload does. `ticketcd hunt` uses them to predict which code paths and known bugs of etcd a run can reach.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Behaviours {
+    /// Leases are a main subject of the workload, and exist throughout the load.
+    pub exercises_leases: bool,
+    /// Clients give up while they wait for a lock or an election.
+    pub abandons_waits: bool,
+    /// Transactions are large enough to fill a WAL segment within seconds.
+    pub writes_large_txns: bool,
+    /// Transactions that write also read an old revision.
+    pub reads_old_revisions_in_writes: bool,
+    /// Some watches ask etcd to split large responses into fragments.
+    pub requests_watch_fragments: bool,
+    /// Some watches start so far in the past that etcd needs several batches to catch them up.
+    pub watches_from_far_behind: bool,
+}
+
+/// An estimate of how much a workload writes.
 #[derive(Clone, Copy, Debug)]
 pub struct Footprint {
-    /// Keys before the load.
+    /// The number of keys that are written before the load.
     pub keys: u64,
-    /// Bytes that they take in the database.
+    /// The bytes that those keys take in the database.
     pub bytes: u64,
-    /// Bytes that the load adds. Compaction returns them.
+    /// The bytes that the load adds. Compaction frees them again.
     pub load_bytes: u64,
 }
 
-/// A workload whose keys are written.
-pub struct Seeded {
-    pub workload: Box<dyn ActiveWorkload>,
-    /// The shop and what it sells, if the workload has one.
-    pub sale: Option<(Shop, Arc<Catalogue>)>,
-}
-
-impl Seeded {
-    pub fn without_sale(workload: impl ActiveWorkload + 'static) -> Self {
-        Self { workload: Box::new(workload), sale: None }
-    }
-}
-
-/// Why the keys of a workload were not written.
+/// Why a workload could not be started.
 #[derive(Debug, thiserror::Error)]
 pub enum SeedError {
+    /// The workload's dataset could not be generated, written or verified.
     #[error(transparent)]
-    Dataset(#[from] DatasetError),
+    Dataset(Box<dyn Error + Send + Sync>),
     #[error(transparent)]
     Call(#[from] CallError),
-    /// The strategy could not move the stock to where it sells it from.
+    /// The dataset was written, but the workload could not rearrange it for the load.
     #[error(transparent)]
-    Stock(StrategyError),
+    Prepare(Box<dyn Error + Send + Sync>),
     #[error("the run was stopped")]
     Stopped,
 }
 
-/// A client for the requests that seed a workload.
+/// Random weights for the operations of a generated workload. They are sampled before the workload is chosen, so every workload takes
+/// the same number of values from the random stream.
+pub struct RandomWeights {
+    weights: Vec<u32>,
+    used: usize,
+}
+
+impl RandomWeights {
+    /// The chance, in percent, that each weight in turn is above 0. Changing these changes the scenario of every seed.
+    const NONZERO_PERCENTS: &[u32] = &[90, 50, 50, 30, 50, 30, 50];
+
+    /// Samples all the weights at once.
+    pub fn sample(random: &mut Generator<'_>) -> Self {
+        Self { weights: Self::NONZERO_PERCENTS.iter().map(|percent| random_weight(random, *percent)).collect(), used: 0 }
+    }
+
+    /// Returns the next weight, starting over when all have been used. The first is rarely 0, so give it to the most important operation.
+    pub fn next_weight(&mut self) -> u32 {
+        let weight = self.weights[self.used % self.weights.len()];
+        self.used += 1;
+        weight
+    }
+}
+
+/// With a chance of `nonzero_percent`, returns a weight from 1 to 100, sampled on a logarithmic scale. Otherwise returns 0.
+pub fn random_weight(random: &mut Generator<'_>, nonzero_percent: u32) -> u32 {
+    if random.percent(nonzero_percent) { random.magnitude(1, 100) } else { 0 }
+}
+
+/// Creates a client of the first member, for the requests that write a workload's initial keys.
 pub fn seeding_client(target: &Target) -> RecordingClient {
     RecordingClient::new(target.clients.clone(), MemberIndex(0), target.timeout, target.sink.clone())
 }
 
-/// Checks the weights of operations, of which at least one must not be 0.
-pub fn check_weights<'key>(path: &str, weights: impl IntoIterator<Item = (&'key str, u32)>) -> Checked {
+/// Checks that no weight is above the limit and that at least one is above 0. `path` is the scenario table that holds the weights.
+pub fn check_weights(path: &str, weights: &[(&str, u32)]) -> Checked {
     let mut sum = 0;
-    for (key, weight) in weights {
+    for &(key, weight) in weights {
         between(&format!("{path}.{key}"), weight, 0, limits::WEIGHT_MAX)?;
         sum += weight;
     }
     if sum == 0 { Err(Problem::new(path, "every weight is 0, so there is nothing to do")) } else { Ok(()) }
 }
 
-/// The share of `weight` in the sum of `weights`.
-pub fn share(weight: u32, weights: &[(&str, u32)]) -> f64 {
+/// Returns `weight` as a fraction of the sum of `weights`.
+pub fn fraction_of_mix(weight: u32, weights: &[(&str, u32)]) -> f64 {
     let sum: f64 = weights.iter().map(|(_, weight)| f64::from(*weight)).sum();
     f64::from(weight) / sum.max(1.0)
 }

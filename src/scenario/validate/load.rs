@@ -18,7 +18,7 @@ pub(super) fn load(Scenario { load, dataset, cluster, .. }: &Scenario) -> Checke
     span("load.duration", load.duration, limits::SPAN_MAX)?;
     span_or_none("load.warm_up", load.warm_up, limits::SPAN_MAX)?;
     arrivals(load)?;
-    check_weights("load.mix", load.weights())?;
+    check_weights("load.mix", &load.weights())?;
     cancel(load)?;
     between("load.quantity_max", load.quantity_max, 1, limits::QUANTITY_MAX)?;
     between("load.types_max", load.types_max, 1, limits::TICKET_TYPES_MAX.into())?;
@@ -77,8 +77,8 @@ pub(super) fn workload(scenario: &Scenario) -> Checked {
     if load.workload == Workload::Shop {
         return Ok(());
     }
-    load.workload.check(&format!("load.workload.{}", load.workload.name()), scenario.cluster.txn_operations_max())?;
-    if load.workload.manages_users() && !scenario.cluster.auth {
+    load.workload_settings().check(&format!("load.workload.{}", load.workload.name()), scenario.cluster.txn_operations_max())?;
+    if load.workload_settings().manages_users() && !scenario.cluster.auth {
         let problem =
             Problem::new("load.workload", "this workload adds users and roles, so ticketcd must start the cluster with authentication");
         return Err(problem.help("set cluster.auth = true and use the backend \"local\""));

@@ -18,7 +18,7 @@ pub(super) fn objectives(scenario: &Scenario) -> Checked {
 fn check(path: &str, objective: &Objective, scenario: &Scenario) -> Checked {
     let at = |key: &str| format!("{path}.{key}");
     let metric = objective.metric.parse::<Metric>().map_err(|_| {
-        let near = metric_like(&objective.metric, scenario.load.workload.main_operation());
+        let near = metric_like(&objective.metric, scenario.load.workload_settings().main_operation());
         let hint = near.map(|near| format!("did you mean `{near}`? ")).unwrap_or_default();
         let problem = Problem::new(at("metric"), format!("there is no metric {:?}", objective.metric));
         problem.help(format!("{hint}`ticketcd scenario metrics` lists all metrics"))

@@ -166,6 +166,15 @@ pub struct CpuTimes {
     pub idle_us: u64,
 }
 
+/// How a workload's child processes are supervised.
+#[derive(Clone, Copy, Debug)]
+pub struct Supervision<'a> {
+    /// The path of this program, which is started as a supervisor and ends the processes if the run is killed.
+    pub supervisor: &'a std::path::Path,
+    /// The file that their standard error goes to.
+    pub log: &'a std::path::Path,
+}
+
 /// The kernel and its release: `Linux 6.1.0`.
 pub fn system_name() -> Option<String> {
     let names = uname().ok()?;

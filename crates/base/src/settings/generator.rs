@@ -31,6 +31,14 @@ impl<'a> Generator<'a> {
         self.number(0..100_u32) < chance
     }
 
+    /// Picks one of `values` uniformly. List a value several times to make it more likely.
+    ///
+    /// # Panics
+    /// If `values` is empty.
+    pub fn pick<T: Copy>(&mut self, values: &[T]) -> T {
+        *values.choose(self.random).expect("there is at least one value to pick from")
+    }
+
     /// One of several values, each with the same probability; `otherwise` when there are none.
     pub fn one_of<T: Copy>(&mut self, values: &[T], otherwise: T) -> T {
         values.choose(self.random).copied().unwrap_or(otherwise)

@@ -22,6 +22,7 @@ mod raft_state;
 mod readiness;
 pub mod recording_client;
 pub mod sampler;
+pub mod seeding;
 mod services;
 mod tls;
 pub mod unix_socket;

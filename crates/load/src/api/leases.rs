@@ -1,4 +1,4 @@
-//! The leases of one worker, from their grant until after their end.
+//! One worker's lease operations, from granting a lease to using its id after it has ended.
 
 use std::collections::VecDeque;
 
@@ -6,39 +6,43 @@ use ticketcd_base::settings::generator::Generator;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::api_error::ApiError;
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::request::{Put, Request, Response, ResponseBody};
-use ticketcd_shop::shop::put;
+use ticketcd_history::request::{Put, Request, Response, ResponseBody, put};
 
 use super::{ApiWorker, is_response};
+use crate::worker::{ANY_LEASE_ID, NO_LEASE};
 
-/// Leases that a worker uses at the same time.
-const IN_USE_MAX: usize = 2;
-/// Leases that a worker remembers after it has left them to expire. Older ones have expired long ago.
+/// How many short leases a worker uses at the same time.
+const SHORT_LEASES_MAX: usize = 2;
+/// How many abandoned leases a worker remembers. Older ones expired long ago.
 const ABANDONED_MAX: usize = 64;
-/// Seconds. etcd raises the first to its minimum.
-const SHORT_TTLS: [i64; 3] = [1, 2, 3];
-/// Seconds: it outlives restarts of the whole cluster.
-const LONG_TTL: i64 = 120;
+/// The shortest of these is below etcd's minimum TTL, so etcd raises it.
+const SHORT_TTLS_SECONDS: [i64; 3] = [1, 2, 3];
+/// This is long enough to survive a restart of the whole cluster.
+const LONG_TTL_SECONDS: i64 = 120;
+/// How many different keys can be attached to one lease.
+const KEYS_PER_LEASE: u8 = 8;
 
+/// The ids of one worker's leases.
 #[derive(Default)]
 pub(super) struct Leases {
-    /// Short ones, which are kept alive now and then.
-    in_use: Vec<i64>,
-    /// Short ones that are left to expire, the oldest first.
+    /// Short leases that the worker renews from time to time.
+    short: Vec<i64>,
+    /// Short leases that are left to expire, oldest first.
     abandoned: VecDeque<i64>,
-    /// One that lives until the end of the load.
+    /// A lease that lasts until the end of the load.
     long: Option<i64>,
 }
 
 impl Leases {
-    /// One to attach a key to; 0 if there is none.
-    pub(super) fn any(&self, generator: &mut Generator<'_>) -> i64 {
-        let long = self.long.unwrap_or(0);
-        if generator.percent(30) { long } else { generator.one_of(&self.in_use, long) }
+    /// Picks the long lease or one of the short ones. Returns `NO_LEASE` if the choice falls on a long lease that does not exist yet.
+    pub(super) fn random_live_lease(&self, random: &mut Generator<'_>) -> i64 {
+        let long = self.long.unwrap_or(NO_LEASE);
+        if random.percent(30) || self.short.is_empty() { long } else { random.pick(&self.short) }
     }
 
+    /// Stops renewing a short lease, so that it expires. Its id is remembered for later requests about an expired lease.
     fn abandon(&mut self, id: i64) {
-        self.in_use.retain(|other| *other != id);
+        self.short.retain(|other| *other != id);
         self.abandoned.push_back(id);
         if self.abandoned.len() > ABANDONED_MAX {
             self.abandoned.pop_front();
@@ -46,103 +50,110 @@ impl Leases {
     }
 }
 
-/// An id that no lease has, as good as certainly.
-pub(super) fn unknown_lease(generator: &mut Generator<'_>) -> i64 {
-    generator.number(1 << 32..i64::MAX)
+/// Samples a lease id from so large a range that it is almost certainly not in use.
+pub(super) fn unused_lease_id(random: &mut Generator<'_>) -> i64 {
+    random.number(1 << 32..i64::MAX)
 }
 
 impl ApiWorker {
-    pub(super) async fn use_lease(&mut self) -> bool {
+    /// Grants a lease if this worker lacks its long lease or a short one, and otherwise runs a random operation on one of its leases.
+    /// Returns whether etcd responded.
+    pub(super) async fn run_random_lease_operation(&mut self) -> bool {
         if self.leases.long.is_none() {
-            self.leases.long = self.grant(LONG_TTL).await;
+            self.leases.long = self.grant_lease_with_keys(LONG_TTL_SECONDS).await;
             return self.leases.long.is_some();
         }
-        if self.leases.in_use.len() < IN_USE_MAX {
-            let ttl = self.generator().one_of(&SHORT_TTLS, 1);
-            let granted = self.grant(ttl).await;
-            self.leases.in_use.extend(granted);
+        if self.leases.short.len() < SHORT_LEASES_MAX {
+            let ttl = self.random().pick(&SHORT_TTLS_SECONDS);
+            let granted = self.grant_lease_with_keys(ttl).await;
+            self.leases.short.extend(granted);
             return granted.is_some();
         }
-        let mut generator = Generator::new(&mut self.random);
-        let short = generator.one_of(&self.leases.in_use, 0);
-        let any = self.leases.any(&mut generator);
-        let old = generator.one_of(self.leases.abandoned.make_contiguous(), any);
-        match generator.number(0..100_u32) {
-            0..8 => self.revoke(short).await,
+        let mut random = Generator::new(&mut self.rng);
+        let short = random.pick(&self.leases.short);
+        let live = self.leases.random_live_lease(&mut random);
+        let abandoned = if self.leases.abandoned.is_empty() { live } else { random.pick(self.leases.abandoned.make_contiguous()) };
+        match random.number(0..100_u32) {
+            0..8 => self.revoke_and_reuse(short).await,
             8..16 => {
                 self.leases.abandon(short);
-                self.inspect(short).await
+                self.read_time_to_live(short).await
             }
-            16..26 => self.inspect(old).await,
-            26..55 => self.keep_alive(any).await,
-            55..75 => self.inspect(any).await,
-            75..85 => self.attach(any).await,
-            85..95 => self.ask(Request::Leases).await,
-            // The id is taken.
-            _ => self.ask(Request::LeaseGrant { id: self.leases.long.unwrap_or(any), ttl: LONG_TTL }).await,
+            16..26 => self.read_time_to_live(abandoned).await,
+            26..55 => self.keep_alive(live).await,
+            55..75 => self.read_time_to_live(live).await,
+            75..85 => self.attach_key(live).await,
+            85..95 => self.send_lease_request(Request::Leases).await,
+            // etcd must reject this grant, because the id is already in use.
+            _ => self.send_lease_request(Request::LeaseGrant { id: self.leases.long.unwrap_or(live), ttl: LONG_TTL_SECONDS }).await,
         }
     }
 
-    /// Ends every lease that may be left: none is to expire during the audit, or to stay on an existing cluster.
-    pub(super) async fn revoke_all(&mut self) {
-        let Leases { in_use, abandoned, long } = std::mem::take(&mut self.leases);
-        for id in long.into_iter().chain(in_use).chain(abandoned) {
-            if !self.ask(Request::LeaseRevoke { id }).await {
+    /// Revokes every lease that may still exist, so that none expires during the final audit or stays behind in an existing cluster.
+    /// It gives up at the first request that gets no response.
+    pub(super) async fn revoke_all_leases(&mut self) {
+        let Leases { short, abandoned, long } = std::mem::take(&mut self.leases);
+        for id in long.into_iter().chain(short).chain(abandoned) {
+            if !self.send_lease_request(Request::LeaseRevoke { id }).await {
                 return;
             }
         }
     }
 
-    async fn ask(&mut self, request: Request) -> bool {
-        is_response(&self.call(Purpose::Lease, request).await)
+    /// Sends a request as part of a lease operation. Returns whether etcd responded, even if with an API error.
+    async fn send_lease_request(&mut self, request: Request) -> bool {
+        is_response(&self.send(Purpose::Lease, request).await)
     }
 
-    /// Grants a lease, with an id of etcd's choice or of ours, and attaches keys to it.
-    async fn grant(&mut self, ttl: i64) -> Option<i64> {
-        let mut generator = self.generator();
-        let id = if generator.percent(50) { 0 } else { unknown_lease(&mut generator) };
-        let keys = generator.number(1..=3_u8);
-        let outcome = self.call(Purpose::Lease, Request::LeaseGrant { id, ttl }).await;
+    /// Grants a lease, with an id that either etcd or this worker chooses, and attaches up to three keys to it. Returns the id, or `None`
+    /// if the grant failed.
+    async fn grant_lease_with_keys(&mut self, ttl: i64) -> Option<i64> {
+        let mut random = self.random();
+        let id = if random.percent(50) { ANY_LEASE_ID } else { unused_lease_id(&mut random) };
+        let key_count = random.number(1..=3_u8);
+        let outcome = self.send(Purpose::Lease, Request::LeaseGrant { id, ttl }).await;
         let CallOutcome::Ok(Response { body: ResponseBody::Lease { id, .. }, .. }) = outcome else { return None };
-        for _ in 0..keys {
-            self.attach(id).await;
+        for _ in 0..key_count {
+            self.attach_key(id).await;
         }
         Some(id)
     }
 
-    async fn attach(&mut self, lease: i64) -> bool {
-        let number = self.generator().number(0..8);
-        let attached = Put { lease, ..put(self.shared.keys.of_lease(lease, number), self.values.fresh()) };
-        self.ask(Request::Put(attached)).await
+    /// Puts a key that is attached to the lease. Returns whether etcd responded.
+    async fn attach_key(&mut self, lease: i64) -> bool {
+        let number = self.random().number(0..KEYS_PER_LEASE);
+        let attached = Put { lease, ..put(self.shared.keys.lease_key(lease, number), self.values.next_unique()) };
+        self.send_lease_request(Request::Put(attached)).await
     }
 
-    async fn inspect(&mut self, id: i64) -> bool {
-        let keys = self.generator().percent(70);
-        self.ask(Request::LeaseTimeToLive { id, keys }).await
+    /// Asks for the lease's remaining TTL, and usually for its attached keys too. Returns whether etcd responded.
+    async fn read_time_to_live(&mut self, id: i64) -> bool {
+        let keys = self.random().percent(70);
+        self.send_lease_request(Request::LeaseTimeToLive { id, keys }).await
     }
 
-    /// Renews a lease, and reads how long it lives now.
+    /// Renews a lease and then reads its remaining TTL. If the lease has expired, the worker forgets it. Returns whether etcd responded.
     async fn keep_alive(&mut self, id: i64) -> bool {
-        let outcome = self.call(Purpose::Lease, Request::LeaseKeepAlive { id }).await;
+        let outcome = self.send(Purpose::Lease, Request::LeaseKeepAlive { id }).await;
         if outcome.api_error() == Some(ApiError::LeaseNotFound) {
-            self.leases.in_use.retain(|other| *other != id);
+            self.leases.short.retain(|other| *other != id);
             self.leases.long.take_if(|long| *long == id);
         }
-        is_response(&outcome) && self.inspect(id).await
+        is_response(&outcome) && self.read_time_to_live(id).await
     }
 
-    /// Revokes a lease, and tries to use it afterwards.
-    async fn revoke(&mut self, id: i64) -> bool {
-        if !self.ask(Request::LeaseRevoke { id }).await {
+    /// Revokes a short lease, and then sends a random request that must show that the lease is gone. Returns whether etcd responded.
+    async fn revoke_and_reuse(&mut self, id: i64) -> bool {
+        if !self.send_lease_request(Request::LeaseRevoke { id }).await {
             self.leases.abandon(id);
             return false;
         }
-        self.leases.in_use.retain(|other| *other != id);
-        match self.generator().number(0..4_u8) {
-            0 => self.attach(id).await,
-            1 => self.ask(Request::LeaseRevoke { id }).await,
-            2 => self.ask(Request::Leases).await,
-            _ => self.inspect(id).await && self.ask(Request::LeaseKeepAlive { id }).await,
+        self.leases.short.retain(|other| *other != id);
+        match self.random().number(0..4_u8) {
+            0 => self.attach_key(id).await,
+            1 => self.send_lease_request(Request::LeaseRevoke { id }).await,
+            2 => self.send_lease_request(Request::Leases).await,
+            _ => self.read_time_to_live(id).await && self.send_lease_request(Request::LeaseKeepAlive { id }).await,
         }
     }
 }

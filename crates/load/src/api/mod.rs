@@ -1,8 +1,8 @@
-//! Every kind of request of the KV, watch and lease services, with random options, on a few keys that all clients contend for.
+//! Sends every kind of KV, watch and lease request, with random options, to a few keys that all clients contend for.
 //!
-//! The workload expects nothing of a response: the checks compare each with the replayed key space. Its job is to reach the cases in which
-//! a wrong implementation differs from a right one. So the bounds of ranges are keys that exist, compares and filters use revisions and
-//! values that were read a moment ago, and old revisions are near the compacted one.
+//! The workload does not validate responses; the checks compare each response with a replay of the key space. Its job is to reach the
+//! edge cases in which a wrong implementation differs from a correct one. That is why ranges start and end at keys that exist, compares
+//! and filters use revisions and values that were read a moment ago, and old revisions are close to the compacted revision.
 
 mod invalid;
 mod keys;
@@ -24,59 +24,58 @@ use ticketcd_client::etcd::{CallError, CollectorProgress, RecordingClient, Watch
 use ticketcd_history::Nanos;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::request::{Compact, Delete, KeyValue, Range, Request, ResponseBody, Txn, TxnOp};
-use ticketcd_model::Keyspace;
-use ticketcd_shop::shop::{delete, put};
+use ticketcd_history::request::{Compact, Delete, KeyValue, Range, Request, ResponseBody, Txn, TxnOp, delete, put};
 
 use self::keys::Keys;
 use self::leases::Leases;
-use self::requests::Requests;
+use self::requests::RequestGenerator;
 pub use self::settings::ApiSettings;
 use super::choice::Weights;
-use super::worker::{Pending, Values, Worker, close_operation};
-use super::workload::ActiveWorkload;
+use super::worker::{Pending, Values, Worker, call_etcd, record_operation_end};
+use super::workload::{ActiveWorkload, WorkloadContext};
 
-/// Bytes of an ordinary value.
+/// The size of an ordinary value.
 const VALUE_BYTES: u32 = 8;
 /// How often the large values are written and deleted.
-const LARGE_EVERY: Duration = Duration::from_secs(3);
-/// Puts in one transaction before the load.
-const SEEDED_TOGETHER: usize = 8;
+const LARGE_VALUES_INTERVAL: Duration = Duration::from_secs(3);
+/// The initial keys are written in transactions of this many puts.
+const SEED_BATCH_KEYS: usize = 8;
+/// The percentage of invalid operations that are compactions, if the scenario compacts.
+const COMPACTION_PERCENT: u32 = 30;
+/// The percentage of reads that use `RangeStream`, if etcd supports it.
+const RANGE_STREAM_PERCENT: u32 = 25;
 
-/// What the workload may do to its cluster, and what it knows of it.
-pub struct Surroundings {
-    /// Whether there are no keys of others: only then may a range be open-ended.
-    pub owns_key_space: bool,
-    /// Whether the scenario compacts: only then does the workload.
-    pub compacts: bool,
-    pub progress: CollectorProgress,
-    /// Without them, an operation that opens a watch fails.
-    pub watches: Option<Watches>,
-}
-
-pub struct ApiWorkload {
+/// What the clients of the workload share.
+struct ApiWorkload {
     settings: ApiSettings,
     seed: u64,
     mix: Weights,
     keys: Keys,
-    surroundings: Surroundings,
-    /// Cleared by the first member that lacks `RangeStream`.
+    /// Whether every key in the cluster belongs to this run. Only then may a range be open-ended.
+    owns_key_space: bool,
+    /// The workload compacts only if the scenario's housekeeping does too.
+    may_compact: bool,
+    /// How far the collectors have got. A collector is a watch that records every revision of one member for the checks.
+    collectors: CollectorProgress,
+    /// Without these, every operation that opens a watch fails.
+    watches: Option<Watches>,
+    /// Cleared as soon as a member turns out not to implement `RangeStream`.
     has_range_stream: AtomicBool,
-    large_due: Mutex<Instant>,
+    large_values_due: Mutex<Instant>,
 }
 
 struct ApiWorker {
     shared: Arc<ApiWorkload>,
     client: RecordingClient,
-    random: ChaCha8Rng,
+    rng: ChaCha8Rng,
     values: Values,
     leases: Leases,
-    /// Shared keys as this worker last read them.
-    seen: Vec<KeyValue>,
+    /// A few neighbouring shared keys, as this worker last read them.
+    recently_read: Vec<KeyValue>,
 }
 
 impl ApiWorkload {
-    pub fn new(settings: &ApiSettings, seed: u64, keys: &Keyspace, surroundings: Surroundings) -> Self {
+    fn new(settings: &ApiSettings, context: &WorkloadContext<'_>) -> Self {
         let mix = Weights(vec![
             (Purpose::Put, settings.put),
             (Purpose::Range, settings.range),
@@ -88,38 +87,41 @@ impl ApiWorkload {
         ]);
         Self {
             settings: settings.clone(),
-            seed,
+            seed: context.plan.seed,
             mix,
-            keys: Keys::new(keys, settings.keys, surroundings.owns_key_space),
-            surroundings,
+            keys: Keys::new(context.plan.keys, settings.keys, context.owns_key_space),
+            owns_key_space: context.owns_key_space,
+            may_compact: !context.plan.housekeeping.compact_every.0.is_zero(),
+            collectors: context.progress.clone(),
+            watches: context.watches.clone(),
             has_range_stream: AtomicBool::new(true),
-            large_due: Mutex::new(Instant::now()),
+            large_values_due: Mutex::new(Instant::now()),
         }
     }
 
-    /// Bytes of the large values that a load of this length writes.
-    pub fn large_bytes(settings: &ApiSettings, duration: Duration) -> u64 {
-        let rounds = duration.as_secs() / LARGE_EVERY.as_secs() + 1;
-        rounds * Keys::LARGE * u64::from(settings.large_value_size)
+    /// The total bytes of all the large values that a load of this duration writes.
+    fn large_value_bytes(settings: &ApiSettings, duration: Duration) -> u64 {
+        let rounds = duration.as_secs() / LARGE_VALUES_INTERVAL.as_secs() + 1;
+        rounds * Keys::LARGE_VALUE_COUNT * u64::from(settings.large_value_size)
     }
 
-    /// Writes the shared keys.
-    pub async fn prepare(&self, mut client: RecordingClient) -> Result<(), CallError> {
+    /// Writes every shared key once, in small batches, and then closes `client`.
+    async fn write_initial_keys(&self, mut client: RecordingClient) -> Result<(), CallError> {
         let mut values = Values::new(client.worker(), VALUE_BYTES);
-        for keys in self.keys.shared().chunks(SEEDED_TOGETHER) {
-            let success = keys.iter().map(|key| TxnOp::Put(put(key.clone(), values.fresh()))).collect();
-            CallError::response(client.call(Purpose::Seed, &[], Request::Txn(Txn { success, ..Txn::default() })).await)?;
+        for batch in self.keys.shared_keys().chunks(SEED_BATCH_KEYS) {
+            let success = batch.iter().map(|key| TxnOp::Put(put(key.clone(), values.next_unique()))).collect();
+            CallError::response(call_etcd(&mut client, Purpose::Seed, Request::Txn(Txn { success, ..Txn::default() })).await)?;
         }
         client.close().await;
         Ok(())
     }
 
-    /// Whether it is time for the large values. Only one worker finds that it is.
-    fn take_large_turn(&self) -> bool {
-        let mut due = self.large_due.lock().unwrap_or_else(PoisonError::into_inner);
+    /// Returns true if the large values are due to be written, and schedules the next round. Only one caller per round gets true.
+    fn claim_large_values_round(&self) -> bool {
+        let mut due = self.large_values_due.lock().unwrap_or_else(PoisonError::into_inner);
         let is_due = *due <= Instant::now();
         if is_due {
-            *due = Instant::now() + LARGE_EVERY;
+            *due = Instant::now() + LARGE_VALUES_INTERVAL;
         }
         is_due
     }
@@ -127,122 +129,132 @@ impl ApiWorkload {
 
 impl ActiveWorkload for ApiWorkload {
     fn worker(self: Arc<Self>, number: u32, client: RecordingClient) -> Box<dyn Worker> {
-        let random = stream(self.seed, "choices", number);
-        let values = Values::of_load(number, VALUE_BYTES);
-        Box::new(ApiWorker { shared: self, client, random, values, leases: Leases::default(), seen: Vec::new() })
+        let rng = stream(self.seed, "choices", number);
+        let values = Values::for_load_worker(number, VALUE_BYTES);
+        Box::new(ApiWorker { shared: self, client, rng, values, leases: Leases::default(), recently_read: Vec::new() })
     }
 }
 
 impl ApiWorker {
-    async fn run_one(&mut self, due: Nanos) -> bool {
-        let purpose = self.shared.mix.sample(&mut self.random);
+    /// Samples an operation from the mix, runs it and records it. Returns whether etcd responded, even if with an API error.
+    async fn run_random_operation(&mut self, due: Nanos) -> bool {
+        let purpose = self.shared.mix.sample(&mut self.rng);
         let sent = self.client.sink().now();
         let responded = match purpose {
-            Purpose::Put if self.shared.take_large_turn() => self.write_large().await,
-            Purpose::Put => self.send(purpose, |requests| Request::Put(requests.put())).await,
-            Purpose::Delete if self.shared.recreates_keys() => self.recreate_and_compact().await,
-            Purpose::Delete => self.send(purpose, |requests| Request::Delete(requests.delete())).await,
-            Purpose::Txn => self.look(purpose).await && self.send(purpose, |requests| Request::Txn(requests.txn())).await,
-            Purpose::Lease => self.use_lease().await,
-            Purpose::Watch => self.watch().await,
-            Purpose::Invalid if self.shared.surroundings.compacts && self.generator().percent(30) => self.compact().await,
-            Purpose::Invalid => self.send(purpose, invalid::request).await,
-            _ => self.read().await,
+            Purpose::Put if self.shared.claim_large_values_round() => self.write_and_delete_large_values().await,
+            Purpose::Put => self.generate_and_send(purpose, |requests| Request::Put(requests.random_put())).await,
+            Purpose::Delete if self.shared.compacts_recreated_keys() => self.recreate_and_compact().await,
+            Purpose::Delete => self.generate_and_send(purpose, |requests| Request::Delete(requests.random_delete())).await,
+            Purpose::Txn => {
+                self.refresh_recently_read(purpose).await
+                    && self.generate_and_send(purpose, |requests| Request::Txn(requests.random_txn())).await
+            }
+            Purpose::Lease => self.run_random_lease_operation().await,
+            Purpose::Watch => self.open_random_watch().await,
+            Purpose::Invalid if self.shared.may_compact && self.random().percent(COMPACTION_PERCENT) => self.compact_at_edge_case().await,
+            Purpose::Invalid => self.generate_and_send(purpose, invalid::random_invalid_request).await,
+            _ => self.read_random_range().await,
         };
-        close_operation(&self.client, purpose, due, sent, responded).await
+        record_operation_end(&self.client, purpose, due, sent, responded).await
     }
 
-    fn generator(&mut self) -> Generator<'_> {
-        Generator::new(&mut self.random)
+    /// Samples numbers and choices from this worker's random stream.
+    fn random(&mut self) -> Generator<'_> {
+        Generator::new(&mut self.rng)
     }
 
-    fn requests(&mut self) -> Requests<'_> {
-        let progress = &self.shared.surroundings.progress;
-        Requests {
-            generator: Generator::new(&mut self.random),
+    /// Creates a generator of random requests, from what this worker currently knows about keys, leases and revisions.
+    fn request_generator(&mut self) -> RequestGenerator<'_> {
+        RequestGenerator {
+            random: Generator::new(&mut self.rng),
             values: &mut self.values,
             keys: &self.shared.keys,
-            seen: &self.seen,
+            recently_read: &self.recently_read,
             leases: &self.leases,
-            newest: progress.newest(),
-            compacted: progress.compacted(),
-            old_reads_in_writes: self.shared.settings.old_reads_in_writes,
-            negative_revisions: self.shared.settings.negative_revisions,
+            newest_revision: self.shared.collectors.newest(),
+            compacted_revision: self.shared.collectors.compacted(),
+            settings: &self.shared.settings,
         }
     }
 
-    async fn call(&mut self, purpose: Purpose, request: Request) -> CallOutcome {
-        self.client.call(purpose, &[], request).await
+    /// Sends a request through this worker's client, which records it in the history.
+    async fn send(&mut self, purpose: Purpose, request: Request) -> CallOutcome {
+        call_etcd(&mut self.client, purpose, request).await
     }
 
-    /// Sends a random request. Returns whether etcd responded to it.
-    async fn send(&mut self, purpose: Purpose, make: impl FnOnce(&mut Requests<'_>) -> Request) -> bool {
-        let request = make(&mut self.requests());
-        is_response(&self.call(purpose, request).await)
+    /// Sends the request that `generate` builds. Returns whether etcd responded, even if with an API error.
+    async fn generate_and_send(&mut self, purpose: Purpose, generate: fn(&mut RequestGenerator<'_>) -> Request) -> bool {
+        let request = generate(&mut self.request_generator());
+        is_response(&self.send(purpose, request).await)
     }
 
-    /// Reads a few neighbouring keys, for the compares and filters of the next request.
-    async fn look(&mut self, purpose: Purpose) -> bool {
-        let range = self.shared.keys.narrow_range(&mut Generator::new(&mut self.random));
-        let CallOutcome::Ok(response) = self.call(purpose, Request::Range(range)).await else { return false };
+    /// Reads a few neighbouring keys, so that the next requests can use their current revisions and values in compares and filters.
+    /// Returns whether the read succeeded.
+    async fn refresh_recently_read(&mut self, purpose: Purpose) -> bool {
+        let range = self.shared.keys.random_narrow_range(&mut Generator::new(&mut self.rng));
+        let CallOutcome::Ok(response) = self.send(purpose, Request::Range(range)).await else { return false };
         if let ResponseBody::Range(found) = response.body {
-            self.seen = found.kvs;
+            self.recently_read = found.kvs;
         }
         true
     }
 
-    async fn read(&mut self) -> bool {
-        if self.shared.has_range_stream.load(Ordering::Relaxed) && self.generator().percent(25) {
-            let range = self.requests().range_stream();
-            let outcome = self.call(Purpose::Range, Request::Range(range)).await;
-            let has_response = is_response(&outcome);
+    /// Sends a random read, sometimes as a `RangeStream`. If etcd does not implement `RangeStream`, it sends a plain range request
+    /// instead, and no worker tries a stream again. Returns whether etcd responded.
+    async fn read_random_range(&mut self) -> bool {
+        if self.shared.has_range_stream.load(Ordering::Relaxed) && self.random().percent(RANGE_STREAM_PERCENT) {
+            let range = self.request_generator().random_range_stream();
+            let outcome = self.send(Purpose::Range, Request::Range(range)).await;
+            let responded = is_response(&outcome);
             if CallError::response(outcome).err().and_then(|error| error.cause()) != Some(Cause::Unimplemented) {
-                return has_response;
+                return responded;
             }
             self.shared.has_range_stream.store(false, Ordering::Relaxed);
         }
-        self.send(Purpose::Range, |requests| Request::Range(requests.range())).await
+        self.generate_and_send(Purpose::Range, |requests| Request::Range(requests.random_range())).await
     }
 
-    /// Writes the large values, and deletes them in one revision: with their previous values that is more than one watch response holds.
-    async fn write_large(&mut self) -> bool {
+    /// Writes the large values, watches and reads them, and then deletes them all in one revision. With their previous values, the
+    /// delete events can exceed one watch response, which makes etcd fragment it. Returns whether etcd responded to every write.
+    async fn write_and_delete_large_values(&mut self) -> bool {
         let shared = Arc::clone(&self.shared);
-        for key in shared.keys.large() {
-            let mut value = self.values.fresh().as_bytes().to_vec();
+        for key in shared.keys.large_value_keys() {
+            let mut value = self.values.next_unique().as_bytes().to_vec();
             value.resize(shared.settings.large_value_size as usize, b'.');
-            if !is_response(&self.call(Purpose::Put, Request::Put(put(key, value.into()))).await) {
+            if !is_response(&self.send(Purpose::Put, Request::Put(put(key, value.into()))).await) {
                 return false;
             }
         }
-        let all = shared.keys.large_range();
-        self.watch_in_fragments(all.clone()).await;
+        let large_values = shared.keys.large_value_range();
+        self.open_fragmented_watch(large_values.clone()).await;
         let stream = shared.has_range_stream.load(Ordering::Relaxed);
-        self.call(Purpose::Put, Request::Range(Range { stream, ..all.clone() })).await;
-        let prev_kv = self.generator().percent(30);
-        is_response(&self.call(Purpose::Put, Request::Delete(Delete { prev_kv, ..delete(all) })).await)
+        self.send(Purpose::Put, Request::Range(Range { stream, ..large_values.clone() })).await;
+        let prev_kv = self.random().percent(30);
+        is_response(&self.send(Purpose::Put, Request::Delete(Delete { prev_kv, ..delete(large_values) })).await)
     }
 
-    /// Compacts at the edge: at the compacted revision and far in the future, which must fail, or one revision further.
-    async fn compact(&mut self) -> bool {
-        let progress = self.shared.surroundings.progress.clone();
-        let compacted = progress.compacted();
-        // A revision that a collector has yet to store is evidence.
-        let has_room = progress.of_each().into_iter().all(|stored| stored > compacted + 1);
-        let revision = match self.generator().number(0..3_u8) {
+    /// Requests a compaction at the compacted revision or far in the future, both of which etcd must reject, or at the revision right
+    /// after the compacted one, which is valid. Returns whether etcd responded.
+    async fn compact_at_edge_case(&mut self) -> bool {
+        let collectors = self.shared.collectors.clone();
+        let compacted = collectors.compacted();
+        // The checks need every revision, so none may be compacted before all collectors have recorded it.
+        let may_advance = collectors.of_each().into_iter().all(|recorded| recorded > compacted + 1);
+        let revision = match self.random().number(0..3_u8) {
             0 if compacted > 0 => compacted,
-            1 if compacted > 0 && has_room => compacted + 1,
-            _ => progress.newest() + requests::FAR_AHEAD,
+            1 if compacted > 0 && may_advance => compacted + 1,
+            _ => collectors.newest() + requests::FAR_AHEAD,
         };
-        let physical = self.generator().percent(50);
-        let outcome = self.call(Purpose::Invalid, Request::Compact(Compact { revision, physical })).await;
+        let physical = self.random().percent(50);
+        let outcome = self.send(Purpose::Invalid, Request::Compact(Compact { revision, physical })).await;
         if revision == compacted + 1 && matches!(outcome, CallOutcome::Ok(_)) {
-            progress.note_compaction(revision);
+            collectors.note_compaction(revision);
         }
         is_response(&outcome)
     }
 }
 
-/// Whether etcd responded to the request itself. An error of its API is such a response: the checks judge whether it was the right one.
+/// Whether etcd processed the request. An API error such as "lease not found" counts, because the checks decide whether it was correct.
 fn is_response(outcome: &CallOutcome) -> bool {
     matches!(outcome, CallOutcome::Ok(_)) || outcome.api_error().is_some()
 }
@@ -253,12 +265,12 @@ impl Worker for ApiWorker {
     }
 
     fn operate(&mut self, due: Nanos) -> Pending<'_, bool> {
-        Box::pin(self.run_one(due))
+        Box::pin(self.run_random_operation(due))
     }
 
     fn close(mut self: Box<Self>) -> Pending<'static, ()> {
         Box::pin(async move {
-            self.revoke_all().await;
+            self.revoke_all_leases().await;
             self.client.close().await;
         })
     }

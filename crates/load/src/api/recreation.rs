@@ -1,5 +1,5 @@
-//! The three requests of etcd#22376: a transaction deletes a key and puts it again, a compaction at that revision drops the new value, and
-//! the next read of the key ends the member.
+//! Reproduces etcd#22376 with three requests. A transaction deletes a key and puts it again, a compaction at that revision wrongly drops
+//! the new value, and the next read of the key crashes the member.
 
 use std::time::{Duration, Instant};
 
@@ -7,45 +7,47 @@ use ticketcd_client::etcd::CollectorProgress;
 use ticketcd_history::Revision;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::request::{Compact, Request, Txn, TxnOp};
-use ticketcd_shop::shop::{delete, put};
+use ticketcd_history::request::{Compact, Request, Txn, TxnOp, delete, put};
 
 use super::{ApiWorker, ApiWorkload, is_response};
 
-/// How long to wait for the collectors before a compaction is skipped, and how often to ask them.
+/// If the collectors take longer than this to catch up, the compaction is skipped.
 const COLLECTORS_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 impl ApiWorkload {
-    pub(super) fn recreates_keys(&self) -> bool {
-        self.settings.compact_recreated_keys && self.surroundings.owns_key_space && self.surroundings.compacts
+    /// Whether deletes are replaced by the reproduction of etcd#22376, which needs an open-ended delete and a compaction.
+    pub(super) fn compacts_recreated_keys(&self) -> bool {
+        self.settings.compact_recreated_keys && self.owns_key_space && self.may_compact
     }
 }
 
 impl ApiWorker {
+    /// Deletes a key and puts it again in one transaction, compacts at that revision, and reads the key. This crashes a member that has
+    /// the bug etcd#22376. Returns whether etcd responded.
     pub(super) async fn recreate_and_compact(&mut self) -> bool {
-        // etcd rejects a put within a deleted range, unless the range is open-ended.
-        let range = self.shared.keys.tail();
-        let success = vec![TxnOp::Delete(delete(range.clone())), TxnOp::Put(put(range.key.clone(), self.values.fresh()))];
-        let revision = match self.call(Purpose::Delete, Request::Txn(Txn { success, ..Txn::default() })).await {
+        // etcd rejects a put into a range that the same transaction deletes, but it overlooks this if the range is open-ended.
+        let range = self.shared.keys.range_from_last_shared_key();
+        let success = vec![TxnOp::Delete(delete(range.clone())), TxnOp::Put(put(range.key.clone(), self.values.next_unique()))];
+        let revision = match self.send(Purpose::Delete, Request::Txn(Txn { success, ..Txn::default() })).await {
             CallOutcome::Ok(response) => response.revision,
             outcome => return is_response(&outcome),
         };
-        let progress = self.shared.surroundings.progress.clone();
-        // A revision that a collector has yet to store is evidence.
-        if await_collectors(&progress, revision).await
-            && let CallOutcome::Ok(_) = self.call(Purpose::Delete, Request::Compact(Compact { revision, physical: true })).await
+        let collectors = self.shared.collectors.clone();
+        // The checks need every revision, so none may be compacted before all collectors have recorded it.
+        if wait_for_collectors(&collectors, revision).await
+            && let CallOutcome::Ok(_) = self.send(Purpose::Delete, Request::Compact(Compact { revision, physical: true })).await
         {
-            progress.note_compaction(revision);
+            collectors.note_compaction(revision);
         }
-        is_response(&self.call(Purpose::Delete, Request::Range(range)).await)
+        is_response(&self.send(Purpose::Delete, Request::Range(range)).await)
     }
 }
 
-/// Returns whether every collector stored the revision in time.
-async fn await_collectors(progress: &CollectorProgress, revision: Revision) -> bool {
+/// Waits until every collector (the watch that records a member's revisions) has reached `revision`. Returns false on timeout.
+async fn wait_for_collectors(collectors: &CollectorProgress, revision: Revision) -> bool {
     let deadline = Instant::now() + COLLECTORS_TIMEOUT;
-    while progress.of_each().into_iter().any(|stored| stored < revision) {
+    while collectors.of_each().into_iter().any(|recorded| recorded < revision) {
         if Instant::now() >= deadline {
             return false;
         }

@@ -7,16 +7,18 @@ use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, between};
 use ticketcd_base::settings::types::Watchers;
 use ticketcd_base::settings::units::Span;
+use ticketcd_client::etcd::seeding::Target;
 use ticketcd_history::store::Feature;
-use ticketcd_shop::dataset::{DatasetError, Target};
 
-use super::{ApiWorkload, Surroundings};
-use crate::settings::Load;
+use super::ApiWorkload;
 use crate::worker::Pending;
 use crate::workload::{
-    ActiveWorkload, Footprint, OVERHEAD_BYTES, SeedError, Seeded, WorkloadContext, WorkloadPlan, WorkloadSettings, check_weights,
-    seeding_client, share,
+    Behaviours, Footprint, OVERHEAD_BYTES, RandomWeights, SeedError, Started, WorkloadContext, WorkloadPlan, WorkloadSettings,
+    check_weights, fraction_of_mix, seeding_client,
 };
+
+/// etcd sends a watch that is behind at most this many revisions at a time.
+const CATCH_UP_BATCH_REVISIONS: u32 = 1_000;
 
 /// A workload that sends every kind of request. If you set `load.housekeeping.compact_every`, it also compacts, and then reads and watches
 /// near the compacted revision.
@@ -78,82 +80,79 @@ impl Default for ApiSettings {
     }
 }
 
-impl ApiSettings {
-    fn mix(&self) -> [(&'static str, u32); 7] {
-        let Self { put, range, txn, delete, lease, watch, invalid, .. } = *self;
-        [("put", put), ("range", range), ("txn", txn), ("delete", delete), ("lease", lease), ("watch", watch), ("invalid", invalid)]
-    }
-
-    fn workload(&self, context: &WorkloadContext<'_>) -> ApiWorkload {
-        let surroundings = Surroundings {
-            owns_key_space: context.owns_key_space,
-            compacts: !context.plan.load.housekeeping.compact_every.0.is_zero(),
-            progress: context.progress.clone(),
-            watches: context.watches.clone(),
-        };
-        ApiWorkload::new(self, context.plan.seed, context.plan.keys, surroundings)
-    }
-}
-
 impl WorkloadSettings for ApiSettings {
-    fn check(&self, path: &str, _: u32) -> Checked {
+    fn check(&self, path: &str, _txn_operations_max: u32) -> Checked {
         between(&format!("{path}.keys"), self.keys, 8, 1_000)?;
         between(&format!("{path}.large_value_size"), self.large_value_size, limits::VALUE_BYTES_MIN, limits::VALUE_BYTES_MAX / 2)?;
         between(&format!("{path}.slow_watch_percent"), self.slow_watch_percent, 0, 100)?;
         between(&format!("{path}.watch_back_max"), self.watch_back_max, 1, 30_000)?;
-        check_weights(path, self.mix())
+        check_weights(path, &self.weights())
     }
 
-    fn weights(&self, _: &Load) -> Vec<(&'static str, u32)> {
-        self.mix().to_vec()
+    fn weights(&self) -> Vec<(&'static str, u32)> {
+        let Self { put, range, txn, delete, lease, watch, invalid, .. } = *self;
+        vec![("put", put), ("range", range), ("txn", txn), ("delete", delete), ("lease", lease), ("watch", watch), ("invalid", invalid)]
     }
 
     fn main_operation(&self) -> &'static str {
         "put"
     }
 
-    fn needs(&self, _: &Load) -> Vec<Feature> {
+    fn needs(&self) -> Vec<Feature> {
         vec![Feature::Transactions, Feature::DeleteRange, Feature::SerializableReads, Feature::SortedReads, Feature::Leases]
     }
 
-    /// Few watches share a stream, because one that is behind keeps etcd from sending progress notifications for all of them.
-    fn watches(&self, _: &Load) -> Option<Watchers> {
+    /// The settings of the clients' watches, if the mix includes any. Only a few watches share each stream, because a single watch that
+    /// lags stops etcd from sending progress notifications on its whole stream.
+    fn watches(&self) -> Option<Watchers> {
         (self.watch > 0).then_some(Watchers { open_max: 24, streams: 3, progress_every: Span::milliseconds(250) })
     }
 
-    fn footprint(&self, plan: &WorkloadPlan<'_>, operations: f64) -> Result<Footprint, DatasetError> {
+    fn behaviours(&self) -> Behaviours {
+        Behaviours {
+            exercises_leases: true,
+            reads_old_revisions_in_writes: self.old_reads_in_writes,
+            requests_watch_fragments: true,
+            watches_from_far_behind: self.watch_back_max > CATCH_UP_BATCH_REVISIONS,
+            ..Behaviours::default()
+        }
+    }
+
+    /// Estimates the size of the shared keys, of the writes among `operations`, and of the large values. Other values are negligible.
+    fn footprint(&self, plan: &WorkloadPlan<'_>, operations: f64) -> Result<Footprint, SeedError> {
         let keys = u64::from(self.keys);
         // A transaction writes two keys on average.
-        let writes = operations * share(self.put + 2 * self.txn + self.delete + self.lease, &self.mix());
-        let large_bytes = ApiWorkload::large_bytes(self, plan.load.duration.0);
+        let writes = operations * fraction_of_mix(self.put + 2 * self.txn + self.delete + self.lease, &self.weights());
+        let large_bytes = ApiWorkload::large_value_bytes(self, plan.duration);
         Ok(Footprint { keys, bytes: keys * OVERHEAD_BYTES, load_bytes: writes as u64 * OVERHEAD_BYTES + large_bytes })
     }
 
-    fn start(&self, context: &WorkloadContext<'_>) -> Result<Box<dyn ActiveWorkload>, DatasetError> {
-        Ok(Box::new(self.workload(context)))
+    fn start(&self, context: &WorkloadContext<'_>) -> Started {
+        Ok(Box::new(ApiWorkload::new(self, context)))
     }
 
-    fn seed<'a>(&'a self, context: &'a WorkloadContext<'a>, target: &'a Target) -> Pending<'a, Result<Seeded, SeedError>> {
+    fn seed<'a>(&'a self, context: &'a WorkloadContext<'a>, target: &'a Target) -> Pending<'a, Started> {
         Box::pin(async move {
-            let workload = self.workload(context);
-            workload.prepare(seeding_client(target)).await?;
-            Ok(Seeded::without_sale(workload))
+            let workload = ApiWorkload::new(self, context);
+            workload.write_initial_keys(seeding_client(target)).await?;
+            Ok(Box::new(workload) as _)
         })
     }
 
-    fn generate(generator: &mut Generator<'_>, [put, range, txn, delete, lease, watch, invalid]: [u32; 7]) -> Self {
-        // Without writes, reads and compares the checks have nothing to judge.
+    /// Generates random settings. Puts, ranges and transactions always have some weight, because the checks would otherwise have nothing
+    /// to judge. The weights of deletes, watches and invalid requests are scaled down, so that these stay a small part of the load.
+    fn generate(random: &mut Generator<'_>, weights: &mut RandomWeights) -> Self {
         Self {
-            keys: generator.magnitude(8, 500),
-            put: put.max(5),
-            range: range.max(5),
-            txn: txn.max(5),
-            delete: delete.div_ceil(4),
-            lease,
-            watch: watch.div_ceil(10),
-            invalid: invalid.div_ceil(4),
-            large_value_size: generator.one_of(&[8, 65_536], 8),
-            old_reads_in_writes: generator.percent(50),
+            keys: random.magnitude(8, 500),
+            put: weights.next_weight().max(5),
+            range: weights.next_weight().max(5),
+            txn: weights.next_weight().max(5),
+            delete: weights.next_weight().div_ceil(4),
+            lease: weights.next_weight(),
+            watch: weights.next_weight().div_ceil(10),
+            invalid: weights.next_weight().div_ceil(4),
+            large_value_size: random.pick(&[8, 65_536]),
+            old_reads_in_writes: random.percent(50),
             ..Self::default()
         }
     }

@@ -1,6 +1,7 @@
 //! The worker that changes users, roles and alarms.
 //!
-//! Each role is used once and then deleted. So a change without a response leaves a permission in doubt only until that deletion.
+//! Each role is used once and then deleted. If a change to a role gets no response, the permission is therefore in doubt only until the
+//! role's deletion.
 
 use std::collections::VecDeque;
 use std::collections::btree_map::{BTreeMap, Entry};
@@ -17,152 +18,164 @@ use ticketcd_history::auth::{Access, AuthRequest, Permission};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::error_table::Cause;
 use ticketcd_history::maintenance::{Alarm, AlarmAction, AlarmKind, AlarmRequest, MaintenanceRequest};
-use ticketcd_history::request::{Range, Request};
-use ticketcd_shop::shop::{delete, get, put};
+use ticketcd_history::request::{Range, Request, delete, get, put};
 
-use super::{AuthWorkload, PUBLIC_ROLE, TRANSIENT_USER, USERS, add_user, auth};
-use crate::worker::{Pending, Values, Worker, close_operation};
+use super::{AuthWorkload, PUBLIC_ROLE, TRANSIENT_USER, USERS, auth_request, requests_to_add_user};
+use crate::worker::{OPEN_END, Pending, Values, Worker, call_etcd, record_operation_end};
 
-/// Roles that exist at the same time.
-const ROLES: usize = 8;
-/// The time between two changes. Each makes the requests in flight fail with an old auth revision, and their clients authenticate again.
-const PAUSE: Duration = Duration::from_millis(30);
-/// It makes changes for the first part of each cycle. Every change rebuilds a member's cache of permissions, so one that is wrong after a
-/// snapshot or a restart shows only in the rest.
+/// How many of the administrator's roles exist at the same time.
+const ROLES_MAX: usize = 8;
+/// Each change makes the requests in flight fail with an old auth revision, so their clients need time to authenticate again.
+const PAUSE_BETWEEN_CHANGES: Duration = Duration::from_millis(30);
+/// The administrator makes changes only in the first part of each cycle. Every change rebuilds a member's permission cache, so a cache
+/// that is wrong after a snapshot or a restart can only be noticed during the quiet rest of the cycle.
 const CYCLE: Duration = Duration::from_millis(4_500);
-const CHANGING: Duration = Duration::from_secs(2);
-/// When the alarm is raised, in milliseconds of two cycles. A member that is away during the changes of the first misses how it is raised,
-/// and during those of the second how it is disarmed.
-const ALARMED_MS: [ops::Range<u128>; 2] = [1_200..3_500, 4_500..5_500];
-/// A user is deleted once in this many changes, and added again by the next.
-const DELETION_EVERY: u64 = 19;
-/// A user's password is set once in this many changes. It stays the same, but the user's tokens end.
-const PASSWORD_EVERY: u64 = 11;
-/// No member has this id, which distinguishes the alarm from a real one.
-const ALARM_ID: u64 = 1;
-/// How long it tries to disarm the alarm at the end: until every fault is healed.
-const DISARMING_MAX: Duration = Duration::from_secs(30);
+const CHANGING_PART_OF_CYCLE: Duration = Duration::from_secs(2);
+/// When the alarm is active, in milliseconds within each pair of cycles. A member that is down during the changes of the first cycle
+/// misses the raising of the alarm, and one that is down during those of the second misses its disarming.
+const ALARM_PERIODS_MS: [ops::Range<u128>; 2] = [1_200..3_500, 4_500..5_500];
+/// Once in this many changes, a user is deleted. The next change adds it again.
+const CHANGES_PER_USER_DELETION: u64 = 19;
+/// Once in this many changes, a user's password is set. The password stays the same, but the user's tokens become invalid.
+const CHANGES_PER_PASSWORD_RESET: u64 = 11;
+/// The alarm is raised for an id that no member has, which distinguishes it from a real alarm.
+const ALARM_MEMBER_ID: u64 = 1;
+/// How long the administrator tries to disarm the alarm at the end. This is long enough for every fault to be healed.
+const DISARM_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) struct Administrator {
     shared: Arc<AuthWorkload>,
     client: RecordingClient,
-    random: ChaCha8Rng,
+    rng: ChaCha8Rng,
     values: Values,
-    /// The oldest first.
+    /// The roles that may exist, oldest first.
     roles: VecDeque<Role>,
-    /// A client of each user, which tries a permission right after the user has lost it.
-    probes: BTreeMap<String, RecordingClient>,
+    /// An authenticated client for each user, which tries to use a permission right after the user has lost it.
+    probe_clients: BTreeMap<String, RecordingClient>,
     began: Instant,
-    changes: u64,
-    revocations: u64,
-    may_be_alarmed: bool,
-    may_lack_user: bool,
+    change_count: u64,
+    revocation_count: u64,
+    /// True from an attempt to raise the alarm until etcd confirms that it is disarmed.
+    alarm_may_be_active: bool,
+    /// True from an attempt to delete the transient user until etcd confirms that it exists again.
+    user_may_be_deleted: bool,
 }
 
+/// A role that gives one permission to one user.
 #[derive(Clone)]
 struct Role {
     name: String,
     user: String,
     permission: Permission,
-    /// Whether its permission or its user was taken from it. It stays for a while then, so that a stale cache can show.
+    /// Whether the user has lost the permission. The role is kept for a while after that, so that a stale cache has time to show.
     is_revoked: bool,
 }
 
 impl Role {
-    fn deletion(&self) -> AuthRequest {
+    fn delete_request(&self) -> AuthRequest {
         AuthRequest::RoleDelete { role: self.name.clone() }
     }
 }
 
-pub(super) fn alarm(action: AlarmAction, member_id: u64) -> Request {
+/// Builds a request that raises, disarms or lists the NOSPACE alarm.
+pub(super) fn no_space_alarm_request(action: AlarmAction, member_id: u64) -> Request {
     Request::Maintenance(MaintenanceRequest::Alarm(AlarmRequest { action, alarm: Alarm { member_id, kind: AlarmKind::NoSpace } }))
 }
 
 impl Administrator {
-    pub(super) fn new(shared: Arc<AuthWorkload>, client: RecordingClient, random: ChaCha8Rng, values: Values) -> Self {
+    pub(super) fn new(shared: Arc<AuthWorkload>, client: RecordingClient, rng: ChaCha8Rng, values: Values) -> Self {
         Self {
             shared,
             client,
-            random,
+            rng,
             values,
             roles: VecDeque::new(),
-            probes: BTreeMap::new(),
+            probe_clients: BTreeMap::new(),
             began: Instant::now(),
-            changes: 0,
-            revocations: 0,
-            may_be_alarmed: false,
-            may_lack_user: false,
+            change_count: 0,
+            revocation_count: 0,
+            alarm_may_be_active: false,
+            user_may_be_deleted: false,
         }
     }
 
-    /// No cycle ends without the user that it has deleted.
-    fn is_changing(&self) -> bool {
-        self.began.elapsed().as_millis() % CYCLE.as_millis() < CHANGING.as_millis() || self.may_lack_user
+    /// Whether users and roles should be changed now: during the first part of each cycle, and after it until a deleted user is back.
+    fn should_change_permissions(&self) -> bool {
+        self.began.elapsed().as_millis() % CYCLE.as_millis() < CHANGING_PART_OF_CYCLE.as_millis() || self.user_may_be_deleted
     }
 
-    fn is_alarm_due(&self) -> bool {
-        let now = self.began.elapsed().as_millis() % (2 * CYCLE.as_millis());
-        self.shared.raises_alarms && ALARMED_MS.iter().any(|alarmed| alarmed.contains(&now))
+    /// Whether the schedule, which repeats every two cycles, says that the NOSPACE alarm should be active now.
+    fn should_alarm_be_active(&self) -> bool {
+        let now_ms = self.began.elapsed().as_millis() % (2 * CYCLE.as_millis());
+        self.shared.raises_alarms && ALARM_PERIODS_MS.iter().any(|period| period.contains(&now_ms))
     }
 
-    async fn change(&mut self) -> bool {
-        let is_alarm_due = self.is_alarm_due();
-        if is_alarm_due != self.may_be_alarmed {
-            return self.switch_alarm(is_alarm_due).await;
+    /// Makes the first of these changes that is due: switching the alarm, restoring or deleting the transient user, resetting a
+    /// password, adding a role, or revoking or deleting a role. Returns whether etcd gave a definite response.
+    async fn make_next_change(&mut self) -> bool {
+        let should_be_active = self.should_alarm_be_active();
+        if should_be_active != self.alarm_may_be_active {
+            return self.switch_alarm(should_be_active).await;
         }
-        self.changes += 1;
-        if self.may_lack_user {
-            self.may_lack_user = !self.send_all(add_user(TRANSIENT_USER, PUBLIC_ROLE)).await;
-            return !self.may_lack_user;
+        self.change_count += 1;
+        if self.user_may_be_deleted {
+            let is_restored = self.send_all(requests_to_add_user(TRANSIENT_USER, PUBLIC_ROLE)).await;
+            self.user_may_be_deleted = !is_restored;
+            is_restored
+        } else if self.change_count.is_multiple_of(CHANGES_PER_USER_DELETION) {
+            self.user_may_be_deleted = true;
+            self.send(auth_request(AuthRequest::UserDelete { user: TRANSIENT_USER.to_owned() })).await
+        } else if self.change_count.is_multiple_of(CHANGES_PER_PASSWORD_RESET) {
+            let user = Generator::new(&mut self.rng).pick(&USERS).to_owned();
+            self.send(auth_request(AuthRequest::UserChangePassword { user })).await
+        } else if self.roles.len() < ROLES_MAX {
+            self.add_random_role().await
+        } else {
+            self.revoke_or_delete_random_role().await
         }
-        if self.changes.is_multiple_of(DELETION_EVERY) {
-            self.may_lack_user = true;
-            return self.send(auth(AuthRequest::UserDelete { user: TRANSIENT_USER.to_owned() })).await;
-        }
-        let mut generator = Generator::new(&mut self.random);
-        if self.changes.is_multiple_of(PASSWORD_EVERY) {
-            let user = generator.one_of(&USERS, "").to_owned();
-            return self.send(auth(AuthRequest::UserChangePassword { user })).await;
-        }
-        if self.roles.len() < ROLES {
-            return self.add_role().await;
-        }
-        let index = generator.number(0..ROLES);
+    }
+
+    /// Picks a role. If its user still has the permission, takes the permission away and then tries to use it. Otherwise deletes the role.
+    /// Returns whether etcd gave a definite response.
+    async fn revoke_or_delete_random_role(&mut self) -> bool {
+        let index = Generator::new(&mut self.rng).number(0..ROLES_MAX);
         let role = self.roles[index].clone();
-        let request = if role.is_revoked { role.deletion() } else { self.revocation(&role) };
-        let is_deletion = request == role.deletion();
+        let request = if role.is_revoked { role.delete_request() } else { self.next_revocation_request(&role) };
+        let is_deletion = request == role.delete_request();
         self.roles[index].is_revoked = true;
-        if !self.send(auth(request)).await {
+        if !self.send(auth_request(request)).await {
             return false;
         }
         if is_deletion {
             self.roles.remove(index);
         }
         if !role.is_revoked {
-            self.probe(role).await;
+            self.try_revoked_permission(role).await;
         }
         true
     }
 
-    /// The ways in which a user can lose a permission take turns: a run has too few revocations to leave them to chance.
-    fn revocation(&mut self, revoked: &Role) -> AuthRequest {
+    /// Builds a request that takes the role's permission away from its user. The four ways to do so are used in turn, because a run has
+    /// too few revocations to cover them all by chance.
+    fn next_revocation_request(&mut self, revoked: &Role) -> AuthRequest {
         let Role { name: role, user, permission, .. } = revoked.clone();
-        self.revocations += 1;
-        match self.revocations % 4 {
+        self.revocation_count += 1;
+        match self.revocation_count % 4 {
             1 => AuthRequest::RoleRevokePermission { role, key: permission.key, range_end: permission.range_end },
             2 => AuthRequest::UserRevokeRole { user, role },
-            // A grant on the same range replaces the access.
+            // Granting a different kind of access on the same range replaces the old access.
             3 => {
                 let access = if permission.access == Access::Write { Access::Read } else { Access::Write };
                 AuthRequest::RoleGrantPermission { role, permission: Permission { access, ..permission } }
             }
-            _ => revoked.deletion(),
+            _ => revoked.delete_request(),
         }
     }
 
-    /// Reads and deletes as the user of a role, before the next change rebuilds a stale cache. An alarm would stop a put.
-    async fn probe(&mut self, Role { user, permission, .. }: Role) {
-        let client = match self.probes.entry(user) {
+    /// Reads and deletes as the user who has just lost this role's permission, before the next change can rebuild a stale permission
+    /// cache. Write access is tested with a delete, because the NOSPACE alarm would block a put.
+    async fn try_revoked_permission(&mut self, Role { user, permission, .. }: Role) {
+        let client = match self.probe_clients.entry(user) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => {
                 let mut client = self.client.fork();
@@ -173,33 +186,35 @@ impl Administrator {
             }
         };
         let read = Request::Range(Range { range_end: permission.range_end, ..get(permission.key.clone()) });
-        if let CallOutcome::Unknown { .. } = client.call(Purpose::Admin, &[], read).await {
+        if let CallOutcome::Unknown { .. } = call_etcd(client, Purpose::Admin, read).await {
+            // The member may be down, so use the next member next time.
             return client.rotate();
         }
-        client.call(Purpose::Admin, &[], Request::Delete(delete(get(permission.key)))).await;
+        call_etcd(client, Purpose::Admin, Request::Delete(delete(get(permission.key)))).await;
     }
 
-    async fn add_role(&mut self) -> bool {
-        let mut generator = Generator::new(&mut self.random);
-        let Range { key, range_end, .. } = self.shared.range(&mut generator);
-        let range_end = if generator.percent(5) { [0].into() } else { range_end };
-        let access = generator.one_of(&[Access::Read, Access::Write, Access::ReadWrite], Access::Read);
+    /// Adds a role with one random permission, and grants it to a random user. Returns whether etcd gave a definite response to each step.
+    async fn add_random_role(&mut self) -> bool {
+        let mut random = Generator::new(&mut self.rng);
+        let Range { key, range_end, .. } = self.shared.random_area_range(&mut random);
+        let range_end = if random.percent(5) { OPEN_END.into() } else { range_end };
+        let access = random.pick(&[Access::Read, Access::Write, Access::ReadWrite]);
         let permission = Permission { access, key, range_end };
-        let user = generator.one_of(&USERS, "").to_owned();
-        let name = format!("role{}", self.changes);
+        let user = random.pick(&USERS).to_owned();
+        let name = format!("role{}", self.change_count);
         let mut grants = [
             AuthRequest::RoleGrantPermission { role: name.clone(), permission: permission.clone() },
             AuthRequest::UserGrantRole { user: user.clone(), role: name.clone() },
         ];
-        // Either of them may be the one that takes effect.
-        if generator.percent(50) {
+        // The user gains the permission with the second grant, so both orders are tested.
+        if random.percent(50) {
             grants.reverse();
         }
         self.roles.push_back(Role { name: name.clone(), user, permission, is_revoked: false });
-        self.send_all([AuthRequest::RoleAdd { role: name }].into_iter().chain(grants).map(auth)).await
+        self.send_all([AuthRequest::RoleAdd { role: name }].into_iter().chain(grants).map(auth_request)).await
     }
 
-    /// Sends requests up to the first without a definite response. Returns whether each had one.
+    /// Sends requests in order, and stops at the first that gets no definite response. Returns whether they all got one.
     async fn send_all(&mut self, requests: impl IntoIterator<Item = Request>) -> bool {
         for request in requests {
             if !self.send(request).await {
@@ -209,28 +224,31 @@ impl Administrator {
         true
     }
 
-    /// Raises or disarms the alarm, and tries its effect.
-    async fn switch_alarm(&mut self, is_raised: bool) -> bool {
-        let has_response = self.send(alarm(if is_raised { AlarmAction::Raise } else { AlarmAction::Disarm }, ALARM_ID)).await;
-        self.may_be_alarmed = is_raised || !has_response;
-        let written = put(self.shared.key(&mut Generator::new(&mut self.random)), self.values.fresh());
-        self.client.call(Purpose::Admin, &[], Request::Put(written)).await;
-        has_response && self.send(alarm(AlarmAction::List, 0)).await
+    /// Raises or disarms the NOSPACE alarm. It then sends a put and lists the alarms, so that the checks can see whether the switch took
+    /// effect. Returns whether the switch and the list got definite responses.
+    async fn switch_alarm(&mut self, raise: bool) -> bool {
+        let action = if raise { AlarmAction::Raise } else { AlarmAction::Disarm };
+        let responded = self.send(no_space_alarm_request(action, ALARM_MEMBER_ID)).await;
+        self.alarm_may_be_active = raise || !responded;
+        let trial_put = put(self.shared.random_area_key(&mut Generator::new(&mut self.rng)), self.values.next_unique());
+        call_etcd(&mut self.client, Purpose::Admin, Request::Put(trial_put)).await;
+        // Member id 0 stands for all members.
+        responded && self.send(no_space_alarm_request(AlarmAction::List, 0)).await
     }
 
-    /// Returns whether there was a definite response. Without one, the next request goes to another member.
+    /// Sends a request as root, and returns whether etcd gave a definite response. If not, the next request goes to another member.
     async fn send(&mut self, request: Request) -> bool {
-        let outcome = self.client.call(Purpose::Admin, &[], request).await;
-        let has_response = match &outcome {
+        let outcome = call_etcd(&mut self.client, Purpose::Admin, request).await;
+        let responded = match &outcome {
             CallOutcome::Ok(_) => true,
-            // Such as a role that an earlier request has deleted.
+            // An error such as "role not found" is definite: an earlier request whose response was lost has already made the change.
             CallOutcome::Refused { .. } => outcome.cause() == Some(Cause::AuthStateDiffers),
             CallOutcome::Unknown { .. } => false,
         };
-        if !has_response {
+        if !responded {
             self.client.rotate();
         }
-        has_response
+        responded
     }
 }
 
@@ -239,28 +257,32 @@ impl Worker for Administrator {
         &mut self.client
     }
 
+    /// Makes and records one change, and then pauses. If no change is due, it only pauses and reports success.
     fn operate(&mut self, due: Nanos) -> Pending<'_, bool> {
         Box::pin(async move {
-            if !self.is_changing() && self.is_alarm_due() == self.may_be_alarmed {
-                tokio::time::sleep(PAUSE).await;
+            if !self.should_change_permissions() && self.should_alarm_be_active() == self.alarm_may_be_active {
+                tokio::time::sleep(PAUSE_BETWEEN_CHANGES).await;
                 return true;
             }
             let sent = self.client.sink().now();
-            let responded = self.change().await;
-            close_operation(&self.client, Purpose::Admin, due, sent, responded).await;
-            tokio::time::sleep(PAUSE).await;
+            let responded = self.make_next_change().await;
+            record_operation_end(&self.client, Purpose::Admin, due, sent, responded).await;
+            tokio::time::sleep(PAUSE_BETWEEN_CHANGES).await;
             responded
         })
     }
 
-    /// The run ends with writes, which an alarm would prevent.
+    /// Disarms the alarm, with retries, because it would block the writes at the end of the run. Then closes all of this worker's clients.
     fn close(mut self: Box<Self>) -> Pending<'static, ()> {
         Box::pin(async move {
             let began = Instant::now();
-            while self.shared.raises_alarms && !self.send(alarm(AlarmAction::Disarm, ALARM_ID)).await && began.elapsed() < DISARMING_MAX {
-                tokio::time::sleep(PAUSE).await;
+            while self.shared.raises_alarms
+                && !self.send(no_space_alarm_request(AlarmAction::Disarm, ALARM_MEMBER_ID)).await
+                && began.elapsed() < DISARM_TIMEOUT
+            {
+                tokio::time::sleep(PAUSE_BETWEEN_CHANGES).await;
             }
-            for client in self.probes.into_values().chain([self.client]) {
+            for client in self.probe_clients.into_values().chain([self.client]) {
                 client.close().await;
             }
         })

@@ -2,18 +2,18 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use ticketcd_base::settings::generator::Generator;
 use ticketcd_base::settings::problem::Checked;
+use ticketcd_client::etcd::seeding::Target;
 use ticketcd_history::store::Feature;
-use ticketcd_shop::dataset::{DatasetError, Target};
 
 use super::AuthWorkload;
-use crate::settings::Load;
 use crate::worker::Pending;
 use crate::workload::{
-    ActiveWorkload, Footprint, OVERHEAD_BYTES, SeedError, Seeded, WorkloadContext, WorkloadPlan, WorkloadSettings, check_weights,
+    Behaviours, Footprint, OVERHEAD_BYTES, SeedError, Started, WorkloadContext, WorkloadPlan, WorkloadSettings, check_weights,
     seeding_client,
 };
+
+const WRITES_PER_OPERATION_MAX: u64 = 3;
 
 /// A workload of users with limited permissions. The first client is the administrator, and each of the others either acts as one of three
 /// users or has no token.
@@ -44,9 +44,17 @@ impl Default for AuthSettings {
     }
 }
 
-impl AuthSettings {
-    fn mix(&self) -> [(&'static str, u32); 7] {
-        [
+impl WorkloadSettings for AuthSettings {
+    fn check(&self, path: &str, _txn_operations_max: u32) -> Checked {
+        check_weights(path, &self.weights())
+    }
+
+    fn manages_users(&self) -> bool {
+        true
+    }
+
+    fn weights(&self) -> Vec<(&'static str, u32)> {
+        vec![
             ("put", self.put),
             ("range", self.range),
             ("txn", self.txn),
@@ -56,47 +64,33 @@ impl AuthSettings {
             ("admin", self.admin),
         ]
     }
-}
-
-impl WorkloadSettings for AuthSettings {
-    fn check(&self, path: &str, _: u32) -> Checked {
-        check_weights(path, self.mix())
-    }
-
-    fn manages_users(&self) -> bool {
-        true
-    }
-
-    fn weights(&self, _: &Load) -> Vec<(&'static str, u32)> {
-        self.mix().to_vec()
-    }
 
     fn main_operation(&self) -> &'static str {
         "put"
     }
 
-    fn needs(&self, _: &Load) -> Vec<Feature> {
+    fn needs(&self) -> Vec<Feature> {
         vec![Feature::Transactions, Feature::Leases]
     }
 
-    fn footprint(&self, _: &WorkloadPlan<'_>, operations: f64) -> Result<Footprint, DatasetError> {
-        // No operation writes more than three times.
-        Ok(Footprint { keys: 0, bytes: 0, load_bytes: 3 * operations as u64 * OVERHEAD_BYTES })
+    fn behaviours(&self) -> Behaviours {
+        Behaviours { exercises_leases: true, ..Behaviours::default() }
     }
 
-    fn start(&self, context: &WorkloadContext<'_>) -> Result<Box<dyn ActiveWorkload>, DatasetError> {
+    /// Estimates the space for `operations`. There are almost no initial keys, and the values are too small to matter.
+    fn footprint(&self, _: &WorkloadPlan<'_>, operations: f64) -> Result<Footprint, SeedError> {
+        Ok(Footprint { keys: 0, bytes: 0, load_bytes: WRITES_PER_OPERATION_MAX * operations as u64 * OVERHEAD_BYTES })
+    }
+
+    fn start(&self, context: &WorkloadContext<'_>) -> Started {
         Ok(Box::new(AuthWorkload::new(self, &context.plan)))
     }
 
-    fn seed<'a>(&'a self, context: &'a WorkloadContext<'a>, target: &'a Target) -> Pending<'a, Result<Seeded, SeedError>> {
+    fn seed<'a>(&'a self, context: &'a WorkloadContext<'a>, target: &'a Target) -> Pending<'a, Started> {
         Box::pin(async move {
             let workload = AuthWorkload::new(self, &context.plan);
-            workload.prepare(seeding_client(target)).await?;
-            Ok(Seeded::without_sale(workload))
+            workload.create_users_and_leases(seeding_client(target)).await?;
+            Ok(Box::new(workload) as _)
         })
-    }
-
-    fn generate(_: &mut Generator<'_>, _: [u32; 7]) -> Self {
-        Self::default()
     }
 }

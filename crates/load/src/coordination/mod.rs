@@ -1,7 +1,7 @@
-//! The lock and election services. The workload expects nothing of a response: the checks `exclusion` and `leases` do.
+//! A workload for etcd's lock and election APIs. It does not validate responses; the `exclusion` and `leases` checks do that.
 //!
-//! Its job is to make the queues change while clients wait in them: waiters give up, leases are revoked under their waiters, and
-//! candidacies are used after their end.
+//! Its job is to change the queues while clients are waiting in them: waiters give up, their leases are revoked, and former leaders use
+//! their leader keys after they have resigned.
 
 mod settings;
 
@@ -15,48 +15,55 @@ use ticketcd_client::etcd::RecordingClient;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::election::{ElectionRequest, ElectionResponse, LeaderKey};
-use ticketcd_history::request::{Put, Request, Response, ResponseBody};
+use ticketcd_history::request::{Put, Request, Response, ResponseBody, get, put};
 use ticketcd_history::{Blob, Nanos};
 use ticketcd_model::Keyspace;
-use ticketcd_shop::shop::{get, put};
 use tokio::time::sleep;
 
 pub use self::settings::CoordinationSettings;
 use super::choice::Weights;
-use super::worker::{Pending, Values, Worker, close_operation};
+use super::worker::{ANY_LEASE_ID, Pending, Values, Worker, call_etcd, record_operation_end};
 use super::workload::{ActiveWorkload, WorkloadPlan};
 
-/// Seconds. Leases outlive it many times, so that they depend on their keep-alives.
-const TTL: i64 = 3;
+/// A lease is used for much longer than this, so it survives only if its keep-alives work.
+const LEASE_TTL_SECONDS: i64 = 3;
 const VALUE_BYTES: u32 = 8;
-/// How long most clients wait, and how long the impatient ones do.
-const PATIENT: Duration = Duration::from_millis(1_500);
-const IMPATIENT: Duration = Duration::from_millis(80);
-/// How long a holder stalls: often not at all, and sometimes until the impatient ones have left.
-const HOLDS_MS: [u64; 4] = [0, 0, 20, 200];
+/// How long a client usually waits for a lock or for leadership.
+const PATIENT_TIMEOUT: Duration = Duration::from_millis(1_500);
+/// How long an impatient client waits before it gives up.
+const IMPATIENT_TIMEOUT: Duration = Duration::from_millis(80);
+/// The percentage of waits that are impatient.
+const IMPATIENT_PERCENT: u32 = 25;
+/// The percentage of patient waits during which the client revokes its own lease.
+const REVOKING_PERCENT: u32 = 6;
+/// How long a client holds a lock or leadership. The longest time is enough for the impatient waiters to give up.
+const HOLD_TIMES_MS: [u64; 4] = [0, 0, 20, 200];
 
+/// What the clients of the workload share.
 struct CoordinationWorkload {
     keys: Keyspace,
     seed: u64,
     mix: Weights,
+    /// The number of locks, and also the number of elections.
     names: u32,
 }
 
+/// A client that competes for locks and in elections.
 struct Participant {
     shared: Arc<CoordinationWorkload>,
     client: RecordingClient,
-    random: ChaCha8Rng,
+    rng: ChaCha8Rng,
     values: Values,
     lease: Option<i64>,
-    /// A candidacy of that lease from which it has resigned.
-    resigned: Option<LeaderKey>,
+    /// The leader key with which this client last resigned, if that was under its current lease.
+    resigned_key: Option<LeaderKey>,
 }
 
-/// How a wait in a queue ended.
-enum Turn {
-    Reached(ResponseBody),
-    /// It gave up, or revoked its lease.
-    Left,
+/// How a wait for a lock or for leadership ended.
+enum WaitOutcome {
+    Acquired(ResponseBody),
+    /// The client gave up on purpose, by timing out early or by revoking its lease.
+    GaveUp,
     Failed,
 }
 
@@ -69,118 +76,129 @@ impl CoordinationWorkload {
 
 impl ActiveWorkload for CoordinationWorkload {
     fn worker(self: Arc<Self>, number: u32, client: RecordingClient) -> Box<dyn Worker> {
-        let random = stream(self.seed, "choices", number);
-        Box::new(Participant { shared: self, client, random, values: Values::of_load(number, VALUE_BYTES), lease: None, resigned: None })
+        let rng = stream(self.seed, "choices", number);
+        let values = Values::for_load_worker(number, VALUE_BYTES);
+        Box::new(Participant { shared: self, client, rng, values, lease: None, resigned_key: None })
     }
 }
 
 impl Participant {
-    /// Returns whether etcd responded as far as the client waited.
-    async fn take_part(&mut self, purpose: Purpose) -> bool {
-        let Some(lease) = self.live_lease().await else { return false };
-        let number = Generator::new(&mut self.random).number(0..self.shared.names);
+    /// Waits for a random lock or election, uses it, and releases it. Returns true if that worked or if the client gave up on purpose.
+    async fn acquire_and_release(&mut self, purpose: Purpose) -> bool {
+        let Some(lease) = self.renew_or_grant_lease().await else { return false };
+        let number = Generator::new(&mut self.rng).number(0..self.shared.names);
         let request = if purpose == Purpose::Lock {
             Request::Lock { name: self.shared.keys.key(format_args!("mutex{number}")), lease }
         } else {
-            election(ElectionRequest::Campaign {
-                name: self.shared.keys.key(format_args!("election{number}")),
-                lease,
-                value: self.values.fresh(),
-            })
+            let name = self.shared.keys.key(format_args!("election{number}"));
+            Request::Election(Box::new(ElectionRequest::Campaign { name, lease, value: self.values.next_unique() }))
         };
-        let is_released = match self.queue(purpose, request, lease).await {
-            Turn::Reached(ResponseBody::Lock { key }) => self.hold(key, number).await,
-            Turn::Reached(ResponseBody::Election(response)) => self.lead(*response).await,
-            Turn::Left => return true,
-            Turn::Reached(_) | Turn::Failed => false,
+        let is_released = match self.wait_in_queue(purpose, request, lease).await {
+            WaitOutcome::Acquired(ResponseBody::Lock { key }) => self.use_lock_and_unlock(key, number).await,
+            WaitOutcome::Acquired(ResponseBody::Election(response)) => self.lead_and_resign(*response).await,
+            WaitOutcome::GaveUp => return true,
+            WaitOutcome::Acquired(_) | WaitOutcome::Failed => false,
         };
-        // Its key may be left in a queue, and would keep everybody waiting.
+        // After a failure, this client's key may still be in the queue and block everyone else. Revoking the lease deletes the key.
         if !is_released {
-            self.revoke().await;
+            self.revoke_lease().await;
         }
         is_released
     }
 
-    /// Renews its lease, or gets a new one. That has a key of its own, whose deletion shows when the lease ended.
-    async fn live_lease(&mut self) -> Option<i64> {
+    /// Renews this client's lease, or grants a new one if it has none or etcd no longer knows it. Returns the lease's id, or `None` if
+    /// a request failed.
+    async fn renew_or_grant_lease(&mut self) -> Option<i64> {
         if let Some(id) = self.lease {
-            let outcome = self.client.call(Purpose::Lease, &[], Request::LeaseKeepAlive { id }).await;
+            let outcome = call_etcd(&mut self.client, Purpose::Lease, Request::LeaseKeepAlive { id }).await;
             if outcome.api_error().is_none() {
                 return matches!(outcome, CallOutcome::Ok(_)).then_some(id);
             }
         }
-        self.resigned = None;
+        self.resigned_key = None;
         self.lease = None;
-        let ResponseBody::Lease { id, .. } = self.call(Purpose::Lease, Request::LeaseGrant { id: 0, ttl: TTL }).await? else { return None };
+        let grant = Request::LeaseGrant { id: ANY_LEASE_ID, ttl: LEASE_TTL_SECONDS };
+        let ResponseBody::Lease { id, .. } = self.send(Purpose::Lease, grant).await? else { return None };
         self.lease = Some(id);
-        let presence = Put { lease: id, ..put(self.shared.keys.key(format_args!("session/{id:x}")), self.values.fresh()) };
-        self.call(Purpose::Lease, Request::Put(presence)).await.map(|_| id)
+        // The deletion of this key shows the checks when the lease ended.
+        let session_key = Put { lease: id, ..put(self.shared.keys.key(format_args!("session/{id:x}")), self.values.next_unique()) };
+        self.send(Purpose::Lease, Request::Put(session_key)).await.map(|_| id)
     }
 
-    async fn queue(&mut self, purpose: Purpose, request: Request, lease: i64) -> Turn {
-        let mut generator = Generator::new(&mut self.random);
-        let patience = if generator.percent(25) { IMPATIENT } else { PATIENT };
-        let mut revoker = (patience == PATIENT && generator.percent(6)).then(|| self.client.fork());
-        let revoking = async {
+    /// Sends a `Lock` or `Campaign` request, which blocks until it is this client's turn. Sometimes the client gives up on purpose, by
+    /// using a short timeout or by revoking its lease while it waits.
+    async fn wait_in_queue(&mut self, purpose: Purpose, request: Request, lease: i64) -> WaitOutcome {
+        let mut random = Generator::new(&mut self.rng);
+        let is_impatient = random.percent(IMPATIENT_PERCENT);
+        let timeout = if is_impatient { IMPATIENT_TIMEOUT } else { PATIENT_TIMEOUT };
+        // The revocation needs a second client, because this one is busy waiting.
+        let mut revoker = (!is_impatient && random.percent(REVOKING_PERCENT)).then(|| self.client.fork());
+        let revoke_soon = async {
             let Some(client) = &mut revoker else { return };
-            sleep(IMPATIENT).await;
-            client.call(Purpose::Lease, &[], Request::LeaseRevoke { id: lease }).await;
+            sleep(IMPATIENT_TIMEOUT).await;
+            call_etcd(client, Purpose::Lease, Request::LeaseRevoke { id: lease }).await;
         };
-        let (outcome, ()) = tokio::join!(self.client.call_within(patience, purpose, &[], request), revoking);
+        let (outcome, ()) = tokio::join!(self.client.call_within(timeout, purpose, &[], request), revoke_soon);
         if let Some(client) = revoker {
             client.close().await;
             self.lease = None;
-            return Turn::Left;
+            return WaitOutcome::GaveUp;
         }
         match outcome {
-            CallOutcome::Ok(response) => Turn::Reached(response.body),
-            outcome if outcome.is_timeout() && patience == IMPATIENT => Turn::Left,
-            _ => Turn::Failed,
+            CallOutcome::Ok(response) => WaitOutcome::Acquired(response.body),
+            outcome if outcome.is_timeout() && is_impatient => WaitOutcome::GaveUp,
+            _ => WaitOutcome::Failed,
         }
     }
 
-    async fn hold(&mut self, key: Blob, number: u32) -> bool {
-        let guarded = self.shared.keys.key(format_args!("guarded{number}"));
-        self.call(Purpose::Lock, Request::Range(get(guarded.clone()))).await;
-        self.stall().await;
-        let guarded = put(guarded, self.values.fresh());
-        self.call(Purpose::Lock, Request::Put(guarded)).await.is_some() && self.call(Purpose::Lock, Request::Unlock { key }).await.is_some()
+    /// Reads the key that lock `number` protects, pauses, writes the key, and unlocks. Returns whether the write and the unlock succeeded.
+    async fn use_lock_and_unlock(&mut self, lock_key: Blob, number: u32) -> bool {
+        let protected_key = self.shared.keys.key(format_args!("guarded{number}"));
+        self.send(Purpose::Lock, Request::Range(get(protected_key.clone()))).await;
+        self.sleep_for_random_hold_time().await;
+        let write = put(protected_key, self.values.next_unique());
+        self.send(Purpose::Lock, Request::Put(write)).await.is_some()
+            && self.send(Purpose::Lock, Request::Unlock { key: lock_key }).await.is_some()
     }
 
-    async fn lead(&mut self, response: ElectionResponse) -> bool {
+    /// After a successful campaign, proclaims a value, pauses, asks who leads, and resigns. Returns whether the resignation succeeded.
+    async fn lead_and_resign(&mut self, response: ElectionResponse) -> bool {
         let ElectionResponse::Elected(leader) = response else { return false };
-        // An earlier candidacy may have the same key. It must neither write nor delete that of this one.
-        if let Some(earlier) = self.resigned.take() {
-            let value = self.values.fresh();
-            self.call(Purpose::Election, election(ElectionRequest::Proclaim { leader: earlier.clone(), value })).await;
-            self.call(Purpose::Election, election(ElectionRequest::Resign { leader: earlier })).await;
+        // A stale leader key from the same lease may name the same etcd key as the new one. etcd must not let it overwrite or delete that.
+        if let Some(stale) = self.resigned_key.take() {
+            let value = self.values.next_unique();
+            self.send_election_request(ElectionRequest::Proclaim { leader: stale.clone(), value }).await;
+            self.send_election_request(ElectionRequest::Resign { leader: stale }).await;
         }
-        let value = self.values.fresh();
-        self.call(Purpose::Election, election(ElectionRequest::Proclaim { leader: leader.clone(), value })).await;
-        self.stall().await;
-        self.call(Purpose::Election, election(ElectionRequest::Leader { name: leader.name.clone() })).await;
-        self.resigned = Some(leader.clone());
-        self.call(Purpose::Election, election(ElectionRequest::Resign { leader })).await.is_some()
+        let value = self.values.next_unique();
+        self.send_election_request(ElectionRequest::Proclaim { leader: leader.clone(), value }).await;
+        self.sleep_for_random_hold_time().await;
+        self.send_election_request(ElectionRequest::Leader { name: leader.name.clone() }).await;
+        self.resigned_key = Some(leader.clone());
+        self.send_election_request(ElectionRequest::Resign { leader }).await.is_some()
     }
 
-    async fn stall(&mut self) {
-        sleep(Generator::new(&mut self.random).milliseconds(&HOLDS_MS).0).await;
+    async fn sleep_for_random_hold_time(&mut self) {
+        sleep(Duration::from_millis(Generator::new(&mut self.rng).pick(&HOLD_TIMES_MS))).await;
     }
 
-    async fn revoke(&mut self) {
+    /// Revokes this client's lease, if it has one, which also removes the client from every queue.
+    async fn revoke_lease(&mut self) {
         if let Some(id) = self.lease.take() {
-            self.call(Purpose::Lease, Request::LeaseRevoke { id }).await;
+            self.send(Purpose::Lease, Request::LeaseRevoke { id }).await;
         }
     }
 
-    async fn call(&mut self, purpose: Purpose, request: Request) -> Option<ResponseBody> {
-        let CallOutcome::Ok(Response { body, .. }) = self.client.call(purpose, &[], request).await else { return None };
+    /// Sends a request of the election API. Returns the body of the response, or `None` if the request failed.
+    async fn send_election_request(&mut self, request: ElectionRequest) -> Option<ResponseBody> {
+        self.send(Purpose::Election, Request::Election(Box::new(request))).await
+    }
+
+    /// Sends a request. Returns the body of the response, or `None` if the request failed.
+    async fn send(&mut self, purpose: Purpose, request: Request) -> Option<ResponseBody> {
+        let CallOutcome::Ok(Response { body, .. }) = call_etcd(&mut self.client, purpose, request).await else { return None };
         Some(body)
     }
-}
-
-fn election(request: ElectionRequest) -> Request {
-    Request::Election(Box::new(request))
 }
 
 impl Worker for Participant {
@@ -188,18 +206,19 @@ impl Worker for Participant {
         &mut self.client
     }
 
+    /// Competes once for a lock or in an election, as sampled from the mix, and records that as one operation.
     fn operate(&mut self, due: Nanos) -> Pending<'_, bool> {
         Box::pin(async move {
-            let purpose = self.shared.mix.sample(&mut self.random);
+            let purpose = self.shared.mix.sample(&mut self.rng);
             let sent = self.client.sink().now();
-            let responded = self.take_part(purpose).await;
-            close_operation(&self.client, purpose, due, sent, responded).await
+            let responded = self.acquire_and_release(purpose).await;
+            record_operation_end(&self.client, purpose, due, sent, responded).await
         })
     }
 
     fn close(mut self: Box<Self>) -> Pending<'static, ()> {
         Box::pin(async move {
-            self.revoke().await;
+            self.revoke_lease().await;
             self.client.close().await;
         })
     }

@@ -4,15 +4,18 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use ticketcd_base::settings::generator::Generator;
 use ticketcd_base::settings::problem::{Checked, between};
+use ticketcd_client::etcd::seeding::Target;
 use ticketcd_history::store::Feature;
-use ticketcd_shop::dataset::{DatasetError, Target};
 
 use super::CoordinationWorkload;
-use crate::settings::Load;
 use crate::worker::Pending;
 use crate::workload::{
-    ActiveWorkload, Footprint, OVERHEAD_BYTES, SeedError, Seeded, WorkloadContext, WorkloadPlan, WorkloadSettings, check_weights,
+    Behaviours, Footprint, OVERHEAD_BYTES, RandomWeights, SeedError, Started, WorkloadContext, WorkloadPlan, WorkloadSettings,
+    check_weights,
 };
+
+const WRITES_PER_OPERATION_MAX: u64 = 3;
+const NAMES_MAX: u32 = 1_000;
 
 /// A workload for the lock and election APIs, in which each client keeps a lease alive. Some clients give up while they are waiting, and
 /// some revoke their lease.
@@ -33,44 +36,44 @@ impl Default for CoordinationSettings {
     }
 }
 
-impl CoordinationSettings {
-    fn mix(&self) -> [(&'static str, u32); 2] {
-        [("lock", self.lock), ("election", self.election)]
-    }
-}
-
 impl WorkloadSettings for CoordinationSettings {
-    fn check(&self, path: &str, _: u32) -> Checked {
-        between(&format!("{path}.names"), self.names, 1, 1_000)?;
-        check_weights(path, self.mix())
+    fn check(&self, path: &str, _txn_operations_max: u32) -> Checked {
+        between(&format!("{path}.names"), self.names, 1, NAMES_MAX)?;
+        check_weights(path, &self.weights())
     }
 
-    fn weights(&self, _: &Load) -> Vec<(&'static str, u32)> {
-        self.mix().to_vec()
+    fn weights(&self) -> Vec<(&'static str, u32)> {
+        vec![("lock", self.lock), ("election", self.election)]
     }
 
     fn main_operation(&self) -> &'static str {
         "lock"
     }
 
-    fn needs(&self, _: &Load) -> Vec<Feature> {
+    fn needs(&self) -> Vec<Feature> {
         vec![Feature::Leases, Feature::Locks]
     }
 
-    fn footprint(&self, _: &WorkloadPlan<'_>, operations: f64) -> Result<Footprint, DatasetError> {
-        // No operation writes more than three times.
-        Ok(Footprint { keys: 0, bytes: 0, load_bytes: 3 * operations as u64 * OVERHEAD_BYTES })
+    fn behaviours(&self) -> Behaviours {
+        Behaviours { exercises_leases: true, abandons_waits: true, ..Behaviours::default() }
     }
 
-    fn start(&self, context: &WorkloadContext<'_>) -> Result<Box<dyn ActiveWorkload>, DatasetError> {
+    /// Estimates the space for `operations`. There are no initial keys, and the values are too small to matter.
+    fn footprint(&self, _: &WorkloadPlan<'_>, operations: f64) -> Result<Footprint, SeedError> {
+        Ok(Footprint { keys: 0, bytes: 0, load_bytes: WRITES_PER_OPERATION_MAX * operations as u64 * OVERHEAD_BYTES })
+    }
+
+    fn start(&self, context: &WorkloadContext<'_>) -> Started {
         Ok(Box::new(CoordinationWorkload::new(self, &context.plan)))
     }
 
-    fn seed<'a>(&'a self, context: &'a WorkloadContext<'a>, _: &'a Target) -> Pending<'a, Result<Seeded, SeedError>> {
-        Box::pin(async move { Ok(Seeded::without_sale(CoordinationWorkload::new(self, &context.plan))) })
+    /// Only starts the workload, because it needs no initial keys.
+    fn seed<'a>(&'a self, context: &'a WorkloadContext<'a>, _: &'a Target) -> Pending<'a, Started> {
+        Box::pin(async move { self.start(context) })
     }
 
-    fn generate(generator: &mut Generator<'_>, _: [u32; 7]) -> Self {
-        Self { names: generator.magnitude(1, 20), ..Self::default() }
+    /// Samples the number of locks and elections on a logarithmic scale, and keeps the default weights.
+    fn generate(random: &mut Generator<'_>, _: &mut RandomWeights) -> Self {
+        Self { names: random.magnitude(1, 20), ..Self::default() }
     }
 }

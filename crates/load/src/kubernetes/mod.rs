@@ -1,8 +1,8 @@
-//! The storage of a Kubernetes API server: the requests that its `etcd3` package makes, without an API server.
+//! Imitates the storage layer of a Kubernetes API server, by sending the requests that its `etcd3` package sends.
 //!
-//! Objects are written in transactions that compare the `mod_revision` that was last seen, and read the object where it has changed.
-//! Lists are read in pages at the revision of the first page, and a watch follows a list from its revision on. Event objects expire, and
-//! many share a lease. Reads that an API server answers from its watch cache do not reach etcd, and are not made here either.
+//! An object is written in a transaction that compares its last seen `mod_revision`, and that reads the object instead if it has changed.
+//! A list is read in pages at the revision of the first page, and a watch continues from the revision of a list. Event objects expire,
+//! and many of them share one lease. Reads that an API server serves from its watch cache never reach etcd, so they are left out.
 
 mod settings;
 
@@ -16,38 +16,56 @@ use ticketcd_client::etcd::audit::successor;
 use ticketcd_client::etcd::watches::{Start, WatchRequest, Watches};
 use ticketcd_client::etcd::{CallError, RecordingClient};
 use ticketcd_history::annotation::Purpose;
-use ticketcd_history::request::{Put, Range, Request, Response, ResponseBody, ResponseOp, Txn, TxnOp, TxnResponse};
+use ticketcd_history::request::{Put, Range, Request, Response, ResponseBody, ResponseOp, Txn, TxnOp, TxnResponse, delete, get, put, scan};
 use ticketcd_history::run_info::EtcdInfo;
 use ticketcd_history::store::Feature;
 use ticketcd_history::{Blob, Nanos, Revision};
 use ticketcd_model::Keyspace;
-use ticketcd_shop::shop::{delete, get, put, scan};
 
 pub use self::settings::KubernetesSettings;
-use super::choice::{Weights, position};
-use super::worker::{Pending, Values, Worker, close_operation};
+use super::choice::{Weights, random_index};
+use super::worker::{ANY_LEASE_ID, NO_LEASE, Pending, Values, Worker, call_etcd, record_operation_end};
 use super::workload::ActiveWorkload;
 
-/// Workers that write the objects of one namespace: controllers and a scheduler meet there, and sometimes conflict.
-const WORKERS_OF_NAMESPACE: u32 = 4;
-/// Transactions for one write before it ends as a conflict, as often as an API server tries.
-const ATTEMPTS: u32 = 5;
-/// Objects that one transaction writes before the load.
-const OBJECTS_TOGETHER: usize = 50;
-/// Bytes of such a transaction, at most.
-const BYTES_TOGETHER: usize = 512 * 1024;
+/// Several clients write the objects of each namespace, so that they sometimes conflict, as controllers and the scheduler do.
+const CLIENTS_PER_NAMESPACE: u32 = 4;
+/// How often a write is attempted before the client gives up because of conflicts.
+const WRITE_ATTEMPTS: u32 = 5;
+/// The initial objects are written in transactions of at most this many objects and this many bytes.
+const SEED_BATCH_OBJECTS: usize = 50;
+const SEED_BATCH_BYTES: usize = 512 * 1024;
+/// The revision of an empty etcd, at which no object can have been written.
+const STALE_REVISION: Revision = 1;
 
-/// The storage of an API server.
+/// How long an Event object lives. This is the default of the API server's `--event-ttl`.
+const EVENT_TTL_SECONDS: i64 = 3_600;
+/// How long a lease is reused for new Event objects. Its TTL is longer by this time, so that no object expires early.
+const LEASE_REUSE_TIME: Duration = Duration::from_secs(60);
+const OBJECTS_PER_LEASE_MAX: u32 = 1_000;
+
+/// What the clients of the workload share.
 struct KubernetesWorkload {
     settings: KubernetesSettings,
     keys: Keyspace,
     seed: u64,
     mix: Weights,
-    /// What is known of the objects of each namespace.
-    namespaces: Vec<Cache>,
-    /// The lease that new Event objects are attached to: a lease for each would cost etcd more than the objects.
-    lease: tokio::sync::Mutex<Option<SharedLease>>,
+    /// The known objects of each namespace.
+    namespaces: Vec<ObjectCache>,
+    /// The lease that new Event objects are attached to. A lease for each object would cost etcd more than the objects themselves.
+    event_lease: tokio::sync::Mutex<Option<SharedLease>>,
     watches: Option<Watches>,
+}
+
+struct SharedLease {
+    id: i64,
+    requested_at: Instant,
+    attached_objects: u32,
+}
+
+/// An object that is written before the load.
+struct InitialObject {
+    namespace: usize,
+    key: Blob,
 }
 
 /// One client of the API server.
@@ -55,14 +73,15 @@ struct KubernetesWorker {
     shared: Arc<KubernetesWorkload>,
     number: u32,
     client: RecordingClient,
-    choices: ChaCha8Rng,
+    rng: ChaCha8Rng,
     values: Values,
-    created: u32,
+    created_count: u32,
 }
 
 impl KubernetesWorkload {
-    /// The storage below the prefix of `keys`, for so many workers. Without `watches`, an operation that opens one is not answered.
-    fn new(settings: &KubernetesSettings, workers: u32, seed: u64, keys: Keyspace, watches: Option<Watches>) -> Self {
+    /// Creates a workload under the prefix of `keys`, with enough namespaces for this number of clients. Without `watches`, every
+    /// operation that opens a watch fails.
+    fn new(settings: &KubernetesSettings, clients: u32, seed: u64, keys: Keyspace, watches: Option<Watches>) -> Self {
         let mix = Weights(vec![
             (Purpose::Update, settings.update),
             (Purpose::Create, settings.create),
@@ -72,140 +91,168 @@ impl KubernetesWorkload {
             (Purpose::List, settings.list),
             (Purpose::Watch, settings.watch),
         ]);
-        let namespaces = (0..workers.div_ceil(WORKERS_OF_NAMESPACE).max(1)).map(|_| Cache::default()).collect();
-        let settings = settings.clone();
-        Self { settings, keys, seed, mix, namespaces, lease: None.into(), watches }
+        let namespaces = (0..clients.div_ceil(CLIENTS_PER_NAMESPACE).max(1)).map(|_| ObjectCache::default()).collect();
+        Self { settings: settings.clone(), keys, seed, mix, namespaces, event_lease: None.into(), watches }
     }
 
-    /// Writes the objects that there are before the load: many in one transaction, where the store takes such a transaction.
-    async fn prepare(&self, mut client: RecordingClient, store: &EtcdInfo) -> Result<(), CallError> {
+    /// Writes the objects that exist before the load, and caches their revisions. They are written in batches, unless the store (such as
+    /// kine) accepts only the single-key transactions of an API server.
+    async fn write_initial_objects(&self, mut client: RecordingClient, store: &EtcdInfo) -> Result<(), CallError> {
         let mut values = Values::new(client.worker(), self.settings.object_size);
-        let objects: Vec<(usize, Blob)> = self.seeded().collect();
-        let together = OBJECTS_TOGETHER.min(BYTES_TOGETHER / self.settings.object_size as usize).max(1);
-        let together = if store.supports(Feature::Transactions) { together } else { 1 };
-        for objects in objects.chunks(together) {
-            let mut write = |(_, key): &(usize, Blob)| put(key.clone(), values.fresh());
-            let request = Request::Txn(match objects {
-                [only] => Txn::create(write(only)),
-                several => Txn { success: several.iter().map(write).map(TxnOp::Put).collect(), ..Txn::default() },
+        let objects: Vec<InitialObject> = self.initial_objects().collect();
+        let batch_size_max = SEED_BATCH_OBJECTS.min(SEED_BATCH_BYTES / self.settings.object_size as usize).max(1);
+        let batch_size = if store.supports(Feature::Transactions) { batch_size_max } else { 1 };
+        for batch in objects.chunks(batch_size) {
+            let mut put_object = |object: &InitialObject| put(object.key.clone(), values.next_unique());
+            let request = Request::Txn(match batch {
+                [only] => Txn::create(put_object(only)),
+                several => Txn { success: several.iter().map(put_object).map(TxnOp::Put).collect(), ..Txn::default() },
             });
-            let response = CallError::response(client.call(Purpose::Seed, &[], request).await)?;
-            for (namespace, key) in objects {
-                self.namespaces[*namespace].learn(key, response.revision);
+            let response = CallError::response(call_etcd(&mut client, Purpose::Seed, request).await)?;
+            for object in batch {
+                self.namespaces[object.namespace].insert_or_advance(&object.key, response.revision);
             }
         }
         client.close().await;
         Ok(())
     }
 
-    /// The same storage where another process has [prepared](Self::prepare) it. The first write of each object conflicts, and reads it.
-    fn prepared_elsewhere(self) -> Self {
-        self.seeded().for_each(|(namespace, key)| self.namespaces[namespace].learn(&key, 1));
-        self
+    /// Caches the initial objects when another process has written them. Their revisions are unknown here, so the first write of each
+    /// object conflicts, and learns the real revision from that conflict.
+    fn cache_initial_objects(&self) {
+        for object in self.initial_objects() {
+            self.namespaces[object.namespace].insert_or_advance(&object.key, STALE_REVISION);
+        }
     }
 
-    /// The namespace and the key of each object that there is before the load.
-    fn seeded(&self) -> impl Iterator<Item = (usize, Blob)> {
-        let namespaces = (0..self.settings.objects).map(|number| (number as usize % self.namespaces.len(), number));
-        namespaces.map(|(namespace, number)| (namespace, self.object(namespace, format_args!("seeded-{number}"))))
+    /// Lists the objects that exist before the load, spread evenly over the namespaces.
+    fn initial_objects(&self) -> impl Iterator<Item = InitialObject> {
+        (0..self.settings.objects).map(|number| {
+            let namespace = number as usize % self.namespaces.len();
+            InitialObject { namespace, key: self.object_key(namespace, format_args!("seeded-{number}")) }
+        })
     }
 
-    fn all_objects(&self) -> Blob {
+    fn prefix_of_all_namespaces(&self) -> Blob {
         self.keys.key("registry/pods/")
     }
 
-    /// The prefix of the objects that a client of this namespace lists.
+    /// The key prefix that a client in this namespace lists: its own namespace, or all of them if the scenario says so.
     fn listed_prefix(&self, namespace: usize) -> Blob {
-        if self.settings.list_all_namespaces { self.all_objects() } else { self.object(namespace, "") }
+        if self.settings.list_all_namespaces { self.prefix_of_all_namespaces() } else { self.object_key(namespace, "") }
     }
 
-    fn object(&self, namespace: usize, name: impl std::fmt::Display) -> Blob {
+    fn object_key(&self, namespace: usize, name: impl std::fmt::Display) -> Blob {
         self.keys.key(format_args!("registry/pods/namespace-{namespace}/{name}"))
+    }
+
+    /// Returns the lease for one more Event object. It reuses the current lease unless that is too old or has too many objects, and
+    /// otherwise grants a new one. Returns `None` if the grant failed.
+    async fn lease_for_event(&self, client: &mut RecordingClient) -> Option<i64> {
+        // The mutex is held during the grant, so that other clients wait for this lease instead of granting their own.
+        let mut current = self.event_lease.lock().await;
+        if let Some(lease) = current.as_mut()
+            && lease.attached_objects < OBJECTS_PER_LEASE_MAX
+            && lease.requested_at.elapsed() < LEASE_REUSE_TIME
+        {
+            lease.attached_objects += 1;
+            return Some(lease.id);
+        }
+        let requested_at = Instant::now();
+        let request = Request::LeaseGrant { id: ANY_LEASE_ID, ttl: EVENT_TTL_SECONDS + LEASE_REUSE_TIME.as_secs() as i64 };
+        let response = CallError::response(call_etcd(client, Purpose::Event, request).await).ok()?;
+        let ResponseBody::Lease { id, .. } = response.body else { return None };
+        *current = Some(SharedLease { id, requested_at, attached_objects: 1 });
+        Some(id)
     }
 }
 
 impl ActiveWorkload for KubernetesWorkload {
     fn worker(self: Arc<Self>, number: u32, client: RecordingClient) -> Box<dyn Worker> {
-        let choices = stream(self.seed, "choices", number);
-        let values = Values::of_load(number, self.settings.object_size);
-        Box::new(KubernetesWorker { shared: self, number, client, choices, values, created: 0 })
+        let rng = stream(self.seed, "choices", number);
+        let values = Values::for_load_worker(number, self.settings.object_size);
+        Box::new(KubernetesWorker { shared: self, number, client, rng, values, created_count: 0 })
     }
 }
 
 impl KubernetesWorker {
-    async fn run_one(&mut self, due: Nanos) -> bool {
+    /// Samples an operation from the mix, runs it in this client's namespace, and records it. Returns whether etcd responded.
+    async fn run_random_operation(&mut self, due: Nanos) -> bool {
         let shared = Arc::clone(&self.shared);
-        let namespace = (self.number / WORKERS_OF_NAMESPACE) as usize % shared.namespaces.len();
-        let objects = &shared.namespaces[namespace];
-        let sampled = shared.mix.sample(&mut self.choices);
-        // Where no object is known, one is created instead of changed.
-        let object = match sampled {
-            Purpose::Update | Purpose::Delete | Purpose::Get => objects.sample(&mut self.choices),
+        let namespace = (self.number / CLIENTS_PER_NAMESPACE) as usize % shared.namespaces.len();
+        let cache = &shared.namespaces[namespace];
+        let mut purpose = shared.mix.sample(&mut self.rng);
+        let object = match purpose {
+            Purpose::Update | Purpose::Delete | Purpose::Get => cache.sample(&mut self.rng),
             _ => None,
         };
         let sent = self.client.sink().now();
-        let mut purpose = sampled;
-        let responded = match (sampled, object) {
-            (Purpose::Update | Purpose::Delete, Some((key, seen))) => self.write(sampled, objects, key, seen).await,
-            (Purpose::Get, Some((key, _))) => self.call(sampled, Request::Range(get(key))).await.is_some(),
+        let responded = match (purpose, object) {
+            (Purpose::Update | Purpose::Delete, Some(object)) => self.update_or_delete(purpose, cache, object).await,
+            (Purpose::Get, Some(object)) => self.send(purpose, Request::Range(get(object.key))).await.is_some(),
             (Purpose::Event, _) => self.create_event(&shared, namespace).await,
-            (Purpose::List, _) => self.list(sampled, shared.listed_prefix(namespace)).await.is_some(),
-            (Purpose::Watch, _) => self.watch(&shared, namespace).await,
+            (Purpose::List, _) => self.list_in_pages(purpose, shared.listed_prefix(namespace)).await.is_some(),
+            (Purpose::Watch, _) => self.list_and_watch(&shared, namespace).await,
+            // Either a create was sampled, or the namespace has no object to update, delete or get.
             _ => {
                 purpose = Purpose::Create;
-                let key = shared.object(namespace, self.next_name());
-                self.put_new(purpose, &key, 0).await.inspect(|revision| objects.learn(&key, *revision)).is_some()
+                let key = shared.object_key(namespace, self.next_object_name());
+                self.create_if_absent(purpose, &key, NO_LEASE).await.inspect(|revision| cache.insert_or_advance(&key, *revision)).is_some()
             }
         };
-        close_operation(&self.client, purpose, due, sent, responded).await
+        record_operation_end(&self.client, purpose, due, sent, responded).await
     }
 
-    async fn call(&mut self, purpose: Purpose, request: Request) -> Option<Response> {
-        CallError::response(self.client.call(purpose, &[], request).await).ok()
+    /// Sends a request. Returns the response, or `None` if the request failed.
+    async fn send(&mut self, purpose: Purpose, request: Request) -> Option<Response> {
+        CallError::response(call_etcd(&mut self.client, purpose, request).await).ok()
     }
 
-    /// Updates or deletes an object that was last seen at a revision. After a conflict it is tried again on what the
-    /// object is now; a change of an object that does not exist any more has nothing to do.
-    async fn write(&mut self, purpose: Purpose, objects: &Cache, key: Blob, mut seen: Revision) -> bool {
+    /// Updates or deletes an object if it is still at its cached revision, and keeps the cache up to date. After a conflict it retries
+    /// with the object's current revision, unless the object has been deleted. Returns whether etcd responded to every attempt.
+    async fn update_or_delete(&mut self, purpose: Purpose, cache: &ObjectCache, object: CachedObject) -> bool {
+        let CachedObject { key, revision: mut expected_revision } = object;
         let is_update = purpose == Purpose::Update;
-        let operation = if is_update { TxnOp::Put(put(key.clone(), self.values.fresh())) } else { TxnOp::Delete(delete(get(key.clone()))) };
-        for _ in 0..ATTEMPTS {
-            let request = Request::Txn(Txn::change(&key, seen, operation.clone()));
-            let Some(response) = self.call(purpose, request).await else { return false };
-            // The revision of the object now, if it exists.
-            let (is_conflict, now) = match &response.body {
-                ResponseBody::Txn { succeeded: false, responses } => (true, responses.iter().find_map(revision_of)),
+        let operation =
+            if is_update { TxnOp::Put(put(key.clone(), self.values.next_unique())) } else { TxnOp::Delete(delete(get(key.clone()))) };
+        for _ in 0..WRITE_ATTEMPTS {
+            // If the compare fails, this transaction reads the object instead.
+            let request = Request::Txn(Txn::change(&key, expected_revision, operation.clone()));
+            let Some(response) = self.send(purpose, request).await else { return false };
+            let (is_conflict, current_revision) = match &response.body {
+                ResponseBody::Txn { succeeded: false, responses } => (true, responses.iter().find_map(mod_revision_found)),
                 _ => (false, is_update.then_some(response.revision)),
             };
-            match now {
-                Some(revision) => objects.learn(&key, revision),
-                None => objects.forget(&key),
+            match current_revision {
+                Some(revision) => cache.insert_or_advance(&key, revision),
+                None => cache.remove(&key),
             }
-            let Some(revision) = now.filter(|_| is_conflict) else { break };
-            seen = revision;
+            let Some(revision) = current_revision.filter(|_| is_conflict) else { break };
+            expected_revision = revision;
         }
-        // etcd answered every time: where an attempt is still missing, the client has lost, not etcd.
+        // Running out of attempts is not a failure of etcd, which responded every time.
         true
     }
 
-    /// Creates an Event object, which expires with a lease that it shares with others.
+    /// Creates an Event object, which expires with a lease that it shares with other events. Returns whether etcd responded.
     async fn create_event(&mut self, shared: &KubernetesWorkload, namespace: usize) -> bool {
-        let Some(lease) = shared.event_lease(&mut self.client).await else { return false };
-        let key = shared.keys.key(format_args!("registry/events/namespace-{namespace}/{}", self.next_name()));
-        self.put_new(Purpose::Event, &key, lease).await.is_some()
+        let Some(lease) = shared.lease_for_event(&mut self.client).await else { return false };
+        let key = shared.keys.key(format_args!("registry/events/namespace-{namespace}/{}", self.next_object_name()));
+        self.create_if_absent(Purpose::Event, &key, lease).await.is_some()
     }
 
-    /// Writes a key that does not exist. Returns the revision of the response, if there is one.
-    async fn put_new(&mut self, purpose: Purpose, key: &Blob, lease: i64) -> Option<Revision> {
-        let put = Put { key: key.clone(), value: self.values.fresh(), lease, ..Put::default() };
-        self.call(purpose, Request::Txn(Txn::create(put))).await.map(|response| response.revision)
+    /// Puts a new value in a transaction that requires the key to be absent. Returns the response's revision, or `None` without a response.
+    async fn create_if_absent(&mut self, purpose: Purpose, key: &Blob, lease: i64) -> Option<Revision> {
+        let put = Put { key: key.clone(), value: self.values.next_unique(), lease, ..Put::default() };
+        self.send(purpose, Request::Txn(Txn::create(put))).await.map(|response| response.revision)
     }
 
-    /// Reads all objects below a prefix in pages, all at the revision of the first one. Returns it; none if a page was not answered.
-    async fn list(&mut self, purpose: Purpose, prefix: Blob) -> Option<Revision> {
+    /// Reads all objects under a prefix page by page, at the revision of the first page. Returns that revision, or `None` if a page failed.
+    async fn list_in_pages(&mut self, purpose: Purpose, prefix: Blob) -> Option<Revision> {
         let mut range = Range { limit: self.shared.settings.page_size.into(), ..scan(prefix) };
         loop {
-            let response = self.call(purpose, Request::Range(range.clone())).await?;
+            let response = self.send(purpose, Request::Range(range.clone())).await?;
+            // Only the first page asks for revision 0, which means the latest.
             if range.revision == 0 {
                 range.revision = response.revision;
             }
@@ -216,23 +263,25 @@ impl KubernetesWorker {
         }
     }
 
-    /// Lists objects, and watches all objects from there on, as an API server does for its cache.
-    async fn watch(&mut self, shared: &KubernetesWorkload, namespace: usize) -> bool {
-        let listed = self.list(Purpose::Watch, shared.listed_prefix(namespace)).await;
-        let (Some(watches), Some(revision)) = (&shared.watches, listed) else { return false };
-        let Range { key, range_end, .. } = scan(shared.all_objects());
+    /// Lists objects and then watches all namespaces from the next revision, as an API server does to fill its watch cache. Returns
+    /// whether etcd responded to both.
+    async fn list_and_watch(&mut self, shared: &KubernetesWorkload, namespace: usize) -> bool {
+        let listed_at = self.list_in_pages(Purpose::Watch, shared.listed_prefix(namespace)).await;
+        let (Some(watches), Some(revision)) = (&shared.watches, listed_at) else { return false };
+        let Range { key, range_end, .. } = scan(shared.prefix_of_all_namespaces());
         let request = WatchRequest { key, range_end, start: Start::At(revision + 1), previous: true, progress: true };
         watches.open(request, self.client.member()).await
     }
 
-    fn next_name(&mut self) -> String {
-        self.created += 1;
-        format!("{}-{}", self.client.worker(), self.created)
+    /// Returns an object name that no client has used before.
+    fn next_object_name(&mut self) -> String {
+        self.created_count += 1;
+        format!("{}-{}", self.client.worker(), self.created_count)
     }
 }
 
-/// The last write of the object that a read has found.
-fn revision_of(response: &TxnResponse) -> Option<Revision> {
+/// The `mod_revision` of the object that a read inside a transaction found. `None` if it found nothing, or if the operation was no read.
+fn mod_revision_found(response: &TxnResponse) -> Option<Revision> {
     let ResponseOp::Range(range) = &response.body else { return None };
     range.kvs.first().map(|object| object.mod_revision)
 }
@@ -243,7 +292,7 @@ impl Worker for KubernetesWorker {
     }
 
     fn operate(&mut self, due: Nanos) -> Pending<'_, bool> {
-        Box::pin(self.run_one(due))
+        Box::pin(self.run_random_operation(due))
     }
 
     fn close(self: Box<Self>) -> Pending<'static, ()> {
@@ -251,79 +300,55 @@ impl Worker for KubernetesWorker {
     }
 }
 
-/// The revisions at which the objects of a namespace were last seen, as in the watch cache of an API server: updates are guarded by them.
+/// The last seen revision of each object in a namespace, as in an API server's watch cache. Updates and deletes compare that revision.
 #[derive(Default)]
-struct Cache(Mutex<Objects>);
+struct ObjectCache(Mutex<CachedObjects>);
 
 #[derive(Default)]
-struct Objects {
-    /// Each with the revision of its last known write.
-    seen: Vec<(Blob, Revision)>,
-    /// Where each is in the list.
-    places: FxHashMap<Blob, usize>,
+struct CachedObjects {
+    /// The objects are in a list so that a random one can be sampled in constant time.
+    list: Vec<CachedObject>,
+    index_by_key: FxHashMap<Blob, usize>,
 }
 
-impl Cache {
-    /// An object was written at a revision. What is known of a later one stays.
-    fn learn(&self, key: &Blob, revision: Revision) {
-        let mut objects = self.objects();
-        let Objects { seen, places } = &mut *objects;
-        let place = *places.entry(key.clone()).or_insert(seen.len());
-        match seen.get_mut(place) {
-            Some((_, known)) => *known = revision.max(*known),
-            None => seen.push((key.clone(), revision)),
+#[derive(Clone)]
+struct CachedObject {
+    key: Blob,
+    /// The revision of the object's last known write.
+    revision: Revision,
+}
+
+impl ObjectCache {
+    /// Records that an object was written at `revision`, unless the cache already has a later revision for it.
+    fn insert_or_advance(&self, key: &Blob, revision: Revision) {
+        let mut objects = self.lock();
+        let CachedObjects { list, index_by_key } = &mut *objects;
+        let index = *index_by_key.entry(key.clone()).or_insert(list.len());
+        match list.get_mut(index) {
+            Some(known) => known.revision = known.revision.max(revision),
+            None => list.push(CachedObject { key: key.clone(), revision }),
         }
     }
 
-    /// An object does not exist any more.
-    fn forget(&self, key: &Blob) {
-        let mut objects = self.objects();
-        let Some(place) = objects.places.remove(key) else { return };
-        objects.seen.swap_remove(place);
-        if let Some((moved, _)) = objects.seen.get(place).cloned() {
-            objects.places.insert(moved, place);
+    /// Removes a deleted object from the cache, if it is there. The last object in the list takes its place.
+    fn remove(&self, key: &Blob) {
+        let mut objects = self.lock();
+        let Some(index) = objects.index_by_key.remove(key) else { return };
+        objects.list.swap_remove(index);
+        if let Some(moved) = objects.list.get(index).cloned() {
+            objects.index_by_key.insert(moved.key, index);
         }
     }
 
-    /// Draws an object; none when none is known.
-    fn sample(&self, random: &mut ChaCha8Rng) -> Option<(Blob, Revision)> {
-        let objects = self.objects();
-        objects.seen.get(position(objects.seen.len(), random)?).cloned()
+    /// Samples one object uniformly. Returns `None` if the cache is empty.
+    fn sample(&self, rng: &mut ChaCha8Rng) -> Option<CachedObject> {
+        let objects = self.lock();
+        objects.list.get(random_index(objects.list.len(), rng)?).cloned()
     }
 
-    fn objects(&self) -> MutexGuard<'_, Objects> {
-        // A panic elsewhere leaves nothing half changed here.
+    fn lock(&self) -> MutexGuard<'_, CachedObjects> {
+        // Poisoning can be ignored, because no method panics halfway through a change.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// How long an Event object lives, seconds: `--event-ttl` of an API server.
-const TTL_SECONDS: i64 = 3_600;
-/// How long a lease takes new objects; it lives for as much longer.
-const REUSE: Duration = Duration::from_secs(60);
-/// How many objects a lease takes.
-const OBJECTS_MAX: u32 = 1_000;
-
-struct SharedLease {
-    id: i64,
-    since: Instant,
-    objects: u32,
-}
-
-impl KubernetesWorkload {
-    /// The lease for one more object: the last one, or a new one when that is too old or has enough objects. None if none was granted.
-    async fn event_lease(&self, client: &mut RecordingClient) -> Option<i64> {
-        // Held while a lease is granted: whoever comes meanwhile waits for the same one.
-        let mut last = self.lease.lock().await;
-        if let Some(lease) = last.as_mut().filter(|lease| lease.objects < OBJECTS_MAX && lease.since.elapsed() < REUSE) {
-            lease.objects += 1;
-            return Some(lease.id);
-        }
-        let since = Instant::now();
-        let request = Request::LeaseGrant { id: 0, ttl: TTL_SECONDS + REUSE.as_secs() as i64 };
-        let response = CallError::response(client.call(Purpose::Event, &[], request).await).ok()?;
-        let ResponseBody::Lease { id, .. } = response.body else { return None };
-        Some(last.insert(SharedLease { id, since, objects: 1 }).id)
     }
 }
 
@@ -334,24 +359,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_object_is_drawn_with_its_last_revision_until_it_is_deleted() {
-        let (cache, mut random) = (Cache::default(), stream(1, "choices", 0));
-        assert_eq!(cache.sample(&mut random), None);
+    fn an_object_is_sampled_with_its_last_revision_until_it_is_deleted() {
+        let (cache, mut random) = (ObjectCache::default(), stream(1, "choices", 0));
+        assert!(cache.sample(&mut random).is_none());
         let keys: [Blob; 3] = ["a".into(), "b".into(), "c".into()];
         for (key, revision) in keys.iter().zip(1..) {
-            cache.learn(key, revision);
+            cache.insert_or_advance(key, revision);
         }
-        cache.learn(&keys[2], 9);
-        cache.learn(&keys[2], 5);
-        cache.forget(&keys[0]);
-        cache.forget(&keys[0]);
-        let mut sampled: Vec<_> = (0..50).filter_map(|_| cache.sample(&mut random)).collect();
+        cache.insert_or_advance(&keys[2], 9);
+        cache.insert_or_advance(&keys[2], 5);
+        cache.remove(&keys[0]);
+        cache.remove(&keys[0]);
+        let mut sampled: Vec<_> = (0..50).filter_map(|_| cache.sample(&mut random)).map(|object| (object.key, object.revision)).collect();
         sampled.sort();
         sampled.dedup();
         assert_eq!(sampled, [(keys[1].clone(), 2), (keys[2].clone(), 9)]);
-        cache.forget(&keys[2]);
-        cache.forget(&keys[1]);
-        assert_eq!(cache.sample(&mut random), None);
+        cache.remove(&keys[2]);
+        cache.remove(&keys[1]);
+        assert!(cache.sample(&mut random).is_none());
     }
 
     #[test]
@@ -360,7 +385,7 @@ mod tests {
             let settings = KubernetesSettings { objects: 2_000, list_all_namespaces, ..KubernetesSettings::default() };
             let workload = KubernetesWorkload::new(&settings, 40, 1, Keyspace::new("p/"), None);
             let prefix = workload.listed_prefix(1);
-            workload.seeded().filter(|(_, key)| key.as_bytes().starts_with(prefix.as_bytes())).count()
+            workload.initial_objects().filter(|object| object.key.as_bytes().starts_with(prefix.as_bytes())).count()
         };
         assert_eq!([listed(false), listed(true)], [200, 2_000]);
     }

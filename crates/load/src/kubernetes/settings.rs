@@ -7,15 +7,14 @@ use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, between, span_or_none};
 use ticketcd_base::settings::types::Watchers;
 use ticketcd_base::settings::units::Span;
+use ticketcd_client::etcd::seeding::Target;
 use ticketcd_history::store::Feature;
-use ticketcd_shop::dataset::{DatasetError, Target};
 
 use super::KubernetesWorkload;
-use crate::settings::Load;
 use crate::worker::Pending;
 use crate::workload::{
-    ActiveWorkload, Footprint, OVERHEAD_BYTES, SeedError, Seeded, WorkloadContext, WorkloadPlan, WorkloadSettings, check_weights,
-    seeding_client, share,
+    Footprint, OVERHEAD_BYTES, RandomWeights, SeedError, Started, WorkloadContext, WorkloadPlan, WorkloadSettings, check_weights,
+    fraction_of_mix, seeding_client,
 };
 
 /// A workload that imitates the storage layer of a Kubernetes API server. The weights apply to etcd requests rather than API requests,
@@ -76,77 +75,78 @@ impl Default for KubernetesSettings {
 }
 
 impl KubernetesSettings {
-    fn mix(&self) -> [(&'static str, u32); 7] {
-        let Self { create, delete, update, event, get, list, watch, .. } = *self;
-        [("create", create), ("delete", delete), ("update", update), ("event", event), ("get", get), ("list", list), ("watch", watch)]
-    }
-
-    fn workload(&self, context: &WorkloadContext<'_>) -> KubernetesWorkload {
-        let WorkloadPlan { load, seed, keys, .. } = context.plan;
-        KubernetesWorkload::new(self, load.buyers, seed, keys.clone(), context.watches.clone())
+    fn new_workload(&self, context: &WorkloadContext<'_>) -> KubernetesWorkload {
+        let WorkloadPlan { clients, seed, keys, .. } = context.plan;
+        KubernetesWorkload::new(self, clients, seed, keys.clone(), context.watches.clone())
     }
 }
 
 impl WorkloadSettings for KubernetesSettings {
-    fn check(&self, path: &str, _: u32) -> Checked {
-        let at = |key: &str| format!("{path}.{key}");
-        between(&at("objects"), self.objects, 1, limits::KEYS_MAX)?;
-        between(&at("object_size"), self.object_size, limits::VALUE_BYTES_MIN, limits::VALUE_BYTES_MAX / 2)?;
-        check_weights(path, self.mix())?;
-        between(&at("page_size"), self.page_size, 1, limits::KEYS_MAX)?;
-        span_or_none(&at("progress_every"), self.progress_every, limits::SPAN_MAX)?;
-        between(&at("watches_max"), self.watches_max, 1, limits::WATCHERS_MAX)
+    fn check(&self, path: &str, _txn_operations_max: u32) -> Checked {
+        let path_of = |key: &str| format!("{path}.{key}");
+        between(&path_of("objects"), self.objects, 1, limits::KEYS_MAX)?;
+        between(&path_of("object_size"), self.object_size, limits::VALUE_BYTES_MIN, limits::VALUE_BYTES_MAX / 2)?;
+        check_weights(path, &self.weights())?;
+        between(&path_of("page_size"), self.page_size, 1, limits::KEYS_MAX)?;
+        span_or_none(&path_of("progress_every"), self.progress_every, limits::SPAN_MAX)?;
+        between(&path_of("watches_max"), self.watches_max, 1, limits::WATCHERS_MAX)
     }
 
-    fn weights(&self, _: &Load) -> Vec<(&'static str, u32)> {
-        self.mix().to_vec()
+    fn weights(&self) -> Vec<(&'static str, u32)> {
+        let Self { create, delete, update, event, get, list, watch, .. } = *self;
+        vec![("create", create), ("delete", delete), ("update", update), ("event", event), ("get", get), ("list", list), ("watch", watch)]
     }
 
     fn main_operation(&self) -> &'static str {
         "update"
     }
 
-    /// Compatible stores are made for this workload.
-    fn needs(&self, _: &Load) -> Vec<Feature> {
+    /// Needs no optional feature, because etcd-compatible stores are built to serve exactly these requests.
+    fn needs(&self) -> Vec<Feature> {
         Vec::new()
     }
 
-    fn watches(&self, _: &Load) -> Option<Watchers> {
+    /// The settings of the clients' watches, if the mix includes any.
+    fn watches(&self) -> Option<Watchers> {
         (self.watch > 0).then(|| Watchers { open_max: self.watches_max, progress_every: self.progress_every, ..Watchers::default() })
     }
 
-    fn footprint(&self, _: &WorkloadPlan<'_>, operations: f64) -> Result<Footprint, DatasetError> {
+    /// Estimates the size of the initial objects, and of the writes among `operations`.
+    fn footprint(&self, _: &WorkloadPlan<'_>, operations: f64) -> Result<Footprint, SeedError> {
         let keys = u64::from(self.objects);
-        let bytes = u64::from(self.object_size) + OVERHEAD_BYTES;
-        let writes = operations * share(self.update + self.create + self.delete + self.event, &self.mix());
-        Ok(Footprint { keys, bytes: keys * bytes, load_bytes: writes as u64 * bytes })
+        let bytes_per_object = u64::from(self.object_size) + OVERHEAD_BYTES;
+        let writes = operations * fraction_of_mix(self.update + self.create + self.delete + self.event, &self.weights());
+        Ok(Footprint { keys, bytes: keys * bytes_per_object, load_bytes: writes as u64 * bytes_per_object })
     }
 
-    fn start(&self, context: &WorkloadContext<'_>) -> Result<Box<dyn ActiveWorkload>, DatasetError> {
-        Ok(Box::new(self.workload(context).prepared_elsewhere()))
+    fn start(&self, context: &WorkloadContext<'_>) -> Started {
+        let workload = self.new_workload(context);
+        workload.cache_initial_objects();
+        Ok(Box::new(workload))
     }
 
-    fn seed<'a>(&'a self, context: &'a WorkloadContext<'a>, target: &'a Target) -> Pending<'a, Result<Seeded, SeedError>> {
+    fn seed<'a>(&'a self, context: &'a WorkloadContext<'a>, target: &'a Target) -> Pending<'a, Started> {
         Box::pin(async move {
-            let workload = self.workload(context);
-            workload.prepare(seeding_client(target), context.store).await?;
-            Ok(Seeded::without_sale(workload))
+            let workload = self.new_workload(context);
+            workload.write_initial_objects(seeding_client(target), context.store).await?;
+            Ok(Box::new(workload) as _)
         })
     }
 
-    fn generate(generator: &mut Generator<'_>, [create, delete, update, event, get, list, watch]: [u32; 7]) -> Self {
+    /// Generates random settings that always include creates. The numbers of objects and watches are sampled on a logarithmic scale.
+    fn generate(random: &mut Generator<'_>, weights: &mut RandomWeights) -> Self {
         Self {
-            objects: generator.magnitude(1, 5_000),
-            object_size: generator.one_of(&[64, 1_024, 4_096], 1_024),
-            create: create.max(1),
-            delete,
-            update,
-            event,
-            get,
-            list,
-            watch,
-            page_size: generator.one_of(&[10, 500], 500),
-            watches_max: generator.magnitude(1, 1_000),
+            objects: random.magnitude(1, 5_000),
+            object_size: random.pick(&[64, 1_024, 4_096]),
+            create: weights.next_weight().max(1),
+            delete: weights.next_weight(),
+            update: weights.next_weight(),
+            event: weights.next_weight(),
+            get: weights.next_weight(),
+            list: weights.next_weight(),
+            watch: weights.next_weight(),
+            page_size: random.pick(&[10, 500]),
+            watches_max: random.magnitude(1, 1_000),
             ..Self::default()
         }
     }

@@ -1,5 +1,5 @@
-//! Plain reads and writes of keys, as etcd's own `benchmark` makes them. Every value is unique, so that each revision can be attributed
-//! to the request that wrote it.
+//! Plain reads and writes of keys, like those of etcd's own `benchmark` tool. Every value is unique, so the checks can trace each
+//! revision to the request that wrote it.
 
 mod settings;
 
@@ -13,128 +13,128 @@ use ticketcd_base::settings::types::Popularity as PopularitySettings;
 use ticketcd_client::etcd::{CallError, RecordingClient};
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::call::CallOutcome;
-use ticketcd_history::request::{Put, Range, Request, Txn, TxnOp};
+use ticketcd_history::request::{Put, Range, Request, Txn, TxnOp, get, put};
 use ticketcd_history::{Blob, Nanos};
 use ticketcd_model::Keyspace;
-use ticketcd_shop::shop::{get, put};
 
 pub use self::settings::KvSettings;
 use super::choice::{Popularity, Weights};
-use super::worker::{Pending, Values, Worker, close_operation};
+use super::worker::{Pending, Values, Worker, call_etcd, record_operation_end};
 use super::workload::ActiveWorkload;
 
-/// Keys that one transaction writes before the load.
-const KEYS_TOGETHER: u32 = 100;
-/// Bytes of such a transaction, at most.
-const BYTES_TOGETHER: u32 = 512 * 1024;
+/// The initial keys are written in transactions of at most this many keys and this many bytes.
+const SEED_BATCH_KEYS: u32 = 100;
+const SEED_BATCH_BYTES: u32 = 512 * 1024;
 
-/// Reads and writes of plain keys.
+/// What the clients of the workload share.
 struct KvWorkload {
     settings: KvSettings,
     keys: Keyspace,
     seed: u64,
     mix: Weights,
-    /// The next key, where they are written one after the other.
-    next: AtomicU64,
-    /// Which keys are hot, if any.
+    /// The number of the next key, if the scenario sets `sequential_keys`.
+    next_sequential_key: AtomicU64,
+    /// Which keys are hot. `None` if all keys are equally popular.
     popularity: Option<Popularity>,
 }
 
 struct KvWorker {
     shared: Arc<KvWorkload>,
     client: RecordingClient,
-    choices: ChaCha8Rng,
+    rng: ChaCha8Rng,
     values: Values,
-    /// The key that it wrote last.
-    written: Option<Blob>,
+    /// The key of this worker's latest single put.
+    last_put_key: Option<Blob>,
 }
 
 impl KvWorkload {
-    /// Reads and writes below the prefix of `keys`.
+    /// Creates a workload whose keys are all under the prefix of `keys`.
     fn new(settings: &KvSettings, seed: u64, keys: Keyspace) -> Self {
         let mix = Weights(vec![(Purpose::Put, settings.put), (Purpose::Range, settings.range), (Purpose::Txn, settings.txn)]);
         let is_skewed = settings.popularity != PopularitySettings::Uniform;
         let popularity = is_skewed.then(|| Popularity::new(settings.popularity, settings.key_space_size as usize));
-        Self { settings: settings.clone(), keys, seed, mix, next: AtomicU64::new(0), popularity }
+        Self { settings: settings.clone(), keys, seed, mix, next_sequential_key: AtomicU64::new(0), popularity }
     }
 
-    /// Writes every key, where the load will read them.
-    async fn prepare(&self, mut client: RecordingClient) -> Result<(), CallError> {
-        let KvSettings { key_space_size, key_size, val_size, .. } = self.settings;
-        let written = self.settings.seeded_keys();
+    /// Writes every key once, in batches, so that range requests find something. A load without range requests needs no initial keys.
+    async fn write_initial_keys(&self, mut client: RecordingClient) -> Result<(), CallError> {
+        let KvSettings { key_size, val_size, .. } = self.settings;
+        let key_count = self.settings.initial_key_count();
         let mut values = Values::new(client.worker(), val_size);
-        let together = KEYS_TOGETHER.min(BYTES_TOGETHER / (key_size + val_size)).max(1);
-        for first in (0..written).step_by(together as usize) {
-            let keys = first..first.saturating_add(together).min(key_space_size);
-            let puts = keys.map(|number| TxnOp::Put(self.put(u64::from(number), &mut values))).collect();
+        let batch_size = SEED_BATCH_KEYS.min(SEED_BATCH_BYTES / (key_size + val_size)).max(1);
+        for first in (0..key_count).step_by(batch_size as usize) {
+            let batch = first..first.saturating_add(batch_size).min(key_count);
+            let puts = batch.map(|number| TxnOp::Put(self.put_unique_value(u64::from(number), &mut values))).collect();
             let request = Request::Txn(Txn { success: puts, ..Txn::default() });
-            CallError::response(client.call(Purpose::Seed, &[], request).await)?;
+            CallError::response(call_etcd(&mut client, Purpose::Seed, request).await)?;
         }
         client.close().await;
         Ok(())
     }
 
-    /// The key with this number: as many bytes as the settings say, in the order of the numbers.
+    /// The key with this number. It is padded with zeros to `key_size` digits, so keys sort in numerical order.
     fn key(&self, number: u64) -> Blob {
         let width = self.settings.key_size as usize;
         self.keys.key(format_args!("{number:0width$}"))
     }
 
-    /// The end of a range of keys before the one with this number: behind all keys where there is no such key.
+    /// The exclusive end of a range that stops before the key with this number. If there is no such key, the range covers the last key.
     fn range_end(&self, number: u64) -> Blob {
-        // A colon follows the digits.
+        // In ASCII, the colon sorts right after the digits.
         if number < self.settings.key_space_size.into() { self.key(number) } else { self.keys.key(":") }
     }
 
-    fn put(&self, number: u64, values: &mut Values) -> Put {
-        put(self.key(number), values.fresh())
+    /// Builds a put of a new value to the key with this number.
+    fn put_unique_value(&self, number: u64, values: &mut Values) -> Put {
+        put(self.key(number), values.next_unique())
     }
 
-    /// The number of the first of `count` keys.
-    fn sample(&self, count: u32, random: &mut ChaCha8Rng) -> u64 {
-        let size = u64::from(self.settings.key_space_size);
+    /// Chooses the number of the first of `count` consecutive keys: by popularity, in sequence, or uniformly, as the settings say.
+    fn sample_key_number(&self, count: u32, rng: &mut ChaCha8Rng) -> u64 {
+        let key_count = u64::from(self.settings.key_space_size);
         if let Some(popularity) = &self.popularity {
-            return popularity.sample(random).unwrap_or(0) as u64;
-        }
-        match self.settings.sequential_keys {
-            true => self.next.fetch_add(u64::from(count), Ordering::Relaxed) % size,
-            false => random.random_range(0..size),
+            popularity.sample(rng).unwrap_or(0) as u64
+        } else if self.settings.sequential_keys {
+            self.next_sequential_key.fetch_add(u64::from(count), Ordering::Relaxed) % key_count
+        } else {
+            rng.random_range(0..key_count)
         }
     }
 }
 
-/// Where a range begins: at the sampled key, or earlier if fewer than `limit` keys follow that key.
+/// The number of the key at which a range request starts: the sampled key, or an earlier one if needed to read `limit` keys.
 fn range_start(sampled: u64, settings: &KvSettings) -> u64 {
     sampled.min(settings.key_space_size.saturating_sub(settings.limit).into())
 }
 
 impl ActiveWorkload for KvWorkload {
     fn worker(self: Arc<Self>, number: u32, client: RecordingClient) -> Box<dyn Worker> {
-        let choices = stream(self.seed, "choices", number);
-        let values = Values::of_load(number, self.settings.val_size);
-        Box::new(KvWorker { client: client.reading(self.settings.read), shared: self, choices, values, written: None })
+        let rng = stream(self.seed, "choices", number);
+        let values = Values::for_load_worker(number, self.settings.val_size);
+        Box::new(KvWorker { client: client.reading(self.settings.read), shared: self, rng, values, last_put_key: None })
     }
 }
 
 impl KvWorker {
-    fn request(&mut self, purpose: Purpose) -> Request {
-        let Self { shared, choices, values, written, .. } = self;
+    /// Builds a request on random keys: a range of `limit` keys, a transaction that puts `txn_ops` consecutive keys, or a single put.
+    fn random_request(&mut self, purpose: Purpose) -> Request {
+        let Self { shared, rng, values, last_put_key, .. } = self;
         let settings = &shared.settings;
         match purpose {
             Purpose::Range => {
-                let first = range_start(shared.sample(1, choices), settings);
+                let first = range_start(shared.sample_key_number(1, rng), settings);
                 let range_end = shared.range_end(first + u64::from(settings.limit));
                 Request::Range(Range { key: shared.key(first), range_end, limit: settings.limit.into(), ..Range::default() })
             }
             Purpose::Txn => {
-                let (first, size) = (shared.sample(settings.txn_ops, choices), u64::from(settings.key_space_size));
-                let numbers = (0..u64::from(settings.txn_ops)).map(|offset| (first + offset) % size);
-                let puts = numbers.map(|number| TxnOp::Put(shared.put(number, values))).collect();
+                let first = shared.sample_key_number(settings.txn_ops, rng);
+                let numbers = (0..u64::from(settings.txn_ops)).map(|offset| (first + offset) % u64::from(settings.key_space_size));
+                let puts = numbers.map(|number| TxnOp::Put(shared.put_unique_value(number, values))).collect();
                 Request::Txn(Txn { success: puts, ..Txn::default() })
             }
             _ => {
-                let put = shared.put(shared.sample(1, choices), values);
-                *written = Some(put.key.clone());
+                let put = shared.put_unique_value(shared.sample_key_number(1, rng), values);
+                *last_put_key = Some(put.key.clone());
                 Request::Put(put)
             }
         }
@@ -146,24 +146,26 @@ impl Worker for KvWorker {
         &mut self.client
     }
 
+    /// Samples a kind of request from the mix, sends one such request, and records it. Returns whether it succeeded.
     fn operate(&mut self, due: Nanos) -> Pending<'_, bool> {
         Box::pin(async move {
-            let purpose = self.shared.mix.sample(&mut self.choices);
-            let request = self.request(purpose);
+            let purpose = self.shared.mix.sample(&mut self.rng);
+            let request = self.random_request(purpose);
             let sent = self.client.sink().now();
             let outcome = match purpose {
+                // `read` applies the scenario's read mode, linearizable or serializable.
                 Purpose::Range => self.client.read(purpose, request).await,
-                _ => self.client.call(purpose, &[], request).await,
+                _ => call_etcd(&mut self.client, purpose, request).await,
             };
-            close_operation(&self.client, purpose, due, sent, matches!(outcome, CallOutcome::Ok(_))).await
+            record_operation_end(&self.client, purpose, due, sent, matches!(outcome, CallOutcome::Ok(_))).await
         })
     }
 
-    /// Reads what it wrote last: a load of writes alone would not show that they can be read.
+    /// Reads back the key of the last put before closing, because a write-only load would never show that its writes can be read.
     fn close(mut self: Box<Self>) -> Pending<'static, ()> {
         Box::pin(async move {
-            if let Some(key) = self.written.take() {
-                self.client.call(Purpose::Range, &[], Request::Range(get(key))).await;
+            if let Some(key) = self.last_put_key.take() {
+                call_etcd(&mut self.client, Purpose::Range, Request::Range(get(key))).await;
             }
             self.client.close().await;
         })
@@ -186,18 +188,18 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_drawn_in_turn_or_at_random() {
+    fn keys_are_sampled_in_turn_or_at_random() {
         let mut random = stream(1, "choices", 0);
         let settings = KvSettings { key_space_size: 5, ..KvSettings::default() };
         let in_turn = shared(KvSettings { sequential_keys: true, ..settings.clone() });
-        let sampled: Vec<u64> = (0..7).map(|_| in_turn.sample(1, &mut random)).collect();
+        let sampled: Vec<u64> = (0..7).map(|_| in_turn.sample_key_number(1, &mut random)).collect();
         assert_eq!(sampled, [0, 1, 2, 3, 4, 0, 1]);
         let hot = shared(KvSettings { popularity: PopularitySettings::Zipf(1.0), ..settings.clone() });
-        let first = (0..1_000).filter(|_| hot.sample(1, &mut random) == 0).count();
+        let first = (0..1_000).filter(|_| hot.sample_key_number(1, &mut random) == 0).count();
         // A weight of 1 of 1 + 1/2 + 1/3 + 1/4 + 1/5.
         assert!(first.abs_diff(438) < 80, "{first}");
         let at_random = shared(settings);
-        let mut sampled: Vec<u64> = (0..100).map(|_| at_random.sample(1, &mut random)).collect();
+        let mut sampled: Vec<u64> = (0..100).map(|_| at_random.sample_key_number(1, &mut random)).collect();
         assert!(!sampled.is_sorted());
         sampled.sort_unstable();
         sampled.dedup();

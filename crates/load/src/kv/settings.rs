@@ -6,16 +6,18 @@ use ticketcd_base::settings::generator::Generator;
 use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, Problem, between};
 use ticketcd_base::settings::types::{Popularity, ReadMode};
+use ticketcd_client::etcd::seeding::Target;
 use ticketcd_history::store::Feature;
-use ticketcd_shop::dataset::{DatasetError, Target};
 
 use super::KvWorkload;
-use crate::settings::Load;
 use crate::worker::Pending;
 use crate::workload::{
-    ActiveWorkload, Footprint, OVERHEAD_BYTES, SeedError, Seeded, WorkloadContext, WorkloadPlan, WorkloadSettings, check_weights,
-    seeding_client, share,
+    Behaviours, Footprint, OVERHEAD_BYTES, RandomWeights, SeedError, Started, WorkloadContext, WorkloadPlan, WorkloadSettings,
+    check_weights, fraction_of_mix, seeding_client,
 };
+
+/// A transaction with more bytes of values than this counts as large.
+const LARGE_TXN_BYTES: u32 = 100_000;
 
 /// A workload that writes and reads plain keys.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -47,7 +49,7 @@ pub struct KvSettings {
     pub read: ReadMode,
 }
 
-/// It was not there in earlier scenarios.
+/// Whether all keys are equally popular. This default is left out when a scenario is written to a file.
 fn is_uniform(popularity: &Popularity) -> bool {
     *popularity == Popularity::Uniform
 }
@@ -71,95 +73,96 @@ impl Default for KvSettings {
 }
 
 impl KvSettings {
-    fn mix(&self) -> [(&'static str, u32); 3] {
-        [("put", self.put), ("range", self.range), ("txn", self.txn)]
-    }
-
-    /// How many keys are written before the load: all of them if it reads any, else none.
-    pub(super) fn seeded_keys(&self) -> u32 {
+    /// How many keys are written before the load: all of them if the load has range requests, and otherwise none.
+    pub(super) fn initial_key_count(&self) -> u32 {
         if self.range == 0 { 0 } else { self.key_space_size }
-    }
-
-    fn workload(&self, plan: &WorkloadPlan<'_>) -> KvWorkload {
-        KvWorkload::new(self, plan.seed, plan.keys.clone())
     }
 }
 
 impl WorkloadSettings for KvSettings {
+    /// Checks the bounds of each setting, that the keys are long enough for their numbers, and that etcd accepts the transactions.
     fn check(&self, path: &str, txn_operations_max: u32) -> Checked {
-        let at = |key: &str| format!("{path}.{key}");
-        check_weights(path, self.mix())?;
-        between(&at("key_size"), self.key_size, 1, limits::KEY_BYTES_MAX)?;
-        between(&at("val_size"), self.val_size, limits::VALUE_BYTES_MIN, limits::VALUE_BYTES_MAX)?;
-        between(&at("key_space_size"), self.key_space_size, 1, limits::KEYS_MAX)?;
-        between(&at("txn_ops"), self.txn_ops, 1, txn_operations_max)?;
-        between(&at("limit"), self.limit, 1, limits::KEYS_MAX)?;
-        self.popularity.check(&at("popularity"))?;
+        let path_of = |key: &str| format!("{path}.{key}");
+        check_weights(path, &self.weights())?;
+        between(&path_of("key_size"), self.key_size, 1, limits::KEY_BYTES_MAX)?;
+        between(&path_of("val_size"), self.val_size, limits::VALUE_BYTES_MIN, limits::VALUE_BYTES_MAX)?;
+        between(&path_of("key_space_size"), self.key_space_size, 1, limits::KEYS_MAX)?;
+        between(&path_of("txn_ops"), self.txn_ops, 1, txn_operations_max)?;
+        between(&path_of("limit"), self.limit, 1, limits::KEYS_MAX)?;
+        self.popularity.check(&path_of("popularity"))?;
         if self.sequential_keys && !is_uniform(&self.popularity) {
-            return Err(
-                Problem::new(at("popularity"), "has no effect on keys that are written one after the other").help("leave one of them out")
-            );
+            return Err(Problem::new(path_of("popularity"), "has no effect on keys that are written one after the other")
+                .help("leave one of them out"));
         }
         let digits = (self.key_space_size - 1).checked_ilog10().map_or(1, |digits| digits + 1);
         if digits > self.key_size {
             let message = format!("{} bytes have no room for the numbers of {} keys", self.key_size, self.key_space_size);
-            return Err(Problem::new(at("key_size"), message).help(format!("set it to at least {digits}")));
+            return Err(Problem::new(path_of("key_size"), message).help(format!("set it to at least {digits}")));
         }
         if self.txn_ops > self.key_space_size {
             let message = format!("each of the {} writes of a transaction needs a different key", self.txn_ops);
-            return Err(Problem::new(at("txn_ops"), message).help("set key_space_size to at least as many"));
+            return Err(Problem::new(path_of("txn_ops"), message).help("set key_space_size to at least as many"));
         }
         if u64::from(self.txn_ops) * u64::from(self.key_size + self.val_size) > u64::from(limits::VALUE_BYTES_MAX) {
-            let most = limits::VALUE_BYTES_MAX;
-            return Err(Problem::new(at("txn_ops"), format!("a transaction would have more than {most} bytes, which etcd rejects")));
+            let bytes_max = limits::VALUE_BYTES_MAX;
+            return Err(Problem::new(
+                path_of("txn_ops"),
+                format!("a transaction would have more than {bytes_max} bytes, which etcd rejects"),
+            ));
         }
         Ok(())
     }
 
-    fn weights(&self, _: &Load) -> Vec<(&'static str, u32)> {
-        self.mix().to_vec()
+    fn weights(&self) -> Vec<(&'static str, u32)> {
+        vec![("put", self.put), ("range", self.range), ("txn", self.txn)]
     }
 
     fn main_operation(&self) -> &'static str {
         "put"
     }
 
-    fn needs(&self, _: &Load) -> Vec<Feature> {
+    fn needs(&self) -> Vec<Feature> {
         match self.read {
             ReadMode::Linearizable => vec![Feature::Transactions],
             ReadMode::Serializable => vec![Feature::Transactions, Feature::SerializableReads],
         }
     }
 
-    fn footprint(&self, _: &WorkloadPlan<'_>, operations: f64) -> Result<Footprint, DatasetError> {
-        let bytes = u64::from(self.key_size) + u64::from(self.val_size) + OVERHEAD_BYTES;
-        let puts = operations * (share(self.put, &self.mix()) + share(self.txn, &self.mix()) * f64::from(self.txn_ops));
-        let keys = u64::from(self.seeded_keys());
-        Ok(Footprint { keys, bytes: keys * bytes, load_bytes: puts as u64 * bytes })
+    fn behaviours(&self) -> Behaviours {
+        Behaviours { writes_large_txns: self.txn > 0 && self.val_size * self.txn_ops > LARGE_TXN_BYTES, ..Behaviours::default() }
     }
 
-    fn start(&self, context: &WorkloadContext<'_>) -> Result<Box<dyn ActiveWorkload>, DatasetError> {
-        Ok(Box::new(self.workload(&context.plan)))
+    /// Estimates the size of the initial keys, and of the puts among `operations`, including those inside transactions.
+    fn footprint(&self, _: &WorkloadPlan<'_>, operations: f64) -> Result<Footprint, SeedError> {
+        let bytes_per_key = u64::from(self.key_size) + u64::from(self.val_size) + OVERHEAD_BYTES;
+        let mix = self.weights();
+        let puts = operations * (fraction_of_mix(self.put, &mix) + fraction_of_mix(self.txn, &mix) * f64::from(self.txn_ops));
+        let keys = u64::from(self.initial_key_count());
+        Ok(Footprint { keys, bytes: keys * bytes_per_key, load_bytes: puts as u64 * bytes_per_key })
     }
 
-    fn seed<'a>(&'a self, context: &'a WorkloadContext<'a>, target: &'a Target) -> Pending<'a, Result<Seeded, SeedError>> {
+    fn start(&self, context: &WorkloadContext<'_>) -> Started {
+        Ok(Box::new(KvWorkload::new(self, context.plan.seed, context.plan.keys.clone())))
+    }
+
+    fn seed<'a>(&'a self, context: &'a WorkloadContext<'a>, target: &'a Target) -> Pending<'a, Started> {
         Box::pin(async move {
-            let workload = self.workload(&context.plan);
-            workload.prepare(seeding_client(target)).await?;
-            Ok(Seeded::without_sale(workload))
+            let workload = KvWorkload::new(self, context.plan.seed, context.plan.keys.clone());
+            workload.write_initial_keys(seeding_client(target)).await?;
+            Ok(Box::new(workload) as _)
         })
     }
 
-    fn generate(generator: &mut Generator<'_>, [put, range, txn, ..]: [u32; 7]) -> Self {
-        let key_space_size = generator.magnitude(32, 20_000);
+    /// Generates random settings that always include puts. The number of keys is sampled on a logarithmic scale.
+    fn generate(random: &mut Generator<'_>, weights: &mut RandomWeights) -> Self {
         Self {
-            put: put.max(1),
-            range,
-            txn,
-            val_size: generator.one_of(&[8, 1_024, 16_384], 8),
-            key_space_size,
-            txn_ops: generator.one_of(&[1, 4, 32], 1),
-            limit: generator.one_of(&[1, 10, 1_000], 1),
+            put: weights.next_weight().max(1),
+            range: weights.next_weight(),
+            txn: weights.next_weight(),
+            key_space_size: random.magnitude(32, 20_000),
+            val_size: random.pick(&[8, 1_024, 16_384]),
+            txn_ops: random.pick(&[1, 4, 32]),
+            limit: random.pick(&[1, 10, 1_000]),
             ..Self::default()
         }
     }

@@ -1,9 +1,10 @@
-//! The buyers of the shop: what they do, for whom, and which events they prefer.
+//! The shop workload: buyers who purchase and cancel tickets, run queries and open watches.
 
 mod order_generator;
 mod settings;
 mod watch_workload;
 
+use std::any::Any;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -16,53 +17,74 @@ use ticketcd_client::etcd::RecordingClient;
 use ticketcd_history::annotation::{OrderClosed, OrderOutcome, Purpose};
 use ticketcd_history::call::CallOutcome;
 use ticketcd_history::event::Event;
-use ticketcd_history::request::{Compare, CompareTarget, Range, Relation, Request, Txn, TxnOp};
+use ticketcd_history::request::{Compare, CompareTarget, Range, Relation, Request, Txn, TxnOp, put, scan};
 use ticketcd_history::{Nanos, OrderKey};
-use ticketcd_shop::shop::{Cancel, Cancelling, Order, PurchaseResult, RetryPolicy, Shop, StockCache, put, queries, scan};
+use ticketcd_shop::dataset::Catalogue;
+// A scenario has the shop's settings directly in `[load]`, so that table needs their types.
+pub use ticketcd_shop::shop::purchase::{Alternatives, OptimisticSettings, Strategy};
+use ticketcd_shop::shop::{Cancel, Cancelling, Order, PurchaseResult, RetryPolicy, Shop, StockCache, queries};
 pub use watch_workload::WatchWorkload;
 
-use super::choice::{Weights, position};
-use super::settings::Load;
-use super::worker::{Pending, Worker, close_operation};
+use super::choice::{Weights, random_index};
+use super::worker::{Pending, Worker, call_etcd, record_operation_end};
 use super::workload::ActiveWorkload;
 
-/// Orders that a buyer can cancel, at most; the oldest is dropped first and is then never cancelled.
+/// The number of recent orders that a buyer remembers and may cancel.
 const CANCELLABLE_MAX: usize = 64;
 
-/// The buyers of a shop, and what they share; none of it changes.
+/// What all the buyers of a shop share. None of it changes during the load.
 pub struct ShopWorkload {
     seed: u64,
     shop: Shop,
     cancelling: Cancelling,
     has_cancellations: bool,
-    /// Draws their orders and queries.
-    orders: OrderGenerator,
+    order_generator: OrderGenerator,
     mix: Weights,
     purchase_reads: ReadMode,
     query_reads: ReadMode,
-    /// The watches of the load, if there are any.
     watches: Option<WatchWorkload>,
 }
 
 impl ShopWorkload {
-    /// The buyers of a load. Without `watches`, an operation that opens one is not answered.
-    pub fn new(load: &Load, seed: u64, shop: Shop, generator: OrderGenerator, watches: Option<WatchWorkload>) -> Self {
+    /// Creates the workload. `settings` can be a scenario's `&Load`. Without `watches`, every operation that opens a watch fails.
+    pub fn new<'a>(
+        settings: impl Into<ShopSettings<'a>>,
+        seed: u64,
+        shop: Shop,
+        order_generator: OrderGenerator,
+        watches: Option<WatchWorkload>,
+    ) -> Self {
+        let ShopSettings { strategy, mix, queries, cancellations, .. } = settings.into();
         Self {
             seed,
             shop,
-            cancelling: Cancelling(RetryPolicy::new(load.cancellations.attempts, load.cancellations.back_off)),
-            has_cancellations: load.mix.cancel > 0,
-            orders: generator,
-            mix: weights(&load.mix),
-            purchase_reads: load.strategy.read(),
-            query_reads: load.queries.read,
+            cancelling: Cancelling(RetryPolicy::new(cancellations.attempts, cancellations.back_off)),
+            has_cancellations: mix.cancel > 0,
+            order_generator,
+            mix: operation_weights(mix),
+            purchase_reads: strategy.read(),
+            query_reads: queries.read,
             watches,
         }
     }
+
+    /// Returns `workload` as a `ShopWorkload`, or `None` if it is another workload.
+    pub fn downcast(workload: &dyn ActiveWorkload) -> Option<&Self> {
+        (workload as &dyn Any).downcast_ref()
+    }
+
+    pub fn shop(&self) -> &Shop {
+        &self.shop
+    }
+
+    /// The events and tickets that are for sale.
+    pub fn catalogue(&self) -> &Catalogue {
+        &self.order_generator.catalogue
+    }
 }
 
-/// The mix of a scenario. With no weight at all everything is a purchase.
-fn weights(mix: &Mix) -> Weights {
+/// Pairs each kind of operation with its weight in the scenario. If every weight is 0, the first kind (a purchase) is always sampled.
+fn operation_weights(mix: &Mix) -> Weights {
     Weights(vec![
         (Purpose::Purchase, mix.purchase),
         (Purpose::Search, mix.search),
@@ -75,157 +97,166 @@ fn weights(mix: &Mix) -> Weights {
 }
 
 impl ActiveWorkload for ShopWorkload {
+    /// Creates a buyer with its own random streams, which depend only on the seed and the buyer's number.
     fn worker(self: Arc<Self>, number: u32, client: RecordingClient) -> Box<dyn Worker> {
         Box::new(Buyer {
             number,
-            common: Arc::clone(&self),
-            caller: client,
+            shared: Arc::clone(&self),
+            client,
             cache: StockCache::new(stream(self.seed, "back-off", number)).with_intentions(stream(self.seed, "intentions", number)),
             cancellable: CancellableOrders::default(),
-            choices: stream(self.seed, "choices", number),
-            orders: 0,
-            range_compares: 0,
+            rng: stream(self.seed, "choices", number),
+            order_count: 0,
+            range_compare_count: 0,
         })
     }
 
+    /// Stops the purchase strategy's background tasks and processes.
     fn close(&self) -> Pending<'_, ()> {
         Box::pin(self.shop.close())
     }
 }
 
-/// A buyer: one operation at a time, each recorded from beginning to end. It keeps its stock cache and its count of orders over all
-/// phases of a run.
+/// One client of the shop. It keeps its stock cache and its counters across all phases of a run.
 struct Buyer {
     number: u32,
-    common: Arc<ShopWorkload>,
-    caller: RecordingClient,
+    shared: Arc<ShopWorkload>,
+    client: RecordingClient,
     cache: StockCache,
     cancellable: CancellableOrders,
-    /// Draws what to do.
-    choices: ChaCha8Rng,
-    orders: u32,
-    range_compares: u32,
+    rng: ChaCha8Rng,
+    /// How many orders and cancellations this buyer has placed.
+    order_count: u32,
+    range_compare_count: u32,
 }
 
 impl Buyer {
-    async fn run_one(&mut self, due: Nanos) -> bool {
-        let common = Arc::clone(&self.common);
-        let (keys, orders) = (&common.shop.keys, &common.orders);
-        let sampled = common.mix.sample(&mut self.choices);
-        let is_query = matches!(sampled, Purpose::Search | Purpose::Orders | Purpose::Revenue);
-        self.caller.set_read_mode(if is_query { common.query_reads } else { common.purchase_reads });
-        let sent = self.caller.sink().now();
-        let responded = match sampled {
-            Purpose::Search => queries::search(keys, &mut self.caller, &orders.generate_search(&mut self.choices)).await.is_ok(),
-            Purpose::Orders => queries::orders_of(keys, &mut self.caller, orders.user_of_order(self.number, self.orders)).await.is_ok(),
-            Purpose::Revenue => {
-                // Without events there is no type, and the revenue of no type is zero.
-                let kind = orders.sample_type(&mut self.choices).unwrap_or_default();
-                queries::revenue_of(keys, &mut self.caller, kind).await.is_ok()
+    /// Samples an operation from the mix, runs it and records it. Returns whether it got a response.
+    async fn run_random_operation(&mut self, due: Nanos) -> bool {
+        let shared = Arc::clone(&self.shared);
+        let (keys, orders) = (&shared.shop.keys, &shared.order_generator);
+        let purpose = shared.mix.sample(&mut self.rng);
+        let is_query = matches!(purpose, Purpose::Search | Purpose::Orders | Purpose::Revenue);
+        self.client.set_read_mode(if is_query { shared.query_reads } else { shared.purchase_reads });
+        let sent = self.client.sink().now();
+        let responded = match purpose {
+            Purpose::Search => queries::search(keys, &mut self.client, &orders.generate_search(&mut self.rng)).await.is_ok(),
+            Purpose::Orders => {
+                queries::orders_of(keys, &mut self.client, orders.user_of_order(self.number, self.order_count)).await.is_ok()
             }
-            Purpose::Watcher => match &common.watches {
-                Some(watches) => watches.open(orders, keys, self.number, self.caller.member(), &mut self.choices).await,
+            Purpose::Revenue => {
+                // A dataset without events has no event types. The empty type is queried then, and its revenue is zero.
+                let event_type = orders.sample_event_type(&mut self.rng).unwrap_or_default();
+                queries::revenue_of(keys, &mut self.client, event_type).await.is_ok()
+            }
+            Purpose::Watcher => match &shared.watches {
+                Some(watches) => watches.open_random_watch(orders, keys, self.number, self.client.member(), &mut self.rng).await,
                 None => false,
             },
-            Purpose::RangeCompare => self.write_range_compare(&common.shop).await,
-            Purpose::Cancel => return self.cancel(&common, due).await,
-            _ => return self.purchase(&common, due).await,
+            Purpose::RangeCompare => self.write_with_range_compare(&shared.shop).await,
+            // Cancellations and purchases record their own end, with the order's outcome.
+            Purpose::Cancel => return self.cancel_random_order(&shared, due).await,
+            _ => return self.purchase(&shared, due).await,
         };
-        close_operation(&self.caller, sampled, due, sent, responded).await
+        record_operation_end(&self.client, purpose, due, sent, responded).await
     }
 
-    async fn purchase(&mut self, common: &ShopWorkload, due: Nanos) -> bool {
-        let Some((event, items)) = common.orders.generate_order(&mut self.choices) else { return false };
-        let key = self.next_order();
-        let user = common.orders.user_of_order(self.number, key.sequence).to_owned();
+    /// Generates an order, buys it with the scenario's strategy, and records its start and its outcome. Returns whether it got a response.
+    async fn purchase(&mut self, shared: &ShopWorkload, due: Nanos) -> bool {
+        let Some((event, items)) = shared.order_generator.generate_order(&mut self.rng) else { return false };
+        let key = self.next_order_key();
+        let user = shared.order_generator.user_of_order(self.number, key.sequence).to_owned();
         let order = Order { key, user, event: event.to_owned(), items, due };
-        let sink = self.caller.sink().clone();
+        let sink = self.client.sink().clone();
         sink.record(Event::OrderPlaced(order.placed(sink.now()))).await;
-        let bought = common.shop.buy(&mut self.caller, &mut self.cache, &order).await;
-        if common.has_cancellations && matches!(bought.outcome, OrderOutcome::Sold { .. }) {
-            self.cancellable.note(order);
+        let result = shared.shop.buy(&mut self.client, &mut self.cache, &order).await;
+        if shared.has_cancellations && matches!(result.outcome, OrderOutcome::Sold { .. }) {
+            self.cancellable.add(order);
         }
-        self.close_order(key, bought).await
+        self.record_order_end(key, result).await
     }
 
-    /// Cancels an order. After a conflict nothing was written, so the order can be cancelled again.
-    async fn cancel(&mut self, common: &ShopWorkload, due: Nanos) -> bool {
-        // Without an order to cancel, the buyer buys.
-        let Some(order) = self.cancellable.take(&mut self.choices) else { return self.purchase(common, due).await };
-        let cancel = Cancel { key: self.next_order(), order, due };
-        let sink = self.caller.sink().clone();
+    /// Cancels one of this buyer's earlier orders, or buys tickets if there is nothing to cancel. Returns whether it got a response.
+    async fn cancel_random_order(&mut self, shared: &ShopWorkload, due: Nanos) -> bool {
+        let Some(order) = self.cancellable.remove_random(&mut self.rng) else { return self.purchase(shared, due).await };
+        let cancel = Cancel { key: self.next_order_key(), order, due };
+        let sink = self.client.sink().clone();
         sink.record(Event::CancelPlaced(cancel.placed(sink.now()))).await;
-        let cancelled = common.cancelling.cancel(&common.shop, &mut self.caller, &mut self.cache, &cancel).await;
-        if cancelled.outcome == OrderOutcome::Conflict {
-            self.cancellable.note(cancel.order);
+        let result = shared.cancelling.cancel(&shared.shop, &mut self.client, &mut self.cache, &cancel).await;
+        // A conflict wrote nothing, so the order can still be cancelled later.
+        if result.outcome == OrderOutcome::Conflict {
+            self.cancellable.add(cancel.order);
         }
-        self.close_order(cancel.key, cancelled).await
+        self.record_order_end(cancel.key, result).await
     }
 
-    fn next_order(&mut self) -> OrderKey {
-        self.orders += 1;
-        OrderKey { buyer: self.number, sequence: self.orders }
+    /// Returns the identifier for this buyer's next order or cancellation, which is unique within the run.
+    fn next_order_key(&mut self) -> OrderKey {
+        self.order_count += 1;
+        OrderKey { buyer: self.number, sequence: self.order_count }
     }
 
-    async fn close_order(&self, order: OrderKey, bought: PurchaseResult) -> bool {
-        let sink = self.caller.sink();
-        let responded = !matches!(bought.outcome, OrderOutcome::Unknown | OrderOutcome::Rejected { .. });
-        let closed = OrderClosed { order, done: sink.now(), outcome: bought.outcome, paid_cents: bought.paid.0, attempts: bought.attempts };
+    /// Records the outcome of an order or a cancellation. Returns false if it was rejected or if its outcome is unknown.
+    async fn record_order_end(&self, order: OrderKey, result: PurchaseResult) -> bool {
+        let sink = self.client.sink();
+        let responded = !matches!(result.outcome, OrderOutcome::Unknown | OrderOutcome::Rejected { .. });
+        let closed = OrderClosed { order, done: sink.now(), outcome: result.outcome, paid_cents: result.paid.0, attempts: result.attempts };
         sink.record(Event::OrderClosed(closed)).await;
         responded
     }
 
-    /// Writes the buyer's own compare key if every user of the shop exists, which they do. No shop business: comparing a *range* of keys
-    /// meets a bug of etcd 3.5.0 and 3.5.1 (etcd issue 13766) that leaves members with different data after a crash. There are many
-    /// users, and the longer the comparison takes, the more often a crash hits it. Returns whether it was answered.
-    async fn write_range_compare(&mut self, shop: &Shop) -> bool {
-        self.range_compares += 1;
+    /// Writes a key of this buyer in a transaction that compares the whole range of user keys. The compare always holds. Returns whether
+    /// the transaction succeeded.
+    ///
+    /// This has nothing to do with selling tickets. It provokes a bug in etcd 3.5.0 and 3.5.1 (etcd#13766) that leaves members with
+    /// different data after a crash. Comparing many keys is slow, which makes it more likely that a crash hits the transaction.
+    async fn write_with_range_compare(&mut self, shop: &Shop) -> bool {
+        self.range_compare_count += 1;
         let Range { key, range_end, .. } = scan(shop.keys.key("user:"));
-        let compare = Compare { key, range_end, target: CompareTarget::CreateRevision(0), relation: Relation::Greater };
-        let worker = self.caller.worker();
-        // No value is written twice.
-        let value = format!("{}-{worker}-{}", shop.run_tag, self.range_compares).into();
-        let put = put(shop.keys.meta(format_args!("guard:{worker}")), value);
-        let txn = Txn { compares: vec![compare], success: vec![TxnOp::Put(put)], failure: Vec::new() };
-        matches!(self.caller.call(Purpose::RangeCompare, &[], Request::Txn(txn)).await, CallOutcome::Ok(_))
+        let all_users_exist = Compare { key, range_end, target: CompareTarget::CreateRevision(0), relation: Relation::Greater };
+        let worker = self.client.worker();
+        let unique_value = format!("{}-{worker}-{}", shop.run_tag, self.range_compare_count).into();
+        let put = put(shop.keys.meta(format_args!("guard:{worker}")), unique_value);
+        let txn = Txn { compares: vec![all_users_exist], success: vec![TxnOp::Put(put)], failure: Vec::new() };
+        matches!(call_etcd(&mut self.client, Purpose::RangeCompare, Request::Txn(txn)).await, CallOutcome::Ok(_))
     }
 }
 
 impl Worker for Buyer {
     fn client(&mut self) -> &mut RecordingClient {
-        &mut self.caller
+        &mut self.client
     }
 
     fn operate(&mut self, due: Nanos) -> Pending<'_, bool> {
-        Box::pin(self.run_one(due))
+        Box::pin(self.run_random_operation(due))
     }
 
-    /// Revokes its lease, and marks its record as complete.
+    /// Revokes the lease that the buyer's cache may hold for locks, and marks the buyer's part of the history as complete.
     fn close(mut self: Box<Self>) -> Pending<'static, ()> {
         Box::pin(async move {
-            self.cache.close(&mut self.caller).await;
-            self.caller.close().await;
+            self.cache.close(&mut self.client).await;
+            self.client.close().await;
         })
     }
 }
 
-/// A buyer's own orders that were acknowledged as sold and not cancelled yet. An order with an unknown outcome is not among them:
+/// A buyer's recent orders that are known to be sold and have not been cancelled. An order with an unknown outcome is left out, because
 /// it may not exist.
 #[derive(Default)]
 struct CancellableOrders(VecDeque<Order>);
 
 impl CancellableOrders {
-    /// Adds an order that was sold.
-    fn note(&mut self, order: Order) {
+    /// Adds a sold order. If the list is full, the oldest order is dropped and will never be cancelled.
+    fn add(&mut self, order: Order) {
         if self.0.len() >= CANCELLABLE_MAX {
             self.0.pop_front();
         }
         self.0.push_back(order);
     }
 
-    /// Removes a random order and returns it.
-    fn take(&mut self, random: &mut ChaCha8Rng) -> Option<Order> {
-        self.0.remove(position(self.0.len(), random)?)
+    /// Removes and returns a random order, or `None` if there are no orders.
+    fn remove_random(&mut self, rng: &mut ChaCha8Rng) -> Option<Order> {
+        self.0.remove(random_index(self.0.len(), rng)?)
     }
 }
 
@@ -235,10 +266,10 @@ mod tests {
 
     #[test]
     fn operations_come_by_their_weight() {
-        let mix = weights(&Mix { purchase: 80, search: 15, orders: 4, revenue: 1, range_compare: 0, ..Mix::default() });
+        let mix = operation_weights(&Mix { purchase: 80, search: 15, orders: 4, revenue: 1, range_compare: 0, ..Mix::default() });
         let mut random = stream(1, "mix", 0);
-        let generator: Vec<_> = (0..10_000).map(|_| mix.sample(&mut random)).collect();
-        let count = |wanted| generator.iter().filter(|sampled| **sampled == wanted).count() as i64;
+        let purposes: Vec<_> = (0..10_000).map(|_| mix.sample(&mut random)).collect();
+        let count = |wanted| purposes.iter().filter(|sampled| **sampled == wanted).count() as i64;
         for (operation, expected) in [(Purpose::Purchase, 8000), (Purpose::Search, 1500), (Purpose::Orders, 400), (Purpose::Revenue, 100)] {
             assert!((count(operation) - expected).abs() < 200, "{operation:?}: {}", count(operation));
         }
@@ -249,7 +280,7 @@ mod tests {
     #[test]
     fn without_weights_everything_is_a_purchase() {
         let none = Mix { purchase: 0, search: 0, orders: 0, revenue: 0, range_compare: 0, ..Mix::default() };
-        assert_eq!(weights(&none).sample(&mut stream(1, "mix", 0)), Purpose::Purchase);
+        assert_eq!(operation_weights(&none).sample(&mut stream(1, "mix", 0)), Purpose::Purchase);
     }
 
     #[test]
@@ -261,12 +292,12 @@ mod tests {
             items: vec![("pink".to_owned(), 1)],
             due: 0,
         };
-        let (mut standing, mut random) = (CancellableOrders::default(), stream(1, "choices", 0));
-        assert_eq!(standing.take(&mut random), None);
+        let (mut cancellable, mut random) = (CancellableOrders::default(), stream(1, "choices", 0));
+        assert_eq!(cancellable.remove_random(&mut random), None);
         for sequence in 0..70 {
-            standing.note(order(sequence));
+            cancellable.add(order(sequence));
         }
-        let mut taken: Vec<u32> = std::iter::from_fn(|| standing.take(&mut random)).map(|order| order.key.sequence).collect();
+        let mut taken: Vec<u32> = std::iter::from_fn(|| cancellable.remove_random(&mut random)).map(|order| order.key.sequence).collect();
         assert!(!taken.is_sorted(), "they are taken at random");
         taken.sort_unstable();
         assert_eq!(taken, (6..70).collect::<Vec<_>>());

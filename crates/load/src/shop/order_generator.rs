@@ -1,4 +1,4 @@
-//! Draws the orders and queries of buyers.
+//! Generates the buyers' orders and queries.
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -6,89 +6,97 @@ use ticketcd_base::settings::types::Popularity as PopularitySettings;
 use ticketcd_shop::dataset::Catalogue;
 use ticketcd_shop::shop::queries::Search;
 
-use crate::choice::{Popularity, position};
-use crate::settings::Load;
+use super::ShopSettings;
+use crate::choice::{Popularity, random_index};
 
-/// Draws events, users and quantities of orders, and search queries.
+/// Chooses the event, the tickets and the user of each order, and the terms of each search.
 #[derive(Clone, Debug)]
 pub struct OrderGenerator {
-    catalogue: Catalogue,
-    popularity: Popularity,
+    pub(super) catalogue: Catalogue,
+    event_popularity: Popularity,
     buyers: usize,
     quantity_max: u32,
     types_max: u32,
 }
 
-/// Letters of a word that a search for its beginning uses.
-const WORD_BEGINNING_LETTERS: usize = 3;
-/// Orders that a buyer places for one user before it switches to the next.
-const ORDERS_IN_A_ROW: usize = 4;
+/// A text search looks for this many leading letters of a word.
+const WORD_PREFIX_LETTERS: usize = 3;
+/// A buyer places this many orders for one user before it switches to the next user.
+const ORDERS_PER_TURN: usize = 4;
 
 impl OrderGenerator {
-    /// A generator for the events and users of a dataset.
-    pub fn new(load: &Load, popularity: PopularitySettings, catalogue: &Catalogue) -> Self {
+    /// Creates a generator for the events and users in `catalogue`. `settings` can be a scenario's `&Load`.
+    pub fn new<'a>(settings: impl Into<ShopSettings<'a>>, popularity: PopularitySettings, catalogue: &Catalogue) -> Self {
+        let settings = settings.into();
         Self {
             catalogue: catalogue.clone(),
-            popularity: Popularity::new(popularity, catalogue.events.len()),
-            buyers: load.buyers.max(1) as usize,
-            quantity_max: load.quantity_max.max(1),
-            types_max: load.types_max.max(1),
+            event_popularity: Popularity::new(popularity, catalogue.events.len()),
+            buyers: settings.buyers.max(1) as usize,
+            quantity_max: settings.quantity_max.max(1),
+            types_max: settings.types_max.max(1),
         }
     }
 
-    /// The user that a buyer buys as: its own, as long as there are enough.
+    /// The first user that a buyer buys for. Buyers share a user only if there are fewer users than buyers.
     pub fn user_of(&self, buyer: u32) -> &str {
-        // A dataset has a user.
+        // A dataset always has at least one user.
         &self.catalogue.users[buyer as usize % self.catalogue.users.len()]
     }
 
-    /// The user that a buyer places its order number `order` (from 1) for. Where there are more users than buyers, each
-    /// buyer serves several in turn, a few orders each: no user buys thousands of tickets for one event, and a purchase
-    /// array that grows without end would make every purchase of its user larger than the one before.
+    /// The user for whom a buyer places its order number `order`, counted from 1.
+    ///
+    /// If there are more users than buyers, buyer `b` serves users `b`, `b + buyers`, `b + 2 * buyers` and so on in turn. This keeps
+    /// each user's list of purchases short, which matters because every purchase rewrites that list.
     pub fn user_of_order(&self, buyer: u32, order: u32) -> &str {
-        let turn = (order.max(1) - 1) as usize / ORDERS_IN_A_ROW;
-        let own = self.catalogue.users.len().saturating_sub(buyer as usize).div_ceil(self.buyers);
-        match turn.checked_rem(own) {
-            Some(round) => &self.catalogue.users[buyer as usize + round * self.buyers],
+        let turn = (order.max(1) - 1) as usize / ORDERS_PER_TURN;
+        let own_user_count = self.catalogue.users.len().saturating_sub(buyer as usize).div_ceil(self.buyers);
+        match turn.checked_rem(own_user_count) {
+            Some(own_index) => &self.catalogue.users[buyer as usize + own_index * self.buyers],
             None => self.user_of(buyer),
         }
     }
 
-    /// Draws the event and the items of an order; `None` when there are no events.
-    pub fn generate_order(&self, random: &mut ChaCha8Rng) -> Option<(&str, Vec<(String, i64)>)> {
-        let event = self.catalogue.events.get(self.popularity.sample(random)?)?;
-        let count = random.random_range(1..=self.types_max) as usize;
-        // The beginning of a shuffle: distinct types, all alike.
-        let mut kinds: Vec<&String> = event.kinds.iter().map(|ticket| &ticket.kind).collect();
-        let count = count.min(kinds.len());
-        for position in 0..count {
-            let other = random.random_range(position..kinds.len());
-            kinds.swap(position, other);
+    /// Samples an event by popularity, and then some of its ticket types with a quantity for each. Returns the event's id and the pairs
+    /// of ticket type and quantity, or `None` if there is nothing to buy.
+    pub fn generate_order(&self, rng: &mut ChaCha8Rng) -> Option<(&str, Vec<(String, i64)>)> {
+        let event = self.catalogue.events.get(self.event_popularity.sample(rng)?)?;
+        let mut ticket_types: Vec<&String> = event.kinds.iter().map(|ticket| &ticket.kind).collect();
+        let count = (rng.random_range(1..=self.types_max) as usize).min(ticket_types.len());
+        // A partial Fisher-Yates shuffle moves `count` distinct, uniformly chosen types to the front.
+        for index in 0..count {
+            let other = rng.random_range(index..ticket_types.len());
+            ticket_types.swap(index, other);
         }
-        let mut item = |kind: &String| (kind.clone(), i64::from(random.random_range(1..=self.quantity_max)));
-        let items: Vec<_> = kinds.into_iter().take(count).map(&mut item).collect();
+        let with_quantity = |ticket_type: &String| (ticket_type.clone(), i64::from(rng.random_range(1..=self.quantity_max)));
+        let items: Vec<_> = ticket_types.into_iter().take(count).map(with_quantity).collect();
         (!items.is_empty()).then_some((event.id.as_str(), items))
     }
 
-    pub fn sample_type(&self, random: &mut ChaCha8Rng) -> Option<&str> {
-        sample(&self.catalogue.types, random)
+    /// Samples one of the catalogue's event types. Returns `None` if there are no events.
+    pub fn sample_event_type(&self, rng: &mut ChaCha8Rng) -> Option<&str> {
+        random_item(&self.catalogue.types, rng)
     }
 
-    /// Draws something to search for: a type, a location, the beginning of a word, or a type at a location.
-    pub fn generate_search(&self, random: &mut ChaCha8Rng) -> Search {
-        let form = random.random_range(0..4_u8);
-        let (by_type, by_location, by_text) = (matches!(form, 0 | 3), matches!(form, 1 | 3), form == 2);
-        let beginning = |word: &str| word.chars().take(WORD_BEGINNING_LETTERS).collect::<String>();
-        Search {
-            kind: by_type.then(|| sample(&self.catalogue.types, random)).flatten().map(str::to_owned),
-            location: by_location.then(|| sample(&self.catalogue.locations, random)).flatten().map(str::to_owned),
-            text: by_text.then(|| sample(&self.catalogue.words, random)).flatten().map(beginning),
+    /// Generates a search for events by type, by location, by the start of a word, or by both type and location.
+    pub fn generate_search(&self, rng: &mut ChaCha8Rng) -> Search {
+        let Catalogue { types, locations, words, .. } = &self.catalogue;
+        let mut search = Search { kind: None, location: None, text: None };
+        match rng.random_range(0..4_u8) {
+            0 => search.kind = random_item(types, rng).map(str::to_owned),
+            1 => search.location = random_item(locations, rng).map(str::to_owned),
+            2 => search.text = random_item(words, rng).map(|word| word.chars().take(WORD_PREFIX_LETTERS).collect()),
+            _ => {
+                search.kind = random_item(types, rng).map(str::to_owned);
+                search.location = random_item(locations, rng).map(str::to_owned);
+            }
         }
+        search
     }
 }
 
-fn sample<'list>(list: &'list [String], random: &mut ChaCha8Rng) -> Option<&'list str> {
-    list.get(position(list.len(), random)?).map(String::as_str)
+/// Samples one item uniformly. Returns `None` if the list is empty.
+fn random_item<'list>(list: &'list [String], rng: &mut ChaCha8Rng) -> Option<&'list str> {
+    list.get(random_index(list.len(), rng)?).map(String::as_str)
 }
 
 #[cfg(test)]
@@ -99,6 +107,7 @@ mod tests {
     use ticketcd_shop::dataset::{CatalogueEvent, CatalogueTicket};
 
     use super::*;
+    use crate::settings::Load;
 
     fn generator(quantity_max: u32, types_max: u32) -> OrderGenerator {
         let load = Load { quantity_max, types_max, ..Load::default() };

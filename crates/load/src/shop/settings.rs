@@ -1,115 +1,154 @@
-//! The shop as a workload.
+//! The settings of the workload `shop`, and how it is seeded and started.
 
 use std::sync::Arc;
 
-use ticketcd_base::settings::generator::Generator;
 use ticketcd_base::settings::problem::Checked;
-use ticketcd_base::settings::types::{ReadMode, Watchers};
+use ticketcd_base::settings::types::{Cancellations, Mix, Queries, ReadMode, Watchers};
+use ticketcd_client::etcd::seeding::Target;
 use ticketcd_history::run_info::StockLayout;
 use ticketcd_history::store::Feature;
-use ticketcd_shop::dataset::{self, Catalogue, Dataset, DatasetError, LoadOptions, Target};
+use ticketcd_shop::dataset::{self, Catalogue, Dataset, DatasetError, LoadOptions};
 use ticketcd_shop::shop::{Shop, StrategyContext};
 
-use super::{OrderGenerator, ShopWorkload, WatchWorkload};
-use crate::settings::Load;
+use super::{OrderGenerator, ShopWorkload, Strategy, WatchWorkload};
 use crate::worker::Pending;
 use crate::workload::{
-    ActiveWorkload, Footprint, OVERHEAD_BYTES, SeedError, Seeded, WorkloadContext, WorkloadPlan, WorkloadSettings, seeding_client, share,
+    ActiveWorkload, Behaviours, Footprint, OVERHEAD_BYTES, SeedError, Started, WorkloadContext, WorkloadPlan, WorkloadSettings,
+    fraction_of_mix, seeding_client,
 };
 
-/// Bytes that one purchase writes, about: a ticket, the event, and the purchases of its user, with what etcd stores beside a key.
+/// The approximate bytes that one purchase writes: a ticket, the event and the user's purchases, plus etcd's overhead for each.
 const PURCHASE_BYTES: u64 = 2_000;
 
-/// The shop has no table of its own in a scenario: its settings are `dataset` and keys of `load`, and are checked and drawn with those.
-pub struct ShopSettings;
+/// The keys of a scenario's `[load]` table that configure the shop. Unlike the other workloads, the shop has no table of its own.
+#[derive(Clone, Copy)]
+pub struct ShopSettings<'a> {
+    pub buyers: u32,
+    pub strategy: &'a Strategy,
+    pub mix: &'a Mix,
+    pub quantity_max: u32,
+    pub types_max: u32,
+    pub queries: &'a Queries,
+    pub cancellations: &'a Cancellations,
+    pub watchers: &'a Watchers,
+}
 
-impl WorkloadSettings for ShopSettings {
-    fn check(&self, _: &str, _: u32) -> Checked {
+impl ShopSettings<'_> {
+    /// The weights in `load.mix`, each with its key in the scenario.
+    pub fn weights_by_key(&self) -> Vec<(&'static str, u32)> {
+        vec![
+            ("purchase", self.mix.purchase),
+            ("search", self.mix.search),
+            ("orders", self.mix.orders),
+            ("revenue", self.mix.revenue),
+            ("range_guard", self.mix.range_compare),
+            ("cancel", self.mix.cancel),
+            ("board", self.mix.watcher),
+        ]
+    }
+
+    /// Starts the purchase strategy, and returns a shop that sells with it.
+    fn open_shop(&self, context: &WorkloadContext<'_>) -> Shop {
+        let strategy = self.strategy.start(&StrategyContext { buyers: self.buyers, supervision: context.supervision });
+        Shop { keys: context.plan.keys.clone(), run_tag: context.run_tag.into(), date: context.date.into(), strategy }
+    }
+
+    /// Creates the workload whose buyers order from `catalogue` in `shop`.
+    fn new_workload(&self, context: &WorkloadContext<'_>, shop: Shop, catalogue: &Catalogue) -> Box<dyn ActiveWorkload> {
+        let order_generator = OrderGenerator::new(*self, context.plan.dataset.popularity, catalogue);
+        let watches = context.watches.clone().map(|watches| WatchWorkload::new(watches, context.plan.housekeeping));
+        Box::new(ShopWorkload::new(*self, context.plan.seed, shop, order_generator, watches))
+    }
+}
+
+impl WorkloadSettings for ShopSettings<'_> {
+    /// Checks nothing, because the shop's settings are validated with the rest of the `[load]` table.
+    fn check(&self, _path: &str, _txn_operations_max: u32) -> Checked {
         Ok(())
     }
 
-    fn weights(&self, load: &Load) -> Vec<(&'static str, u32)> {
-        load.weights().map(|(key, weight)| (if key == "board" { "watch" } else { key }, weight)).to_vec()
+    /// The weights in `load.mix`. The scenario key `board` is reported as `watch`, which is what the other workloads call it.
+    fn weights(&self) -> Vec<(&'static str, u32)> {
+        self.weights_by_key().into_iter().map(|(key, weight)| (if key == "board" { "watch" } else { key }, weight)).collect()
     }
 
     fn main_operation(&self) -> &'static str {
         "purchase"
     }
 
-    fn needs(&self, load: &Load) -> Vec<Feature> {
-        let strategy = &load.strategy;
-        let wanted = [
+    /// The shop always needs transactions. The other API features depend on the purchase strategy and the read modes.
+    fn needs(&self) -> Vec<Feature> {
+        let strategy = self.strategy;
+        let features = [
             (Feature::Transactions, true),
-            (Feature::SerializableReads, [strategy.read(), load.queries.read].contains(&ReadMode::Serializable)),
+            (Feature::SerializableReads, [strategy.read(), self.queries.read].contains(&ReadMode::Serializable)),
             (Feature::Leases, strategy.relies_on_locks() || strategy.layout() == StockLayout::Held),
             (Feature::Locks, strategy.relies_on_locks()),
         ];
-        wanted.into_iter().filter_map(|(feature, is_needed)| is_needed.then_some(feature)).collect()
+        features.into_iter().filter_map(|(feature, is_needed)| is_needed.then_some(feature)).collect()
     }
 
-    fn watches(&self, load: &Load) -> Option<Watchers> {
-        (load.mix.watcher > 0).then(|| load.watchers.clone())
+    /// The settings of the buyers' watches, if the mix includes any.
+    fn watches(&self) -> Option<Watchers> {
+        (self.mix.watcher > 0).then(|| self.watchers.clone())
     }
 
-    fn footprint(&self, plan: &WorkloadPlan<'_>, operations: f64) -> Result<Footprint, DatasetError> {
-        let mix = &plan.load.mix;
-        let writes = operations * share(mix.purchase + mix.range_compare + mix.cancel, &plan.load.weights());
-        let dataset = generate(plan)?;
+    /// The `quoted` strategy reads the price at an old revision, inside the transaction that makes the purchase.
+    fn behaviours(&self) -> Behaviours {
+        Behaviours { reads_old_revisions_in_writes: matches!(self.strategy, Strategy::Quoted(_)), ..Behaviours::default() }
+    }
+
+    /// Generates the dataset to measure its size, and estimates the bytes that the purchases among `operations` add.
+    fn footprint(&self, plan: &WorkloadPlan<'_>, operations: f64) -> Result<Footprint, SeedError> {
+        let writes = operations * fraction_of_mix(self.mix.purchase + self.mix.range_compare + self.mix.cancel, &self.weights());
+        let dataset = generate_dataset(plan)?;
         let bytes = dataset.entries.iter().map(|entry| (entry.key.len() + entry.value.len()) as u64 + OVERHEAD_BYTES).sum();
-        // No more is sold than is for sale.
-        let for_sale: u64 = dataset.catalogue.events.iter().flat_map(|event| &event.kinds).map(|kind| kind.total.unsigned_abs()).sum();
-        Ok(Footprint { keys: dataset.entries.len() as u64, bytes, load_bytes: for_sale.min(writes as u64) * PURCHASE_BYTES })
+        // There cannot be more purchases than tickets.
+        let tickets: u64 = dataset.catalogue.events.iter().flat_map(|event| &event.kinds).map(|kind| kind.total.unsigned_abs()).sum();
+        Ok(Footprint { keys: dataset.entries.len() as u64, bytes, load_bytes: tickets.min(writes as u64) * PURCHASE_BYTES })
     }
 
-    fn start(&self, context: &WorkloadContext<'_>) -> Result<Box<dyn ActiveWorkload>, DatasetError> {
-        Ok(buyers(context, open_shop(context), &generate(&context.plan)?.catalogue))
-    }
-
-    fn seed<'a>(&'a self, context: &'a WorkloadContext<'a>, target: &'a Target) -> Pending<'a, Result<Seeded, SeedError>> {
+    /// Writes the dataset, lets the strategy move the stock to the keys that it sells from, and starts the workload.
+    fn seed<'a>(&'a self, context: &'a WorkloadContext<'a>, target: &'a Target) -> Pending<'a, Started> {
         Box::pin(async move {
             let catalogue = write_dataset(&context.plan, target).await?;
-            let shop = open_shop(context);
+            let shop = self.open_shop(context);
             let events: Vec<String> = catalogue.events.iter().map(|event| event.id.clone()).collect();
             let mut client = seeding_client(target);
-            shop.prepare(&mut client, &events).await.map_err(SeedError::Stock)?;
+            shop.prepare(&mut client, &events).await.map_err(SeedError::Prepare)?;
             client.close().await;
-            Ok(Seeded { workload: buyers(context, shop.clone(), &catalogue), sale: Some((shop, catalogue)) })
+            Ok(self.new_workload(context, shop, &catalogue))
         })
     }
 
-    fn generate(_: &mut Generator<'_>, _: [u32; 7]) -> Self {
-        Self
+    /// Starts the workload on a dataset that another process has written. The same seed generates the same catalogue here.
+    fn start(&self, context: &WorkloadContext<'_>) -> Started {
+        Ok(self.new_workload(context, self.open_shop(context), &generate_dataset(&context.plan)?.catalogue))
     }
 }
 
-/// Writes the dataset of a run, verifies it, and returns what it sells.
+/// Generates the run's dataset, writes it, and reads it back to verify it. Returns the catalogue of what is for sale.
 pub async fn write_dataset(plan: &WorkloadPlan<'_>, target: &Target) -> Result<Arc<Catalogue>, SeedError> {
-    let dataset = generate(plan)?;
-    let written = async {
-        dataset::load(&dataset, target, LoadOptions::default(), |_| {}).await?;
-        dataset::verify(&dataset, target, |_| {}).await
+    let dataset = generate_dataset(plan)?;
+    let write_and_verify = async {
+        dataset::load(&dataset, target, LoadOptions::default(), |_progress| {}).await?;
+        dataset::verify(&dataset, target, |_progress| {}).await
     };
-    match written.await {
-        // A dataset that was cut short is no shop to sell in.
+    match write_and_verify.await {
+        // If the run was stopped, the dataset may be incomplete whatever the result says.
         _ if target.stop.is_cancelled() => Err(SeedError::Stopped),
         Err(error) => Err(error.into()),
         Ok(_) => Ok(dataset.catalogue),
     }
 }
 
-fn generate(plan: &WorkloadPlan<'_>) -> Result<Dataset, DatasetError> {
+/// Generates the shop's keys and values in memory, from the scenario's `[dataset]` table and the seed.
+fn generate_dataset(plan: &WorkloadPlan<'_>) -> Result<Dataset, DatasetError> {
     Dataset::generate(plan.dataset, plan.seed, plan.keys)
 }
 
-fn open_shop(context: &WorkloadContext<'_>) -> Shop {
-    let load = context.plan.load;
-    let strategy = load.strategy.start(&StrategyContext { buyers: load.buyers, supervision: context.supervision });
-    Shop { keys: context.plan.keys.clone(), run_tag: context.run_tag.into(), date: context.date.into(), strategy }
-}
-
-fn buyers(context: &WorkloadContext<'_>, shop: Shop, catalogue: &Catalogue) -> Box<dyn ActiveWorkload> {
-    let WorkloadPlan { load, dataset, seed, .. } = context.plan;
-    let orders = OrderGenerator::new(load, dataset.popularity, catalogue);
-    let watches = context.watches.clone().map(|watches| WatchWorkload::new(watches, &load.housekeeping));
-    Box::new(ShopWorkload::new(load, seed, shop, orders, watches))
+impl From<DatasetError> for SeedError {
+    fn from(error: DatasetError) -> Self {
+        Self::Dataset(error.into())
+    }
 }

@@ -1,63 +1,74 @@
-//! Watches of the load: which keys a stock board watches, and from which revision.
+//! The buyers' watches, which a scenario calls stock boards: which keys they cover, and at which revision they start.
+
+use std::ops::RangeInclusive;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use ticketcd_base::settings::types::Housekeeping;
 use ticketcd_client::etcd::watches::{Start, WatchRequest, Watches};
 use ticketcd_history::MemberIndex;
-use ticketcd_history::request::Range;
+use ticketcd_history::request::{Range, get, scan};
 use ticketcd_model::Keyspace;
-use ticketcd_shop::shop::{get, scan};
 
 use super::order_generator::OrderGenerator;
 
-/// How far back most watches start that start in the past, in revisions.
-const BACK_MAX: u32 = 500;
-/// How far ahead watches start that start in the future, in revisions: some receive nothing at first.
-const AHEAD: std::ops::RangeInclusive<u32> = 20..=200;
+/// How many revisions in the past a watch usually starts, if it starts in the past.
+const REVISIONS_BACK: RangeInclusive<u32> = 1..=500;
+/// How many revisions in the future a watch starts, if it starts in the future. Such a watch receives nothing at first.
+const REVISIONS_AHEAD: RangeInclusive<u32> = 20..=200;
 
-/// Opens watches, and draws which ones.
+/// Opens random watches for buyers.
 #[derive(Clone, Debug)]
 pub struct WatchWorkload {
     watches: Watches,
-    /// Revisions that compactions keep, if there are any: some watches start at a compacted revision.
+    /// How many revisions each compaction keeps, or `None` if the scenario does not compact.
     kept_revisions: Option<u32>,
 }
 
 impl WatchWorkload {
-    /// A workload whose watches are opened through `watches`.
+    /// The watches are opened through `watches`. If `housekeeping` compacts, some of them start at or before the compacted revision.
     pub fn new(watches: Watches, housekeeping: &Housekeeping) -> Self {
         Self { watches, kept_revisions: (!housekeeping.compact_every.0.is_zero()).then_some(housekeeping.keep_revisions) }
     }
 
-    /// Draws a watch of a buyer: mostly on an event's tickets, sometimes on one ticket, its user's purchases or the whole shop. Opens it
-    /// at `member`, or at another one. Returns whether that was answered.
-    pub async fn open(&self, orders: &OrderGenerator, keys: &Keyspace, buyer: u32, member: MemberIndex, random: &mut ChaCha8Rng) -> bool {
-        let Some((event, items)) = orders.generate_order(random) else { return false };
-        let Some((kind, _)) = items.first() else { return false };
-        let at_compaction = self.kept_revisions.is_some() && random.random_ratio(1, 10);
-        let Range { key, range_end, .. } = match at_compaction {
-            // What was deleted at the compaction must still be delivered. Deletions are of holds and locks: only a watch on
-            // everything sees them.
-            true => keys.everything(),
-            false => match random.random_range(0..100_u8) {
-                // It receives every write, which costs as much as a collector.
+    /// Opens a watch for a buyer, preferably on `member`. Most watches cover one event's tickets, and the rest cover a single ticket, the
+    /// user's purchases or the whole shop. Returns whether etcd responded.
+    pub async fn open_random_watch(
+        &self,
+        orders: &OrderGenerator,
+        keys: &Keyspace,
+        buyer: u32,
+        member: MemberIndex,
+        rng: &mut ChaCha8Rng,
+    ) -> bool {
+        // The order is never placed. It only selects an event and a ticket type, so that popular events get more watches.
+        let Some((event, items)) = orders.generate_order(rng) else { return false };
+        let Some((ticket_type, _quantity)) = items.first() else { return false };
+        let starts_at_compaction = self.kept_revisions.is_some() && rng.random_ratio(1, 10);
+        let Range { key, range_end, .. } = if starts_at_compaction {
+            // etcd must still deliver a deletion at the compacted revision. The shop deletes only holds and locks, and only a watch on
+            // every key sees those.
+            keys.everything()
+        } else {
+            match rng.random_range(0..100_u8) {
+                // This is rare, because a watch that receives every write is expensive.
                 0 => keys.everything(),
-                1..=10 => get(keys.ticket(event, kind)),
+                1..=10 => get(keys.ticket(event, ticket_type)),
                 11..=20 => scan(keys.purchases_of(orders.user_of(buyer))),
                 _ => scan(keys.tickets_of(event)),
-            },
+            }
         };
-        let start = if at_compaction { Start::AtCompaction } else { self.sample_start(random) };
-        self.watches.open(WatchRequest { key, range_end, start, previous: random.random(), progress: random.random() }, member).await
+        let start = if starts_at_compaction { Start::AtCompaction } else { self.sample_start_revision(rng) };
+        self.watches.open(WatchRequest { key, range_end, start, previous: rng.random(), progress: rng.random() }, member).await
     }
 
-    fn sample_start(&self, random: &mut ChaCha8Rng) -> Start {
-        let form = random.random_range(0..10_u8);
-        match (form, self.kept_revisions) {
-            (0, Some(kept)) => Start::Back(kept.saturating_add(random.random_range(0..=kept))),
-            (0..=3, _) => Start::Back(random.random_range(1..=BACK_MAX)),
-            (4 | 5, _) => Start::Ahead(random.random_range(AHEAD)),
+    /// Chooses where a watch starts: 40% start in the past, 20% in the future, and the rest now. If the scenario compacts, a quarter
+    /// of those in the past go back further than compaction keeps, so that etcd may have to cancel them.
+    fn sample_start_revision(&self, rng: &mut ChaCha8Rng) -> Start {
+        match (rng.random_range(0..10_u8), self.kept_revisions) {
+            (0, Some(kept)) => Start::Back(kept.saturating_add(rng.random_range(0..=kept))),
+            (0..=3, _) => Start::Back(rng.random_range(REVISIONS_BACK)),
+            (4 | 5, _) => Start::Ahead(rng.random_range(REVISIONS_AHEAD)),
             _ => Start::Now,
         }
     }

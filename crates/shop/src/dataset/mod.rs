@@ -11,14 +11,14 @@ pub use clean::clean;
 pub use generate::{Catalogue, CatalogueEvent, CatalogueTicket, Dataset, Entry};
 pub use load::{LoadOptions, Loaded, load};
 pub use marker::unfinished;
+pub use ticketcd_client::etcd::seeding::Target;
 pub use verify::{Verified, verify};
 
 use std::time::Duration;
 
 use ticketcd_base::printable;
 use ticketcd_client::etcd::errors::{Cause, is_refusal};
-use ticketcd_client::etcd::{CallError, Client, InvalidResponse, RecordingClient, fit, member_of_worker};
-use ticketcd_client::record::Sink;
+use ticketcd_client::etcd::{CallError, InvalidResponse, RecordingClient, fit, member_of_worker};
 use ticketcd_history::Revision;
 use ticketcd_history::annotation::Purpose;
 use ticketcd_history::request::{Range, RangeResponse, Request, Response};
@@ -27,21 +27,6 @@ use tokio_util::sync::CancellationToken;
 
 /// How long a request is tried: several elections long.
 pub const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Where a dataset is written, and how calls are made and recorded.
-#[derive(Clone)]
-pub struct Target {
-    /// A client of each member, in their order; work is spread over them.
-    pub clients: Vec<Client>,
-    /// Where the calls are recorded.
-    pub sink: Sink,
-    /// How long a request may take.
-    pub timeout: Duration,
-    /// How long a request is tried again, with one member after the other.
-    pub retry_timeout: Duration,
-    /// Ends the work cleanly between two requests.
-    pub stop: CancellationToken,
-}
 
 /// How far the work is, in keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

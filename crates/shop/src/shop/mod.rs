@@ -9,7 +9,8 @@ mod requests;
 
 pub use cancel::{Cancel, Cancelling};
 pub use purchase::{ActiveStrategy, Checkout, PurchaseResult, RetryPolicy, StockCache, StrategyContext, StrategyError, Supervision};
-pub use requests::{created, delete, get, json, put, scan, unchanged};
+pub use requests::{created, json, unchanged};
+pub use ticketcd_history::request::{delete, get, put, scan};
 
 use std::sync::Arc;
 

@@ -1,29 +1,10 @@
-//! The reads, writes, compares and values that most requests consist of.
+//! The compares and values that most of the shop's requests contain.
 
-use ticketcd_history::request::{Compare, CompareTarget, Delete, Put, Range, Relation, prefix_end};
+use ticketcd_history::request::{Compare, CompareTarget, Relation};
 use ticketcd_history::{Blob, Revision};
 
 /// Room for an event, the largest record that a purchase writes.
 const USUAL_RECORD_BYTES: usize = 512;
-
-pub fn get(key: Blob) -> Range {
-    Range { key, ..Range::default() }
-}
-
-/// The read of every key that begins with `prefix`.
-pub fn scan(prefix: Blob) -> Range {
-    Range { range_end: prefix_end(prefix.as_bytes()), key: prefix, ..Range::default() }
-}
-
-/// A write without a lease.
-pub fn put(key: Blob, value: Blob) -> Put {
-    Put { key, value, ..Put::default() }
-}
-
-/// The deletion of what a read would find.
-pub fn delete(Range { key, range_end, .. }: Range) -> Delete {
-    Delete { key, range_end, ..Delete::default() }
-}
 
 /// The key's last write is still the one of this revision; with 0, the key does not exist.
 pub fn unchanged(key: Blob, revision: Revision) -> Compare {

@@ -100,7 +100,7 @@ impl StrategySettings for ShardedSettings {
 
     fn generate(generator: &mut StrategyGenerator<'_>) -> Option<Self> {
         Some(Self {
-            shards: generator.values.one_of(&[1, 2, 8, 16, 30], 16),
+            shards: generator.values.pick(&[1, 2, 8, 16, 30]),
             attempts: generator.attempts,
             back_off: generator.back_off,
             read: generator.read,

@@ -1,12 +1,12 @@
 //! What a purchase strategy is: its settings, as a scenario contains them, and the strategy in a run.
 
 use std::fmt;
-use std::path::Path;
 use std::pin::Pin;
 use std::sync::Arc;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+pub use ticketcd_base::platform::Supervision;
 use ticketcd_base::settings::generator::Generator;
 use ticketcd_base::settings::limits;
 use ticketcd_base::settings::problem::{Checked, Problem, between, span, span_or_none};
@@ -90,15 +90,6 @@ pub struct StrategyContext<'a> {
     pub buyers: u32,
     /// In a run, what supervises the processes of the strategy; none outside of one.
     pub supervision: Option<Supervision<'a>>,
-}
-
-/// How the processes of a strategy are supervised.
-#[derive(Clone, Copy, Debug)]
-pub struct Supervision<'a> {
-    /// This program, which ends the processes when it is killed.
-    pub supervisor: &'a Path,
-    /// The file that their standard error goes to.
-    pub log: &'a Path,
 }
 
 impl StrategyContext<'_> {

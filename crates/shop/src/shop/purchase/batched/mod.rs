@@ -92,7 +92,7 @@ impl StrategySettings for BatchedSettings {
     }
 
     fn generate(generator: &mut StrategyGenerator<'_>) -> Option<Self> {
-        Some(Self { max_txn_ops: generator.values.one_of(&[8, 32, 128, 128], 128), attempts: generator.attempts, read: generator.read })
+        Some(Self { max_txn_ops: generator.values.pick(&[8, 32, 128, 128]), attempts: generator.attempts, read: generator.read })
     }
 }
 

@@ -118,8 +118,8 @@ impl StrategySettings for HoldSettings {
         Some(Self {
             ttl: Span::seconds(generator.values.number(1..=5)),
             pay: generator.values.milliseconds(&[0, 20, 200, 1_000]),
-            abandon_percent: generator.values.one_of(&[0, 5, 30], 5),
-            cancel_percent: generator.values.one_of(&[0, 5, 30], 5),
+            abandon_percent: generator.values.pick(&[0, 5, 30]),
+            cancel_percent: generator.values.pick(&[0, 5, 30]),
             attempts: generator.attempts,
             back_off: generator.back_off,
             read: generator.read,
