@@ -214,8 +214,8 @@ impl RequestGenerator<'_> {
         filter
     }
 
-    /// Chooses the revision of a read: one of the last 500, one next to the compacted revision, one in the future, a negative one if the
-    /// scenario allows that, or most often 0, which means the latest.
+    /// Chooses the revision of a read: one of the last 500 (favouring recent ones), one next to the compacted revision, one in the future,
+    /// a negative one if the scenario allows that, or most often 0, which means the latest.
     fn random_revision(&mut self) -> Revision {
         match self.random.number(0..100_u32) {
             0..18 => (self.newest_revision - Revision::from(self.random.magnitude(1, 500)) + 1).max(1),

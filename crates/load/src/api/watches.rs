@@ -7,7 +7,8 @@ use ticketcd_history::request::Range;
 use super::ApiWorker;
 
 impl ApiWorker {
-    /// Opens a watch with a random range, start revision and options. Returns whether etcd responded.
+    /// Opens a watch with a random range, start revision and options. The distance from the current revision is sampled on a
+    /// logarithmic scale. Returns whether etcd responded.
     pub(super) async fn open_random_watch(&mut self) -> bool {
         let Some(watches) = &self.shared.watches else { return false };
         let keys = &self.shared.keys;

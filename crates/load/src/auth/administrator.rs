@@ -4,12 +4,13 @@
 //! role's deletion.
 
 use std::collections::VecDeque;
-use std::collections::btree_map::{BTreeMap, Entry};
+use std::collections::hash_map::Entry;
 use std::ops;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rand_chacha::ChaCha8Rng;
+use rustc_hash::FxHashMap;
 use ticketcd_base::settings::generator::Generator;
 use ticketcd_client::etcd::RecordingClient;
 use ticketcd_history::Nanos;
@@ -51,7 +52,7 @@ pub(super) struct Administrator {
     /// The roles that may exist, oldest first.
     roles: VecDeque<Role>,
     /// An authenticated client for each user, which tries to use a permission right after the user has lost it.
-    probe_clients: BTreeMap<String, RecordingClient>,
+    probe_clients: FxHashMap<String, RecordingClient>,
     began: Instant,
     change_count: u64,
     revocation_count: u64,
@@ -90,7 +91,7 @@ impl Administrator {
             rng,
             values,
             roles: VecDeque::new(),
-            probe_clients: BTreeMap::new(),
+            probe_clients: FxHashMap::default(),
             began: Instant::now(),
             change_count: 0,
             revocation_count: 0,

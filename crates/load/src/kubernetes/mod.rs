@@ -280,7 +280,7 @@ impl KubernetesWorker {
     }
 }
 
-/// The `mod_revision` of the object that a read inside a transaction found. `None` if it found nothing, or if the operation was no read.
+/// The `mod_revision` of the object that a read inside a transaction found. `None` if it found nothing, or if the operation was not a read.
 fn mod_revision_found(response: &TxnResponse) -> Option<Revision> {
     let ResponseOp::Range(range) = &response.body else { return None };
     range.kvs.first().map(|object| object.mod_revision)

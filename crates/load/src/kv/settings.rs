@@ -94,6 +94,7 @@ impl WorkloadSettings for KvSettings {
             return Err(Problem::new(path_of("popularity"), "has no effect on keys that are written one after the other")
                 .help("leave one of them out"));
         }
+        // A key is its number in decimal, so it needs as many bytes as the highest number has digits.
         let digits = (self.key_space_size - 1).checked_ilog10().map_or(1, |digits| digits + 1);
         if digits > self.key_size {
             let message = format!("{} bytes have no room for the numbers of {} keys", self.key_size, self.key_space_size);
@@ -104,11 +105,8 @@ impl WorkloadSettings for KvSettings {
             return Err(Problem::new(path_of("txn_ops"), message).help("set key_space_size to at least as many"));
         }
         if u64::from(self.txn_ops) * u64::from(self.key_size + self.val_size) > u64::from(limits::VALUE_BYTES_MAX) {
-            let bytes_max = limits::VALUE_BYTES_MAX;
-            return Err(Problem::new(
-                path_of("txn_ops"),
-                format!("a transaction would have more than {bytes_max} bytes, which etcd rejects"),
-            ));
+            let message = format!("a transaction would have more than {} bytes, which etcd rejects", limits::VALUE_BYTES_MAX);
+            return Err(Problem::new(path_of("txn_ops"), message));
         }
         Ok(())
     }
