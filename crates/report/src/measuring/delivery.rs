@@ -97,7 +97,8 @@ impl Deliveries {
         let members = self.latencies.iter().filter(is_named).map(|(member, latencies)| (Some(*member), latencies));
         let lines = std::iter::once((None, &all)).chain(members).filter(|(_, latencies)| !latencies.is_empty());
         let line = |(member, latencies): (Option<MemberIndex>, &Histogram<u64>)| LatencyLine {
-            per_second: latencies.len() as f64 / seconds,
+            // A run that was cut short can have an empty window, and JSON cannot hold an infinite rate.
+            per_second: if seconds > 0.0 { latencies.len() as f64 / seconds } else { 0.0 },
             ..line(Timed::Delivery(member), "steady", Clock::Service, latencies)
         };
         lines.map(line).collect()
@@ -182,5 +183,6 @@ mod tests {
         let expected = [("delivery", 2, 40.0), ("delivery.m1", 1, 2.0), ("delivery.m2", 1, 40.0)];
         assert_eq!(shown, expected.map(|(name, count, ms)| (name.to_owned(), count, ms)));
         assert!(deliveries.written.is_empty() && deliveries.early.is_empty(), "nothing waits for ever");
+        assert!(deliveries.lines(0.0).iter().all(|line| line.per_second == 0.0), "an empty window has no rate");
     }
 }
